@@ -1,5 +1,31 @@
-//! Every checker of recorded histories behind one door: by its name, with what it
-//! found as data and in words.
+//! One entry point for all checkers of recorded histories: choose a [`Checker`], and call
+//! [`Checker::judge`]. The report has the verdict, and the witness as JSON and as text.
+//!
+//! # Choosing a checker
+//!
+//! Choose the guarantee that the system claims. A stronger checker reports behaviour that the
+//! system allows, and a weaker one misses bugs.
+//!
+//! | the system claims | checker |
+//! |---|---|
+//! | linearizable registers, queues, sets, locks, … | [`Checker::Order`], with the object's [`Spec`] |
+//! | sequential or causal consistency, session guarantees, or bounded staleness of registers | [`Checker::Weaker`], with a [`Property`] |
+//! | serializability, snapshot isolation, or another isolation level | [`Checker::Level`], with a [`Level`] |
+//! | atomic transfers between accounts | [`Checker::Bank`] |
+//! | reads from any replica that report their log position, as in ZooKeeper | [`Checker::LocalReads`] |
+//! | eventually consistent sets or counters | [`Checker::Converging`] |
+//! | exactly-once delivery, in any order | [`Checker::Drained`] |
+//! | logs with offsets, as in Kafka | [`Checker::OffsetLog`] |
+//! | unique ids | [`Checker::UniqueIds`] |
+//! | replies that repeat the request | [`Checker::Echo`] |
+//!
+//! Linearizability is a property of single objects, and each key is checked separately. If
+//! operations span several keys, check an isolation level: [`Level::StrictSerializable`] is the
+//! counterpart of linearizability.
+//!
+//! Some checkers search, which can take exponential time ([`Checker::is_limited`]). Give them
+//! [`Limits`]; the verdict is unknown if they reach one. For a typed witness, call the `check`
+//! function in the checker's own module.
 
 use std::time::Duration;
 
@@ -22,90 +48,87 @@ use crate::{
 /// How long it is tried to show by a search what is known without one.
 const FOLLOW_UP_TIME: Duration = Duration::from_secs(5);
 
-/// What judges a history.
+/// A checker of recorded histories. The [module](self) explains how to choose one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Checker {
-    /// Whether some order of the operations agrees with their times and fits
-    /// this specification.
+    /// [Linearizability](crate::linearizability): the operations on each key have an order that
+    /// agrees with real time, and that this specification allows.
     Order(Spec),
-    /// Whether registers have a property that is weaker than an order that
-    /// agrees with the times.
+    /// A [consistency model](consistency) of registers that is weaker than linearizability.
     Weaker {
-        /// Which.
+        /// The consistency model to check.
         property: Property,
-        /// Of how many values, the newest ones, a read may return any, where
-        /// that is what is asked.
+        /// The k of k-atomicity: a read may return any of the k newest values. Other properties
+        /// ignore it.
         staleness: usize,
     },
-    /// Whether reads of single nodes are what they say they are.
+    /// [Local reads](local_reads): each read agrees with the log position that it reports.
     LocalReads,
-    /// Whether what was put into queues came out, once.
+    /// [Unordered queues](total_queue): every element is delivered exactly once.
     Drained,
-    /// Whether logs with offsets keep what was sent, in order.
+    /// [Logs with offsets](offset_log): no message is lost, duplicated, moved or read out of order.
     OffsetLog,
-    /// Whether no id was given out twice.
+    /// [Unique ids](unique_ids): no id is returned twice.
     UniqueIds,
-    /// Whether every value came back as it was sent.
+    /// [Echo](echo): every request returns its argument.
     Echo,
-    /// Whether nothing that was added is lost in the end.
+    /// [Eventual consistency](crdt) of a set or a counter: the final reads miss no update.
     Converging(crdt::CrdtKind),
-    /// Whether some order of the transactions explains what they read.
+    /// [Transaction isolation](transactions): the history has no anomaly that this level forbids.
     Level(Level),
-    /// Whether every read of all accounts finds the total that there was at
-    /// first, and none that is overdrawn unless that is allowed; and whether reads
-    /// and transfers have an order that agrees with their times.
+    /// [Jepsen's bank](bank): every read of all accounts has the initial total, and reads and
+    /// transfers are strictly serializable.
     Bank {
-        /// Whether an account may be overdrawn.
+        /// True if an account may be overdrawn.
         overdrafts: bool,
-        /// Whether a read may find what was there before, if it is whole: then
-        /// there need be no order.
+        /// True if a read may return an old snapshot, as under snapshot isolation.
         snapshots: bool,
     },
 }
 
-/// The proof that a history is wrong, for a sentence and a page about it.
+/// The witness of an invalid history, from which callers build a sentence or a page.
 #[derive(Clone, Copy, Debug)]
 pub enum Proof<'a> {
-    /// One object has no order.
+    /// The witness that one object is not linearizable.
     Order(&'a Witness),
-    /// Operations cannot all be right, as their checker has them.
+    /// The witness of any other checker, as JSON.
     Operations(&'a Json),
 }
 
-/// What a checker says of a history.
+/// The result of [`Checker::judge`], in the same form for all checkers.
 pub struct CheckerReport {
-    /// What it concluded; that nothing was judged is for others to see.
+    /// The verdict. A history that tests nothing can be valid, so check `completed_ok` too.
     pub verdict: Conclusion,
-    /// Why that is not known.
+    /// The reason for an unknown verdict.
     pub reason: Option<String>,
-    /// The proof, as data and as text.
+    /// The witness of an invalid verdict, as JSON and as text.
     pub witness: Option<(Json, String)>,
-    /// The proofs that other keys have no order, some of them, as data.
+    /// The witnesses of some other keys that are not linearizable, as JSON.
     pub others: Vec<Json>,
-    /// All keys that are known to have none, where that is asked.
+    /// All keys that are known not to be linearizable. Empty for other checkers.
     pub broken: Vec<Value>,
-    /// The same proof, if it is that one object has no order.
+    /// The typed form of `witness`, if it refutes linearizability.
     pub unordered: Option<Box<Witness>>,
-    /// What was judged, in a few words.
+    /// A summary of what was checked, such as `12 operations on 1 key, register`.
     pub about: String,
-    /// Operations of clients.
+    /// The number of client operations.
     pub operations: usize,
-    /// How many of them took effect for certain.
+    /// The number of operations that certainly took effect.
     pub completed_ok: usize,
-    /// On how many keys.
+    /// The number of keys.
     pub keys: usize,
-    /// Whether it is not known since a limit was met.
+    /// True if the check gave up at a limit, so that a higher one could tell more.
     pub limited: bool,
-    /// Of which, if that is known.
+    /// The resource that ran out, if that is known.
     pub ran_out: Option<Resource>,
-    /// How stale reads are, where that is asked.
+    /// The staleness of reads, if the property is k-atomicity.
     pub staleness: Option<Staleness>,
-    /// Of transactions, the levels of isolation that they are known to have, and not to have.
+    /// The isolation levels that are known to hold or to be violated, for transactions.
     pub levels: Option<Levels>,
 }
 
 impl CheckerReport {
-    /// The proof that the history is wrong, if it is.
+    /// The witness, if the history is invalid.
     pub fn proof(&self) -> Option<Proof<'_>> {
         match (&self.unordered, &self.witness) {
             (Some(witness), _) => Some(Proof::Order(witness)),
@@ -147,7 +170,7 @@ impl CheckerReport {
 }
 
 impl Checker {
-    /// Those that say what a key is, or several together.
+    /// All checkers except those of isolation levels, which are in [`Checker::LEVELS`].
     pub const SPECS: &[Checker] = &{
         let (orders, weaker) = (Spec::ALL.len(), Property::ALL.len());
         let mut all = [Checker::BANK; Spec::ALL.len() + Property::ALL.len() + 8];
@@ -170,13 +193,13 @@ impl Checker {
         all
     };
 
-    /// That of accounts that must not be overdrawn.
+    /// The checker of a strictly serializable bank without overdrafts.
     pub const BANK: Checker = Checker::Bank {
         overdrafts: false,
         snapshots: false,
     };
 
-    /// That of a property of registers; of `k-atomicity` with the smallest k.
+    /// The checker of a consistency model of registers; for `k-atomicity`, with k = 1.
     pub const fn weaker(property: Property) -> Checker {
         Checker::Weaker {
             property,
@@ -184,7 +207,7 @@ impl Checker {
         }
     }
 
-    /// Those that say what transactions may see of each other.
+    /// The checkers of all isolation levels.
     pub const LEVELS: &[Checker] = &{
         let mut all = [Checker::BANK; Level::ALL.len()];
         let mut place = 0;
@@ -195,8 +218,8 @@ impl Checker {
         all
     };
 
-    /// What judges this history where this is asked: snapshot isolation of a bank is a
-    /// matter of its totals.
+    /// The checker that [`Checker::judge`] really uses for this history. Snapshot isolation of a
+    /// history without `txn` operations is checked as a bank with snapshots.
     pub fn meant_for(self, history: &History) -> Checker {
         let is_transaction = |event: &Event| event.f == transactions::TXN;
         match self {
@@ -214,13 +237,13 @@ impl Checker {
         }
     }
 
-    /// What judges a history of transactions whose header says that it was
-    /// recorded from this workload, if we have none of that name ourselves.
+    /// The checker for a transactional workload of another tool, by the name in a history's header.
+    /// Knows only `rw-register`.
     pub fn of_transactions(workload: &str) -> Option<Checker> {
         (workload == "rw-register").then_some(Checker::Level(Level::StrictSerializable))
     }
 
-    /// Its name on the command line.
+    /// The name of the checker on the command line.
     pub const fn name(self) -> &'static str {
         match self {
             Checker::Order(spec) => spec.name(),
@@ -239,7 +262,7 @@ impl Checker {
         }
     }
 
-    /// What it describes, in a line.
+    /// A description in one line.
     pub const fn about(self) -> &'static str {
         match self {
             Checker::Order(spec) => spec.about(),
@@ -271,7 +294,7 @@ impl Checker {
         }
     }
 
-    /// Where what it decides is defined, if it is named after that.
+    /// The publication that defines the property, for the weaker consistency models.
     pub const fn source(self) -> Option<&'static str> {
         match self {
             Checker::Weaker { property, .. } => Some(property.source()),
@@ -279,7 +302,7 @@ impl Checker {
         }
     }
 
-    /// Whether judging by it can meet a limit.
+    /// Returns true if the checker can reach a limit of time or memory.
     pub const fn is_limited(self) -> bool {
         match self {
             Checker::Order(_) | Checker::Level(_) | Checker::Bank { .. } => true,
@@ -288,7 +311,7 @@ impl Checker {
         }
     }
 
-    /// Whether its verdict depends on who did each operation.
+    /// Returns true if the verdict depends on which client performed each operation.
     pub const fn goes_by_clients(self) -> bool {
         match self {
             Checker::Order(spec) => spec.has_holders(),
@@ -298,7 +321,7 @@ impl Checker {
         }
     }
 
-    /// The property that it decides.
+    /// The name of the checked property in reports, such as `linearizability` or `isolation`.
     pub const fn checker(self) -> &'static str {
         match self {
             Checker::Order(_) => "linearizability",
@@ -308,18 +331,18 @@ impl Checker {
         }
     }
 
-    /// Whether a check of that name is one of a history.
+    /// Returns true if [`Checker::checker`] returns this name for some checker.
     pub fn is_checker(name: &str) -> bool {
         let mut all = Checker::SPECS.iter().chain(Checker::LEVELS);
         all.any(|checker| checker.checker() == name)
     }
 
-    /// Judges a history. `nil` says what a read of nothing means, if not what
-    /// the header says; `engine` looks for an order alone, if it is given.
+    /// Checks a history. `nil` is the meaning of a read of nil; `None` takes it from the header.
+    /// `engine` restricts a check of linearizability to one algorithm.
     ///
     /// # Errors
     ///
-    /// If it is no history, or not one for this checker.
+    /// If the history is malformed, or has operations that this checker does not know.
     pub fn judge(
         self,
         history: &History,
@@ -497,11 +520,12 @@ fn check_crdt(history: &History, object: crdt::CrdtKind) -> Result<CheckerReport
     Ok(from_verdict(history, &judged.verdict, about, counts))
 }
 
-/// Judges transactions at a level. If they do not have it, the report says which they have.
+/// Checks transactions at an isolation level. Unless they satisfy it, the report also lists the
+/// levels that they do satisfy.
 ///
 /// # Errors
 ///
-/// If a transaction appends a value which is not new to its list.
+/// If a transaction appends a value to the same list a second time.
 pub fn of_transactions(
     all: &Transactions,
     level: Level,

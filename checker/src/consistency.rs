@@ -1,43 +1,42 @@
-//! Consistency properties of registers that are weaker than linearizability.
+//! Consistency models of registers that are weaker than linearizability: sequential and causal
+//! consistency, the session guarantees, k-atomicity, and regular and safe registers.
 //!
-//! | module | holds |
+//! | module | content |
 //! |---|---|
 //! | `property` | the properties, by name, with their sources |
-//! | `operations` | from what a history records to reads and writes in sessions |
+//! | `operations` | the reads and writes of each session, taken from a history |
 //! | `regular` | regular and safe registers, read by read |
-//! | `reads_from` | which write each read saw, and the orders that follow from it |
-//! | `graph` | what must come before what, with the reasons, and cycles of it |
-//! | `clocks` | how much of every session comes before an operation |
+//! | `reads_from` | the reads-from relation, and the orders that follow from it |
+//! | `graph` | the ordering constraints, with their reasons, and their cycles |
+//! | `clocks` | the prefix of each session that precedes an operation |
 //! | `sessions` | the session guarantees |
-//! | `causal` | causal consistency, of three strengths |
-//! | `saturation` | all that can be inferred of an order without guessing |
+//! | `causal` | causal consistency, in three strengths |
+//! | `saturation` | the constraints that can be inferred without a search |
 //! | `search` | the search for an order that `sequential` and `staleness` share |
-//! | `sequential` | whether there is one order |
-//! | `staleness` | how many writes a read may have missed |
-//! | `states` | states that a search has visited |
-//! | [`witness`] | why a history has not the property |
+//! | `sequential` | sequential consistency |
+//! | `staleness` | k-atomicity: the number of writes that a read may miss |
+//! | `states` | the states that a search has visited |
+//! | [`witness`] | the evidence of a violation |
 //!
 //! # The histories
 //!
-//! Registers: `read` or `get`, `write` or `put`, and `cas`, of any number of
-//! keys. A **session** is a process; one that saw `info` is retired, and a
-//! client that goes on as another process is a new session, of which nothing
-//! is promised about the old one.
+//! The operations are those of registers: `read` or `get`, `write` or `put`, and `cas`, on any
+//! number of keys. A **session** is a process. A process is retired after an `info`. If its client
+//! continues as another process, that is a new session, with no guarantees about the old one.
 //!
-//! What `fail` ended never happened; a failed cas may be an observation, as
-//! the header says. A write of unknown outcome may have happened, at any time
-//! after its invocation, and has if it is certain that somebody saw its value;
-//! it is the last operation of its session. A read of unknown outcome says
-//! nothing. A cas that succeeded is a read of its old value and a write of its
-//! new one, which it does not see itself; the properties that know one order of everything (`sequential`,
-//! `per-key-sequential`, `k-atomicity`) hold the two together, and the others
-//! let something come between them.
+//! An operation that ended as `fail` never happened, but the header can say that a failed cas is an
+//! observation. A write of unknown outcome may have happened at any time after its invocation, and
+//! has happened if a read certainly saw its value. It is the last operation of its session. A read
+//! of unknown outcome proves nothing.
 //!
-//! Only `k-atomicity`, `regular` and `safe` look at when operations began and
-//! ended. To the others a history is what each session did, in order: a read
-//! may see what was written after it ended.
+//! A successful cas is a read of its old value and a write of its new one, which it does not see
+//! itself. The properties that require a total order (`sequential`, `per-key-sequential`,
+//! `k-atomicity`) keep the two together. The others let other operations come between them.
 //!
-//! # What implies what
+//! Only `k-atomicity`, `regular` and `safe` depend on real time. The others use only the order
+//! within each session, so a read may see a write that began after the read ended.
+//!
+//! # Implications
 //!
 //! ```text
 //! linearizable = 1-atomic --> regular --> safe
@@ -51,18 +50,17 @@
 //! per-key-sequential --> monotonic-reads, read-your-writes
 //! ```
 //!
-//! Neither `causal` nor `causal-memory` implies a session guarantee: the
-//! guarantees speak of one order of writes, and causally unrelated writes need
-//! not have one (`sessions` says which definition is taken).
+//! Neither `causal` nor `causal-memory` implies a session guarantee. The guarantees assume one
+//! order of writes, and causally unrelated writes need not have one (`sessions` has the
+//! definitions).
 //!
-//! # When it is not known
+//! # Unknown verdicts
 //!
-//! A read whose value was written more than once to its key does not tell
-//! which write it saw. `sequential`, `per-key-sequential` and `k-atomicity`
-//! search then, within limits; `regular` and `safe` need not know. The others
-//! judge what is left without such reads: what that refutes is refuted, and
-//! otherwise a history that is sequentially consistent (for monotonic-reads and
-//! read-your-writes: key by key) is valid, and any other is unknown.
+//! If a value was written to a key more than once, a read of it does not show which write it saw.
+//! `sequential`, `per-key-sequential` and `k-atomicity` then search, within limits. `regular` and
+//! `safe` do not need to know. The others check the history without such reads, and report any
+//! violation in it. If there is none, a history that is sequentially consistent (for
+//! monotonic-reads and read-your-writes: key by key) is valid, and any other is unknown.
 
 mod causal;
 mod clocks;
@@ -99,15 +97,14 @@ use sessions::{EarlyExit, PatternResult};
 pub use staleness::Staleness;
 use witness::Witness;
 
-/// How to judge a history.
+/// The options of a consistency check.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// What a read of nothing means, if not what the header says.
+    /// The meaning of a read of nil; `None` to take it from the header.
     pub nil: Option<Nil>,
-    /// When to give up.
+    /// The limits of the search.
     pub limits: Limits,
-    /// Of how many values, the newest ones, `k-atomicity` lets a read return
-    /// any; 1 is linearizability.
+    /// The k of `k-atomicity`: a read may return any of the k newest values. 1 is linearizability.
     pub staleness: usize,
 }
 
@@ -121,20 +118,20 @@ impl Default for Options {
     }
 }
 
-/// What was judged, and how.
+/// The result of a consistency check.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Report {
-    /// How many operations the history holds.
+    /// The number of operations in the history.
     pub operations: usize,
-    /// How many of them took effect for certain.
+    /// The number of operations that certainly took effect.
     pub completed_ok: usize,
-    /// On how many keys.
+    /// The number of keys.
     pub keys: usize,
-    /// In how many sessions.
+    /// The number of sessions.
     pub sessions: usize,
-    /// How stale reads are, where that is asked.
+    /// The staleness of reads, if the property is `k-atomicity`.
     pub staleness: Option<Staleness>,
-    /// Whether a limit was met, so that a larger one could tell more.
+    /// True if the check reached a limit, so that a higher one could tell more.
     pub limited: bool,
     /// The verdict.
     pub verdict: Verdict<Box<Witness>>,
@@ -150,7 +147,11 @@ enum Finding {
     Ambiguous(usize),
 }
 
-/// Judges a history. An error means that it is none, or not one of registers.
+/// Checks that a history of registers has a consistency property.
+///
+/// # Errors
+///
+/// If the history is malformed, or is not one of registers.
 pub fn check(
     history: &History,
     property: Property,

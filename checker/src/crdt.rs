@@ -1,20 +1,20 @@
-//! Sets and counters of which replicas may differ for a while, as long as nothing is lost in the
-//! end.
+//! Eventual consistency of sets and counters (CRDTs): replicas may differ for a while, but must not
+//! lose an update.
 //!
-//! Stores without a leader promise no order of all operations (Shapiro, Preguiça, Baquero and
-//! Zawirski 2011). What counts is what is read once nobody writes any more:
+//! Leaderless stores promise no total order of operations (Shapiro, Preguiça, Baquero and Zawirski
+//! 2011). So this checker looks mainly at the *final reads*, after all updates have ended:
 //!
-//! - **Lost**: it misses what was added for certain.
-//! - **Undone**: it has what was taken out for certain: who did found it there, and it was added
-//!   once.
-//! - **Unexpected**, of any read: it has what nobody can have added by then.
+//! - **Lost**: a final read misses an update that certainly took effect.
+//! - **Undone**: a final read has an element that was added once, and that a remove found there.
+//! - **Unexpected**: any read returns a value that the updates so far cannot have produced.
 //!
-//! Operations are those of [`Set`] and [`Counter`]. Reads count as those of the end if they begin
-//! [`SETTLE_TIME`] after the last update of any key ended. Where the history is shorter, or has no
-//! times, it is the last read of each key after the last update. If a file marks reads as final,
-//! only these are. An update of unknown outcome may
-//! have taken effect or not, unless somebody saw it. An element that is added while it is taken out
-//! may be there or not. The size of a set says nothing here.
+//! The operations are those of [`Set`] and [`Counter`]. A read is final if it begins
+//! [`SETTLE_TIME`] after the last update of any key ended. If the history is shorter, or has no
+//! times, the last read of each key is final if it follows the last update. If a file marks reads
+//! as final, only those are.
+//!
+//! An update of unknown outcome may or may not have taken effect, unless a read saw it. An element
+//! that is added and removed concurrently may be present or absent. The size of a set is ignored.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -29,23 +29,23 @@ use crate::specification::elements::{ElementsCall, ElementsReturn};
 use crate::specification::{Counter, RawCall, Recorded, Set};
 use crate::verdict::{LISTED_MAX, Witness, list_values};
 
-/// So long replicas are given to agree.
+/// The time that replicas have to converge after the last update.
 pub const SETTLE_TIME: Duration = Duration::from_secs(1);
 
 /// So many runs of sums are told apart.
 const RUNS_MAX: usize = 1 << 10;
 
-/// What converges.
+/// A kind of replicated data type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CrdtKind {
-    /// Elements that are there or not.
+    /// A set, with adds and removes.
     Set,
-    /// A number that is added to.
+    /// A counter, with increments and decrements.
     Counter,
 }
 
 impl CrdtKind {
-    /// Its name on the command line.
+    /// The name on the command line.
     pub const fn name(self) -> &'static str {
         match self {
             CrdtKind::Set => "converging-set",
@@ -54,18 +54,18 @@ impl CrdtKind {
     }
 }
 
-/// What was judged, and how.
+/// The result of a convergence check.
 #[derive(Clone, Debug)]
 pub struct Report {
     /// The verdict.
     pub verdict: Verdict<Witness>,
-    /// Operations of clients.
+    /// The number of client operations.
     pub operations: usize,
-    /// How many of them took effect for certain.
+    /// The number of operations that certainly took effect.
     pub completed_ok: usize,
-    /// Reads after the last update.
+    /// The number of final reads.
     pub reads_at_the_end: usize,
-    /// Keys.
+    /// The number of keys.
     pub keys: usize,
 }
 
@@ -76,11 +76,11 @@ type ParsedOp<'a, S> = (
     Option<<S as Specification>::Return>,
 );
 
-/// Judges a history.
+/// Checks that the replicas of a set or a counter converge, and lose no update.
 ///
 /// # Errors
 ///
-/// If an operation is none of such an object.
+/// If an operation does not belong to this data type.
 pub fn check(history: &History, object: CrdtKind) -> Result<Report, HistoryError> {
     match object {
         CrdtKind::Set => check_as::<Set>(history),

@@ -1,5 +1,4 @@
-//! Specifications that a program adds to those that are here: judged, shown and drawn
-//! like them.
+//! User-defined specifications. They are checked, described and drawn like the built-in ones.
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -14,7 +13,8 @@ use crate::specification::Recorded;
 /// What makes the reader of one key.
 type NewDecoder = fn(&Header, Nil) -> Result<Box<dyn OpDecoder>, String>;
 
-/// A specification that a program adds; one name, one specification.
+/// A user-defined specification, identified by its name. Create one with
+/// [`Spec::own`](crate::Spec::own).
 #[derive(Clone, Copy)]
 pub struct CustomSpec(&'static SpecInfo);
 

@@ -12,7 +12,7 @@ use crate::verdict::{ValueReport, Witness};
 /// The operation that returns its argument.
 pub const ECHO: &str = "echo";
 
-/// Judges a history.
+/// Checks that every `echo` returned its argument.
 ///
 /// # Errors
 ///

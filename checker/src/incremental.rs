@@ -1,43 +1,39 @@
-//! Linearizability of a history that is still being made, event by event.
+//! Incremental linearizability: a verdict after each event of a growing history.
 //!
-//! A model checker's histories differ from their predecessors by one event. So
-//! the judge keeps an order of the operations that explains all answers so far,
-//! and changes it as little as an answer asks for:
+//! In a model checker, each history differs from its predecessor by one event. So this checker
+//! keeps one linearization of the operations so far, and changes it as little as each answer
+//! requires:
 //!
-//! | the operation that completes | is then |
+//! | the operation that completes | action |
 //! |---|---|
-//! | stands in the order, since something that had to be explained needed its effect | right where it stands, if with its answer all others behind it still are; else it is taken out |
-//! | stands nowhere | put at the end; or there, behind one other open operation, whose effect comes just in time; or further ahead, where it overlaps |
-//! | fits nowhere | searched for: [`crate::small`] looks for another order of all operations |
+//! | is in the order, because an earlier answer needed its effect | stays, if the order is still valid with its answer; otherwise it is taken out |
+//! | is not in the order | goes to the end, if necessary after one other open operation; or to an earlier position that it overlaps |
+//! | fits nowhere | [`crate::small`] searches for another order of all operations |
 //!
-//! Whatever comes of it was carried out from the initial state on, with every
-//! answer that is known: an order that is kept is one. And where none is kept
-//! the search found that there is none. So after each event the verdict is that
-//! of [`crate::is_linearizable_small`] on the history until then.
+//! Every order that is kept was replayed from the initial state, with all known answers. If none is
+//! kept, the search has shown that none exists. So after each event, the verdict is that of
+//! [`crate::is_linearizable_small`] on the history so far.
 //!
-//! An operation that is open stands in the order only where its effect is
-//! needed. It may be answered later, and not as it would have been where it
-//! stands; an order, unlike a set of operations and the state behind them, still
-//! tells where that was.
+//! An open operation is in the order only if its effect is needed. Its answer may later contradict
+//! its position. An order still shows that position, which a set of operations with a state would
+//! not.
 //!
-//! Why one order, and not the set of all configurations, each the operations
-//! that took effect and a state, which are extended just in time at each answer
-//! (Lowe 2017, "Testing for linearizability"): a configuration would have to
-//! keep what each open operation saw, so that one answer makes of `n` open
-//! writes up to `n!` of them, all of which a model would hold in each of its
-//! states. One order is a few bytes, and the next answer seldom contradicts it.
+//! The alternative is to keep all configurations, each a set of operations and a state, and to
+//! extend them just in time at each answer (Lowe 2017, "Testing for linearizability"). But a
+//! configuration would have to keep what each open operation saw. One answer could then turn `n`
+//! open writes into `n!` configurations, in every state of the model. One order takes a few bytes,
+//! and the next answer seldom contradicts it.
 
 use smallvec::SmallVec;
 
 use crate::small::{OPERATIONS_MAX, OpOrder, SmallSearch, set_bits};
 use crate::specification::Specification;
 
-/// Judges the operations on one object while they are invoked and answered.
-/// Costs little to clone.
+/// A linearizability checker for one object that takes one event at a time. Cheap to clone.
 ///
 /// # Panics
 ///
-/// All methods do where they are given an index of 64 or more.
+/// Operations are identified by indices below 64. Methods may panic on a higher one.
 #[derive(Clone, Debug)]
 pub struct Incremental<S: Specification> {
     specification: S,
@@ -60,7 +56,7 @@ struct TrackedOp<S: Specification> {
 }
 
 impl<S: Specification> Incremental<S> {
-    /// Nothing was asked yet of the object.
+    /// Creates a checker with an empty history.
     pub fn new(specification: S) -> Self {
         Incremental {
             specification,
@@ -71,23 +67,23 @@ impl<S: Specification> Incremental<S> {
         }
     }
 
-    /// Whether an operation was invoked.
+    /// Returns true if this operation was invoked.
     pub fn knows(&self, index: usize) -> bool {
         self.operations.get(index).is_some_and(Option::is_some)
     }
 
-    /// Whether what was asked and answered until now is linearizable. What is
-    /// open may have taken effect or not.
+    /// Returns true if the history so far is linearizable. Open operations may or may not have
+    /// taken effect.
     pub fn is_linearizable(&self) -> bool {
         self.order.is_some()
     }
 
-    /// An operation is invoked. One that failed may be tried again: it is open
-    /// then, and has been since it was invoked first.
+    /// Records an invocation. A failed operation may be retried: it then counts as open since its
+    /// first invocation.
     ///
     /// # Panics
     ///
-    /// If it is open already, or has completed.
+    /// If the operation is already open, or has completed.
     pub fn invoke(&mut self, index: usize, call: S::Call) {
         assert!(index < OPERATIONS_MAX, "there are {OPERATIONS_MAX} at most");
         if self.failed >> index & 1 == 1 {
@@ -107,11 +103,11 @@ impl<S: Specification> Incremental<S> {
         });
     }
 
-    /// An operation is answered. Says whether the history is linearizable.
+    /// Records the answer of an operation. Returns true if the history is linearizable.
     ///
     /// # Panics
     ///
-    /// If it is not open.
+    /// If the operation is not open.
     pub fn complete(&mut self, index: usize, returned: S::Return) -> bool {
         self.assert_open(index);
         let operation = self.operations[index].as_mut();
@@ -128,12 +124,12 @@ impl<S: Specification> Incremental<S> {
         })
     }
 
-    /// An operation has failed: it never took effect, and is left out. Says
-    /// whether the history is linearizable.
+    /// Records that an operation failed, and so never took effect. Returns true if the history is
+    /// linearizable.
     ///
     /// # Panics
     ///
-    /// If it is not open.
+    /// If the operation is not open.
     pub fn fail(&mut self, index: usize) -> bool {
         self.assert_open(index);
         self.failed |= 1 << index;

@@ -1,7 +1,7 @@
-//! Values as small numbers, so that a search compares and copies four bytes.
+//! Interning: values as small numbers, so that a search compares and copies four bytes.
 //!
-//! A list is named by the list without its last element and that element:
-//! appending costs one look-up however long the list is.
+//! A list is stored as its last element and the list before it. So an append costs one look-up,
+//! however long the list is.
 
 use rustc_hash::FxHashMap;
 use tribunal_histories::Value;
@@ -11,12 +11,12 @@ use crate::heap_size;
 /// Whole numbers from 0 up to this are looked up without hashing.
 const SMALL_INTS: usize = 64;
 
-/// A value's number in a [`Interner`] table. Equal values have equal numbers.
+/// An interned value: its number in an [`Interner`]. Equal values have equal symbols.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Symbol(u32);
 
 impl Symbol {
-    /// The name of [`Value::Null`] in every table.
+    /// The symbol of [`Value::Null`] in every interner.
     pub const NULL: Symbol = Symbol(0);
     /// The number itself.
     pub(crate) const fn number(self) -> u32 {
@@ -42,7 +42,7 @@ pub(crate) struct InternerSize {
     pub(crate) bytes: usize,
 }
 
-/// Gives values their numbers.
+/// A table that assigns a [`Symbol`] to each distinct value.
 #[derive(Clone, Debug)]
 pub struct Interner {
     entries: Vec<Interned>,
@@ -83,7 +83,7 @@ impl Default for Interner {
 }
 
 impl Interner {
-    /// The number of `value`, a new one if it has none yet.
+    /// Interns a value, and returns its symbol.
     pub fn name(&mut self, value: &Value) -> Symbol {
         if let Value::List(values) = value {
             return values.iter().fold(Symbol::EMPTY, |front, last| {
@@ -164,7 +164,7 @@ impl Interner {
             + self.heap
     }
 
-    /// What `symbol` stands for.
+    /// Returns the value that `symbol` stands for.
     pub fn value(&self, symbol: Symbol) -> Value {
         match &self.entries[symbol.0 as usize] {
             Interned::Plain(value) => value.clone(),
@@ -207,7 +207,8 @@ impl Interner {
         all.filter_map(|symbol| Some((self.text(symbol)?, symbol)))
     }
 
-    /// `state` with `last` added at its end; nothing if it has no end.
+    /// Appends `last` to the list or string `state`; null counts as empty. Returns `None` if
+    /// `state` is neither, or is a string and `last` is not.
     pub fn append(&mut self, state: Symbol, last: Symbol) -> Option<Symbol> {
         match (state, self.text(last)) {
             (Symbol::NULL, Some(_)) => return Some(last),

@@ -1,16 +1,16 @@
-//! Ends what is judged before its limits are met.
+//! Cancels running checks before they reach their limits, for example on Ctrl-C.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
 static REQUESTED: AtomicBool = AtomicBool::new(false);
 
-/// Lets every search of this process end soon, as if its time were over. What was
-/// decided stays; the rest is unknown. There is no way back.
+/// Makes every search in this process end soon, as if its time were up. Verdicts that were reached
+/// stay, and the rest are unknown. The request cannot be withdrawn.
 pub fn request() {
     REQUESTED.store(true, Ordering::Relaxed);
 }
 
-/// Whether [`request`] was called.
+/// Returns true if [`request`] was called.
 pub fn is_requested() -> bool {
     REQUESTED.load(Ordering::Relaxed)
 }

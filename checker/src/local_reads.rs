@@ -1,28 +1,24 @@
-//! Reads of what one node has, with the position that they reflect.
+//! Reads from a single replica that report the log position they reflect.
 //!
-//! Some systems answer reads from any replica and say how old the answer may
-//! be, as ZooKeeper does by zxids. Nothing is linearizable then, but much is
-//! promised (ZooKeeper programmer's guide, "Consistency Guarantees"):
+//! Some systems answer reads from any replica and say how old the answer may be, as ZooKeeper does
+//! with zxids. Such reads are not linearizable, but they have these guarantees (ZooKeeper
+//! programmer's guide, "Consistency Guarantees"):
 //!
-//! - **Local Reads**: a read returns what all writes up to its position made.
-//! - **Session Order**: the positions that one client is told never fall.
-//! - **Write Order**: a write that completed before another began stands
-//!   before it, and no two stand at one position.
+//! - **Local Reads**: a read returns the result of all writes up to its position.
+//! - **Session Order**: the positions that one client receives never decrease.
+//! - **Write Order**: positions of writes are distinct, and agree with real time.
 //!
 //! # The histories
 //!
-//! `set` writes a value that nothing else writes to its key; completed, its
-//! value is `[value, position]`. `get` reads; completed, its value is
-//! `[value, position]` too, the value null where the key held nothing. Keys
-//! hold nothing at first; positions are whole numbers, and those of writes are
-//! above 0.
+//! `set` writes a value that no other operation writes to its key. `get` reads. Both complete with
+//! `[value, position]`; the value is null if the key was empty. All keys are empty at first.
+//! Positions are integers, and those of writes are above 0.
 //!
-//! Keys are judged one by one: that no open `set` of one key stands where one
-//! of another does is not asked, nor that a position which was told of a read
-//! comes before every `set` of another key that began later.
+//! Keys are checked one by one. So an open `set` may share its position with a `set` of another
+//! key, and the position of a read is not compared with later `set`s of other keys.
 //!
-//! Where a `set` stands that may or may not have taken effect is not known. The
-//! `get`s that saw it say where it can stand, and must leave a place.
+//! The position of a `set` of unknown outcome is not known. The `get`s that saw it bound that
+//! position, and must leave room for it.
 
 use rustc_hash::{FxHashMap, FxHashSet};
 use tribunal_histories::{History, HistoryError, Operation, Outcome, Value};
@@ -36,29 +32,29 @@ pub const SET: &str = "set";
 /// The operation that reads.
 pub const GET: &str = "get";
 
-/// What was judged, and how.
+/// The result of a check of local reads.
 #[derive(Clone, Debug)]
 pub struct Report {
-    /// Valid or invalid: the check is linear, and never gives up.
+    /// The verdict. The check needs no search, so it is never unknown.
     pub verdict: Verdict<Witness>,
-    /// Operations of clients.
+    /// The number of client operations.
     pub operations: usize,
-    /// How many of them took effect for certain.
+    /// The number of operations that certainly took effect.
     pub completed_ok: usize,
-    /// Reads that completed.
+    /// The number of completed reads.
     pub reads: usize,
-    /// Reads that missed the next write, which had completed when they began.
+    /// The number of stale reads: those that missed the next write, which had completed when they
+    /// began.
     pub stale: usize,
-    /// Keys.
+    /// The number of keys.
     pub keys: usize,
 }
 
-/// Judges a history.
+/// Checks the three guarantees of this module.
 ///
 /// # Errors
 ///
-/// If an operation is none of those described, or its value is not as
-/// described.
+/// If an operation or its value is not as the module describes.
 pub fn check(history: &History) -> Result<Report, HistoryError> {
     let operations = history.operations()?;
     let mut ops = Vec::new();

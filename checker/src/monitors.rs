@@ -1,9 +1,8 @@
-//! Containers, counters and logs whose histories are decided by sorting.
+//! Linearizability monitors: containers, counters and logs whose histories are decided by sorting.
 //!
-//! Whether a history has an order is a search in general. For some objects,
-//! used in some ways, it is not: if no value is put into a queue twice, a
-//! dequeue names its enqueue, and what is left to decide is which value came
-//! first.
+//! In general, linearizability needs a search. For some objects and workloads it does not. For
+//! example, if no value is enqueued twice, each dequeue identifies its enqueue, and only the order
+//! of the values remains open.
 //!
 //! | module | object | qualifies if | time |
 //! |---|---|---|---|
@@ -12,13 +11,12 @@
 //! | [`priority_queue`] | priority queue | few values are equal | O(n log n) |
 //! | [`set`] | set | every add and remove says whether it did something | O(n log n) |
 //! | [`growing_set`] | set that is read whole | nothing is removed | O(n log n) and what is read |
-//! | [`bounds`] | counter of any kind | what is told is out of bounds; it only refutes | O(n log n) |
+//! | [`bounds`] | counter of any kind | a returned value is out of bounds; it only refutes | O(n log n) |
 //! | [`counter`] | counter that goes one way | all steps are equal | O(n log n) |
 //! | [`log`] | append-only list that is read whole | always | O(n log n) and what is read |
 //!
-//! They know no format of histories: only what was done and when. A history
-//! that has an order is answered with one, so that nobody must believe the
-//! reasoning behind it: it can be replayed.
+//! Monitors know no history format, only operations and their intervals. For a linearizable history
+//! they return the order, so that the caller can replay it instead of trusting them.
 
 pub mod bounds;
 pub mod counter;
@@ -41,35 +39,34 @@ pub(crate) use container::ItemOp;
 
 use crate::linearizability::limiter::Limiter;
 
-/// An operation and when it ran.
+/// An operation with the interval in which it ran.
 ///
-/// Places are counted along one order of all invocations and completions. Two
-/// ends at the same place overlap: either may have come first.
+/// Times are positions in one order of all invocations and completions. Two ends at the same
+/// position overlap: either may have come first.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Interval<O> {
-    /// What was done, and what it returned.
+    /// The operation, with its result.
     pub operation: O,
-    /// The place of the invocation.
+    /// The position of the invocation.
     pub invoked: u32,
-    /// The place of the completion. Without one the outcome is unknown: the
-    /// operation took effect at any time after the invocation, or never, and
-    /// what it is said to have returned is not looked at. What failed for
-    /// certain does not belong in a history.
+    /// The position of the completion; `None` if the outcome is unknown. Such an operation takes
+    /// effect at any time after its invocation, or never, and its result is ignored. Leave out
+    /// operations that certainly failed.
     pub completed: Option<u32>,
 }
 
-/// What a monitor says of a history that qualifies.
+/// The verdict of a monitor on a history that qualifies.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Decision {
-    /// The history has no order.
+    /// The history is not linearizable.
     Refuted {
-        /// The operations to look at, as indexes, in ascending order. Of a
-        /// queue, a stack, a priority queue or a set (one that is not read
-        /// whole) these have no order even if nothing else had happened.
+        /// The indices of the operations to blame, in ascending order. For a queue, a stack, a
+        /// priority queue or a set that is not read whole, these are not linearizable even by
+        /// themselves.
         blame: Vec<u32>,
     },
-    /// The operations in an order, as indexes. Every completed operation is in
-    /// it; of those of unknown outcome the ones that had to take effect.
+    /// A linearization, as indices of operations. It has all completed operations, and those of
+    /// unknown outcome that must have taken effect.
     Order(Vec<u32>),
 }
 

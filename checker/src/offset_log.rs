@@ -123,11 +123,11 @@ struct LogChecker<'a> {
     violation: Option<(String, LogViolation<'a>)>,
 }
 
-/// Judges a history.
+/// Checks that no message is lost, duplicated, moved or read out of order.
 ///
 /// # Errors
 ///
-/// If an operation is none of those described.
+/// If an operation is not one that the module describes.
 pub fn check(history: &History) -> Result<ValueReport, HistoryError> {
     let operations = history.operations()?;
     let (report, has_offsets) = check_logs(history, &operations, false)?;

@@ -1,11 +1,10 @@
 //! Linearizability of a handful of operations, in well under a microsecond.
 //!
-//! A model checker asks this at every state it visits, of histories that a
-//! bounded cluster can make: a dozen operations at most. Nothing is allocated
-//! unless an order had to be given up.
+//! A model checker calls this in every state that it visits. A bounded cluster produces a dozen
+//! operations at most. The check allocates only if it has to backtrack.
 //!
-//! Exponential in the number of operations that overlap; the histories that
-//! campaigns record belong to [`crate::linearizability`].
+//! Its time is exponential in the number of concurrent operations. For recorded histories, use
+//! [`crate::linearizability`].
 
 use rustc_hash::FxHashSet;
 
@@ -15,9 +14,8 @@ use crate::specification::{Specification, TimedCallOf};
 /// Up to so many operations are small.
 pub(crate) const OPERATIONS_MAX: usize = 64;
 
-/// Whether the operations, all on one object, can be put in an order that
-/// `spec` allows and in which none stands before another that had
-/// completed when it was invoked.
+/// Returns true if the operations on one object are linearizable: they have an order that `spec`
+/// allows, and in which none comes before another that had completed when it was invoked.
 ///
 /// Takes any number of operations, but is made for a few.
 pub fn is_linearizable_small<S: Specification>(spec: &S, operations: &[TimedCallOf<S>]) -> bool {

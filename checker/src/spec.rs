@@ -1,4 +1,5 @@
-//! The specifications by name, as the command line and headers take them.
+//! The sequential specifications by name, as the command line and the headers of histories use
+//! them.
 
 use std::str::FromStr;
 
@@ -42,7 +43,7 @@ named_enum! {
             "a semaphore: acquire and release; --initial is the number of permits";
         ReadersWriterLock: "readers-writer-lock",
             "a lock for several readers or one writer: read-acquire, read-release, write-acquire and write-release";
-        /// One that a program added ([`Spec::own`]).
+        /// A user-defined specification ([`Spec::own`]).
         Own(CustomSpec);
     }
 }
@@ -77,11 +78,11 @@ macro_rules! by_type {
 pub(crate) use by_type;
 
 impl Spec {
-    /// All that are here.
+    /// All built-in specifications.
     pub const ALL: [Spec; 21] = Spec::VARIANTS;
 
-    /// A specification of one's own, for histories with these operations. It stays
-    /// until the program ends.
+    /// Creates a user-defined specification, for histories with these operations. It lives until
+    /// the program ends.
     pub fn own<S: Recorded>(
         name: &'static str,
         about: &'static str,
@@ -106,7 +107,7 @@ impl Spec {
         }
     }
 
-    /// The operations that it allows.
+    /// The names of the operations that the specification allows.
     pub fn functions(self) -> &'static [&'static str] {
         match self {
             Spec::Register => objects::REGISTER,
@@ -117,8 +118,8 @@ impl Spec {
         }
     }
 
-    /// Whether it has an operation of this name. What a counter has as well shows no register
-    /// that is changed in one step.
+    /// Returns true if an operation of this name suggests this specification. For `rmw-register`,
+    /// the updates that a counter also has do not count.
     pub fn allows(self, f: &str) -> bool {
         let is_shared = || f != "read" && Spec::Counter.allows(f);
         self.function(f).is_some() && !(self == Spec::RmwRegister && is_shared())
@@ -137,8 +138,8 @@ impl Spec {
         )
     }
 
-    /// Whether `nil` can say that a value which is null is not known; of all
-    /// others null says that there was nothing, or that something was done.
+    /// Returns true if `nil` can declare that null stands for an unknown value. For all other
+    /// specifications, null means an empty result or plain success.
     pub const fn has_unknown_values(self) -> bool {
         self.is_register()
             || matches!(
@@ -147,7 +148,7 @@ impl Spec {
             )
     }
 
-    /// Whether it matters who does an operation: of a lock, who holds it.
+    /// Returns true if the process of an operation matters, as for a lock with an owner.
     pub const fn has_holders(self) -> bool {
         matches!(
             self,
@@ -155,8 +156,8 @@ impl Spec {
         )
     }
 
-    /// Whether an operation can find its condition not to hold, as a cas does,
-    /// so that one which failed may be said to have seen that.
+    /// Returns true if operations can have a condition, as a cas does. A failed operation may then
+    /// count as an observation that its condition did not hold.
     pub const fn has_conditions(self) -> bool {
         match self {
             Spec::CasRegister | Spec::Kv | Spec::VersionedRegister | Spec::RmwRegister => true,

@@ -1,13 +1,13 @@
-//! Sequential specifications: what one object does when it is used by one
-//! client at a time.
+//! Sequential specifications: the behaviour of one object that executes one operation at a time.
+//! Linearizability is defined relative to such a specification.
 //!
-//! | module | holds |
+//! | module | content |
 //! |---|---|
 //! | [`register`] | read, write, cas; over values of any type |
 //! | [`kv`] | one key of a store: the register, and delete and append |
 //! | [`key_value`] | the same over values as they are recorded |
 //! | [`versioned_register`] | a register that counts its writes, as etcd does |
-//! | [`rmw_register`] | a register that is also changed in one step |
+//! | [`rmw_register`] | a register with read-modify-write operations |
 //! | [`multi_register`] | several registers, read and written by transactions |
 //! | [`log`] | a list that only grows |
 //! | [`set`], [`multiset`] | elements without an order; `elements` has what they share |
@@ -20,19 +20,18 @@
 //! | [`lease`] | a lock that may be lost at any time |
 //! | [`semaphore`] | a number of permits |
 //! | [`readers_writer_lock`] | a lock for several readers or one writer |
-//! | [`recorded`] | what the operations of a history are to a specification |
-//! | `parse` | what their values say, where several agree on it |
+//! | [`recorded`] | the translation of recorded operations into calls |
+//! | `parse` | the parsers of values that several specifications share |
 //!
-//! Each says in a table which operations it has, what they ask and answer.
-//! `laws` holds what tests ask of all of them.
+//! Each module has a table of its operations, with their arguments and answers. `laws` has the
+//! tests that all of them must pass.
 //!
-//! A specification says what is right and nothing about how to search. What a
-//! search may use to be quick is the [`Effect`] of a call, and only that: a
-//! specification that always answers [`Effect::Other`] is judged alike, more
-//! slowly.
+//! A specification defines what is correct, and says nothing about how to search. The only hint for
+//! a search is the [`Effect`] of a call. A specification that always answers [`Effect::Other`] gets
+//! the same verdicts, more slowly.
 //!
-//! Deliberately apart from the object that the machines replicate: a mistake
-//! the two shared would be invisible.
+//! These specifications deliberately share no code with the object that the protocols replicate: a
+//! mistake in shared code would be invisible.
 
 pub mod counter;
 pub mod deque;
@@ -87,27 +86,25 @@ pub use set::Set;
 pub use stack::Stack;
 pub use versioned_register::VersionedRegister;
 
-/// What one object does when it is used by one client at a time.
+/// The sequential specification of an object: a deterministic state machine.
 ///
-/// A call of which the answer is not known is carried out as the same call with
-/// any answer that is possible: where `step` allows an answer, it leaves the same
-/// state without it.
+/// A call with an unknown answer must have the same effect as that call with any possible answer:
+/// if `step` allows an answer, it returns the same state without it.
 pub trait Specification: Clone + Debug + Send + Sync + 'static {
-    /// What the object holds.
+    /// The state of the object.
     type State: Clone + Eq + Hash + Debug + Send + Sync + 'static;
-    /// What it is asked.
+    /// An invocation: an operation with its arguments.
     type Call: Clone + Eq + Hash + Debug + Send + Sync + 'static;
-    /// What it answers.
+    /// The answer to a call.
     type Return: Clone + Eq + Hash + Debug + Send + Sync + 'static;
 
-    /// What it holds at first.
+    /// Returns the initial state.
     fn initial(&self) -> Self::State;
 
-    /// What it holds after `call` was carried out in `state`, or nothing if
-    /// the call cannot have `returned` that there. A return that is not known
-    /// (`None`) forbids nothing; the call is then carried out all the same.
+    /// Returns the state after `call`, or `None` if the call cannot have `returned` this answer in
+    /// `state`. An unknown answer (`None`) forbids nothing, and the call still takes effect.
     ///
-    /// Write either this or `advance`: each calls the other.
+    /// Implement either this method or `advance`: by default, each calls the other.
     fn step(
         &self,
         state: &Self::State,
@@ -117,8 +114,7 @@ pub trait Specification: Clone + Debug + Send + Sync + 'static {
         self.advance(state.clone(), call, returned)
     }
 
-    /// What `step` says, of a state that is not needed any more: a large one may be
-    /// changed where it is.
+    /// Like `step`, but consumes the state, so that a large one can be changed in place.
     fn advance(
         &self,
         state: Self::State,
@@ -128,9 +124,8 @@ pub trait Specification: Clone + Debug + Send + Sync + 'static {
         self.step(&state, call, returned)
     }
 
-    /// What `advance` leaves after these calls, one after the other, if they are
-    /// possible. Where states are large, what is changed often may be held in another
-    /// way in between.
+    /// Applies `advance` to these calls in order. Returns `None` if one of them is impossible. An
+    /// implementation may keep a large state in a faster form between the calls.
     fn carry_out<'a>(
         &self,
         state: Self::State,
@@ -143,41 +138,41 @@ pub trait Specification: Clone + Debug + Send + Sync + 'static {
         Some(held)
     }
 
-    /// What `step` does with `call`, for all states at once.
+    /// Summarizes what `step` does with `call` in all states, as a hint for the search.
     fn effect(&self, call: &Self::Call, returned: Option<&Self::Return>) -> Effect<Self::State> {
         let _ = (call, returned);
         Effect::Other
     }
 
-    /// How many bytes `state` holds on the heap, about. A search counts them, so
-    /// that it ends when it holds more than it may.
+    /// Returns the approximate heap size of `state` in bytes, which counts towards the memory limit
+    /// of a search.
     fn heap(&self, state: &Self::State) -> usize {
         let _ = state;
         0
     }
 }
 
-/// What a call does to an object, for all states at once.
+/// The effect of a call in all states: a hint that speeds up the search.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Effect<T> {
-    /// Changes no state; is possible in this one only, or, if none is given,
-    /// in some.
+    /// A read: changes no state, and is possible only in this one. With `None`, it is possible in
+    /// some states.
     Observe(Option<T>),
-    /// Changes no state; is possible in every one but this.
+    /// Changes no state, and is possible in every state except this one, like a failed cas.
     Avoid(T),
-    /// Is possible in every state, and leaves this one.
+    /// A blind write: is possible in every state, and leads to this one.
     Replace(T),
-    /// Is possible in `from`, and leaves `to`. In any other state it is not
-    /// possible or, where the return is not known, changes nothing.
+    /// A conditional write: is possible in `from`, and leads to `to`. In any other state it is
+    /// impossible, or changes nothing if its answer is unknown.
     Change {
-        /// Before.
+        /// The state before the call.
         from: T,
-        /// After.
+        /// The state after the call.
         to: T,
     },
-    /// Is possible in every state.
+    /// A call that is possible in every state.
     Total,
-    /// Anything else.
+    /// Any other effect. This hint is always correct.
     Other,
 }
 
@@ -185,7 +180,7 @@ impl<T> Effect<T> {
     pub(crate) fn change(from: T, to: T) -> Self {
         Effect::Change { from, to }
     }
-    /// The same of other names for the states.
+    /// Converts the states in this effect with `name`.
     pub fn map<U>(self, mut name: impl FnMut(T) -> U) -> Effect<U> {
         match self {
             Effect::Observe(state) => Effect::Observe(state.map(name)),
@@ -197,13 +192,13 @@ impl<T> Effect<T> {
         }
     }
 
-    /// Whether it leaves every state as it is.
+    /// Returns true if the call changes no state.
     pub fn is_read_only(&self) -> bool {
         matches!(self, Effect::Observe(_) | Effect::Avoid(_))
     }
 
-    /// The only state in which it is possible or, where the return is not known,
-    /// changes anything, if there is one.
+    /// The only state in which the call is possible, if there is one. For an unknown answer, the
+    /// only state that the call changes.
     pub fn needs(self) -> Option<T> {
         match self {
             Effect::Observe(state) => state,
@@ -212,7 +207,7 @@ impl<T> Effect<T> {
         }
     }
 
-    /// The only state that it leaves where it changes anything, if there is one.
+    /// The only state that the call can lead to when it changes anything, if there is one.
     pub fn leaves(self) -> Option<T> {
         match self {
             Effect::Replace(to) | Effect::Change { to, .. } => Some(to),
@@ -220,7 +215,7 @@ impl<T> Effect<T> {
         }
     }
 
-    /// Which states it tells from others.
+    /// The states that the call can distinguish.
     pub fn sees(self) -> Visibility<T> {
         match self {
             Effect::Observe(Some(state)) | Effect::Avoid(state) => Visibility::One(state),
@@ -231,34 +226,33 @@ impl<T> Effect<T> {
     }
 }
 
-/// Which states a call tells from others.
+/// The states that a call can distinguish.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Visibility<T> {
-    /// None: all are alike to it.
+    /// The call behaves the same in all states.
     None,
-    /// This one from all others.
+    /// The call distinguishes this state from all others.
     One(T),
-    /// That is not known.
+    /// The call may distinguish any states.
     Any,
 }
 
-/// One operation on one object: what was asked and answered, and when.
+/// One operation on one object: the call, its answer, and their times.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TimedCall<C, R> {
-    /// What was asked.
+    /// The invocation.
     pub call: C,
-    /// When it was asked: a place in the order of all invocations and
-    /// completions. Two ends in one place overlap.
+    /// The time of the invocation: a position in the order of all invocations and completions. Two
+    /// ends at the same position overlap.
     pub invoked: u32,
-    /// When it completed, in the same order, and what was answered. `None`
-    /// while it is open or where the outcome is not known: it may have taken
-    /// effect, may still, and may never. An operation that failed for certain
-    /// is left out of the history altogether.
+    /// The time of the completion, in the same order, and the answer. `None` if the operation is
+    /// open or its outcome is unknown: it may have taken effect, may still do so, or never will.
+    /// Leave out operations that certainly failed.
     pub completed: Option<(u32, R)>,
 }
 
 impl<C, R> TimedCall<C, R> {
-    /// What was answered, if that is known.
+    /// The answer, if it is known.
     pub fn returned(&self) -> Option<&R> {
         self.completed.as_ref().map(|(_, returned)| returned)
     }

@@ -1,24 +1,22 @@
-//! Queues without order: what was put in comes out, once.
+//! Unordered queues: every element is delivered exactly once.
 //!
-//! Many queues promise no order, or keep none under faults; what counts is that
-//! no message is lost and none is delivered twice (Jepsen's `total-queue`).
+//! Many queues promise no order, or keep none under faults. This checker only requires that no
+//! message is lost or delivered twice (Jepsen's `total-queue`).
 //!
 //! | operation | argument | answer |
 //! |---|---|---|
-//! | `enqueue` | an element that nothing else puts in | ignored |
-//! | `dequeue` | null | the element, or null where the queue is empty |
+//! | `enqueue` | an element that no other operation enqueues | ignored |
+//! | `dequeue` | null | the element, or null if the queue is empty |
 //! | `drain` | null | a list of all elements that were left |
 //!
-//! Of each key:
+//! These anomalies are checked for each key:
 //!
-//! - **Unexpected**: an element came out that was never put in, or before it was.
-//! - **Doubled**: an element came out twice.
-//! - **Lost**: an element was acknowledged and never came out, though the queue
-//!   was found empty afterwards.
+//! - **Unexpected**: an element was dequeued that was never enqueued, or before it was.
+//! - **Doubled**: an element was dequeued twice.
+//! - **Lost**: an acknowledged element was never dequeued, although the queue was later empty.
 //!
-//! A `dequeue` of unknown outcome may have taken an element with it. Where there
-//! are as many of them as elements that seem lost, nothing is known; nor is it
-//! where the queue was never found empty.
+//! A `dequeue` of unknown outcome may have removed an element. The verdict is unknown if there are
+//! enough of those to explain the missing elements, or if the queue was never found empty.
 
 use rustc_hash::FxHashMap;
 use tribunal_histories::{History, HistoryError, Operation, Outcome, Value};
@@ -27,26 +25,26 @@ use crate::Verdict;
 pub use crate::verdict::Witness;
 use crate::verdict::{LISTED_MAX, list_values};
 
-/// The operation that puts in.
+/// The operation that adds an element.
 pub const ENQUEUE: &str = "enqueue";
-/// The operation that takes out.
+/// The operation that removes an element.
 pub const DEQUEUE: &str = "dequeue";
 
 /// The operation that takes out all there is.
 const DRAIN: &str = "drain";
 
-/// What was judged, and how.
+/// The result of a check of unordered queues.
 #[derive(Clone, Debug)]
 pub struct Report {
     /// The verdict.
     pub verdict: Verdict<Witness>,
-    /// Operations of clients.
+    /// The number of client operations.
     pub operations: usize,
-    /// How many of them took effect for certain.
+    /// The number of operations that certainly took effect.
     pub completed_ok: usize,
-    /// Elements that came out.
+    /// The number of delivered elements.
     pub delivered: usize,
-    /// Keys.
+    /// The number of queues.
     pub keys: usize,
 }
 
@@ -71,11 +69,11 @@ impl<'a> QueueOps<'a> {
     }
 }
 
-/// Judges a history.
+/// Checks that no element is lost, invented or delivered twice.
 ///
 /// # Errors
 ///
-/// If an operation is none of those described, or an element is put in twice.
+/// If an operation is not one that the module describes, or an element is enqueued twice.
 pub fn check(history: &History) -> Result<Report, HistoryError> {
     let operations = history.operations()?;
     let mut queues: FxHashMap<&Value, QueueOps<'_>> = FxHashMap::default();

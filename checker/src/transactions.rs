@@ -1,50 +1,52 @@
-//! Transactions: whether what they read can be explained by an order of them.
+//! Transaction isolation: serializability, snapshot isolation and weaker levels.
 //!
-//! | module | holds |
+//! Like Elle, this checker infers the dependencies between transactions from their reads, and looks
+//! for the anomalies that a level forbids (Adya 1999).
+//!
+//! | module | content |
 //! |---|---|
-//! | [`level`] | levels of isolation, and which follow from which |
-//! | `versions` | the versions of each key, and who wrote and read which |
-//! | `graph` | which transaction must stand before which |
-//! | `cycles`, `nonadjacent` | the plainest cycle among them |
-//! | `visible`, `lost_update` | what must be seen once something else was |
+//! | [`level`] | the isolation levels, and their implications |
+//! | `versions` | the versions of each key, with their writers and readers |
+//! | `graph` | the dependency graph |
+//! | `cycles`, `nonadjacent` | the simplest cycle in that graph |
+//! | `visible`, `lost_update` | the rules of visibility, and lost updates |
 //! | `explain` | a cycle in words |
-//! | `order` | an order where that of versions is not known |
+//! | `order` | the search for an order if the version order is unknown |
 //! | `brute_force` | the same for a few transactions, at any level |
-//! | `analysis` | one level after the other |
-//! | `certificate` | an order that shows a level, and who carries it out |
-//! | [`anomaly`] | what can be wrong, by name |
-//! | [`bank`] | transfers between accounts, of which the total never changes |
+//! | `analysis` | the checks of one level after another |
+//! | `certificate` | an order that proves a level, and its independent replay |
+//! | [`anomaly`] | the anomalies, by name |
+//! | [`bank`] | transfers between accounts with a constant total |
 //!
 //! # The histories
 //!
-//! They are described in [`tribunal_histories::transactions`]. No value is appended twice
-//! to a list, so that a read tells who wrote what it saw; a register may be
-//! written the same twice. Keys hold the header's `initial` value at first; lists
-//! are empty.
+//! [`tribunal_histories::transactions`] describes them. No value is appended to a list twice, so a
+//! read identifies the writers of what it saw. A register may be written with the same value twice.
+//! Registers begin with the header's `initial` value, and lists are empty.
 //!
-//! A transaction that ended as `info` counts if somebody read what it wrote,
-//! and is left out otherwise: then an order with it is an order without it.
+//! A transaction that ended as `info` counts as committed if another one read its writes. Otherwise
+//! it is left out, because any order with it is also valid without it.
 //!
-//! # What is found
+//! # Completeness
 //!
-//! Of lists, everything at every level: a history is judged valid exactly if there is an order
-//! of its versions in which nothing happens that the level forbids. Versions
-//! that nobody read can always be put last.
+//! For lists, the check is complete at every level: a history is valid exactly if it has a version
+//! order without an anomaly that the level forbids. Versions that nobody read can always come last.
 //!
-//! Under snapshot isolation two transactions that write the
-//! same key must not overlap, whether somebody reads that or not. Where several appended
-//! to a list what nobody read, their order is as open as that of registers.
+//! Under snapshot isolation, two transactions that write the same key must not overlap, even if
+//! nobody reads it. So if several appends to a list were never read, their order is as open as that
+//! of a register's writes.
 //!
-//! Of registers, [`check`] finds all that can be said without guessing: which of
-//! two versions came first is known only from who read the one and wrote the
-//! other. A valid verdict says that no anomaly shows, and an invalid one is
-//! certain; the report says of how many keys the order is not known
-//! ([`Report::unordered_keys`]). [`decide`] looks for an order then, within limits. Up to
-//! causality none is needed; of parallel snapshot isolation, update serializability and cursor
-//! stability only is looked for what snapshot isolation or serializability ask as well.
+//! For registers, the order of two versions is known only if a transaction read one and wrote the
+//! other. [`check`] reports what follows without a search: an invalid verdict is certain, and a
+//! valid one means that no anomaly is visible. [`Report::unordered_keys`] counts the keys whose
+//! version order is unknown. [`decide`] then searches for an order, within limits.
 //!
-//! But for that, linear in the history apart from sorting, and from the search of a
-//! witness, which is bounded (`cycles` says how).
+//! Levels up to causal consistency need no search. For parallel snapshot isolation, update
+//! serializability and cursor stability, the search only looks for an order that also satisfies
+//! snapshot isolation or serializability.
+//!
+//! Without that search, the time is linear in the history, apart from sorting and from the bounded
+//! search for a witness (see `cycles`).
 
 mod analysis;
 pub mod anomaly;
@@ -94,63 +96,63 @@ fn commit_event(txn: &Txn) -> Option<u64> {
         .filter(|_| txn.fate == TxnOutcome::Committed)
 }
 
-/// How to judge a history.
+/// The options of an isolation check.
 #[derive(Clone, Copy, Debug)]
 pub struct Options {
-    /// What is asked of it.
+    /// The isolation level to check.
     pub level: Level,
-    /// What a read of nothing means, if not what the header says.
+    /// The meaning of a read of nil; `None` to take it from the header.
     pub nil: Option<Nil>,
 }
 
 impl Options {
-    /// A level, with everything else as usual.
+    /// Creates the default options for a level.
     pub const fn new(level: Level) -> Self {
         Options { level, nil: None }
     }
 }
 
-/// What was judged, and how.
+/// The result of an isolation check.
 #[derive(Clone, Debug)]
 pub struct Report {
-    /// Valid or invalid, unless a search was ended by a limit.
+    /// The verdict: valid or invalid, unless a search could not decide.
     pub verdict: Verdict<Witness>,
-    /// Everything that is wrong, the plainest first, also what the level allows. Of cycles the
-    /// plainest kind is named alone.
+    /// All anomalies that were found, the simplest first, including those that the level allows.
+    /// Only the simplest kind of cycle is listed.
     pub anomalies: Vec<Anomaly>,
-    /// Transactions.
+    /// The number of transactions.
     pub operations: usize,
-    /// How many of them took effect for certain.
+    /// The number of transactions that certainly committed.
     pub completed_ok: usize,
-    /// Micro-operations that read, and are known to have seen something.
+    /// The number of micro-operations that read, and whose result is known.
     pub reads: usize,
-    /// Keys.
+    /// The number of keys.
     pub keys: usize,
-    /// How many of them have versions without a known order that matters, so that
-    /// what depends on it was not judged.
+    /// The number of keys whose version order matters but is unknown. Anomalies that depend on that
+    /// order were not checked.
     pub unordered_keys: usize,
 }
 
-/// Transactions that cannot all be right.
+/// The evidence of an anomaly: transactions that contradict each other.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Witness {
-    /// What is wrong.
+    /// The anomaly.
     pub anomaly: Anomaly,
-    /// Why, in sentences that call the transactions T1, T2 and so on. Of a
-    /// cycle, why each stands before the next, and the last before the first.
+    /// The explanation, in sentences that call the transactions T1, T2 and so on. For a cycle, the
+    /// reason why each precedes the next, and the last precedes the first.
     pub why: Vec<String>,
-    /// The transactions T1, T2, …, by the indices of the events that began
-    /// them.
+    /// The transactions T1, T2, …, as the indices of their invocations.
     pub operations: Vec<u64>,
-    /// The same transactions, with what each did.
+    /// The same transactions, with their micro-operations.
     pub transactions: Vec<WitnessTxn>,
-    /// Of a cycle, its edges from T1 on, each explained by the sentence at its place in `why`.
+    /// The edges of the cycle from T1 on, if there is one. The sentence at the same position in
+    /// `why` explains each.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub links: Vec<Link>,
 }
 
 impl Witness {
-    /// Whether it is a write skew: two transactions that each missed what the other wrote.
+    /// Returns true for a write skew: two transactions that each missed the other's write.
     pub fn is_write_skew(&self) -> bool {
         let (kind, realtime) = (CycleKind::G2Item, false);
         self.anomaly == Anomaly::Cycle { kind, realtime } && self.operations.len() == 2
@@ -164,25 +166,23 @@ impl fmt::Display for Witness {
     }
 }
 
-/// Judges a history of transactions as far as that takes no search: what depends on
-/// the order of versions that nobody can tell is left open.
+/// Checks an isolation level without a search. Anomalies that depend on an unknown version order
+/// are not found.
 ///
 /// # Errors
 ///
-/// If an operation is no transaction as described, or appends a value that is
-/// not new to its key.
+/// If an operation is not a transaction, or appends a value to the same key a second time.
 pub fn check(history: &History, options: &Options) -> Result<Report, HistoryError> {
     let all = Transactions::of(history)?;
     let case = Analysis::of(&all, options.nil).map_err(|repeated| repeated.into_error(history))?;
     Ok(case.check_level(options.level, None))
 }
 
-/// Judges a history of transactions, and looks for an order where that of versions
-/// is not known, within limits.
+/// Checks an isolation level. If the version order is unknown, searches for one within limits.
 ///
 /// # Errors
 ///
-/// As [`check`] has them.
+/// The same as for [`check`].
 pub fn decide(
     history: &History,
     options: &Options,

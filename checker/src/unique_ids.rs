@@ -16,7 +16,7 @@ use crate::verdict::{ValueReport, Witness};
 /// The operation that returns a new id.
 pub const GENERATE: &str = "generate";
 
-/// Judges a history.
+/// Checks that no generator returned an id twice.
 ///
 /// # Errors
 ///

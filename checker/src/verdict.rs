@@ -1,4 +1,4 @@
-//! What a checker concludes.
+//! Verdicts, and the witnesses and reports that several checkers share.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -8,14 +8,14 @@ use tribunal_histories::{Operation, Outcome, Value, escape};
 
 use crate::linearizability::budget::Budget;
 
-/// What a checker concluded.
+/// The verdict of a checker on a history, with a witness of type `W` if it is invalid.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verdict<W> {
-    /// Every property the checker tests holds of this history.
+    /// The history has every property that the checker tests.
     Valid,
-    /// The checker stopped before it knew.
+    /// The checker could not decide.
     Unknown(Limit),
-    /// The history breaks a property, and here is the proof.
+    /// The history violates a property, as this witness proves.
     Invalid(W),
 }
 
@@ -30,26 +30,25 @@ impl<W> Verdict<W> {
     }
 }
 
-/// What was concluded in the end, of one history or of many.
+/// A verdict without its evidence, for one history or for many.
 ///
-/// Ordered so that the greater outweighs: one invalid run among many unknown
-/// ones is a finding.
+/// The greater verdict outranks the lesser: one invalid run among many unknown ones is a finding.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
 #[serde(rename_all = "lowercase")]
 pub enum Conclusion {
-    /// Nothing was broken; also said by commands that judge nothing.
+    /// No property was violated. Commands that check nothing also report this.
     Valid,
-    /// A limit was met before the truth was known.
+    /// The check could not decide, for example because it reached a limit.
     #[default]
     Unknown,
-    /// Something was broken, with a witness.
+    /// A property was violated.
     Invalid,
 }
 
 impl Conclusion {
-    /// The word for it.
+    /// The verdict as a word: `valid`, `unknown` or `invalid`.
     pub fn word(self) -> &'static str {
         match self {
             Conclusion::Valid => "valid",
@@ -74,7 +73,7 @@ pub(crate) fn parse_name<T: Copy + fmt::Display>(all: &[T], name: &str) -> Resul
     })
 }
 
-/// A value in few characters.
+/// Formats a value in a few characters, with `nil` for null.
 pub fn brief(value: &Value) -> String {
     let text = match value {
         Value::Null => "nil".to_owned(),
@@ -87,16 +86,16 @@ pub fn brief(value: &Value) -> String {
     }
 }
 
-/// Operations that cannot all be right.
+/// The evidence of a violation: operations that contradict each other.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Witness {
     /// The broken property, such as `lost`.
     pub property: &'static str,
-    /// Of which object, where that matters and it has a name.
+    /// The key of the object; null if it has none, or if it does not matter.
     pub key: Value,
-    /// What contradicts it, in a sentence.
+    /// The violation in one sentence.
     pub why: String,
-    /// The operations, by the indices of the events that began them.
+    /// The operations, as the indices of their invocations.
     pub operations: Vec<u64>,
 }
 
@@ -117,18 +116,18 @@ impl Witness {
     }
 }
 
-/// What a checker says that holds operations against each other.
+/// The result of a checker that compares returned values: ids, echoes or the messages of logs.
 #[derive(Clone, Debug)]
 pub struct ValueReport {
     /// The verdict.
     pub verdict: Verdict<Witness>,
-    /// Operations of clients.
+    /// The number of client operations.
     pub operations: usize,
-    /// How many of them took effect for certain.
+    /// The number of operations that certainly took effect.
     pub completed_ok: usize,
-    /// Keys.
+    /// The number of keys.
     pub keys: usize,
-    /// Different ids or messages that clients got.
+    /// The number of distinct ids or messages that clients received, or of echoes.
     pub values: usize,
 }
 
@@ -178,24 +177,23 @@ pub(crate) fn list_values<'a>(values: impl ExactSizeIterator<Item = &'a Value>) 
     named.join(", ") + &more
 }
 
-/// What a checker may run out of.
+/// A resource that a checker can run out of.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Resource {
-    /// Time to search.
+    /// The time for a search.
     Time,
-    /// Memory to search in.
+    /// The memory for a search.
     Memory,
 }
 
-/// Which limit stopped a checker, and what it had established by then.
+/// The reason for an unknown verdict, and the progress until then.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Limit {
-    /// Why nothing is known: what ran out, with the amount, or what is missing.
+    /// The reason in words: the limit that was reached, or the information that is missing.
     pub reason: String,
-    /// What ran out, if that is known.
+    /// The resource that ran out, if that is known.
     pub resource: Option<Resource>,
-    /// How many operations, counted by completion, the largest prefix held
-    /// that was checked and found valid.
+    /// The number of completed operations in the longest prefix that was found valid.
     pub checked: usize,
 }
 

@@ -4,7 +4,7 @@ use crate::named_enum::named_enum;
 use crate::verdict::parse_name;
 
 named_enum! {
-    /// The properties of a history, other than linearizability.
+    /// A consistency model of registers, other than linearizability.
     pub enum Property {
         Sequential: "sequential",
             "registers: all operations have one order that respects every session, but not real time";
@@ -86,7 +86,7 @@ impl Property {
         }
     }
 
-    /// Whether the property depends on sessions, and not only on times.
+    /// Returns true if the property depends on sessions, and not only on times.
     pub const fn is_of_sessions(self) -> bool {
         !matches!(
             self,
@@ -102,7 +102,7 @@ impl Property {
         )
     }
 
-    /// Whether a check can reach a limit.
+    /// Returns true if a check of the property can reach a limit.
     pub const fn is_limited(self) -> bool {
         !matches!(self, Property::Regular | Property::Safe)
     }

@@ -11,7 +11,8 @@ use super::reads_from::ReadsFrom;
 use super::sessions::Pattern;
 use super::{Property, Staleness};
 
-/// Operations that contradict each other.
+/// The evidence that a history violates a consistency property: operations that contradict each
+/// other.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Witness {
     /// The broken property.
@@ -33,9 +34,9 @@ pub struct Witness {
 /// An operation in the evidence.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct InvolvedOp {
-    /// The session.
+    /// The process, which is also the session.
     pub process: u64,
-    /// The function.
+    /// The name of the operation.
     pub f: String,
     /// The key; `None` if the history has only one object.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -47,7 +48,7 @@ pub struct InvolvedOp {
     /// The index of the event that ended it, if there is one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub completed: Option<u64>,
-    /// How it ended.
+    /// The type of the completion: `ok`, `fail` or `info`.
     #[serde(rename = "type")]
     pub ending: &'static str,
 }

@@ -22,7 +22,7 @@ pub enum Operation<L> {
     Add {
         /// The element.
         element: u32,
-        /// Whether the element was new, if the operation reported it.
+        /// True if the element was new; `None` if the operation did not report it.
         added: Option<bool>,
     },
     /// Asks whether an element is present.

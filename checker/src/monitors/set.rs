@@ -28,14 +28,14 @@ pub enum Operation {
     Add {
         /// The element.
         element: u32,
-        /// Whether the element was new, if the operation reported it.
+        /// True if the element was new; `None` if the operation did not report it.
         added: Option<bool>,
     },
     /// Removes the element.
     Remove {
         /// The element.
         element: u32,
-        /// Whether the element was present, if the operation reported it.
+        /// True if the element was present; `None` if the operation did not report it.
         removed: Option<bool>,
     },
     /// Asks whether an element is present.

@@ -20,7 +20,7 @@ use tribunal_histories::{Value, objects};
 use super::parse::{Parsed, expect_done, int_value, integer, unknown_op};
 use super::{Effect, RawCall, Recorded, Specification};
 
-/// A counter; see the module.
+/// The specification of a counter; the [module](self) lists its operations.
 #[derive(Clone, Debug)]
 pub struct Counter {
     initial: i128,
@@ -43,7 +43,7 @@ pub enum CounterCall {
 /// The value that an add returns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum AddResult {
-    /// None.
+    /// No value.
     Nothing,
     /// The new value.
     After,

@@ -13,7 +13,7 @@ use tribunal_histories::objects;
 
 use super::sequence::{End, Sequence, SequenceKind, SequenceOp};
 
-/// A deque; see the module.
+/// The specification of a deque; the [module](self) lists its operations.
 pub type Deque = Sequence<DequeWords>;
 
 /// The names of a deque's operations.

@@ -22,7 +22,7 @@ use tribunal_histories::{Value, objects};
 use super::parse::{Parsed, done_or_refused, int_value, integer, natural, unknown_op};
 use super::{Effect, RawCall, Recorded, Specification};
 
-/// A lock with tokens; see the module.
+/// The specification of a lock with tokens; the [module](self) lists its operations.
 #[derive(Clone, Copy, Debug)]
 pub struct FencedLock {
     initial: FencedState,

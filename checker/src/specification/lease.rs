@@ -37,7 +37,7 @@ use super::fenced_lock::{show_token_and_holder, token_and_holder};
 use super::parse::{Parsed, done_or_refused, integer, unknown_op};
 use super::{Effect, RawCall, Recorded, Specification};
 
-/// A lease; see the module.
+/// The specification of a lease; the [module](self) lists its operations.
 #[derive(Clone, Copy, Debug)]
 pub struct Lease {
     initial: Term,

@@ -15,7 +15,7 @@ use super::parse::{Parsed, list, natural, non_null, unknown_op};
 use super::{Effect, RawCall, Recorded, Specification};
 use crate::heap_size;
 
-/// A log; see the module.
+/// The specification of a log; the [module](self) lists its operations.
 #[derive(Clone, Debug)]
 pub struct Log {
     initial: Vec<Value>,

@@ -23,7 +23,7 @@ use super::parse::{Parsed, unknown_op};
 use super::{Effect, RawCall, Recorded, Specification};
 use crate::heap_size;
 
-/// Several registers; see the module.
+/// The specification of several registers; the [module](self) lists its operations.
 #[derive(Clone, Debug)]
 pub struct MultiRegister {
     /// The initial values of some registers.

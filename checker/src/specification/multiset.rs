@@ -18,7 +18,7 @@ use tribunal_histories::objects;
 
 use super::elements::{Elements, Kind};
 
-/// A multiset; see the module.
+/// The specification of a multiset; the [module](self) lists its operations.
 pub type Multiset = Elements<MultisetKind>;
 
 /// The kind of a multiset.

@@ -19,13 +19,14 @@ use tribunal_histories::{Value, objects};
 use super::parse::{Parsed, done_or_refused, int_value, natural, unknown_op};
 use super::{Effect, RawCall, Recorded, Specification};
 
-/// A lock without an owner; see the module.
+/// The specification of a lock without an owner; the [module](self) lists its operations.
 #[derive(Clone, Copy, Debug)]
 pub struct Mutex {
     initial: bool,
 }
 
-/// A lock that only its holder may release; see the module.
+/// The specification of a lock that only its holder may release; the [module](self) lists its
+/// operations.
 #[derive(Clone, Copy, Debug)]
 pub struct OwnedMutex {
     initial: Option<u64>,

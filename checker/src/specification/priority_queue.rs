@@ -21,7 +21,7 @@ use super::parse::{Parsed, element, expect_done, list, non_null, unknown_op};
 use super::{Effect, RawCall, Recorded, Specification};
 use crate::heap_size;
 
-/// A priority queue; see the module.
+/// The specification of a priority queue; the [module](self) lists its operations.
 #[derive(Clone, Debug)]
 pub struct PriorityQueue {
     /// Sorted.
@@ -39,7 +39,7 @@ pub enum PriorityQueueCall {
     Peek(First),
 }
 
-/// Which element is first.
+/// The end of the priority order that a call takes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum First {
     /// The largest.

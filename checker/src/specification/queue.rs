@@ -15,7 +15,7 @@ use tribunal_histories::objects;
 
 use super::sequence::{End, Sequence, SequenceKind, SequenceOp};
 
-/// A queue; see the module.
+/// The specification of a queue; the [module](self) lists its operations.
 pub type Queue = Sequence<QueueWords>;
 
 /// The names of a queue's operations.

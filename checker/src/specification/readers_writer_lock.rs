@@ -21,13 +21,13 @@ use tribunal_histories::{Value, objects};
 use super::parse::{Parsed, done_or_refused, int_value, natural, unknown_op};
 use super::{Effect, RawCall, Recorded, Specification};
 
-/// A lock for readers and a writer; see the module.
+/// The specification of a lock for readers and a writer; the [module](self) lists its operations.
 #[derive(Clone, Copy, Debug)]
 pub struct ReadersWriterLock {
     initial: Holders,
 }
 
-/// The state of such a lock.
+/// The state of a readers-writer lock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Holders {
     /// Held by this many readers; 0 if it is free.
@@ -36,7 +36,7 @@ pub enum Holders {
     Writer,
 }
 
-/// A call to such a lock.
+/// A call to a readers-writer lock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum ReadersWriterCall {
     /// Acquires it for one more reader.
@@ -49,7 +49,7 @@ pub enum ReadersWriterCall {
     WriteRelease,
 }
 
-/// The answer of such a lock.
+/// The answer of a readers-writer lock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum ReadersWriterReturn {
     /// The call took effect.

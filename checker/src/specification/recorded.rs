@@ -7,7 +7,7 @@ use super::Specification;
 /// A recorded invocation.
 #[derive(Clone, Copy, Debug)]
 pub struct RawCall<'a> {
-    /// The client.
+    /// The process that invoked the operation.
     pub process: u64,
     /// The name of the operation.
     pub f: &'a str,

@@ -15,7 +15,7 @@ use super::mutex::{MutexCall, MutexReturn, parse_answer};
 use super::parse::{Parsed, int_value, natural};
 use super::{Effect, RawCall, Recorded, Specification};
 
-/// A reentrant lock; see the module.
+/// The specification of a reentrant lock; the [module](self) lists its operations.
 #[derive(Clone, Copy, Debug)]
 pub struct ReentrantMutex {
     /// The holder, and how often it has acquired the lock.

@@ -27,13 +27,14 @@ use super::{
 };
 use crate::heap_size;
 
-/// A register with read-modify-write operations; see the module.
+/// The specification of a register with read-modify-write operations; the [module](self) lists its
+/// operations.
 #[derive(Clone, Debug)]
 pub struct RmwRegister {
     register: Register<Value>,
 }
 
-/// A call to such a register.
+/// A call to a read-modify-write register.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum RmwCall {
     /// An operation of any register.

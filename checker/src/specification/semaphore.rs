@@ -16,7 +16,7 @@ use tribunal_histories::{Value, objects};
 use super::parse::{Parsed, done_or_refused, expect_done, int_value, natural, unknown_op};
 use super::{Effect, RawCall, Recorded, Specification};
 
-/// A semaphore; see the module.
+/// The specification of a semaphore; the [module](self) lists its operations.
 #[derive(Clone, Debug)]
 pub struct Semaphore {
     /// The initial number of permits.

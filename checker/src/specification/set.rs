@@ -18,7 +18,7 @@ use tribunal_histories::objects;
 
 use super::elements::{Elements, Kind};
 
-/// A set; see the module.
+/// The specification of a set; the [module](self) lists its operations.
 pub type Set = Elements<SetKind>;
 
 /// The kind of a set.

@@ -13,7 +13,7 @@ use tribunal_histories::objects;
 
 use super::sequence::{End, Sequence, SequenceKind, SequenceOp};
 
-/// A stack; see the module.
+/// The specification of a stack; the [module](self) lists its operations.
 pub type Stack = Sequence<StackWords>;
 
 /// The names of a stack's operations.

@@ -21,7 +21,7 @@ use super::parse::{Parsed, natural, pair, unknown_op};
 use super::{Effect, RawCall, Recorded, Specification};
 use crate::heap_size;
 
-/// A register that counts its writes; see the module.
+/// The specification of a register that counts its writes; the [module](self) lists its operations.
 #[derive(Clone, Debug)]
 pub struct VersionedRegister {
     initial: VersionedValue,

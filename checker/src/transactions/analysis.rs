@@ -17,17 +17,18 @@ use super::{Options, Report, Witness, WitnessTxn, explain, lost_update, visible}
 use crate::linearizability::budget::Budget;
 use crate::{Limit, Limits, Verdict};
 
-/// Transactions whose versions are known, to be judged at any level.
+/// The versions that a history's transactions wrote and read. Build it once to check several
+/// isolation levels.
 pub struct Analysis<'a> {
     versions: VersionIndex<'a>,
     /// Who must stand before whom, by whose order counts beside.
     outlines: [OnceCell<BareGraph>; 3],
 }
 
-/// A transaction appends a value which is not new to its list.
+/// The error for a transaction that appends a value to the same list a second time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DuplicateAppend {
-    /// Index of the event that began it.
+    /// The index of the transaction's invocation.
     pub index: u64,
 }
 
@@ -48,25 +49,25 @@ pub(super) enum LevelResult {
 }
 
 impl<'a> Analysis<'a> {
-    /// Looks at who wrote and read what. `nil` says what a read of nothing means, if not what
-    /// the transactions say.
+    /// Finds the writer and the readers of each version. `nil` is the meaning of a read of nil;
+    /// `None` takes it from the transactions.
     ///
     /// # Errors
     ///
-    /// If a transaction appends a value which is not new to its list.
+    /// If a transaction appends a value to the same list a second time.
     pub fn of(all: &'a Transactions, nil: Option<Nil>) -> Result<Self, DuplicateAppend> {
         let versions = VersionIndex::new(all, nil.unwrap_or(all.nil))?;
         let outlines = Default::default();
         Ok(Analysis { versions, outlines })
     }
 
-    /// Judges them at a level; the order of versions that nobody can tell is looked for within
-    /// limits.
+    /// Checks an isolation level. If the version order is unknown, searches for one within limits.
     pub fn at(&self, level: Level, limits: &Limits) -> Report {
         self.check_level(level, Some(&Budget::new(limits)))
     }
 
-    /// The levels that they are known to have, and those that they are known not to have.
+    /// Finds the levels that hold and those that are violated, within limits. `known` has earlier
+    /// results: true for a level that holds.
     pub fn levels(&self, known: &[(Level, bool)], limits: &Limits) -> Levels {
         let budget = Budget::new(limits);
         let mut levels = Levels::from_known(known);

@@ -7,21 +7,22 @@ use serde::{Serialize, Serializer};
 use super::level::Guarantee;
 use super::witness::Link;
 
-/// What can be wrong with a history of transactions, the plainest first.
-/// Names are those of Elle (Kingsbury & Alvaro 2020, §4; Adya 1999, §4), except
-/// for the garbage read and the missing order, which it does not tell.
+/// An isolation anomaly, ordered from the simplest to the most complex.
+///
+/// The names are Elle's (Kingsbury & Alvaro 2020, §4; Adya 1999, §4), except for the garbage read
+/// and the missing order, which Elle does not report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Anomaly {
-    /// A read of a value that nobody wrote.
+    /// Garbage read: a read returns a value that no transaction wrote.
     GarbageRead,
-    /// A list in which a value stands twice.
+    /// Duplicate elements: a read returns a list that contains a value twice.
     DuplicateElements,
-    /// Two lists of a key of which neither begins the other, or one that
-    /// contradicts the order in which a transaction appended.
+    /// Incompatible order: two reads of a key return lists of which neither is a prefix of the
+    /// other, or a list contradicts the order of a transaction's appends.
     IncompatibleOrder,
-    /// A read that contradicts what its own transaction did before.
+    /// Internal inconsistency: a read contradicts earlier operations of its own transaction.
     Internal,
-    /// A read of what its own transaction writes only later.
+    /// Future read: a read returns a value that its own transaction writes only later.
     FutureRead,
     /// G1a, aborted read: a transaction observes a value written by one that
     /// failed.
@@ -29,40 +30,41 @@ pub enum Anomaly {
     /// G1b, intermediate read: a transaction observes a value that its writer
     /// overwrote or appended to.
     IntermediateRead,
-    /// Dirty update: one that committed appended to what one left there that failed.
+    /// Dirty update: a committed transaction appends to a version that an aborted one wrote.
     DirtyUpdate,
-    /// Two transactions read the same version of a key and both wrote it.
+    /// Lost update: two transactions read the same version of a key, and both write the key.
     LostUpdate,
-    /// A cycle of transactions that each must stand before the next.
+    /// A cycle in the dependency graph: each transaction must precede the next.
     Cycle {
-        /// What the cycle is made of.
+        /// The class of the cycle.
         kind: CycleKind,
-        /// Whether the order of time is part of it.
+        /// True if the cycle needs a real-time edge.
         realtime: bool,
     },
-    /// The same, with the order of a client's own transactions as a part of it.
+    /// A dependency cycle that needs a session edge: the order of one process's transactions.
     ProcessCycle {
-        /// What the cycle is made of.
+        /// The class of the cycle.
         kind: CycleKind,
     },
-    /// Transactions that have no order, though none that they must have makes a cycle:
-    /// whichever of two writes comes first, there is one.
+    /// No version order is valid, although the known dependencies have no cycle: every order of the
+    /// writes creates one.
     NoOrder,
 }
 
-/// What a cycle is made of, beside the order of time.
+/// The class of a dependency cycle (Adya 1999), by its edges other than real-time and session
+/// edges.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum CycleKind {
-    /// G0, dirty write: write-write edges alone.
+    /// G0, dirty write: only write-write edges.
     G0,
     /// G1c, circular information flow: write-write and write-read edges.
     G1c,
-    /// One read-write edge (anti-dependency).
+    /// G-single, as in a read skew: exactly one read-write edge (anti-dependency).
     GSingle,
-    /// Several read-write edges, of which no two follow each other, as in a long
-    /// fork: snapshot isolation does not allow that either.
+    /// G-nonadjacent, as in a long fork: several read-write edges, no two of them adjacent.
+    /// Snapshot isolation forbids this too.
     GNonadjacent,
-    /// Several read-write edges, some of them in a row.
+    /// G2-item, as in a write skew: several read-write edges, some of them adjacent.
     G2Item,
 }
 
@@ -80,7 +82,7 @@ const CYCLE_NAMES: [[&str; 3]; 5] = [
 ];
 
 impl Anomaly {
-    /// Its name in reports.
+    /// The name of the anomaly in reports, such as `G1a`.
     pub const fn name(self) -> &'static str {
         match self {
             Anomaly::GarbageRead => "garbage-read",

@@ -1,24 +1,20 @@
-//! Transfers between accounts, of which the total never changes (Jepsen's
-//! bank).
+//! Jepsen's bank workload: transfers between accounts with a constant total.
 //!
-//! `transfer` moves money, its value `{"from": account, "to": account,
-//! "amount": n}`. `read` asks for all accounts at once; completed, its value is
-//! `{account: balance, …}`. What every account holds at first is the header's
-//! `initial`, in the same form.
+//! `transfer` moves money; its value is `{"from": account, "to": account, "amount": n}`. `read`
+//! returns all accounts at once, as `{account: balance, …}`. The header's `initial` has the initial
+//! balances, in the same form.
 //!
-//! Every read that completed must have the total that there was at first, no account
-//! that there is not, and, unless that is allowed, no negative balance. An account that
-//! it leaves out is empty (Jepsen's clients may delete those). That is all that
-//! [`check`] asks; it is linear in the history.
+//! Every completed read must have the initial total, no unknown account and, unless that is
+//! allowed, no negative balance. An account that a read omits is empty (Jepsen's clients may delete
+//! those). [`check`] checks only this, in linear time.
 //!
-//! [`decide`] asks for an order of transfers and reads as well that agrees with their
-//! times, as strict serializability does: then no transfer is missing from a later
-//! read. `order` looks for it. [`decide_snapshots`] asks for an order of the transfers, and
-//! that each read found what was there at some moment before it ended.
+//! [`decide`] also checks strict serializability: transfers and reads must have an order that
+//! agrees with real time, so no transfer is missing from a later read. [`decide_snapshots`]
+//! requires such an order only of the transfers. Each read must then return the balances of some
+//! moment before it ended.
 //!
-//! Where nothing says what the accounts hold at first, the first read that completed
-//! does, as elle-cli has it: it found that and what transfers had made of it by then. Of those
-//! that overlap it any may have come before.
+//! Without initial balances, the first completed read defines them, as in elle-cli: it returned the
+//! initial balances with the transfers so far. Any transfer that overlaps it may be among those.
 
 mod order;
 #[cfg(test)]
@@ -45,54 +41,54 @@ pub const TRANSFER: &str = "transfer";
 /// The operation that reads all accounts.
 pub const READ: &str = "read";
 
-/// How to judge a history.
+/// The options of a bank check.
 #[derive(Clone, Debug, Default)]
 pub struct Options {
-    /// Whether an account may be overdrawn.
+    /// True if an account may be overdrawn.
     pub negative_balances: bool,
-    /// What the accounts hold at first, if not what the header says, or the first read.
+    /// The initial balances; `None` to take them from the header or the first read.
     pub initial: Option<BTreeMap<String, i64>>,
 }
 
-/// What was judged, and how.
+/// The result of a bank check.
 #[derive(Clone, Debug)]
 pub struct Report {
-    /// Valid or invalid, unless a search was ended by a limit.
+    /// The verdict: valid or invalid, unless a search reached a limit.
     pub verdict: Verdict<Witness>,
-    /// Operations of clients.
+    /// The number of client operations.
     pub operations: usize,
-    /// How many of them took effect for certain.
+    /// The number of operations that certainly took effect.
     pub completed_ok: usize,
-    /// Reads that completed.
+    /// The number of completed reads.
     pub reads: usize,
-    /// Accounts.
+    /// The number of accounts.
     pub accounts: usize,
-    /// What they hold together.
+    /// The expected sum of all balances.
     pub total: i64,
-    /// How many reads there were of each other total.
+    /// The number of reads that returned each wrong total.
     pub wrong_totals: BTreeMap<i64, usize>,
 }
 
-/// What is wrong with a read. Names are those of Jepsen's bank.
+/// An anomaly in a read of all accounts. The first four have their names from Jepsen's bank.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum BankAnomaly {
-    /// It has an account that there is not.
+    /// The read has an account that does not exist.
     UnexpectedKey,
-    /// It lacks the balance of an account.
+    /// The read has an account without a numeric balance.
     NilBalance,
-    /// The balances do not make up the total.
+    /// The balances do not add up to the total.
     WrongTotal,
     /// An account is overdrawn.
     NegativeValue,
-    /// It lacks a transfer that had completed when it began.
+    /// The read misses a transfer that had completed when it began.
     MissingTransfer,
-    /// No order of the transfers accounts for it.
+    /// No order of the transfers explains the read.
     NoOrder,
 }
 
 impl BankAnomaly {
-    /// Its name in reports.
+    /// The name of the anomaly in reports, such as `wrong-total`.
     pub const fn name(self) -> &'static str {
         match self {
             BankAnomaly::UnexpectedKey => "unexpected-key",
@@ -104,24 +100,23 @@ impl BankAnomaly {
         }
     }
 
-    /// Whether what was read was once there, or may have been: it is the order of reads
-    /// and transfers that is wrong.
+    /// Returns true if the balances are plausible by themselves, and only the order of reads and
+    /// transfers is wrong.
     pub const fn is_of_order(self) -> bool {
         matches!(self, BankAnomaly::MissingTransfer | BankAnomaly::NoOrder)
     }
 }
 
-/// A read that cannot be right.
+/// The evidence of a bank anomaly: a read that cannot be right.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Witness {
-    /// What is wrong with it.
+    /// The anomaly.
     pub anomaly: BankAnomaly,
-    /// The same in a sentence.
+    /// The anomaly in one sentence.
     pub why: String,
-    /// The read, and the transfers that it may have seen in part: those that
-    /// overlap it, did not fail, and lead from an account to another whose
-    /// amount, alone, would make up for the difference; or the one that is missing.
-    /// By the indices of the events that began them.
+    /// The indices of the invocations of the read and of the transfers involved. These are the
+    /// missing transfer, or those that the read may have seen in part: they overlap it, did not
+    /// fail, and each has an amount that would make up the difference.
     pub operations: Vec<u64>,
 }
 
@@ -146,22 +141,22 @@ impl fmt::Display for Witness {
     }
 }
 
-/// Judges the reads of a bank, each by itself. The witness is the first wrong one, by
-/// when it completed.
+/// Checks each read by itself: its accounts, its balances and its total. The witness is the wrong
+/// read that completed first.
 ///
 /// # Errors
 ///
-/// If an operation is none of those described, or its value is not as described.
+/// If an operation or its value is not as the module describes.
 pub fn check(history: &History, options: &Options) -> Result<Report, HistoryError> {
     check_bank(history, options, None)
 }
 
-/// Judges the reads of a bank, and then whether they and the transfers have an order
-/// that agrees with their times, within limits.
+/// Checks each read, and then strict serializability: searches within limits for an order of reads
+/// and transfers that agrees with real time.
 ///
 /// # Errors
 ///
-/// As [`check`] has them.
+/// The same as for [`check`].
 pub fn decide(
     history: &History,
     options: &Options,
@@ -170,12 +165,12 @@ pub fn decide(
     check_bank(history, options, Some((&Budget::new(limits), false)))
 }
 
-/// Judges the reads of a bank, and then whether the transfers have an order that agrees with
-/// their times in which each read finds a snapshot, perhaps an old one, within limits.
+/// Checks each read, and then searches within limits for an order of the transfers that agrees with
+/// real time, and in which each read returns a snapshot, possibly an old one.
 ///
 /// # Errors
 ///
-/// As [`check`] has them.
+/// The same as for [`check`].
 pub fn decide_snapshots(
     history: &History,
     options: &Options,

@@ -1,5 +1,5 @@
-//! An order of transactions which shows that a level holds; and who carries it out, without
-//! anything of what found it.
+//! An order of transactions that proves an isolation level, and a replay of it that shares no code
+//! with the search.
 
 use rustc_hash::FxHashMap;
 use serde::{Deserialize, Serialize};
@@ -12,19 +12,19 @@ use super::{Analysis, OrderResult, order};
 use crate::Limits;
 use crate::linearizability::budget::Budget;
 
-/// Transactions in an order in which every read finds what it saw.
+/// A proof that an isolation level holds: an order of the transactions that explains every read.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Certificate {
-    /// The level that it shows, and with it all weaker ones.
+    /// The level that the order proves, and with it all weaker ones.
     pub level: Level,
-    /// Transactions by the index of the event that began them. Where they have snapshots each
-    /// stands there twice: when it took its own, and when it took effect.
+    /// The transactions, as the indices of their invocations. At levels with snapshots, each
+    /// appears twice: when it takes its snapshot, and when it commits.
     pub order: Vec<u64>,
 }
 
 impl Analysis<'_> {
-    /// An order that shows a level, if one is found within limits. Of a level that no order
-    /// alone shows it is one for the next stronger that has one.
+    /// Searches within limits for an order that proves a level. If an order cannot express that
+    /// level, the certificate is for the next stronger one that it can express.
     pub fn certificate(&self, level: Level, limits: &Limits) -> Option<Certificate> {
         use Guarantee::*;
         let guarantee = match level.guarantee {
@@ -56,11 +56,12 @@ struct ReplayStore<'a> {
 }
 
 impl Certificate {
-    /// Carries all transactions out in this order; `nil` says what a read of nothing means.
+    /// Verifies the certificate by replaying all transactions in its order. `nil` is the meaning of
+    /// a read of nil.
     ///
     /// # Errors
     ///
-    /// What is not as the history has it.
+    /// A description of the first difference between the replay and the history.
     pub fn check(&self, all: &Transactions, nil: Nil) -> Result<(), String> {
         let numbers = all.txns.iter().map(|txn| txn.invoked).zip(0..);
         let numbers: FxHashMap<u64, usize> = numbers.collect();

@@ -1,9 +1,9 @@
-//! Levels of isolation, and which of them follow from which.
+//! Isolation levels, and the implications between them.
 //!
-//! A level is a guarantee, and whose order it keeps to beside: nobody's, that of each
-//! client (strong session: Daudjee & Salem 2006), or that of time (strong). Names are those of
-//! Adya 1999, Bailis et al. 2013 and Cerone et al. 2015, as Elle has them. Here, where nobody
-//! asks by predicates, repeatable read (PL-2.99) forbids as much as serializability does.
+//! A level is a guarantee, plus an order that it must also respect: none, that of each session
+//! (strong session: Daudjee & Salem 2006), or real time (strong). The names are those of Adya 1999,
+//! Bailis et al. 2013 and Cerone et al. 2015, as Elle uses them. These histories have no predicate
+//! reads, so repeatable read (PL-2.99) forbids as much as serializability does.
 
 use std::fmt;
 use std::str::FromStr;
@@ -13,52 +13,56 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use self::Guarantee::*;
 use crate::verdict::parse_name;
 
-/// What transactions may see of each other.
+/// An isolation guarantee, without constraints from sessions or real time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Guarantee {
-    /// Writes have an order (PL-1).
+    /// Read uncommitted (PL-1): writes have one order, so there is no G0.
     ReadUncommitted,
-    /// Only what was committed is read, and it is final (PL-2).
+    /// Read committed (PL-2): reads return only committed, final values, so there is no G1.
     ReadCommitted,
-    /// What a transaction has seen of another it sees from then on (Bailis et al. 2013).
+    /// Monotonic atomic view: once a transaction has seen one effect of another, it sees all of
+    /// them (Bailis et al. 2013).
     MonotonicAtomicView,
-    /// All or nothing is seen of another transaction.
+    /// Read atomic: a transaction sees all effects of another, or none.
     ReadAtomic,
-    /// Whoever sees a transaction sees what that one saw.
+    /// Causal consistency: a transaction that sees another also sees everything that the other saw.
     Causal,
-    /// No update is lost.
+    /// Cursor stability: read committed, without lost updates.
     CursorStability,
-    /// As serializable, but for predicates (PL-2.99).
+    /// Repeatable read (PL-2.99): serializability, except for predicates.
     RepeatableRead,
-    /// Snapshots that need not agree on who came first.
+    /// Parallel snapshot isolation: causal consistency without lost updates. Snapshots may disagree
+    /// on which transaction came first.
     ParallelSnapshotIsolation,
-    /// Every transaction sees all that was committed up to some moment.
+    /// Prefix consistency: every transaction sees all that was committed up to some moment.
     Prefix,
-    /// The same, and of two that overlap and write the same key one does not commit.
+    /// Snapshot isolation: prefix consistency, and two concurrent transactions that write the same
+    /// key do not both commit.
     SnapshotIsolation,
-    /// Updates have an order that each reader agrees with (PL-3U).
+    /// Update serializability (PL-3U): updates have a serial order that each reader agrees with.
     UpdateSerializable,
-    /// All transactions have one order (PL-3).
+    /// Serializability (PL-3): all transactions have one serial order.
     Serializable,
 }
 
-/// The order that a level keeps to beside.
+/// The order that a level must respect in addition to its guarantee.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum ExtraOrder {
-    /// None.
+    /// No additional order.
     Nothing,
-    /// That of each client.
+    /// The order of each session's transactions, as in strong session serializability.
     Sessions,
-    /// That of time: who completed before another began comes first.
+    /// Real-time order, as in strict serializability: a transaction that completed before another
+    /// began comes first.
     Time,
 }
 
-/// A level of isolation.
+/// An isolation level, such as snapshot isolation or strict serializability.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Level {
-    /// What transactions may see of each other.
+    /// The isolation guarantee.
     pub guarantee: Guarantee,
-    /// Whose order counts beside.
+    /// The order that the level also respects.
     pub keeps_to: ExtraOrder,
 }
 
@@ -115,19 +119,18 @@ const COUNT: usize = 3 * ROWS.len();
 
 #[allow(non_upper_case_globals)]
 impl Level {
-    /// Every transaction reads one snapshot, which may be an old one, and of two that
-    /// overlap and write the same key one does not commit (generalized snapshot
-    /// isolation).
+    /// Generalized snapshot isolation: every transaction reads one snapshot, possibly an old one,
+    /// and two concurrent transactions that write the same key do not both commit.
     pub const SnapshotIsolation: Level = Level::plain(Guarantee::SnapshotIsolation);
-    /// Some order explains every read (PL-3, Adya 1999).
+    /// Serializability (PL-3, Adya 1999): some serial order explains every read.
     pub const Serializable: Level = Level::plain(Guarantee::Serializable);
-    /// One does in which no transaction stands before another that had
-    /// completed when it began.
+    /// Strict serializability: some serial order explains every read, and no transaction in it
+    /// precedes one that had completed when it began.
     pub const StrictSerializable: Level = Level::new(Guarantee::Serializable, ExtraOrder::Time);
 }
 
 impl Level {
-    /// All there are.
+    /// All isolation levels.
     pub const ALL: [Level; COUNT] = {
         let orders = [ExtraOrder::Nothing, ExtraOrder::Sessions, ExtraOrder::Time];
         let mut all = [Level::Serializable; COUNT];
@@ -139,7 +142,7 @@ impl Level {
         all
     };
 
-    /// A guarantee alone.
+    /// The level with this guarantee, and no session or real-time order.
     pub const fn plain(guarantee: Guarantee) -> Level {
         Level::new(guarantee, ExtraOrder::Nothing)
     }
@@ -151,17 +154,17 @@ impl Level {
         }
     }
 
-    /// Its name on the command line.
+    /// The name on the command line.
     pub const fn name(self) -> &'static str {
         ROWS[self.guarantee as usize].names[self.keeps_to as usize]
     }
 
-    /// Its summary, in a line.
+    /// A description in one line.
     pub const fn about(self) -> &'static str {
         ROWS[self.guarantee as usize].about[self.keeps_to as usize]
     }
 
-    /// Whether every history that has this level has the other, too.
+    /// Returns true if every history that satisfies this level also satisfies the other.
     pub fn implies(self, other: Level) -> bool {
         self.keeps_to >= other.keeps_to && self.guarantee.implies(other.guarantee)
     }
@@ -192,7 +195,7 @@ impl Guarantee {
         matches!(self, Guarantee::SnapshotIsolation | Guarantee::Prefix)
     }
 
-    /// Whether this one is as strong as another.
+    /// Returns true if this guarantee is at least as strong as the other.
     pub fn implies(self, other: Guarantee) -> bool {
         self == other || self.weaker().iter().any(|it| it.implies(other))
     }
@@ -258,12 +261,12 @@ const ABBREVIATIONS: [(Guarantee, &[&str]); 11] = [
     (Serializable, &["ser", "pl-3", "pl-ss", "serializability"]),
 ];
 
-/// Levels that a history is known to have, and known not to.
+/// The isolation levels that a history is known to satisfy or to violate.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Levels {
-    /// The strongest that it has; all weaker ones follow.
+    /// The strongest levels that hold. All weaker ones hold too.
     pub hold: Vec<Level>,
-    /// The weakest that it has not; no stronger one holds.
+    /// The weakest levels that are violated. All stronger ones are violated too.
     pub broken: Vec<Level>,
 }
 

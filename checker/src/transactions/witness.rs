@@ -25,30 +25,31 @@ const WIDTH: usize = 80;
 /// A transaction of a witness.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct WitnessTxn {
-    /// Index of the event that began it.
+    /// The index of the transaction's invocation.
     pub index: u64,
-    /// The client.
+    /// The process that ran the transaction.
     pub process: u64,
-    /// How it ended: `ok`, `fail` or `info`.
+    /// The type of the completion: `ok`, `fail` or `info`.
     pub ended: &'static str,
-    /// Its micro-operations, with what each read saw.
+    /// The micro-operations, with the result of each read.
     pub value: Vec<Value>,
 }
 
-/// An edge of a cycle: one transaction comes before another.
+/// An edge of a dependency cycle: one transaction must precede another.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Link {
-    /// The one that comes first, counted as T1, T2 and so on.
+    /// The number of the earlier transaction: 1 for T1, and so on.
     pub from: usize,
-    /// The other.
+    /// The number of the later transaction.
     pub to: usize,
-    /// `ww` (both wrote a key), `wr` (the other read what the first wrote), `rw` (the first missed
-    /// what the other wrote), `real-time` or `session`.
+    /// The kind of dependency: `ww` (both wrote a key), `wr` (the later one read the earlier one's
+    /// write), `rw` (the earlier one missed the later one's write), `real-time` or `session`.
     pub kind: &'static str,
     /// The key that both used.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub key: Option<Value>,
-    /// The places of the operations that show it, in the `value` of each transaction.
+    /// The positions of the two micro-operations that cause the dependency, in the `value` of each
+    /// transaction.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub micros: Option<[u32; 2]>,
 }
@@ -108,7 +109,7 @@ impl Witness {
         self.describe()
     }
 
-    /// The transactions with what each did, in a drawing of the cycle if they make one.
+    /// Lists the transactions with their micro-operations, and draws their cycle if they have one.
     pub fn describe(&self) -> String {
         let count = self.links.len();
         let mut text = "\n".to_owned();

@@ -10,20 +10,21 @@ use crate::linearizability::{Limits, unknown_reason};
 use crate::specification::{Specification, TimedCallOf};
 use crate::verdict::Limit;
 
-/// The result of a check. Calls are identified by their positions.
+/// The result of [`check_calls`]. Calls are identified by their positions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Order {
-    /// There is this order, with all completed calls, and the others that must have taken effect.
-    /// It was verified by executing it.
+    /// A linearization, with all completed calls, and the others that must have taken effect. The
+    /// checker has verified it by a replay.
     Found(Vec<usize>),
-    /// There is no order. Contains the call that no order explains, if there is a single one.
+    /// The calls are not linearizable. Contains the call that no order explains, if there is a
+    /// single one.
     None(Option<usize>),
     /// The result is unknown, because of this limit.
     Unknown(Limit),
 }
 
-/// Searches for an order of calls that `spec` allows, and in which no call comes before
-/// another that had completed when it was invoked.
+/// Checks that calls on one object are linearizable: searches for an order that `spec` allows, and
+/// in which no call comes before another that had completed when it was invoked.
 ///
 /// The times may be from one clock, or numbers of events. Ends at the same time overlap.
 pub fn check_calls<S: Specification>(spec: &S, calls: &[TimedCallOf<S>], limits: &Limits) -> Order {

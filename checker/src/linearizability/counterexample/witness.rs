@@ -41,7 +41,8 @@ pub struct Witness {
     /// elements in the results of reads are omitted.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub elements: Vec<Value>,
-    /// Whether a check of all orders, independent of the search, confirms this.
+    /// The result of an independent check of all orders, if there was one: true if it confirms the
+    /// evidence.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rechecked: Option<bool>,
     /// The reason why there was no such check.
@@ -49,7 +50,7 @@ pub struct Witness {
     pub not_rechecked: Option<String>,
     /// The operation that no order explains.
     pub refuted: Option<WitnessOp>,
-    /// Whether that operation returned a value that was never written, or put into the container.
+    /// True if that operation returned a value that was never written, or put into the container.
     pub never_written: bool,
     /// The failed operation that would have written this value.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -61,7 +62,7 @@ pub struct Witness {
     /// The faults that began in the prefix, if the history contains them.
     #[serde(skip)]
     pub faults: Vec<Fault>,
-    /// The number of operations in the furthest order before `steps`; `None` if there is no order.
+    /// The number of operations in the furthest order before `steps`; 0 if no such order is known.
     pub skipped: usize,
     /// The value of the key before `steps`.
     pub before: Value,
@@ -71,7 +72,7 @@ pub struct Witness {
     pub orders: Vec<Order>,
 }
 
-/// A fault in a picture.
+/// A fault that was injected during the history, for drawings.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Fault {
     /// The kind and the target: `partition isolate-leader n1`.
@@ -80,24 +81,24 @@ pub struct Fault {
     pub first: u64,
     /// The index of the event that ended it, if there is one.
     pub last: Option<u64>,
-    /// Whether it is a single event without a known end.
+    /// True if the fault is a single event without a known end.
     pub is_moment: bool,
 }
 
-/// A part of a history.
+/// The range of events that contains the evidence.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Window {
     /// The index of its first event.
     pub first: u64,
     /// The index of its last event.
     pub last: u64,
-    /// Whether every later window certainly has an order, and each needed operation is necessary.
+    /// True if every later window certainly has an order, and each needed operation is necessary.
     pub smallest: bool,
-    /// Whether there is no order from any value of the key, and not only from its initial value.
+    /// True if there is no order from any value of the key, and not only from its initial value.
     pub from_any_state: bool,
 }
 
-/// One of the orders that come furthest.
+/// A longest partial linearization: one of the orders that come furthest.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Order {
     /// The number of its operations before `steps`.
@@ -117,14 +118,14 @@ pub struct Order {
     pub next: Vec<WitnessOp>,
 }
 
-/// A prefix of a history.
+/// A prefix of a history that is not linearizable.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Prefix {
     /// The index of its last event.
     pub last: u64,
     /// The number of operations on the key that complete in it.
     pub completed: usize,
-    /// Whether it is certain that every shorter prefix has an order.
+    /// True if every shorter prefix is known to be linearizable.
     pub shortest: bool,
 }
 
@@ -140,13 +141,13 @@ pub struct Step {
 /// An operation, as far as the prefix shows it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct WitnessOp {
-    /// The client.
+    /// The process that invoked the operation.
     pub process: u64,
-    /// The function.
+    /// The name of the operation.
     pub f: String,
     /// The argument.
     pub value: Value,
-    /// How it ended.
+    /// The outcome, as of the end of the prefix.
     #[serde(rename = "type")]
     pub ending: WitnessStatus,
     /// The answer, if it contains more than success.
@@ -175,22 +176,22 @@ impl WitnessOp {
     }
 }
 
-/// An answer.
+/// The value that an operation returned.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(transparent)]
 pub struct WitnessAnswer(pub Value);
 
-/// The end of an operation.
+/// The outcome of an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum WitnessStatus {
-    /// It took effect.
+    /// The operation took effect.
     Ok,
-    /// It had no effect.
+    /// The operation had no effect.
     Fail,
     /// The outcome is unknown.
     Info,
-    /// It has not ended yet.
+    /// The operation has not completed within the prefix.
     Open,
 }
 
@@ -243,7 +244,8 @@ impl Witness {
         writeln!(f)
     }
 
-    /// The same without the sentence.
+    /// Draws the evidence and the longest partial order, with a lane for each process. Unlike
+    /// `Display`, this omits the explanation.
     pub fn drawn(&self) -> impl fmt::Display {
         fmt::from_fn(|f| {
             let (last, completed) = (self.prefix.last, self.prefix.completed);

@@ -1,4 +1,4 @@
-//! The engines by name.
+//! The algorithms that check linearizability, by name.
 
 use std::str::FromStr;
 
@@ -23,13 +23,13 @@ const OLD_NAMES: [&str; 4] = ["frontier", "beam", "relaxation", "windows"];
 /// Earlier engines, for programs that still use their names.
 #[expect(non_upper_case_globals, reason = "they were variants")]
 impl Engine {
-    /// Now [`Engine::DepthFirst`].
+    /// A former engine, now an alias of [`Engine::DepthFirst`].
     pub const Frontier: Engine = Engine::DepthFirst;
-    /// Now [`Engine::DepthFirst`].
+    /// A former engine, now an alias of [`Engine::DepthFirst`].
     pub const Beam: Engine = Engine::DepthFirst;
-    /// Now [`Engine::DepthFirst`].
+    /// A former engine, now an alias of [`Engine::DepthFirst`].
     pub const Relaxation: Engine = Engine::DepthFirst;
-    /// Now [`Engine::DepthFirst`].
+    /// A former engine, now an alias of [`Engine::DepthFirst`].
     pub const Windows: Engine = Engine::DepthFirst;
 }
 
