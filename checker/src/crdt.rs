@@ -206,6 +206,16 @@ struct ElementOps<'a> {
     was_seen: bool,
 }
 
+impl<'a> ElementOps<'a> {
+    /// The first add that certainly took effect, and began after all removes had ended.
+    fn lasting_add(&self) -> Option<&'a Operation> {
+        self.added.iter().copied().find(|add| {
+            let is_certain = self.was_seen || matches!(add.outcome, Outcome::Ok(_));
+            is_certain && self.removed.iter().all(|remove| is_before(remove, add))
+        })
+    }
+}
+
 /// The elements that a read found.
 fn elements_read<'a>(call: &'a ElementsCall, returned: Option<&'a ElementsReturn>) -> &'a [Value] {
     match (call, returned) {
@@ -227,107 +237,188 @@ impl Crdt for Set {
     }
 
     fn check_key<'a>(&self, ops: &[ParsedOp<'a, Self>], finals: &FinalReads) -> Option<Breach<'a>> {
-        let mut elements: FxHashMap<&Value, ElementOps<'a>> = FxHashMap::default();
-        for (op, call, returned) in ops.iter().filter(|(op, ..)| may_count(op)) {
-            match call {
-                ElementsCall::Add(it) => elements.entry(it).or_default().added.push(op),
-                // Who found nothing took nothing out.
-                ElementsCall::Remove(it) if *returned != Some(ElementsReturn::Whether(false)) => {
-                    let element = elements.entry(it).or_default();
-                    element.removed.push(op);
-                    let found = *returned == Some(ElementsReturn::Whether(true));
-                    element.taken = element.taken.or(found.then_some(op));
-                }
-                _ => {}
-            }
-        }
-        for (_, call, returned) in ops {
-            for it in elements_read(call, returned.as_ref()) {
-                if let Some(element) = elements.get_mut(it) {
-                    element.was_seen = true;
-                }
-            }
-        }
         let initial: FxHashSet<Value> = self.initial().into_iter().collect();
-        for element in &initial {
+        let set = SetHistory::new(&initial, ops, finals);
+
+        ops.iter().filter_map(SetRead::parse).find_map(|read| {
+            set.find_unexpected(&read)
+                .or_else(|| set.find_undone(&read))
+                .or_else(|| set.find_lost(&read))
+        })
+    }
+}
+
+/// A read of a set that was answered.
+struct SetRead<'a, 'v> {
+    op: &'a Operation,
+    /// The element of a `contains`; `None` for a read of the whole set.
+    asked: Option<&'v Value>,
+    seen: &'v [Value],
+}
+
+impl<'a, 'v> SetRead<'a, 'v> {
+    fn parse((op, call, returned): &'v ParsedOp<'a, Set>) -> Option<Self> {
+        let asked = match call {
+            ElementsCall::Contains(element) => Some(element),
+            ElementsCall::Read => None,
+            _ => return None,
+        };
+        let seen = elements_read(call, Some(returned.as_ref()?));
+        Some(SetRead { op, asked, seen })
+    }
+}
+
+/// The operations on one set, and the elements that they leave in it.
+struct SetHistory<'a, 'v> {
+    initial: &'v FxHashSet<Value>,
+    ops: &'v [ParsedOp<'a, Set>],
+    finals: &'v FinalReads,
+    elements: FxHashMap<&'v Value, ElementOps<'a>>,
+    /// The elements that a final read must have, each with its add, unless it is an initial one.
+    kept: FxHashMap<&'v Value, Option<&'a Operation>>,
+    /// The elements that a final read must not have, each with its remove.
+    gone: FxHashMap<&'v Value, &'a Operation>,
+}
+
+impl<'a, 'v> SetHistory<'a, 'v> {
+    fn new(
+        initial: &'v FxHashSet<Value>,
+        ops: &'v [ParsedOp<'a, Set>],
+        finals: &'v FinalReads,
+    ) -> Self {
+        let mut elements = index_elements(ops);
+        for element in initial {
             elements.entry(element).or_default();
         }
-        let none = ElementOps::default();
-        let is_strange = |element: &Value, read: &Operation| {
-            let added = &elements.get(element).unwrap_or(&none).added;
-            let by_then = |add: &&Operation| Some(add.invoked) < read.completed;
-            !initial.contains(element) && !added.iter().any(by_then)
-        };
-        // What must be there in the end, and what must not.
-        let mut kept: FxHashMap<&Value, Option<&Operation>> = FxHashMap::default();
+
+        let mut kept = FxHashMap::default();
         let mut gone = FxHashMap::default();
-        for (&element, it) in &elements {
-            let is_certain = |op: &&&Operation| it.was_seen || matches!(op.outcome, Outcome::Ok(_));
-            let stays = |add: &&&Operation| it.removed.iter().all(|remove| is_before(remove, add));
-            let times_added = it.added.len() + usize::from(initial.contains(element));
-            if let Some(add) = it.added.iter().filter(is_certain).find(stays) {
-                kept.insert(element, Some(*add));
-            } else if it.removed.is_empty() && initial.contains(element) {
+        for (&element, updates) in &elements {
+            let is_initial = initial.contains(element);
+            let times_added = updates.added.len() + usize::from(is_initial);
+            if let Some(add) = updates.lasting_add() {
+                kept.insert(element, Some(add));
+            } else if updates.removed.is_empty() && is_initial {
                 kept.insert(element, None);
-            } else if let Some(remove) = it.taken.filter(|_| times_added == 1) {
-                // Of several adds it may have seen one.
+            } else if let Some(remove) = updates.taken
+                && times_added == 1
+            {
+                // After several adds, the remove may have seen only one of them.
                 gone.insert(element, remove);
             }
         }
-        for (read, call, returned) in ops {
-            let asked = match call {
-                ElementsCall::Contains(it) => Some(it),
-                ElementsCall::Read => None,
-                _ => continue,
-            };
-            if returned.is_none() {
-                continue;
-            }
-            let seen = elements_read(call, returned.as_ref());
-            if let Some(strange) = seen.iter().find(|element| is_strange(element, read)) {
-                let why = match elements.get(strange).is_some_and(|it| !it.added.is_empty()) {
-                    true => format!("a read returned {strange} before it was added"),
-                    false => format!("a read returned {strange}, which was never added"),
-                };
-                return Some(("unexpected", why, vec![read]));
-            }
-            if !finals.contains(&read.invoked) {
-                continue;
-            }
-            let mut undone = seen.iter().filter_map(|it| gone.get_key_value(it));
-            if let Some((element, &remove)) = undone.next() {
-                let why = format!("{element} was removed, but is in a final read");
-                return Some(("undone", why, vec![remove, read]));
-            }
-            let there: FxHashSet<&Value> = seen.iter().collect();
-            let mut lost = match asked {
-                Some(asked) => Vec::from_iter(kept.get_key_value(asked)),
-                None => Vec::from_iter(&kept),
-            };
-            lost.retain(|(element, _)| !there.contains(*element));
-            if !lost.is_empty() {
-                lost.sort_unstable_by_key(|(element, add)| (add.map(|add| add.invoked), *element));
-                let lacks = |(op, call, returned): &&ParsedOp<'a, Self>| {
-                    let seen = elements_read(call, returned.as_ref());
-                    finals.contains(&op.invoked)
-                        && *call == ElementsCall::Read
-                        && !seen.contains(lost[0].0)
-                };
-                let lacking = ops.iter().filter(lacks);
-                let nodes = BTreeSet::from_iter(lacking.filter_map(|it| it.0.node.as_deref()));
-                let place = match Vec::from_iter(nodes).join(", ") {
-                    nodes if nodes.is_empty() => String::new(),
-                    nodes => format!("; {} is missing at {nodes}", lost[0].0),
-                };
-                let listed = list_values(lost.iter().map(|(element, _)| **element));
-                let why =
-                    format!("added successfully, but missing from a final read: {listed}{place}");
-                let adds = lost.iter().filter_map(|it| *it.1).take(LISTED_MAX - 1);
-                return Some(("lost", why, std::iter::once(*read).chain(adds).collect()));
+
+        SetHistory {
+            initial,
+            ops,
+            finals,
+            elements,
+            kept,
+            gone,
+        }
+    }
+
+    /// Unexpected: a read returns an element that no add had begun to add when the read ended.
+    fn find_unexpected(&self, read: &SetRead<'a, '_>) -> Option<Breach<'a>> {
+        let is_in_time = |add: &&Operation| Some(add.invoked) < read.op.completed;
+        let element = read.seen.iter().find(|element| {
+            !self.initial.contains(*element) && !self.adds_of(element).iter().any(is_in_time)
+        })?;
+
+        let why = if self.adds_of(element).is_empty() {
+            format!("a read returned {element}, which was never added")
+        } else {
+            format!("a read returned {element} before it was added")
+        };
+        Some(("unexpected", why, vec![read.op]))
+    }
+
+    /// Undone: a final read returns an element that was certainly removed.
+    fn find_undone(&self, read: &SetRead<'a, '_>) -> Option<Breach<'a>> {
+        if !self.finals.contains(&read.op.invoked) {
+            return None;
+        }
+
+        let mut seen = read.seen.iter();
+        let (element, &remove) = seen.find_map(|element| self.gone.get_key_value(element))?;
+        let why = format!("{element} was removed, but is in a final read");
+        Some(("undone", why, vec![remove, read.op]))
+    }
+
+    /// Lost: a final read misses an element that was certainly added, and not removed since.
+    fn find_lost(&self, read: &SetRead<'a, '_>) -> Option<Breach<'a>> {
+        if !self.finals.contains(&read.op.invoked) {
+            return None;
+        }
+
+        let seen: FxHashSet<&Value> = read.seen.iter().collect();
+        let mut lost = match read.asked {
+            Some(asked) => Vec::from_iter(self.kept.get_key_value(asked)),
+            None => Vec::from_iter(&self.kept),
+        };
+        lost.retain(|(element, _)| !seen.contains(*element));
+        lost.sort_unstable_by_key(|(element, add)| (add.map(|add| add.invoked), *element));
+        let (first, _) = lost.first()?;
+
+        let listed = list_values(lost.iter().map(|(element, _)| **element));
+        let mut why = format!("added successfully, but missing from a final read: {listed}");
+        let nodes = self.nodes_without(first).join(", ");
+        if !nodes.is_empty() {
+            why += &format!("; {first} is missing at {nodes}");
+        }
+
+        let adds = lost
+            .iter()
+            .filter_map(|(_, add)| **add)
+            .take(LISTED_MAX - 1);
+        Some(("lost", why, std::iter::once(read.op).chain(adds).collect()))
+    }
+
+    fn adds_of(&self, element: &Value) -> &[&'a Operation] {
+        self.elements
+            .get(element)
+            .map_or(&[], |updates| &updates.added)
+    }
+
+    /// The nodes at which a final read of the whole set misses an element, sorted by name.
+    fn nodes_without(&self, element: &Value) -> Vec<&'a str> {
+        let mut nodes = BTreeSet::new();
+        for read in self.ops.iter().filter_map(SetRead::parse) {
+            let is_final = self.finals.contains(&read.op.invoked);
+            if is_final && read.asked.is_none() && !read.seen.contains(element) {
+                nodes.extend(read.op.node.as_deref());
             }
         }
-        None
+        Vec::from_iter(nodes)
     }
+}
+
+/// The updates of each element that may have taken effect, and whether a read saw the element.
+fn index_elements<'a, 'v>(ops: &'v [ParsedOp<'a, Set>]) -> FxHashMap<&'v Value, ElementOps<'a>> {
+    let mut elements: FxHashMap<&Value, ElementOps<'a>> = FxHashMap::default();
+    for (op, call, returned) in ops.iter().filter(|(op, ..)| may_count(op)) {
+        match call {
+            ElementsCall::Add(element) => elements.entry(element).or_default().added.push(op),
+            // A remove that found nothing removed nothing.
+            ElementsCall::Remove(element) if *returned != Some(ElementsReturn::Whether(false)) => {
+                let updates = elements.entry(element).or_default();
+                updates.removed.push(op);
+                if *returned == Some(ElementsReturn::Whether(true)) {
+                    updates.taken.get_or_insert(op);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    for (_, call, returned) in ops {
+        for element in elements_read(call, returned.as_ref()) {
+            if let Some(updates) = elements.get_mut(element) {
+                updates.was_seen = true;
+            }
+        }
+    }
+    elements
 }
 
 impl Crdt for Counter {
@@ -340,55 +431,109 @@ impl Crdt for Counter {
     }
 
     fn check_key<'a>(&self, ops: &[ParsedOp<'a, Self>], finals: &FinalReads) -> Option<Breach<'a>> {
-        let initial = self.initial();
-        let counted = ops.iter().filter(|(op, ..)| may_count(op));
-        let updates = counted.filter(|(_, call, _)| Self::is_update(call));
-        let begin = |(op, call, _): &ParsedOp<'a, Self>| (op.invoked, call.delta());
-        let mut begun: Vec<(u64, i128)> = updates.clone().map(begin).collect();
-        begun.sort_unstable();
-        let step = begun.iter().fold(0, |step, it| gcd(step, it.1));
-        let as_read = |(read, call, returned): &ParsedOp<'a, Self>| match (call, returned) {
-            (CounterCall::Read, Some(CounterReturn::Value(value))) => Some((*read, *value)),
-            _ => None,
-        };
-        let mut reads: Vec<(&Operation, i128)> = ops.iter().filter_map(as_read).collect();
-        reads.sort_unstable_by_key(|(read, _)| read.completed);
-        let mut begun = begun.into_iter().peekable();
-        let mut possible = SubsetSums::new(initial, step);
-        for &(read, value) in &reads {
-            while let Some((_, delta)) = begun.next_if(|&(begin, _)| Some(begin) < read.completed) {
-                possible.add(delta);
-            }
-            if !possible.contains(value) {
-                let (least, most) = possible.bounds();
-                let but = match (least..=most).contains(&value) {
-                    true => "no updates by then add up to that".to_owned(),
-                    false => format!("only {least} to {most} was possible by then"),
-                };
-                let why = format!("a read returned {value}, but {but}");
-                return Some(("unexpected", why, vec![read]));
+        let updates = CounterUpdates::new(self.initial(), ops);
+        let reads = counter_reads(ops);
+
+        updates
+            .find_unexpected(&reads)
+            .or_else(|| updates.find_lost(&reads, finals))
+    }
+}
+
+/// A read of a counter, with the value that it returned.
+type CounterRead<'a> = (&'a Operation, i128);
+
+/// The reads that were answered, in the order of their completions.
+fn counter_reads<'a>(ops: &[ParsedOp<'a, Counter>]) -> Vec<CounterRead<'a>> {
+    let mut reads = Vec::new();
+    for (op, call, returned) in ops {
+        if let (CounterCall::Read, Some(CounterReturn::Value(value))) = (call, returned) {
+            reads.push((*op, *value));
+        }
+    }
+    reads.sort_unstable_by_key(|(read, _)| read.completed);
+    reads
+}
+
+/// The updates of one counter that may have taken effect.
+struct CounterUpdates<'a> {
+    initial: i128,
+    /// Each update with its delta, in the order of their invocations.
+    deltas: Vec<(&'a Operation, i128)>,
+    /// The greatest common divisor of all deltas.
+    step: i128,
+}
+
+impl<'a> CounterUpdates<'a> {
+    fn new(initial: i128, ops: &[ParsedOp<'a, Counter>]) -> Self {
+        let mut deltas = Vec::new();
+        for (op, call, _) in ops {
+            if may_count(op) && Counter::is_update(call) {
+                deltas.push((*op, call.delta()));
             }
         }
-        let is_certain = |op: &Operation| matches!(op.outcome, Outcome::Ok(_));
-        let certain = updates.clone().filter(|(op, ..)| is_certain(op));
-        let total = initial + certain.map(|(_, call, _)| call.delta()).sum::<i128>();
-        let mut sums = SubsetSums::new(total, step);
-        let open = updates.filter(|(op, ..)| !is_certain(op));
-        let open: Vec<i128> = open.map(|(_, call, _)| call.delta()).collect();
-        open.iter().for_each(|delta| sums.add(*delta));
-        for (read, value) in reads {
-            if finals.contains(&read.invoked) && !sums.contains(value) {
-                let unknown = match open.len() {
-                    0 => String::new(),
-                    count => format!("; {count} updates of unknown outcome do not explain it"),
-                };
-                let why = format!(
-                    "a final read returned {value}, but the updates add up to {total}{unknown}"
-                );
-                return Some(("lost", why, vec![read]));
+        deltas.sort_unstable_by_key(|(op, delta)| (op.invoked, *delta));
+
+        let step = deltas.iter().fold(0, |step, (_, delta)| gcd(step, *delta));
+        CounterUpdates {
+            initial,
+            deltas,
+            step,
+        }
+    }
+
+    /// Unexpected: a read returns a value that is no sum of the updates that began before it ended.
+    fn find_unexpected(&self, reads: &[CounterRead<'a>]) -> Option<Breach<'a>> {
+        let mut deltas = self.deltas.iter().peekable();
+        let mut possible = SubsetSums::new(self.initial, self.step);
+
+        for &(read, value) in reads {
+            while let Some((_, delta)) = deltas.next_if(|(op, _)| Some(op.invoked) < read.completed)
+            {
+                possible.add(*delta);
             }
+            if possible.contains(value) {
+                continue;
+            }
+
+            let (least, most) = possible.bounds();
+            let but = if (least..=most).contains(&value) {
+                "no updates by then add up to that".to_owned()
+            } else {
+                format!("only {least} to {most} was possible by then")
+            };
+            let why = format!("a read returned {value}, but {but}");
+            return Some(("unexpected", why, vec![read]));
         }
         None
+    }
+
+    /// Lost: a final read differs from the total of the acknowledged updates, whichever updates of
+    /// unknown outcome took effect.
+    fn find_lost(&self, reads: &[CounterRead<'a>], finals: &FinalReads) -> Option<Breach<'a>> {
+        let mut total = self.initial;
+        let mut unknown = Vec::new();
+        for &(op, delta) in &self.deltas {
+            match op.outcome {
+                Outcome::Ok(_) => total += delta,
+                _ => unknown.push(delta),
+            }
+        }
+
+        let mut possible = SubsetSums::new(total, self.step);
+        for &delta in &unknown {
+            possible.add(delta);
+        }
+        let &(read, value) = reads
+            .iter()
+            .find(|(read, value)| finals.contains(&read.invoked) && !possible.contains(*value))?;
+
+        let mut why = format!("a final read returned {value}, but the updates add up to {total}");
+        if !unknown.is_empty() {
+            let count = unknown.len();
+            why += &format!("; {count} updates of unknown outcome do not explain it");
+        }
+        Some(("lost", why, vec![read]))
     }
 }
 
