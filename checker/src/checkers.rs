@@ -41,8 +41,8 @@ use crate::transactions::level::Guarantee;
 use crate::transactions::{self, Level, Levels, bank};
 use crate::verdict::{self, Conclusion};
 use crate::{
-    Engine, Limits, Options, Prepared, Report, Resource, Spec, Verdict, check, crdt, echo,
-    local_reads, offset_log, total_queue, unique_ids,
+    ClientNames, Engine, Limits, Options, Prepared, Report, Resource, Spec, Verdict, check, crdt,
+    echo, local_reads, offset_log, total_queue, unique_ids,
 };
 
 /// How long it is tried to show by a search what is known without one.
@@ -93,6 +93,25 @@ pub enum Proof<'a> {
     Order(&'a Witness),
     /// The witness of any other checker, as JSON.
     Operations(&'a Json),
+}
+
+impl Proof<'_> {
+    /// The witness's own sentence, with the names of clients for process numbers: its
+    /// `explanation`, its `why`, or the first of several. `history` is the history that was
+    /// checked.
+    pub fn explanation(self, history: &History, names: ClientNames<'_>) -> Option<String> {
+        match self {
+            Proof::Order(witness) => Some(witness.explanation_with_names(names)),
+            Proof::Operations(witness) if witness["property"] == local_reads::SESSION_ORDER => {
+                local_reads::explain_session_order(history, names)
+            }
+            // The other sentences refer to operations as O1 or T1, or by their values.
+            Proof::Operations(witness) => {
+                let why = &witness["why"];
+                why[0].as_str().or(why.as_str()).map(str::to_owned)
+            }
+        }
+    }
 }
 
 /// The result of [`Checker::judge`], in the same form for all checkers.
@@ -350,6 +369,23 @@ impl Checker {
         engine: Option<Engine>,
         limits: Limits,
     ) -> Result<CheckerReport, HistoryError> {
+        self.judge_with_names(history, nil, engine, limits, ClientNames::NONE)
+    }
+
+    /// Like [`Checker::judge`], but the text in [`CheckerReport::witness`] has the names of clients
+    /// for process numbers. The rest of the report is the same.
+    ///
+    /// # Errors
+    ///
+    /// The same as for [`Checker::judge`].
+    pub fn judge_with_names(
+        self,
+        history: &History,
+        nil: Option<Nil>,
+        engine: Option<Engine>,
+        limits: Limits,
+        names: ClientNames<'_>,
+    ) -> Result<CheckerReport, HistoryError> {
         match self.meant_for(history) {
             Checker::Order(spec) => {
                 let options = Options {
@@ -359,8 +395,8 @@ impl Checker {
                     limits,
                 };
                 match (spec, engine) {
-                    (Spec::MultiRegister, None) => check_registers(history, &options),
-                    _ => check_order(history, &options),
+                    (Spec::MultiRegister, None) => check_registers(history, &options, names),
+                    _ => check_order(history, &options, names),
                 }
             }
             Checker::Weaker {
@@ -372,36 +408,37 @@ impl Checker {
                     limits,
                     staleness,
                 };
-                check_property(history, property, &options)
+                check_property(history, property, &options, names)
             }
-            Checker::LocalReads => check_local_reads(history),
-            Checker::Drained => check_total_queue(history),
+            Checker::LocalReads => check_local_reads(history, names),
+            Checker::Drained => check_total_queue(history, names),
             Checker::OffsetLog => {
                 let report = offset_log::check(history)?;
                 let (count, logs, polled) = (report.operations, report.keys, report.values);
                 let about =
                     format!("{count} operations on {logs} logs, {polled} messages were polled");
-                Ok(from_values(history, &report, about))
+                Ok(from_values(history, &report, about, names))
             }
             Checker::UniqueIds => {
                 let report = unique_ids::check(history)?;
                 let about = format!("{} operations, {} ids", report.operations, report.values);
-                Ok(from_values(history, &report, about))
+                Ok(from_values(history, &report, about, names))
             }
             Checker::Echo => {
                 let report = echo::check(history)?;
                 let about = format!("{} echoes", report.values);
-                Ok(from_values(history, &report, about))
+                Ok(from_values(history, &report, about, names))
             }
-            Checker::Converging(object) => check_crdt(history, object),
+            Checker::Converging(object) => check_crdt(history, object, names),
             Checker::Level(level) => {
-                let judged = of_transactions(&Transactions::of(history)?, level, nil, &limits);
+                let all = Transactions::of(history)?;
+                let judged = of_transactions_with_names(&all, level, nil, &limits, names);
                 judged.map_err(|repeated| repeated.into_error(history))
             }
             Checker::Bank {
                 overdrafts,
                 snapshots,
-            } => check_bank(history, overdrafts, snapshots, &limits),
+            } => check_bank(history, overdrafts, snapshots, &limits, names),
         }
     }
 }
@@ -413,12 +450,19 @@ fn count_keys(keys: usize) -> String {
     }
 }
 
-fn check_order(history: &History, options: &Options) -> Result<CheckerReport, HistoryError> {
+fn check_order(
+    history: &History,
+    options: &Options,
+    names: ClientNames<'_>,
+) -> Result<CheckerReport, HistoryError> {
     let judged = check(history, options)?;
     let (operations, keys) = (judged.operations, count_keys(judged.keys));
     let about = format!("{operations} operations on {keys}, {}", options.spec);
     let counts = [judged.operations, judged.completed_ok, judged.keys];
-    let describe = |it: &Witness| format!("{}{}", it.drawn(), describe_others(&judged));
+    let describe = |witness: &Witness| {
+        let drawn = witness.drawn_with_names(names);
+        format!("{drawn}{}", describe_others(&judged))
+    };
     let mut report = CheckerReport::new(&judged.verdict, |it| describe(it), about, counts);
     report.others = judged.others.iter().map(to_json).collect();
     report.broken = judged.broken;
@@ -432,25 +476,35 @@ fn check_order(history: &History, options: &Options) -> Result<CheckerReport, Hi
 /// Judges registers of transactions by what the transactions say of each other, which is
 /// the same question. Only that there is no order is shown by a search of all, where it
 /// ends.
-fn check_registers(history: &History, options: &Options) -> Result<CheckerReport, HistoryError> {
+fn check_registers(
+    history: &History,
+    options: &Options,
+    names: ClientNames<'_>,
+) -> Result<CheckerReport, HistoryError> {
     // Whether it is one of them is for the specification to say.
     drop(Prepared::new(history, options)?);
     // There registers can differ at first.
     if matches!(history.header.initial, Value::Map(_)) {
-        return check_order(history, options);
+        return check_order(history, options, names);
     }
     let budget = Budget::new(&options.limits);
     let level = Level::StrictSerializable;
-    let judge = |all| Some(at_level(&all, level, options.nil, &options.limits).ok()?.0);
+    let judge = |all| {
+        Some(
+            at_level(&all, level, options.nil, &options.limits, names)
+                .ok()?
+                .0,
+        )
+    };
     let Some(found) = Transactions::of(history).ok().and_then(judge) else {
-        return check_order(history, options);
+        return check_order(history, options, names);
     };
     if found.verdict != Conclusion::Invalid {
         return Ok(found);
     }
     let mut left = options.clone();
     left.limits = follow_up_limits(&budget);
-    let shown = check_order(history, &left)?;
+    let shown = check_order(history, &left, names)?;
     Ok(match shown.verdict {
         Conclusion::Invalid => shown,
         Conclusion::Valid | Conclusion::Unknown => found,
@@ -474,6 +528,7 @@ fn check_property(
     history: &History,
     property: Property,
     options: &consistency::Options,
+    names: ClientNames<'_>,
 ) -> Result<CheckerReport, HistoryError> {
     let judged = consistency::check(history, property, options)?;
     let (count, keys, sessions) = (judged.operations, count_keys(judged.keys), judged.sessions);
@@ -483,11 +538,14 @@ fn check_property(
     Ok(CheckerReport {
         limited: judged.limited,
         staleness: judged.staleness,
-        ..CheckerReport::new(&judged.verdict, |it| it.details(), about, counts)
+        ..CheckerReport::new(&judged.verdict, |it| it.details(names), about, counts)
     })
 }
 
-fn check_local_reads(history: &History) -> Result<CheckerReport, HistoryError> {
+fn check_local_reads(
+    history: &History,
+    names: ClientNames<'_>,
+) -> Result<CheckerReport, HistoryError> {
     let judged = local_reads::check(history)?;
     let (count, keys) = (judged.operations, count_keys(judged.keys));
     let (reads, stale) = (judged.reads, judged.stale);
@@ -495,29 +553,41 @@ fn check_local_reads(history: &History) -> Result<CheckerReport, HistoryError> {
         "{count} operations on {keys}; of {reads} reads {stale} missed a write that had completed"
     );
     let counts = [judged.operations, judged.completed_ok, judged.keys];
-    Ok(from_verdict(history, &judged.verdict, about, counts))
+    Ok(from_verdict(history, &judged.verdict, about, counts, names))
 }
 
-fn check_total_queue(history: &History) -> Result<CheckerReport, HistoryError> {
+fn check_total_queue(
+    history: &History,
+    names: ClientNames<'_>,
+) -> Result<CheckerReport, HistoryError> {
     let judged = total_queue::check(history)?;
     let (count, queues, delivered) = (judged.operations, judged.keys, judged.delivered);
     let about = format!("{count} operations on {queues} queues, {delivered} elements came out");
     let counts = [judged.operations, judged.completed_ok, judged.keys];
-    Ok(from_verdict(history, &judged.verdict, about, counts))
+    Ok(from_verdict(history, &judged.verdict, about, counts, names))
 }
 
-fn from_values(history: &History, report: &verdict::ValueReport, about: String) -> CheckerReport {
+fn from_values(
+    history: &History,
+    report: &verdict::ValueReport,
+    about: String,
+    names: ClientNames<'_>,
+) -> CheckerReport {
     let counts = [report.operations, report.completed_ok, report.keys];
-    from_verdict(history, &report.verdict, about, counts)
+    from_verdict(history, &report.verdict, about, counts, names)
 }
 
-fn check_crdt(history: &History, object: crdt::CrdtKind) -> Result<CheckerReport, HistoryError> {
+fn check_crdt(
+    history: &History,
+    object: crdt::CrdtKind,
+    names: ClientNames<'_>,
+) -> Result<CheckerReport, HistoryError> {
     let judged = crdt::check(history, object)?;
     let (count, keys) = (judged.operations, count_keys(judged.keys));
     let (reads, name) = (judged.reads_at_the_end, object.name());
     let about = format!("{count} operations on {keys}, {reads} reads in the end, {name}");
     let counts = [judged.operations, judged.completed_ok, judged.keys];
-    Ok(from_verdict(history, &judged.verdict, about, counts))
+    Ok(from_verdict(history, &judged.verdict, about, counts, names))
 }
 
 /// Checks transactions at an isolation level. Unless they satisfy it, the report also lists the
@@ -532,8 +602,24 @@ pub fn of_transactions(
     nil: Option<Nil>,
     limits: &Limits,
 ) -> Result<CheckerReport, transactions::DuplicateAppend> {
+    of_transactions_with_names(all, level, nil, limits, ClientNames::NONE)
+}
+
+/// Like [`of_transactions`], but the text in [`CheckerReport::witness`] has the names of clients
+/// for process numbers. The rest of the report is the same.
+///
+/// # Errors
+///
+/// The same as for [`of_transactions`].
+pub fn of_transactions_with_names(
+    all: &Transactions,
+    level: Level,
+    nil: Option<Nil>,
+    limits: &Limits,
+    names: ClientNames<'_>,
+) -> Result<CheckerReport, transactions::DuplicateAppend> {
     let budget = Budget::new(limits);
-    let (mut judged, case) = at_level(all, level, nil, limits)?;
+    let (mut judged, case) = at_level(all, level, nil, limits, names)?;
     if let Some(case) = case.filter(|_| judged.verdict != Conclusion::Valid) {
         let known = (judged.verdict == Conclusion::Invalid).then_some((level, false));
         let levels = case.levels(known.as_slice(), &follow_up_limits(&budget));
@@ -544,7 +630,7 @@ pub fn of_transactions(
             (judged.verdict, judged.reason) = (Conclusion::Valid, None);
             (judged.limited, judged.ran_out) = (false, None);
         } else if let Some(weaker) = weaker.filter(|_| is_open) {
-            let (other, _) = at_level(all, *weaker, nil, &follow_up_limits(&budget))?;
+            let (other, _) = at_level(all, *weaker, nil, &follow_up_limits(&budget), names)?;
             if other.verdict == Conclusion::Invalid {
                 let about = judged.about;
                 judged = CheckerReport { about, ..other };
@@ -561,15 +647,17 @@ fn at_level<'a>(
     level: Level,
     nil: Option<Nil>,
     limits: &Limits,
+    names: ClientNames<'_>,
 ) -> Result<(CheckerReport, Option<transactions::Analysis<'a>>), transactions::DuplicateAppend> {
     let options = transactions::Options { level, nil };
     let (judged, case) = transactions::analyze(all, &options, &Budget::new(limits))?;
     let describe = |witness: &transactions::Witness| {
         let others = judged.anomalies.iter().filter(|it| **it != witness.anomaly);
         let others: Vec<&str> = others.map(|anomaly| anomaly.name()).collect();
+        let text = witness.describe_with_names(names);
         match others.is_empty() {
-            true => witness.describe(),
-            false => witness.describe() + &format!("\nOther anomalies: {}\n", others.join(", ")),
+            true => text,
+            false => text + &format!("\nOther anomalies: {}\n", others.join(", ")),
         }
     };
     let (count, keys, reads) = (judged.operations, count_keys(judged.keys), judged.reads);
@@ -601,6 +689,7 @@ fn check_bank(
     overdrafts: bool,
     snapshots: bool,
     limits: &Limits,
+    names: ClientNames<'_>,
 ) -> Result<CheckerReport, HistoryError> {
     let budget = Budget::new(limits);
     let options = bank::Options {
@@ -621,7 +710,7 @@ fn check_bank(
     let show = |(total, reads)| format!("{total} ({reads}×)");
     let wrong: Vec<String> = judged.wrong_totals.iter().map(show).collect();
     let describe = |witness: &bank::Witness| {
-        let involved = describe_ops(history, &witness.operations);
+        let involved = describe_ops(history, &witness.operations, names);
         match wrong.is_empty() {
             _ if has_snapshots => format!(
                 "{involved}\nEvery read found a consistent snapshot, which is enough for --level {}.\n",
@@ -656,8 +745,9 @@ fn from_verdict(
     verdict: &Verdict<verdict::Witness>,
     about: String,
     counts: [usize; 3],
+    names: ClientNames<'_>,
 ) -> CheckerReport {
-    let describe = |it: &verdict::Witness| describe_ops(history, &it.operations);
+    let describe = |it: &verdict::Witness| describe_ops(history, &it.operations, names);
     CheckerReport::new(verdict, describe, about, counts)
 }
 
@@ -665,7 +755,7 @@ fn from_verdict(
 const LINE_MAX: usize = 400;
 
 /// These operations, by the events that began them, a line each.
-fn describe_ops(history: &History, operations: &[u64]) -> String {
+fn describe_ops(history: &History, operations: &[u64], names: ClientNames<'_>) -> String {
     let all = history.operations().unwrap_or_default();
     let involved = all.iter().filter(|it| operations.contains(&it.invoked));
     // A read of a set may return thousands of elements, which the file has.
@@ -673,7 +763,10 @@ fn describe_ops(history: &History, operations: &[u64]) -> String {
         Some((end, _)) => format!("{}…", &line[..end]),
         None => line,
     };
-    let line = |it| format!("  {}\n", short(InvolvedOp::new(it).to_string()));
+    let line = |operation| {
+        let text = InvolvedOp::new(operation).with_names(names).to_string();
+        format!("  {}\n", short(text))
+    };
     involved.map(line).collect()
 }
 

@@ -25,12 +25,15 @@ use tribunal_histories::{History, HistoryError, Operation, Outcome, Value};
 
 use crate::sort::{sort_by_u64, sort_with};
 pub use crate::verdict::Witness;
-use crate::{Verdict, brief};
+use crate::{ClientNames, Verdict, brief};
 
 /// The operation that writes.
 pub const SET: &str = "set";
 /// The operation that reads.
 pub const GET: &str = "get";
+
+/// The only property whose explanation mentions a client.
+pub(crate) const SESSION_ORDER: &str = "Session Order";
 
 /// The result of a check of local reads.
 #[derive(Clone, Debug)]
@@ -67,7 +70,7 @@ pub fn check(history: &History) -> Result<Report, HistoryError> {
         let expected = "a value that nothing else writes to its key".to_owned();
         history.malformed(repeated, expected)
     })?;
-    let found = write_order(&ops).or_else(|| session_order(&ops));
+    let found = write_order(&ops).or_else(|| session_order(&ops, ClientNames::NONE));
     let found = found.or_else(|| local_reads(&keys));
     Ok(Report {
         verdict: found.map_or(Verdict::Valid, Verdict::Invalid),
@@ -77,6 +80,13 @@ pub fn check(history: &History) -> Result<Report, HistoryError> {
         stale: keys.values().map(KeyOps::count_stale).sum(),
         keys: keys.len(),
     })
+}
+
+/// Explains the violation of Session Order that [`check`] reports, with the name of the client.
+pub(crate) fn explain_session_order(history: &History, names: ClientNames<'_>) -> Option<String> {
+    let operations = history.operations().ok()?;
+    let ops: Option<Vec<LocalOp<'_>>> = operations.iter().map(LocalOp::parse).collect();
+    Some(session_order(&ops?, names)?.why)
 }
 
 /// An operation as this checker sees it.
@@ -218,7 +228,7 @@ fn write_order(ops: &[LocalOp<'_>]) -> Option<Witness> {
 }
 
 /// The positions that a client is told never fall.
-fn session_order(ops: &[LocalOp<'_>]) -> Option<Witness> {
+fn session_order(ops: &[LocalOp<'_>], names: ClientNames<'_>) -> Option<Witness> {
     let mut latest: FxHashMap<u64, &LocalOp<'_>> = FxHashMap::default();
     let mut ended: Vec<&LocalOp<'_>> = ops.iter().filter(|op| op.position.is_some()).collect();
     sort_by_u64(&mut ended, |op| op.completed.map_or(0, |at| at + 1));
@@ -227,9 +237,10 @@ fn session_order(ops: &[LocalOp<'_>]) -> Option<Witness> {
             continue;
         };
         if before.position > op.position {
-            let (process, first, then) = (op.process, before.position?, op.position?);
-            let why = format!("process {process} was at position {first} and then at {then}");
-            return Some(witness("Session Order", why, [before, op]));
+            let client = names.label(op.process);
+            let (first, then) = (before.position?, op.position?);
+            let why = format!("{client} was at position {first} and then at {then}");
+            return Some(witness(SESSION_ORDER, why, [before, op]));
         }
     }
     None

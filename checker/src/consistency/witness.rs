@@ -10,6 +10,7 @@ use super::operations::{OpTable, RwKind};
 use super::reads_from::ReadsFrom;
 use super::sessions::Pattern;
 use super::{Property, Staleness};
+use crate::ClientNames;
 
 /// The evidence that a history violates a consistency property: operations that contradict each
 /// other.
@@ -58,16 +59,17 @@ impl fmt::Display for Witness {
         let pattern = self.pattern.map(|name| format!(" ({name})"));
         let pattern = pattern.unwrap_or_default();
         let (property, why) = (self.property, &self.why);
-        write!(f, "{property}{pattern}: {why}.\n{}", self.details())
+        let details = self.details(ClientNames::NONE);
+        write!(f, "{property}{pattern}: {why}.\n{details}")
     }
 }
 
 impl Witness {
     /// The operations and steps, without the sentence.
-    pub(crate) fn details(&self) -> String {
+    pub(crate) fn details(&self, names: ClientNames<'_>) -> String {
         let mut text = String::new();
         for (number, operation) in (1..).zip(&self.operations) {
-            text += &format!("  O{number}: {operation}\n");
+            text += &format!("  O{number}: {}\n", operation.with_names(names));
         }
         let staleness = self.staleness.map(|it| it.to_string());
         for step in staleness.iter().chain(&self.steps) {
@@ -79,7 +81,18 @@ impl Witness {
 
 impl fmt::Display for InvolvedOp {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "process {}, {}", self.process, self.f)?;
+        self.write(f, ClientNames::NONE)
+    }
+}
+
+impl InvolvedOp {
+    /// The operation in one line, with the name of its client.
+    pub(crate) fn with_names(&self, names: ClientNames<'_>) -> impl fmt::Display {
+        fmt::from_fn(move |f| self.write(f, names))
+    }
+
+    fn write(&self, f: &mut fmt::Formatter<'_>, names: ClientNames<'_>) -> fmt::Result {
+        write!(f, "{}, {}", names.label(self.process), self.f)?;
         if let Some(key) = &self.key {
             write!(f, " of key {key}")?;
         }
@@ -94,9 +107,7 @@ impl fmt::Display for InvolvedOp {
         write!(f, ": {value}, {}, from event {}", self.ending, self.invoked)?;
         self.completed.map_or(Ok(()), |at| write!(f, " to {at}"))
     }
-}
 
-impl InvolvedOp {
     pub(crate) fn new(operation: &Operation) -> Self {
         let (ending, seen) = match &operation.outcome {
             Outcome::Ok(value) => ("ok", Some(value)),

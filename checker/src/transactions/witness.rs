@@ -15,7 +15,7 @@ use tribunal_histories::Value;
 use tribunal_histories::transactions::{Transactions, TxnOutcome};
 
 use super::Witness;
-use crate::brief;
+use crate::{ClientNames, brief};
 
 /// Of more transactions than these the last ones of a cycle are left out, but for the very last.
 const DRAWN_MAX: usize = 8;
@@ -71,14 +71,21 @@ impl WitnessTxn {
     }
 
     /// What it is and what it did, in lines; the first has a beginning of its own.
-    fn draw(&self, text: &mut String, number: usize, [first, rest]: [&str; 2]) {
+    fn draw(
+        &self,
+        text: &mut String,
+        number: usize,
+        [first, rest]: [&str; 2],
+        names: ClientNames<'_>,
+    ) {
         let WitnessTxn { process, index, .. } = self;
+        let client = names.label(*process);
         let ended = match self.ended {
             "ok" => "",
             "fail" => ", aborted",
             _ => ", outcome unknown",
         };
-        *text += &format!("{first}T{number}  process {process}, event {index}{ended}\n");
+        *text += &format!("{first}T{number}  {client}, event {index}{ended}\n");
         let shown = self.value.iter().take(MICROS_SHOWN);
         let mut did: Vec<String> = shown.filter_map(show_micro).collect();
         let more = self.value.len().saturating_sub(MICROS_SHOWN);
@@ -111,6 +118,11 @@ impl Witness {
 
     /// Lists the transactions with their micro-operations, and draws their cycle if they have one.
     pub fn describe(&self) -> String {
+        self.describe_with_names(ClientNames::NONE)
+    }
+
+    /// Like [`Witness::describe`], with the names of clients for process numbers.
+    pub fn describe_with_names(&self, names: ClientNames<'_>) -> String {
         let count = self.links.len();
         let mut text = "\n".to_owned();
         if count > 0 {
@@ -129,7 +141,7 @@ impl Witness {
                 text += &format!("{bar}… {} more …\n", count - DRAWN_MAX);
             }
             if let Some(txn) = self.transactions.get(place) {
-                txn.draw(&mut text, place + 1, [begin, bar]);
+                txn.draw(&mut text, place + 1, [begin, bar], names);
             }
             if let Some(link) = self.links.get(place) {
                 let why = format!("{}: {}", link.kind, self.why[place]);

@@ -3,8 +3,8 @@
 use tribunal_histories::Value;
 
 use super::witness::{Witness, WitnessAnswer, WitnessOp, WitnessStatus};
-use crate::brief;
 use crate::spec::Spec;
+use crate::{ClientNames, brief};
 
 /// The name of a kind of object, without an article.
 fn noun(spec: Spec) -> &'static str {
@@ -54,10 +54,11 @@ impl Witness {
     }
 
     /// The claim of a client: `process 3's dequeue of the queue answered 7`.
-    pub(crate) fn claim(&self, operation: &WitnessOp) -> String {
-        let (object, process) = (self.object_name(), operation.process);
+    pub(crate) fn claim(&self, operation: &WitnessOp, names: ClientNames<'_>) -> String {
+        let object = self.object_name();
+        let client = names.label(operation.process);
         if self.spec.is_register() {
-            return claim_of_register(operation, &object);
+            return claim_of_register(operation, &client, &object);
         }
         let asked = self.describe_call(operation);
         let answered = match (&operation.seen, operation.ending) {
@@ -65,7 +66,7 @@ impl Witness {
             (None, WitnessStatus::Fail) => "was refused".to_owned(),
             (None, _) => "succeeded".to_owned(),
         };
-        format!("process {process}'s {asked} of {object} {answered}")
+        format!("{client}'s {asked} of {object} {answered}")
     }
 
     /// The call, such as `enqueue 3`, without the part that the object's name contains already.
@@ -103,16 +104,20 @@ impl Witness {
     }
 
     /// The state as a predicate: `holds 3`, `is free`.
-    pub(crate) fn describe_state(&self, state: &Value) -> String {
-        match self.adjective(state) {
+    pub(crate) fn describe_state(&self, state: &Value, names: ClientNames<'_>) -> String {
+        match self.adjective(state, names) {
             Some(how) => format!("is {how}"),
             None => format!("holds {}", self.in_words(state)),
         }
     }
 
     /// The results of the longest partial orders, as the end of a sentence.
-    pub(crate) fn describe_ends(&self) -> String {
-        let how: Option<Vec<String>> = self.states.iter().map(|it| self.adjective(it)).collect();
+    pub(crate) fn describe_ends(&self, names: ClientNames<'_>) -> String {
+        let how: Option<Vec<String>> = self
+            .states
+            .iter()
+            .map(|it| self.adjective(it, names))
+            .collect();
         let phrase = match (how.is_some(), self.states.len()) {
             (_, 0) => return String::new(),
             (true, 1) => "order leaves it",
@@ -125,8 +130,8 @@ impl Witness {
     }
 
     /// An adjective for a state, if it is clearer than the value.
-    fn adjective(&self, state: &Value) -> Option<String> {
-        let by = |holder: &Value| format!("held by process {holder}");
+    fn adjective(&self, state: &Value, names: ClientNames<'_>) -> Option<String> {
+        let by = |holder: &Value| format!("held by {}", holder_label(holder, names));
         Some(match (self.spec, state) {
             (Spec::Mutex, Value::Bool(true)) => "held".to_owned(),
             (Spec::Mutex, _) | (Spec::OwnedMutex | Spec::ReentrantMutex, Value::Null) => {
@@ -139,7 +144,7 @@ impl Witness {
             (Spec::ReadersWriterLock, readers) => format!("held by {readers} readers"),
             (Spec::ReentrantMutex, Value::List(pair)) if pair.len() == 2 => match &pair[1] {
                 Value::Int(1) => by(&pair[0]),
-                times => format!("held {times} times by process {}", pair[0]),
+                times => format!("held {times} times by {}", holder_label(&pair[0], names)),
             },
             (Spec::FencedLock | Spec::Lease, Value::List(pair)) if pair.len() == 2 => {
                 format!("{} under {}", by(&pair[1]), pair[0])
@@ -173,8 +178,15 @@ impl Witness {
     }
 }
 
-fn claim_of_register(operation: &WitnessOp, key: &str) -> String {
-    let process = operation.process;
+/// The label of the process that holds a lock, from the lock's state.
+fn holder_label(holder: &Value, names: ClientNames<'_>) -> String {
+    match holder {
+        Value::Int(number) if let Ok(process) = u64::try_from(*number) => names.label(process),
+        other => format!("process {other}"),
+    }
+}
+
+fn claim_of_register(operation: &WitnessOp, client: &str, key: &str) -> String {
     match (operation.f.as_str(), &operation.seen, &operation.value) {
         ("cas", seen, Value::List(pair)) if pair.len() == 2 => {
             let (old, new) = (brief(&pair[0]), brief(&pair[1]));
@@ -182,16 +194,16 @@ fn claim_of_register(operation: &WitnessOp, key: &str) -> String {
                 true => "found another value",
                 false => "succeeded",
             };
-            format!("process {process}'s cas of {key} from {old} to {new} {result}")
+            format!("{client}'s cas of {key} from {old} to {new} {result}")
         }
         ("delete", Some(WitnessAnswer(Value::Int(1))), _) => {
-            format!("process {process}'s delete of {key} found a value")
+            format!("{client}'s delete of {key} found a value")
         }
-        ("delete", Some(_), _) => format!("process {process}'s delete of {key} found no value"),
+        ("delete", Some(_), _) => format!("{client}'s delete of {key} found no value"),
         (_, Some(WitnessAnswer(value)), _) => {
-            format!("process {process} read {} from {key}", brief(value))
+            format!("{client} read {} from {key}", brief(value))
         }
-        (f, ..) => format!("process {process}'s {f} of {key} succeeded"),
+        (f, ..) => format!("{client}'s {f} of {key} succeeded"),
     }
 }
 

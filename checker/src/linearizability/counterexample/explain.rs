@@ -15,6 +15,7 @@ use super::furthest::{FurthestOrders, find_furthest};
 use super::witness::{
     Fault, Order, Prefix, Step, Window, Witness, WitnessAnswer, WitnessOp, WitnessStatus,
 };
+use crate::ClientNames;
 use crate::linearizability::Prepared;
 use crate::linearizability::budget::Budget;
 use crate::linearizability::calls::encode::{KeyHistory, KeyOp};
@@ -208,7 +209,7 @@ impl<'a> Refutation<'a> {
             steps: first.map_or(Vec::new(), |order| order.steps.clone()),
             orders,
         };
-        witness.explanation = witness.sentence();
+        witness.explanation = witness.explanation_with_names(ClientNames::NONE);
         witness
     }
 

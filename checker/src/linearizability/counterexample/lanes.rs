@@ -20,11 +20,12 @@
 use std::fmt::Write;
 
 use super::witness::{Fault, Witness, WitnessOp, WitnessStatus};
+use crate::ClientNames;
 use crate::sort::sort_by_u64;
 
 /// Draws the end of the furthest order.
-pub(crate) fn draw_order(witness: &Witness) -> String {
-    let drawn = draw_lanes(&order_bars(witness), &witness.faults);
+pub(crate) fn draw_order(witness: &Witness, names: ClientNames<'_>) -> String {
+    let drawn = draw_lanes(&order_bars(witness), &witness.faults, names);
     if witness.orders.is_empty() {
         return drawn
             + "\nThe longest partial order is not known: the search for it took too long.\n";
@@ -32,12 +33,16 @@ pub(crate) fn draw_order(witness: &Witness) -> String {
     let first = witness.skipped + 1;
     format!(
         "The longest partial order (#{first}: position {first} in it, !: fits nowhere):\n\n{drawn}{}",
-        describe_steps(witness)
+        describe_steps(witness, names)
     )
 }
 
 /// Draws the operations that have no order by themselves, and the optional ones on request.
-pub(crate) fn draw_evidence(witness: &Witness, with_optional: bool) -> String {
+pub(crate) fn draw_evidence(
+    witness: &Witness,
+    with_optional: bool,
+    names: ClientNames<'_>,
+) -> String {
     let bar = |operation, mark| LaneBar {
         operation,
         label: format!("{}{mark}", witness.label(operation)),
@@ -46,10 +51,10 @@ pub(crate) fn draw_evidence(witness: &Witness, with_optional: bool) -> String {
     let optional = witness.optional.iter().filter(|_| with_optional);
     let optional = optional.map(|it| bar(it, " ?"));
     let bars: Vec<LaneBar<'_>> = needed.chain(optional).collect();
-    draw_lanes(&bars, &witness.faults)
+    draw_lanes(&bars, &witness.faults, names)
 }
 
-fn draw_lanes(bars: &[LaneBar<'_>], faults: &[Fault]) -> String {
+fn draw_lanes(bars: &[LaneBar<'_>], faults: &[Fault], names: ClientNames<'_>) -> String {
     let columns = layout_columns(bars);
     let mut all: Vec<&LaneBar<'_>> = bars.iter().collect();
     sort_by_u64(&mut all, |bar| bar.operation.invoked);
@@ -60,21 +65,27 @@ fn draw_lanes(bars: &[LaneBar<'_>], faults: &[Fault]) -> String {
             processes.push(bar.operation.process);
         }
     }
-    let width = processes.iter().map(|process| process.to_string().len());
-    let width = width.max().unwrap_or(1);
+
+    // All lanes begin in the column after the longest label.
+    let labels: Vec<String> = processes
+        .iter()
+        .map(|process| names.label(*process))
+        .collect();
+    let widths = labels.iter().map(|label| label.chars().count());
+    let width = widths.max().unwrap_or(0);
+
     let end = columns.last().map_or(0, |(_, last)| last + 4);
     let mut text = String::new();
-    for process in processes {
+    for (process, label) in processes.into_iter().zip(labels) {
         let mut lane = String::new();
         for bar in all.iter().filter(|bar| bar.operation.process == process) {
             bar.draw(&columns, end, &mut lane);
         }
-        let _ = writeln!(text, "  process {process:<width$}  {lane}");
+        let _ = writeln!(text, "  {label:<width$}  {lane}");
     }
     for (from, until, label) in fault_bands(faults, &columns, end) {
         let band = "=".repeat(until - from);
         let name = "fault";
-        let width = "process ".len() + width;
         let _ = writeln!(text, "  {name:<width$}  {:from$}{band}  {label}", "");
     }
     text
@@ -106,7 +117,7 @@ fn fault_bands<'a>(
 }
 
 /// The furthest order in words, step by step.
-fn describe_steps(witness: &Witness) -> String {
+fn describe_steps(witness: &Witness, names: ClientNames<'_>) -> String {
     let mut text = "\n".to_owned();
     let mut line = |mark: &str, what: &str, then: &str| {
         let _ = writeln!(text, "  {mark:>6}  {what:<32} {then}");
@@ -115,10 +126,11 @@ fn describe_steps(witness: &Witness) -> String {
         0 => "initially".to_owned(),
         count => format!("after {count} earlier operations"),
     };
-    line("", &before, &witness.describe_state(&witness.before));
-    let did = |shown: &WitnessOp| format!("process {} {}", shown.process, witness.label(shown));
+    line("", &before, &witness.describe_state(&witness.before, names));
+    let did =
+        |shown: &WitnessOp| format!("{} {}", names.label(shown.process), witness.label(shown));
     for (place, step) in (witness.skipped + 1..).zip(&witness.steps) {
-        let state = witness.describe_state(&step.state);
+        let state = witness.describe_state(&step.state, names);
         line(&format!("#{place}"), &did(&step.operation), &state);
     }
     if let Some(refuted) = &witness.refuted {

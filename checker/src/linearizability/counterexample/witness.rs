@@ -7,8 +7,8 @@ use serde::Serialize;
 use tribunal_histories::Value;
 
 use super::lanes::{draw_evidence, draw_order};
-use crate::brief;
 use crate::spec::Spec;
+use crate::{ClientNames, brief};
 
 /// The reason why one key is not linearizable: the shortest prefix of the history without an order,
 /// and how far an order of its operations comes.
@@ -196,23 +196,28 @@ pub enum WitnessStatus {
 }
 
 impl Witness {
-    pub(crate) fn sentence(&self) -> String {
+    /// The sentence of [`Witness::explanation`], with the names of clients for process numbers.
+    pub fn explanation_with_names(&self, names: ClientNames<'_>) -> String {
         let Some(refuted) = &self.refuted else {
             return format!("no order explains the operations on {}", self.object_name());
         };
-        let (claim, added) = (self.claim(refuted), self.spec.is_container());
+        let (claim, added) = (self.claim(refuted, names), self.spec.is_container());
         match &self.failed_writer {
             Some(WitnessOp { process, f, .. }) => {
-                format!("{claim}, but the only {f} of that value, by process {process}, failed")
+                let writer = names.label(*process);
+                format!("{claim}, but the only {f} of that value, by {writer}, failed")
             }
             None if self.never_written && added => format!("{claim}, which had not been added"),
             None if self.never_written => format!("{claim}, which had not been written"),
-            None => format!("no order explains that {claim}{}", self.describe_ends()),
+            None => format!(
+                "no order explains that {claim}{}",
+                self.describe_ends(names)
+            ),
         }
     }
 
     /// The operations that have no order by themselves, if they are few.
-    fn write_evidence(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    fn write_evidence(&self, f: &mut fmt::Formatter<'_>, names: ClientNames<'_>) -> fmt::Result {
         const DRAWN_MAX: usize = 12;
         if self.needed.is_empty()
             && let Some(why) = &self.not_rechecked
@@ -240,14 +245,19 @@ impl Witness {
             _ => write!(f, ", with or without those marked ?")?,
         }
         writeln!(f, ":\n")?;
-        f.write_str(&draw_evidence(self, is_drawn))?;
+        f.write_str(&draw_evidence(self, is_drawn, names))?;
         writeln!(f)
     }
 
     /// Draws the evidence and the longest partial order, with a lane for each process. Unlike
     /// `Display`, this omits the explanation.
     pub fn drawn(&self) -> impl fmt::Display {
-        fmt::from_fn(|f| {
+        self.drawn_with_names(ClientNames::NONE)
+    }
+
+    /// Like [`Witness::drawn`], with the names of clients for process numbers.
+    pub fn drawn_with_names(&self, names: ClientNames<'_>) -> impl fmt::Display {
+        fmt::from_fn(move |f| {
             let (last, completed) = (self.prefix.last, self.prefix.completed);
             match self.prefix.shortest {
                 true => write!(f, "Event {last} is the first that no order can explain")?,
@@ -256,8 +266,8 @@ impl Witness {
             let (object, each) = (self.object_name(), if completed == 1 { "" } else { "s" });
             let operations = format!("{completed} operation{each} on {object}");
             writeln!(f, "; {operations} had completed by then.")?;
-            self.write_evidence(f)?;
-            f.write_str(&draw_order(self))
+            self.write_evidence(f, names)?;
+            f.write_str(&draw_order(self, names))
         })
     }
 }

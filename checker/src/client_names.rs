@@ -1,0 +1,220 @@
+//! The labels of processes in the text of a witness.
+
+use std::collections::BTreeMap;
+
+use tribunal_histories::History;
+use tribunal_histories::escape::in_line;
+
+/// The maximum number of characters shown of a name. A longer one would push the lanes of a drawing
+/// off the screen.
+const NAME_MAX: usize = 24;
+
+/// The names that a file has for its clients, to show instead of process numbers.
+///
+/// Names affect only text. The fields of a witness, and its JSON, always have process numbers.
+#[derive(Clone, Copy, Debug)]
+pub struct ClientNames<'a> {
+    by_process: &'a BTreeMap<u64, String>,
+}
+
+impl<'a> ClientNames<'a> {
+    /// No names: every process is shown with its number.
+    pub const NONE: ClientNames<'static> = ClientNames {
+        by_process: &BTreeMap::new(),
+    };
+
+    /// The names in [`History::clients`].
+    pub fn of(history: &'a History) -> Self {
+        ClientNames {
+            by_process: &history.clients,
+        }
+    }
+
+    /// The label of a process: `client b` if it has the name `b`, and otherwise `process 3`.
+    ///
+    /// Control characters in the name are escaped, and it is cut to 24 characters. A name that
+    /// begins with `client` gets no prefix.
+    pub fn label(self, process: u64) -> String {
+        let Some(name) = self.by_process.get(&process) else {
+            return format!("process {process}");
+        };
+
+        let name: String = in_line(name).chars().take(NAME_MAX).collect();
+        if name.starts_with("client") {
+            name
+        } else {
+            format!("client {name}")
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use expect_test::{Expect, expect};
+    use tribunal_histories::{Header, Value};
+
+    use super::*;
+    use crate::consistency::Property;
+    use crate::specification::laws::events;
+    use crate::transactions::Level;
+    use crate::{Checker, Limits, Spec};
+
+    /// A history of [such lines](events), in which processes 0 and 1 have names.
+    fn history(text: &str) -> History {
+        let events = events(text, Some(&Value::Int(1)));
+        let mut history = History::new(Header::new("named"), events);
+        history.clients = [(0, "alice".to_owned()), (1, "b".to_owned())].into();
+        history
+    }
+
+    /// Compares the explanation and the text with names, and checks that the data has none.
+    fn check(checker: Checker, history: &History, expected: &Expect) {
+        let names = ClientNames::of(history);
+        let named = checker.judge_with_names(history, None, None, Limits::default(), names);
+        let named = named.expect("a history");
+        let proof = named.proof().expect("a violation");
+        let explanation = proof.explanation(history, names).expect("a sentence");
+        let (json, text) = named.witness.as_ref().expect("a witness");
+        expected.assert_eq(&format!("{explanation}\n{text}"));
+
+        let numbered = checker.judge(history, None, None, Limits::default());
+        let (numbered_json, numbered_text) = numbered.unwrap().witness.unwrap();
+        assert_eq!(*json, numbered_json);
+        assert!(!json.to_string().contains("client "), "{json}");
+        assert!(!numbered_text.contains("client "), "{numbered_text}");
+    }
+
+    #[test]
+    fn a_label_is_short_and_safe_for_a_terminal() {
+        let mut history = history("0 read null -> null");
+        for (name, expected) in [
+            ("b", "client b"),
+            ("client-7", "client-7"),
+            ("a\n\u{1b}[2J", r"client a\n\u001b[2J"),
+            (&"ä".repeat(30), &format!("client {}", "ä".repeat(24))),
+        ] {
+            history.clients.insert(0, name.to_owned());
+            assert_eq!(ClientNames::of(&history).label(0), expected);
+        }
+        assert_eq!(ClientNames::of(&history).label(12), "process 12");
+        assert_eq!(ClientNames::NONE.label(0), "process 0");
+    }
+
+    #[test]
+    fn lanes_and_columns_stay_aligned_and_values_are_not_renamed() {
+        let mut history = history(
+            r#"0 write 1 -> 1
+            12 write 2 -> 2
+            1 read null -> 1"#,
+        );
+        for event in &mut history.events {
+            event.key = Some("of process 1".into());
+        }
+        check(
+            Checker::Order(Spec::Register),
+            &history,
+            &expect![[r#"
+            no order explains that client b read 1 from key "of process 1"; the longest partial order ends with 2
+            Event 5 is the first that no order can explain; 3 operations on key "of process 1" had completed by then.
+            These 2 operations alone prove it, whatever happened before:
+
+              process 12  [write 2]
+              client b             [read 1]
+
+            The longest partial order (#1: position 1 in it, !: fits nowhere):
+
+              client alice  [write 1 #1]
+              process 12                [write 2 #2]
+              client b                              [read 1 !]
+
+                      initially                        holds nil
+                  #1  client alice write 1             holds 1
+                  #2  process 12 write 2               holds 2
+                   !  client b read 1                  does not fit
+        "#]],
+        );
+    }
+
+    #[test]
+    fn the_holder_of_a_lock_is_named() {
+        let history = history("0 acquire null -> true\n1 acquire null -> true");
+        check(
+            Checker::Order(Spec::OwnedMutex),
+            &history,
+            &expect![[r#"
+            no order explains that client b's acquire of key 1 (a lock) succeeded; the longest partial order leaves it held by client alice
+            Event 3 is the first that no order can explain; 2 operations on key 1 (a lock) had completed by then.
+            These 2 operations alone prove it, whatever happened before:
+
+              client alice  [acquire]
+              client b               [acquire]
+
+            The longest partial order (#1: position 1 in it, !: fits nowhere):
+
+              client alice  [acquire #1]
+              client b                  [acquire !]
+
+                      initially                        is free
+                  #1  client alice acquire             is held by client alice
+                   !  client b acquire                 does not fit
+        "#]],
+        );
+    }
+
+    #[test]
+    fn the_operations_of_a_session_are_named() {
+        let history = history("1 write 1 -> 1\n1 read null -> null");
+        let checker = Checker::weaker(Property::ReadYourWrites);
+        check(
+            checker,
+            &history,
+            &expect![[r#"
+            O2 read the initial value of its key, though O1 had to come before it
+              O1: client b, write of key 1: 1, ok, from event 0 to 1
+              O2: client b, read of key 1: nil, ok, from event 2 to 3
+              O1 before O2: the order of their session
+        "#]],
+        );
+    }
+
+    #[test]
+    fn a_client_that_went_back_is_named() {
+        let history = history("0 set 7 -> [7,2]\n1 get null -> [7,2]\n1 get null -> [null,1]");
+        check(
+            Checker::LocalReads,
+            &history,
+            &expect![[r#"
+            client b was at position 2 and then at 1
+              client b, get of key 1: [7,2], ok, from event 2 to 3
+              client b, get of key 1: [null,1], ok, from event 4 to 5
+        "#]],
+        );
+    }
+
+    #[test]
+    fn the_transactions_of_a_cycle_are_named() {
+        let mut history = history(
+            r#"0 txn [["r",1,null],["w",2,1]] -> [["r",1,null],["w",2,1]]
+            1 txn [["r",2,null],["w",1,1]] -> [["r",2,null],["w",1,1]]"#,
+        );
+        for event in &mut history.events {
+            event.key = None;
+        }
+        check(
+            Checker::Level(Level::Serializable),
+            &history,
+            &expect![[r#"
+                T1 read nil from key 1 and missed 1, which T2 wrote
+                G2-item, a cycle: each transaction must come before the next.
+
+                  ┌─> T1  client alice, event 0
+                  │       read key 1: nil, write 1 to key 2
+                  │   │ rw: T1 read nil from key 1 and missed 1, which T2 wrote
+                  │   v
+                  │   T2  client b, event 2
+                  │       read key 2: nil, write 1 to key 1
+                  └───┘ rw: T2 read nil from key 2 and missed 1, which T1 wrote
+            "#]],
+        );
+    }
+}
