@@ -1,5 +1,31 @@
-//! Every checker of recorded histories behind one door: by its name, with what it
-//! found as data and in words.
+//! One entry point for all checkers of recorded histories: choose a [`Checker`], and call
+//! [`Checker::judge`]. The report has the verdict, and the witness as JSON and as text.
+//!
+//! # Choosing a checker
+//!
+//! Choose the guarantee that the system claims. A stronger checker reports behaviour that the
+//! system allows, and a weaker one misses bugs.
+//!
+//! | the system claims | checker |
+//! |---|---|
+//! | linearizable registers, queues, sets, locks, … | [`Checker::Order`], with the object's [`Spec`] |
+//! | sequential or causal consistency, session guarantees, or bounded staleness of registers | [`Checker::Weaker`], with a [`Property`] |
+//! | serializability, snapshot isolation, or another isolation level | [`Checker::Level`], with a [`Level`] |
+//! | atomic transfers between accounts | [`Checker::Bank`] |
+//! | reads from any replica that report their log position, as in ZooKeeper | [`Checker::LocalReads`] |
+//! | eventually consistent sets or counters | [`Checker::Converging`] |
+//! | exactly-once delivery, in any order | [`Checker::Drained`] |
+//! | logs with offsets, as in Kafka | [`Checker::OffsetLog`] |
+//! | unique ids | [`Checker::UniqueIds`] |
+//! | replies that repeat the request | [`Checker::Echo`] |
+//!
+//! Linearizability is a property of single objects, and each key is checked separately. If
+//! operations span several keys, check an isolation level: [`Level::StrictSerializable`] is the
+//! counterpart of linearizability.
+//!
+//! Some checkers search, which can take exponential time ([`Checker::is_limited`]). Give them
+//! [`Limits`]; the verdict is unknown if they reach one. For a typed witness, call the `check`
+//! function in the checker's own module.
 
 use std::time::Duration;
 
@@ -15,97 +41,113 @@ use crate::transactions::level::Guarantee;
 use crate::transactions::{self, Level, Levels, bank};
 use crate::verdict::{self, Conclusion};
 use crate::{
-    Engine, Limits, Options, Prepared, Report, Resource, Spec, Verdict, check, crdt, echo,
-    local_reads, offset_log, total_queue, unique_ids,
+    ClientNames, Engine, Limits, Options, Prepared, Report, Resource, Spec, Verdict, check, crdt,
+    echo, local_reads, offset_log, total_queue, unique_ids,
 };
 
 /// How long it is tried to show by a search what is known without one.
 const FOLLOW_UP_TIME: Duration = Duration::from_secs(5);
 
-/// What judges a history.
+/// A checker of recorded histories. The [module](self) explains how to choose one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Checker {
-    /// Whether some order of the operations agrees with their times and fits
-    /// this specification.
+    /// [Linearizability](crate::linearizability): the operations on each key have an order that
+    /// agrees with real time, and that this specification allows.
     Order(Spec),
-    /// Whether registers have a property that is weaker than an order that
-    /// agrees with the times.
+    /// A [consistency model](consistency) of registers that is weaker than linearizability.
     Weaker {
-        /// Which.
+        /// The consistency model to check.
         property: Property,
-        /// Of how many values, the newest ones, a read may return any, where
-        /// that is what is asked.
+        /// The k of k-atomicity: a read may return any of the k newest values. Other properties
+        /// ignore it.
         staleness: usize,
     },
-    /// Whether reads of single nodes are what they say they are.
+    /// [Local reads](local_reads): each read agrees with the log position that it reports.
     LocalReads,
-    /// Whether what was put into queues came out, once.
+    /// [Unordered queues](total_queue): every element is delivered exactly once.
     Drained,
-    /// Whether logs with offsets keep what was sent, in order.
+    /// [Logs with offsets](offset_log): no message is lost, duplicated, moved or read out of order.
     OffsetLog,
-    /// Whether no id was given out twice.
+    /// [Unique ids](unique_ids): no id is returned twice.
     UniqueIds,
-    /// Whether every value came back as it was sent.
+    /// [Echo](echo): every request returns its argument.
     Echo,
-    /// Whether nothing that was added is lost in the end.
+    /// [Eventual consistency](crdt) of a set or a counter: the final reads miss no update.
     Converging(crdt::CrdtKind),
-    /// Whether some order of the transactions explains what they read.
+    /// [Transaction isolation](transactions): the history has no anomaly that this level forbids.
     Level(Level),
-    /// Whether every read of all accounts finds the total that there was at
-    /// first, and none that is overdrawn unless that is allowed; and whether reads
-    /// and transfers have an order that agrees with their times.
+    /// [Jepsen's bank](bank): every read of all accounts has the initial total, and reads and
+    /// transfers are strictly serializable.
     Bank {
-        /// Whether an account may be overdrawn.
+        /// True if an account may be overdrawn.
         overdrafts: bool,
-        /// Whether a read may find what was there before, if it is whole: then
-        /// there need be no order.
+        /// True if a read may return an old snapshot, as under snapshot isolation.
         snapshots: bool,
     },
 }
 
-/// The proof that a history is wrong, for a sentence and a page about it.
+/// The witness of an invalid history, from which callers build a sentence or a page.
 #[derive(Clone, Copy, Debug)]
 pub enum Proof<'a> {
-    /// One object has no order.
+    /// The witness that one object is not linearizable.
     Order(&'a Witness),
-    /// Operations cannot all be right, as their checker has them.
+    /// The witness of any other checker, as JSON.
     Operations(&'a Json),
 }
 
-/// What a checker says of a history.
+impl Proof<'_> {
+    /// The witness's own sentence, with the names of clients for process numbers: its
+    /// `explanation`, its `why`, or the first of several. `history` is the history that was
+    /// checked.
+    pub fn explanation(self, history: &History, names: ClientNames<'_>) -> Option<String> {
+        match self {
+            Proof::Order(witness) => Some(witness.explanation_with_names(names)),
+            Proof::Operations(witness) if witness["property"] == local_reads::SESSION_ORDER => {
+                local_reads::explain_session_order(history, names)
+            }
+            // The other sentences refer to operations as O1 or T1, or by their values.
+            Proof::Operations(witness) => {
+                let why = &witness["why"];
+                why[0].as_str().or(why.as_str()).map(str::to_owned)
+            }
+        }
+    }
+}
+
+/// The result of [`Checker::judge`], in the same form for all checkers.
 pub struct CheckerReport {
-    /// What it concluded; that nothing was judged is for others to see.
+    /// The verdict. A history that tests nothing can be valid, so check `completed_ok` too.
     pub verdict: Conclusion,
-    /// Why that is not known.
+    /// The reason for an unknown verdict.
     pub reason: Option<String>,
-    /// The proof, as data and as text.
+    /// The witness of an invalid verdict, as JSON and as text.
     pub witness: Option<(Json, String)>,
-    /// The proofs that other keys have no order, some of them, as data.
+    /// The witnesses of some other keys that are not linearizable, as JSON.
     pub others: Vec<Json>,
-    /// All keys that are known to have none, where that is asked.
+    /// All keys that are known not to be linearizable. Empty for other checkers.
     pub broken: Vec<Value>,
-    /// The same proof, if it is that one object has no order.
+    /// The typed form of `witness`, if it refutes linearizability.
     pub unordered: Option<Box<Witness>>,
-    /// What was judged, in a few words.
+    /// A summary of what was checked, such as `12 operations on 1 key, register`.
     pub about: String,
-    /// Operations of clients.
+    /// The number of client operations.
     pub operations: usize,
-    /// How many of them took effect for certain.
+    /// The number of operations that certainly took effect.
     pub completed_ok: usize,
-    /// On how many keys.
+    /// The number of keys.
     pub keys: usize,
-    /// Whether it is not known since a limit was met.
+    /// True if the check gave up at a limit, so that a higher one could tell more.
     pub limited: bool,
-    /// Of which, if that is known.
+    /// The resource that ran out, if that is known.
     pub ran_out: Option<Resource>,
-    /// How stale reads are, where that is asked.
+    /// The staleness of reads, if the property is k-atomicity.
     pub staleness: Option<Staleness>,
-    /// Of transactions, the levels of isolation that they are known to have, and not to have.
+    /// The isolation levels that are known to hold or to be violated, for transactions.
     pub levels: Option<Levels>,
 }
 
 impl CheckerReport {
-    /// The proof that the history is wrong, if it is.
+    /// The witness, if the history is invalid.
     pub fn proof(&self) -> Option<Proof<'_>> {
         match (&self.unordered, &self.witness) {
             (Some(witness), _) => Some(Proof::Order(witness)),
@@ -147,7 +189,7 @@ impl CheckerReport {
 }
 
 impl Checker {
-    /// Those that say what a key is, or several together.
+    /// All checkers except those of isolation levels, which are in [`Checker::LEVELS`].
     pub const SPECS: &[Checker] = &{
         let (orders, weaker) = (Spec::ALL.len(), Property::ALL.len());
         let mut all = [Checker::BANK; Spec::ALL.len() + Property::ALL.len() + 8];
@@ -170,13 +212,13 @@ impl Checker {
         all
     };
 
-    /// That of accounts that must not be overdrawn.
+    /// The checker of a strictly serializable bank without overdrafts.
     pub const BANK: Checker = Checker::Bank {
         overdrafts: false,
         snapshots: false,
     };
 
-    /// That of a property of registers; of `k-atomicity` with the smallest k.
+    /// The checker of a consistency model of registers; for `k-atomicity`, with k = 1.
     pub const fn weaker(property: Property) -> Checker {
         Checker::Weaker {
             property,
@@ -184,7 +226,7 @@ impl Checker {
         }
     }
 
-    /// Those that say what transactions may see of each other.
+    /// The checkers of all isolation levels.
     pub const LEVELS: &[Checker] = &{
         let mut all = [Checker::BANK; Level::ALL.len()];
         let mut place = 0;
@@ -195,8 +237,8 @@ impl Checker {
         all
     };
 
-    /// What judges this history where this is asked: snapshot isolation of a bank is a
-    /// matter of its totals.
+    /// The checker that [`Checker::judge`] really uses for this history. Snapshot isolation of a
+    /// history without `txn` operations is checked as a bank with snapshots.
     pub fn meant_for(self, history: &History) -> Checker {
         let is_transaction = |event: &Event| event.f == transactions::TXN;
         match self {
@@ -214,13 +256,13 @@ impl Checker {
         }
     }
 
-    /// What judges a history of transactions whose header says that it was
-    /// recorded from this workload, if we have none of that name ourselves.
+    /// The checker for a transactional workload of another tool, by the name in a history's header.
+    /// Knows only `rw-register`.
     pub fn of_transactions(workload: &str) -> Option<Checker> {
         (workload == "rw-register").then_some(Checker::Level(Level::StrictSerializable))
     }
 
-    /// Its name on the command line.
+    /// The name of the checker on the command line.
     pub const fn name(self) -> &'static str {
         match self {
             Checker::Order(spec) => spec.name(),
@@ -239,7 +281,7 @@ impl Checker {
         }
     }
 
-    /// What it describes, in a line.
+    /// A description in one line.
     pub const fn about(self) -> &'static str {
         match self {
             Checker::Order(spec) => spec.about(),
@@ -271,7 +313,7 @@ impl Checker {
         }
     }
 
-    /// Where what it decides is defined, if it is named after that.
+    /// The publication that defines the property, for the weaker consistency models.
     pub const fn source(self) -> Option<&'static str> {
         match self {
             Checker::Weaker { property, .. } => Some(property.source()),
@@ -279,7 +321,7 @@ impl Checker {
         }
     }
 
-    /// Whether judging by it can meet a limit.
+    /// Returns true if the checker can reach a limit of time or memory.
     pub const fn is_limited(self) -> bool {
         match self {
             Checker::Order(_) | Checker::Level(_) | Checker::Bank { .. } => true,
@@ -288,7 +330,7 @@ impl Checker {
         }
     }
 
-    /// Whether its verdict depends on who did each operation.
+    /// Returns true if the verdict depends on which client performed each operation.
     pub const fn goes_by_clients(self) -> bool {
         match self {
             Checker::Order(spec) => spec.has_holders(),
@@ -298,7 +340,7 @@ impl Checker {
         }
     }
 
-    /// The property that it decides.
+    /// The name of the checked property in reports, such as `linearizability` or `isolation`.
     pub const fn checker(self) -> &'static str {
         match self {
             Checker::Order(_) => "linearizability",
@@ -308,24 +350,41 @@ impl Checker {
         }
     }
 
-    /// Whether a check of that name is one of a history.
+    /// Returns true if [`Checker::checker`] returns this name for some checker.
     pub fn is_checker(name: &str) -> bool {
         let mut all = Checker::SPECS.iter().chain(Checker::LEVELS);
         all.any(|checker| checker.checker() == name)
     }
 
-    /// Judges a history. `nil` says what a read of nothing means, if not what
-    /// the header says; `engine` looks for an order alone, if it is given.
+    /// Checks a history. `nil` is the meaning of a read of nil; `None` takes it from the header.
+    /// `engine` restricts a check of linearizability to one algorithm.
     ///
     /// # Errors
     ///
-    /// If it is no history, or not one for this checker.
+    /// If the history is malformed, or has operations that this checker does not know.
     pub fn judge(
         self,
         history: &History,
         nil: Option<Nil>,
         engine: Option<Engine>,
         limits: Limits,
+    ) -> Result<CheckerReport, HistoryError> {
+        self.judge_with_names(history, nil, engine, limits, ClientNames::NONE)
+    }
+
+    /// Like [`Checker::judge`], but the text in [`CheckerReport::witness`] has the names of clients
+    /// for process numbers. The rest of the report is the same.
+    ///
+    /// # Errors
+    ///
+    /// The same as for [`Checker::judge`].
+    pub fn judge_with_names(
+        self,
+        history: &History,
+        nil: Option<Nil>,
+        engine: Option<Engine>,
+        limits: Limits,
+        names: ClientNames<'_>,
     ) -> Result<CheckerReport, HistoryError> {
         match self.meant_for(history) {
             Checker::Order(spec) => {
@@ -336,8 +395,8 @@ impl Checker {
                     limits,
                 };
                 match (spec, engine) {
-                    (Spec::MultiRegister, None) => check_registers(history, &options),
-                    _ => check_order(history, &options),
+                    (Spec::MultiRegister, None) => check_registers(history, &options, names),
+                    _ => check_order(history, &options, names),
                 }
             }
             Checker::Weaker {
@@ -349,36 +408,37 @@ impl Checker {
                     limits,
                     staleness,
                 };
-                check_property(history, property, &options)
+                check_property(history, property, &options, names)
             }
-            Checker::LocalReads => check_local_reads(history),
-            Checker::Drained => check_total_queue(history),
+            Checker::LocalReads => check_local_reads(history, names),
+            Checker::Drained => check_total_queue(history, names),
             Checker::OffsetLog => {
                 let report = offset_log::check(history)?;
                 let (count, logs, polled) = (report.operations, report.keys, report.values);
                 let about =
                     format!("{count} operations on {logs} logs, {polled} messages were polled");
-                Ok(from_values(history, &report, about))
+                Ok(from_values(history, &report, about, names))
             }
             Checker::UniqueIds => {
                 let report = unique_ids::check(history)?;
                 let about = format!("{} operations, {} ids", report.operations, report.values);
-                Ok(from_values(history, &report, about))
+                Ok(from_values(history, &report, about, names))
             }
             Checker::Echo => {
                 let report = echo::check(history)?;
                 let about = format!("{} echoes", report.values);
-                Ok(from_values(history, &report, about))
+                Ok(from_values(history, &report, about, names))
             }
-            Checker::Converging(object) => check_crdt(history, object),
+            Checker::Converging(object) => check_crdt(history, object, names),
             Checker::Level(level) => {
-                let judged = of_transactions(&Transactions::of(history)?, level, nil, &limits);
+                let all = Transactions::of(history)?;
+                let judged = of_transactions_with_names(&all, level, nil, &limits, names);
                 judged.map_err(|repeated| repeated.into_error(history))
             }
             Checker::Bank {
                 overdrafts,
                 snapshots,
-            } => check_bank(history, overdrafts, snapshots, &limits),
+            } => check_bank(history, overdrafts, snapshots, &limits, names),
         }
     }
 }
@@ -390,12 +450,19 @@ fn count_keys(keys: usize) -> String {
     }
 }
 
-fn check_order(history: &History, options: &Options) -> Result<CheckerReport, HistoryError> {
+fn check_order(
+    history: &History,
+    options: &Options,
+    names: ClientNames<'_>,
+) -> Result<CheckerReport, HistoryError> {
     let judged = check(history, options)?;
     let (operations, keys) = (judged.operations, count_keys(judged.keys));
     let about = format!("{operations} operations on {keys}, {}", options.spec);
     let counts = [judged.operations, judged.completed_ok, judged.keys];
-    let describe = |it: &Witness| format!("{}{}", it.drawn(), describe_others(&judged));
+    let describe = |witness: &Witness| {
+        let drawn = witness.drawn_with_names(names);
+        format!("{drawn}{}", describe_others(&judged))
+    };
     let mut report = CheckerReport::new(&judged.verdict, |it| describe(it), about, counts);
     report.others = judged.others.iter().map(to_json).collect();
     report.broken = judged.broken;
@@ -409,25 +476,35 @@ fn check_order(history: &History, options: &Options) -> Result<CheckerReport, Hi
 /// Judges registers of transactions by what the transactions say of each other, which is
 /// the same question. Only that there is no order is shown by a search of all, where it
 /// ends.
-fn check_registers(history: &History, options: &Options) -> Result<CheckerReport, HistoryError> {
+fn check_registers(
+    history: &History,
+    options: &Options,
+    names: ClientNames<'_>,
+) -> Result<CheckerReport, HistoryError> {
     // Whether it is one of them is for the specification to say.
     drop(Prepared::new(history, options)?);
     // There registers can differ at first.
     if matches!(history.header.initial, Value::Map(_)) {
-        return check_order(history, options);
+        return check_order(history, options, names);
     }
     let budget = Budget::new(&options.limits);
     let level = Level::StrictSerializable;
-    let judge = |all| Some(at_level(&all, level, options.nil, &options.limits).ok()?.0);
+    let judge = |all| {
+        Some(
+            at_level(&all, level, options.nil, &options.limits, names)
+                .ok()?
+                .0,
+        )
+    };
     let Some(found) = Transactions::of(history).ok().and_then(judge) else {
-        return check_order(history, options);
+        return check_order(history, options, names);
     };
     if found.verdict != Conclusion::Invalid {
         return Ok(found);
     }
     let mut left = options.clone();
     left.limits = follow_up_limits(&budget);
-    let shown = check_order(history, &left)?;
+    let shown = check_order(history, &left, names)?;
     Ok(match shown.verdict {
         Conclusion::Invalid => shown,
         Conclusion::Valid | Conclusion::Unknown => found,
@@ -451,6 +528,7 @@ fn check_property(
     history: &History,
     property: Property,
     options: &consistency::Options,
+    names: ClientNames<'_>,
 ) -> Result<CheckerReport, HistoryError> {
     let judged = consistency::check(history, property, options)?;
     let (count, keys, sessions) = (judged.operations, count_keys(judged.keys), judged.sessions);
@@ -460,11 +538,14 @@ fn check_property(
     Ok(CheckerReport {
         limited: judged.limited,
         staleness: judged.staleness,
-        ..CheckerReport::new(&judged.verdict, |it| it.details(), about, counts)
+        ..CheckerReport::new(&judged.verdict, |it| it.details(names), about, counts)
     })
 }
 
-fn check_local_reads(history: &History) -> Result<CheckerReport, HistoryError> {
+fn check_local_reads(
+    history: &History,
+    names: ClientNames<'_>,
+) -> Result<CheckerReport, HistoryError> {
     let judged = local_reads::check(history)?;
     let (count, keys) = (judged.operations, count_keys(judged.keys));
     let (reads, stale) = (judged.reads, judged.stale);
@@ -472,44 +553,73 @@ fn check_local_reads(history: &History) -> Result<CheckerReport, HistoryError> {
         "{count} operations on {keys}; of {reads} reads {stale} missed a write that had completed"
     );
     let counts = [judged.operations, judged.completed_ok, judged.keys];
-    Ok(from_verdict(history, &judged.verdict, about, counts))
+    Ok(from_verdict(history, &judged.verdict, about, counts, names))
 }
 
-fn check_total_queue(history: &History) -> Result<CheckerReport, HistoryError> {
+fn check_total_queue(
+    history: &History,
+    names: ClientNames<'_>,
+) -> Result<CheckerReport, HistoryError> {
     let judged = total_queue::check(history)?;
     let (count, queues, delivered) = (judged.operations, judged.keys, judged.delivered);
     let about = format!("{count} operations on {queues} queues, {delivered} elements came out");
     let counts = [judged.operations, judged.completed_ok, judged.keys];
-    Ok(from_verdict(history, &judged.verdict, about, counts))
+    Ok(from_verdict(history, &judged.verdict, about, counts, names))
 }
 
-fn from_values(history: &History, report: &verdict::ValueReport, about: String) -> CheckerReport {
+fn from_values(
+    history: &History,
+    report: &verdict::ValueReport,
+    about: String,
+    names: ClientNames<'_>,
+) -> CheckerReport {
     let counts = [report.operations, report.completed_ok, report.keys];
-    from_verdict(history, &report.verdict, about, counts)
+    from_verdict(history, &report.verdict, about, counts, names)
 }
 
-fn check_crdt(history: &History, object: crdt::CrdtKind) -> Result<CheckerReport, HistoryError> {
+fn check_crdt(
+    history: &History,
+    object: crdt::CrdtKind,
+    names: ClientNames<'_>,
+) -> Result<CheckerReport, HistoryError> {
     let judged = crdt::check(history, object)?;
     let (count, keys) = (judged.operations, count_keys(judged.keys));
     let (reads, name) = (judged.reads_at_the_end, object.name());
     let about = format!("{count} operations on {keys}, {reads} reads in the end, {name}");
     let counts = [judged.operations, judged.completed_ok, judged.keys];
-    Ok(from_verdict(history, &judged.verdict, about, counts))
+    Ok(from_verdict(history, &judged.verdict, about, counts, names))
 }
 
-/// Judges transactions at a level. If they do not have it, the report says which they have.
+/// Checks transactions at an isolation level. Unless they satisfy it, the report also lists the
+/// levels that they do satisfy.
 ///
 /// # Errors
 ///
-/// If a transaction appends a value which is not new to its list.
+/// If a transaction appends a value to the same list a second time.
 pub fn of_transactions(
     all: &Transactions,
     level: Level,
     nil: Option<Nil>,
     limits: &Limits,
 ) -> Result<CheckerReport, transactions::DuplicateAppend> {
+    of_transactions_with_names(all, level, nil, limits, ClientNames::NONE)
+}
+
+/// Like [`of_transactions`], but the text in [`CheckerReport::witness`] has the names of clients
+/// for process numbers. The rest of the report is the same.
+///
+/// # Errors
+///
+/// The same as for [`of_transactions`].
+pub fn of_transactions_with_names(
+    all: &Transactions,
+    level: Level,
+    nil: Option<Nil>,
+    limits: &Limits,
+    names: ClientNames<'_>,
+) -> Result<CheckerReport, transactions::DuplicateAppend> {
     let budget = Budget::new(limits);
-    let (mut judged, case) = at_level(all, level, nil, limits)?;
+    let (mut judged, case) = at_level(all, level, nil, limits, names)?;
     if let Some(case) = case.filter(|_| judged.verdict != Conclusion::Valid) {
         let known = (judged.verdict == Conclusion::Invalid).then_some((level, false));
         let levels = case.levels(known.as_slice(), &follow_up_limits(&budget));
@@ -520,7 +630,7 @@ pub fn of_transactions(
             (judged.verdict, judged.reason) = (Conclusion::Valid, None);
             (judged.limited, judged.ran_out) = (false, None);
         } else if let Some(weaker) = weaker.filter(|_| is_open) {
-            let (other, _) = at_level(all, *weaker, nil, &follow_up_limits(&budget))?;
+            let (other, _) = at_level(all, *weaker, nil, &follow_up_limits(&budget), names)?;
             if other.verdict == Conclusion::Invalid {
                 let about = judged.about;
                 judged = CheckerReport { about, ..other };
@@ -537,15 +647,17 @@ fn at_level<'a>(
     level: Level,
     nil: Option<Nil>,
     limits: &Limits,
+    names: ClientNames<'_>,
 ) -> Result<(CheckerReport, Option<transactions::Analysis<'a>>), transactions::DuplicateAppend> {
     let options = transactions::Options { level, nil };
     let (judged, case) = transactions::analyze(all, &options, &Budget::new(limits))?;
     let describe = |witness: &transactions::Witness| {
         let others = judged.anomalies.iter().filter(|it| **it != witness.anomaly);
         let others: Vec<&str> = others.map(|anomaly| anomaly.name()).collect();
+        let text = witness.describe_with_names(names);
         match others.is_empty() {
-            true => witness.describe(),
-            false => witness.describe() + &format!("\nOther anomalies: {}\n", others.join(", ")),
+            true => text,
+            false => text + &format!("\nOther anomalies: {}\n", others.join(", ")),
         }
     };
     let (count, keys, reads) = (judged.operations, count_keys(judged.keys), judged.reads);
@@ -577,6 +689,7 @@ fn check_bank(
     overdrafts: bool,
     snapshots: bool,
     limits: &Limits,
+    names: ClientNames<'_>,
 ) -> Result<CheckerReport, HistoryError> {
     let budget = Budget::new(limits);
     let options = bank::Options {
@@ -597,7 +710,7 @@ fn check_bank(
     let show = |(total, reads)| format!("{total} ({reads}×)");
     let wrong: Vec<String> = judged.wrong_totals.iter().map(show).collect();
     let describe = |witness: &bank::Witness| {
-        let involved = describe_ops(history, &witness.operations);
+        let involved = describe_ops(history, &witness.operations, names);
         match wrong.is_empty() {
             _ if has_snapshots => format!(
                 "{involved}\nEvery read found a consistent snapshot, which is enough for --level {}.\n",
@@ -632,8 +745,9 @@ fn from_verdict(
     verdict: &Verdict<verdict::Witness>,
     about: String,
     counts: [usize; 3],
+    names: ClientNames<'_>,
 ) -> CheckerReport {
-    let describe = |it: &verdict::Witness| describe_ops(history, &it.operations);
+    let describe = |it: &verdict::Witness| describe_ops(history, &it.operations, names);
     CheckerReport::new(verdict, describe, about, counts)
 }
 
@@ -641,7 +755,7 @@ fn from_verdict(
 const LINE_MAX: usize = 400;
 
 /// These operations, by the events that began them, a line each.
-fn describe_ops(history: &History, operations: &[u64]) -> String {
+fn describe_ops(history: &History, operations: &[u64], names: ClientNames<'_>) -> String {
     let all = history.operations().unwrap_or_default();
     let involved = all.iter().filter(|it| operations.contains(&it.invoked));
     // A read of a set may return thousands of elements, which the file has.
@@ -649,7 +763,10 @@ fn describe_ops(history: &History, operations: &[u64]) -> String {
         Some((end, _)) => format!("{}…", &line[..end]),
         None => line,
     };
-    let line = |it| format!("  {}\n", short(InvolvedOp::new(it).to_string()));
+    let line = |operation| {
+        let text = InvolvedOp::new(operation).with_names(names).to_string();
+        format!("  {}\n", short(text))
+    };
     involved.map(line).collect()
 }
 

@@ -10,8 +10,10 @@ use super::operations::{OpTable, RwKind};
 use super::reads_from::ReadsFrom;
 use super::sessions::Pattern;
 use super::{Property, Staleness};
+use crate::ClientNames;
 
-/// Operations that contradict each other.
+/// The evidence that a history violates a consistency property: operations that contradict each
+/// other.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Witness {
     /// The broken property.
@@ -33,9 +35,9 @@ pub struct Witness {
 /// An operation in the evidence.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct InvolvedOp {
-    /// The session.
+    /// The process, which is also the session.
     pub process: u64,
-    /// The function.
+    /// The name of the operation.
     pub f: String,
     /// The key; `None` if the history has only one object.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -47,7 +49,7 @@ pub struct InvolvedOp {
     /// The index of the event that ended it, if there is one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub completed: Option<u64>,
-    /// How it ended.
+    /// The type of the completion: `ok`, `fail` or `info`.
     #[serde(rename = "type")]
     pub ending: &'static str,
 }
@@ -57,16 +59,17 @@ impl fmt::Display for Witness {
         let pattern = self.pattern.map(|name| format!(" ({name})"));
         let pattern = pattern.unwrap_or_default();
         let (property, why) = (self.property, &self.why);
-        write!(f, "{property}{pattern}: {why}.\n{}", self.details())
+        let details = self.details(ClientNames::NONE);
+        write!(f, "{property}{pattern}: {why}.\n{details}")
     }
 }
 
 impl Witness {
     /// The operations and steps, without the sentence.
-    pub(crate) fn details(&self) -> String {
+    pub(crate) fn details(&self, names: ClientNames<'_>) -> String {
         let mut text = String::new();
         for (number, operation) in (1..).zip(&self.operations) {
-            text += &format!("  O{number}: {operation}\n");
+            text += &format!("  O{number}: {}\n", operation.with_names(names));
         }
         let staleness = self.staleness.map(|it| it.to_string());
         for step in staleness.iter().chain(&self.steps) {
@@ -78,7 +81,18 @@ impl Witness {
 
 impl fmt::Display for InvolvedOp {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "process {}, {}", self.process, self.f)?;
+        self.write(f, ClientNames::NONE)
+    }
+}
+
+impl InvolvedOp {
+    /// The operation in one line, with the name of its client.
+    pub(crate) fn with_names(&self, names: ClientNames<'_>) -> impl fmt::Display {
+        fmt::from_fn(move |f| self.write(f, names))
+    }
+
+    fn write(&self, f: &mut fmt::Formatter<'_>, names: ClientNames<'_>) -> fmt::Result {
+        write!(f, "{}, {}", names.label(self.process), self.f)?;
         if let Some(key) = &self.key {
             write!(f, " of key {key}")?;
         }
@@ -93,9 +107,7 @@ impl fmt::Display for InvolvedOp {
         write!(f, ": {value}, {}, from event {}", self.ending, self.invoked)?;
         self.completed.map_or(Ok(()), |at| write!(f, " to {at}"))
     }
-}
 
-impl InvolvedOp {
     pub(crate) fn new(operation: &Operation) -> Self {
         let (ending, seen) = match &operation.outcome {
             Outcome::Ok(value) => ("ok", Some(value)),

@@ -15,7 +15,7 @@ use tribunal_histories::Value;
 use tribunal_histories::transactions::{Transactions, TxnOutcome};
 
 use super::Witness;
-use crate::brief;
+use crate::{ClientNames, brief};
 
 /// Of more transactions than these the last ones of a cycle are left out, but for the very last.
 const DRAWN_MAX: usize = 8;
@@ -25,30 +25,31 @@ const WIDTH: usize = 80;
 /// A transaction of a witness.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct WitnessTxn {
-    /// Index of the event that began it.
+    /// The index of the transaction's invocation.
     pub index: u64,
-    /// The client.
+    /// The process that ran the transaction.
     pub process: u64,
-    /// How it ended: `ok`, `fail` or `info`.
+    /// The type of the completion: `ok`, `fail` or `info`.
     pub ended: &'static str,
-    /// Its micro-operations, with what each read saw.
+    /// The micro-operations, with the result of each read.
     pub value: Vec<Value>,
 }
 
-/// An edge of a cycle: one transaction comes before another.
+/// An edge of a dependency cycle: one transaction must precede another.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Link {
-    /// The one that comes first, counted as T1, T2 and so on.
+    /// The number of the earlier transaction: 1 for T1, and so on.
     pub from: usize,
-    /// The other.
+    /// The number of the later transaction.
     pub to: usize,
-    /// `ww` (both wrote a key), `wr` (the other read what the first wrote), `rw` (the first missed
-    /// what the other wrote), `real-time` or `session`.
+    /// The kind of dependency: `ww` (both wrote a key), `wr` (the later one read the earlier one's
+    /// write), `rw` (the earlier one missed the later one's write), `real-time` or `session`.
     pub kind: &'static str,
     /// The key that both used.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub key: Option<Value>,
-    /// The places of the operations that show it, in the `value` of each transaction.
+    /// The positions of the two micro-operations that cause the dependency, in the `value` of each
+    /// transaction.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub micros: Option<[u32; 2]>,
 }
@@ -70,14 +71,21 @@ impl WitnessTxn {
     }
 
     /// What it is and what it did, in lines; the first has a beginning of its own.
-    fn draw(&self, text: &mut String, number: usize, [first, rest]: [&str; 2]) {
+    fn draw(
+        &self,
+        text: &mut String,
+        number: usize,
+        [first, rest]: [&str; 2],
+        names: ClientNames<'_>,
+    ) {
         let WitnessTxn { process, index, .. } = self;
+        let client = names.label(*process);
         let ended = match self.ended {
             "ok" => "",
             "fail" => ", aborted",
             _ => ", outcome unknown",
         };
-        *text += &format!("{first}T{number}  process {process}, event {index}{ended}\n");
+        *text += &format!("{first}T{number}  {client}, event {index}{ended}\n");
         let shown = self.value.iter().take(MICROS_SHOWN);
         let mut did: Vec<String> = shown.filter_map(show_micro).collect();
         let more = self.value.len().saturating_sub(MICROS_SHOWN);
@@ -108,8 +116,13 @@ impl Witness {
         self.describe()
     }
 
-    /// The transactions with what each did, in a drawing of the cycle if they make one.
+    /// Lists the transactions with their micro-operations, and draws their cycle if they have one.
     pub fn describe(&self) -> String {
+        self.describe_with_names(ClientNames::NONE)
+    }
+
+    /// Like [`Witness::describe`], with the names of clients for process numbers.
+    pub fn describe_with_names(&self, names: ClientNames<'_>) -> String {
         let count = self.links.len();
         let mut text = "\n".to_owned();
         if count > 0 {
@@ -128,7 +141,7 @@ impl Witness {
                 text += &format!("{bar}… {} more …\n", count - DRAWN_MAX);
             }
             if let Some(txn) = self.transactions.get(place) {
-                txn.draw(&mut text, place + 1, [begin, bar]);
+                txn.draw(&mut text, place + 1, [begin, bar], names);
             }
             if let Some(link) = self.links.get(place) {
                 let why = format!("{}: {}", link.kind, self.why[place]);
