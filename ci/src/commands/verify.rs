@@ -6,7 +6,6 @@
 //! | module | holds |
 //! |---|---|
 //! | [`joint`] | the joint verdict, and files that cannot be read |
-//! | [`clients`] | the names that a file has for its clients |
 //! | [`initial_values`] | what the keys held at first |
 //! | [`infer_spec`] | the specification of a file that does not name one, and questions |
 //! | [`jepsen_store`] | the runs in a `store`, and what their folders say |
@@ -19,7 +18,6 @@
 //! | [`trace`] | the actions of nodes, compared with their machine |
 //! | [`progress`] | progress and Ctrl-C |
 
-mod clients;
 mod infer_spec;
 mod initial_values;
 mod interpretations;
@@ -70,7 +68,8 @@ use crate::terminal::oom;
 use crate::terminal::output::{self, shell_flag, shell_words};
 use crate::terminal::units::{Size, Time};
 use crate::workload::{self, Judge};
-use tribunal_checker::checkers::{Checker, CheckerReport, of_transactions};
+use tribunal_checker::ClientNames;
+use tribunal_checker::checkers::{Checker, CheckerReport, of_transactions_with_names};
 
 /// How long an order is searched for, where nobody says.
 const TIMEOUT: Duration = Duration::from_secs(300);
@@ -665,13 +664,20 @@ fn judge_history(
         memory: Some(args.memory()),
         ..Limits::default()
     };
+    let names = ClientNames::of(&case.history);
     let mut judged = if let (Some(all), Checker::Level(level)) = (&case.transactions, checker)
-        && let Ok(judged) = of_transactions(all, level, nil, &limits)
+        && let Ok(judged) = of_transactions_with_names(all, level, nil, &limits, names)
     {
         judged
     } else {
         // Only a history knows the place of a mistake in the transactions.
-        let judged = checker.judge(&*case.full_history(args)?, nil, engine, limits.clone());
+        let judged = checker.judge_with_names(
+            &*case.full_history(args)?,
+            nil,
+            engine,
+            limits.clone(),
+            names,
+        );
         judged.map_err(read_error)?
     };
     if judged.verdict == Conclusion::Valid
@@ -688,15 +694,17 @@ fn judge_history(
     if let Some(better) = interpretations::compare(case, checker, &mut judged, &mut report, args) {
         return Ok(better);
     }
-    let mistake = diagnosis::diagnose(&case.history, &judged);
-    let kind = mistake.as_ref().map(|mistake| mistake.kind.clone());
-    let says = mistake.map(|mistake| recorded::full_sentence(&case.file, mistake.text));
-    // What was judged is told, also where a disk is full.
-    let page = pages::write(case, &judged, says.as_ref(), args);
+    let diagnose = |names| {
+        let mut mistake = diagnosis::diagnose(&case.history, &judged, names)?;
+        mistake.text = recorded::full_sentence(&case.file, mistake.text);
+        Some(mistake)
+    };
+    let (kind, says) = diagnose(names).map(|it| (it.kind, it.text)).unzip();
+    // A page has the clients' numbers. The verdict is reported even if it cannot be written.
+    let on_page = case.page.as_ref().and_then(|_| diagnose(ClientNames::NONE));
+    let page = pages::write(case, &judged, on_page.as_ref().map(|it| &it.text), args);
     let page = page.inspect_err(|error| eprintln!("error: {error:#}"));
     transactions::write_certificate(case, checker, &judged, args, &limits)?;
-    // A page has the clients' numbers.
-    let named = |text: String| clients::with_names(&text, &case.history.clients);
     let (witness, shown) = judged.witness.unzip();
     let report = FileReport {
         staleness: judged.staleness,
@@ -708,11 +716,11 @@ fn judge_history(
         verdict: judged.verdict,
         reason: judged.reason,
         kind,
-        says: says.map(named),
+        says,
         witness,
         others: judged.others,
         broken_keys: judged.broken,
-        shown: shown.map(named),
+        shown,
         page: page.unwrap_or_default(),
         because: case.history.because.clone(),
         ..report

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use serde_json::Value as Json;
 use tribunal_checker::checkers::{CheckerReport, Proof};
 use tribunal_checker::linearizability::witness::Witness;
-use tribunal_checker::{Spec, brief};
+use tribunal_checker::{ClientNames, Spec, brief};
 use tribunal_histories::{History, Operation, Outcome, Value};
 
 use super::anomaly::Anomaly;
@@ -19,18 +19,25 @@ use super::witness::{Dependency, Link, WitnessFields};
 const NO_ORDER: &str = "No order explains";
 
 /// Returns the anomaly in a history that a checker has refuted, with a sentence about it.
-pub fn diagnose(history: &History, judged: &CheckerReport) -> Option<Failure> {
-    Some(explain_proof(history, judged.proof()?))
+pub fn diagnose(
+    history: &History,
+    judged: &CheckerReport,
+    names: ClientNames<'_>,
+) -> Option<Failure> {
+    Some(explain_proof(history, judged.proof()?, names))
 }
 
-pub fn explain_proof(history: &History, proof: Proof<'_>) -> Failure {
+pub fn explain_proof(history: &History, proof: Proof<'_>, names: ClientNames<'_>) -> Failure {
+    let explanation = proof.explanation(history, names).unwrap_or_default();
     let witness = match proof {
         Proof::Order(witness) => witness,
-        Proof::Operations(witness) => return explain_anomaly(&WitnessFields::of(witness)),
+        Proof::Operations(witness) => {
+            return explain_anomaly(&WitnessFields::of(witness), &explanation);
+        }
     };
 
-    let mut failure = explain_order(history, witness).unwrap_or_else(|| {
-        let (first, rest) = witness.explanation.split_at(1);
+    let mut failure = explain_order(history, witness, names).unwrap_or_else(|| {
+        let (first, rest) = explanation.split_at(1);
         let sentence = format!("{}{rest}.", first.to_uppercase());
         with_sentence(Anomaly::NoOrder(None), sentence)
     });
@@ -50,15 +57,14 @@ fn with_sentence(anomaly: Anomaly, sentence: String) -> Failure {
     FailureKind::Anomaly(anomaly).because(sentence)
 }
 
-/// Explains operations that contradict each other.
-fn explain_anomaly(witness: &WitnessFields) -> Failure {
+/// Explains operations that contradict each other. `why` is the checker's own sentence.
+fn explain_anomaly(witness: &WitnessFields, why: &str) -> Failure {
     let name = witness.anomaly.as_ref().or(witness.property.as_ref());
     let name = name.map_or("", String::as_str);
     if !witness.links.is_empty() {
         return explain_cycle(name, witness);
     }
 
-    let why = witness.reasons().first().map_or("", String::as_str);
     match (Anomaly::named(name), &witness.pattern, &witness.key) {
         (Some(anomaly), _, Json::Null) => with_details(anomaly, why),
         (Some(anomaly), _, key) => {
@@ -142,7 +148,7 @@ fn answered_by<'a>(history: &'a History, witness: &Witness) -> Option<&'a str> {
 }
 
 /// Explains a single object without a valid order, if the anomaly is certain.
-fn explain_order(history: &History, witness: &Witness) -> Option<Failure> {
+fn explain_order(history: &History, witness: &Witness, names: ClientNames<'_>) -> Option<Failure> {
     let refuted = witness.refuted.as_ref()?;
     let all = history.operations().ok()?;
     let begun = |it: &&Operation| it.key == witness.key && it.invoked <= witness.prefix.last;
@@ -187,7 +193,7 @@ fn explain_order(history: &History, witness: &Witness) -> Option<Failure> {
                     Anomaly::UnwrittenValue,
                     format!(
                         "a read of {key} returned {value}{}",
-                        other_key_hint(&all, refuted, answer)
+                        other_key_hint(&all, refuted, answer, names)
                     ),
                 ),
             })
@@ -196,7 +202,7 @@ fn explain_order(history: &History, witness: &Witness) -> Option<Failure> {
             stale_read(&on_key, refuted, &history.header.initial, &named("key"))
         }
         _ if witness.never_written => {
-            let whose = other_key_hint(&all, refuted, answer);
+            let whose = other_key_hint(&all, refuted, answer, names);
             Some(with_details(
                 Anomaly::UnaddedValue,
                 format!("a {f} returned {value}{whose}"),
@@ -226,10 +232,10 @@ fn explain_order(history: &History, witness: &Witness) -> Option<Failure> {
                 |it: &&&Operation| it.process == refuted.process && it.invoked < refuted.invoked;
             let before = on_key.iter().rfind(is_before)?;
             is_acquired(before).then(|| {
-                let (process, lock) = (refuted.process, named("lock"));
+                let (process, lock) = (names.label(refuted.process), named("lock"));
                 with_details(
                     Anomaly::LostLock,
-                    format!("process {process} held {lock}, and could not release it"),
+                    format!("{process} held {lock}, and could not release it"),
                 )
             })
         }
@@ -239,10 +245,10 @@ fn explain_order(history: &History, witness: &Witness) -> Option<Failure> {
         Spec::Mutex | Spec::OwnedMutex | Spec::ReentrantMutex | Spec::FencedLock => {
             let is_owned = witness.spec != Spec::Mutex;
             let holder = lock_holder(&on_key, refuted, witness.prefix.last, is_owned)?;
-            let (lock, taker) = (named("lock"), refuted.process);
-            let sentence = format!(
-                "Two clients hold {lock} at once: process {holder} had it when process {taker} got it."
-            );
+            let (holder, taker) = (names.label(holder), names.label(refuted.process));
+            let lock = named("lock");
+            let sentence =
+                format!("Two clients hold {lock} at once: {holder} had it when {taker} got it.");
             Some(with_sentence(Anomaly::TwoHolders, sentence))
         }
         Spec::Set | Spec::Multiset | Spec::Log => {
@@ -261,14 +267,19 @@ fn explain_order(history: &History, witness: &Witness) -> Option<Failure> {
 }
 
 /// Where the value of an answer was written instead, if only one operation did that.
-fn other_key_hint(all: &[Operation], refuted: &Operation, answer: &Value) -> String {
+fn other_key_hint(
+    all: &[Operation],
+    refuted: &Operation,
+    answer: &Value,
+    names: ClientNames<'_>,
+) -> String {
     let is_put = |it: &&Operation| it.argument == *answer && it.outcome != Outcome::Fail;
     let others: Vec<&Operation> = all.iter().filter(is_put).collect();
     let key = others.first().and_then(|other| other.key.as_ref());
     match (&others[..], key) {
         ([other], Some(key)) if other.key != refuted.key => {
-            let (process, key) = (other.process, brief(key));
-            format!(", which process {process} put under key {key}")
+            let (process, key) = (names.label(other.process), brief(key));
+            format!(", which {process} put under key {key}")
         }
         _ => String::new(),
     }
@@ -449,6 +460,7 @@ fn missing_element<'a>(on_key: &[&'a Operation], read: &Operation) -> Option<&'a
 mod tests {
     use serde_json::json;
     use tribunal_checker::{Checker, Limits};
+    use tribunal_histories::Header;
 
     use super::*;
 
@@ -471,7 +483,8 @@ mod tests {
         std::fs::write(file.path(), text).unwrap();
         let history = History::open(file.path()).unwrap();
         let judged = checker.judge(&history, None, None, Limits::default());
-        diagnose(&history, &judged.unwrap()).map_or_else(String::new, |failure| failure.text)
+        diagnose(&history, &judged.unwrap(), ClientNames::NONE)
+            .map_or_else(String::new, |failure| failure.text)
     }
 
     fn of_register(events: &[(u64, &str, &str, &str)]) -> String {
@@ -612,8 +625,13 @@ mod tests {
         );
     }
 
+    fn diagnosed(witness: &Json) -> Failure {
+        let history = History::new(Header::new("any"), Vec::new());
+        explain_proof(&history, Proof::Operations(witness), ClientNames::NONE)
+    }
+
     fn explained(witness: &Json) -> String {
-        explain_anomaly(&WitnessFields::of(witness)).text
+        diagnosed(witness).text
     }
 
     #[test]
@@ -648,7 +666,7 @@ mod tests {
 
     #[test]
     fn anomalies_of_one_kind_have_one_name() {
-        let kind_of = |witness: Json| explain_anomaly(&WitnessFields::of(&witness)).kind;
+        let kind_of = |witness: Json| diagnosed(&witness).kind;
         let lost = |key: u64| kind_of(json!({ "property": "lost", "key": key, "why": "gone" }));
         assert_eq!(lost(4), lost(5));
         assert_eq!(lost(4).to_string(), "Lost data");

@@ -103,7 +103,7 @@ impl WitnessFields {
         WitnessFields::deserialize(witness).unwrap_or_default()
     }
 
-    pub fn reasons(&self) -> &[String] {
+    fn reasons(&self) -> &[String] {
         match &self.why {
             Some(Reasons::One(reason)) => std::slice::from_ref(reason),
             Some(Reasons::Several(reasons)) => reasons,

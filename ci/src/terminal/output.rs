@@ -15,7 +15,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 pub use self::pretty::pretty;
-pub use self::screen::{Screen, fit_table, is_lane, table, width, wrap_line};
+pub use self::screen::{Screen, fit_table, table, width, wrap_line};
 use super::exit::Conclusion;
 pub use tribunal_histories::escape::{plain, shell_flag, shell_path, shell_word, shell_words};
 

@@ -1,6 +1,7 @@
 //! Checks the recorded history. It is read back from its file, as `tribunal verify` would do.
 
 use anyhow::Context;
+use tribunal_checker::ClientNames;
 use tribunal_checker::Limits;
 use tribunal_checker::checkers::{Checker, CheckerReport};
 use tribunal_histories::History;
@@ -47,7 +48,7 @@ pub async fn check(
     };
 
     let mut check = Check::invalid(name, about, witness, shown);
-    if let Some(mut mistake) = diagnosis::diagnose(&history, &judged) {
+    if let Some(mut mistake) = diagnosis::diagnose(&history, &judged, ClientNames::NONE) {
         if let Some(role) = role(&history, &judged) {
             mistake.text += &format!(" {role}");
         }

@@ -2,6 +2,7 @@
 
 use std::time::Instant;
 
+use tribunal_checker::ClientNames;
 use tribunal_checker::checkers::Checker;
 use tribunal_histories::{Event, History, Kind, Process};
 use tribunal_nemesis::disk::crash::RecordedCall;
@@ -126,7 +127,7 @@ impl CrashReport {
         let all = history_across(before, after);
         let judged = checker.judge(&all, None, None, history::limits(campaign))?;
 
-        let (kind, says) = match diagnosis::diagnose(&all, &judged) {
+        let (kind, says) = match diagnosis::diagnose(&all, &judged, ClientNames::NONE) {
             Some(mistake) => (Some(mistake.kind), mistake.text),
             None => (None, judged.about.clone()),
         };

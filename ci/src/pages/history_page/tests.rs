@@ -1,5 +1,6 @@
 use std::fs;
 
+use tribunal_checker::ClientNames;
 use tribunal_checker::checkers::Proof;
 use tribunal_checker::{Checker, Limits, Options, Spec, Verdict};
 use tribunal_histories::History;
@@ -28,8 +29,13 @@ fn page_of(history: &History, about: PageInfo) -> HistoryPage {
         panic!("not refuted: {:?}", report.verdict)
     };
     let proof = Proof::Order(&witness);
-    HistoryPage::new(history, proof, explain_proof(history, proof).text, about)
-        .expect("it was judged")
+    HistoryPage::new(
+        history,
+        proof,
+        explain_proof(history, proof, ClientNames::NONE).text,
+        about,
+    )
+    .expect("it was judged")
 }
 
 /// A write of `value`, and then a read that saw something else.
@@ -153,7 +159,7 @@ fn of_transactions(value: &str) -> HistoryPage {
     let judged = checker.judge(&history, None, None, Limits::default());
     let judged = judged.expect("transactions");
     let proof = judged.proof().expect("a proof");
-    let says = explain_proof(&history, proof).text;
+    let says = explain_proof(&history, proof, ClientNames::NONE).text;
     HistoryPage::new(&history, proof, says, PageInfo::default()).expect("it was judged")
 }
 

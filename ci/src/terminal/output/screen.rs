@@ -66,7 +66,7 @@ impl Screen {
 }
 
 /// Whether a line of a witness belongs to its drawing, as a client or a fault.
-pub fn is_lane(line: &str) -> bool {
+fn is_lane(line: &str) -> bool {
     let lanes = ["  process ", "  client", "  fault "];
     lanes.iter().any(|begin| line.starts_with(begin))
 }
