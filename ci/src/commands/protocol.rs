@@ -47,7 +47,8 @@ pub fn run(args: ProtocolArgs, format: OutputFormat) -> anyhow::Result<Conclusio
     let began = Instant::now();
     check_name(&name)?;
     let source = match installed_from().filter(|_| tribunal.is_none()) {
-        Some((url, rev)) => vec![("git", url), ("rev", rev)],
+        Some(Origin::Git { url, revision }) => vec![("git", url), ("rev", revision)],
+        Some(Origin::Registry) => vec![("version", format!("={}", env!("CARGO_PKG_VERSION")))],
         None => {
             let checkout = library_path(tribunal.as_deref())?;
             vec![("path", checkout.display().to_string())]
@@ -101,9 +102,15 @@ fn check_name(name: &str) -> anyhow::Result<()> {
     }
 }
 
-/// The repository and the revision that `cargo install --git` has built this program from. The
-/// sources themselves are in cargo's cache, which is emptied now and then.
-fn installed_from() -> Option<(String, String)> {
+/// What `cargo install` has built this program from. The sources themselves are in cargo's cache,
+/// which is emptied now and then.
+#[derive(Debug, PartialEq)]
+enum Origin {
+    Git { url: String, revision: String },
+    Registry,
+}
+
+fn installed_from() -> Option<Origin> {
     let program = std::env::current_exe().ok()?;
     let list = program.parent()?.with_file_name(".crates.toml");
     parse_origin(&std::fs::read_to_string(list).ok()?)
@@ -111,13 +118,20 @@ fn installed_from() -> Option<(String, String)> {
 
 /// Finds it in cargo's list of what is installed:
 /// `"tribunal 0.1.0 (git+URL?branch=main#REVISION)" = ["tribunal"]`.
-fn parse_origin(list: &str) -> Option<(String, String)> {
+fn parse_origin(list: &str) -> Option<Origin> {
     let own = format!("\"{} ", env!("CARGO_PKG_NAME"));
     let line = list.lines().find(|line| line.starts_with(&own))?;
+    if line.contains("(registry+") || line.contains("(sparse+") {
+        return Some(Origin::Registry);
+    }
+
     let source = line.split_once("(git+")?.1.split_once(')')?.0;
     let (url, revision) = source.split_once('#')?;
     let url = url.split('?').next().unwrap_or(url);
-    Some((url.to_owned(), revision.to_owned()))
+    Some(Origin::Git {
+        url: url.to_owned(),
+        revision: revision.to_owned(),
+    })
 }
 
 fn library_path(checkout: Option<&Path>) -> anyhow::Result<PathBuf> {
@@ -145,16 +159,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_installed_program_knows_its_repository() {
+    fn an_installed_program_knows_its_origin() {
         let listed = |source: &str| {
             let list = format!(
                 "[v1]\n\"other 1.0.0 (git+file:///o#1)\" = []\n\"tribunal 0.1.0 ({source})\" = [\"tribunal\"]\n"
             );
             parse_origin(&list)
         };
-        let expected = Some(("https://host/t.git".to_owned(), "f90d".to_owned()));
+        let expected = Some(Origin::Git {
+            url: "https://host/t.git".to_owned(),
+            revision: "f90d".to_owned(),
+        });
         assert_eq!(listed("git+https://host/t.git#f90d"), expected);
         assert_eq!(listed("git+https://host/t.git?branch=main#f90d"), expected);
+        assert_eq!(
+            listed("registry+https://host/index"),
+            Some(Origin::Registry)
+        );
         assert_eq!(listed("path+file:///t"), None);
     }
 
