@@ -153,9 +153,14 @@ impl FaultKind {
         self.info().strengths
     }
 
-    /// Whether it has this option in a schedule, such as `shape`.
+    /// Whether it has an option with this name in a schedule, such as `shape`.
     pub fn has(self, option: &str) -> bool {
         self.info().options.contains(&option)
+    }
+
+    /// Like [`has`](Self::has), for an option that code asks about.
+    pub fn has_option(self, option: FaultOption) -> bool {
+        self.has(option.name())
     }
 
     /// Whether it is a fault on packets, which needs a switch.
@@ -206,6 +211,38 @@ impl Strength {
 #[doc(hidden)] // former names
 pub use self::{ExitEffect as Ends, FaultScope as Struck};
 
+/// An option of a scheduled fault that changes how the fault is drawn or what it needs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum FaultOption {
+    /// The way in which a clock goes wrong.
+    Clock,
+    /// The place at which a node crashes.
+    Crash,
+    /// What happens to the connections over a cut link.
+    Cut,
+    /// The way in which files are damaged.
+    Damage,
+    /// Whether the clients pause before the fault.
+    Quiet,
+    /// The shape of a partition.
+    Shape,
+}
+
+impl FaultOption {
+    /// Its name in a schedule.
+    pub fn name(self) -> &'static str {
+        match self {
+            FaultOption::Clock => "clock",
+            FaultOption::Crash => "crash",
+            FaultOption::Cut => "cut",
+            FaultOption::Damage => "damage",
+            FaultOption::Quiet => "quiet",
+            FaultOption::Shape => "shape",
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeSet;
@@ -233,7 +270,7 @@ mod tests {
         for info in faults() {
             let targets = info.targets.iter().map(|target| target.name());
             let shapes = Shape::ALL.iter().map(|shape| shape.name());
-            let words: Vec<&str> = match info.fault.has("shape") {
+            let words: Vec<&str> = match info.fault.has_option(FaultOption::Shape) {
                 true => shapes.collect(),
                 false => targets.collect(),
             };

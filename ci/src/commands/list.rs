@@ -63,6 +63,24 @@ struct ListItem {
     about: String,
     #[serde(flatten)]
     more: Value,
+    /// The system that it belongs to.
+    #[serde(skip)]
+    system: Option<String>,
+    /// The commands or hosts that support it.
+    #[serde(skip)]
+    hosts: Vec<&'static str>,
+}
+
+impl ListItem {
+    fn of_system(mut self, system: &str) -> ListItem {
+        self.system = Some(system.to_owned());
+        self
+    }
+
+    fn with_hosts(mut self, hosts: impl IntoIterator<Item = &'static str>) -> ListItem {
+        self.hosts.extend(hosts);
+        self
+    }
 }
 
 pub fn run(args: &ListArgs, format: OutputFormat) -> anyhow::Result<Conclusion> {
@@ -88,7 +106,7 @@ pub fn run(args: &ListArgs, format: OutputFormat) -> anyhow::Result<Conclusion> 
 
 fn filter_system(system: &str, lists: &mut Vec<(ListKind, Vec<ListItem>)>) -> anyhow::Result<()> {
     lookup::find(NameKind::System, system, &systems::names(), |name| name)?;
-    let is_its = |item: &ListItem| item.more["system"] == system;
+    let is_its = |item: &ListItem| item.system.as_deref() == Some(system);
     use ListKind::{Bugs, Profiles, Properties, Settings};
     lists.retain(|(what, _)| matches!(what, Bugs | Properties | Profiles | Settings));
     if lists.is_empty() {
@@ -140,6 +158,8 @@ fn item(kind: &'static str, name: &str, about: &str, more: Value) -> ListItem {
         name,
         about,
         more,
+        system: None,
+        hosts: Vec::new(),
     }
 }
 
@@ -151,6 +171,9 @@ fn system_item(SystemEntry { model, server }: &SystemEntry) -> ListItem {
         "run": server.is_some(),
     });
     item("system", model.name(), model.about(), more)
+        .with_hosts(["check"])
+        .with_hosts(model.simulates().then_some("simulate"))
+        .with_hosts(server.is_some().then_some("run"))
 }
 
 /// Third-party systems, which must be installed.
@@ -164,7 +187,7 @@ fn shipped_items() -> impl Iterator<Item = ListItem> {
         let needs = &says.node.needs;
         let more = json!({ "check": false, "simulate": false, "run": true, "needs": needs });
         let about = format!("{} [{needs}]", says.about);
-        item("system", &says.name.0, &about, more)
+        item("system", &says.name.0, &about, more).with_hosts(["run"])
     })
 }
 
@@ -180,6 +203,8 @@ fn bug_items(SystemEntry { model, .. }: &SystemEntry) -> Vec<ListItem> {
             "run_args": bug.run_args,
         });
         item("bug", bug.name, bug.about, more)
+            .of_system(model.name())
+            .with_hosts(bug.hosts.iter().copied())
     })
     .collect()
 }
@@ -209,7 +234,7 @@ fn setting_items(SystemEntry { model, server }: &SystemEntry) -> Vec<ListItem> {
     let one = |command: &str, name: &str, about: &str| {
         let more = json!({ "system": model.name(), "command": command });
         let about = format!("{about} [{command} {}]", model.name());
-        item("setting", name, &about, more)
+        item("setting", name, &about, more).of_system(model.name())
     };
     let models = model.settings().iter();
     let models = models.map(|setting| one("check", setting.name, setting.about));
@@ -224,7 +249,7 @@ fn shipped_settings() -> impl Iterator<Item = ListItem> {
         let one = move |(setting, value): (String, String)| {
             let more = json!({ "system": name, "command": "run" });
             let about = format!("default: {value} [run {name}]");
-            item("setting", &setting, &about, more)
+            item("setting", &setting, &about, more).of_system(&name)
         };
         says.settings.into_iter().map(one)
     })
@@ -243,7 +268,7 @@ fn profile_items(SystemEntry { model, .. }: &SystemEntry) -> Vec<ListItem> {
             "from": profile.from,
             "bounds": output::object(bounds),
         });
-        item("profile", profile.name, &about, more)
+        item("profile", profile.name, &about, more).of_system(model.name())
     };
     model.profiles().iter().map(one).collect()
 }
@@ -251,7 +276,7 @@ fn profile_items(SystemEntry { model, .. }: &SystemEntry) -> Vec<ListItem> {
 fn property_items(SystemEntry { model, .. }: &SystemEntry) -> Vec<ListItem> {
     let one = |property: &AboutProperty| {
         let more = json!({ "system": model.name(), "kind": property.kind.word() });
-        item("property", property.name, property.about, more)
+        item("property", property.name, property.about, more).of_system(model.name())
     };
     model.properties().iter().map(one).collect()
 }
@@ -294,14 +319,9 @@ fn table(items: &[ListItem]) -> String {
 
 /// The description of an item, with the commands that support it.
 fn about(item: &ListItem) -> String {
-    let commands = ["check", "simulate", "run"].into_iter();
-    let can: Vec<&str> = match item.more["hosts"].as_array() {
-        Some(hosts) => hosts.iter().filter_map(Value::as_str).collect(),
-        None => commands.filter(|it| item.more[it] == true).collect(),
-    };
-    match can.is_empty() {
+    match item.hosts.is_empty() {
         true => item.about.clone(),
-        false => format!("{} [{}]", item.about, can.join(", ")),
+        false => format!("{} [{}]", item.about, item.hosts.join(", ")),
     }
 }
 

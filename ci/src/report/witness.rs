@@ -34,9 +34,9 @@ pub struct WitnessFields {
     /// The shortest beginning of the history that has no order.
     #[serde(deserialize_with = "or_default")]
     prefix: Option<Prefix>,
-    /// The indexes of the operations that contradict each other.
+    /// The operations that contradict each other.
     #[serde(deserialize_with = "or_default")]
-    operations: Vec<u64>,
+    operations: Vec<OperationRef>,
 }
 
 /// One reason, or one for each edge of a cycle.
@@ -83,6 +83,14 @@ struct NeededOperation {
     seen: Option<Value>,
 }
 
+/// The index of an operation's invocation, alone or in a description of the operation.
+#[derive(Clone, Copy, Debug, Deserialize)]
+#[serde(untagged)]
+enum OperationRef {
+    Index(u64),
+    Described { invoked: u64 },
+}
+
 #[derive(Clone, Debug, Deserialize)]
 struct Prefix {
     /// The index of its last event.
@@ -123,10 +131,19 @@ impl WitnessFields {
 
     /// Returns the index of the event that completes the violation.
     pub fn last_event(&self) -> Option<u64> {
-        match &self.prefix {
-            Some(prefix) => Some(prefix.last),
-            None => self.operations.iter().copied().max(),
-        }
+        self.end_of_prefix().or_else(|| self.invocations().max())
+    }
+
+    /// Returns the index of the last event of the shortest beginning that has no order.
+    pub fn end_of_prefix(&self) -> Option<u64> {
+        self.prefix.as_ref().map(|prefix| prefix.last)
+    }
+
+    /// Returns the indexes of the invocations of the operations that contradict each other.
+    pub fn invocations(&self) -> impl Iterator<Item = u64> {
+        self.operations.iter().map(|operation| match *operation {
+            OperationRef::Index(invoked) | OperationRef::Described { invoked } => invoked,
+        })
     }
 
     /// Returns a sentence, with a line for each operation that proves it, or each edge of a cycle.

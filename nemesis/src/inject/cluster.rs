@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use super::{RetryUntil, join_all, within};
 use crate::cluster::{Administration, Leader, Members, NodeStatus};
+use crate::fault::FaultOption;
 use crate::nemesis::NemesisCore;
 use crate::process::ProcessState;
 use crate::vocabulary::{FaultKind, Node};
@@ -106,7 +107,7 @@ impl NemesisCore {
     /// Whether a node runs now, even if it is about to crash at a chosen place.
     pub(crate) fn is_up(&self, node: Node) -> bool {
         let claim = self.lock().claims.get(&node).map(|(_, fault)| *fault);
-        match claim.is_some_and(|fault: FaultKind| fault.has("crash")) {
+        match claim.is_some_and(|fault: FaultKind| fault.has_option(FaultOption::Crash)) {
             true => self.is_running(node),
             false => self.is_healthy(node),
         }

@@ -28,7 +28,7 @@ use self::coverage::NodeCoverage;
 use super::budget::cut_off;
 use super::options::{DrawError, FaultPace, LASTS_MS_MIN, ScheduleOptions};
 use super::{Schedule, ScheduledFault, Targets};
-use crate::fault::FaultScope;
+use crate::fault::{FaultOption, FaultScope};
 use crate::rng::{FaultRng, stream};
 use crate::vocabulary::{Cut, FaultKind, Node, Role, Shape, Strength, Target};
 
@@ -102,7 +102,7 @@ fn draw_with(seed: u64, options: &ScheduleOptions, may_roll: bool) -> Result<Sch
 /// Every node is killed once when the last write is known, even if there is no time for a rolling
 /// kill.
 fn make_first_kills_quiet(faults: &mut [ScheduledFault], nodes: usize) {
-    let can_be_quiet = |fault: &&mut ScheduledFault| fault.fault.has("quiet");
+    let can_be_quiet = |fault: &&mut ScheduledFault| fault.fault.has_option(FaultOption::Quiet);
     let is_rolling = |fault: &ScheduledFault| fault.quiet && fault.targets == Targets::Rolling;
     if faults.iter().any(is_rolling) {
         return;
@@ -169,7 +169,7 @@ impl HitKind {
     /// Everything that was asked for, or that the system supports.
     fn allowed(fault: FaultKind, options: &ScheduleOptions) -> Vec<HitKind> {
         let hits = |shapes: &[Shape], targets: &[Target]| -> Vec<HitKind> {
-            match fault.has("shape") {
+            match fault.has_option(FaultOption::Shape) {
                 true => shapes.iter().copied().map(HitKind::Side).collect(),
                 false => targets.iter().copied().map(HitKind::Nodes).collect(),
             }
@@ -446,7 +446,7 @@ impl<'a> KindDraw<'a> {
         };
         // Half of the cuts should lose nothing.
         let weigh = |cut: &Cut| if *cut == Cut::Hold { 2 } else { 1 };
-        let has_one = self.fault.has("cut");
+        let has_one = self.fault.has_option(FaultOption::Cut);
         has_one.then(|| cuts[self.rng.weighted(cuts.iter().map(weigh))])
     }
 
@@ -529,7 +529,9 @@ impl Placement {
     fn is_visible(&self, slot: TimeSlot, kind: FaultKind) -> bool {
         let hides = |fault: &ScheduledFault| {
             // Several cuts do not hide each other.
-            let are_cuts = [fault.fault, kind].iter().all(|kind| kind.has("cut"));
+            let are_cuts = [fault.fault, kind]
+                .iter()
+                .all(|kind| kind.has_option(FaultOption::Cut));
             fault.fault.is_on_links() && !are_cuts
         };
         !kind.is_on_links() || !self.overlapping(slot, 0).any(|(fault, _)| hides(fault))

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Targets;
 use super::read::check_node;
+use crate::fault::FaultOption;
 use crate::rng::{FaultRng, stream};
 #[cfg(unix)]
 use crate::vocabulary::Shape;
@@ -64,11 +65,14 @@ impl LastFault {
         let (now, long, targets) = (Duration::ZERO, Duration::from_secs(3600), &self.targets);
         let mut fault = super::ScheduledFault::new(self.fault, now, long, targets.clone());
         // Clients are silent now anyway.
-        fault.quiet = self.fault.has("quiet");
-        fault.shape = self.fault.has("shape").then_some(match self.nodes() {
-            [_] => Shape::IsolateOne,
-            _ => Shape::MajorityMinority,
-        });
+        fault.quiet = self.fault.has_option(FaultOption::Quiet);
+        fault.shape = self
+            .fault
+            .has_option(FaultOption::Shape)
+            .then_some(match self.nodes() {
+                [_] => Shape::IsolateOne,
+                _ => Shape::MajorityMinority,
+            });
         fault
     }
 }

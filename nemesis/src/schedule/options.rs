@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use super::Seconds;
 use super::budget::Budget;
-use crate::fault::{ClockChange, CrashChoice, Cut, FaultKind, Role, Shape, Strength, Target};
+use crate::fault::{
+    ClockChange, CrashChoice, Cut, FaultKind, FaultOption, Role, Shape, Strength, Target,
+};
 use crate::rng::FaultRng;
 
 /// The minimum length of a fault. A shorter one might end before it has an effect.
@@ -176,7 +178,7 @@ impl ScheduleOptions {
 
     /// The number of turns in which a kind of fault hits every node, within limits.
     pub(super) fn turns_of(&self, kind: FaultKind) -> u64 {
-        let most = match kind.has("shape") {
+        let most = match kind.has_option(FaultOption::Shape) {
             true => self.nodes / 2,
             false => self.budget.of(kind).min(self.nodes),
         };

@@ -11,6 +11,7 @@ use serde_json::value::RawValue;
 use tribunal_adapter::toml_fields::line_and_column;
 
 use super::{LastFault, Schedule, ScheduledFault, Targets};
+use crate::fault::FaultOption;
 use crate::vocabulary::{FaultKind, Node, Target, node_name};
 
 /// An error from reading a schedule.
@@ -166,7 +167,7 @@ pub(crate) fn validate(mut fault: ScheduledFault, nodes: usize) -> Result<Schedu
             ));
         }
     }
-    if !kind.has("shape") {
+    if !kind.has_option(FaultOption::Shape) {
         check_targets(kind, &fault.targets)?;
     }
     (kind.def().check)(&mut fault, nodes)?;

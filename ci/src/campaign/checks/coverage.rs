@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use tribunal_histories::Value;
+use tribunal_nemesis::FaultOption;
 use tribunal_nemesis::report::AFTER_ACKNOWLEDGED;
 use tribunal_nemesis::{FaultKind, FaultReport, Shape, node_name};
 
@@ -47,7 +48,7 @@ fn gaps_of(
     let all: BTreeSet<String> = (1..=nodes).map(node_name).collect();
     let hit = BTreeSet::from_iter(mine.iter().flat_map(|it| affected_nodes(it, &all)));
     let missed: Vec<String> = all.difference(&hit).cloned().collect();
-    let needs_write = has_last_write && kind.has("quiet");
+    let needs_write = has_last_write && kind.has_option(FaultOption::Quiet);
     let lacks_write = |node: &String| needs_write && !mine.iter().any(|it| follows_write(it, node));
     let in_doubt: Vec<String> = hit.into_iter().filter(lacks_write).collect();
     let was = if missed.len() == 1 { "was" } else { "were" };

@@ -68,7 +68,21 @@ pub fn check(facts: &DetectionRun<'_>, folder: &RunFolder) -> anyhow::Result<Che
 struct SavedVerdict {
     nodes: u8,
     faults: Vec<FaultReport>,
-    checks: Vec<serde_json::Value>,
+    checks: Vec<SavedCheck>,
+}
+
+#[derive(Deserialize)]
+struct SavedCheck {
+    checker: String,
+    /// Every checker has other figures.
+    #[serde(default)]
+    figures: serde_json::Value,
+}
+
+#[derive(Deserialize)]
+struct SavedFigures {
+    promise: Option<DetectorPromise>,
+    healed_ns: Option<u64>,
 }
 
 #[derive(Clone, Copy, Serialize, Deserialize)]
@@ -80,20 +94,20 @@ struct DetectorPromise {
 /// Checks the history of a run again, with the faults from its verdict.
 pub fn check_again(history: &History, verdict: &str) -> anyhow::Result<Check> {
     let saved: SavedVerdict = serde_json::from_str(verdict).context("read the run's verdict")?;
-    let mine = saved.checks.iter().find(|check| check["checker"] == NAME);
-    let figures = mine.map(|check| &check["figures"]);
+    let mine = saved.checks.iter().find(|check| check.checker == NAME);
+    let figures = mine.map(|check| &check.figures);
     let figures = figures.filter(|figures| figures.is_object());
     let figures = figures.context("find the figures of `detection` in the run's verdict")?;
-    let promise = Option::<DetectorPromise>::deserialize(&figures["promise"]);
-    let promise = promise.context("read the run's verdict")?;
+    let figures = SavedFigures::deserialize(figures).context("read the run's verdict")?;
+
     let facts = DetectionRun {
         nodes: saved.nodes,
         faults: &saved.faults,
-        detects: promise.map(|promise| DetectionBound {
+        detects: figures.promise.map(|promise| DetectionBound {
             within: Duration::from_millis(promise.within_ms),
             pairwise: promise.pairwise,
         }),
-        healed: figures["healed_ns"].as_u64(),
+        healed: figures.healed_ns,
     };
     Ok(judge(&facts, &replies(&history.events)))
 }

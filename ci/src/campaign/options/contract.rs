@@ -5,6 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use tribunal_adapter::Extent;
+use tribunal_nemesis::FaultOption;
 use tribunal_nemesis::schedule::{Budget, LASTS_MS_MIN, LastFault, Schedule, Seconds};
 use tribunal_nemesis::{ClockChange, FaultKind};
 
@@ -68,7 +69,11 @@ impl Campaign {
         let off = |clock: &ClockChange| clock.farthest(Duration::from_millis(LASTS_MS_MIN));
         let is_beyond = |clock: &&ClockChange| budget.clocks.is_some_and(|most| off(clock) > most);
         let clock = List::items(&self.draw.clocks).iter().find(is_beyond);
-        let kind = self.faults.0.iter().find(|kind| kind.has("clock"));
+        let kind = self
+            .faults
+            .0
+            .iter()
+            .find(|kind| kind.has_option(FaultOption::Clock));
         match kind.zip(clock) {
             Some((kind, clock)) => Err(self.refusal(*kind, &format!("--clocks '{clock}': "))),
             None => Ok(()),
@@ -157,7 +162,7 @@ impl Campaign {
             true => usize::MAX,
             false => self.fault_budget().of(kind),
         };
-        let flag = match kind.has("shape") {
+        let flag = match kind.has_option(FaultOption::Shape) {
             true => "--shapes",
             false => "--targets",
         };
@@ -182,7 +187,9 @@ impl Campaign {
     fn describe_promise(&self, kind: FaultKind) -> String {
         let name = &self.info.name;
         let contract = &self.info.contract;
-        let clocks = contract.clocks_within.filter(|_| kind.has("clock"));
+        let clocks = contract
+            .clocks_within
+            .filter(|_| kind.has_option(FaultOption::Clock));
         let promise = match (contract.stands(kind.name()), clocks) {
             (Extent::All, Some(most)) => {
                 let most = Seconds(most);

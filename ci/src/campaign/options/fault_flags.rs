@@ -7,6 +7,7 @@ use std::str::FromStr;
 
 use clap::Args;
 use serde::{Deserialize, Deserializer, Serialize, de};
+use tribunal_nemesis::FaultOption;
 use tribunal_nemesis::fault::UnknownWord;
 use tribunal_nemesis::schedule::ScheduleOptions;
 use tribunal_nemesis::{
@@ -104,19 +105,19 @@ impl FaultOptions {
         };
         let with = |option| {
             let all = FaultKind::ALL.iter().copied();
-            all.filter(|kind| kind.has(option)).collect()
+            all.filter(|kind| kind.has_option(option)).collect()
         };
         let named = |kind: Option<FaultKind>| kind.map_or(any.to_vec(), |kind| vec![kind]);
         List::remove(&mut self.targets, |it| is_unused("targets", it, it.kinds()));
         List::remove(&mut self.strength, |it| {
             is_unused("strength", it, named(it.fault))
         });
-        (self.shapes).take_if(|it| is_unused("shapes", it, with("shape")));
-        (self.cuts).take_if(|it| is_unused("cuts", it, with("cut")));
-        (self.clocks).take_if(|it| is_unused("clocks", it, with("clock")));
-        (self.crash_after).take_if(|it| is_unused("crash-after", it, with("crash")));
-        (self.crash_within).take_if(|it| is_unused("crash-within", it, with("crash")));
-        (self.crash_lag).take_if(|it| is_unused("crash-lag", it, with("crash")));
+        (self.shapes).take_if(|it| is_unused("shapes", it, with(FaultOption::Shape)));
+        (self.cuts).take_if(|it| is_unused("cuts", it, with(FaultOption::Cut)));
+        (self.clocks).take_if(|it| is_unused("clocks", it, with(FaultOption::Clock)));
+        (self.crash_after).take_if(|it| is_unused("crash-after", it, with(FaultOption::Crash)));
+        (self.crash_within).take_if(|it| is_unused("crash-within", it, with(FaultOption::Crash)));
+        (self.crash_lag).take_if(|it| is_unused("crash-lag", it, with(FaultOption::Crash)));
         (self.max_faulty).take_if(|it| is_unused("max-faulty", it, named(None)));
         (self.quiet).take_if(|it| is_unused("quiet", it, named(None)));
         (self.recovery).take_if(|it| is_unused("recovery", it, named(None)));
@@ -282,7 +283,7 @@ pub trait FaultValue: Sized {
 
 impl FaultValue for Target {
     fn parse(text: &str, fault: Option<FaultKind>) -> Result<Self, String> {
-        if let Some(kind) = fault.filter(|kind| kind.has("shape")) {
+        if let Some(kind) = fault.filter(|kind| kind.has_option(FaultOption::Shape)) {
             return Err(format!("a {kind} has shapes, not targets"));
         }
         let target = text.parse();

@@ -16,6 +16,7 @@ use crate::terminal::units::Time;
 use crate::workload::{Judge, ObjectKind, WORKLOADS, WorkloadInfo};
 use tribunal_checker::checkers::Checker;
 use tribunal_checker::transactions::Level;
+use tribunal_nemesis::FaultOption;
 
 impl Campaign {
     /// Refuses times with which no operation could succeed, or no node would start.
@@ -129,13 +130,13 @@ impl Campaign {
 
     pub fn check_support(&self, system: &dyn System, faults: &[FaultKind]) -> anyhow::Result<()> {
         let (name, known) = (system.name(), system.capabilities());
-        let any_has = |option| faults.iter().any(|kind| kind.has(option));
-        if any_has("crash") && system.crash_code().is_none() {
+        let any_has = |option| faults.iter().any(|kind| kind.has_option(option));
+        if any_has(FaultOption::Crash) && system.crash_code().is_none() {
             refuse!(
                 "the nodes of {name} cannot crash at a chosen place; leave out crash-at, or try kill"
             );
         }
-        if any_has("damage") && system.damageable().is_empty() {
+        if any_has(FaultOption::Damage) && system.damageable().is_empty() {
             let hint = match system.described_in() {
                 _ if system.is_elsewhere() => {
                     ", since they run elsewhere; leave out damage".to_owned()

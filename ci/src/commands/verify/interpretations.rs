@@ -15,6 +15,7 @@ use tribunal_histories::{Format, History, Kind, Nil, OpenQuestion, Value};
 
 use super::initial_values::{self, AT_FIRST};
 use super::{FileReport, InputFile, VerifyArgs, judge_file, load_file};
+use crate::report::witness::WitnessFields;
 use crate::terminal::exit::{Conclusion, FileQuestion, UsageError, usage};
 use crate::terminal::output::{joined, shell_flag};
 use crate::terminal::units::Time;
@@ -228,7 +229,8 @@ fn all_readings(results: &[AnswerResult]) -> Vec<FlagVerdict> {
 
 /// How far a proof gets: minus the number of events after the first that no order explains.
 fn proof_reach(witness: Option<&serde_json::Value>, operations: usize) -> Option<i64> {
-    Some(witness?["prefix"]["last"].as_i64()? - 2 * operations as i64)
+    let last = WitnessFields::of(witness?).end_of_prefix()?;
+    Some(last as i64 - 2 * operations as i64)
 }
 
 fn report_reach(report: &FileReport) -> Option<i64> {

@@ -10,6 +10,7 @@ use tribunal_histories::{FailedCas, History, HistoryError, Operation, Outcome};
 
 use super::faults::{FaultBar, faults};
 use super::labels::{full_text, label, returned, truncate};
+use crate::report::witness::WitnessFields;
 
 /// Operations named by the witness are always included. A browser could draw ten times as many.
 const OPERATIONS_MAX: usize = 2_000;
@@ -116,9 +117,8 @@ impl HistoryPage {
         let witness = match proof {
             Proof::Order(witness) => witness,
             Proof::Operations(witness) => {
-                let named = witness["operations"].as_array().into_iter().flatten();
-                let operations = named.filter_map(|it| {
-                    let invoked = it.as_u64().or(it["invoked"].as_u64())?;
+                let fields = WitnessFields::of(witness);
+                let operations = fields.invocations().filter_map(|invoked| {
                     let place = all.binary_search_by_key(&invoked, |it| it.invoked).ok()?;
                     Some(OperationBar::new(&all[place], history, u64::MAX))
                 });
