@@ -1,6 +1,7 @@
 //! The suites in `ci/suites/`: each can be read, and the one of wrong versions has all
 //! that the catalogue has.
 
+use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::fs;
 use std::path::Path;
@@ -65,24 +66,41 @@ fn every_wrong_version_is_in_the_suite_of_bugs() {
     expect_file!["../suites/bugs.toml"].assert_eq(&text);
 }
 
-#[test]
-fn every_suite_can_be_read() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("suites");
-    let mut count = 0;
-    for file in fs::read_dir(&folder).unwrap() {
-        let path = file.unwrap().path();
-        if path.extension().is_some_and(|kind| kind == "toml") {
-            let mut list = command(&["suite", "--list", "--format", "json"]);
-            // Suites name other files as one who types them at the root of the repository.
-            let listed = list.arg(&path).current_dir(folder.join("../..")).output();
-            let listed = done(&listed.expect("the binary runs"));
-            assert_eq!(listed.code, 0, "{}", listed.stderr);
-            let items = object(&listed.stdout)["items"].as_array().map(Vec::len);
-            assert!(items > Some(4));
-            count += 1;
+/// The number of states in a suite's baseline, for each `check` that must be valid.
+fn recorded_states(suite: &str) -> BTreeMap<String, u64> {
+    let read = |ending: &str| {
+        let path = format!("{}/suites/{suite}.{ending}", env!("CARGO_MANIFEST_DIR"));
+        fs::read_to_string(path).unwrap()
+    };
+    let file: Value = toml::from_str(&read("toml")).unwrap();
+    let baseline: Value = serde_json::from_str(&read("baseline.json")).unwrap();
+
+    let mut states = BTreeMap::new();
+    for entry in file["entry"].as_array().unwrap() {
+        let command = words(&entry["command"]).join(" ");
+        if command.starts_with("check ") && entry["expected"] != "invalid" {
+            let count = baseline[entry["name"].as_str().unwrap()]["states"].as_u64();
+            let count = count.unwrap_or_else(|| panic!("{suite} has no count of `{command}`"));
+            states.insert(command, count);
         }
     }
-    assert_eq!(count, 7);
+    states
+}
+
+/// `.ci/run` holds the baseline of the smoke suite against the models. The regression suite takes
+/// too long for that, so its baseline is held against the other one.
+#[test]
+fn the_regression_baseline_is_as_new_as_that_of_the_smoke_suite() {
+    const REMEDY: &str = "run `suite ci/suites/regression.toml --tag models --save-baseline`";
+    let regression = recorded_states("regression");
+
+    for (command, states) in recorded_states("smoke") {
+        assert_eq!(
+            regression.get(&command),
+            Some(&states),
+            "{command}: {REMEDY}"
+        );
+    }
 }
 
 #[test]
@@ -117,4 +135,29 @@ fn the_workflows_type_what_there_is() {
         assert_eq!(mends, name == "github.yml");
     }
     assert_eq!(count, 10);
+}
+
+mod sweeps {
+    use super::*;
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn every_suite_can_be_read() {
+        let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("suites");
+        let mut count = 0;
+        for file in fs::read_dir(&folder).unwrap() {
+            let path = file.unwrap().path();
+            if path.extension().is_some_and(|kind| kind == "toml") {
+                let mut list = command(&["suite", "--list", "--format", "json"]);
+                // Suites name other files as one who types them at the root of the repository.
+                let listed = list.arg(&path).current_dir(folder.join("../..")).output();
+                let listed = done(&listed.expect("the binary runs"));
+                assert_eq!(listed.code, 0, "{}", listed.stderr);
+                let items = object(&listed.stdout)["items"].as_array().map(Vec::len);
+                assert!(items > Some(4));
+                count += 1;
+            }
+        }
+        assert_eq!(count, 7);
+    }
 }
