@@ -225,10 +225,26 @@ const LOG: [&str; 200] = {
     asks
 };
 
+const LIMIT: usize = 8 << 20;
+
 /// One test, since what others hold would count.
 #[test]
-fn no_search_holds_more_than_it_may() {
-    const LIMIT: usize = 8 << 20;
+fn no_check_holds_more_than_it_may() {
+    searches_within_limit(Spec::Stack, &["push", "pop"], does);
+    sorts_within_limits(Spec::Register, "write", "read");
+    forgets_what_is_over(Spec::Register, "write", "read");
+}
+
+mod sweeps {
+    /// Never runs beside the test above: ignored tests are run on their own.
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn no_check_of_any_object_holds_more_than_it_may() {
+        super::check_every_object();
+    }
+}
+
+fn check_every_object() {
     let cases: [(Spec, &[&'static str], Does); 7] = [
         (Spec::Stack, &["push", "pop"], does),
         (Spec::Queue, &["enqueue", "dequeue"], does),
@@ -243,35 +259,67 @@ fn no_search_holds_more_than_it_may() {
         (Spec::MultiRegister, &["txn"], does_transactions),
     ];
     for (spec, asks, does) in cases {
-        // Of a set which elements are there is all that there is to know.
-        let values = if spec == Spec::Set { 12 } else { 3 };
-        let history = hard(asks, values, does);
-        let mut options = Options::new(spec);
-        // Sorting would decide.
-        options.engine = (spec == Spec::Log).then_some(Engine::Frontier);
-        options.limits = Limits {
-            time: None,
-            memory: Some(LIMIT),
-            threads: 1,
-        };
-        let prepared = Prepared::new(&history, &options).expect("a history");
-        let held = HELD.load(Ordering::Relaxed);
-        HELD_MOST.store(held, Ordering::Relaxed);
-        let verdict = prepared.check(&options).verdict;
-        let most = HELD_MOST.load(Ordering::Relaxed) - held;
-        println!("{spec}: {most} bytes; {verdict:?}");
-        let Verdict::Unknown(limit) = verdict else {
-            panic!("{spec}: {verdict:?}");
-        };
-        assert_eq!(limit.reason, "the memory limit of 8 MiB was met", "{spec}");
-        assert!(most <= LIMIT + LIMIT / 10, "{spec}: {most} bytes");
-        // A table that is about to grow counts three times.
-        assert!(most >= LIMIT / 4, "{spec}: {most} bytes");
-        // Nothing of it is held any more but what the history itself takes.
-        let left = HELD.load(Ordering::Relaxed).saturating_sub(held);
-        assert!(left < LIMIT / 100, "{spec}: {left} bytes are left");
+        searches_within_limit(spec, asks, does);
     }
-    // What one key held serves the next.
+
+    reuses_memory_between_keys();
+
+    for (spec, put, get) in [
+        (Spec::Register, "write", "read"),
+        (Spec::Queue, "enqueue", "dequeue"),
+        (Spec::Stack, "push", "pop"),
+        (Spec::PriorityQueue, "insert", "poll"),
+        (Spec::Set, "add", "contains"),
+        (Spec::Counter, "add", "read"),
+        (Spec::Counter, "add-and-get", "read"),
+        (Spec::Log, "append", "append"),
+    ] {
+        sorts_within_limits(spec, put, get);
+    }
+
+    // What is over is forgotten while a history goes on.
+    for (spec, put, get) in [
+        (Spec::Register, "write", "read"),
+        (Spec::Queue, "enqueue", "dequeue"),
+        (Spec::Stack, "push", "pop"),
+    ] {
+        forgets_what_is_over(spec, put, get);
+    }
+}
+
+/// A search that is too hard ends at its limit.
+fn searches_within_limit(spec: Spec, asks: &[&'static str], does: Does) {
+    // Of a set which elements are there is all that there is to know.
+    let values = if spec == Spec::Set { 12 } else { 3 };
+    let history = hard(asks, values, does);
+    let mut options = Options::new(spec);
+    // Sorting would decide.
+    options.engine = (spec == Spec::Log).then_some(Engine::Frontier);
+    options.limits = Limits {
+        time: None,
+        memory: Some(LIMIT),
+        threads: 1,
+    };
+    let prepared = Prepared::new(&history, &options).expect("a history");
+    let held = HELD.load(Ordering::Relaxed);
+    HELD_MOST.store(held, Ordering::Relaxed);
+    let verdict = prepared.check(&options).verdict;
+    let most = HELD_MOST.load(Ordering::Relaxed) - held;
+    println!("{spec}: {most} bytes; {verdict:?}");
+    let Verdict::Unknown(limit) = verdict else {
+        panic!("{spec}: {verdict:?}");
+    };
+    assert_eq!(limit.reason, "the memory limit of 8 MiB was met", "{spec}");
+    assert!(most <= LIMIT + LIMIT / 10, "{spec}: {most} bytes");
+    // A table that is about to grow counts three times.
+    assert!(most >= LIMIT / 4, "{spec}: {most} bytes");
+    // Nothing of it is held any more but what the history itself takes.
+    let left = HELD.load(Ordering::Relaxed).saturating_sub(held);
+    assert!(left < LIMIT / 100, "{spec}: {left} bytes are left");
+}
+
+/// What one key held serves the next.
+fn reuses_memory_between_keys() {
     let history = appended_texts();
     let mut options = Options::new(Spec::Kv);
     options.limits.memory = Some(LIMIT);
@@ -285,26 +333,6 @@ fn no_search_holds_more_than_it_may() {
     assert!(most <= LIMIT + LIMIT / 10, "{most} bytes");
     let left = HELD.load(Ordering::Relaxed).saturating_sub(held);
     assert!(left < LIMIT / 100, "{left} bytes are left");
-    for (spec, put, get) in [
-        (Spec::Register, "write", "read"),
-        (Spec::Queue, "enqueue", "dequeue"),
-        (Spec::Stack, "push", "pop"),
-        (Spec::PriorityQueue, "insert", "poll"),
-        (Spec::Set, "add", "contains"),
-        (Spec::Counter, "add", "read"),
-        (Spec::Counter, "add-and-get", "read"),
-        (Spec::Log, "append", "append"),
-    ] {
-        sorts_within_limits(spec, put, get);
-    }
-    // What is over is forgotten while a history goes on.
-    for (spec, put, get) in [
-        (Spec::Register, "write", "read"),
-        (Spec::Queue, "enqueue", "dequeue"),
-        (Spec::Stack, "push", "pop"),
-    ] {
-        forgets_what_is_over(spec, put, get);
-    }
 }
 
 /// Values that are put in once and seen once, by two clients at once.

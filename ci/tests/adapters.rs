@@ -99,48 +99,38 @@ fn a_server_that_loses_its_last_write_when_it_is_killed_is_refuted() {
 }
 
 #[test]
-fn nodes_that_know_nothing_of_each_other_are_refuted_on_every_network() {
+fn nodes_that_know_nothing_of_each_other_are_refuted() {
+    refutes_separate_nodes("proxy");
+}
+
+fn refutes_separate_nodes(net: &str) {
     let folder = tempfile::tempdir().unwrap();
     let system = sample(folder.path());
     edited(&system, "\"{node}\"", "\"n1\"");
-    let mut nets = vec!["proxy"];
-    nets.extend(has_switch().then_some("switch"));
-    for net in nets {
-        let flags = [
-            "--time",
-            "60s",
-            "--faults",
-            "none",
-            "--net",
-            net,
-            "--stop-on-invalid",
-        ];
-        let (code, said, stderr) = run(&system, &flags);
-        assert_eq!(code, 1, "{net}: {stderr}");
-        assert!(said["checks"][0]["witness"].is_object(), "{said}");
-    }
+    let flags = [
+        "--time",
+        "60s",
+        "--faults",
+        "none",
+        "--net",
+        net,
+        "--stop-on-invalid",
+    ];
+
+    let (code, said, stderr) = run(&system, &flags);
+    assert_eq!(code, 1, "{stderr}");
+    assert!(said["checks"][0]["witness"].is_object(), "{said}");
 }
 
 #[test]
-fn counters_locks_ids_and_logs_are_refuted_where_nodes_know_nothing_of_each_other() {
-    let folder = tempfile::tempdir().unwrap();
-    let system = sample(folder.path());
-    let server = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/examples/objects.py");
-    fs::copy(server, system.join("server.py")).unwrap();
-    let operations = r#"["increment", "read", "acquire", "release", "generate", "send", "poll"]"#;
-    edited(&system, r#"["read", "write", "cas"]"#, operations);
-    let run = |workload: &str, expected: i32| {
-        let [system, out] = [&*system, folder.path()].map(|path| path.to_str().unwrap());
-        let flags = ["--workload", workload, "--faults", "none", "--seed", "1"];
-        let arguments = [&["run", system, "--out", out], &flags[..]].concat();
-        let is_enough = |said: &Value| expected == 0 || is_invalid(said);
-        let (code, said, stderr) = json_until(&arguments, ("--time", 1), is_enough);
-        assert_eq!(code, expected, "{workload}: {stderr}{said}");
-    };
-    let all = ["lock", "log", "counter", "unique-ids"];
-    all[..2].iter().for_each(|workload| run(workload, 0));
-    edited(&system, "\"{node}\"", "\"n1\"");
-    all.iter().for_each(|workload| run(workload, 1));
+fn a_switch_either_works_or_is_refused_with_a_remedy() {
+    let out = tempfile::tempdir().unwrap();
+    let flags = ["--net", "switch", "--time", "1s", "--faults", "none"];
+    let out = ["--out", out.path().to_str().unwrap()];
+
+    let (code, _, stderr) = json(&[&["run", "raft"], &flags[..], &out].concat());
+    let is_refused = code == 254 && stderr.contains("try: ");
+    assert_eq!(is_refused, !has_switch(), "{stderr}");
 }
 
 /// Repeats a fault until the system is refuted. The fault must have taken effect.
@@ -240,39 +230,6 @@ fn what_is_wrong_with_a_system_is_said_with_its_place() {
 }
 
 #[test]
-fn postgres_is_judged_by_what_its_level_promises() {
-    // It refuses to run as root, and not every container shows it another user.
-    let (_, doctor, _) = json(&["doctor"]);
-    let mut items = doctor["items"].as_array().unwrap().iter();
-    if let Some(lacking) = items.find(|item| item["name"] == "user") {
-        eprintln!("skipped: {lacking}");
-        return;
-    }
-    let folder = tempfile::tempdir().unwrap();
-    let system = "postgres-repeatable-read";
-    let more = [
-        "--workload",
-        "write-skew",
-        "--time",
-        "2s",
-        "--faults",
-        "none",
-    ];
-    let out = ["--seed", "1", "--out", folder.path().to_str().unwrap()];
-    let (code, said, stderr) = json(&[&["run", system][..], &more, &out].concat());
-    if stderr.contains("install it: apt install postgresql") {
-        eprintln!("skipped: {stderr}");
-        return;
-    }
-    assert_eq!(code, 0, "{stderr}");
-    let about = said["checks"][0]["about"].to_string();
-    assert!(about.contains("snapshot-isolation"), "{said}");
-    let program = &said["program"];
-    assert!(program["path"].as_str().unwrap().ends_with("/postgres"));
-    assert!(program["version"].to_string().contains("(PostgreSQL) "));
-}
-
-#[test]
 fn a_workload_that_a_system_lacks_is_refused_with_what_it_lacks() {
     let folder = tempfile::tempdir().unwrap();
     let system = sample(folder.path());
@@ -280,61 +237,6 @@ fn a_workload_that_a_system_lacks_is_refused_with_what_it_lacks() {
     assert_eq!(done.code, 254, "{}", done.stderr);
     let ends = "lacks add, which its driver must support; it supports register";
     assert!(done.stderr.trim_end().ends_with(ends), "{}", done.stderr);
-}
-
-#[test]
-fn our_own_nodes_live_on_a_switch_as_well() {
-    let out = tempfile::tempdir().unwrap();
-    let out = out.path().to_str().unwrap();
-    let flags = [
-        "--net",
-        "switch",
-        "--time",
-        "5s",
-        "--faults",
-        "partition,kill",
-        "--seed",
-        "1",
-        "--out",
-        out,
-    ];
-    let (code, said, stderr) = json(&[&["run", "raft"], &flags[..]].concat());
-    if !has_switch() {
-        assert_eq!(code, 254);
-        assert!(stderr.contains("try: "), "{stderr}");
-        return;
-    }
-    assert_eq!(code, 0, "{stderr}");
-    let faults = said["faults"].as_array().unwrap();
-    // One that found no target had nothing to heal.
-    let installed = faults.iter();
-    let installed = installed.filter(|fault| fault["outcome"] == "installed");
-    let installed: Vec<_> = installed.collect();
-    assert!(installed.iter().any(|fault| fault["fault"] == "partition"));
-    let healed = installed.iter().all(|fault| fault["healed"] == true);
-    assert!(healed, "{said}");
-}
-
-#[test]
-fn a_killed_harness_leaves_nothing_on_a_switch() {
-    if !has_switch() {
-        return;
-    }
-    let folder = tempfile::tempdir().unwrap();
-    let system = sample(folder.path());
-    let place = folder.path().to_str().unwrap();
-    let flags = [
-        "--net", "switch", "--time", "60s", "--faults", "none", "--out", place,
-    ];
-    let mut harness = Killed(spawn(
-        &[&["run", system.to_str().unwrap()], &flags[..]].concat(),
-    ));
-    let limit = Duration::from_secs(30);
-    // The driver, three nodes, and the harness itself.
-    assert!(until(limit, || processes_about(place) >= 5));
-    harness.0.kill().unwrap();
-    harness.0.wait().unwrap();
-    assert!(until(limit, || processes_about(place) == 0));
 }
 
 /// How many processes name a place on their command lines.
@@ -411,28 +313,6 @@ command = ["python3", "{{here}}/driver.py"]
 }
 
 #[test]
-fn nodes_that_run_elsewhere_are_struck_by_commands() {
-    let folder = tempfile::tempdir().unwrap();
-    let Hosted(system) = &hosted(folder.path(), 100);
-    let (code, said, stderr) = run(system, &["--time", "5s", "--fault-interval", "1500ms"]);
-    assert_eq!(code, 0, "{}: {stderr}", said["checks"]);
-    let faults = said["faults"].as_array().unwrap();
-    for kind in ["kill", "pause", "nap"] {
-        let mut struck = faults.iter().filter(|fault| fault["fault"] == kind);
-        let shown = |fault: &Value| {
-            let says = fault["evidence"]["says"].as_str().unwrap();
-            fault["effective"] == true && fault["healed"] == true && says.contains("exited with 0")
-        };
-        assert!(struck.any(shown), "{kind}: {said}");
-    }
-    let naps = fs::read_to_string(system.join("naps")).unwrap();
-    assert_eq!(naps.lines().count(), 2 * naps.matches("awake").count());
-    // They hold what the first run left; the second uses other keys.
-    let (code, said, stderr) = run(system, &["--time", "1s", "--faults", "none"]);
-    assert_eq!(code, 0, "{stderr} {said}");
-}
-
-#[test]
 fn a_check_that_fails_stops_the_nodes_that_it_started() {
     let folder = tempfile::tempdir().unwrap();
     let Hosted(system) = &hosted(folder.path(), 200);
@@ -487,4 +367,145 @@ fn a_command_that_does_nothing_is_no_fault() {
         "{}",
         refused.stderr
     );
+}
+
+mod sweeps {
+    use super::*;
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn counters_locks_ids_and_logs_are_refuted_where_nodes_know_nothing_of_each_other() {
+        let folder = tempfile::tempdir().unwrap();
+        let system = sample(folder.path());
+        let server = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/examples/objects.py");
+        fs::copy(server, system.join("server.py")).unwrap();
+        let operations =
+            r#"["increment", "read", "acquire", "release", "generate", "send", "poll"]"#;
+        edited(&system, r#"["read", "write", "cas"]"#, operations);
+        let run = |workload: &str, expected: i32| {
+            let [system, out] = [&*system, folder.path()].map(|path| path.to_str().unwrap());
+            let flags = ["--workload", workload, "--faults", "none", "--seed", "1"];
+            let arguments = [&["run", system, "--out", out], &flags[..]].concat();
+            let is_enough = |said: &Value| expected == 0 || is_invalid(said);
+            let (code, said, stderr) = json_until(&arguments, ("--time", 1), is_enough);
+            assert_eq!(code, expected, "{workload}: {stderr}{said}");
+        };
+        let all = ["lock", "log", "counter", "unique-ids"];
+        all[..2].iter().for_each(|workload| run(workload, 0));
+        edited(&system, "\"{node}\"", "\"n1\"");
+        all.iter().for_each(|workload| run(workload, 1));
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn nodes_that_run_elsewhere_are_struck_by_commands() {
+        let folder = tempfile::tempdir().unwrap();
+        let Hosted(system) = &hosted(folder.path(), 100);
+        let (code, said, stderr) = run(system, &["--time", "5s", "--fault-interval", "1500ms"]);
+        assert_eq!(code, 0, "{}: {stderr}", said["checks"]);
+        let faults = said["faults"].as_array().unwrap();
+        for kind in ["kill", "pause", "nap"] {
+            let mut struck = faults.iter().filter(|fault| fault["fault"] == kind);
+            let shown = |fault: &Value| {
+                let says = fault["evidence"]["says"].as_str().unwrap();
+                fault["effective"] == true
+                    && fault["healed"] == true
+                    && says.contains("exited with 0")
+            };
+            assert!(struck.any(shown), "{kind}: {said}");
+        }
+        let naps = fs::read_to_string(system.join("naps")).unwrap();
+        assert_eq!(naps.lines().count(), 2 * naps.matches("awake").count());
+        // They hold what the first run left; the second uses other keys.
+        let (code, said, stderr) = run(system, &["--time", "1s", "--faults", "none"]);
+        assert_eq!(code, 0, "{stderr} {said}");
+    }
+}
+
+/// Many containers forbid the namespaces that a switch needs.
+mod needs_switch {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run"]
+    fn our_own_nodes_live_on_a_switch_as_well() {
+        let out = tempfile::tempdir().unwrap();
+        let out = out.path().to_str().unwrap();
+        let flags = [
+            "--net",
+            "switch",
+            "--time",
+            "5s",
+            "--faults",
+            "partition,kill",
+            "--seed",
+            "1",
+            "--out",
+            out,
+        ];
+        let (code, said, stderr) = json(&[&["run", "raft"], &flags[..]].concat());
+        assert_eq!(code, 0, "{stderr}");
+        let faults = said["faults"].as_array().unwrap();
+        // One that found no target had nothing to heal.
+        let installed = faults.iter();
+        let installed = installed.filter(|fault| fault["outcome"] == "installed");
+        let installed: Vec<_> = installed.collect();
+        assert!(installed.iter().any(|fault| fault["fault"] == "partition"));
+        let healed = installed.iter().all(|fault| fault["healed"] == true);
+        assert!(healed, "{said}");
+    }
+
+    #[test]
+    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run"]
+    fn a_killed_harness_leaves_nothing_on_a_switch() {
+        let folder = tempfile::tempdir().unwrap();
+        let system = sample(folder.path());
+        let place = folder.path().to_str().unwrap();
+        let flags = [
+            "--net", "switch", "--time", "60s", "--faults", "none", "--out", place,
+        ];
+        let mut harness = Killed(spawn(
+            &[&["run", system.to_str().unwrap()], &flags[..]].concat(),
+        ));
+        let limit = Duration::from_secs(30);
+        // The driver, three nodes, and the harness itself.
+        assert!(until(limit, || processes_about(place) >= 5));
+        harness.0.kill().unwrap();
+        harness.0.wait().unwrap();
+        assert!(until(limit, || processes_about(place) == 0));
+    }
+
+    #[test]
+    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run"]
+    fn nodes_that_know_nothing_of_each_other_are_refuted() {
+        refutes_separate_nodes("switch");
+    }
+}
+
+/// PostgreSQL refuses to run as root, and not every container can show it another user.
+mod needs_postgres {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs PostgreSQL, and a user other than root: run by .ci/run"]
+    fn postgres_is_judged_by_what_its_level_promises() {
+        let folder = tempfile::tempdir().unwrap();
+        let system = "postgres-repeatable-read";
+        let more = [
+            "--workload",
+            "write-skew",
+            "--time",
+            "2s",
+            "--faults",
+            "none",
+        ];
+        let out = ["--seed", "1", "--out", folder.path().to_str().unwrap()];
+        let (code, said, stderr) = json(&[&["run", system][..], &more, &out].concat());
+        assert_eq!(code, 0, "{stderr}");
+        let about = said["checks"][0]["about"].to_string();
+        assert!(about.contains("snapshot-isolation"), "{said}");
+        let program = &said["program"];
+        assert!(program["path"].as_str().unwrap().ends_with("/postgres"));
+        assert!(program["version"].to_string().contains("(PostgreSQL) "));
+    }
 }

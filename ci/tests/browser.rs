@@ -1,7 +1,7 @@
 //! The page of a run, in a browser without a window. Ignored where the tests alone
 //! are run: there may be none. `.ci/run` installs one.
 
-mod sweeps {
+mod needs_browser {
     use std::fs;
     use std::io::BufReader;
     use std::path::Path;
@@ -34,7 +34,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "takes seconds, and a browser"]
+    #[ignore = "needs a browser: run by .ci/run"]
     fn runs_are_listed_and_compared() {
         let folder = tempfile::tempdir().unwrap();
         let mut served = crate::serve::runs(folder.path());
@@ -49,7 +49,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "takes seconds, and a browser"]
+    #[ignore = "needs a browser: run by .ci/run"]
     fn the_address_of_the_explorer_opens_its_path() {
         let explorer = Explorer::start("explore raft --bug vote-not-persisted --address");
         let open = |hash: &str| opened(&format!("http://{}/#{hash}", explorer.address), 1280);
@@ -74,7 +74,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "takes seconds, and a browser"]
+    #[ignore = "needs a browser: run by .ci/run"]
     fn a_run_is_a_page_that_can_be_zoomed() {
         let out = tempfile::tempdir().unwrap();
         let out = out.path().to_str().unwrap();
@@ -131,7 +131,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "takes seconds, and a browser"]
+    #[ignore = "needs a browser: run by .ci/run"]
     fn what_is_wrong_stands_above_the_witness() {
         let run = tempfile::tempdir().unwrap();
         let file = |name: &str| run.path().join(name).to_str().unwrap().to_owned();
@@ -177,7 +177,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "takes seconds, and a browser"]
+    #[ignore = "needs a browser: run by .ci/run"]
     fn texts_of_others_turn_nothing_else_and_are_cut() {
         let folder = tempfile::tempdir().unwrap();
         let file = |name: &str| folder.path().join(name).to_str().unwrap().to_owned();
@@ -206,7 +206,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "takes seconds, and a browser"]
+    #[ignore = "needs a browser: run by .ci/run"]
     fn transactions_in_a_cycle_are_joined_by_arrows() {
         let folder = tempfile::tempdir().unwrap();
         let file = |name: &str| folder.path().join(name).to_str().unwrap().to_owned();
@@ -232,7 +232,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "takes seconds, and a browser"]
+    #[ignore = "needs a browser: run by .ci/run"]
     fn the_way_to_a_violation_is_a_page() {
         let out = tempfile::tempdir().unwrap();
         let page = out.path().join("way.html");

@@ -87,65 +87,6 @@ fn a_campaign_under_faults_ends_in_a_verdict_and_leaves_nothing_behind() {
     assert!(recorded.get("differs").is_none(), "{recorded}");
 }
 
-#[test]
-fn members_leaders_and_logs_change_under_load_and_faults() {
-    let (_out, path) = folder();
-    let asked = ["membership", "transfer", "compact"];
-    let faults = format!("kill,partition,{}", asked.join(","));
-    let more = ["--time", "8s", "--seed", "1", "--out", &path];
-    let words = ["run", "raft", "--rate", "200", "--compact-after", "50"];
-    let arguments = [&words[..], &["--faults", &faults], &more].concat();
-    let (code, report, stderr) = json(&arguments);
-    assert_eq!(code, 0, "{}: {stderr}", report["reason"]);
-    for kind in asked {
-        let faults = report["faults"].as_array().expect("faults");
-        let took_effect = |fault: &&Value| fault["fault"] == kind && fault["effective"] == true;
-        let fault = faults.iter().find(took_effect);
-        let fault = fault.unwrap_or_else(|| panic!("no {kind} took effect"));
-        assert_eq!(fault["healed"], true, "{fault}");
-        assert_eq!(fault["outcome"], "installed", "{fault}");
-    }
-    let run = Path::new(report["run"].as_str().expect("a folder"));
-    let campaign = fs::read_to_string(run.join("campaign.toml")).unwrap();
-    assert!(campaign.contains("compact-after = 50"), "{campaign}");
-}
-
-#[test]
-fn transactions_are_blocked_while_their_coordinator_is_gone_and_decided_afterwards() {
-    let (_out, path) = folder();
-    let place = ["--faults", "crash-at", "--crash-after", "persist:commit#1"];
-    let pace = ["--targets", "one", "--fault-interval", "2500ms"];
-    let more = ["--fault-lasts", "1500ms", "--time", "9s", "--seed", "1"];
-    let kept = ["--trace", "--out", &path];
-    let words = ["run", "two-phase", "--rate", "200"];
-    let arguments = [&words[..], &place, &pace, &more, &kept].concat();
-    let (code, report, stderr) = json(&arguments);
-    assert_eq!(code, 0, "{}: {stderr}", report["reason"]);
-    let checks = report["checks"].as_array().expect("checks");
-    let termination = checks.iter().find(|it| it["checker"] == "termination");
-    let blocked = &termination.expect("a check of it")["figures"]["blocked"];
-    let is_crash = |fault: &Value| fault.as_str().is_some_and(|it| it.starts_with("crash-at"));
-    let crashed = |it: &&Value| {
-        it["faults"]
-            .as_array()
-            .is_some_and(|all| all.iter().any(is_crash))
-    };
-    let longest = blocked.as_array().expect("a list").iter().find(crashed);
-    let longest = longest.unwrap_or_else(|| panic!("no coordinator was missed: {blocked}"));
-    let (from, until) = (longest["from_ns"].as_u64(), longest["until_ns"].as_u64());
-    assert!(until > from && from.is_some(), "{blocked}");
-    let coordinator = longest["coordinator"].as_str().expect("a coordinator");
-    let crash = Value::from(format!("crash-at {coordinator}"));
-    let meanwhile = longest["faults"].as_array().expect("faults");
-    assert!(meanwhile.contains(&crash), "{longest}");
-    let run = report["run"].as_str().expect("a folder");
-    let (code, judged, _) = json(&["verify", run]);
-    assert_eq!((code, &judged["verdict"]), (0, &Value::from("valid")));
-    assert_eq!(judged["files"][0]["spec"], "strict-serializable");
-    let (code, judged, _) = json(&["verify", run, "--trace"]);
-    assert_eq!((code, &judged["verdict"]), (0, &Value::from("valid")));
-}
-
 /// Runs a workload of transactions against a right version and a wrong one;
 /// `checker` is to tell them apart.
 fn tells_apart(workload: &str, bug: &str, checker: &str) {
@@ -169,11 +110,6 @@ fn tells_apart(workload: &str, bug: &str, checker: &str) {
     }
 }
 
-#[test]
-fn transactions_tell_a_right_version_from_a_wrong_one() {
-    tells_apart("list-append", "locks-let-go-at-vote", "isolation");
-}
-
 mod sweeps {
     use super::*;
 
@@ -184,6 +120,107 @@ mod sweeps {
         let bug = "read-locks-let-go-at-execution";
         tells_apart("write-skew", bug, "isolation");
         tells_apart("bank", bug, "bank");
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn transactions_are_blocked_while_their_coordinator_is_gone_and_decided_afterwards() {
+        let (_out, path) = folder();
+        let place = ["--faults", "crash-at", "--crash-after", "persist:commit#1"];
+        let pace = ["--targets", "one", "--fault-interval", "2500ms"];
+        let more = ["--fault-lasts", "1500ms", "--time", "9s", "--seed", "1"];
+        let kept = ["--trace", "--out", &path];
+        let words = ["run", "two-phase", "--rate", "200"];
+        let arguments = [&words[..], &place, &pace, &more, &kept].concat();
+        let (code, report, stderr) = json(&arguments);
+        assert_eq!(code, 0, "{}: {stderr}", report["reason"]);
+        let checks = report["checks"].as_array().expect("checks");
+        let termination = checks.iter().find(|it| it["checker"] == "termination");
+        let blocked = &termination.expect("a check of it")["figures"]["blocked"];
+        let is_crash = |fault: &Value| fault.as_str().is_some_and(|it| it.starts_with("crash-at"));
+        let crashed = |it: &&Value| {
+            it["faults"]
+                .as_array()
+                .is_some_and(|all| all.iter().any(is_crash))
+        };
+        let longest = blocked.as_array().expect("a list").iter().find(crashed);
+        let longest = longest.unwrap_or_else(|| panic!("no coordinator was missed: {blocked}"));
+        let (from, until) = (longest["from_ns"].as_u64(), longest["until_ns"].as_u64());
+        assert!(until > from && from.is_some(), "{blocked}");
+        let coordinator = longest["coordinator"].as_str().expect("a coordinator");
+        let crash = Value::from(format!("crash-at {coordinator}"));
+        let meanwhile = longest["faults"].as_array().expect("faults");
+        assert!(meanwhile.contains(&crash), "{longest}");
+        let run = report["run"].as_str().expect("a folder");
+        let (code, judged, _) = json(&["verify", run]);
+        assert_eq!((code, &judged["verdict"]), (0, &Value::from("valid")));
+        assert_eq!(judged["files"][0]["spec"], "strict-serializable");
+        let (code, judged, _) = json(&["verify", run, "--trace"]);
+        assert_eq!((code, &judged["verdict"]), (0, &Value::from("valid")));
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn transactions_tell_a_right_version_from_a_wrong_one() {
+        tells_apart("list-append", "locks-let-go-at-vote", "isolation");
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn members_leaders_and_logs_change_under_load_and_faults() {
+        let (_out, path) = folder();
+        let asked = ["membership", "transfer", "compact"];
+        let faults = format!("kill,partition,{}", asked.join(","));
+        let more = ["--time", "8s", "--seed", "1", "--out", &path];
+        let words = ["run", "raft", "--rate", "200", "--compact-after", "50"];
+        let arguments = [&words[..], &["--faults", &faults], &more].concat();
+        let (code, report, stderr) = json(&arguments);
+        assert_eq!(code, 0, "{}: {stderr}", report["reason"]);
+        for kind in asked {
+            let faults = report["faults"].as_array().expect("faults");
+            let took_effect = |fault: &&Value| fault["fault"] == kind && fault["effective"] == true;
+            let fault = faults.iter().find(took_effect);
+            let fault = fault.unwrap_or_else(|| panic!("no {kind} took effect"));
+            assert_eq!(fault["healed"], true, "{fault}");
+            assert_eq!(fault["outcome"], "installed", "{fault}");
+        }
+        let run = Path::new(report["run"].as_str().expect("a folder"));
+        let campaign = fs::read_to_string(run.join("campaign.toml")).unwrap();
+        assert!(campaign.contains("compact-after = 50"), "{campaign}");
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_run_that_is_to_stop_ends_at_the_first_violation_and_keeps_everything() {
+        let (out, path) = folder();
+        let bug = ["run", "raft", "--bug", "local-read-at-follower"];
+        let stop = ["--time", "300s", "--seed", "7", "--stop-on-invalid"];
+        let (code, report, stderr) = json(&[&bug[..], &stop, &["--out", &path]].concat());
+        assert_eq!(code, 1, "{}: {stderr}", report["reason"]);
+        let notes = report["notes"].to_string();
+        for note in [
+            "the run stopped at the first violation",
+            "first violation on key",
+        ] {
+            assert!(notes.contains(note), "{notes}");
+        }
+        for fault in report["faults"].as_array().expect("faults") {
+            assert!(
+                fault["effective"] != true || fault["healed"] == true,
+                "{fault}"
+            );
+        }
+        let run = Path::new(report["run"].as_str().expect("a folder"));
+        for name in [
+            "history.jsonl",
+            "verdict.json",
+            "linearizability.html",
+            "nodes/1/log",
+        ] {
+            assert!(run.join(name).exists(), "{name}");
+        }
+        becomes_smaller(run, &path);
+        assert!(node_processes(out.path()).is_empty());
     }
 }
 
@@ -206,39 +243,6 @@ fn a_run_without_an_order_is_drawn_in_its_folder() {
     let verdict = fs::read_to_string(verdict).expect("a verdict");
     let verdict: Value = serde_json::from_str(&verdict).expect("JSON");
     assert_eq!(verdict["checks"][0]["page"], page.as_str());
-}
-
-#[test]
-fn a_run_that_is_to_stop_ends_at_the_first_violation_and_keeps_everything() {
-    let (out, path) = folder();
-    let bug = ["run", "raft", "--bug", "local-read-at-follower"];
-    let stop = ["--time", "300s", "--seed", "7", "--stop-on-invalid"];
-    let (code, report, stderr) = json(&[&bug[..], &stop, &["--out", &path]].concat());
-    assert_eq!(code, 1, "{}: {stderr}", report["reason"]);
-    let notes = report["notes"].to_string();
-    for note in [
-        "the run stopped at the first violation",
-        "first violation on key",
-    ] {
-        assert!(notes.contains(note), "{notes}");
-    }
-    for fault in report["faults"].as_array().expect("faults") {
-        assert!(
-            fault["effective"] != true || fault["healed"] == true,
-            "{fault}"
-        );
-    }
-    let run = Path::new(report["run"].as_str().expect("a folder"));
-    for name in [
-        "history.jsonl",
-        "verdict.json",
-        "linearizability.html",
-        "nodes/1/log",
-    ] {
-        assert!(run.join(name).exists(), "{name}");
-    }
-    becomes_smaller(run, &path);
-    assert!(node_processes(out.path()).is_empty());
 }
 
 /// Beside a run that failed there is then one other, smaller one.

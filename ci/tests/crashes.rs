@@ -25,8 +25,8 @@ fn set_up(folder: &Path, store: Option<(&str, &str)>) -> Vec<String> {
         fs::write(system.join("server.py"), server).unwrap();
         let manifest = format!(
             "version = 1\nname = 'mine'\noperations = ['read', 'write', 'txn', 'send', 'poll']\nlevel = 'serializable'\n\
-             node.command = ['python3', '{{here}}/server.py', '{{address}}', '{{data}}', '{way}']\n\
-             node.ports = [7000]\nclient.command = ['python3', '{{here}}/driver.py']\n"
+             node.command = ['python3', '-S', '{{here}}/server.py', '{{address}}', '{{data}}', '{way}']\n\
+             node.ports = [7000]\nclient.command = ['python3', '-S', '{{here}}/driver.py']\n"
         );
         fs::write(system.join("system.toml"), manifest).unwrap();
     }
@@ -72,8 +72,12 @@ fn log_verdict(way: &str, flags: &[&str]) -> (i32, Value) {
 const ONE_ROUND: &[&str] = &["--for", "1ms"];
 
 #[test]
-fn a_store_that_syncs_in_any_correct_way_is_valid() {
-    for way in ["rename", "map", "dsync", "unlinked"] {
+fn a_store_that_syncs_correctly_is_valid() {
+    are_valid(&["rename"]);
+}
+
+fn are_valid(ways: &[&str]) {
+    for way in ways.iter().copied() {
         let (code, report) = verdict(way, &[]);
         let is_exhaustive = Value::from(["rename", "dsync", "unlinked"].contains(&way));
         assert_eq!(code, 0, "{way}: {report}");
@@ -87,71 +91,11 @@ fn a_store_that_syncs_in_any_correct_way_is_valid() {
 }
 
 #[test]
-fn a_rename_without_a_sync_of_its_folder_loses_a_commit_at_any_level() {
-    let (code, report) = verdict("rename-without-folder", &["--workload", "list-append"]);
-    let case = &report["cases"][0];
-    assert_eq!((code, &case["model"]), (1, &"ext4".into()), "{report}");
-    assert!(
-        case["says"].as_str().unwrap().contains("stale read"),
-        "{case}"
-    );
-    assert!(
-        case["calls"]
-            .to_string()
-            .contains(r#"["lost","rename new to db"]"#),
-        "{case}"
-    );
-}
-
-#[test]
-fn a_kept_disk_on_which_the_node_does_not_start_gives_the_same_result_again() {
-    let folder = tempfile::tempdir().unwrap();
-    let (code, report) = crashes(folder.path(), Some("rename-before-data"), &["--keep"]);
-    let case = &report["cases"][0];
-    let says = case["says"].as_str().unwrap();
-    assert!(
-        code == 1 && says.contains("does not start") && says.contains("JSONDecodeError"),
-        "{report}"
-    );
-    let kept = case["kept"].as_str().unwrap();
-    let (code, again, stderr) = json(&["replay", kept]);
-    assert_eq!(
-        (code, &again["cases"][0]["says"]),
-        (1, &case["says"]),
-        "{stderr}"
-    );
-    let script = std::process::Command::new("sh")
-        .arg(format!("{kept}/start-n1.sh"))
-        .output();
-    assert!(String::from_utf8_lossy(&script.unwrap().stderr).contains("JSONDecodeError"));
-    // The disk decides, and not what was found before.
-    fs::write(format!("{kept}/nodes/1/data/db"), "{}").unwrap();
-    let (_, again, stderr) = json(&["replay", kept]);
-    assert!(
-        again["disks"] == 1 && !again.to_string().contains("does not start"),
-        "{again}{stderr}"
-    );
-}
-
-#[test]
 fn memory_that_is_never_synced_survives_a_kill_and_no_power_failure() {
     let (code, report) = verdict("map-unsynced", &["--kill"]);
     assert_eq!(code, 0, "{report}");
     let (code, report) = verdict("map-unsynced", &[]);
     assert_eq!(code, 1, "{report}");
-}
-
-#[test]
-fn a_new_file_without_a_sync_of_its_folder_is_lost_only_under_posix() {
-    let folder = tempfile::tempdir().unwrap();
-    let (code, report) = crashes(folder.path(), None, &[]);
-    assert_eq!(code, 0, "{report}");
-    let (code, report) = crashes(folder.path(), None, &["--disk", "posix"]);
-    assert_eq!(
-        (code, &report["cases"][0]["model"]),
-        (1, &"posix".into()),
-        "{report}"
-    );
 }
 
 #[test]
@@ -177,68 +121,6 @@ fn a_write_after_its_answer_is_lost_in_a_kill() {
         (1, &"kill".into()),
         "{report}"
     );
-}
-
-#[test]
-fn a_built_in_cluster_with_several_clients_is_valid() {
-    let out = tempfile::tempdir().unwrap();
-    let words = "crashes two-phase --nodes 2 --concurrency 3 --writes 2 --for 1s --seed 1 --out";
-    let words: Vec<_> = words.split(' ').chain(out.path().to_str()).collect();
-    let (code, report, stderr) = json(&words);
-    assert!(
-        code == 0 && report["crash_points"].as_u64() > Some(4),
-        "{report}{stderr}"
-    );
-    let version = concat!("tribunal ", env!("CARGO_PKG_VERSION"));
-    assert_eq!(report["program"]["version"], version);
-}
-
-#[test]
-fn a_recovery_that_leaves_a_torn_record_in_its_log_is_found() {
-    let folder = tempfile::tempdir().unwrap();
-    assert_eq!(crashes(folder.path(), None, &["--kill"]).0, 0);
-    let server = folder.path().join("mine/server.py");
-    let text = fs::read_to_string(&server).unwrap();
-    fs::write(server, text.replace("journal.truncate(len(whole))", "")).unwrap();
-    let (_, report) = crashes(folder.path(), None, &[]);
-    let says = report["cases"][0]["says"].as_str().unwrap_or_default();
-    assert!(
-        says.starts_with("One restart later: n1 does not start"),
-        "{report}"
-    );
-}
-
-#[test]
-fn a_sync_that_linux_refuses_or_ignores_makes_nothing_safe() {
-    for way in [
-        "msync-unaligned",
-        "fsync-o-path",
-        "syncfs-elsewhere",
-        "failed-dsync",
-    ] {
-        let (code, report) = log_verdict(way, ONE_ROUND);
-        assert_eq!(
-            (code, &report["cases"][0]["model"]),
-            (1, &"ext4".into()),
-            "{way}: {report}"
-        );
-    }
-}
-
-#[test]
-fn rare_ways_to_store_data_are_recorded() {
-    for way in ["splice-dsync", "msync-renamed", "tmpfile", "attribute"] {
-        let (code, report) = log_verdict(way, ONE_ROUND);
-        assert_eq!(code, 0, "{way}: {report}");
-    }
-}
-
-#[test]
-fn a_node_keeps_its_umask_and_sees_no_eintr() {
-    for way in ["umask", "signals"] {
-        let (code, report) = log_verdict(way, ONE_ROUND);
-        assert_eq!(code, 0, "{way}: {report}");
-    }
 }
 
 fn lacks_namespaces(report: &Value) -> bool {
@@ -300,49 +182,6 @@ fn a_loss_that_comes_only_after_the_second_kill_is_told_as_such() {
 }
 
 #[test]
-fn a_recovery_that_rewrites_its_log_in_place_loses_it_in_a_second_crash() {
-    let (code, report) = log_verdict("rewrites-in-place", &[]);
-
-    let case = &report["cases"][0];
-    assert!(code == 1 && case["phase"] == "recovery", "{report}");
-    assert!(
-        case["recovery"]["calls"]
-            .to_string()
-            .contains("set the size of log to 0"),
-        "{case}"
-    );
-}
-
-#[test]
-fn a_refusal_after_a_crash_of_the_first_start_is_reported_and_not_counted() {
-    let folder = tempfile::tempdir().unwrap();
-    let (code, report) = run(&set_up(folder.path(), Some((SNAPSHOT_STORE, "dsync"))), &[]);
-
-    let case = &report["cases"][0];
-    assert!(
-        code == 0 && case["phase"] == "first-start" && case["is_counted"] == false,
-        "{report}"
-    );
-}
-
-#[test]
-fn further_clusters_find_the_paths_and_addresses_of_the_first() {
-    let folder = tempfile::tempdir().unwrap();
-    let (code, report) = run(
-        &set_up(folder.path(), Some((LOG_STORE, "own-path"))),
-        &["--jobs", "3"],
-    );
-
-    let jobs = if lacks_namespaces(&report) { 1 } else { 3 };
-    assert_eq!((code, &report["jobs"]), (0, &jobs.into()), "{report}");
-    assert!(
-        !Path::new(report["run"].as_str().unwrap())
-            .join("job-2")
-            .exists()
-    );
-}
-
-#[test]
 fn a_violation_is_told_once_with_its_file_and_a_suite_gets_the_reason() {
     let folder = tempfile::tempdir().unwrap();
     let mut words = set_up(folder.path(), Some((LOG_STORE, "syncfs-elsewhere")));
@@ -367,16 +206,204 @@ fn a_violation_is_told_once_with_its_file_and_a_suite_gets_the_reason() {
     );
 }
 
-#[test]
-fn a_log_is_read_to_its_end_although_polls_are_bounded() {
-    for (way, expected) in [("plain", 0), ("hides-second", 1), ("ends-early", 1)] {
-        let folder = tempfile::tempdir().unwrap();
-        let mut words = set_up(folder.path(), Some((LOG_STORE, way)));
-        // Enough messages for a log to have a middle.
-        let writes = words.iter().position(|word| word == "--writes").unwrap();
-        words[writes + 1] = "14".to_owned();
+mod sweeps {
+    use super::*;
 
-        let (code, report) = run(&words, &[&["--workload", "log"], ONE_ROUND].concat());
-        assert_eq!(code, expected, "{way}: {report}");
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_store_that_syncs_in_any_correct_way_is_valid() {
+        are_valid(&["map", "dsync", "unlinked"]);
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_new_file_without_a_sync_of_its_folder_is_lost_only_under_posix() {
+        let folder = tempfile::tempdir().unwrap();
+        let (code, report) = crashes(folder.path(), None, &[]);
+        assert_eq!(code, 0, "{report}");
+        let (code, report) = crashes(folder.path(), None, &["--disk", "posix"]);
+        assert_eq!(
+            (code, &report["cases"][0]["model"]),
+            (1, &"posix".into()),
+            "{report}"
+        );
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_log_is_read_to_its_end_although_polls_are_bounded() {
+        for (way, expected) in [("plain", 0), ("hides-second", 1), ("ends-early", 1)] {
+            let folder = tempfile::tempdir().unwrap();
+            let mut words = set_up(folder.path(), Some((LOG_STORE, way)));
+            // Enough messages for a log to have a middle.
+            let writes = words.iter().position(|word| word == "--writes").unwrap();
+            words[writes + 1] = "14".to_owned();
+
+            let (code, report) = run(&words, &[&["--workload", "log"], ONE_ROUND].concat());
+            assert_eq!(code, expected, "{way}: {report}");
+        }
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_sync_that_linux_refuses_or_ignores_makes_nothing_safe() {
+        for way in [
+            "msync-unaligned",
+            "fsync-o-path",
+            "syncfs-elsewhere",
+            "failed-dsync",
+        ] {
+            let (code, report) = log_verdict(way, ONE_ROUND);
+            assert_eq!(
+                (code, &report["cases"][0]["model"]),
+                (1, &"ext4".into()),
+                "{way}: {report}"
+            );
+        }
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn rare_ways_to_store_data_are_recorded() {
+        for way in ["splice-dsync", "msync-renamed", "tmpfile", "attribute"] {
+            let (code, report) = log_verdict(way, ONE_ROUND);
+            assert_eq!(code, 0, "{way}: {report}");
+        }
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_recovery_that_leaves_a_torn_record_in_its_log_is_found() {
+        let folder = tempfile::tempdir().unwrap();
+        assert_eq!(crashes(folder.path(), None, &["--kill"]).0, 0);
+        let server = folder.path().join("mine/server.py");
+        let text = fs::read_to_string(&server).unwrap();
+        fs::write(server, text.replace("journal.truncate(len(whole))", "")).unwrap();
+        let (_, report) = crashes(folder.path(), None, &[]);
+        let says = report["cases"][0]["says"].as_str().unwrap_or_default();
+        assert!(
+            says.starts_with("One restart later: n1 does not start"),
+            "{report}"
+        );
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_refusal_after_a_crash_of_the_first_start_is_reported_and_not_counted() {
+        let folder = tempfile::tempdir().unwrap();
+        let (code, report) = run(&set_up(folder.path(), Some((SNAPSHOT_STORE, "dsync"))), &[]);
+
+        let case = &report["cases"][0];
+        assert!(
+            code == 0 && case["phase"] == "first-start" && case["is_counted"] == false,
+            "{report}"
+        );
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_kept_disk_on_which_the_node_does_not_start_gives_the_same_result_again() {
+        let folder = tempfile::tempdir().unwrap();
+        let (code, report) = crashes(folder.path(), Some("rename-before-data"), &["--keep"]);
+        let case = &report["cases"][0];
+        let says = case["says"].as_str().unwrap();
+        assert!(
+            code == 1 && says.contains("does not start") && says.contains("JSONDecodeError"),
+            "{report}"
+        );
+        let kept = case["kept"].as_str().unwrap();
+        let (code, again, stderr) = json(&["replay", kept]);
+        assert_eq!(
+            (code, &again["cases"][0]["says"]),
+            (1, &case["says"]),
+            "{stderr}"
+        );
+        let script = std::process::Command::new("sh")
+            .arg(format!("{kept}/start-n1.sh"))
+            .output();
+        assert!(String::from_utf8_lossy(&script.unwrap().stderr).contains("JSONDecodeError"));
+        // The disk decides, and not what was found before.
+        fs::write(format!("{kept}/nodes/1/data/db"), "{}").unwrap();
+        let (_, again, stderr) = json(&["replay", kept]);
+        assert!(
+            again["disks"] == 1 && !again.to_string().contains("does not start"),
+            "{again}{stderr}"
+        );
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_recovery_that_rewrites_its_log_in_place_loses_it_in_a_second_crash() {
+        let (code, report) = log_verdict("rewrites-in-place", &[]);
+
+        let case = &report["cases"][0];
+        assert!(code == 1 && case["phase"] == "recovery", "{report}");
+        assert!(
+            case["recovery"]["calls"]
+                .to_string()
+                .contains("set the size of log to 0"),
+            "{case}"
+        );
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_rename_without_a_sync_of_its_folder_loses_a_commit_at_any_level() {
+        let (code, report) = verdict("rename-without-folder", &["--workload", "list-append"]);
+        let case = &report["cases"][0];
+        assert_eq!((code, &case["model"]), (1, &"ext4".into()), "{report}");
+        assert!(
+            case["says"].as_str().unwrap().contains("stale read"),
+            "{case}"
+        );
+        assert!(
+            case["calls"]
+                .to_string()
+                .contains(r#"["lost","rename new to db"]"#),
+            "{case}"
+        );
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_node_keeps_its_umask_and_sees_no_eintr() {
+        for way in ["umask", "signals"] {
+            let (code, report) = log_verdict(way, ONE_ROUND);
+            assert_eq!(code, 0, "{way}: {report}");
+        }
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn further_clusters_find_the_paths_and_addresses_of_the_first() {
+        let folder = tempfile::tempdir().unwrap();
+        let (code, report) = run(
+            &set_up(folder.path(), Some((LOG_STORE, "own-path"))),
+            &["--jobs", "3"],
+        );
+
+        let jobs = if lacks_namespaces(&report) { 1 } else { 3 };
+        assert_eq!((code, &report["jobs"]), (0, &jobs.into()), "{report}");
+        assert!(
+            !Path::new(report["run"].as_str().unwrap())
+                .join("job-2")
+                .exists()
+        );
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_built_in_cluster_with_several_clients_is_valid() {
+        let out = tempfile::tempdir().unwrap();
+        let words =
+            "crashes two-phase --nodes 2 --concurrency 3 --writes 2 --for 1s --seed 1 --out";
+        let words: Vec<_> = words.split(' ').chain(out.path().to_str()).collect();
+        let (code, report, stderr) = json(&words);
+        assert!(
+            code == 0 && report["crash_points"].as_u64() > Some(4),
+            "{report}{stderr}"
+        );
+        let version = concat!("tribunal ", env!("CARGO_PKG_VERSION"));
+        assert_eq!(report["program"]["version"], version);
     }
 }

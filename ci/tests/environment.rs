@@ -6,7 +6,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;
 
-use crate::support::{done, has_switch, history_with_lines, node_processes, object, start_behind};
+use crate::support::{done, history_with_lines, node_processes, object, start_behind};
 
 /// Runs a campaign behind a shell's script; its exit code, its report and what
 /// it said.
@@ -22,31 +22,23 @@ fn run(script: &str, clients: &str, out: &Path) -> (i32, Value, String) {
 /// As `nohup` starts it.
 #[test]
 fn a_run_that_ignores_the_end_of_its_terminal_goes_on_to_a_verdict() {
-    let nets = ["proxy", "switch"];
-    for net in nets.iter().filter(|net| **net == "proxy" || has_switch()) {
-        let out = tempfile::tempdir().expect("a folder");
-        let path = out.path().to_str().expect("a path");
-        let calm = ["run", "raft", "--nodes", "3", "--rate", "200"];
-        let more = ["--time", "4s", "--faults", "none", "--net", net];
-        let arguments = [&calm[..], &more, &["--out", path]].concat();
-        let run = start_behind(r#"trap "" HUP"#, &arguments);
-        history_with_lines(out.path(), 100).expect("a history");
-        kill(Pid::from_raw(run.id() as i32), Signal::SIGHUP).expect("it runs");
-        let done = done(&run.wait_with_output().expect("it ends"));
-        let report = object(&done.stdout);
-        assert_eq!(done.code, 0, "{net}: {}", done.stderr);
-        assert!(!done.stderr.contains("interrupted"), "{}", done.stderr);
-        assert!(!report["notes"].to_string().contains("interrupted"));
-    }
+    survives_the_end_of_its_terminal("proxy");
 }
 
-#[test]
-fn clients_have_as_many_files_as_the_harness_may_have() {
+fn survives_the_end_of_its_terminal(net: &str) {
     let out = tempfile::tempdir().expect("a folder");
-    let (code, report, stderr) = run("ulimit -Sn 100", "150", out.path());
-    assert_eq!(code, 0, "{}: {stderr}", report["reason"]);
-    let history = std::fs::read_to_string(out.path().join("latest/history.jsonl"));
-    assert!(!history.expect("a history").contains("open files"));
+    let path = out.path().to_str().expect("a path");
+    let calm = ["run", "raft", "--nodes", "3", "--rate", "200"];
+    let more = ["--time", "4s", "--faults", "none", "--net", net];
+    let arguments = [&calm[..], &more, &["--out", path]].concat();
+    let run = start_behind(r#"trap "" HUP"#, &arguments);
+    history_with_lines(out.path(), 100).expect("a history");
+    kill(Pid::from_raw(run.id() as i32), Signal::SIGHUP).expect("it runs");
+    let done = done(&run.wait_with_output().expect("it ends"));
+    let report = object(&done.stdout);
+    assert_eq!(done.code, 0, "{net}: {}", done.stderr);
+    assert!(!done.stderr.contains("interrupted"), "{}", done.stderr);
+    assert!(!report["notes"].to_string().contains("interrupted"));
 }
 
 #[test]
@@ -70,4 +62,29 @@ fn a_lack_of_files_is_no_failure_of_the_system() {
     assert!(report["error"].is_string(), "{report}");
     assert!(stderr.contains("too many open files: "), "{stderr}");
     assert!(node_processes(out.path()).is_empty());
+}
+
+/// On a switch, the program starts itself again.
+mod needs_switch {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run"]
+    fn a_run_that_ignores_the_end_of_its_terminal_goes_on_to_a_verdict() {
+        survives_the_end_of_its_terminal("switch");
+    }
+}
+
+mod sweeps {
+    use super::*;
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn clients_have_as_many_files_as_the_harness_may_have() {
+        let out = tempfile::tempdir().expect("a folder");
+        let (code, report, stderr) = run("ulimit -Sn 100", "150", out.path());
+        assert_eq!(code, 0, "{}: {stderr}", report["reason"]);
+        let history = std::fs::read_to_string(out.path().join("latest/history.jsonl"));
+        assert!(!history.expect("a history").contains("open files"));
+    }
 }

@@ -258,24 +258,6 @@ fn a_saved_path_is_continued_at_its_violation() {
 }
 
 #[test]
-fn a_violation_of_liveness_is_not_lost() {
-    let flags = "two-phase --bug commit-on-timeout --profile alone --property AC5";
-    let explorer = Explorer::start(&format!("explore {flags} --address"));
-    let found = explorer.search("AC5", text(&explorer.setup()["path"]));
-    let view = explorer.view(&found["path"]);
-    let later = explorer.view(&format!("{}.0", text(&view["path"])).into());
-    let step = &later["steps"][items(&view["steps"]).len() - 1];
-    assert_eq!(step["broken"][0]["property"], "AC5");
-
-    let folder = tempfile::tempdir().unwrap();
-    let page = folder.path().join("way.html");
-    let (page, bug) = (page.to_str().unwrap(), "in-doubt-nobody-is-asked");
-    tribunal(&["simulate", "two-phase", "--bug", bug, "--html", page]);
-    let setup = Explorer::start(&format!("explore {page} --address")).setup();
-    assert!(text(&setup["note"]).contains("violated Nothing Is Left Behind"));
-}
-
-#[test]
 fn real_processes_take_the_steps_and_end_with_the_explorer() {
     let mut explorer =
         Explorer::start("explore raft --bug vote-not-persisted --processes --address");
@@ -303,4 +285,27 @@ fn real_processes_take_the_steps_and_end_with_the_explorer() {
         .unwrap();
     assert!(explorer.process.0.wait().unwrap().success());
     assert!(!folder.exists() && !Path::new(&process).exists());
+}
+
+mod sweeps {
+    use super::*;
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_violation_of_liveness_is_not_lost() {
+        let flags = "two-phase --bug commit-on-timeout --profile alone --property AC5";
+        let explorer = Explorer::start(&format!("explore {flags} --address"));
+        let found = explorer.search("AC5", text(&explorer.setup()["path"]));
+        let view = explorer.view(&found["path"]);
+        let later = explorer.view(&format!("{}.0", text(&view["path"])).into());
+        let step = &later["steps"][items(&view["steps"]).len() - 1];
+        assert_eq!(step["broken"][0]["property"], "AC5");
+
+        let folder = tempfile::tempdir().unwrap();
+        let page = folder.path().join("way.html");
+        let (page, bug) = (page.to_str().unwrap(), "in-doubt-nobody-is-asked");
+        tribunal(&["simulate", "two-phase", "--bug", bug, "--html", page]);
+        let setup = Explorer::start(&format!("explore {page} --address")).setup();
+        assert!(text(&setup["note"]).contains("violated Nothing Is Left Behind"));
+    }
 }

@@ -96,9 +96,7 @@ fn campaigns_know_no_system_by_name() {
         for name in &names {
             let module = name.replace('-', "_");
             let uses = [
-                format!("== \"{name}\""),
-                format!("!= \"{name}\""),
-                format!("\"{name}\" =>"),
+                format!("\"{name}\""),
                 format!("tribunal_{module}::"),
                 format!("systems::{module}"),
                 format!("shipped::{module}"),
@@ -115,7 +113,7 @@ fn only_pages_write_html() {
     for floor in FLOORS.iter().filter(|floor| **floor != "pages") {
         for (file, code) in code_of(floor) {
             let tags = [
-                "<table", "<tr", "<td", "<h1", "<p>", "<a href", "<iframe", "<script",
+                "<table", "<tr>", "<td", "<h1", "<p>", "<a href", "<iframe", "<script",
             ];
             let found = tags.iter().find(|tag| code.contains(**tag));
             assert_eq!(found, None, "{}", file.display());

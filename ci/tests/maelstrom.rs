@@ -99,14 +99,20 @@ fn the_node_n0_may_answer_the_clients_of_all() {
     assert!(answer["checks"].to_string().contains("Only "), "{answer}");
 }
 
-#[test]
-fn nodes_that_flood_each_other_are_stopped() {
-    let (code, answer, stderr) = run("flood.py", &["--workload", "echo", "--time-limit", "100"]);
-    assert_eq!(code, 2, "{answer}: {stderr}");
+mod sweeps {
+    use super::*;
 
-    let reason = answer["reason"].to_string();
-    assert!(reason.contains("the nodes flood each other"), "{reason}");
-    let phases = answer["phases"].to_string();
-    assert!(!phases.contains("final reads"), "{phases}");
-    assert!(!answer["notes"].to_string().contains("--concurrency"));
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn nodes_that_flood_each_other_are_stopped() {
+        let (code, answer, stderr) =
+            run("flood.py", &["--workload", "echo", "--time-limit", "100"]);
+        assert_eq!(code, 2, "{answer}: {stderr}");
+
+        let reason = answer["reason"].to_string();
+        assert!(reason.contains("the nodes flood each other"), "{reason}");
+        let phases = answer["phases"].to_string();
+        assert!(!phases.contains("final reads"), "{phases}");
+        assert!(!answer["notes"].to_string().contains("--concurrency"));
+    }
 }

@@ -15,44 +15,6 @@ fn merged(folders: &[&Path], out: &Path) -> (i32, Value) {
 }
 
 #[test]
-fn parts_of_a_check_add_up_and_a_missing_or_doubled_one_is_named() {
-    let root = tempfile::tempdir().unwrap();
-    let again = tempfile::tempdir().unwrap();
-    let check = |root: &Path, shard: &str| {
-        let folder = root.join(shard.replace('/', "-of-"));
-        let out = folder.to_str().unwrap();
-        let words = ["check", "single-decree", "--shard", shard, "--out", out];
-        assert_eq!(json(&words).0, 0, "{shard}");
-        folder
-    };
-    let folders = ["1/3", "2/3", "3/3"].map(|shard| check(root.path(), shard));
-    let again = check(again.path(), "2/3");
-    let [one, two, three] = folders.each_ref().map(|folder| &**folder);
-    let (code, all) = merged(&[root.path()], root.path());
-    let (_, whole, _) = json(&["check", "single-decree"]);
-    assert_eq!((code, &all["verdict"]), (0, &"valid".into()), "{all}");
-    assert_eq!(all["splits"][0]["states"], whole["states"]["unique"]);
-    assert_eq!(all["verdicts"]["valid"], 3);
-    for (folders, problem) in [
-        (
-            &[one, three][..],
-            "part 2/3 of check single-decree is missing: ",
-        ),
-        (
-            &[one, two, three, &again],
-            "part 2/3 of check single-decree is there more than once",
-        ),
-    ] {
-        let (code, answer) = merged(folders, root.path());
-        assert_eq!((code, &answer["verdict"]), (2, &"unknown".into()));
-        assert!(
-            answer["reason"].as_str().unwrap().contains(problem),
-            "{answer}"
-        );
-    }
-}
-
-#[test]
 fn failures_come_first_with_their_command_and_whatever_a_name_holds_is_text() {
     let root = tempfile::tempdir().unwrap();
     let bug =
@@ -97,4 +59,47 @@ fn failures_come_first_with_their_command_and_whatever_a_name_holds_is_text() {
         "{told}"
     );
     assert!(told.contains(replay), "{told}");
+}
+
+mod sweeps {
+    use super::*;
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn parts_of_a_check_add_up_and_a_missing_or_doubled_one_is_named() {
+        let root = tempfile::tempdir().unwrap();
+        let again = tempfile::tempdir().unwrap();
+        let check = |root: &Path, shard: &str| {
+            let folder = root.join(shard.replace('/', "-of-"));
+            let out = folder.to_str().unwrap();
+            let words = ["check", "single-decree", "--shard", shard, "--out", out];
+            assert_eq!(json(&words).0, 0, "{shard}");
+            folder
+        };
+        let folders = ["1/3", "2/3", "3/3"].map(|shard| check(root.path(), shard));
+        let again = check(again.path(), "2/3");
+        let [one, two, three] = folders.each_ref().map(|folder| &**folder);
+        let (code, all) = merged(&[root.path()], root.path());
+        let (_, whole, _) = json(&["check", "single-decree"]);
+        assert_eq!((code, &all["verdict"]), (0, &"valid".into()), "{all}");
+        assert_eq!(all["splits"][0]["states"], whole["states"]["unique"]);
+        assert_eq!(all["verdicts"]["valid"], 3);
+        for (folders, problem) in [
+            (
+                &[one, three][..],
+                "part 2/3 of check single-decree is missing: ",
+            ),
+            (
+                &[one, two, three, &again],
+                "part 2/3 of check single-decree is there more than once",
+            ),
+        ] {
+            let (code, answer) = merged(folders, root.path());
+            assert_eq!((code, &answer["verdict"]), (2, &"unknown".into()));
+            assert!(
+                answer["reason"].as_str().unwrap().contains(problem),
+                "{answer}"
+            );
+        }
+    }
 }

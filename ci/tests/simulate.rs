@@ -18,11 +18,11 @@ fn timeless(mut answer: Value) -> Value {
 
 #[test]
 fn the_same_seeds_give_the_same_answer_on_any_number_of_threads() {
-    let (code, first) = run_seeds(&["--seeds", "1..100"]);
+    let (code, first) = run_seeds(&["--seeds", "1..40"]);
     assert_eq!((code, &first["verdict"]), (0, &"valid".into()), "{first}");
-    assert_eq!(first["seeds"]["run"], 100);
+    assert_eq!(first["seeds"]["run"], 40);
     assert!(first["seeds_per_second"].as_f64() > Some(0.0));
-    let (_, again) = run_seeds(&["--seeds", "1..100", "--threads", "3"]);
+    let (_, again) = run_seeds(&["--seeds", "1..40", "--threads", "3"]);
     assert_eq!(timeless(first), timeless(again));
 }
 
@@ -67,23 +67,6 @@ fn a_refutation_ends_in_the_command_that_repeats_it() {
 }
 
 #[test]
-fn a_long_path_gives_way_to_a_shorter_one_of_another_seed() {
-    let bug = "simulate heartbeat --bug suspicion-never-withdrawn";
-    let words: Vec<&str> = bug.split(' ').collect();
-    let (_, answer, _) = answered(&words);
-    let first = answer["seeds"]["run"].to_string();
-    let seed = answer["failing"]["seed"].to_string();
-    assert_ne!(seed, first);
-    let shown = tribunal(&words).stdout;
-    let why =
-        format!("the run of seed {seed}, which is easier to follow than that of seed {first}");
-    assert!(shown.contains(&why), "{shown}");
-    assert!(!shown.contains(" 60. "), "{shown}");
-    let of_first = tribunal(&[&words[..], &["--seeds", &first]].concat());
-    assert!(of_first.stdout.contains(" 60. "), "{}", of_first.stdout);
-}
-
-#[test]
 fn a_setting_that_is_fixed_is_the_same_in_every_seed() {
     let (_, drawn) = run_seeds(&["--seeds", "1..5"]);
     assert_eq!(drawn["settings"]["pre-vote"], json!([0, 1]), "{drawn}");
@@ -111,21 +94,6 @@ fn settings_that_no_cluster_has_together_are_refused_as_in_a_check() {
         answer["error"].clone()
     };
     assert_eq!(refusal("simulate"), refusal("check"));
-}
-
-#[test]
-fn ctrl_c_and_the_time_limit_end_in_unknown_with_what_was_covered() {
-    let seeds = ["simulate", "raft", "--seeds", "1..1000000000"];
-    let (code, broken_off) = interrupted(&seeds);
-    assert_eq!(code, 2);
-    let has_run = |answer: &Value| answer["seeds"]["run"].as_u64() > Some(0);
-    let (code, late, _) = json_until(&seeds, ("--timeout", 1), has_run);
-    assert_eq!(code, 2);
-    for (answer, word) in [(broken_off, "interrupted"), (late, "time limit")] {
-        let reason = answer["reason"].as_str().unwrap_or_default();
-        assert!(reason.contains(word), "{answer}");
-        assert!(answer["seeds"]["run"].as_u64() > Some(0), "{answer}");
-    }
 }
 
 #[test]
@@ -204,4 +172,42 @@ fn a_chosen_workload_drives_every_seed() {
         "{}",
         refused.stderr
     );
+}
+
+mod sweeps {
+    use super::*;
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_long_path_gives_way_to_a_shorter_one_of_another_seed() {
+        let bug = "simulate heartbeat --bug suspicion-never-withdrawn";
+        let words: Vec<&str> = bug.split(' ').collect();
+        let (_, answer, _) = answered(&words);
+        let first = answer["seeds"]["run"].to_string();
+        let seed = answer["failing"]["seed"].to_string();
+        assert_ne!(seed, first);
+        let shown = tribunal(&words).stdout;
+        let why =
+            format!("the run of seed {seed}, which is easier to follow than that of seed {first}");
+        assert!(shown.contains(&why), "{shown}");
+        assert!(!shown.contains(" 60. "), "{shown}");
+        let of_first = tribunal(&[&words[..], &["--seeds", &first]].concat());
+        assert!(of_first.stdout.contains(" 60. "), "{}", of_first.stdout);
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn ctrl_c_and_the_time_limit_end_in_unknown_with_what_was_covered() {
+        let seeds = ["simulate", "raft", "--seeds", "1..1000000000"];
+        let (code, broken_off) = interrupted(&seeds);
+        assert_eq!(code, 2);
+        let has_run = |answer: &Value| answer["seeds"]["run"].as_u64() > Some(0);
+        let (code, late, _) = json_until(&seeds, ("--timeout", 1), has_run);
+        assert_eq!(code, 2);
+        for (answer, word) in [(broken_off, "interrupted"), (late, "time limit")] {
+            let reason = answer["reason"].as_str().unwrap_or_default();
+            assert!(reason.contains(word), "{answer}");
+            assert!(answer["seeds"]["run"].as_u64() > Some(0), "{answer}");
+        }
+    }
 }

@@ -115,25 +115,6 @@ fn writes_that_no_final_read_returns_make_a_run_unknown() {
 }
 
 #[test]
-fn a_fault_is_added_if_nothing_took_effect_under_the_others() {
-    let flags =
-        format!("--time 1s --faults nap --targets nap:one {ONE_CLIENT} --set flaw=first-nap");
-    let system = ThinSystem::new();
-    let (code, report, stderr) = system.run(&flags);
-
-    assert_eq!(code, 0, "{}: {stderr}", report["reason"]);
-    assert!(stderr.contains("the load goes on with a nap"), "{stderr}");
-    assert_eq!(report["faults"][1]["effective"], true, "{report}");
-
-    // The plan in the run's folder has it, and can be repeated.
-    let run = report["run"].as_str().unwrap();
-    let schedule = fs::read_to_string(Path::new(run).join("schedule.json")).unwrap();
-    assert_eq!(schedule.matches("nap").count(), 2, "{schedule}");
-    let (code, again, stderr) = json(&["replay", run]);
-    assert_eq!(code, 0, "{}: {stderr}", again["reason"]);
-}
-
-#[test]
 fn a_schedule_under_which_nothing_takes_effect_is_unknown_and_a_series_keeps_the_note() {
     let system = ThinSystem::new();
     let schedule =
@@ -232,5 +213,25 @@ mod sweeps {
         let (code, report, stderr) = system.run(&format!("--time 4s {schedule} --set flaw=hangs"));
         assert_eq!(code, 2, "{}: {stderr}", report["checks"]);
         assert_contains(&report["reason"], "not healed");
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_fault_is_added_if_nothing_took_effect_under_the_others() {
+        let flags =
+            format!("--time 1s --faults nap --targets nap:one {ONE_CLIENT} --set flaw=first-nap");
+        let system = ThinSystem::new();
+        let (code, report, stderr) = system.run(&flags);
+
+        assert_eq!(code, 0, "{}: {stderr}", report["reason"]);
+        assert!(stderr.contains("the load goes on with a nap"), "{stderr}");
+        assert_eq!(report["faults"][1]["effective"], true, "{report}");
+
+        // The plan in the run's folder has it, and can be repeated.
+        let run = report["run"].as_str().unwrap();
+        let schedule = fs::read_to_string(Path::new(run).join("schedule.json")).unwrap();
+        assert_eq!(schedule.matches("nap").count(), 2, "{schedule}");
+        let (code, again, stderr) = json(&["replay", run]);
+        assert_eq!(code, 0, "{}: {stderr}", again["reason"]);
     }
 }

@@ -48,11 +48,6 @@ fn bytes(case: &Case) -> Vec<u8> {
 }
 
 #[test]
-fn every_kind_of_history_gets_the_right_verdict() {
-    assert_verdicts(include_str!("user_histories.json"));
-}
-
-#[test]
 fn histories_of_jepsen_and_maelstrom_get_the_right_verdict() {
     assert_verdicts(include_str!("jepsen_histories.json"));
 }
@@ -98,4 +93,14 @@ fn assert_verdicts(cases: &str) {
         }
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+mod sweeps {
+    use super::*;
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn every_kind_of_history_gets_the_right_verdict() {
+        assert_verdicts(include_str!("user_histories.json"));
+    }
 }

@@ -151,36 +151,41 @@ proptest! {
     }
 }
 
-#[test]
-fn what_is_too_long_or_too_deep_is_refused_and_not_held() {
-    /// So many bytes, made while they are read.
-    struct Endless(&'static [u8], usize);
-    impl std::io::Read for Endless {
-        fn read(&mut self, into: &mut [u8]) -> std::io::Result<usize> {
-            // Its last byte goes on for ever.
-            let left = &self.0[self.1.min(self.0.len() - 1)..];
-            let count = left.len().min(into.len());
-            into[..count].copy_from_slice(&left[..count]);
-            into[count..].fill(self.0[self.0.len() - 1]);
-            self.1 += into.len();
-            Ok(into.len())
+mod sweeps {
+    use super::*;
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn what_is_too_long_or_too_deep_is_refused_and_not_held() {
+        /// So many bytes, made while they are read.
+        struct Endless(&'static [u8], usize);
+        impl std::io::Read for Endless {
+            fn read(&mut self, into: &mut [u8]) -> std::io::Result<usize> {
+                // Its last byte goes on for ever.
+                let left = &self.0[self.1.min(self.0.len() - 1)..];
+                let count = left.len().min(into.len());
+                into[..count].copy_from_slice(&left[..count]);
+                into[count..].fill(self.0[self.0.len() - 1]);
+                self.1 += into.len();
+                Ok(into.len())
+            }
         }
-    }
-    let begins: [&[u8]; 9] = [
-        b"[",
-        b"{",
-        b"\"a",
-        b"#_",
-        b"#_a",
-        b"x",
-        b"9",
-        b"{:f \"a",
-        b"{\"f\":\"a",
-    ];
-    for format in Format::ALL {
-        for begin in begins {
-            let error = formats::read(Endless(begin, 0), Path::new("h"), format);
-            assert!(error.is_err(), "{format}");
+        let begins: [&[u8]; 9] = [
+            b"[",
+            b"{",
+            b"\"a",
+            b"#_",
+            b"#_a",
+            b"x",
+            b"9",
+            b"{:f \"a",
+            b"{\"f\":\"a",
+        ];
+        for format in Format::ALL {
+            for begin in begins {
+                let error = formats::read(Endless(begin, 0), Path::new("h"), format);
+                assert!(error.is_err(), "{format}");
+            }
         }
     }
 }

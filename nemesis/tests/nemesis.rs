@@ -771,6 +771,7 @@ async fn a_power_loss_spares_a_file_that_was_written_with_o_sync_under_another_n
 async fn run_appending(before: &str, after: &str) -> Run {
     let script = format!(
         r#"
+        # A script that speaks of a sync gets a disk that can fail.
         [ ! -e disk-$0/log ] || exec sleep 1000
         mkdir disk-$0 && cd disk-$0 && exec python3 -c 'if True:
             import ctypes, mmap, os, time

@@ -278,16 +278,22 @@ fn per_key_sequential_is_as_defined(part: usize) {
     agrees(Property::PerKeySequential, HISTORIES / part, 0);
 }
 
+/// The definitions of causal properties try all orders. A single history can take them seconds.
+fn agrees_on_short_histories(property: Property, part: usize) {
+    let shrink = if part == 1 { 1 } else { 2 };
+    agrees(property, HISTORIES / 2 / part, shrink);
+}
+
 fn causal_is_as_defined(part: usize) {
-    agrees(Property::Causal, HISTORIES / 2 / part, 1);
+    agrees_on_short_histories(Property::Causal, part);
 }
 
 fn causal_memory_is_as_defined(part: usize) {
-    agrees(Property::CausalMemory, HISTORIES / 2 / part, 1);
+    agrees_on_short_histories(Property::CausalMemory, part);
 }
 
 fn causal_convergence_is_as_defined(part: usize) {
-    agrees(Property::CausalConvergence, HISTORIES / 2 / part, 1);
+    agrees_on_short_histories(Property::CausalConvergence, part);
 }
 
 fn monotonic_reads_are_as_defined(part: usize) {

@@ -31,15 +31,15 @@ macro_rules! tried {
             $($crate::monitors::brute_force::assert_agrees(&$case, part);)+
         }
 
-        #[test]
-        fn long_histories_are_decided() {
+        fn long_histories_are_decided(part: usize) {
             for one_in in $unknown_one_in {
-                $($crate::monitors::brute_force::check_long(&$case, one_in);)+
+                $($crate::monitors::brute_force::check_long(&$case, one_in, part);)+
             }
         }
 
         swept! {
             it_agrees_with_brute_force: 1 in 20;
+            long_histories_are_decided: 1 in 10;
         }
     };
 }
@@ -250,10 +250,11 @@ fn compare<O: SimObject + Eq + Hash>(
 
 /// Long histories are valid if the simulated object is correct, and invalid if it fails. The
 /// monitor decides both quickly.
-pub(super) fn check_long<O: SimObject>(case: &MonitorCase<O>, unknown_one_in: u64) {
+pub(super) fn check_long<O: SimObject>(case: &MonitorCase<O>, unknown_one_in: u64, part: usize) {
+    let length = 100_000 / part;
     for clients in [4, 16, 64] {
         let mut random = Random(clients as u64);
-        let history = simulate::<O>(&mut random, 100_000, clients, unknown_one_in, None);
+        let history = simulate::<O>(&mut random, length, clients, unknown_one_in, None);
         match (case.decide)(&history) {
             Some(Decision::Order(order)) => assert!(is_valid_order::<O>(&history, &order)),
             other => panic!("{clients} clients: {other:?}"),
@@ -263,7 +264,13 @@ pub(super) fn check_long<O: SimObject>(case: &MonitorCase<O>, unknown_one_in: u6
             continue;
         }
         let mut random = Random(clients as u64);
-        let wrong = simulate::<O>(&mut random, 100_000, clients, unknown_one_in, Some(50_000));
+        let wrong = simulate::<O>(
+            &mut random,
+            length,
+            clients,
+            unknown_one_in,
+            Some(length / 2),
+        );
         let Some(Decision::Refuted { blame }) = (case.decide)(&wrong) else {
             panic!("{clients} clients: not refuted");
         };

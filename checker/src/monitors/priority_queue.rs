@@ -316,14 +316,14 @@ mod tests {
         assert_agrees(&case, part);
     }
 
-    #[test]
-    fn long_histories_are_decided() {
-        check_long(&CASE, 0);
+    fn long_histories_are_decided(part: usize) {
+        check_long(&CASE, 0, part);
     }
 
     swept! {
         it_agrees_with_brute_force: 1 in 20;
         the_largest_first_agrees_with_brute_force: 1 in 20;
         equal_values_agree_with_brute_force: 1 in 20;
+        long_histories_are_decided: 1 in 20;
     }
 }

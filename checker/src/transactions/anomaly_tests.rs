@@ -432,19 +432,22 @@ fn what_cannot_be_judged_is_refused() {
     );
 }
 
-#[test]
-fn a_cycle_may_be_as_long_as_the_history() {
-    const LENGTH: i64 = 50_000;
+swept! {
+    a_cycle_may_be_as_long_as_the_history: 1 in 20;
+}
+
+fn a_cycle_may_be_as_long_as_the_history(part: usize) {
+    let length = 50_000 / part as i64;
     let txn = |place: i64| {
-        let (mine, next) = (place.to_string(), (place + 1) % LENGTH);
+        let (mine, next) = (place.to_string(), (place + 1) % length);
         vec![list(&next.to_string(), &[]), append(&mine, 1)]
     };
-    let txns: Vec<_> = (0..LENGTH).map(|place| (Kind::Ok, txn(place))).collect();
+    let txns: Vec<_> = (0..length).map(|place| (Kind::Ok, txn(place))).collect();
     let report = check(&together(&txns), &Options::new(Level::Serializable));
     match report.expect("transactions").verdict {
         Verdict::Invalid(witness) => {
             assert_eq!(witness.anomaly.name(), "G2-item");
-            assert_eq!(witness.operations.len(), LENGTH as usize);
+            assert_eq!(witness.operations.len(), length as usize);
         }
         other => panic!("{other:?}"),
     }

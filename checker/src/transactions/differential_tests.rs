@@ -320,68 +320,6 @@ swept! {
     searches_on_registers_agree_with_brute_force: 1 in 40;
 }
 
-/// Thousands of transactions of a store that gives them snapshots, and of one that does
-/// not look whether others wrote the same keys.
-#[test]
-fn stores_with_snapshots_are_told_from_those_that_lose_updates() {
-    let (mut lost, mut skewed) = (0, 0);
-    for object in [Object::Lists, Object::Registers] {
-        for seed in 1..6_u32 {
-            let script: Vec<u32> = (0..3000_u32)
-                .map(|at| (at + 7919 * seed).wrapping_mul(2_654_435_761) >> 3)
-                .collect();
-            let made = |isolation| {
-                let shape = Shape {
-                    processes: 5,
-                    keys: 5,
-                    writes_per_key: 12,
-                    ..Shape::small(object, isolation)
-                };
-                history(&shape, &script)
-            };
-            let holds = |isolation| decided(&made(isolation), Level::SnapshotIsolation);
-            assert!(holds(Isolation::Snapshot), "{object:?}, seed {seed}");
-            lost += u32::from(!holds(Isolation::SnapshotUnchecked));
-            skewed += u32::from(!decided(&made(Isolation::Snapshot), Level::Serializable));
-        }
-    }
-    // Of a register a lost update shows only where the same transaction had read it.
-    assert!(lost > 5, "{lost} of 10 lose updates");
-    assert!(skewed > 0, "all of them are serializable");
-}
-
-/// Hundreds of transactions of each session, which seem to have run one session after the other:
-/// only what was read tells their order.
-#[test]
-fn an_order_is_found_that_no_time_tells() {
-    let decided = |isolation, level: &str| {
-        let script: Vec<u32> = (0..9000_u32)
-            .map(|at| at.wrapping_mul(2_654_435_761) >> 3)
-            .collect();
-        let shape = Shape {
-            processes: 5,
-            keys: 8,
-            writes_per_key: 200,
-            info_one_in: 0,
-            ..Shape::small(Object::Registers, isolation)
-        };
-        let mut history = history(&shape, &script);
-        history.events.sort_by_key(|event| event.process);
-        for (place, event) in (0..).zip(&mut history.events) {
-            (event.index, event.time) = (place, place);
-        }
-        decided(&history, level.parse().expect("a level"))
-    };
-    for level in ["snapshot-isolation", "strong-session-snapshot-isolation"] {
-        assert!(decided(Isolation::Snapshot, level), "{level}");
-        assert!(!decided(Isolation::SnapshotUnchecked, level), "{level}");
-    }
-    assert!(decided(
-        Isolation::StrictSerializable,
-        "strong-session-serializable"
-    ));
-}
-
 /// How many of many random histories are wrong, and of those how many the
 /// checker finds so: if either were few, the properties above would say little.
 #[test]
@@ -406,5 +344,73 @@ fn many_random_histories_are_wrong_and_most_of_those_are_found() {
             100 * found >= found_least * wrong,
             "{object:?}: {found} of {wrong} found"
         );
+    }
+}
+
+mod sweeps {
+    use super::*;
+
+    /// Thousands of transactions of a store that gives them snapshots, and of one that does
+    /// not look whether others wrote the same keys.
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn stores_with_snapshots_are_told_from_those_that_lose_updates() {
+        let (mut lost, mut skewed) = (0, 0);
+        for object in [Object::Lists, Object::Registers] {
+            for seed in 1..6_u32 {
+                let script: Vec<u32> = (0..3000_u32)
+                    .map(|at| (at + 7919 * seed).wrapping_mul(2_654_435_761) >> 3)
+                    .collect();
+                let made = |isolation| {
+                    let shape = Shape {
+                        processes: 5,
+                        keys: 5,
+                        writes_per_key: 12,
+                        ..Shape::small(object, isolation)
+                    };
+                    history(&shape, &script)
+                };
+                let holds = |isolation| decided(&made(isolation), Level::SnapshotIsolation);
+                assert!(holds(Isolation::Snapshot), "{object:?}, seed {seed}");
+                lost += u32::from(!holds(Isolation::SnapshotUnchecked));
+                skewed += u32::from(!decided(&made(Isolation::Snapshot), Level::Serializable));
+            }
+        }
+        // Of a register a lost update shows only where the same transaction had read it.
+        assert!(lost > 5, "{lost} of 10 lose updates");
+        assert!(skewed > 0, "all of them are serializable");
+    }
+
+    /// Hundreds of transactions of each session, which seem to have run one session after the other:
+    /// only what was read tells their order.
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn an_order_is_found_that_no_time_tells() {
+        let decided = |isolation, level: &str| {
+            let script: Vec<u32> = (0..9000_u32)
+                .map(|at| at.wrapping_mul(2_654_435_761) >> 3)
+                .collect();
+            let shape = Shape {
+                processes: 5,
+                keys: 8,
+                writes_per_key: 200,
+                info_one_in: 0,
+                ..Shape::small(Object::Registers, isolation)
+            };
+            let mut history = history(&shape, &script);
+            history.events.sort_by_key(|event| event.process);
+            for (place, event) in (0..).zip(&mut history.events) {
+                (event.index, event.time) = (place, place);
+            }
+            decided(&history, level.parse().expect("a level"))
+        };
+        for level in ["snapshot-isolation", "strong-session-snapshot-isolation"] {
+            assert!(decided(Isolation::Snapshot, level), "{level}");
+            assert!(!decided(Isolation::SnapshotUnchecked, level), "{level}");
+        }
+        assert!(decided(
+            Isolation::StrictSerializable,
+            "strong-session-serializable"
+        ));
     }
 }

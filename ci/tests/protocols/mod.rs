@@ -48,72 +48,12 @@ fn the_register_of_the_manual_needs_its_second_phase() {
 }
 
 #[test]
-fn the_other_examples_are_right_and_their_wrong_versions_are_not() {
-    for (system, bug) in [("chain", "read-anywhere"), ("primary-backup", "takes-over")] {
-        let few = match system {
-            "chain" => "",
-            _ => "--timers 1 --operations 1 --reads 1 --crashes 1",
-        };
-        assert_eq!(typed(&format!("check {system} {few}")), 0);
-        assert_eq!(typed(&format!("check {system} --bug {bug}")), 1);
-        assert_eq!(typed(&format!("simulate {system} --seeds 1..20")), 0);
-    }
-}
-
-#[test]
 fn the_manuals_property_about_paths_finds_a_forgotten_timer() {
     let check = |bug: &str| {
         let words = format!("check chain --operations 1 --crashes 1 {bug}");
         typed(&words)
     };
     assert_eq!((check(""), check("--bug forgets-to-resend")), (0, 1));
-}
-
-/// Each is found without a word about bounds.
-#[test]
-fn what_only_happens_at_once_is_in_every_check() {
-    let checked = |words: &str| {
-        let words = format!("check forwards {words}");
-        tribunal::typed([system::<forwards::Forwards>()], &words)
-    };
-    assert_eq!(checked(""), 0);
-    for bug in ["joins-reads", "asks-once", "obeys-copies"] {
-        assert_eq!(checked(&format!("--bug {bug}")), 1, "{bug}");
-    }
-    assert_eq!(checked("--bug asks-once --profile answers"), 1);
-}
-
-/// n1 waits for its clock, which may wait for that of n2. n2 has no timer.
-#[test]
-fn a_node_that_waits_for_a_clock_is_not_stuck() {
-    let systems = [system::<lease::Lease>()];
-    assert_eq!(
-        tribunal::typed(
-            [system::<lease::Lease>()],
-            "check lease --bug drift-counted-once"
-        ),
-        1
-    );
-    let bounds = "--nodes 2 --operations 1 --reads 1 --ticks 14 --timers 2";
-    let words = format!("check lease --profile reads {bounds}");
-    assert_eq!(tribunal::typed(systems, &words), 0);
-}
-
-#[test]
-fn mistakes_are_named() {
-    let systems = || [system::<mistakes::Ring>()];
-    assert_eq!(tribunal::typed(systems(), "check ring"), 0);
-    for (bug, code) in [
-        ("unordered", 254),
-        ("endless", 254),
-        ("forgotten", 1),
-        ("hasty", 1),
-        ("untested", 1),
-        ("unheeded", 0),
-    ] {
-        let words = format!("check ring --bug {bug} --timeout 20s");
-        assert_eq!(tribunal::typed(systems(), &words), code, "{bug}");
-    }
 }
 
 /// Every piece of code on the page stands in one of the crates that are tested here, but
@@ -141,5 +81,73 @@ fn the_page_shows_what_the_crates_have() {
         let shown = without_margin(piece);
         let is_there = sources.iter().any(|source| source.contains(&shown));
         assert!(is_there, "no crate has this:\n{piece}");
+    }
+}
+
+mod sweeps {
+    use super::*;
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn the_other_examples_are_right_and_their_wrong_versions_are_not() {
+        for (system, bug) in [("chain", "read-anywhere"), ("primary-backup", "takes-over")] {
+            let few = match system {
+                "chain" => "",
+                _ => "--timers 1 --operations 1 --reads 1 --crashes 1",
+            };
+            assert_eq!(typed(&format!("check {system} {few}")), 0);
+            assert_eq!(typed(&format!("check {system} --bug {bug}")), 1);
+            assert_eq!(typed(&format!("simulate {system} --seeds 1..20")), 0);
+        }
+    }
+
+    /// Each is found without a word about bounds.
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn what_only_happens_at_once_is_in_every_check() {
+        let checked = |words: &str| {
+            let words = format!("check forwards {words}");
+            tribunal::typed([system::<forwards::Forwards>()], &words)
+        };
+        assert_eq!(checked(""), 0);
+        for bug in ["joins-reads", "asks-once", "obeys-copies"] {
+            assert_eq!(checked(&format!("--bug {bug}")), 1, "{bug}");
+        }
+        assert_eq!(checked("--bug asks-once --profile answers"), 1);
+    }
+
+    /// n1 waits for its clock, which may wait for that of n2. n2 has no timer.
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_node_that_waits_for_a_clock_is_not_stuck() {
+        let systems = [system::<lease::Lease>()];
+        assert_eq!(
+            tribunal::typed(
+                [system::<lease::Lease>()],
+                "check lease --bug drift-counted-once"
+            ),
+            1
+        );
+        let bounds = "--nodes 2 --operations 1 --reads 1 --ticks 14 --timers 2";
+        let words = format!("check lease --profile reads {bounds}");
+        assert_eq!(tribunal::typed(systems, &words), 0);
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn mistakes_are_named() {
+        let systems = || [system::<mistakes::Ring>()];
+        assert_eq!(tribunal::typed(systems(), "check ring"), 0);
+        for (bug, code) in [
+            ("unordered", 254),
+            ("endless", 254),
+            ("forgotten", 1),
+            ("hasty", 1),
+            ("untested", 1),
+            ("unheeded", 0),
+        ] {
+            let words = format!("check ring --bug {bug} --timeout 20s");
+            assert_eq!(tribunal::typed(systems(), &words), code, "{bug}");
+        }
     }
 }

@@ -1,11 +1,14 @@
 //! Runs the binary as a user would.
 
+use std::env;
+use std::ffi::OsString;
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
+use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
 use nix::sys::signal::{Signal, kill};
@@ -216,5 +219,18 @@ pub fn command(arguments: &[&str]) -> Command {
     // As if it was installed.
     command.arg0("tribunal");
     command.args(arguments).stdin(Stdio::null());
+    command.envs(PATH_WITH_REAL_PYTHON.iter().map(|path| ("PATH", path)));
     command
 }
+
+/// `python3` is often a script of a version manager, which takes longer than Python's own start. The
+/// tests of crashes start it hundreds of times.
+static PATH_WITH_REAL_PYTHON: LazyLock<Option<OsString>> = LazyLock::new(|| {
+    let mut python = Command::new("python3");
+    python.args(["-c", "import sys; print(sys.executable)"]);
+    let printed = String::from_utf8(python.output().ok()?.stdout).ok()?;
+    let folder = Path::new(printed.trim()).parent()?.to_owned();
+
+    let usual = env::var_os("PATH")?;
+    env::join_paths([folder].into_iter().chain(env::split_paths(&usual))).ok()
+});

@@ -66,37 +66,6 @@ fn pair<S: ModelSystem>(settings: &[(&str, u8)]) -> Bounds {
     settings.iter().fold(bounds, set)
 }
 
-/// The timeout of the shipped bounds stands a delay of one unit, and none of
-/// two; a timeout that is longer by one does.
-#[test]
-fn a_delay_one_unit_beyond_what_the_timeout_stands_refutes_accuracy() {
-    for (_, granularity) in catalogue::HOSTS {
-        let heartbeat = |settings: &[(&str, u8)]| {
-            broken::<HeartbeatSystem>(pair::<HeartbeatSystem>(settings), granularity)
-        };
-        assert_eq!(heartbeat(&[("delay", 1)]), [""; 0]);
-        assert_eq!(heartbeat(&[("delay", 2)]), ["Strong Accuracy"]);
-        assert_eq!(heartbeat(&[("delay", 2), ("timeout", 4)]), [""; 0]);
-
-        let observer = |settings: &[(&str, u8)]| {
-            let settings = [&[("subjects", 1)], settings].concat();
-            broken::<ObserverSystem>(pair::<ObserverSystem>(&settings), granularity)
-        };
-        assert_eq!(observer(&[("delay", 1)]), [""; 0]);
-        assert_eq!(observer(&[("delay", 2)]), ["Strong Accuracy"]);
-        assert_eq!(observer(&[("delay", 2), ("timeout", 5)]), [""; 0]);
-
-        let accrual = |settings: &[(&str, u8)]| {
-            broken::<AccrualSystem>(pair::<AccrualSystem>(settings), granularity)
-        };
-        assert_eq!(accrual(&[("delay", 1)]), [""; 0]);
-        assert_eq!(
-            accrual(&[("delay", 1), ("deviation", 2)]),
-            ["Strong Accuracy"]
-        );
-    }
-}
-
 #[test]
 fn a_clock_that_runs_further_ahead_than_declared_refutes_accuracy() {
     let mut bounds = pair::<HeartbeatSystem>(&[]);
@@ -141,4 +110,40 @@ fn a_node_that_nobody_would_notice_is_refused() {
     assert!(why.contains("could go unnoticed"), "{why}");
     let all = with::<ObserverSystem>(two_halts, "subjects", 0);
     assert_eq!(ObserverSystem::refuses(&all), None);
+}
+
+mod sweeps {
+    use super::*;
+
+    /// The timeout of the shipped bounds stands a delay of one unit, and none of
+    /// two; a timeout that is longer by one does.
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_delay_one_unit_beyond_what_the_timeout_stands_refutes_accuracy() {
+        for (_, granularity) in catalogue::HOSTS {
+            let heartbeat = |settings: &[(&str, u8)]| {
+                broken::<HeartbeatSystem>(pair::<HeartbeatSystem>(settings), granularity)
+            };
+            assert_eq!(heartbeat(&[("delay", 1)]), [""; 0]);
+            assert_eq!(heartbeat(&[("delay", 2)]), ["Strong Accuracy"]);
+            assert_eq!(heartbeat(&[("delay", 2), ("timeout", 4)]), [""; 0]);
+
+            let observer = |settings: &[(&str, u8)]| {
+                let settings = [&[("subjects", 1)], settings].concat();
+                broken::<ObserverSystem>(pair::<ObserverSystem>(&settings), granularity)
+            };
+            assert_eq!(observer(&[("delay", 1)]), [""; 0]);
+            assert_eq!(observer(&[("delay", 2)]), ["Strong Accuracy"]);
+            assert_eq!(observer(&[("delay", 2), ("timeout", 5)]), [""; 0]);
+
+            let accrual = |settings: &[(&str, u8)]| {
+                broken::<AccrualSystem>(pair::<AccrualSystem>(settings), granularity)
+            };
+            assert_eq!(accrual(&[("delay", 1)]), [""; 0]);
+            assert_eq!(
+                accrual(&[("delay", 1), ("deviation", 2)]),
+                ["Strong Accuracy"]
+            );
+        }
+    }
 }

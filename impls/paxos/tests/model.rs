@@ -10,26 +10,6 @@ fn every_wrong_version_breaks_its_property() {
     catalogue::every_wrong_version_breaks_its_property::<PaxosSystem>();
 }
 
-/// What the right version says just as early is not to blame.
-#[test]
-fn only_what_is_said_too_early_is_pointed_at() {
-    let hint = |name: &str| {
-        let mut bugs = PaxosSystem::bugs().iter();
-        let bug = bugs.find(|bug| bug.name == name).expect(name);
-        let report = checked::<PaxosSystem>(&CheckOptions {
-            bug: Some(name.to_owned()),
-            // Several threads may meet another violation first.
-            threads: 1,
-            ..catalogue::options::<PaxosSystem>(bug, Granularity::Staged)
-        });
-        let violated = report.violated().next().expect("a violation");
-        violated.hint.clone()
-    };
-    let early = hint("accepted-before-persist").expect("a hint");
-    assert!(early.contains("says `accepted in 1.n1"), "{early}");
-    assert_eq!(hint("proposer-reuses-ballot-after-restart"), None);
-}
-
 #[test]
 fn a_lease_that_nobody_could_trust_is_refused() {
     let bounds = with::<PaxosSystem>(PaxosSystem::default_bounds(), "lease", 2);
@@ -140,5 +120,26 @@ mod sweeps {
             assert_eq!(report(Some(bug)).verdict, Verdict::Invalid, "{bug}");
             assert_eq!(report(None).verdict, Verdict::Valid, "{bounds:?}");
         }
+    }
+
+    /// What the right version says just as early is not to blame.
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn only_what_is_said_too_early_is_pointed_at() {
+        let hint = |name: &str| {
+            let mut bugs = PaxosSystem::bugs().iter();
+            let bug = bugs.find(|bug| bug.name == name).expect(name);
+            let report = checked::<PaxosSystem>(&CheckOptions {
+                bug: Some(name.to_owned()),
+                // Several threads may meet another violation first.
+                threads: 1,
+                ..catalogue::options::<PaxosSystem>(bug, Granularity::Staged)
+            });
+            let violated = report.violated().next().expect("a violation");
+            violated.hint.clone()
+        };
+        let early = hint("accepted-before-persist").expect("a hint");
+        assert!(early.contains("says `accepted in 1.n1"), "{early}");
+        assert_eq!(hint("proposer-reuses-ballot-after-restart"), None);
     }
 }

@@ -20,11 +20,6 @@ fn every_wrong_version_breaks_its_property() {
     catalogue::every_wrong_version_breaks_its_property::<RaftSystem>();
 }
 
-#[test]
-fn what_is_sent_before_it_is_durable_is_seen_only_where_persists_take_time() {
-    catalogue::what_is_sent_too_early_is_seen_only_where_persists_take_time::<RaftSystem>();
-}
-
 /// Whether a wrong version breaks a property, within other bounds than the
 /// catalogue's.
 fn breaks(bug: &str, property: &str, options: CheckOptions) -> bool {
@@ -269,5 +264,11 @@ mod sweeps {
         });
         assert_eq!(report.verdict, Verdict::Valid, "{bounds:?}");
         assert_eq!(report.states_unique, 1_624_830);
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn what_is_sent_before_it_is_durable_is_seen_only_where_persists_take_time() {
+        catalogue::what_is_sent_too_early_is_seen_only_where_persists_take_time::<RaftSystem>();
     }
 }

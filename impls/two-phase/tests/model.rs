@@ -33,27 +33,6 @@ fn result(report: &Report, name: &str) -> PropertyResult {
     found.expect("the property").result
 }
 
-/// Two transactions that each read what the other writes.
-#[test]
-fn transactions_that_skew_have_this_many_states() {
-    let two = Bounds::of(3)
-        .with(Limit::Operations, 2)
-        .with(Limit::Crashes, 1);
-    let skewed = counts::<TwoPhaseSystem>(with::<TwoPhaseSystem>(two, "skew", 1));
-    assert_eq!(skewed.map(|(_, unique)| unique), [51_956, 128_866]);
-}
-
-/// One of the two transactions has three participants besides its coordinator.
-#[test]
-fn transactions_on_four_nodes_can_end() {
-    let two = Bounds::of(4).with(Limit::Operations, 2);
-    let report = checked::<TwoPhaseSystem>(&CheckOptions {
-        granularity: Granularity::Atomic,
-        ..CheckOptions::new(with::<TwoPhaseSystem>(two, "kinds", 2))
-    });
-    assert_eq!(report.verdict, Verdict::Valid);
-}
-
 /// What takes too long for every day.
 mod sweeps {
     use super::*;
@@ -108,5 +87,28 @@ mod sweeps {
             found,
             [[221_961, 632_806], [51_956, 128_866], [132_886, 298_360]]
         );
+    }
+
+    /// Two transactions that each read what the other writes.
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn transactions_that_skew_have_this_many_states() {
+        let two = Bounds::of(3)
+            .with(Limit::Operations, 2)
+            .with(Limit::Crashes, 1);
+        let skewed = counts::<TwoPhaseSystem>(with::<TwoPhaseSystem>(two, "skew", 1));
+        assert_eq!(skewed.map(|(_, unique)| unique), [51_956, 128_866]);
+    }
+
+    /// One of the two transactions has three participants besides its coordinator.
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn transactions_on_four_nodes_can_end() {
+        let two = Bounds::of(4).with(Limit::Operations, 2);
+        let report = checked::<TwoPhaseSystem>(&CheckOptions {
+            granularity: Granularity::Atomic,
+            ..CheckOptions::new(with::<TwoPhaseSystem>(two, "kinds", 2))
+        });
+        assert_eq!(report.verdict, Verdict::Valid);
     }
 }

@@ -339,33 +339,6 @@ fn walk(seed: u64, start: &str) -> (Result<OpResult, String>, Vec<String>) {
     (rest.map(|()| seen), commands)
 }
 
-#[test]
-fn a_walk_of_two_phase_commit_never_contradicts_itself() {
-    for start in ["cluster 2", "cluster 3", "cluster 4 operations 3"] {
-        let (mut committed, mut answered) = (0, 0);
-        for seed in 0..SEEDS {
-            let (outcome, commands) = walk(seed, start);
-            match outcome {
-                Ok(seen) => {
-                    committed += seen.committed;
-                    let asked = seen.asked.values();
-                    answered += asked.filter(|asked| asked.is_committed()).count();
-                }
-                Err(wrong) => panic!("seed {seed}: {wrong}\n{}", commands.join("\n")),
-            }
-        }
-        // A walk in which nothing happens shows nothing.
-        assert!(
-            committed > 3 * SEEDS as usize,
-            "{start}: {committed} committed"
-        );
-        assert!(
-            answered > 3 * SEEDS as usize,
-            "{start}: {answered} answered"
-        );
-    }
-}
-
 /// What walks do not come upon. For the second, two messages to execute one
 /// transaction have to reach a participant, and the whole of another one in
 /// between; a script shows it. The others are no matter of walks: here no node
@@ -404,5 +377,33 @@ mod sweeps {
     #[ignore = "a sweep: run by .ci/run"]
     fn walks_miss_the_wrong_versions_that_they_are_known_to_miss() {
         assert_eq!(missed(|name| NOT_FOUND.contains(&name)), NOT_FOUND);
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_walk_of_two_phase_commit_never_contradicts_itself() {
+        for start in ["cluster 2", "cluster 3", "cluster 4 operations 3"] {
+            let (mut committed, mut answered) = (0, 0);
+            for seed in 0..SEEDS {
+                let (outcome, commands) = walk(seed, start);
+                match outcome {
+                    Ok(seen) => {
+                        committed += seen.committed;
+                        let asked = seen.asked.values();
+                        answered += asked.filter(|asked| asked.is_committed()).count();
+                    }
+                    Err(wrong) => panic!("seed {seed}: {wrong}\n{}", commands.join("\n")),
+                }
+            }
+            // A walk in which nothing happens shows nothing.
+            assert!(
+                committed > 3 * SEEDS as usize,
+                "{start}: {committed} committed"
+            );
+            assert!(
+                answered > 3 * SEEDS as usize,
+                "{start}: {answered} answered"
+            );
+        }
     }
 }

@@ -69,11 +69,6 @@ fn the_coordinator_is_the_same_in_both_forms() {
 }
 
 #[test]
-fn the_lock_is_the_same_in_both_forms() {
-    both(&*erased::<Leased>(), Leased::default_bounds());
-}
-
-#[test]
 fn raft_is_the_same_in_both_forms() {
     let elections = |nodes, amount| Bounds::of(nodes).with(Limit::Elections, amount);
     both(&*named("raft"), elections(3, 1).with(Limit::Crashes, 1));
@@ -126,5 +121,11 @@ mod sweeps {
     #[ignore = "a sweep: run by .ci/run"]
     fn single_decree_is_the_same_in_both_forms() {
         both(&*erased::<Decree>(), Decree::default_bounds());
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn the_lock_is_the_same_in_both_forms() {
+        both(&*erased::<Leased>(), Leased::default_bounds());
     }
 }

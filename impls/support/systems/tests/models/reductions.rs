@@ -85,11 +85,6 @@ fn of_the_coordinator() {
 }
 
 #[test]
-fn of_the_lock() {
-    reductions_change_nothing_that_counts::<Leased>(lock());
-}
-
-#[test]
 fn right_stays_right_and_wrong_stays_wrong() {
     verdicts_stay::<Commitment>(commitment());
     verdicts_stay::<Leased>(lock());
@@ -117,4 +112,14 @@ fn a_full_network_loses_messages() {
         }
     }
     assert_eq!((most, lost), (2, true));
+}
+
+mod sweeps {
+    use super::*;
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn of_the_lock() {
+        reductions_change_nothing_that_counts::<Leased>(lock());
+    }
 }

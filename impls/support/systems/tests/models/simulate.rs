@@ -58,7 +58,7 @@ fn the_same_seed_makes_the_same_run_to_the_byte() {
 
 #[test]
 fn the_result_does_not_depend_on_threads() {
-    does_not_depend_on_threads(&[None], 200);
+    does_not_depend_on_threads(&[None], 30);
 }
 
 fn does_not_depend_on_threads(bugs: &[Option<&str>], seeds: u64) {
@@ -92,40 +92,6 @@ fn does_not_depend_on_threads(bugs: &[Option<&str>], seeds: u64) {
     }
 }
 
-#[test]
-fn the_correct_raft_is_valid_whatever_happens_to_it() {
-    let report = shipped("raft", &options(None, 400));
-    assert_eq!(report.verdict, Verdict::Valid, "{report:#?}");
-    assert_eq!(report.seeds_run, 400);
-    let healed = report.counts.healed;
-    assert_eq!(healed, 400, "a healed majority makes progress");
-    for (fault, (struck, effective)) in Fault::ALL.into_iter().zip(report.counts.faults) {
-        let has_it = !matches!(fault, Fault::Break | Fault::Halt | Fault::Damage);
-        assert_eq!(
-            (struck > 100, effective > 50),
-            (has_it, has_it),
-            "{fault:?}"
-        );
-    }
-    let others = [
-        ActionKind::Tell,
-        ActionKind::Break,
-        ActionKind::Tick,
-        ActionKind::Halt,
-        ActionKind::Stuck,
-        ActionKind::Step,
-        ActionKind::Damage,
-    ];
-    for (kind, count) in ActionKind::ALL.into_iter().zip(report.counts.actions) {
-        assert_eq!(count == 0, others.contains(&kind), "{kind:?}: {count}");
-    }
-    for goal in report.properties.iter() {
-        if goal.kind == PropertyKind::Sometimes {
-            assert_eq!(goal.result, PropertyResult::Reached, "{}", goal.name);
-        }
-    }
-}
-
 /// Each with the property by which it is found first.
 const FOUND: [(&str, &str); 6] = [
     ("vote-cleared-by-same-term-append", "A Vote Stays"),
@@ -141,31 +107,6 @@ const FOUND: [(&str, &str); 6] = [
     ),
     ("prevote-reply-counted-as-vote", "Election Safety"),
 ];
-
-/// Which goals there are depends on what a seed draws.
-#[test]
-fn each_goal_is_counted_under_its_own_name() {
-    let report = shipped("paxos", &options(None, 60));
-    let reached = |name: &str| {
-        let named = report.properties.iter().find(|goal| goal.name == name);
-        named.map(|goal| &goal.result)
-    };
-    for name in ["a value is proposed again", "a snapshot is made"] {
-        let is_reached = matches!(reached(name), Some(PropertyResult::Reached));
-        assert!(is_reached, "{name}");
-    }
-    // Only where several slots are open at a time.
-    assert!(reached("a gap is filled").is_some());
-    // A compare-and-swap that does not match commits nothing.
-    let mut go_on = |_| ControlFlow::Continue(());
-    let report = named("paxos").simulate_with(&[("cas", 0)], &options(None, 60), &mut go_on);
-    let report = report.expect("a simulation");
-    let committed = report.counts.goals["an operation commits"].runs;
-    assert_eq!(
-        committed, report.seeds_run,
-        "every core gets something done"
-    );
-}
 
 #[test]
 fn a_wrong_version_is_found_with_a_path_that_is_shorter_than_what_was_drawn() {
@@ -210,22 +151,9 @@ fn right_is_valid_and_hasty_is_not<S: ModelSystem>(property: &str) {
     assert_eq!(violated(&hasty).name, property);
 }
 
-/// Its wrong version takes a crash in the moment of the only decision that a
-/// run makes: tens of thousands of seeds.
-#[test]
-fn a_single_decree_is_valid() {
-    let report = simulated::<Decree>(&options(None, 1_000));
-    assert_eq!(report.verdict, Verdict::Valid, "{report:#?}");
-}
-
 #[test]
 fn a_decision_told_too_early_breaks_agreement() {
     right_is_valid_and_hasty_is_not::<Commitment>("Agreement");
-}
-
-#[test]
-fn a_lease_granted_too_early_gives_two_holders() {
-    right_is_valid_and_hasty_is_not::<Leased>("Mutual Exclusion");
 }
 
 #[test]
@@ -480,7 +408,7 @@ fn a_wrong_version_that_there_is_not_is_refused() {
     assert!(error.expect_err("refused").is_usage());
 }
 /// How many seeds it takes to find each wrong version: the table in `docs/figures.md`.
-/// `cargo test --release -p tribunal-search how_many_seeds -- --ignored --nocapture`
+/// `cargo test --release -p tribunal-systems how_many_seeds -- --ignored --nocapture`
 #[test]
 #[ignore = "a measurement of minutes"]
 fn how_many_seeds_it_takes_to_find_each_wrong_version() {
@@ -536,18 +464,118 @@ mod sweeps {
         let wrong = ["vote-not-persisted", "stale-vote-reply-counted"];
         does_not_depend_on_threads(&wrong.map(Some), 600);
     }
-}
 
-#[test]
-fn every_action_is_one_that_the_model_offers() {
-    let actions = audit::actions_are_offered::<RaftSystem>();
-    assert!(actions > 5_000, "{actions}");
-}
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn no_result_of_many_seeds_depends_on_threads() {
+        does_not_depend_on_threads(&[None], 200);
+    }
 
-#[test]
-fn a_node_crashes_when_only_some_of_what_it_said_has_left() {
-    let cut_short = audit::cut_short::<RaftSystem>();
-    assert!(cut_short > 20, "{cut_short}");
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn the_correct_raft_is_valid_whatever_happens_to_it() {
+        let report = shipped("raft", &options(None, 400));
+        assert_eq!(report.verdict, Verdict::Valid, "{report:#?}");
+        assert_eq!(report.seeds_run, 400);
+        let healed = report.counts.healed;
+        assert_eq!(healed, 400, "a healed majority makes progress");
+        for (fault, (struck, effective)) in Fault::ALL.into_iter().zip(report.counts.faults) {
+            let has_it = !matches!(fault, Fault::Break | Fault::Halt | Fault::Damage);
+            assert_eq!(
+                (struck > 100, effective > 50),
+                (has_it, has_it),
+                "{fault:?}"
+            );
+        }
+        let others = [
+            ActionKind::Tell,
+            ActionKind::Break,
+            ActionKind::Tick,
+            ActionKind::Halt,
+            ActionKind::Stuck,
+            ActionKind::Step,
+            ActionKind::Damage,
+        ];
+        for (kind, count) in ActionKind::ALL.into_iter().zip(report.counts.actions) {
+            assert_eq!(count == 0, others.contains(&kind), "{kind:?}: {count}");
+        }
+        for goal in report.properties.iter() {
+            if goal.kind == PropertyKind::Sometimes {
+                assert_eq!(goal.result, PropertyResult::Reached, "{}", goal.name);
+            }
+        }
+    }
+
+    /// Which goals there are depends on what a seed draws.
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn each_goal_is_counted_under_its_own_name() {
+        let report = shipped("paxos", &options(None, 60));
+        let reached = |name: &str| {
+            let named = report.properties.iter().find(|goal| goal.name == name);
+            named.map(|goal| &goal.result)
+        };
+        for name in ["a value is proposed again", "a snapshot is made"] {
+            let is_reached = matches!(reached(name), Some(PropertyResult::Reached));
+            assert!(is_reached, "{name}");
+        }
+        // Only where several slots are open at a time.
+        assert!(reached("a gap is filled").is_some());
+        // A compare-and-swap that does not match commits nothing.
+        let mut go_on = |_| ControlFlow::Continue(());
+        let report = named("paxos").simulate_with(&[("cas", 0)], &options(None, 60), &mut go_on);
+        let report = report.expect("a simulation");
+        let committed = report.counts.goals["an operation commits"].runs;
+        assert_eq!(
+            committed, report.seeds_run,
+            "every core gets something done"
+        );
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn every_action_is_one_that_the_model_offers() {
+        let actions = audit::actions_are_offered::<RaftSystem>();
+        assert!(actions > 5_000, "{actions}");
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_node_crashes_when_only_some_of_what_it_said_has_left() {
+        let cut_short = audit::cut_short::<RaftSystem>();
+        assert!(cut_short > 20, "{cut_short}");
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn histories_are_judged_event_by_event_as_they_are_as_a_whole() {
+        let [right, _] = audit::verdicts::<RaftSystem>(None);
+        assert!(right > 10_000, "{right}");
+        let wrong = [
+            audit::verdicts::<RaftSystem>(Some("local-read-at-follower")),
+            audit::verdicts::<RaftSystem>(Some("doubt-told-as-failure")),
+            audit::verdicts::<ZabSystem>(Some("doubt-told-as-failure")),
+            audit::verdicts::<TwoPhaseSystem>(None),
+        ];
+        assert!(wrong.iter().all(|[right, _]| *right > 1_000), "{wrong:?}");
+        let refuted = wrong.iter().filter(|[_, refuted]| *refuted > 0).count();
+        assert!(refuted >= 2, "{wrong:?}");
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_lease_granted_too_early_gives_two_holders() {
+        right_is_valid_and_hasty_is_not::<Leased>("Mutual Exclusion");
+    }
+
+    /// Its wrong version takes a crash in the moment of the only decision that a
+    /// run makes: tens of thousands of seeds.
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_single_decree_is_valid() {
+        let report = simulated::<Decree>(&options(None, 1_000));
+        assert_eq!(report.verdict, Verdict::Valid, "{report:#?}");
+    }
 }
 
 #[test]
@@ -558,21 +586,6 @@ fn seeds_in_a_row_have_every_pair_of_features_for_certain() {
 #[test]
 fn what_was_taken_leads_to_the_same_end_again() {
     audit::leads_to_the_same_end::<RaftSystem>();
-}
-
-#[test]
-fn histories_are_judged_event_by_event_as_they_are_as_a_whole() {
-    let [right, _] = audit::verdicts::<RaftSystem>(None);
-    assert!(right > 10_000, "{right}");
-    let wrong = [
-        audit::verdicts::<RaftSystem>(Some("local-read-at-follower")),
-        audit::verdicts::<RaftSystem>(Some("doubt-told-as-failure")),
-        audit::verdicts::<ZabSystem>(Some("doubt-told-as-failure")),
-        audit::verdicts::<TwoPhaseSystem>(None),
-    ];
-    assert!(wrong.iter().all(|[right, _]| *right > 1_000), "{wrong:?}");
-    let refuted = wrong.iter().filter(|[_, refuted]| *refuted > 0).count();
-    assert!(refuted >= 2, "{wrong:?}");
 }
 
 #[test]
