@@ -90,7 +90,9 @@ fn campaigns_know_no_system_by_name() {
         .iter()
         .filter(|system| !system.is_toy);
     let third_party = tribunal_adapter::shipped::SYSTEMS.iter().map(|it| it.0);
-    let names: Vec<&str> = built_in.map(|it| it.name).chain(third_party).collect();
+    let names = built_in.map(|it| it.name).chain(third_party);
+    // A flag of `run` has this name too.
+    let names: Vec<&str> = names.filter(|name| *name != "heartbeat").collect();
 
     for (file, code) in code_of("campaign") {
         for name in &names {
