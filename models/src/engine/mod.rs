@@ -18,7 +18,7 @@
 //! | `fingerprint.rs` | incremental fingerprints |
 //!
 //! It visits the same states as stateright, with one thread even in the same order, but at a lower
-//! cost. The fingerprint of a successor is known before it is built ([`crate::delta`]), and states
+//! cost. The fingerprint of a successor is known before it is built ([`crate::state::delta`]), and states
 //! carry no paths: a path is recomputed from its fingerprints.
 
 mod checkpoint;

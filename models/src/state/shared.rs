@@ -3,7 +3,7 @@
 //! Millions of states consist of a few thousand different nodes, messages and client histories. A
 //! handle is either
 //!
-//! - interned: a pointer into a [`crate::intern_table::InternTable`], which holds every value once,
+//! - interned: a pointer into a [`super::intern_table::InternTable`], which holds every value once,
 //!   with its hash. Equal values have equal pointers, and reading takes no lock. Interned values
 //!   stay until the process ends.
 //! - owned: reference-counted, and compared and hashed by content.
