@@ -90,11 +90,12 @@ fn campaigns_know_no_system_by_name() {
         .iter()
         .filter(|system| !system.is_toy);
     let third_party = tribunal_adapter::shipped::SYSTEMS.iter().map(|it| it.0);
-    let names = built_in.map(|it| it.name).chain(third_party);
-    // A flag of `run` has this name too.
-    let names: Vec<&str> = names.filter(|name| *name != "heartbeat").collect();
+    let names: Vec<&str> = built_in.map(|it| it.name).chain(third_party).collect();
 
     for (file, code) in code_of("campaign") {
+        // A flag of `run` has the name of a system.
+        let code = code.replace(r#"("heartbeat", self.heartbeat"#, "");
+
         for name in &names {
             let module = name.replace('-', "_");
             let uses = [
@@ -115,7 +116,7 @@ fn only_pages_write_html() {
     for floor in FLOORS.iter().filter(|floor| **floor != "pages") {
         for (file, code) in code_of(floor) {
             let tags = [
-                "<table", "<tr>", "<td", "<h1", "<p>", "<a href", "<iframe", "<script",
+                "<table", "<tr>", "<tr ", "<td", "<h1", "<p>", "<a href", "<iframe", "<script",
             ];
             let found = tags.iter().find(|tag| code.contains(**tag));
             assert_eq!(found, None, "{}", file.display());
