@@ -8,15 +8,22 @@ use tribunal_histories::{Header, Nil};
 
 use crate::linearizability::calls::decoder::OpDecoder;
 use crate::linearizability::calls::recorded::plain_decoder;
+use crate::model::{ModelSpec, keys};
 use crate::specification::Recorded;
 
 /// What makes the reader of one key.
 type NewDecoder = fn(&Header, Nil) -> Result<Box<dyn OpDecoder>, String>;
 
 /// A user-defined specification, identified by its name. Create one with
-/// [`Spec::own`](crate::Spec::own).
+/// [`Spec::own`](crate::Spec::own) or [`ModelSpec::spec`].
 #[derive(Clone, Copy)]
-pub struct CustomSpec(&'static SpecInfo);
+pub struct CustomSpec(Definition);
+
+#[derive(Clone, Copy)]
+enum Definition {
+    Type(&'static SpecInfo),
+    Model(&'static ModelSpec),
+}
 
 struct SpecInfo {
     name: &'static str,
@@ -32,28 +39,52 @@ impl CustomSpec {
         about: &'static str,
         functions: &'static [&'static str],
     ) -> CustomSpec {
-        CustomSpec(Box::leak(Box::new(SpecInfo {
+        CustomSpec(Definition::Type(Box::leak(Box::new(SpecInfo {
             name,
             about,
             functions,
             decoder: plain_decoder::<S>,
-        })))
+        }))))
+    }
+
+    pub(crate) const fn of_model(model: &'static ModelSpec) -> CustomSpec {
+        CustomSpec(Definition::Model(model))
+    }
+
+    pub(crate) const fn model(self) -> Option<&'static ModelSpec> {
+        match self.0 {
+            Definition::Type(_) => None,
+            Definition::Model(model) => Some(model),
+        }
     }
 
     pub(crate) const fn name(self) -> &'static str {
-        self.0.name
+        match self.0 {
+            Definition::Type(info) => info.name,
+            Definition::Model(model) => model.name(),
+        }
     }
 
     pub(crate) const fn about(self) -> &'static str {
-        self.0.about
+        match self.0 {
+            Definition::Type(info) => info.about,
+            Definition::Model(_) => "the operations of a model",
+        }
     }
 
-    pub(crate) const fn functions(self) -> &'static [&'static str] {
-        self.0.functions
+    pub(crate) fn functions(self) -> &'static [&'static str] {
+        match self.0 {
+            Definition::Type(info) => info.functions,
+            Definition::Model(model) => model.functions(),
+        }
     }
 
+    /// A whole history of a model has its own way to its keys, so only a live check comes here.
     pub(crate) fn decoder(self, header: &Header, nil: Nil) -> Result<Box<dyn OpDecoder>, String> {
-        (self.0.decoder)(header, nil)
+        match self.0 {
+            Definition::Type(info) => (info.decoder)(header, nil),
+            Definition::Model(model) => Ok(keys::live_decoder(model)),
+        }
     }
 }
 

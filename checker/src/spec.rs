@@ -6,6 +6,7 @@ use std::str::FromStr;
 use tribunal_histories::objects;
 
 use crate::custom_spec::CustomSpec;
+use crate::model::{Access, ModelSpec};
 use crate::named_enum::named_enum;
 use crate::specification::Recorded;
 use crate::verdict::parse_name;
@@ -91,6 +92,20 @@ impl Spec {
         Spec::Own(CustomSpec::new::<S>(name, about, functions))
     }
 
+    /// The model behind this specification, if it has one.
+    pub const fn model(self) -> Option<&'static ModelSpec> {
+        match self {
+            Spec::Own(own) => own.model(),
+            _ => None,
+        }
+    }
+
+    /// Whether an earlier state may answer this operation.
+    pub(crate) fn may_be_stale(self, f: &str) -> bool {
+        let operation = self.model().and_then(|model| model.operation(f));
+        operation.is_some_and(|it| it.access == Access::StaleRead)
+    }
+
     /// Where it stands among all, which seeds what tests draw of it.
     #[cfg(test)]
     pub(crate) fn place(self) -> u64 {
@@ -172,6 +187,7 @@ impl Spec {
         match f {
             "read" | "get" if self.is_register() => Some("read"),
             "write" | "put" if self.is_register() => Some("write"),
+            _ if let Some(model) = self.model() => Some(&model.operation(f)?.name),
             _ => self.functions().iter().copied().find(|name| *name == f),
         }
     }

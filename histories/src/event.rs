@@ -194,6 +194,24 @@ impl Event {
     }
 }
 
+/// The line of an invocation of a final read.
+#[derive(Serialize)]
+pub(crate) struct FinalRead<'a> {
+    #[serde(flatten)]
+    event: &'a Event,
+    #[serde(rename = "final")]
+    is_final: bool,
+}
+
+impl FinalRead<'_> {
+    pub(crate) fn new(event: &Event) -> FinalRead<'_> {
+        FinalRead {
+            event,
+            is_final: true,
+        }
+    }
+}
+
 impl Serialize for Process {
     fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         match self {

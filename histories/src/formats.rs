@@ -28,7 +28,8 @@
 //! | 4 | [`outcome`] | ok, fail or info, and the answer |
 //!
 //! Before them, `envelope` removes what a logger put around each line. After them, `ignored` asks
-//! about the fields that are left, unless they are harmless.
+//! about the fields that are left, unless they are harmless. If a model defines the operations,
+//! `own_operations` replaces the last pass.
 //!
 //! `../words.txt` has the words that people use. What is missing is filled in where there is one
 //! sensible reading, and [`History::notes`] lists these decisions.
@@ -53,6 +54,7 @@ pub mod limo;
 mod lines;
 mod merge_records;
 pub mod outcome;
+mod own_operations;
 mod pairs;
 pub mod plume;
 pub mod polylin;

@@ -268,9 +268,19 @@ impl History {
 
     /// The indices of the invocations of reads that the file marks as final.
     pub fn final_reads(&self) -> BTreeSet<u64> {
-        let events = self.events.iter().zip(&self.lines);
-        let marked = events.filter(|(it, line)| self.final_reads.contains(&(**line, it.time)));
-        marked.map(|(event, _)| event.index).collect()
+        let marked = (0..self.events.len()).filter(|place| self.is_final(*place));
+        marked.map(|place| self.events[place].index).collect()
+    }
+
+    /// Marks the invocation at this position as that of a final read.
+    pub fn mark_final(&mut self, place: usize) {
+        self.final_reads
+            .insert((self.line(place), self.events[place].time));
+    }
+
+    pub(crate) fn is_final(&self, place: usize) -> bool {
+        self.final_reads
+            .contains(&(self.line(place), self.events[place].time))
     }
 
     /// The events of the nemesis.

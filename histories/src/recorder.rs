@@ -18,6 +18,7 @@ use std::time::Instant;
 
 use serde::Serialize;
 
+use crate::event::FinalRead;
 use crate::{Event, Header, Kind, Process, Value};
 
 /// Records a history while it happens. Clones write to the same history.
@@ -88,13 +89,27 @@ impl Recorder {
         value: &Value,
         node: Option<&str>,
     ) -> io::Result<Invocation> {
-        let mut shared = Event::new(Process::Client(process), Kind::Invoke, f, Value::Null);
-        shared.key = key.cloned();
-        self.record(Event {
-            value: value.clone(),
-            node: node.map(str::to_owned),
-            ..shared.clone()
-        })?;
+        let event = invocation(process, f, key, value, node);
+        self.record_invocation(event, |writer, event| writer.write(event))
+    }
+
+    /// Like [`Recorder::invoke`], and marks the operation as a final read.
+    pub fn invoke_final(
+        &self,
+        process: u64,
+        f: &str,
+        key: Option<&Value>,
+        value: &Value,
+        node: Option<&str>,
+    ) -> io::Result<Invocation> {
+        let event = invocation(process, f, key, value, node);
+        self.record_invocation(event, |writer, event| writer.write(&FinalRead::new(event)))
+    }
+
+    fn record_invocation(&self, event: Event, write: WriteEvent) -> io::Result<Invocation> {
+        let mut shared = Event::new(event.process, event.kind, &event.f, Value::Null);
+        shared.key.clone_from(&event.key);
+        self.record_with(event, write)?;
         Ok(Invocation(shared))
     }
 
@@ -130,13 +145,17 @@ impl Recorder {
         })
     }
 
+    fn record(&self, event: Event) -> io::Result<()> {
+        self.record_with(event, |writer, event| writer.write(event))
+    }
+
     /// Adds the index and the time to an event, and writes it.
-    fn record(&self, mut event: Event) -> io::Result<()> {
+    fn record_with(&self, mut event: Event, write: WriteEvent) -> io::Result<()> {
         let mut writer = self.lock();
         let elapsed = self.started.elapsed().as_nanos();
         event.time = u64::try_from(elapsed).unwrap_or(u64::MAX);
         event.index = writer.index;
-        writer.write(&event)?;
+        write(&mut writer, &event)?;
         writer.index += 1;
         if let Some(watcher) = &writer.watcher {
             // The receiver may be gone.
@@ -148,6 +167,23 @@ impl Recorder {
     fn lock(&self) -> MutexGuard<'_, HistoryWriter> {
         // No code panics in the middle of a line, so a poisoned writer is still usable.
         self.writer.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Writes the line of an event.
+type WriteEvent = fn(&mut HistoryWriter, &Event) -> io::Result<()>;
+
+fn invocation(
+    process: u64,
+    f: &str,
+    key: Option<&Value>,
+    value: &Value,
+    node: Option<&str>,
+) -> Event {
+    Event {
+        key: key.cloned(),
+        node: node.map(str::to_owned),
+        ..Event::new(Process::Client(process), Kind::Invoke, f, value.clone())
     }
 }
 

@@ -15,6 +15,9 @@ use crate::linearizability::engines::search::SearchStatus;
 
 const MOVES_IN_FIRST_ROUND: u64 = 1 << 16;
 
+/// The moves of a model are far slower. This many are still enough for a usual key.
+const MODEL_MOVES_IN_FIRST_ROUND: u64 = 1 << 10;
+
 pub(crate) struct KeyJob<'a> {
     pub(crate) key: &'a KeyHistory,
     /// The only allowed engine.
@@ -88,6 +91,9 @@ impl<'a> KeyJob<'a> {
                 self.is_sound = judge.order().is_some();
                 drop(judge);
             }
+            SearchStatus::Refuted if self.key.object.steps.look_closer() => {
+                self.progress = SearchStatus::Paused;
+            }
             SearchStatus::Refuted => self.blame = judge.into_blame(),
         }
         self.key.object.steps.clear_cache();
@@ -97,7 +103,10 @@ impl<'a> KeyJob<'a> {
 
 /// Runs the jobs until all are decided, one is refuted, or a limit is reached.
 pub(crate) fn run(jobs: &mut [KeyJob<'_>], budget: &Budget<'_>) {
-    let mut moves = MOVES_IN_FIRST_ROUND;
+    let mut moves = match jobs.first().and_then(|job| job.key.spec.model()) {
+        Some(_) => MODEL_MOVES_IN_FIRST_ROUND,
+        None => MOVES_IN_FIRST_ROUND,
+    };
     while budget.may_run() && jobs.iter().any(KeyJob::needs_turn) {
         run_round(jobs, moves, budget);
         if jobs.iter().any(KeyJob::is_refuted) {

@@ -14,14 +14,14 @@ use tribunal_nemesis::process::{ExitEvent, ProcessError};
 use tribunal_nemesis::schedule::Schedule;
 use tribunal_nemesis::{Cluster, Edge, FaultKind, Node, node_name};
 
-use super::checks::history;
+use super::checks::{history, own_check};
 use super::cluster::run_state::RunState;
 use super::cluster::{LiveCluster, net};
 use super::conduct::{ActiveRun, STOP_GRACE};
 use super::folder::RunFolder;
 use super::options::resolve::random_u64;
 use super::progress::RunProgress;
-use super::{Campaign, block_on, tested_program};
+use super::{Campaign, block_on, notes, tested_program};
 use crate::terminal::exit::{Conclusion, usage};
 use crate::terminal::interrupt::Interrupt;
 use crate::terminal::output::joined;
@@ -76,7 +76,7 @@ async fn run_steps(
     report: &mut OnStep<'_>,
 ) -> anyhow::Result<()> {
     let mut interrupt = Interrupt::listen("stopping the nodes", "")?;
-    let system = campaign.info.start(None, campaign.tuning())?;
+    let system = campaign.start_system()?;
     let began = Instant::now();
     let no_faults = Schedule::default();
     let progress = Arc::new(RunProgress::new(began.into_std(), None));
@@ -123,11 +123,18 @@ async fn check_faults(
     report: &mut OnStep<'_>,
 ) -> anyhow::Result<()> {
     let nodes = campaign.nodes;
-    let about = check_operations(campaign, &cluster.run).await?;
-    let unknown = campaign.unknown_operations();
+    let operations = check_operations(campaign, &cluster.run).await;
+    // An operation may never succeed only because the model and the system disagree on another.
+    let answers = check_answers(campaign, folder).await?;
+    let mut unknown = campaign.unknown_operations();
+    unknown.extend(notes::unused_operations(&cluster.run));
     let note = (!unknown.is_empty()).then(|| unknown.join("; "));
-    report("operations", (about, note))?;
-    report("answers", check_answers(campaign, folder).await?)?;
+    report("operations", (operations?, note))?;
+    report("answers", answers)?;
+    if let Some(result) = try_own_check(campaign, folder)? {
+        report("checker", result)?;
+    }
+
     let can = |fault| campaign.info.has_command_for(fault);
     let not_tried = || ("not tried: there is no command for it".to_owned(), None);
     let mut paused = not_tried();
@@ -166,16 +173,22 @@ async fn check_faults(
 
 /// Performs one operation at a time, on each node in turn, until one of each kind took effect.
 async fn check_operations(campaign: &Campaign, run: &RunState) -> anyhow::Result<String> {
-    let mut missing: BTreeSet<&str> = campaign.operations().collect();
-    let all = joined(&missing, ", ");
+    let mut missing: BTreeSet<String> = campaign.operations().map(str::to_owned).collect();
+    let mut succeeded = BTreeSet::new();
+    let defined = run.entry.own.map_or(0, |own| own.operations().len());
     let mut last = String::new();
     let mut given = BTreeSet::new();
     let plain = [ObjectKind::Keys, ObjectKind::Sets, ObjectKind::Queues];
     let plain = plain.contains(&campaign.workload().object);
     let places = 0..run.plans.len();
     let mut clients: Vec<_> = places.map(|index| run.client(index)).collect();
-    for count in 0..OPERATIONS.1 {
-        if count >= OPERATIONS.0 && missing.is_empty() {
+    for count in 0..=OPERATIONS.1 {
+        campaign.check_own_programs()?;
+        // The user's clients need not draw every operation of their model.
+        let is_enough =
+            count >= OPERATIONS.0 && succeeded.len() >= defined || count == OPERATIONS.1;
+        if is_enough && missing.is_empty() {
+            let all = joined(&succeeded, ", ");
             return Ok(format!("{count} at one node after the other: {all}"));
         }
         let index = count % clients.len();
@@ -186,6 +199,9 @@ async fn check_operations(campaign: &Campaign, run: &RunState) -> anyhow::Result
         let done = run.perform(*process, client.as_mut(), &invocation).await?;
         run.workload().observe(worker, &invocation, &done);
         collect_values(&mut given, &invocation.value);
+        if run.entry.has_own_operations() && !succeeded.contains(&invocation.f) {
+            missing.insert(invocation.f.clone());
+        }
         match &done {
             Completion::Ok(read) => {
                 if let Some(value) = find_unwritten(&given, read).filter(|_| plain) {
@@ -196,7 +212,8 @@ async fn check_operations(campaign: &Campaign, run: &RunState) -> anyhow::Result
                         node_name(client.node())
                     );
                 }
-                missing.remove(&*invocation.f);
+                missing.remove(&invocation.f);
+                succeeded.insert(invocation.f.clone());
             }
             Completion::Refused(_) => {}
             Completion::Fail(why) | Completion::Info(why) => {
@@ -236,6 +253,16 @@ async fn check_answers(campaign: &Campaign, folder: &RunFolder) -> anyhow::Resul
         return Ok(("not judged".to_owned(), None));
     };
     let (check, _) = history::check(checker, campaign, folder, |_, _| None).await?;
+    if check.verdict == Conclusion::Invalid && campaign.workload().has_own_operations() {
+        refuse!(
+            "the model and the system disagree without any fault, and with one client at a time, so \
+             look at the model and the driver first:\n  {}\n\
+             The driver must return exactly what the model's method returns. If any node may answer a \
+             read from an older copy, mark it with @read(stale=True). All operations are in {}",
+            check.says.unwrap_or_default(),
+            folder.history().display()
+        );
+    }
     let note = (check.verdict == Conclusion::Invalid).then(|| {
         let shown = check.shown.unwrap_or_default();
         format!(
@@ -245,6 +272,23 @@ async fn check_answers(campaign: &Campaign, folder: &RunFolder) -> anyhow::Resul
         )
     });
     Ok((check.about, note))
+}
+
+/// Runs the user's checker, if there is one. The history has no final reads, so only a crash of the
+/// checker is a mistake.
+fn try_own_check(campaign: &Campaign, folder: &RunFolder) -> anyhow::Result<Option<StepResult>> {
+    let Some(programs) = campaign.workload().own else {
+        return Ok(None);
+    };
+    let check = own_check::check_file(programs, &folder.history(), campaign.check_timeout.0)?;
+    Ok(check.map(|check| {
+        let why = check.says.or(check.reason);
+        let note = why.map(|why| format!("without faults and without final reads, it says: {why}"));
+        (
+            format!("it ran, and its verdict is {}", check.verdict),
+            note,
+        )
+    }))
 }
 
 /// A value that was read but never written.
@@ -407,7 +451,12 @@ async fn check_stop(cluster: &LiveCluster) -> anyhow::Result<StepResult> {
 fn some_write(run: &RunState) -> Invocation {
     let mut workload = run.workload();
     let mut drawn = (0..100).map(|_| workload.next(0));
-    let found = drawn.find(|asked| asked.value != Value::Null);
+    let found = drawn.find(|asked| {
+        if run.entry.has_own_operations() {
+            return run.entry.is_write(asked);
+        }
+        asked.value != Value::Null
+    });
     found.unwrap_or_else(|| workload.probe())
 }
 

@@ -15,6 +15,7 @@ pub mod judge;
 pub mod minority_loss;
 #[cfg(unix)]
 pub mod online;
+pub mod own_check;
 #[cfg(unix)]
 pub mod thin;
 pub mod traces;

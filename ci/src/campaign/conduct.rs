@@ -36,7 +36,7 @@ use super::checks::in_doubt::{self, BlockedTxns, DoubtTracker, Termination};
 use super::checks::minority_loss::{self, MinorityLoss, POLL_INTERVAL};
 use super::checks::online::LiveResult;
 use super::checks::thin::LoadUptime;
-use super::checks::{detection, flood};
+use super::checks::{detection, flood, history};
 use super::cluster::final_reads::{self, MissedReads};
 use super::cluster::net::{self, RunNetwork};
 use super::cluster::restarts::Restarts;
@@ -101,7 +101,7 @@ pub struct RunRecord {
     pub uptime: Option<LoadUptime>,
     /// Set if the run ended early because its nodes flooded each other.
     pub flood: Option<String>,
-    /// Set if a violation ended the load early.
+    /// Set if a violation, or a mistake in the user's model, ended the load early.
     pub stopped: bool,
     pub interrupted: bool,
     pub cpu: CpuUsage,
@@ -155,7 +155,7 @@ pub async fn conduct(
     running.record.interrupted |= interrupt.is_set();
     if serves && !running.record.has_ended_early() {
         tokio::select! {
-            done = running.run_final_phases(campaign) => done?,
+            done = running.run_final_phases(campaign, folder) => done?,
             () = interrupt.wait() => running.record.interrupted = true,
             flood = flood::await_flood(campaign, folder) => running.record.flood = Some(flood),
         }
@@ -244,6 +244,10 @@ impl ActiveRun {
     /// options, the harness is at fault, which is an error.
     pub(super) async fn await_service(&mut self) -> anyhow::Result<bool> {
         let (cluster, run) = (&*self.cluster, &*self.cluster.run);
+        // The user's clients may have failed to draw the first operation.
+        if let Some(why) = run.entry.failure() {
+            refuse!("{why}");
+        }
         let (system, limit) = (&run.system, run.system.patience().start);
         let deadline = Instant::now() + limit;
         let serving = async {
@@ -335,6 +339,7 @@ impl ActiveRun {
             uptime = load.await_end() => self.record.uptime = Some(uptime?),
             flood = flood => self.record.flood = Some(flood),
             () = run.await_violation(), if stops_on_invalid => self.record.stopped = true,
+            () = run.await_own_failure() => self.record.stopped = true,
             () = interrupt.wait() => self.record.interrupted = true,
             Some(ended) = workers.join_next() => {
                 ended.context("a worker panicked")??;
@@ -366,7 +371,11 @@ impl ActiveRun {
     }
 
     /// Waits for recovery, and compares what clients and replicas see then.
-    async fn run_final_phases(&mut self, campaign: &Campaign) -> anyhow::Result<()> {
+    async fn run_final_phases(
+        &mut self,
+        campaign: &Campaign,
+        folder: &RunFolder,
+    ) -> anyhow::Result<()> {
         self.drain_exits();
         let (cluster, run, record) = (&*self.cluster, &self.cluster.run, &mut self.record);
         let crashed = !record.exits.is_empty();
@@ -391,7 +400,10 @@ impl ActiveRun {
         let settles = detects.map_or(Duration::ZERO, |it| detection::settle_time(it.within));
         let unanswered = final_reads::read_everything(run, limit(READS_LIMIT), settles);
         let (unanswered, stalled) = measure_stall(unanswered).await;
-        record.unanswered = Some((unanswered?, stalled));
+        let mut unanswered = unanswered?;
+        let limits = history::limits(campaign);
+        final_reads::await_current(run, &folder.history(), limits, &mut unanswered).await?;
+        record.unanswered = Some((unanswered, stalled));
         run.enter_phase(Phase::Digests);
         let patience = match record.recovered {
             Some(_) => limit(CATCH_UP_LIMIT.max(5 * campaign.blocked_after())),

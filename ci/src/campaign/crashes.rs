@@ -2,6 +2,7 @@
 //! it could have left.
 
 mod case;
+mod catch_up;
 mod jobs;
 mod judge;
 mod recoveries;
@@ -48,7 +49,7 @@ use crate::terminal::interrupt::{Interrupt, new_runtime};
 use crate::terminal::output::shell_path;
 use crate::terminal::progress::ProgressLine;
 use crate::terminal::units::{Time, plural};
-use crate::workload::{Judge, ObjectKind, REST_AFTER_FAILURE, WorkloadInfo, is_write};
+use crate::workload::{Judge, ObjectKind, REST_AFTER_FAILURE, WorkloadInfo};
 
 /// The size of the recording, and of the search through its crashes.
 pub struct SearchOptions {
@@ -170,6 +171,7 @@ pub fn replay(kept_in: &Path, out: Option<&Path>, times: u32) -> anyhow::Result<
     };
     let disk = TrialDisk {
         image,
+        before: Some(before.clone()),
         node: kept.case.node,
         starts_twice: true,
         wait_factor: WAIT_FACTOR,
@@ -237,6 +239,7 @@ fn can_show_loss(workload: &WorkloadInfo) -> bool {
         }
         // A crash may release a lock.
         Judge::History(_) => workload.object != ObjectKind::Locks,
+        Judge::OwnCheck => true,
     }
 }
 
@@ -248,12 +251,12 @@ async fn perform_writes(run: &Arc<RunState>, clients: u16, wanted: u32) -> anyho
         let (run, writes) = (Arc::clone(run), Arc::clone(&writes));
         workers.spawn(async move {
             let (mut node, (mut process, mut client)) = (worker, run.client(worker));
-            while writes.load(Relaxed) < wanted {
+            while writes.load(Relaxed) < wanted && run.entry.failure().is_none() {
                 let invocation = run.workload().next(worker);
                 let done = run.perform(process, client.as_mut(), &invocation).await?;
                 run.workload().observe(worker, &invocation, &done);
                 let is_ok = matches!(done, Completion::Ok(_));
-                writes.fetch_add(u32::from(is_ok && is_write(&invocation)), Relaxed);
+                writes.fetch_add(u32::from(is_ok && run.entry.is_write(&invocation)), Relaxed);
                 if matches!(done, Completion::Info(_) | Completion::Fail(_)) {
                     node += 1;
                     (process, client) = run.client(node);
@@ -299,6 +302,7 @@ impl TrialCluster {
         let loaded = self.recorder.end_phase()?;
         let history = History::new(self.header.clone(), self.events.try_iter().collect());
         history.write(File::create(self.folder.absolute().join(WORKLOAD))?)?;
+        self.keep_own_programs()?;
         self.stop().await;
         let stopped = self.recorder.end_phase()?;
         let mut recording = self.recorder.finish();
@@ -351,6 +355,24 @@ impl TrialCluster {
         };
         report.unknown = Some(why);
         Ok(None)
+    }
+
+    /// Keeps the programs of a workload of the user's own, and refuses one that cannot show a loss.
+    fn keep_own_programs(&self) -> anyhow::Result<()> {
+        let (run, name) = (&self.running.cluster.run, &self.campaign.workload);
+        let Some(programs) = run.entry.own else {
+            return Ok(());
+        };
+        programs.keep_in(self.folder.absolute())?;
+        self.campaign.check_own_programs()?;
+
+        if run.entry.has_own_operations() && run.workload().final_reads().is_empty() {
+            refuse!(
+                "the workload `{name}` has no read, so it cannot show what a crash lost; mark a method \
+                 of its model with @read, or pass `final_reads` to `serve`"
+            );
+        }
+        Ok(())
     }
 
     /// Tries the disks that the crashes of a run can leave.
@@ -455,6 +477,7 @@ impl TrialCluster {
         for suspect in suspects {
             let mut disk = run.trial_disk(suspect);
             (self.slowest, disk.starts_twice) = (None, true);
+            self.catch_up_time = Default::default();
             let Some(restart) = self.restart_on(&disk).await? else {
                 report.note_once("interrupted: a case was seen only once on its disk".to_owned());
                 report.add(case);

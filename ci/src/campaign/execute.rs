@@ -6,7 +6,7 @@ use std::sync::Arc;
 use tribunal_nemesis::schedule::Schedule;
 
 use super::checks::history::{self, Refutation};
-use super::checks::{coverage, judge, traces};
+use super::checks::{coverage, judge, own_check, traces};
 use super::cluster::fd_limit;
 use super::cluster::leaders::role_of_node;
 use super::cluster::run_state::RunState;
@@ -18,7 +18,7 @@ use crate::program;
 use crate::report::phase::Phase;
 use crate::report::run::{Check, RunReport, overall_verdict};
 use crate::report::tested_program::TestedProgram;
-use crate::terminal::exit::usage;
+use crate::terminal::exit::{is_usage, usage};
 use crate::terminal::interrupt::Interrupt;
 use crate::terminal::output::shell_path;
 use crate::terminal::units::unix_ms;
@@ -44,13 +44,16 @@ pub async fn run(
 ) -> anyhow::Result<FinishedRun> {
     let mut campaign = campaign.clone();
     let mut schedule = schedule.map_or_else(|| campaign.load_schedule(), Ok)?;
-    let system = (campaign.info).start(campaign.bug.as_deref(), campaign.tuning())?;
+    let system = campaign.start_system()?;
     campaign.check_support(&*system, &campaign.requested_faults(&schedule))?;
     campaign.check_crashes(&*system, &schedule)?;
     campaign.check_syscalls(&*system, &schedule)?;
 
     let folder = RunFolder::create(out, &campaign)?;
     folder.save_plan(&campaign, &schedule)?;
+    if let Some(programs) = campaign.workload().own {
+        programs.keep_in(folder.absolute())?;
+    }
     let progress = Arc::new(progress);
     let (name, place) = (&campaign.info.name, folder.shown().display());
     progress.print_line(&format!("{name} with seed {} in {place}", campaign.seed));
@@ -105,14 +108,9 @@ async fn run_checks(
     run: &RunState,
     record: &RunRecord,
 ) -> anyhow::Result<(Vec<Check>, Option<Refutation>)> {
-    let (first, refutation) = match campaign.judge() {
-        Judge::History(checker) => {
-            let role = |history: &_, judged: &_| role_of_node(&record.leaders, history, judged);
-            history::check(checker, campaign, folder, role).await?
-        }
-        Judge::Detection => (judge::check_detection(run, record, folder)?, None),
-    };
-    let mut checks = vec![first];
+    let checked = check_history(campaign, folder, run, record).await;
+    let (mut checks, refutation) =
+        checked.map_err(|error| with_kept_history(error, campaign, folder))?;
     judge::cross_check(record, &mut checks);
 
     checks.extend(judge::check_digests(record));
@@ -126,6 +124,53 @@ async fn run_checks(
     let needed = campaign.needed_faults(schedule);
     checks.push(judge::check_activity(run, record, campaign, &needed));
     Ok((checks, refutation))
+}
+
+/// Runs the checkers of the workload.
+async fn check_history(
+    campaign: &Campaign,
+    folder: &RunFolder,
+    run: &RunState,
+    record: &RunRecord,
+) -> anyhow::Result<(Vec<Check>, Option<Refutation>)> {
+    campaign.check_own_programs()?;
+    let (mut checks, refutation) = match campaign.judge() {
+        Judge::History(checker) => {
+            let role = |history: &_, judged: &_| role_of_node(&record.leaders, history, judged);
+            let (check, refutation) = history::check(checker, campaign, folder, role).await?;
+            (vec![check], refutation)
+        }
+        Judge::Detection => (vec![judge::check_detection(run, record, folder)?], None),
+        Judge::OwnCheck => (Vec::new(), None),
+    };
+
+    if let Some(programs) = campaign.workload().own {
+        let limit = campaign.check_timeout.0;
+        checks.extend(own_check::check_file(programs, &folder.history(), limit)?);
+    }
+    Ok((checks, refutation))
+}
+
+/// Adds to the mistake of a workload's program how the history can be judged once it is corrected.
+fn with_kept_history(
+    error: anyhow::Error,
+    campaign: &Campaign,
+    folder: &RunFolder,
+) -> anyhow::Error {
+    let Some(programs) = campaign.workload().own.filter(|_| is_usage(&error)) else {
+        return error;
+    };
+    let flag = if programs.failure().is_some() {
+        "--model"
+    } else {
+        "--check"
+    };
+    let (name, run) = (&campaign.info.name, shell_path(folder.shown()));
+    usage(format!(
+        "{error:#}\nthis says nothing about {name}. The history is kept: after a correction, `{} verify \
+         {run} {flag} FILE` judges it",
+        program::name()
+    ))
 }
 
 fn summarize(

@@ -16,6 +16,7 @@ use super::options::resolve::DEFAULT_RATE;
 use super::{Campaign, messages};
 use crate::report::counts::ByOperation;
 use crate::report::run::{PhaseReport, RunNote, ThinKind, ThinNote};
+use crate::terminal::output::joined;
 use crate::terminal::units::HumanTime;
 
 pub fn collect(
@@ -42,6 +43,7 @@ pub fn collect(
     if campaign.schedule.is_some() {
         notes.extend(record.faults.iter().filter_map(late_fault_note));
     }
+    notes.extend(unused_operations(run));
     notes.extend(record.restarts.notes());
     notes.extend(run.system.troubles());
     let operations = run.meter().all.total();
@@ -97,6 +99,28 @@ fn thin_notes(
         notes.push(ThinKind::NoFinalReads.note(note));
     }
     notes
+}
+
+/// Names the operations of the user's model that no client has drawn.
+pub fn unused_operations(run: &RunState) -> Option<String> {
+    let model = run.entry.own?.model()?;
+    let drawn = run.meter().by_operation();
+    let drawn: Vec<_> = drawn
+        .iter()
+        .filter_map(|it| model.operation(&it.f))
+        .collect();
+
+    let names = model.operations().iter().map(|operation| &operation.name);
+    let unused = joined(
+        names.filter(|name| drawn.iter().all(|it| it.name != **name)),
+        "`, `",
+    );
+    if unused.is_empty() {
+        return None;
+    }
+    Some(format!(
+        "no client asked for `{unused}` of the model; if a method is only a helper, begin its name with _"
+    ))
 }
 
 /// Reports a fault that did not begin when its schedule says.

@@ -30,12 +30,15 @@ enum AdapterCommand {
         /// The name of the system and its folder, or the path of the folder
         #[arg(value_name = "NAME")]
         folder: PathBuf,
-        /// The language of its driver
+        /// The language of its driver, and of its model
         #[arg(long, default_value = "python", value_name = "LANGUAGE", value_parser = one_of([
             ("python", Language::Python, "Python, with only its standard library"),
             ("rust", Language::Rust, "Rust, built with cargo"),
         ]))]
         driver: Language,
+        /// Write a service with operations of its own and a model of them, not a key-value store
+        #[arg(long)]
+        model: bool,
     },
     /// Check a system step by step: start it, try every operation, pause, kill and stop nodes
     Check {
@@ -58,7 +61,11 @@ struct NewAdapter {
 
 pub fn run(args: AdapterArgs, format: OutputFormat) -> anyhow::Result<Conclusion> {
     match args.command {
-        AdapterCommand::New { folder, driver } => create(&folder, driver, format),
+        AdapterCommand::New {
+            folder,
+            driver,
+            model,
+        } => create(&folder, driver, model, format),
         AdapterCommand::Check { file, nodes, net } => {
             let file = match file.is_dir() {
                 true => file.join(tribunal_adapter::manifest::FILE),
@@ -81,28 +88,60 @@ pub fn run(args: AdapterArgs, format: OutputFormat) -> anyhow::Result<Conclusion
     }
 }
 
-fn create(folder: &Path, driver: Language, format: OutputFormat) -> anyhow::Result<Conclusion> {
+fn create(
+    folder: &Path,
+    language: Language,
+    has_model: bool,
+    format: OutputFormat,
+) -> anyhow::Result<Conclusion> {
     let began = Instant::now();
     let name = folder.file_name().unwrap_or(folder.as_os_str());
     let name = Name::new(name.to_string_lossy().into_owned()).map_err(usage)?;
-    let shown = shell_path(folder);
-    let build = match driver {
-        Language::Python => String::new(),
-        Language::Rust => {
-            format!("  cargo build --release --manifest-path {shown}/driver/Cargo.toml\n")
-        }
+
+    let write = if has_model {
+        skeleton::write_with_model
+    } else {
+        skeleton::write
     };
-    let files = skeleton::write(folder, &name.0, driver)
-        .map_err(|error| usage(format!("cannot write the folder {shown}: {error}")))?;
-    let program = program::name();
-    let shown = format!(
-        "created {shown}/ with a small key-value store that works: {}\ntry it:\n{build}  \
-         {program} adapter check {shown}\n  {program} run {shown}",
-        files.join(", ")
-    );
+    let files = write(folder, &name.0, language).map_err(|error| {
+        usage(format!(
+            "cannot write the folder {}: {error}",
+            shell_path(folder)
+        ))
+    })?;
+
+    let shown = next_steps(folder, &files, has_model);
     let written = NewAdapter {
         folder: folder.to_owned(),
         files,
     };
     output::print_done("adapter", began, written, format, || shown)
+}
+
+/// Describes the new folder, and lists the commands that try it.
+fn next_steps(folder: &Path, files: &[&str], has_model: bool) -> String {
+    let (program, folder) = (program::name(), shell_path(folder));
+    let what = if has_model {
+        "booking service"
+    } else {
+        "key-value store"
+    };
+    let mut text = format!(
+        "created {folder}/ with a small {what} that works: {}\ntry it:",
+        files.join(", ")
+    );
+
+    for manifest in files.iter().filter(|file| file.ends_with("Cargo.toml")) {
+        text += &format!("\n  cargo build --release --manifest-path {folder}/{manifest}");
+    }
+    text += &format!("\n  {program} adapter check {folder}\n  {program} run {folder}");
+
+    if has_model {
+        let [right, wrong] = skeleton::MODEL_MISTAKE;
+        text += &format!(
+            "\nthen break it, so that a restart forgets cancellations:\n  \
+             sed -i.bak 's/{right}/{wrong}/' {folder}/server.py\n  {program} run {folder}"
+        );
+    }
+    text
 }

@@ -10,6 +10,7 @@
 //! | [`infer_spec`] | the specification of a file that does not name one, and questions |
 //! | [`jepsen_store`] | the runs in a `store`, and what their folders say |
 //! | [`outside_accounts`] | transfers that leave a bank |
+//! | [`own`] | models and checkers of the user's own |
 //! | [`transactions`] | files of transactions: the fast reader, sessions without times, own writes, certificates |
 //! | [`pages`] | the pages of refuted histories |
 //! | [`interpretations`] | files that can be read in several ways |
@@ -24,6 +25,7 @@ mod interpretations;
 mod jepsen_store;
 mod joint;
 mod outside_accounts;
+mod own;
 mod pages;
 mod progress;
 mod recorded;
@@ -67,6 +69,7 @@ use crate::terminal::exit::{Conclusion, read_error, usage};
 use crate::terminal::oom;
 use crate::terminal::output::{self, shell_flag, shell_words};
 use crate::terminal::units::{Size, Time};
+use crate::workload::own::OwnPrograms;
 use crate::workload::{self, Judge};
 use tribunal_checker::ClientNames;
 use tribunal_checker::checkers::{Checker, CheckerReport, of_transactions_with_names};
@@ -76,6 +79,8 @@ const TIMEOUT: Duration = Duration::from_secs(300);
 
 /// How many bytes the search may hold, where nobody says.
 const MEMORY: usize = 4 << 30;
+
+const NO_SUCCESS: &str = "no operation succeeded, so the system was not tested";
 
 /// What can be asked of `tribunal verify`.
 #[derive(Parser, Clone, Debug)]
@@ -92,6 +97,17 @@ pub struct VerifyArgs {
     /// level that it was checked at; else strict-serializable]
     #[arg(long, value_name = "LEVEL", conflicts_with = "spec")]
     pub level: Option<String>,
+    /// Check linearizability against a model of your own: a Python file, a program, or a command in
+    /// quotes
+    #[arg(long, value_name = "MODEL", conflicts_with_all = ["spec", "level", "nil", "initial"])]
+    pub model: Option<String>,
+    /// Run a checker of your own on the history: a Python file, a program, or a command in quotes
+    #[arg(long, value_name = "CHECKER")]
+    pub check: Option<String>,
+    /// Run the model and the checker that the folder of a run keeps. They can do all that you can, so
+    /// use this only for runs that you trust
+    #[arg(long, conflicts_with_all = ["model", "check", "spec", "nil", "initial"])]
+    pub trust: bool,
     /// With --spec k-atomicity: let a read return any of the N newest values [default: 1, which is
     /// linearizability]
     #[arg(long, value_name = "N")]
@@ -100,7 +116,7 @@ pub struct VerifyArgs {
     #[arg(long)]
     pub negative_balances: bool,
     /// Check what the nodes of a run did instead, from the traces that `tribunal run --trace` records
-    #[arg(long, conflicts_with_all = ["spec", "level", "staleness", "negative_balances", "from", "nil", "failed_cas", "initial", "engine", "outcome", "op", "field", "as_written", "duplicates", "timeout", "memory", "order", "as_numbers", "html", "certificate"])]
+    #[arg(long, conflicts_with_all = ["spec", "level", "model", "check", "trust", "staleness", "negative_balances", "from", "nil", "failed_cas", "initial", "engine", "outcome", "op", "field", "as_written", "duplicates", "timeout", "memory", "order", "as_numbers", "html", "certificate"])]
     pub trace: bool,
     /// The format of the files [default: detected for each file]
     #[arg(long, value_parser = input::format_parser(), value_name = "FORMAT")]
@@ -233,6 +249,8 @@ struct InputFile {
     /// How it is written.
     format: Format,
     judge: Judge,
+    /// The user's own model and checker.
+    programs: Option<&'static OwnPrograms>,
     /// Where its page goes, if one is asked for.
     page: Option<PathBuf>,
 }
@@ -245,6 +263,7 @@ impl InputFile {
             transactions: None,
             format,
             judge,
+            programs: None,
             page: None,
         }
     }
@@ -269,6 +288,9 @@ pub fn run(mut args: VerifyArgs, format: output::OutputFormat) -> anyhow::Result
     let begun = Instant::now();
     args.checker()?;
     args.engine()?;
+    if let Some(programs) = own::given_programs(&args)? {
+        programs.start_model()?;
+    }
     args.files = args.files.iter().flat_map(|it| histories_in(it)).collect();
     if args.certificate.is_some() && args.files.len() > 1 {
         refuse!("--certificate takes a single history");
@@ -333,7 +355,12 @@ fn histories_in(path: &Path) -> Vec<PathBuf> {
 fn load_file(file: &Path, args: &VerifyArgs) -> anyhow::Result<InputFile> {
     let path = &input::history_path(file, "verify")?;
     let prompt = FilePrompt { file, path, args };
-    let mut case = transactions::read(&prompt)?.map_or_else(|| load_history(&prompt), Ok)?;
+    let programs = own::programs(file, args)?;
+    let mut case = match programs.filter(|it| own::judge_alone(it, args)) {
+        Some(programs) => load_own_history(&prompt, programs)?,
+        None => transactions::read(&prompt)?.map_or_else(|| load_history(&prompt), Ok)?,
+    };
+    case.programs = programs;
     transactions::adapt_level(&mut case, args)?;
     if args.own_writes_unseen {
         transactions::put_reads_first(&mut case);
@@ -341,16 +368,39 @@ fn load_file(file: &Path, args: &VerifyArgs) -> anyhow::Result<InputFile> {
     Ok(case)
 }
 
-fn load_history(prompt: &FilePrompt) -> anyhow::Result<InputFile> {
+fn read_history(
+    prompt: &FilePrompt,
+    mut options: ReadOptions,
+) -> anyhow::Result<(History, Format)> {
     let FilePrompt { file, path, args } = *prompt;
     let again = args.to_command(file);
-    let mut options = args.read_options();
     options.meanings.is_literal |= JepsenTest::of_history(path).is_literal();
     let (mut history, format) = input::read(path, args.from, options, &again)?;
     if args.tried == 0 {
         input::print_notes(&history, path);
     }
     infer_spec::order_events(&mut history, prompt)?;
+    Ok((history, format))
+}
+
+/// Loads a history whose operations only the user's programs know.
+fn load_own_history(prompt: &FilePrompt, programs: &OwnPrograms) -> anyhow::Result<InputFile> {
+    let mut options = prompt.args.read_options();
+    own::define_operations(programs, &mut options.meanings);
+    let (mut history, format) = read_history(prompt, options)?;
+    if prompt.args.as_numbers {
+        infer_spec::unify_numbers(&mut history, true);
+    }
+
+    // No guess about its object applies.
+    history.because = None;
+    let judge = prompt.args.apply_flags(programs.judge(), &mut history)?;
+    Ok(InputFile::new(prompt.file, history, format, judge))
+}
+
+fn load_history(prompt: &FilePrompt) -> anyhow::Result<InputFile> {
+    let FilePrompt { file, path, args } = *prompt;
+    let (mut history, format) = read_history(prompt, args.read_options())?;
     infer_spec::unify_numbers(&mut history, args.as_numbers);
     infer_spec::ask_about_size(&history, prompt)?;
     let judge = judge_for(&mut history, prompt)?;
@@ -366,8 +416,9 @@ fn load_history(prompt: &FilePrompt) -> anyhow::Result<InputFile> {
     let is_semaphore = judge == Judge::History(Checker::Order(Spec::Semaphore));
     if is_semaphore && history.header.initial == Value::Null {
         refuse!(
-            "{}: a semaphore needs its number of permits, as in\n  {again} --initial 1",
-            path.display()
+            "{}: a semaphore needs its number of permits, as in\n  {} --initial 1",
+            path.display(),
+            args.to_command(file)
         );
     }
     if matches!(judge, Judge::History(Checker::Bank { .. })) {
@@ -396,6 +447,7 @@ fn judge_for(history: &mut History, prompt: &FilePrompt) -> anyhow::Result<Judge
 /// The judge of a history for which no flag names one. The folder of its run may say more than the
 /// history does.
 fn default_judge(history: &mut History, prompt: &FilePrompt) -> anyhow::Result<Judge> {
+    own::require_programs(history, prompt)?;
     let test = JepsenTest::of_history(prompt.path);
     if let Some(checker) = test.converging_checker(history) {
         return Ok(Judge::History(checker));
@@ -438,7 +490,7 @@ impl VerifyArgs {
         let (checker, spec) = match judge {
             Judge::History(checker @ Checker::Order(spec)) => (Some(checker), Some(spec)),
             Judge::History(checker) => (Some(checker), None),
-            Judge::Detection => (None, None),
+            Judge::Detection | Judge::OwnCheck => (None, None),
         };
         let is_level = matches!(checker, Some(Checker::Level(_)));
         let is_bank = matches!(checker, Some(Checker::Bank { .. }));
@@ -561,6 +613,8 @@ impl VerifyArgs {
         let once = [
             ("--spec", self.spec.clone()),
             ("--level", self.level.clone()),
+            ("--model", self.model.clone()),
+            ("--check", self.check.clone()),
             ("--staleness", self.staleness.map(|it| it.to_string())),
             ("--engine", self.engine.clone()),
             ("--from", self.from.map(|from| from.name().to_owned())),
@@ -574,6 +628,7 @@ impl VerifyArgs {
             typed.extend(value.map(|value| format!(" {}", shell_flag(flag, value))));
         }
         typed += &self.meanings.to_flags();
+        typed.extend(self.trust.then_some(" --trust"));
         typed.extend(self.negative_balances.then_some(" --negative-balances"));
         typed.extend(self.own_writes_unseen.then_some(" --own-writes-unseen"));
         typed.extend(self.as_numbers.then_some(" --as-numbers"));
@@ -617,7 +672,9 @@ fn judge_file(case: &InputFile, args: &VerifyArgs) -> anyhow::Result<FileReport>
     report = match case.judge {
         Judge::History(checker) => judge_history(case, checker, args, report)?,
         Judge::Detection => judge_detection(case, args, report)?,
+        Judge::OwnCheck => own::count_operations(case, report)?,
     };
+    own::add_check(case, args, &mut report)?;
     report.seconds = begun.elapsed().as_secs_f64();
     Ok(report)
 }
@@ -678,6 +735,7 @@ fn judge_history(
             limits.clone(),
             names,
         );
+        own::check_model(case)?;
         judged.map_err(read_error)?
     };
     if judged.verdict == Conclusion::Valid
@@ -752,7 +810,7 @@ fn untested_reason(
         return Some("it contains no operations, so there was nothing to check");
     }
     if judged.completed_ok == 0 {
-        return Some("no operation succeeded, so the system was not tested");
+        return Some(NO_SUCCESS);
     }
 
     let mut succeeded = case
@@ -774,6 +832,9 @@ mod tests {
             files: vec![file.to_owned()],
             spec: None,
             level: None,
+            model: None,
+            check: None,
+            trust: false,
             staleness: None,
             negative_balances: false,
             trace: false,

@@ -50,6 +50,8 @@ pub enum Anomaly {
     WriteOrder,
     SessionOrder,
 
+    /// The user's model does not allow the answer of the operation with this name.
+    WrongAnswer(String),
     /// The history lacks the property with this name, such as a consistency model.
     Lacks(String),
     /// No order explains the operations, and the history proves no more. Contains the checker's
@@ -132,6 +134,7 @@ impl Anomaly {
             Anomaly::OffsetsGoBack => "Offsets that go back",
             Anomaly::WriteOrder => "Writes out of order",
             Anomaly::SessionOrder => "A client that went back",
+            Anomaly::WrongAnswer(f) => return format!("A wrong answer to `{f}`"),
             Anomaly::Lacks(property) => return format!("Not {property}"),
             Anomaly::NoOrder(name) => name.as_deref().unwrap_or("no order"),
         };

@@ -14,6 +14,7 @@ use tribunal_histories::{History, Operation, Outcome, Value};
 use super::anomaly::Anomaly;
 use super::failure::{Failure, FailureKind};
 use super::witness::{Dependency, Link, WitnessFields};
+use super::wrong_answer;
 
 /// The beginning of a sentence if the anomaly is uncertain.
 const NO_ORDER: &str = "No order explains";
@@ -36,7 +37,11 @@ pub fn explain_proof(history: &History, proof: Proof<'_>, names: ClientNames<'_>
         }
     };
 
-    let mut failure = explain_order(history, witness, names).unwrap_or_else(|| {
+    let certain = match witness.spec.model() {
+        Some(_) => wrong_answer::explain(history, witness),
+        None => explain_order(history, witness, names),
+    };
+    let mut failure = certain.unwrap_or_else(|| {
         let (first, rest) = explanation.split_at(1);
         let sentence = format!("{}{rest}.", first.to_uppercase());
         with_sentence(Anomaly::NoOrder(None), sentence)

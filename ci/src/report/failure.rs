@@ -28,6 +28,8 @@ pub enum FailureKind {
     MinorityOutage,
     SilentNode,
     LowAvailability,
+    /// A checker of the user's own has refuted the history.
+    OwnCheck,
 
     // Reasons for an unknown verdict.
     CheckerGaveUp,
@@ -43,7 +45,7 @@ pub enum FailureKind {
     Flood,
     NeverServed,
     /// No operation with this name took effect.
-    OperationWithoutEffect(&'static str),
+    OperationWithoutEffect(String),
     FaultWithoutEffect(FaultKind),
     UnfinishedFinalReads,
     UnreadWrites,
@@ -73,6 +75,7 @@ impl fmt::Display for FailureKind {
             MinorityOutage => "The remaining nodes do not serve while a few others are gone",
             SilentNode => "a node answered no read after the heal",
             LowAvailability => "too few operations succeeded",
+            OwnCheck => "the workload's own checker found a violation",
 
             CheckerGaveUp => "the checker gave up",
             CheckerContradiction => "the checker contradicts itself",

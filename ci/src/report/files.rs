@@ -25,3 +25,8 @@ pub const JOURNAL: &str = "messages.jsonl";
 
 /// The path that a run has followed, if it had no campaign.
 pub const PATH: &str = "path.json";
+
+/// The folder with the programs of a workload of the user's own, and the file in it with their
+/// commands.
+pub const OWN_WORKLOAD: &str = "workload";
+pub const OWN_COMMANDS: &str = "workload.json";

@@ -5,7 +5,7 @@
 //! | [`run`], [`run_text`] | the report of a run, as data and for the terminal |
 //! | [`counts`], [`phase`], [`tested_program`] | its parts |
 //! | [`failure`], [`anomaly`] | the kinds of failure, by which results are grouped |
-//! | [`diagnosis`] | the anomaly in a refuted history, and a sentence about it |
+//! | [`diagnosis`], `wrong_answer` | the anomaly in a refuted history, and a sentence about it |
 //! | [`summary`], [`shard`], [`junit`] | the results of many runs, of one machine, and for CI services |
 //! | [`saved`], [`saved_path`], [`witness`] | reports that are read back from JSON |
 //! | [`files`] | the names of the files of a run |
@@ -25,3 +25,4 @@ pub mod shard;
 pub mod summary;
 pub mod tested_program;
 pub mod witness;
+mod wrong_answer;

@@ -16,6 +16,7 @@ use crate::terminal::output::joined;
 /// The names of the checkers that other code asks for.
 pub const LINEARIZABILITY: &str = "linearizability";
 pub const LIVENESS: &str = "liveness";
+pub const OWN_CHECK: &str = "own-check";
 
 #[derive(Clone, Debug, Serialize)]
 pub struct RunReport {

@@ -22,7 +22,7 @@ use super::{find_entry, find_server, maelstrom, model};
 use crate::program;
 use crate::terminal::exit::usage;
 use crate::terminal::output::joined;
-use crate::workload::{self, WORKLOADS};
+use crate::workload::{self, WORKLOADS, WorkloadInfo};
 
 /// What a campaign knows of a system before it starts.
 #[derive(Clone, Debug)]
@@ -32,6 +32,8 @@ pub struct SystemInfo {
     pub capabilities: &'static [Capability],
     /// The default workload.
     pub workload: &'static str,
+    /// The workloads for which its manifest has a table.
+    pub own_workloads: Vec<&'static WorkloadInfo>,
     pub nodes: u8,
     pub faults: Vec<FaultKind>,
     pub contract: Contract,
@@ -77,23 +79,8 @@ pub fn find_with(system: &str, chosen: &Settings) -> anyhow::Result<SystemInfo> 
 }
 
 fn from_manifest(manifest: Manifest, chosen: &Settings) -> anyhow::Result<SystemInfo> {
-    let operations = &manifest.says.operations;
-    let mut fitting: Vec<_> = WORKLOADS
-        .iter()
-        .filter(|it| it.is_supported_by(operations))
-        .collect();
-    fitting.sort_by_key(|entry| !entry.operations.contains(&operations[0].as_str()));
-    let Some(workload) = fitting.first() else {
-        let asked = |entry: &&workload::WorkloadInfo| entry.needs.is_none();
-        let needs = WORKLOADS.iter().filter(asked);
-        let needs = needs.map(|it| format!("{} ({})", it.name, joined(it.required_ops(), ", ")));
-        refuse!(
-            "{}: no workload uses only its operations, {}; the workloads use: {}",
-            manifest.path.display(),
-            operations.join(", "),
-            joined(needs, ", ")
-        );
-    };
+    let own_workloads = workload::own::workloads_of(&manifest)?;
+    let workload = default_workload(&manifest, &own_workloads)?;
     if let Some(name) = &manifest.says.level {
         lookup::level(name).map_err(|error| usage(manifest.mistake("level", error)))?;
     }
@@ -106,12 +93,46 @@ fn from_manifest(manifest: Manifest, chosen: &Settings) -> anyhow::Result<System
         name: manifest.says.name.0.clone(),
         capabilities: manifest.capabilities(),
         workload: workload.name,
+        own_workloads,
         nodes: manifest.says.nodes.count(),
         faults: default_faults(&manifest, &conventions)?,
         contract: contract(&manifest)?,
         conventions,
         source: SystemSource::File(Arc::new(manifest)),
     })
+}
+
+fn default_workload(
+    manifest: &Manifest,
+    own: &[&'static WorkloadInfo],
+) -> anyhow::Result<&'static WorkloadInfo> {
+    let operations = &manifest.says.operations;
+    // A table in the manifest shows what the user wants to test.
+    let own_operations = own.iter().find(|it| it.has_own_operations());
+    let checked = || own.iter().find(|it| it.is_supported_by(operations));
+    if let Some(workload) = own_operations.or_else(checked) {
+        return Ok(workload);
+    }
+
+    let mut fitting: Vec<_> = WORKLOADS
+        .iter()
+        .filter(|it| it.is_supported_by(operations))
+        .collect();
+    fitting.sort_by_key(|entry| !entry.operations.contains(&operations[0].as_str()));
+    let Some(workload) = fitting.first() else {
+        let asked = |entry: &&WorkloadInfo| entry.needs.is_none();
+        let needs = WORKLOADS.iter().filter(asked);
+        let needs = needs.map(|it| format!("{} ({})", it.name, joined(it.required_ops(), ", ")));
+        refuse!(
+            "{}: no workload uses only its operations, {}; the workloads use: {}. For other operations, write a \
+             model, as `{} adapter new NAME --model` shows",
+            manifest.path.display(),
+            operations.join(", "),
+            joined(needs, ", "),
+            program::name()
+        );
+    };
+    Ok(workload)
 }
 
 /// The default faults of a third-party system; all that have a command if its nodes run elsewhere.
@@ -207,11 +228,38 @@ impl SystemInfo {
         Ok(Arc::new(local.with_tuning(tuning)))
     }
 
+    /// Like [`SystemInfo::start`], for a run of this workload. Starts the workload's programs too.
+    pub fn start_for(
+        &self,
+        workload: &WorkloadInfo,
+        bug: Option<&str>,
+        tuning: Tuning,
+    ) -> anyhow::Result<Arc<dyn System>> {
+        let (SystemSource::File(manifest), Some(programs)) = (&self.source, workload.own) else {
+            return self.start(bug, tuning);
+        };
+
+        let mut system = ManifestSystem::new(Arc::clone(manifest)).map_err(usage)?;
+        if workload.has_own_operations() {
+            system = system.with_own_operations();
+        }
+        programs.start()?;
+        Ok(Arc::new(system))
+    }
+
+    /// All workloads by name. One of its own hides a built-in one with the same name.
+    pub fn workloads(&self) -> Vec<&'static WorkloadInfo> {
+        let mut built_in = workload::all();
+        built_in.retain(|it| self.own_workloads.iter().all(|own| own.name != it.name));
+        [self.own_workloads.clone(), built_in].concat()
+    }
+
     fn built_in(server: &'static BuiltIn) -> SystemInfo {
         SystemInfo {
             name: server.name.to_owned(),
             capabilities: server.capabilities,
             workload: server.workload,
+            own_workloads: Vec::new(),
             nodes: 5,
             faults: FaultKind::DEFAULT.to_vec(),
             contract: Contract::default(),
@@ -329,7 +377,7 @@ impl SystemInfo {
         }
     }
 
-    pub fn why_unsupported(&self, workload: &workload::WorkloadInfo) -> String {
+    pub fn why_unsupported(&self, workload: &WorkloadInfo) -> String {
         let Some(manifest) = self.manifest() else {
             return String::new();
         };
@@ -348,7 +396,7 @@ impl SystemInfo {
         }
     }
 
-    pub fn supports(&self, workload: &workload::WorkloadInfo) -> bool {
+    pub fn supports(&self, workload: &WorkloadInfo) -> bool {
         match self.manifest() {
             Some(manifest) => workload.is_supported_by(&manifest.says.operations),
             None => workload::named(self.workload).is_some_and(|it| it.object == workload.object),

@@ -100,6 +100,12 @@ impl KeyPool {
         }
     }
 
+    /// Like [`KeyPool::retire`], and the key is not drawn as an idle one either.
+    pub fn abandon(&mut self, key: i64) {
+        self.retire(key);
+        self.idle.retain(|idle| *idle != key);
+    }
+
     /// A new key that is never drawn.
     pub fn allocate(&mut self) -> i64 {
         self.next += 1;

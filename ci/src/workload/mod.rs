@@ -12,6 +12,7 @@ mod list_append;
 mod lock;
 mod log;
 mod long_fork;
+pub mod own;
 mod reads_and_updates;
 mod register;
 mod suspects;
@@ -28,6 +29,7 @@ use rand_chacha::ChaCha8Rng;
 use tribunal_checker::checkers::Checker;
 use tribunal_checker::crdt::CrdtKind;
 use tribunal_checker::echo::ECHO;
+use tribunal_checker::model::OWN_WORKLOAD;
 use tribunal_checker::transactions::bank as banking;
 use tribunal_checker::transactions::level::Guarantee;
 use tribunal_checker::transactions::{Level, TXN};
@@ -41,8 +43,10 @@ use tribunal_runtime::client::SUSPECTS;
 use tribunal_search::simulate::SimWorkload;
 use tribunal_search::system::WorkloadOp;
 
+use self::own::OwnPrograms;
 pub use self::unread::UnreadWrites;
 use crate::program;
+use crate::report::run::OWN_CHECK;
 use crate::terminal::units::Share;
 
 /// The parameters of a workload.
@@ -169,6 +173,7 @@ pub trait Workload: Send {
 }
 
 /// A workload as the command line offers it.
+#[derive(Clone, Copy)]
 pub struct WorkloadInfo {
     /// The name, as `--workload` takes it.
     pub name: &'static str,
@@ -187,6 +192,14 @@ pub struct WorkloadInfo {
     pub needs: Option<Capability>,
     pub defaults: RunDefaults,
     pub make: &'static MakeWorkload,
+    /// The programs that a manifest names for it.
+    pub own: Option<&'static OwnPrograms>,
+}
+
+impl std::fmt::Debug for WorkloadInfo {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(self.name)
+    }
 }
 
 type MakeWorkload = dyn Fn(LoadParams) -> Box<dyn Workload> + Send + Sync;
@@ -211,6 +224,8 @@ pub enum ObjectKind {
     Detectors,
     /// The object of a protocol of one's own, by its name.
     Custom(&'static str),
+    /// An object whose operations a manifest's own workload defines.
+    Own,
 }
 
 /// The defaults of a run.
@@ -258,6 +273,8 @@ pub enum Judge {
     History(Checker),
     /// Compares the suspicions of nodes with the faults.
     Detection,
+    /// Only a checker of the user's own.
+    OwnCheck,
 }
 
 impl Judge {
@@ -281,6 +298,7 @@ impl Judge {
         match self {
             Judge::History(checker) => checker.name(),
             Judge::Detection => "detection",
+            Judge::OwnCheck => OWN_CHECK,
         }
     }
 }
@@ -322,6 +340,7 @@ const BASE: WorkloadInfo = WorkloadInfo {
     needs: None,
     defaults: RunDefaults::BASE,
     make: &|params| Box::new(reads_and_updates::ReadsAndUpdates::of_sets(params)),
+    own: None,
 };
 
 const LIST_APPEND: WorkloadInfo = WorkloadInfo {
@@ -600,10 +619,29 @@ impl WorkloadInfo {
         }
     }
 
-    /// Whether a completion is an answer. A refusal is one if another client holds the lock.
+    /// Whether the operations are the user's own. Their names then mean nothing to Tribunal.
+    pub fn has_own_operations(&self) -> bool {
+        self.object == ObjectKind::Own
+    }
+
+    /// Whether one of its operations may change something.
+    pub fn is_write(&self, invocation: &Invocation) -> bool {
+        match self.own {
+            Some(own) if self.has_own_operations() => !own.access(&invocation.f).is_read(),
+            _ => is_write(invocation),
+        }
+    }
+
+    /// The first mistake of the user's model or clients, if the workload has them.
+    pub fn failure(&self) -> Option<String> {
+        self.own?.failure()
+    }
+
+    /// Whether a completion is an answer. A refusal is one if another client holds the lock, and
+    /// may be one for an operation of the user's own.
     pub fn is_answer(&self, completion: &Completion) -> bool {
         match completion {
-            Completion::Refused(_) => self.object == ObjectKind::Locks,
+            Completion::Refused(_) => matches!(self.object, ObjectKind::Locks | ObjectKind::Own),
             completion => matches!(completion, Completion::Ok(_)),
         }
     }
@@ -613,6 +651,7 @@ impl WorkloadInfo {
         // Only the specification of an object of one's own knows what nil means.
         let keeps_nil = self.is_own() || signature(&request.f).answer == AnswerKind::NilIsAnswer;
         match (answer, self.object) {
+            (_, ObjectKind::Own) => answer,
             (Value::Null, ObjectKind::Counters) if request.f == "read" => &Value::Int(0),
             (Value::Bool(false), ObjectKind::Locks) => answer,
             // Some drivers return a token.
@@ -623,13 +662,14 @@ impl WorkloadInfo {
     }
 
     /// The name of its histories. For a well-known object, that is the name of its specification.
-    fn history_name(&self) -> &'static str {
+    fn history_name(&self) -> String {
         match (self.object, self.judge) {
-            (ObjectKind::Logs, _) => self.judge_of_run().name(),
+            (ObjectKind::Logs, _) => self.judge_of_run().name().to_owned(),
             (ObjectKind::Custom(_), Judge::History(Checker::Order(spec))) if !self.is_own() => {
-                spec.name()
+                spec.name().to_owned()
             }
-            _ => self.name,
+            (ObjectKind::Own, _) => format!("{OWN_WORKLOAD}{}", self.name),
+            _ => self.name.to_owned(),
         }
     }
 
@@ -638,13 +678,13 @@ impl WorkloadInfo {
     pub fn header(&self, initial: Value) -> Header {
         Header {
             initial,
-            ..Header::new(self.history_name())
+            ..Header::new(&self.history_name())
         }
     }
 }
 
-/// Whether an operation may change something. Unknown ones count as writes.
-pub fn is_write(invocation: &Invocation) -> bool {
+/// Whether an operation of a built-in workload may change something. Unknown ones count as writes.
+fn is_write(invocation: &Invocation) -> bool {
     let is_read = |step: &Value| matches!(step, Value::List(it) if it.first() == Some(&"r".into()));
     match (&*invocation.f, &invocation.value) {
         ("read" | "get" | "poll", _) => false,

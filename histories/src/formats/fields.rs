@@ -6,6 +6,7 @@
 mod accounts;
 pub(super) mod jepsen;
 mod keys;
+mod own_values;
 mod record;
 
 use std::collections::{BTreeMap, HashMap};
@@ -320,6 +321,26 @@ impl SortedRow<'_> {
     }
 }
 
+/// Takes the fields that few records have.
+fn fill_extras(record: &mut OpRecord, fields: &mut RowFields) {
+    if fields.take(Field::Final) == Some(Value::Bool(true)) {
+        record.extras_mut().is_final = true;
+    }
+
+    let statuses = std::mem::take(&mut fields.statuses);
+    let request = fields.take_some(Field::Request);
+    let transaction = fields.take_some(Field::Parts);
+    let node = fields.take_some(Field::Node);
+    if !statuses.is_empty() || request.is_some() || transaction.is_some() || node.is_some() {
+        let extras = record.extras_mut();
+        extras.error = statuses.iter().find_map(StatusField::error);
+        extras.replayed = statuses.iter().find_map(StatusField::replayed);
+        extras.node = node.as_ref().and_then(Value::as_text).map(str::to_owned);
+        extras.transaction = transaction;
+        (extras.statuses, extras.request) = (statuses, request);
+    }
+}
+
 /// The error for a row that does not name its operation.
 fn unnamed_error(place: Position, fields: RowFields) -> ParseError {
     let question = ambiguity::ask_for_function(place, &fields.into_ignored()).err();
@@ -508,7 +529,10 @@ impl RecordSet {
             f: f.unwrap_or_default(),
             ..OpRecord::default()
         };
-        self.fill_values(&mut record, &mut row.fields);
+        match &self.words.meanings.own_operations {
+            Some(own) if !row.is_nemesis() => own_values::fill(&mut record, &mut row.fields, own),
+            _ => self.fill_values(&mut record, &mut row.fields),
+        }
 
         if part.is_none() {
             // TiPocket ends its files with a `dump`.
@@ -674,9 +698,6 @@ impl RecordSet {
             record.f = "cas".to_owned();
             value = Some(Value::List(vec![old, value.unwrap_or_default()]));
         }
-        if fields.take(Field::Final) == Some(Value::Bool(true)) {
-            record.extras_mut().is_final = true;
-        }
         (record.value, record.answer) = match record.part {
             Begin => (value, None),
             End => (value.or(answer), None),
@@ -696,18 +717,7 @@ impl RecordSet {
                 _ => {}
             }
         }
-        let statuses = std::mem::take(&mut fields.statuses);
-        let request = fields.take_some(Field::Request);
-        let transaction = fields.take_some(Field::Parts);
-        let node = fields.take_some(Field::Node);
-        if !statuses.is_empty() || request.is_some() || transaction.is_some() || node.is_some() {
-            let extras = record.extras_mut();
-            extras.error = statuses.iter().find_map(StatusField::error);
-            extras.replayed = statuses.iter().find_map(StatusField::replayed);
-            extras.node = node.as_ref().and_then(Value::as_text).map(str::to_owned);
-            extras.transaction = transaction;
-            (extras.statuses, extras.request) = (statuses, request);
-        }
+        fill_extras(record, fields);
         record::generalize(record);
     }
 

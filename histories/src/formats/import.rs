@@ -11,7 +11,7 @@ use super::outcome::{self, Vocabulary};
 use super::rows::{RecordReader, RowReader};
 use super::source::{ParseError, ParseResult, Position};
 use super::times::{self, event_time};
-use super::{ambiguity, ignored, merge_records, pairs, workload};
+use super::{ambiguity, ignored, merge_records, own_operations, pairs, workload};
 use crate::escape::in_line;
 use crate::objects::is_query;
 use crate::{Event, History, Kind, OpenQuestion, Process, Truncated, Value, split};
@@ -56,7 +56,8 @@ pub(super) fn build_history(mut parsed: RecordSet) -> ParseResult<History> {
     let mut pairs = pairs::pair_records(&mut parsed, &mut history)?;
     outcome::resolve_outcomes(&mut pairs, &mut parsed, &mut history)?;
     let meanings = &parsed.words.meanings;
-    if !meanings.is_literal {
+    let has_own_operations = meanings.own_operations.is_some();
+    if !meanings.is_literal && !has_own_operations {
         outcome::decode_answers(&mut pairs.records, parsed.is_jepsens, &mut history);
     }
     if parsed.expire {
@@ -82,6 +83,10 @@ pub(super) fn build_history(mut parsed: RecordSet) -> ParseResult<History> {
     };
     if !parsed.clients.is_empty() {
         number_names(&mut history, &parsed.clients, &sessions);
+    }
+    if has_own_operations {
+        own_operations::unmask(&mut history);
+        return Ok(history);
     }
     // A mistake in the events is reported when they are checked.
     let _ = split::split_whole_store(&mut history);

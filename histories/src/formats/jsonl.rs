@@ -5,11 +5,14 @@
 
 use std::io::{self, BufRead, Write};
 
+use memchr::memmem::Finder;
+use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
 use super::lines::LineReader;
 use super::source::ParseResult;
-use crate::{Event, Header, History, Truncated};
+use crate::event::FinalRead;
+use crate::{Event, Header, History, Kind, Truncated};
 
 /// After this many events, mistakes in them are reported before the rest is read.
 const EARLY_CHECK: usize = 1 << 12;
@@ -31,10 +34,17 @@ pub(super) fn read(source: impl BufRead) -> ParseResult<History> {
         return Err(lines.expected(at.map_or(1, |at| at + 1), expected));
     }
     let mut history = History::new(header, Vec::new());
+    let final_field = Finder::new("\"final\"");
     while lines.next()? {
         match parse::<Event>(&lines.line) {
             Ok(event) => {
+                // Few lines have this field, so only those are parsed again.
+                let may_be_final =
+                    event.kind == Kind::Invoke && final_field.find(&lines.line).is_some();
                 history.push(event, lines.number);
+                if may_be_final && is_final(&lines.line) {
+                    history.mark_final(history.events.len() - 1);
+                }
                 if history.events.len() == EARLY_CHECK && history.pairs().is_err() {
                     return Ok(history);
                 }
@@ -53,11 +63,24 @@ pub(super) fn read(source: impl BufRead) -> ParseResult<History> {
 
 pub(crate) fn write(history: &History, sink: &mut impl Write) -> io::Result<()> {
     writeln!(sink, "{}", history.header.to_line())?;
-    for event in &history.events {
-        serde_json::to_writer(&mut *sink, event)?;
+    for (place, event) in history.events.iter().enumerate() {
+        if event.kind == Kind::Invoke && history.is_final(place) {
+            serde_json::to_writer(&mut *sink, &FinalRead::new(event))?;
+        } else {
+            serde_json::to_writer(&mut *sink, event)?;
+        }
         sink.write_all(b"\n")?;
     }
     Ok(())
+}
+
+fn is_final(line: &[u8]) -> bool {
+    #[derive(Deserialize)]
+    struct Mark {
+        #[serde(rename = "final")]
+        is_final: bool,
+    }
+    parse::<Mark>(line).is_ok_and(|mark| mark.is_final)
 }
 
 fn parse<T: DeserializeOwned>(line: &[u8]) -> Result<T, (usize, String)> {

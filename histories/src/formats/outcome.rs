@@ -21,6 +21,7 @@ pub(super) use self::status_words::{
 use super::ambiguity::{ask_for_value, truncate};
 use super::fields::RecordPart::{Begin, Whole};
 use super::fields::{Field, RecordSet};
+use super::own_operations::{self, OwnOperations};
 use super::pairs::PairedRecords;
 use super::source::{ParseResult, Position};
 use crate::objects::{is_query, signature};
@@ -42,6 +43,8 @@ pub struct Meanings {
     fields: BTreeMap<String, String>,
     /// What operations are, by what the file calls them.
     operations: BTreeMap<String, String>,
+    /// Set if the operations are the user's own.
+    pub(super) own_operations: Option<OwnOperations>,
     /// Whether answers are compared as they are, and never decoded.
     pub is_literal: bool,
     /// Whether a line that repeats another is left out; by default it counts, and is a question.
@@ -72,6 +75,19 @@ impl Meanings {
     /// `word` is the file's name for the operation `name`, such as `read`.
     pub fn say_operation(&mut self, word: &str, name: &str) {
         self.operations.insert(word.to_owned(), name.to_owned());
+    }
+
+    /// The operations are the user's own: no name has its usual meaning, and all arguments and
+    /// answers stay as they are written.
+    pub fn keep_operations(&mut self) {
+        self.own_operations.get_or_insert_default();
+    }
+
+    /// Like [`Meanings::keep_operations`], and names the parameters of one operation. A record may
+    /// then have a field for each of them.
+    pub fn define_operation(&mut self, name: &str, parameters: &[String]) {
+        let operations = self.own_operations.get_or_insert_default();
+        operations.insert(name.to_owned(), parameters.to_vec());
     }
 
     /// The user's word for the meaning of a field.
@@ -124,6 +140,12 @@ pub(super) fn resolve_outcomes(
     history: &mut History,
 ) -> ParseResult<()> {
     parsed.words.meanings.apply_marks(pairs);
+    if let Some(operations) = parsed.words.meanings.own_operations.clone() {
+        own_operations::resolve_outcomes(pairs, &operations, &mut parsed.words)?;
+        history.notes.extend(parsed.words.summary());
+        return Ok(());
+    }
+
     let mut style = AnswerStyle::infer(pairs, &parsed.words.meanings);
     // Whether an operation of each name says what was asked or answered, and where the first stands.
     let mut has_data: BTreeMap<String, (Position, bool)> = BTreeMap::new();

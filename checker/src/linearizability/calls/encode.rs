@@ -4,6 +4,7 @@
 //! are left out, and calls and values become numbers. Keys are independent, so they are judged
 //! separately, like the parts of an object that has some.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use rustc_hash::FxHashMap;
@@ -39,6 +40,8 @@ pub(crate) struct KeyOp {
     /// [`NEVER`] if it has not completed.
     pub(crate) completed: u32,
     status: OpStatus,
+    /// Whether an earlier state may answer it. Then `invoked` is the beginning of the key.
+    pub(crate) is_stale: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -105,6 +108,19 @@ pub(crate) fn split_keys(
     spec: Spec,
     nil: Nil,
 ) -> Result<Vec<KeyHistory>, HistoryError> {
+    let new_reader = |key| KeyReader::new(spec, key, &history.header, nil);
+    collect_keys(history, pairs, spec, &new_reader, &BTreeSet::new())
+}
+
+/// Like [`split_keys`], with a reader for each key. The operations at the positions `current` must
+/// not be stale, even if others of their kind may be.
+pub(crate) fn collect_keys<'a>(
+    history: &'a History,
+    pairs: &[Pair],
+    spec: Spec,
+    new_reader: &dyn Fn(Option<&'a Value>) -> Result<KeyReader<'a>, String>,
+    current: &BTreeSet<u32>,
+) -> Result<Vec<KeyHistory>, HistoryError> {
     let mut keys: Vec<KeyReader> = Vec::new();
     let mut places: FxHashMap<Option<&Value>, usize> = FxHashMap::default();
     for (number, &pair) in (0..).zip(pairs) {
@@ -114,7 +130,7 @@ pub(crate) fn split_keys(
         if place == keys.len() {
             let malformed =
                 |expected| history.malformed_header(format!("initial to be {expected}"));
-            keys.push(KeyReader::new(spec, key, &history.header, nil).map_err(malformed)?);
+            keys.push(new_reader(key).map_err(malformed)?);
         }
         let (begin, end) = (pair.invoked, pair.completed.unwrap_or(pair.invoked));
         let malformed = |error| match error {
@@ -135,6 +151,9 @@ pub(crate) fn split_keys(
         let completed = pair.completed.unwrap_or(NEVER);
         let pushed = keys[place].push(number, raw, completion, pair.invoked, completed);
         pushed.map_err(malformed)?;
+        if current.contains(&number) {
+            keys[place].require_current();
+        }
     }
     Ok(keys.into_iter().flat_map(KeyReader::into_parts).collect())
 }
@@ -160,12 +179,20 @@ impl<'a> KeyReader<'a> {
             Spec::Own(own) => own.decoder(header, nil)?,
             _ => by_type!(spec, Ok(register()), new_decoder, header, nil)?,
         };
-        Ok(KeyReader {
+        Ok(KeyReader::with_decoder(spec, key, decoder))
+    }
+
+    pub(crate) fn with_decoder(
+        spec: Spec,
+        key: Option<&'a Value>,
+        decoder: Box<dyn OpDecoder>,
+    ) -> Self {
+        KeyReader {
             spec,
             key,
             decoder,
             operations: Vec::new(),
-        })
+        }
     }
 
     /// Adds the next operation, with its number and the positions of its ends.
@@ -193,13 +220,23 @@ impl<'a> KeyReader<'a> {
             invoked,
             completed,
             status: ending,
+            is_stale: self.spec.may_be_stale(raw.f),
         });
         Ok(())
     }
 
+    /// Forbids the last operation to be stale.
+    fn require_current(&mut self) {
+        if let Some(last) = self.operations.last_mut() {
+            last.is_stale = false;
+        }
+    }
+
     /// The whole key, or its parts if every call concerns a single one.
     pub(crate) fn into_parts(self) -> Vec<KeyHistory> {
-        let (decoder, operations) = (self.decoder, self.operations);
+        let (decoder, mut operations) = (self.decoder, self.operations);
+        backdate_stale_reads(&mut operations);
+
         let part = |op: &KeyOp| {
             let part = decoder.parts().get(op.class as usize);
             part.and_then(Option::as_ref)
@@ -235,6 +272,32 @@ impl<'a> KeyReader<'a> {
         };
         apart.into_iter().filter_map(alone).collect()
     }
+}
+
+/// Lets each stale read begin with its key, so that every earlier state can answer it.
+///
+/// All these reads overlap. But of those with the same answer, only the first to complete needs a
+/// place in the order: the others can follow it at once.
+fn backdate_stale_reads(operations: &mut [KeyOp]) {
+    let is_answered_stale = |op: &KeyOp| op.is_stale && op.status == OpStatus::Answered;
+    let mut first_ends: FxHashMap<u32, u32> = FxHashMap::default();
+    for read in operations.iter().filter(|op| is_answered_stale(op)) {
+        let first_end = first_ends.entry(read.class).or_insert(read.completed);
+        *first_end = read.completed.min(*first_end);
+    }
+    if first_ends.is_empty() {
+        return;
+    }
+
+    let beginning = operations[0].invoked;
+    for read in operations.iter_mut().filter(|op| is_answered_stale(op)) {
+        if first_ends[&read.class] == read.completed {
+            read.invoked = beginning;
+        } else {
+            read.class = NONE;
+        }
+    }
+    operations.sort_by_key(|op| op.invoked);
 }
 
 impl Spec {

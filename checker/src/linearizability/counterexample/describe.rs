@@ -3,6 +3,7 @@
 use tribunal_histories::Value;
 
 use super::witness::{Witness, WitnessAnswer, WitnessOp, WitnessStatus};
+use crate::model::describe::{call_text, shown_state_text, value_text};
 use crate::spec::Spec;
 use crate::{ClientNames, brief};
 
@@ -39,7 +40,9 @@ impl Witness {
         let noun = noun(self.spec);
         let whole = match self.key.as_ref().map(short_key) {
             None => format!("the {noun}"),
-            Some(key) if self.spec.is_register() => format!("key {key}"),
+            Some(key) if self.spec.is_register() || self.spec.model().is_some() => {
+                format!("key {key}")
+            }
             Some(key) if self.spec == Spec::MultiRegister => format!("key {key} ({noun})"),
             Some(key) => format!("key {key} (a {noun})"),
         };
@@ -84,6 +87,13 @@ impl Witness {
     /// The label of an operation: `write 3`, `read 1`, `dequeue -> 3`.
     pub(crate) fn label(&self, operation: &WitnessOp) -> String {
         let WitnessOp { f, value, seen, .. } = operation;
+        if let Some(defined) = self.spec.model().and_then(|model| model.operation(f)) {
+            let call = call_text(defined, value);
+            return match seen {
+                Some(WitnessAnswer(answer)) => format!("{call} -> {}", value_text(answer)),
+                None => call,
+            };
+        }
         if !self.spec.is_register() {
             let asked = self.describe_call(operation);
             return match seen {
@@ -103,8 +113,20 @@ impl Witness {
         }
     }
 
+    /// The label in a picture that has a list of its operations below it. The calls of a model are
+    /// too long for twelve of them in a row.
+    pub(crate) fn short_label(&self, operation: &WitnessOp) -> String {
+        match self.spec.model() {
+            Some(_) => operation.f.clone(),
+            None => self.label(operation),
+        }
+    }
+
     /// The state as a predicate: `holds 3`, `is free`.
     pub(crate) fn describe_state(&self, state: &Value, names: ClientNames<'_>) -> String {
+        if self.spec.model().is_some() {
+            return shown_state_text(state);
+        }
         match self.adjective(state, names) {
             Some(how) => format!("is {how}"),
             None => format!("holds {}", self.in_words(state)),
@@ -210,6 +232,9 @@ fn claim_of_register(operation: &WitnessOp, client: &str, key: &str) -> String {
 impl Spec {
     /// Whether the answer of an operation contains more than success.
     pub(crate) fn returns_data(self, f: &str, argument: &Value, answer: &Value) -> bool {
+        if self.model().is_some() {
+            return true;
+        }
         let reads = |micro: &Value| match micro {
             Value::List(parts) => {
                 matches!(parts.first(), Some(Value::Text(f)) if f.starts_with('r'))

@@ -35,6 +35,8 @@ const CONFIGURATIONS_MAX: u64 = 1 << 19;
 const CONFIGURATIONS_EACH: u64 = 1 << 14;
 /// The maximum without a window, where each configuration is larger and less useful.
 const CONFIGURATIONS_WHOLE: u64 = 1 << 16;
+/// The maximum for a model, which is asked several times in each configuration.
+const CONFIGURATIONS_OF_MODEL: u64 = 1 << 13;
 /// Evidence with at most this many needed calls is small enough.
 const SMALL_ENOUGH: usize = 12;
 /// Preparing this many calls takes as long as one configuration.
@@ -149,6 +151,9 @@ impl EvidenceShrinker<'_> {
             return self.evidence(true);
         }
         self.left = self.left.min(CONFIGURATIONS_WHOLE);
+        if self.object.steps.is_model() {
+            self.left = self.left.min(CONFIGURATIONS_OF_MODEL);
+        }
         let few = match self.is_refuted(blame) {
             Some(true) => Some(blame.to_vec()),
             Some(false) | None => self.last_that_refute(),

@@ -19,7 +19,7 @@ use crate::ClientNames;
 use crate::linearizability::Prepared;
 use crate::linearizability::budget::Budget;
 use crate::linearizability::calls::encode::{KeyHistory, KeyOp};
-use crate::linearizability::calls::object::{Call, NEVER, Object, StateId};
+use crate::linearizability::calls::object::{Call, DeadEnd, NEVER, Object, StateId};
 use crate::linearizability::engine_choice::KeyChecker;
 use crate::linearizability::engines::search::SearchStatus;
 use crate::linearizability::engines::subhistory::StartState;
@@ -37,12 +37,22 @@ const OPTIONAL_SHOWN: usize = 512;
 
 const KEYS_SHOWN: usize = 10;
 
+/// The evidence for a key of a model takes up to a second.
+const MODEL_KEYS_SHOWN: usize = 3;
+
+/// The smallest evidence among this many calls of a model is always found.
+const FEW_CALLS: u32 = 16;
+
 /// The evidence for the `refuted` keys, or for some of many. The shortest prefix comes first.
 pub(crate) fn witnesses<'a>(
     recording: &Prepared<'_>,
     mut refuted: Vec<&KeyJob<'a>>,
     budget: &Budget<'_>,
 ) -> Vec<Witness> {
+    if refuted.iter().any(|job| job.key.spec.model().is_some()) {
+        return witnesses_of_model(recording, refuted, budget);
+    }
+
     sort_by_u64(&mut refuted, |job| {
         job.key.event_reached(job.blamed_call(), true).into()
     });
@@ -65,6 +75,27 @@ pub(crate) fn witnesses<'a>(
         Refutation::new(recording, key, first, budget).witness(shortest)
     };
     all.into_iter().map(witness).collect()
+}
+
+/// Nothing is known about the effects of a model's calls, so a proof must cover every subset of the
+/// other calls on its key. That is only possible if they are few, so short keys come first.
+fn witnesses_of_model(
+    recording: &Prepared<'_>,
+    mut refuted: Vec<&KeyJob<'_>>,
+    budget: &Budget<'_>,
+) -> Vec<Witness> {
+    refuted.sort_by_cached_key(|job| {
+        let event = job.key.event_reached(job.blamed_call(), true);
+        (job.blamed_call().max(Some(FEW_CALLS)), event)
+    });
+    refuted.truncate(MODEL_KEYS_SHOWN);
+
+    let witness = |job: &KeyJob<'_>| {
+        let first = first_refuted(job.key, job, budget);
+        let shortest = first.is_shortest;
+        Refutation::new(recording, job.key, first, budget).witness(shortest)
+    };
+    refuted.into_iter().map(witness).collect()
 }
 
 impl KeyHistory {
@@ -176,11 +207,14 @@ impl<'a> Refutation<'a> {
         let (needed, optional) = (shown(needed), shown(optional));
         let failed_writer = || self.failed_writer(never_put.as_ref());
         let open = self.op_ids.iter().filter(|&&operation| {
-            let completed = self.recording.pairs[operation as usize].completed;
-            completed.is_none_or(|at| at > self.until)
+            let pair = self.recording.pairs[operation as usize];
+            // A stale read is a call of the prefix even if it really began later.
+            pair.invoked <= self.until && pair.completed.is_none_or(|at| at > self.until)
         });
         let mut witness = Witness {
-            explanation: String::new(),
+            explanation: refuted
+                .and_then(|call| self.own_sentence(call))
+                .unwrap_or_default(),
             key: self.key.key.clone(),
             part: self.key.part.clone(),
             spec: self.key.spec,
@@ -211,6 +245,20 @@ impl<'a> Refutation<'a> {
         };
         witness.explanation = witness.explanation_with_names(ClientNames::NONE);
         witness
+    }
+
+    /// The object's own words for why the furthest orders cannot continue with `call`.
+    fn own_sentence(&self, call: u32) -> Option<String> {
+        let mut operations = self.key.operations.iter();
+        let refuted = operations.find(|it| it.operation == self.op_ids[call as usize])?;
+        let longest = self.furthest.orders.first().into_iter().flatten();
+        let order: Vec<u32> = longest.map(|call| self.class(*call)).collect();
+        self.object.steps.explain(&DeadEnd {
+            class: self.class(call),
+            is_stale: refuted.is_stale,
+            states: &self.furthest.states,
+            order: &order,
+        })
     }
 
     fn window(&self) -> Window {

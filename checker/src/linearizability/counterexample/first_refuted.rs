@@ -27,13 +27,13 @@ pub(crate) struct MoveLimits {
 }
 
 /// The maximum effort to explain a refutation of this many calls. For containers, every move
-/// creates a state with all elements.
+/// creates a state with all elements, and for models it is a request to another program.
 pub(crate) fn moves_for(spec: Spec, calls: usize) -> MoveLimits {
     const MANY: u64 = 1 << 14;
     let few = (1 << 20) / calls.max(1 << 6) as u64;
     let (to_refute, to_show, to_show_one) = match spec {
         Spec::Log | Spec::Set | Spec::Multiset => (few, few / 4, few),
-        _ if spec.is_container() => (MANY, MANY, MANY),
+        _ if spec.is_container() || spec.model().is_some() => (MANY, MANY, MANY),
         _ => (1 << 22, 1 << 18, 1 << 18),
     };
     MoveLimits {

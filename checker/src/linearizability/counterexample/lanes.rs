@@ -23,6 +23,10 @@ use super::witness::{Fault, Witness, WitnessOp, WitnessStatus};
 use crate::ClientNames;
 use crate::sort::sort_by_u64;
 
+/// The width of the column of operations. That of a model grows, but leaves room for the states.
+const CALL_WIDTH: usize = 32;
+const MODEL_CALL_WIDTH_MAX: usize = 64;
+
 /// Draws the end of the furthest order.
 pub(crate) fn draw_order(witness: &Witness, names: ClientNames<'_>) -> String {
     let drawn = draw_lanes(&order_bars(witness), &witness.faults, names);
@@ -118,17 +122,26 @@ fn fault_bands<'a>(
 
 /// The furthest order in words, step by step.
 fn describe_steps(witness: &Witness, names: ClientNames<'_>) -> String {
+    let did =
+        |shown: &WitnessOp| format!("{} {}", names.label(shown.process), witness.label(shown));
+    let mut width = CALL_WIDTH;
+    if witness.spec.model().is_some() {
+        let listed = witness.steps.iter().map(|step| &step.operation);
+        let widths = listed
+            .chain(&witness.refuted)
+            .map(|it| did(it).chars().count());
+        width = widths.fold(width, usize::max).min(MODEL_CALL_WIDTH_MAX);
+    }
+
     let mut text = "\n".to_owned();
     let mut line = |mark: &str, what: &str, then: &str| {
-        let _ = writeln!(text, "  {mark:>6}  {what:<32} {then}");
+        let _ = writeln!(text, "  {mark:>6}  {what:<width$} {then}");
     };
     let before = match witness.skipped {
         0 => "initially".to_owned(),
         count => format!("after {count} earlier operations"),
     };
     line("", &before, &witness.describe_state(&witness.before, names));
-    let did =
-        |shown: &WitnessOp| format!("{} {}", names.label(shown.process), witness.label(shown));
     for (place, step) in (witness.skipped + 1..).zip(&witness.steps) {
         let state = witness.describe_state(&step.state, names);
         line(&format!("#{place}"), &did(&step.operation), &state);
@@ -155,7 +168,7 @@ fn order_bars(witness: &Witness) -> Vec<LaneBar<'_>> {
     for (operation, mark) in refuted.chain(failed).chain(placed).chain(open) {
         let is_same = |bar: &LaneBar<'_>| bar.operation.invoked == operation.invoked;
         if !bars.iter().any(is_same) {
-            let label = format!("{}{mark}", witness.label(operation));
+            let label = format!("{}{mark}", witness.short_label(operation));
             bars.push(LaneBar { operation, label });
         }
     }

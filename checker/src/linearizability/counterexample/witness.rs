@@ -198,6 +198,10 @@ pub enum WitnessStatus {
 impl Witness {
     /// The sentence of [`Witness::explanation`], with the names of clients for process numbers.
     pub fn explanation_with_names(&self, names: ClientNames<'_>) -> String {
+        // The sentence of a model names no client.
+        if self.spec.model().is_some() && !self.explanation.is_empty() {
+            return self.explanation.clone();
+        }
         let Some(refuted) = &self.refuted else {
             return format!("no order explains the operations on {}", self.object_name());
         };

@@ -51,8 +51,22 @@ impl<B: SlotSet> OrderSearch<B> {
                     self.cursor.forward(&self.timeline);
                 }
             }
+            Move::Choose(state) => config.state = state,
         }
-        self.settle(config, trace);
+
+        // Which reads are possible depends on the choice.
+        if self.open_choices(config).is_empty() {
+            self.settle(config, trace);
+        }
+    }
+
+    /// The results of the last step, if it has several and none is chosen yet.
+    #[inline]
+    pub(super) fn open_choices(&self, config: &SearchState<B>) -> Vec<StateId> {
+        if !self.has_choices {
+            return Vec::new();
+        }
+        self.object.steps.choices(config.state)
     }
 
     /// Places possible reads, and passes explained completions, until a decision is needed.
@@ -84,6 +98,12 @@ impl<B: SlotSet> OrderSearch<B> {
 
     /// Lists the possible decisions, best last.
     pub(super) fn list_moves(&mut self, config: &SearchState<B>) {
+        let choices = self.open_choices(config);
+        if !choices.is_empty() {
+            self.moves.extend(choices.into_iter().map(Move::Choose));
+            return;
+        }
+
         let Some((completing, _)) = self.completing() else {
             return;
         };

@@ -28,6 +28,8 @@
 //! - Of equal calls, the one that completes first is taken.
 //! - All states that no later call can see, directly or by their successors, are equivalent.
 //!
+//! If a step has several possible results, as that of a model can, the next move chooses one.
+//!
 //! This is the search of Wing and Gong with Lowe's set of visited configurations and just-in-time
 //! rule. The set contains no fingerprints, because a collision could refute a correct history.
 //!
@@ -79,6 +81,8 @@ pub(crate) struct OrderSearch<B> {
     pub(super) candidates: Vec<u32>,
     progress: SearchStatus,
     pub(super) rules: SearchRules,
+    /// Whether a step can have several results.
+    pub(super) has_choices: bool,
     /// The first completion without any earlier call that leaves the state that it needs.
     dead_end: Option<u32>,
     /// The completion whose furthest orders are kept.
@@ -111,6 +115,8 @@ pub(crate) enum Move {
     Use(u32),
     /// Skip the optional write that completes here.
     Pass,
+    /// Continue with this one of the results of the last step.
+    Choose(StateId),
 }
 
 #[derive(Clone, Debug, Default)]
@@ -157,6 +163,7 @@ impl<B: SlotSet> OrderSearch<B> {
             progress: SearchStatus::Paused,
             dead_end: timeline.find_dead_end(&object, &rules),
             rules,
+            has_choices: object.steps.is_model(),
             watch,
             furthest: DeepestPoint::default(),
             object,
@@ -220,7 +227,9 @@ impl<B: SlotSet> OrderSearch<B> {
     }
 
     fn enter(&mut self, config: SearchState<B>) {
-        self.update_furthest(&config);
+        if self.open_choices(&config).is_empty() {
+            self.update_furthest(&config);
+        }
         if self.is_at_end() {
             self.progress = SearchStatus::Explained;
             self.seen = FxHashSet::default();

@@ -36,6 +36,7 @@ pub async fn check(
     });
     let judging = judging.await.context("a checker panicked")?;
     let (history, judged) = judging.context("read back the history")?;
+    campaign.check_own_programs()?;
 
     let (name, about) = (checker.checker(), judged.about.clone());
     let Some((witness, shown)) = judged.witness.clone() else {

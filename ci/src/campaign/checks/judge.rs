@@ -8,6 +8,7 @@
 //! | `termination` | a transaction stayed open after the heal | a node did not answer |
 //! | `detection` | a failed node is not suspected, or a healthy one is suspected forever | a node did not answer |
 //! | `local-reads` | a read does not match its position | – |
+//! | `own-check` | the workload's own command exits with 1 | it exits with 2, or is out of time |
 //! | `digest` | replicas differ at the same position, or one does not catch up | positions never met |
 //! | `trace` | a node did not do what its state machine requested | a node took no step |
 //! | `liveness` | after the heal, the cluster or one of its nodes did not serve; or the other nodes did not serve while a few stayed broken | a fault was not healed, or the harness was stalled |
@@ -361,10 +362,17 @@ pub fn check_availability(wanted: f64, counts: OpCounts) -> Check {
     Check::invalid("availability", about, json!(counts), String::new()).saying(says)
 }
 
-pub fn operations_without_effect(run: &RunState, campaign: &Campaign) -> Vec<&'static str> {
+pub fn operations_without_effect(run: &RunState, campaign: &Campaign) -> Vec<String> {
     let operations = run.meter().by_operation();
+    // Only the user's clients know which operations they draw.
+    if run.entry.has_own_operations() {
+        let failing = operations.into_iter().filter(|it| it.counts.ok == 0);
+        return failing.map(|it| it.f).collect();
+    }
+
     let has_effect = |f: &&str| operations.iter().any(|it| it.f == *f && it.counts.ok > 0);
-    campaign.operations().filter(|f| !has_effect(f)).collect()
+    let missing = campaign.operations().filter(|f| !has_effect(f));
+    missing.map(str::to_owned).collect()
 }
 
 /// Checks that enough happened for the run to mean something.

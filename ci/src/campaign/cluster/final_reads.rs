@@ -1,11 +1,13 @@
 //! The reads at the end of a run: everything that clients wrote, through every node.
 
+use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
-use tribunal_histories::Value;
+use tribunal_checker::Limits;
+use tribunal_histories::{History, Value};
 use tribunal_runtime::adapter::{BoxFuture, Client, Completion, Invocation, NodeNumber};
 
 use super::load::is_refusal;
@@ -19,6 +21,13 @@ const READERS: usize = 4;
 /// How long a read is repeated while it lacks an acknowledged write. The cluster is healed and idle
 /// by then, so a copy that is only behind needs a few heartbeats.
 const CATCH_UP_TIME: Duration = Duration::from_secs(2);
+
+/// How long a read that the user's model allows to be stale may take to become current. Maelstrom
+/// gives replicas the same time.
+pub const STALE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The pause before such a read is repeated.
+pub const STALE_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The final reads that a node did not complete.
 pub struct MissedReads {
@@ -79,17 +88,67 @@ pub async fn read_everything(
     limit: Duration,
     settles: Duration,
 ) -> anyhow::Result<Vec<MissedReads>> {
+    let reads = run.workload().final_reads();
+    run.progress.set_total(reads.len() * run.plans.len());
+    let nodes: Vec<usize> = (0..run.plans.len()).collect();
+    read_through(run, &reads, &nodes, limit, settles).await
+}
+
+/// Repeats the final reads that the user's model finds to be behind, until they are current or
+/// their time is up. Nodes that have `missed` reads are left out, and others may join them.
+pub async fn await_current(
+    run: &Arc<RunState>,
+    history: &Path,
+    limits: Limits,
+    missed: &mut Vec<MissedReads>,
+) -> anyhow::Result<()> {
+    let Some(model) = run.entry.own.and_then(|own| own.model_with_stale_reads()) else {
+        return Ok(());
+    };
+
+    let deadline = Instant::now() + STALE_TIMEOUT;
+    loop {
+        let (path, limits) = (history.to_owned(), limits.clone());
+        let find = move || model.lagging_keys(&History::open(&path)?, limits);
+        let keys = tokio::task::spawn_blocking(find).await??;
+        if keys.is_empty() {
+            return Ok(());
+        }
+
+        sleep(STALE_POLL_INTERVAL).await;
+        // A slow check must not use up the time of the nodes: the last reads begin after it.
+        let is_last = Instant::now() >= deadline;
+        let mut reads = run.workload().final_reads();
+        if !is_last {
+            reads.retain(|read| keys.contains(&read.key));
+        }
+        let answers = |index: &usize| missed.iter().all(|it| it.node != run.plans[*index].node);
+        let nodes: Vec<usize> = (0..run.plans.len()).filter(answers).collect();
+        run.progress.set_total(reads.len() * nodes.len());
+        missed.extend(read_through(run, &reads, &nodes, STALE_TIMEOUT, Duration::ZERO).await?);
+        if is_last {
+            return Ok(());
+        }
+    }
+}
+
+/// Performs these reads at the nodes with these positions.
+async fn read_through(
+    run: &Arc<RunState>,
+    reads: &[Invocation],
+    nodes: &[usize],
+    limit: Duration,
+    settles: Duration,
+) -> anyhow::Result<Vec<MissedReads>> {
     let began = Instant::now();
     let limits = ReadLimits {
         silence: limit,
         rests_by: began + settles,
         catches_up_by: began + CATCH_UP_TIME,
     };
-    let reads = run.workload().final_reads();
-    run.progress.set_total(reads.len() * run.plans.len());
 
     let mut readers = JoinSet::new();
-    for index in 0..run.plans.len() {
+    for &index in nodes {
         let answers = Arc::new(Mutex::new(NodeAnswers {
             count: 0,
             last: began,

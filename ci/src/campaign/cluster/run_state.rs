@@ -27,6 +27,8 @@ use crate::workload::{Judge, SCAN, UnreadWrites, Workload, WorkloadInfo};
 /// How long to wait for a client after its own timeout before it counts as stuck.
 const CLIENT_GRACE: Duration = Duration::from_secs(2);
 
+const FAILURE_POLL_INTERVAL: Duration = Duration::from_millis(50);
+
 /// The condition without any fault.
 pub const NO_FAULT: &str = "no fault";
 
@@ -93,6 +95,16 @@ impl RunState {
         }
     }
 
+    /// Waits until the user's model or clients have made a mistake.
+    pub async fn await_own_failure(&self) {
+        if !self.entry.has_own_operations() {
+            return std::future::pending().await;
+        }
+        while self.entry.failure().is_none() {
+            tokio::time::sleep(FAILURE_POLL_INTERVAL).await;
+        }
+    }
+
     /// A client for the node at `index` in the list, with the number of a new process.
     pub fn client(&self, index: usize) -> (u64, Box<dyn Client>) {
         let plan = &self.plans[index % self.plans.len()];
@@ -125,8 +137,19 @@ impl RunState {
         // Operations on several keys have them in their value, and the only object needs no name.
         let is_single = matches!(self.entry.judge, Judge::History(Checker::Converging(_)));
         let key = Some(key).filter(|key| **key != Value::Null && !is_single);
-        let recorded = if f == SCAN { TXN } else { f.as_str() };
-        let invoked = (self.recorder).invoke(process, recorded, key, value, Some(&node));
+        let is_own = self.entry.has_own_operations();
+        let recorded = if f == SCAN && !is_own {
+            TXN
+        } else {
+            f.as_str()
+        };
+        let invoked = if is_own && self.phase() == Phase::FinalReads {
+            self.recorder
+                .invoke_final(process, recorded, key, value, Some(&node))
+        } else {
+            self.recorder
+                .invoke(process, recorded, key, value, Some(&node))
+        };
         let invoked = invoked.map_err(history_error)?;
         let began = Instant::now();
         let limit = self.options.timeout + CLIENT_GRACE;
@@ -153,12 +176,13 @@ impl RunState {
         self.exposure().record_operation(&faults, &completion, at);
         if kind == Kind::Ok {
             let invoked_at = began.duration_since(self.recorder.started());
-            self.unread_writes()
-                .add_acknowledged(invocation, invoked_at..at);
+            if !is_own {
+                self.unread_writes()
+                    .add_acknowledged(invocation, invoked_at..at);
+            }
             self.exposure().record_success(&open_faults, invoked_at, at);
         }
-        let phase = lock(&self.phases).last().copied();
-        let (phase, _) = phase.expect("the first phase is there");
+        let phase = self.phase();
         let is_answer = self.entry.is_answer(&completion);
         (self.meter()).record_at_node(asked_node, &completion, is_answer);
         self.meter().record(&OpSample {
@@ -186,6 +210,11 @@ impl RunState {
         }
         self.exposure().on_notice(notice);
         Ok(())
+    }
+
+    fn phase(&self) -> Phase {
+        let last = lock(&self.phases).last().copied();
+        last.expect("the first phase is there").0
     }
 
     pub fn enter_phase(&self, phase: Phase) {

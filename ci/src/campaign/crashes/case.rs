@@ -6,9 +6,10 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 use tribunal_adapter::Invocation;
-use tribunal_histories::{History, Kind};
+use tribunal_histories::History;
 use tribunal_nemesis::disk::crash::{CrashState, DiskModel, RecordedCall, Recording, UnsyncedFile};
 
+use super::judge::acknowledged_writes;
 use super::scenario::{Fate, Scenario, fate_of, without_digits};
 use super::search::RecordedRun;
 use crate::program;
@@ -16,7 +17,6 @@ use crate::report::failure::FailureKind;
 use crate::report::witness::WitnessFields;
 use crate::terminal::output::shell_path;
 use crate::terminal::units::{plural, times};
-use crate::workload::is_write;
 
 /// How many calls and files the text shows for a crash, so that a case fits on a screen.
 const CALLS_MAX: usize = 8;
@@ -82,6 +82,9 @@ pub struct CrashCase {
     /// of a start before any write was acknowledged.
     pub is_counted: bool,
     pub kept: Option<PathBuf>,
+    /// Whether the crash came after an acknowledged write. A refusal to start then costs data.
+    #[serde(skip)]
+    follows_a_write: bool,
     #[serde(skip)]
     pub origin: Option<(Scenario, History)>,
 }
@@ -189,9 +192,10 @@ impl CrashCase {
 
         let changes = UnsafeChanges::at(recording, &scenario.first, asked);
         let event = describe_crash(recording, &scenario.first, &changes, asked);
+        let last_write = acknowledged_writes(&before, run.campaign.workload()).last();
         let mut crash = match phase {
             CrashPhase::FirstStart => format!("During the first start, {event}."),
-            _ => format!("{}, {event}.", last_acknowledged(&before)),
+            _ => format!("{}, {event}.", last_acknowledged(last_write.as_ref())),
         };
         let mut recovery = None;
         if let Some((recording, second)) = &scenario.second {
@@ -201,7 +205,7 @@ impl CrashCase {
         }
 
         let model = scenario.model(recording);
-        let is_before_any_write = phase != CrashPhase::Workload && last_write(&before).is_none();
+        let is_before_any_write = phase != CrashPhase::Workload && last_write.is_none();
         let may_refuse =
             is_before_any_write || model == DiskModel::Zeros && asked != DiskModel::Posix;
         let (last_recording, last) = scenario.last(recording);
@@ -215,6 +219,7 @@ impl CrashCase {
             count: 1,
             is_counted: violation.witness.is_some() || !may_refuse,
             violation,
+            follows_a_write: last_write.is_some(),
             kept: None,
             origin: Some((scenario, before)),
         }
@@ -236,17 +241,11 @@ impl CrashCase {
             (None, None) => {
                 let is_first_start = |case: &CrashCase| case.phase == CrashPhase::FirstStart;
                 is_first_start(self) == is_first_start(other)
-                    && self.follows_a_write() == other.follows_a_write()
+                    && self.follows_a_write == other.follows_a_write
                     && own.words().eq(others.words())
             }
             _ => false,
         }
-    }
-
-    /// Whether the crash came after an acknowledged write. A refusal to start then costs data.
-    fn follows_a_write(&self) -> bool {
-        let before = self.origin.as_ref().map(|(_, before)| before);
-        before.and_then(last_write).is_some()
     }
 
     /// The files that lost writes in the last crash, without the numbers in their names.
@@ -370,21 +369,11 @@ fn describe_moment(recording: &Recording, place: usize, asked: DiskModel) -> Str
     }
 }
 
-fn last_write(history: &History) -> Option<Invocation> {
-    let done = history.events.iter().rev().filter(|it| it.kind == Kind::Ok);
-    let mut done = done.map(|it| Invocation {
-        f: it.f.clone(),
-        key: it.key.clone().unwrap_or_default(),
-        value: it.value.clone(),
-    });
-    done.find(is_write)
-}
-
-fn last_acknowledged(history: &History) -> String {
-    let Some(Invocation { f, key, value }) = last_write(history) else {
+fn last_acknowledged(last_write: Option<&Invocation>) -> String {
+    let Some(Invocation { f, key, value }) = last_write else {
         return "Before any write was acknowledged".to_owned();
     };
-    match key == Default::default() {
+    match *key == Default::default() {
         true => format!("After the {f} {value} was acknowledged"),
         false => format!("After the {f} of {value} to key {key} was acknowledged"),
     }

@@ -1,7 +1,9 @@
 //! Judges the history before a crash together with the answers after it.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
+use tribunal_adapter::Invocation;
 use tribunal_checker::ClientNames;
 use tribunal_checker::checkers::Checker;
 use tribunal_histories::{Event, History, Kind, Process};
@@ -11,10 +13,11 @@ use super::case::Violation;
 use super::report::CrashReport;
 use super::trial::Restart;
 use crate::campaign::Campaign;
-use crate::campaign::checks::history;
+use crate::campaign::checks::{history, own_check};
 use crate::report::diagnosis;
 use crate::report::failure::FailureKind;
-use crate::workload::Judge;
+use crate::terminal::exit::Conclusion;
+use crate::workload::{Judge, WorkloadInfo};
 
 /// The history up to a crash before this call. Operations without an answer by then stay open.
 pub fn history_until(whole: &History, call: &RecordedCall, started: Instant) -> History {
@@ -33,8 +36,31 @@ pub fn history_until(whole: &History, call: &RecordedCall, started: Instant) -> 
     History::new(whole.header.clone(), events)
 }
 
+/// The writes of a history that were acknowledged, in that order.
+pub fn acknowledged_writes(
+    history: &History,
+    workload: &WorkloadInfo,
+) -> impl Iterator<Item = Invocation> {
+    let mut open = BTreeMap::new();
+    let acknowledged = history.client_events().filter_map(move |event| {
+        let begun = open.insert(event.process, event);
+        // The completion of an operation of one's own has only its answer.
+        let with_argument = begun.filter(|_| workload.has_own_operations());
+        Some(to_invocation(with_argument.unwrap_or(event))).filter(|_| event.kind == Kind::Ok)
+    });
+    acknowledged.filter(|it| workload.is_write(it))
+}
+
+fn to_invocation(event: &Event) -> Invocation {
+    Invocation {
+        f: event.f.clone(),
+        key: event.key.clone().unwrap_or_default(),
+        value: event.value.clone(),
+    }
+}
+
 /// The history before a crash, continued with the operations after the restart.
-fn history_across(before: &History, after: &[Event]) -> History {
+pub fn history_across(before: &History, after: &[Event], workload: &WorkloadInfo) -> History {
     let mut events = before.events.clone();
     let crash = events.last().map_or(0, |event| event.time) + 1;
     let first = after.first().map_or(0, |event| event.time);
@@ -54,7 +80,24 @@ fn history_across(before: &History, after: &[Event]) -> History {
         process += u64::from(event.kind == Kind::Info);
     }
     (events.iter_mut().zip(0..)).for_each(|(event, index)| event.index = index);
-    History::new(before.header.clone(), events)
+
+    let mut all = History::new(before.header.clone(), events);
+    if workload.has_own_operations() {
+        mark_final_reads(&mut all, before.events.len(), workload);
+    }
+    all
+}
+
+/// Marks the last of each read from the position `restart` on, so that it must be current.
+fn mark_final_reads(history: &mut History, restart: usize, workload: &WorkloadInfo) {
+    let mut marked = BTreeSet::new();
+    for place in (restart..history.events.len()).rev() {
+        let read = to_invocation(&history.events[place]);
+        let is_read = history.events[place].kind == Kind::Invoke && !workload.is_write(&read);
+        if is_read && marked.insert((read.key, read.f, read.value)) {
+            history.mark_final(place);
+        }
+    }
 }
 
 /// The checker. Weaker levels would allow a read to miss an acknowledged write.
@@ -68,7 +111,7 @@ fn checker(campaign: &Campaign) -> Option<Checker> {
     };
     match judge {
         Judge::History(checker) => Some(checker),
-        Judge::Detection => None,
+        Judge::Detection | Judge::OwnCheck => None,
     }
 }
 
@@ -121,13 +164,54 @@ impl CrashReport {
         before: &History,
         after: &[Event],
     ) -> anyhow::Result<Option<Violation>> {
+        let all = history_across(before, after, campaign.workload());
+        if let Some(violation) = self.run_checker(campaign, &all)? {
+            return Ok(Some(violation));
+        }
+        // The user's checker may count on final reads, which only a restart has.
+        if after.is_empty() {
+            return Ok(None);
+        }
+        self.run_own_check(campaign, &all)
+    }
+
+    fn run_own_check(
+        &mut self,
+        campaign: &Campaign,
+        all: &History,
+    ) -> anyhow::Result<Option<Violation>> {
+        let Some(programs) = campaign.workload().own else {
+            return Ok(None);
+        };
+        let Some(check) = own_check::check_history(programs, all, campaign.check_timeout.0)? else {
+            return Ok(None);
+        };
+
+        if check.verdict != Conclusion::Invalid {
+            self.unknown = self.unknown.take().or(check.reason);
+            return Ok(None);
+        }
+        Ok(Some(Violation {
+            kind: check.kind,
+            says: check.says.unwrap_or_default(),
+            witness: check.witness,
+            shown: check.shown.unwrap_or_default(),
+            is_after_second_kill: false,
+        }))
+    }
+
+    fn run_checker(
+        &mut self,
+        campaign: &Campaign,
+        all: &History,
+    ) -> anyhow::Result<Option<Violation>> {
         let Some(checker) = checker(campaign) else {
             return Ok(None);
         };
-        let all = history_across(before, after);
-        let judged = checker.judge(&all, None, None, history::limits(campaign))?;
+        let judged = checker.judge(all, None, None, history::limits(campaign))?;
+        campaign.check_own_programs()?;
 
-        let (kind, says) = match diagnosis::diagnose(&all, &judged, ClientNames::NONE) {
+        let (kind, says) = match diagnosis::diagnose(all, &judged, ClientNames::NONE) {
             Some(mistake) => (Some(mistake.kind), mistake.text),
             None => (None, judged.about.clone()),
         };

@@ -8,7 +8,7 @@ use tribunal_histories::History;
 use tribunal_nemesis::disk::crash::{CrashPlan, CrashState, DiskImage, DiskModel, Recording};
 
 use super::case::CrashCase;
-use super::judge::history_until;
+use super::judge::{acknowledged_writes, history_until};
 use super::recoveries::{Recoveries, RecoveryJob};
 use super::report::CrashReport;
 use super::scenario::Scenario;
@@ -67,8 +67,11 @@ pub struct Search<'a> {
 impl RecordedRun {
     pub fn trial_disk(&self, scenario: &Scenario) -> TrialDisk {
         let (recording, crash) = scenario.last(&self.recording);
+        let own = self.campaign.workload().own;
+        let stale_model = own.and_then(|own| own.model_with_stale_reads());
         TrialDisk {
             image: scenario.disk(&self.recording),
+            before: stale_model.map(|_| self.history_before(scenario)),
             node: recording.calls[crash.call].node,
             starts_twice: scenario.has_partial_call(&self.recording),
             wait_factor: if scenario.is_in_first_start(&self.recording) {
@@ -77,6 +80,11 @@ impl RecordedRun {
                 WAIT_FACTOR
             },
         }
+    }
+
+    fn history_before(&self, scenario: &Scenario) -> History {
+        let call = &self.recording.calls[scenario.first.call];
+        history_until(&self.history, call, self.started)
     }
 
     /// The end of the workload, with nothing lost.
@@ -91,8 +99,7 @@ impl RecordedRun {
         restart: &Restart,
         report: &mut CrashReport,
     ) -> anyhow::Result<Option<CrashCase>> {
-        let call = &self.recording.calls[scenario.first.call];
-        let before = history_until(&self.history, call, self.started);
+        let before = self.history_before(scenario);
         let violation = report.judge(&self.campaign, &before, restart)?;
         Ok(violation.map(|violation| CrashCase::new(self, scenario.clone(), before, violation)))
     }
@@ -176,9 +183,15 @@ impl<'a> Search<'a> {
     fn job_for(&mut self, scenario: Scenario) -> anyhow::Result<Option<Job>> {
         let disk = self.run.trial_disk(&scenario);
         let files = disk.image.fingerprints(&self.run.recording.folders);
-        let fingerprint = self
-            .hasher
-            .hash_one((files, disk.starts_twice, disk.wait_factor));
+        // A restart that waits for stale reads serves only crashes after the same writes.
+        let workload = self.run.campaign.workload();
+        let writes = disk
+            .before
+            .as_ref()
+            .map(|it| acknowledged_writes(it, workload).count());
+        let fingerprint =
+            self.hasher
+                .hash_one((files, writes, disk.starts_twice, disk.wait_factor));
 
         match self.disks.get_mut(&fingerprint) {
             Some(DiskStatus::Running(waiting)) => waiting.push(scenario),

@@ -20,6 +20,7 @@ use tribunal_nemesis::schedule::Schedule;
 use tribunal_nemesis::{Cluster, Node, node_name};
 
 use super::case::CrashCase;
+use super::catch_up::CatchUpTime;
 use crate::campaign::Campaign;
 use crate::campaign::conduct::{ActiveRun, STOP_GRACE};
 use crate::campaign::folder::{RunFolder, node_folder, write};
@@ -28,7 +29,7 @@ use crate::terminal::exit::{first_lines, usage};
 use crate::terminal::interrupt::Interrupt;
 use crate::terminal::output::{joined, shell_path, shell_word};
 use crate::terminal::units::HumanTime;
-use crate::workload::{ReadProgress, is_write};
+use crate::workload::ReadProgress;
 
 /// The description of a disk that was kept.
 pub const KEPT: &str = "crash.json";
@@ -70,6 +71,7 @@ pub struct TrialCluster {
     pub requests: Vec<Request>,
     /// The longest successful restart, while the search wants to save time on the others.
     pub slowest: Option<Duration>,
+    pub catch_up_time: CatchUpTime,
     pub header: Header,
     /// All that clients do. The file of the run only gets the workload.
     pub events: Receiver<Event>,
@@ -78,6 +80,8 @@ pub struct TrialCluster {
 /// A disk to restart on.
 pub struct TrialDisk {
     pub image: DiskImage,
+    /// The history up to the crash, if it decides how long reads are repeated.
+    pub before: Option<History>,
     /// The position of the node that crashed.
     pub node: usize,
     /// Whether the nodes are killed after their answers, and must give them again.
@@ -128,7 +132,7 @@ impl TrialCluster {
         machine: Option<PrivateMachine>,
         interrupt: Interrupt,
     ) -> anyhow::Result<Self> {
-        let system = (campaign.info).start(campaign.bug.as_deref(), campaign.tuning())?;
+        let system = campaign.start_system()?;
         let progress = Arc::new(RunProgress::new(Instant::now(), None));
         let no_faults = Schedule::default();
         let running = ActiveRun::start(system, &campaign, &no_faults, &folder, &progress).await?;
@@ -145,6 +149,7 @@ impl TrialCluster {
             model,
             requests: Vec::new(),
             slowest: None,
+            catch_up_time: CatchUpTime::default(),
             header,
             events: running.cluster.run.recorder.watch(),
             campaign,
@@ -177,7 +182,8 @@ impl TrialCluster {
     }
 
     pub fn draw_requests(&mut self) {
-        let mut workload = self.running.cluster.run.workload();
+        let run = &self.running.cluster.run;
+        let (mut workload, is_write) = (run.workload(), |it: &_| run.entry.is_write(it));
         // A node that accepts a write has finished its recovery, and has a recent snapshot.
         let writes = [(); 2].map(|()| {
             let fresh = workload.write_to_fresh_key().map(|[write, _]| write);
@@ -215,7 +221,14 @@ impl TrialCluster {
                 .await?
             {
                 None => return Ok(None),
-                Some(Ok(answers)) => restart.answers.push(answers),
+                Some(Ok(mut answers)) => {
+                    if let Some(before) = &disk.before {
+                        let earlier = restart.answers.concat();
+                        self.catch_up(before, &earlier, &mut answers, disk.node)
+                            .await?;
+                    }
+                    restart.answers.push(answers);
+                }
                 Some(Err(why)) => {
                     restart.failure = Some(why);
                     restart.refusal = self.recorder.refusal();
@@ -328,7 +341,7 @@ impl TrialCluster {
     }
 
     /// Repeats each request until a node answers it. `waiting` says what is missing so far.
-    async fn send_requests(
+    pub async fn send_requests(
         &self,
         requests: Vec<Request>,
         mut index: usize,

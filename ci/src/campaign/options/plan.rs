@@ -1,9 +1,11 @@
 //! Everything that follows from a campaign: its schedule, its workload, and the settings of its nodes.
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
+use tribunal_adapter::System;
 use tribunal_adapter::toml_fields;
 use tribunal_nemesis::schedule::{
     self, DrawError, FaultWindow, Schedule, ScheduleError, ScheduleOptions,
@@ -209,8 +211,23 @@ impl Campaign {
     }
 
     pub fn workload(&self) -> &'static workload::WorkloadInfo {
-        workload::named(&self.workload)
-            .expect("the workload was found when the campaign was resolved")
+        let mut all = self.info.workloads().into_iter();
+        let found = all.find(|workload| workload.name == self.workload);
+        found.expect("the workload was found when the campaign was resolved")
+    }
+
+    /// Fails if the user's model or clients have made a mistake.
+    pub fn check_own_programs(&self) -> anyhow::Result<()> {
+        match self.workload().failure() {
+            Some(why) => refuse!("{why}"),
+            None => Ok(()),
+        }
+    }
+
+    /// Prepares the system and the programs of its workload.
+    pub fn start_system(&self) -> anyhow::Result<Arc<dyn System>> {
+        self.info
+            .start_for(self.workload(), self.bug.as_deref(), self.tuning())
     }
 
     pub fn load_params(&self) -> LoadParams {

@@ -130,7 +130,7 @@ fn choose_workload(
     info: &SystemInfo,
 ) -> anyhow::Result<&'static WorkloadInfo> {
     let name = options.workload.as_deref().unwrap_or(info.workload);
-    let workloads = workload::all();
+    let workloads = info.workloads();
     let chosen = *lookup::find(NameKind::Other("workload"), name, &workloads, |it| it.name)?;
     if let ObjectKind::Custom(object) = chosen.object {
         workload::custom::check(object)?;

@@ -81,6 +81,14 @@ impl Campaign {
         let Some(manifest) = self.info.manifest() else {
             return Vec::new();
         };
+        if self
+            .info
+            .own_workloads
+            .iter()
+            .any(|it| it.has_own_operations())
+        {
+            return Vec::new();
+        }
         let own = manifest.says.operations.iter();
         own.filter(|f| !known.contains(&f.as_str()))
             .map(|f| {

@@ -15,6 +15,8 @@ use crate::terminal::exit::{FileQuestion, read_error, usage};
 use crate::terminal::output::{joined, shell_flag};
 use crate::workload::{self, Judge};
 
+const MODEL_HINT: &str = "For operations of your own, write a model and pass it with --model";
+
 /// Asks the user about a file.
 pub struct FilePrompt<'a> {
     /// The file or folder that the user named, and the history in it.
@@ -128,7 +130,7 @@ fn no_spec_error(
     let (Some(first), Ok(operations)) = (first, history.operations()) else {
         return usage(format!(
             "{}: there is no check for the workload `{}`; choose a specification with --spec (`{} list \
-             specs` shows all), or, for transactions, a level with --level, such as serializable",
+             specs` shows all), or, for transactions, a level with --level, such as serializable. {MODEL_HINT}",
             prompt.path.display(),
             history.header.workload,
             program::name()
@@ -148,7 +150,7 @@ fn no_spec_error(
     let usual = "--op says what it does, such as read, write or enqueue; `none` leaves it out.";
     let hint =
         did_you_mean(first, &known).map_or(usual.into(), |it| format!("did you mean `{it}`?"));
-    let question = format!("no specification has the operation `{first}`; {hint}");
+    let question = format!("no specification has the operation `{first}`; {hint} {MODEL_HINT}.");
     prompt.propose(&question, &answers)
 }
 

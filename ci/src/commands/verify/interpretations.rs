@@ -100,7 +100,10 @@ impl ReadingExplorer<'_> {
             Some(case) => {
                 let mut history = case.history.clone();
                 let judge = args.apply_flags(case.judge, &mut history)?;
-                InputFile::new(self.file, history, case.format, judge)
+                InputFile {
+                    programs: case.programs,
+                    ..InputFile::new(self.file, history, case.format, judge)
+                }
             }
         };
         case.page = page.cloned();

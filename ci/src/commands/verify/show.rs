@@ -11,6 +11,7 @@ use super::FileReport;
 use super::joint::ReportText;
 use crate::campaign::checks::detection;
 use crate::program;
+use crate::report::run::OWN_CHECK;
 use crate::terminal::exit::Conclusion;
 use crate::terminal::output::{self, joined, shell_path};
 use crate::terminal::units::HumanTime;
@@ -32,6 +33,12 @@ fn pages(files: &[FileReport]) -> String {
         None if file.checker == detection::NAME => {
             let why = "its report.html shows whom the nodes suspected";
             format!("no page of {}: {why}\n", file.file.display())
+        }
+        None if file.checker == OWN_CHECK => {
+            format!(
+                "no page of {}: a checker of your own names no operations\n",
+                file.file.display()
+            )
         }
         // The error was already reported.
         None => String::new(),
@@ -75,6 +82,7 @@ fn rows(files: &[FileReport]) -> String {
             let broken = match file.checker {
                 "linearizability" => "is not linearizable".to_owned(),
                 "isolation" => format!("is not {}", file.spec),
+                OWN_CHECK => "fails its own checker".to_owned(),
                 _ => format!("fails the check {}", file.spec),
             };
             let says = file.says.as_deref().unwrap_or_default();

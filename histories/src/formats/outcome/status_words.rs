@@ -347,7 +347,7 @@ impl Vocabulary {
 
     /// What all that is said of an operation comes to; `Nothing` if it is nothing. Asks for the
     /// word that decides it, where nobody knows it.
-    pub(super) fn combine(
+    pub(in crate::formats) fn combine(
         &mut self,
         statuses: &[StatusField],
         place: Position,

@@ -86,12 +86,27 @@ async fn spawn_and_wait(
 
 /// A command that runs in `folder`, and is killed when its handle is dropped.
 pub(crate) fn new_command(line: &CommandLine, folder: &Path) -> tokio::process::Command {
-    let mut command = tokio::process::Command::new(&line.program);
-    command.args(&line.arguments).envs(&line.environment);
-    command.current_dir(folder).kill_on_drop(true);
-    // Ctrl-C must only reach the harness, which heals first.
-    new_process_group(command.as_std_mut());
+    let mut command = tokio::process::Command::from(blocking_command(line, folder));
+    command.kill_on_drop(true);
     command
+}
+
+/// A command that runs in `folder`, for callers without a runtime.
+pub(crate) fn blocking_command(line: &CommandLine, folder: &Path) -> std::process::Command {
+    let mut command = std::process::Command::new(&line.program);
+    command.args(&line.arguments).envs(&line.environment);
+    command.current_dir(folder);
+    // Ctrl-C must only reach the harness, which heals first.
+    new_process_group(&mut command);
+    command
+}
+
+/// How a program ended, as the predicate of a sentence.
+pub(crate) fn describe_status(status: ExitStatus) -> String {
+    match status.code() {
+        Some(code) => format!("ended with exit status {code}"),
+        None => format!("was ended by {status}"),
+    }
 }
 
 fn truncate(text: &str) -> String {

@@ -30,6 +30,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 use tribunal_histories::Value;
 use tribunal_histories::objects::{AnswerKind, signature};
 
+use crate::command::describe_status;
 use crate::fd_exhaustion::track_fds;
 use crate::log_tail::{cause_in, lines_from, log_tail};
 use crate::system::{BoxFuture, Client, CommandLine, Completion, Invocation, NodeNumber};
@@ -57,6 +58,8 @@ pub struct Driver {
     next_client: AtomicU64,
     next_id: AtomicU64,
     exits: Arc<Mutex<ExitLog>>,
+    /// Whether the operations are the user's own, so that their names say nothing about answers.
+    has_own_operations: bool,
 }
 
 #[derive(Debug, Default)]
@@ -161,6 +164,16 @@ impl Driver {
             next_client: AtomicU64::new(1),
             next_id: AtomicU64::new(1),
             exits: Arc::default(),
+            has_own_operations: false,
+        }
+    }
+
+    /// Passes on every answer as it is, also that of an operation with a name such as `put`.
+    #[must_use]
+    pub fn with_own_operations(self) -> Driver {
+        Driver {
+            has_own_operations: true,
+            ..self
         }
     }
 
@@ -350,10 +363,7 @@ async fn describe_exit(mut child: Child, log: &Path, from: u64) -> String {
     // A driver that closed its output is useless even if it is still running.
     let _ = child.start_kill();
     let how = match child.wait().await {
-        Ok(status) => match status.code() {
-            Some(code) => format!("ended with exit status {code}"),
-            None => format!("was ended by {status}"),
-        },
+        Ok(status) => describe_status(status),
         Err(error) => format!("ended: {error}"),
     };
     let lines = lines_from(log, from);
@@ -461,7 +471,8 @@ impl DriverClient {
         };
         let reply = session.request(RequestKey::Invoke(id), &request);
         let is_ack = signature(&invocation.f).answer == AnswerKind::Ack;
-        let keeps_argument = is_ack && invocation.value != Value::Null;
+        let keeps_argument =
+            is_ack && invocation.value != Value::Null && !self.driver.has_own_operations;
         match tokio::time::timeout_at(deadline, reply).await {
             Ok(Ok(completion)) => {
                 lock(&self.driver.exits).has_served = true;

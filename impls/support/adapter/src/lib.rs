@@ -12,6 +12,9 @@
 //! | [`manifest_system`] | implements the traits for the system of a manifest |
 //! | [`command`] | runs commands that control a node |
 //! | [`driver`] | runs a driver: a client program that exchanges lines of JSON |
+//! | [`model_process`] | runs a model: a program that says what a correct system answers |
+//! | [`own_checker`] | runs a command that judges a history |
+//! | `python_helpers` | the modules that these programs can import |
 //! | [`fd_exhaustion`] | detects whether the harness ran out of open files |
 //! | [`log_tail`] | the end of a log, including the line with the cause |
 //! | [`log_times`] | reads the time of a line of a log |
@@ -36,8 +39,11 @@ pub mod log_times;
 pub mod manifest;
 pub mod manifest_schema;
 pub mod manifest_system;
+pub mod model_process;
+pub mod own_checker;
 pub mod process_group;
 pub mod program_info;
+mod python_helpers;
 pub mod quantity;
 pub mod readiness;
 pub mod settings;

@@ -17,8 +17,10 @@ use crate::template::Template;
 use crate::toml_fields::parsed_from_text;
 
 mod client;
+mod workload;
 
 pub use client::ClientTable;
+pub use workload::{HISTORY, WorkloadTable, WorkloadWord};
 
 /// A whole manifest.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
@@ -55,6 +57,9 @@ pub struct ManifestSchema {
     /// Its own faults, by name.
     #[serde(default, rename = "fault")]
     pub faults: BTreeMap<Name, FaultTable>,
+    /// Its own workloads and checkers, by the name of the workload.
+    #[serde(default, rename = "workload")]
+    pub workloads: BTreeMap<Name, WorkloadTable>,
 }
 
 /// The number of nodes, or their addresses.

@@ -12,6 +12,7 @@ use crate::driver::{Driver, DriverClient, lock};
 use crate::manifest::Manifest;
 use crate::manifest_schema::{Command, Commands, Deployment, FaultTable, Program};
 use crate::program_info::{ProgramInfo, ask_version, is_wrapper, main_file};
+use crate::python_helpers;
 use crate::readiness::NodeProbe;
 use crate::shipped::protocols::{Access, VARIABLE};
 use crate::span::Seconds;
@@ -23,6 +24,9 @@ use crate::template::{Template, TemplateContext};
 
 const DRIVER_LOG: &str = "driver.log";
 
+/// The folder within a run that has the modules for a driver in Python.
+const HELPERS: &str = ".python";
+
 /// A third-party system.
 #[derive(Debug)]
 pub struct ManifestSystem {
@@ -32,6 +36,7 @@ pub struct ManifestSystem {
     running: OnceLock<Arc<Driver>>,
     /// The last answer to `leader`, or the first yes.
     leader_probe: Mutex<Option<Result<(), String>>>,
+    has_own_operations: bool,
 }
 
 impl ManifestSystem {
@@ -49,8 +54,18 @@ impl ManifestSystem {
             driver: manifest.program(&driver, &schema.client.needs)?,
             running: OnceLock::new(),
             leader_probe: Mutex::default(),
+            has_own_operations: false,
             manifest,
         })
+    }
+
+    /// Prepares for a workload of the user's own: see [`Driver::with_own_operations`].
+    #[must_use]
+    pub fn with_own_operations(self) -> ManifestSystem {
+        ManifestSystem {
+            has_own_operations: true,
+            ..self
+        }
     }
 
     fn context<'a>(&'a self, plan: &'a NodePlan) -> TemplateContext<'a> {
@@ -314,14 +329,23 @@ impl System for ManifestSystem {
                 ..access.clone()
             });
             let access = access.map(|access| (VARIABLE.to_owned(), json!(access).to_string()));
-            let command = CommandLine {
+            let mut command = CommandLine {
                 program: self.driver.clone(),
                 arguments: arguments.map(|word| word.fill(here)).collect(),
                 environment: environment.chain(access).collect(),
             };
+            if table.speaks.is_none() {
+                let helpers = folder.join(HELPERS);
+                let supplied = python_helpers::supply(&mut command, &helpers);
+                supplied.map_err(|error| format!("cannot write {}: {error}", helpers.display()))?;
+            }
+
             let places = (folder.to_owned(), folder.join(DRIVER_LOG));
             let nodes = plans.iter().map(|plan| (plan.node, self.address(plan)));
-            let driver = Driver::new(command, places, nodes.collect(), table.processes.0);
+            let mut driver = Driver::new(command, places, nodes.collect(), table.processes.0);
+            if self.has_own_operations {
+                driver = driver.with_own_operations();
+            }
             driver.begin().await?;
             let _ = self.running.set(Arc::new(driver));
             Ok(())

@@ -1,6 +1,6 @@
 //! Protects programs from Ctrl-C at the harness's terminal.
 
-use std::process::Command;
+use std::process::{Child, Command};
 
 /// Gives a command its own process group, so that Ctrl-C at the terminal reaches only this process.
 #[cfg(unix)]
@@ -14,6 +14,21 @@ pub fn new_process_group(command: &mut Command) -> &mut Command {
     /// CREATE_NEW_PROCESS_GROUP, from winbase.h.
     const NEW_GROUP: u32 = 0x200;
     std::os::windows::process::CommandExt::creation_flags(command, NEW_GROUP)
+}
+
+/// Kills a child that has its own process group, with everything that it started. The child must
+/// not have been waited for.
+#[cfg(unix)]
+pub(crate) fn kill_group(child: &mut Child) {
+    // SAFETY: `killpg` takes no pointer. Until the child is waited for, no other group has its id.
+    unsafe { libc::killpg(child.id() as libc::pid_t, libc::SIGKILL) };
+}
+
+/// Windows cannot kill a group.
+#[cfg(windows)]
+pub(crate) fn kill_group(child: &mut Child) {
+    // It may have ended already.
+    let _ = child.kill();
 }
 
 #[doc(hidden)] // former names

@@ -4,12 +4,22 @@ use std::fs;
 use std::io;
 use std::path::Path;
 
+use crate::python_helpers;
+
 const MANIFEST: &str = include_str!("../templates/system.toml");
 const SERVER: &str = include_str!("../templates/server.py");
 const PYTHON: &str = include_str!("../templates/driver.py");
-const PYTHON_LOOP: &str = include_str!("../templates/tribunal_driver.py");
 const RUST: &str = include_str!("../examples/driver/main.rs");
 const RUST_LOOP: &str = include_str!("../examples/driver/tribunal.rs");
+
+const MODEL_MANIFEST: &str = include_str!("../templates/model/system.toml");
+const MODEL_SERVER: &str = include_str!("../templates/model/server.py");
+const PYTHON_MODEL: &str = include_str!("../templates/model/model.py");
+const RUST_MODEL: &str = include_str!("../examples/model/main.rs");
+const RUST_MODEL_LOOP: &str = include_str!("../examples/model/tribunal_model.rs");
+
+/// The edit that breaks the service with a model: the text in `server.py`, and its replacement.
+pub const MODEL_MISTAKE: [&str; 2] = [r#""book", "cancel""#, r#""book""#];
 
 const CARGO: &str = r#"[package]
 name = "driver"
@@ -22,7 +32,19 @@ serde_json = "1"
 [workspace]
 "#;
 
-/// The language of the driver.
+const MODEL_CARGO: &str = r#"[package]
+name = "model"
+version = "0.1.0"
+edition = "2024"
+
+[dependencies]
+serde = { version = "1", features = ["derive"] }
+serde_json = "1"
+
+[workspace]
+"#;
+
+/// The language of the driver, and of the model.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Language {
     /// Python, with only its standard library.
@@ -31,33 +53,88 @@ pub enum Language {
     Rust,
 }
 
+/// A program of the new system: its command in TOML, and its files with their texts.
+struct Program {
+    command: &'static str,
+    files: Vec<(&'static str, &'static str)>,
+}
+
 /// Writes a new system into a new folder, and returns the names of its files.
 pub fn write(folder: &Path, name: &str, driver: Language) -> io::Result<Vec<&'static str>> {
-    fs::create_dir(folder)?;
-    let (command, files) = match driver {
-        Language::Python => (
-            r#"["python3", "{here}/driver.py"]"#,
-            vec![("driver.py", PYTHON), ("tribunal_driver.py", PYTHON_LOOP)],
-        ),
-        Language::Rust => (
-            r#"["./driver/target/release/driver"]"#,
-            vec![
+    let driver = driver_in(driver);
+    let manifest = MANIFEST.replace("DRIVER", driver.command);
+
+    let files = [("system.toml", &*manifest), ("server.py", SERVER)];
+    write_files(folder, name, &[&files[..], &driver.files].concat())
+}
+
+/// Like [`write`], for a system with its own operations and a model of them.
+pub fn write_with_model(
+    folder: &Path,
+    name: &str,
+    language: Language,
+) -> io::Result<Vec<&'static str>> {
+    let (driver, model) = (driver_in(language), model_in(language));
+    let manifest = MODEL_MANIFEST.replace("DRIVER", driver.command);
+    let manifest = manifest.replace("MODEL", model.command);
+
+    let files = [("system.toml", &*manifest), ("server.py", MODEL_SERVER)];
+    write_files(
+        folder,
+        name,
+        &[&files[..], &model.files, &driver.files].concat(),
+    )
+}
+
+fn driver_in(language: Language) -> Program {
+    match language {
+        Language::Python => Program {
+            command: r#"["python3", "{here}/driver.py"]"#,
+            files: vec![
+                ("driver.py", PYTHON),
+                ("tribunal_driver.py", python_helpers::DRIVER),
+            ],
+        },
+        Language::Rust => Program {
+            command: r#"["./driver/target/release/driver"]"#,
+            files: vec![
                 ("driver/Cargo.toml", CARGO),
                 ("driver/src/main.rs", RUST),
                 ("driver/src/tribunal.rs", RUST_LOOP),
             ],
-        ),
-    };
-    let manifest = MANIFEST.replace("DRIVER", command);
-    let all = [("system.toml", &*manifest), ("server.py", SERVER)];
-    let mut written = Vec::new();
-    for (file, text) in all.into_iter().chain(files) {
+        },
+    }
+}
+
+fn model_in(language: Language) -> Program {
+    match language {
+        Language::Python => Program {
+            command: r#"["python3", "{here}/model.py"]"#,
+            files: vec![("model.py", PYTHON_MODEL)],
+        },
+        Language::Rust => Program {
+            command: r#"["./model/target/release/model"]"#,
+            files: vec![
+                ("model/Cargo.toml", MODEL_CARGO),
+                ("model/src/main.rs", RUST_MODEL),
+                ("model/src/tribunal_model.rs", RUST_MODEL_LOOP),
+            ],
+        },
+    }
+}
+
+fn write_files(
+    folder: &Path,
+    name: &str,
+    files: &[(&'static str, &str)],
+) -> io::Result<Vec<&'static str>> {
+    fs::create_dir(folder)?;
+    for (file, text) in files {
         let path = folder.join(file);
         fs::create_dir_all(path.parent().unwrap_or(folder))?;
         fs::write(path, text.replace("NAME", name))?;
-        written.push(file);
     }
-    Ok(written)
+    Ok(files.iter().map(|(file, _)| *file).collect())
 }
 
 #[cfg(test)]

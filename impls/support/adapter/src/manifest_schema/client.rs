@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 
-use super::{Command, ManifestSchema, Processes};
+use super::{Command, ManifestSchema, Processes, WorkloadTable};
 use crate::shipped::protocols::{self, Access, ClientProtocol, Isolation};
 use crate::template::GlobalTemplate;
 use crate::toml_fields::parsed_from_text;
@@ -115,8 +115,10 @@ impl ManifestSchema {
     pub(crate) fn check_operations(&mut self) -> Result<(), (&'static str, String)> {
         let speaks = self.client.speaks.as_ref();
         let Some(protocol) = speaks.and_then(|it| protocols::protocol(&it.speaks).ok()) else {
-            if self.operations.is_empty() {
-                let what = "missing field `operations`, which the driver performs";
+            let mut workloads = self.workloads.values();
+            if self.operations.is_empty() && !workloads.any(WorkloadTable::has_own_operations) {
+                let what = "missing field `operations`, which the driver performs, or a table \
+                            [workload.NAME] with a `model`";
                 return Err(("operations", what.to_owned()));
             }
             return Ok(());

@@ -1,0 +1,156 @@
+//! Linearizability against a *model*: a specification that is only known at run time, such as a
+//! program in another language.
+//!
+//! Implement [`Model`], create a [`ModelSpec`], and check histories with its [`Spec`]. The search,
+//! its limits and its witnesses are those of the built-in specifications.
+//!
+//! - A model may allow several outcomes of a step. The search then tries each of them.
+//! - A model may ask for a part of the answer, such as an id that the server chose. If the outcome
+//!   is unknown, the checker guesses that part from the rest of the history.
+//! - A stale read may return the answer of any earlier state, unless it is a final read.
+//!
+//! A mistake in the model is never a verdict about the history. The verdict is unknown, and
+//! [`ModelSpec::failure`] has the mistake.
+//!
+//! | module | content |
+//! |---|---|
+//! | `interface` | the trait [`Model`], and its types |
+//! | `memo` | the steps that a model has taken, and the checks of its replies |
+//! | `keys` | a history as calls of a model on each key |
+//! | `steps` | the states and steps of one key |
+//! | `guesses` | the answers that an operation with unknown outcome may have had |
+//! | `describe` | calls, states and refutations in words |
+
+pub(crate) mod describe;
+mod guesses;
+mod interface;
+pub(crate) mod keys;
+mod memo;
+mod steps;
+
+#[cfg(test)]
+mod tests;
+
+use std::sync::OnceLock;
+
+use tribunal_histories::{History, HistoryError, Value};
+
+pub use self::interface::{
+    Access, AnswerPart, Model, ModelError, ModelInterface, ModelOperation, ModelOutcome,
+    ModelState, StepReply, StepRequest,
+};
+use self::keys::FinalReads;
+use self::memo::StepMemo;
+use crate::custom_spec::CustomSpec;
+use crate::{Limits, Options, Prepared, Spec, Verdict};
+
+/// Begins the workload in the header of a history whose operations are the user's own. Such a
+/// history has every answer exactly as it was given.
+pub const OWN_WORKLOAD: &str = "own:";
+
+/// A [`Model`] as a specification. It remembers the steps of the model from one check to the next.
+pub struct ModelSpec {
+    name: &'static str,
+    model: Box<dyn Model>,
+    /// The names of the operations.
+    functions: OnceLock<Vec<&'static str>>,
+    memo: StepMemo,
+}
+
+impl ModelSpec {
+    /// Creates a specification, which lives until the program ends. The model is not asked yet.
+    pub fn new(name: &str, model: Box<dyn Model>) -> &'static ModelSpec {
+        Box::leak(Box::new(ModelSpec {
+            name: name.to_owned().leak(),
+            model,
+            functions: OnceLock::new(),
+            memo: StepMemo::default(),
+        }))
+    }
+
+    /// The specification for [`check`](crate::check), [`Online`](crate::Online) and
+    /// [`Checker::Order`](crate::Checker::Order).
+    pub const fn spec(&'static self) -> Spec {
+        Spec::Own(CustomSpec::of_model(self))
+    }
+
+    /// The name in reports.
+    pub const fn name(&self) -> &'static str {
+        self.name
+    }
+
+    /// The operations of the model. Empty if the model cannot describe itself.
+    pub fn operations(&self) -> &[ModelOperation] {
+        self.interface().map_or(&[], |it| &it.operations)
+    }
+
+    /// Finds an operation. `read-all` also finds `read_all`, since few languages allow a hyphen in
+    /// the name of a method.
+    pub fn operation(&self, name: &str) -> Option<&ModelOperation> {
+        self.position(name).map(|place| &self.operations()[place])
+    }
+
+    /// The first mistake of the model, with its place.
+    pub fn failure(&self) -> Option<String> {
+        self.memo.failure()
+    }
+
+    /// Like [`ModelSpec::failure`], and lets the next check ask the model again.
+    pub fn take_failure(&self) -> Option<String> {
+        self.memo.take_failure()
+    }
+
+    /// Returns keys that are linearizable only if their final reads may be stale. The list is empty
+    /// if the history is valid, and also if it is invalid for another reason.
+    ///
+    /// # Errors
+    ///
+    /// If the history is malformed, or has an operation that the model does not know.
+    pub fn lagging_keys(
+        &'static self,
+        history: &History,
+        limits: Limits,
+    ) -> Result<Vec<Value>, HistoryError> {
+        let options = Options {
+            limits,
+            ..Options::new(self.spec())
+        };
+        let refuted_keys = |final_reads| {
+            let prepared = Prepared::of_model(history, self, &options, final_reads)?;
+            Ok(prepared.refuted_keys(&options))
+        };
+
+        let lagging = refuted_keys(FinalReads::Current)?;
+        if lagging.is_empty() || refuted_keys(FinalReads::MayBeStale)?.is_empty() {
+            return Ok(lagging);
+        }
+        Ok(Vec::new())
+    }
+
+    pub(crate) fn functions(&'static self) -> &'static [&'static str] {
+        let names = || self.operations().iter().map(|it| &*it.name).collect();
+        self.functions.get_or_init(names)
+    }
+
+    /// Replaces a verdict that rests on a faulty model, and adds advice to an unknown one.
+    pub(crate) fn qualify<W>(&self, verdict: Verdict<W>) -> Verdict<W> {
+        match (self.failure(), verdict) {
+            (Some(failure), _) => Verdict::unknown(failure),
+            (None, Verdict::Unknown(mut limit)) if limit.resource.is_some() => {
+                limit.reason = format!("{}; {}", limit.reason, describe::FEWER_STATES);
+                Verdict::Unknown(limit)
+            }
+            (None, verdict) => verdict,
+        }
+    }
+
+    fn interface(&self) -> Option<&ModelInterface> {
+        let interface = self.model.interface();
+        interface.map_err(|why| self.memo.fail(why)).ok()
+    }
+
+    fn position(&self, name: &str) -> Option<usize> {
+        let find = |name: &str| self.operations().iter().position(|it| it.name == name);
+        find(name).or_else(|| find(&name.replace('-', "_")))
+    }
+}

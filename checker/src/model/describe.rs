@@ -1,0 +1,194 @@
+//! Describes the calls, states and refutations of a model in the words of its author.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::sync::Arc;
+
+use tribunal_histories::Value;
+
+use super::memo::Reply;
+use super::steps::{Answer, ClassKey, Doubt};
+use super::{Access, AnswerPart, ModelOperation, ModelState};
+use crate::interrupt;
+
+/// The longest value and the longest state in a sentence, in characters.
+const VALUE_MAX: usize = 120;
+const STATE_MAX: usize = 240;
+
+/// The number of answers that a sentence lists.
+const ANSWERS_MAX: usize = 4;
+
+pub(super) const FEWER_STATES: &str = "a model is checked faster if it keeps only what later \
+    answers depend on, and if each key has fewer operations and fewer clients at once";
+
+/// A call as it is written in code: `hold(seat=1, customer=c39)`.
+pub(crate) fn call_text(operation: &ModelOperation, argument: &Value) -> String {
+    let arguments = match argument {
+        Value::Null => String::new(),
+        Value::Map(fields) => {
+            let position = |name: &String| operation.parameters.iter().position(|it| it == name);
+            let mut fields: Vec<_> = fields.iter().collect();
+            fields.sort_by_key(|(name, _)| position(name).unwrap_or(usize::MAX));
+
+            let fields = fields.iter();
+            let fields = fields.map(|(name, value)| format!("{name}={}", argument_text(value)));
+            fields.collect::<Vec<_>>().join(", ")
+        }
+        single => argument_text(single),
+    };
+    format!("{}({})", operation.name, shorten(&arguments, VALUE_MAX))
+}
+
+/// A text has no quotes if it is a word that looks like no other value.
+fn argument_text(value: &Value) -> String {
+    let is_word = |text: &str| {
+        text.starts_with(char::is_alphabetic)
+            && text
+                .chars()
+                .all(|it| it.is_alphanumeric() || "-_".contains(it))
+            && !matches!(text, "true" | "false" | "nil")
+    };
+    match value {
+        Value::Text(text) if is_word(text) => text.clone(),
+        other => value_text(other),
+    }
+}
+
+pub(crate) fn value_text(value: &Value) -> String {
+    match value {
+        Value::Null => "nil".to_owned(),
+        other => shorten(&other.to_string(), VALUE_MAX),
+    }
+}
+
+/// A state as [`states_value`] returned it.
+pub(crate) fn shown_state_text(state: &Value) -> String {
+    shorten(&state.to_text(), STATE_MAX)
+}
+
+pub(super) fn state_text(state: &ModelState) -> String {
+    shown_state_text(&state_value(state))
+}
+
+/// A set of possible states as a value of a witness.
+pub(super) fn states_value(states: &[Arc<ModelState>]) -> Value {
+    match states {
+        [] => Value::from("any state"),
+        [only] => state_value(only),
+        [first, others @ ..] => {
+            let first = state_value(first).to_text();
+            Value::Text(format!("{first} (or {} more)", others.len()))
+        }
+    }
+}
+
+/// A state with fractions is no value, and becomes a text.
+fn state_value(state: &ModelState) -> Value {
+    serde_json::from_str(state.text()).unwrap_or_else(|_| Value::from(state.text()))
+}
+
+pub(super) fn part_line(part: &AnswerPart) -> String {
+    let path: Vec<String> = part.path.iter().map(|step| format!("[{step}]")).collect();
+    format!("\n  answer{}: {}", path.concat(), value_text(&part.value))
+}
+
+pub(super) fn reply_text(reply: &Reply) -> String {
+    let outcomes = match reply {
+        Reply::Ask(_) => return "it looked at the answer".to_owned(),
+        Reply::Error(error) => return error.text.clone(),
+        Reply::Outcomes(outcomes) => outcomes,
+    };
+    let Some(first) = outcomes.first() else {
+        return "it refused the answer".to_owned();
+    };
+
+    let (answer, state) = (value_text(&first.answer), state_text(&first.state));
+    let mut text = format!("it returned {answer}, and left the state {state}");
+    if outcomes.len() > 1 {
+        text += &format!(" (the first of {} outcomes)", outcomes.len());
+    }
+    text
+}
+
+pub(super) fn doubt_text(doubt: Doubt) -> String {
+    match doubt {
+        Doubt::ModelFailed => "the model failed".to_owned(),
+        Doubt::TooManyStates => format!(
+            "the model has too many possible states at once, because no answer shows which of its \
+             choices were made; {FEWER_STATES}"
+        ),
+        Doubt::CannotGuess => "the model looks at a list or an object in the answer of an \
+            operation whose outcome is unknown; let it ask for single numbers or texts instead"
+            .to_owned(),
+        Doubt::OutOfTime if interrupt::is_requested() => interrupt::REASON.to_owned(),
+        Doubt::OutOfTime => format!("the time limit was met; {FEWER_STATES}"),
+    }
+}
+
+/// An answer that the model gives in none of the possible states.
+pub(super) struct Refusal<'a> {
+    pub(super) operations: &'a [ModelOperation],
+    pub(super) class: &'a ClassKey,
+    /// The answers of the model in these states.
+    pub(super) expected: Vec<Value>,
+    pub(super) states: &'a [Arc<ModelState>],
+    /// Whether an earlier state could have answered.
+    pub(super) is_stale: bool,
+    /// The call before which the answer was last possible, with its position in the longest order.
+    pub(super) turning_point: Option<(usize, &'a ClassKey)>,
+}
+
+impl Refusal<'_> {
+    fn call_text(&self, class: &ClassKey) -> String {
+        call_text(&self.operations[class.call.operation], &class.call.argument)
+    }
+}
+
+impl fmt::Display for Refusal<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let call = self.call_text(self.class);
+        match &self.class.answer {
+            Answer::Known(answer) => write!(f, "`{call}` returned {}", value_text(answer))?,
+            Answer::Echo | Answer::Unknown => write!(f, "`{call}` succeeded")?,
+        }
+        let Some(state) = self.states.first() else {
+            return write!(f, ", which the model allows in no order");
+        };
+
+        let expected: BTreeSet<&Value> = self.expected.iter().collect();
+        let listed = expected.iter().take(ANSWERS_MAX);
+        let listed: Vec<String> = listed.map(|answer| value_text(answer)).collect();
+        match expected.len() {
+            0 => write!(f, ", but the model refuses that answer")?,
+            ..=ANSWERS_MAX => write!(f, ", but the model says {}", listed.join(" or "))?,
+            _ => write!(f, ", but the model says {} or …", listed.join(" or "))?,
+        }
+
+        write!(f, "; its state was {}", state_text(state))?;
+        if self.states.len() > 1 {
+            write!(f, " (or {} more)", self.states.len() - 1)?;
+        }
+
+        if self.is_stale {
+            return write!(f, ". No earlier state gives that answer either");
+        }
+        if self.operations[self.class.call.operation].access == Access::StaleRead {
+            write!(f, ". It was a final read, which must be current")?;
+        }
+        if let Some((position, class)) = self.turning_point {
+            let call = self.call_text(class);
+            write!(
+                f,
+                ". That answer was last right before `{call}` (#{position})"
+            )?;
+        }
+        Ok(())
+    }
+}
+
+fn shorten(text: &str, most: usize) -> String {
+    match text.char_indices().nth(most) {
+        Some((end, _)) => format!("{}…", &text[..end]),
+        None => text.to_owned(),
+    }
+}

@@ -1,0 +1,171 @@
+//! The trait [`Model`], and its types.
+
+use std::hash::{Hash, Hasher};
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value as Json;
+use tribunal_histories::Value;
+
+/// The behaviour of one correct copy of an object. Several threads may call it at once.
+pub trait Model: Send + Sync + 'static {
+    /// Returns the operations and the initial state, the same on every call.
+    ///
+    /// # Errors
+    ///
+    /// A message for the author of the model.
+    fn interface(&self) -> Result<&ModelInterface, String>;
+
+    /// Performs an operation in a state. The reply must depend only on the request.
+    ///
+    /// # Errors
+    ///
+    /// A message for the author, if the model gave no reply.
+    fn step(&self, request: &StepRequest<'_>) -> Result<StepReply, String>;
+}
+
+/// The description of a model.
+#[derive(Clone, Debug)]
+pub struct ModelInterface {
+    /// Its operations.
+    pub operations: Vec<ModelOperation>,
+    /// The state of every key before its first operation.
+    pub initial: ModelState,
+}
+
+/// An operation of a model.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ModelOperation {
+    /// Its name in histories.
+    pub name: String,
+    /// Whether it changes the state.
+    #[serde(default)]
+    pub access: Access,
+    /// The names of its parameters, in the order in which reports show them.
+    #[serde(default)]
+    pub parameters: Vec<String>,
+    /// The file and the line of its definition, for errors.
+    #[serde(default)]
+    pub place: Option<String>,
+}
+
+/// The way in which an operation uses the state.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Access {
+    /// It may change the state.
+    #[default]
+    Change,
+    /// It changes nothing.
+    Read,
+    /// It changes nothing, and any earlier state may answer it.
+    StaleRead,
+}
+
+impl Access {
+    /// Returns true if the operation changes nothing.
+    pub fn is_read(self) -> bool {
+        self != Access::Change
+    }
+}
+
+/// A state of a model. Two states are the same if their texts are.
+#[derive(Clone, Debug)]
+pub struct ModelState {
+    text: Box<str>,
+    saved: Option<Box<str>>,
+}
+
+impl ModelState {
+    /// Creates a state. The model gets `saved` back with it, and can restore the state from that.
+    pub fn new(state: &Json, saved: Option<String>) -> ModelState {
+        ModelState {
+            text: state.to_string().into(),
+            saved: saved.map(Into::into),
+        }
+    }
+
+    /// The state as JSON, with the fields of objects in the order of their names.
+    pub fn text(&self) -> &str {
+        &self.text
+    }
+
+    /// The text that the model saved with the state.
+    pub fn saved(&self) -> Option<&str> {
+        self.saved.as_deref()
+    }
+
+    /// The approximate size in bytes, with the headers of its three allocations.
+    pub(super) fn bytes(&self) -> usize {
+        2 * size_of::<ModelState>() + self.text.len() + self.saved().map_or(0, str::len)
+    }
+}
+
+impl PartialEq for ModelState {
+    fn eq(&self, other: &ModelState) -> bool {
+        self.text == other.text
+    }
+}
+
+impl Eq for ModelState {}
+
+impl Hash for ModelState {
+    fn hash<H: Hasher>(&self, hasher: &mut H) {
+        self.text.hash(hasher);
+    }
+}
+
+/// An operation that a model is asked to perform.
+#[derive(Clone, Copy, Debug)]
+pub struct StepRequest<'a> {
+    /// The state before it.
+    pub state: &'a ModelState,
+    /// The name of the operation.
+    pub operation: &'a str,
+    /// Its argument.
+    pub argument: &'a Value,
+    /// The parts of the answer that the model has asked for.
+    pub parts: &'a [AnswerPart],
+    /// True if the request is sent again to see whether the reply is the same.
+    pub is_repeat: bool,
+}
+
+/// A part of the server's answer.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize)]
+pub struct AnswerPart {
+    /// The names of fields and the positions in lists that lead to it; empty for the whole answer.
+    pub path: Vec<Value>,
+    /// Its value; nil if the answer has no such part.
+    pub value: Value,
+}
+
+/// The reply of a model to a [`StepRequest`].
+#[derive(Clone, Debug)]
+pub enum StepReply {
+    /// Everything that a correct object may do. Empty if the model refuses the given parts.
+    Outcomes(Vec<ModelOutcome>),
+    /// The model needs the part of the answer with this path.
+    Ask(Vec<Value>),
+    /// The model failed at this step, and can still perform others.
+    Error(ModelError),
+}
+
+/// One way in which a correct object may perform an operation.
+#[derive(Clone, Debug)]
+pub struct ModelOutcome {
+    /// The state after it; `None` if the state is the same as before.
+    pub state: Option<ModelState>,
+    /// The answer.
+    pub answer: Value,
+    /// True if the answer is a list whose elements may come in any order.
+    pub is_unordered: bool,
+}
+
+/// An exception in a model.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ModelError {
+    /// The message.
+    pub text: String,
+    /// The file and the line.
+    pub place: Option<String>,
+}

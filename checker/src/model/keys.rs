@@ -1,0 +1,203 @@
+//! Converts a history to calls of a model on each key.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use rustc_hash::FxHashMap;
+use tribunal_histories::{History, HistoryError, Kind, Pair, Process, Value};
+
+use super::guesses::AnswerSamples;
+use super::memo::ModelCall;
+use super::steps::{Answer, CheckContext, ClassKey, KeySteps};
+use super::{ModelSpec, OWN_WORKLOAD};
+use crate::Limits;
+use crate::linearizability::calls::decoder::{Decoded, OpClass, OpDecoder, RawAnswer};
+use crate::linearizability::calls::encode::{KeyHistory, KeyReader, collect_keys};
+use crate::linearizability::calls::object::{CallClass, Object};
+use crate::specification::{Effect, RawCall};
+
+/// A search looks at its time limit between moves. Only if one move outlasts the limit by this much
+/// is the model no longer asked.
+const DEADLINE_GRACE: Duration = Duration::from_secs(2);
+
+/// The demand on the stale reads that a history marks as final.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum FinalReads {
+    Current,
+    MayBeStale,
+}
+
+/// Splits a whole history into its keys.
+pub(crate) fn split_keys(
+    history: &History,
+    pairs: &[Pair],
+    model: &'static ModelSpec,
+    limits: &Limits,
+    final_reads: FinalReads,
+) -> Result<Vec<KeyHistory>, HistoryError> {
+    // Without a description of the model, there is no verdict to find.
+    if model.interface().is_none() {
+        return Ok(Vec::new());
+    }
+
+    let time = limits
+        .time
+        .and_then(|time| time.checked_add(DEADLINE_GRACE));
+    let context = Arc::new(CheckContext {
+        model,
+        samples: Some(AnswerSamples::collect(history, model)),
+        echoing: echoing_operations(history, pairs, model),
+        deadline: time.and_then(|time| Instant::now().checked_add(time)),
+    });
+    let current = match final_reads {
+        FinalReads::Current => last_final_reads(history, pairs),
+        FinalReads::MayBeStale => BTreeSet::new(),
+    };
+
+    let new_reader = |key| {
+        let decoder = ModelDecoder::boxed(Arc::clone(&context));
+        Ok(KeyReader::with_decoder(model.spec(), key, decoder))
+    };
+    collect_keys(history, pairs, model.spec(), &new_reader, &current)
+}
+
+/// Creates the reader of one key for a live check, which knows only the beginning of the history.
+pub(crate) fn live_decoder(model: &'static ModelSpec) -> Box<dyn OpDecoder> {
+    ModelDecoder::boxed(Arc::new(CheckContext {
+        model,
+        samples: None,
+        echoing: BTreeSet::new(),
+        deadline: None,
+    }))
+}
+
+/// The operations whose completions all repeat their argument. In Jepsen's histories and in those
+/// of built-in workloads, that only acknowledges a write.
+fn echoing_operations(history: &History, pairs: &[Pair], model: &ModelSpec) -> BTreeSet<usize> {
+    if history.header.workload.starts_with(OWN_WORKLOAD) {
+        return BTreeSet::new();
+    }
+
+    let operations = model.operations().iter().enumerate();
+    let changes = operations.filter(|(_, operation)| !operation.access.is_read());
+    let mut echoing: BTreeSet<usize> = changes.map(|(place, _)| place).collect();
+    for pair in pairs {
+        let invocation = &history.events[pair.invoked as usize];
+        if let Some(completion) = pair.completed.map(|at| &history.events[at as usize])
+            && completion.kind == Kind::Ok
+            && completion.value != invocation.value
+            && let Some(operation) = model.position(&invocation.f)
+        {
+            echoing.remove(&operation);
+        }
+    }
+    echoing
+}
+
+/// The positions of the final reads that must be current. A read is repeated while its node is
+/// behind, so only the last answer of each node counts.
+fn last_final_reads(history: &History, pairs: &[Pair]) -> BTreeSet<u32> {
+    #[derive(PartialEq, Eq, PartialOrd, Ord)]
+    enum Source<'a> {
+        Node(&'a str),
+        Process(Process),
+    }
+
+    let marked = history.final_reads();
+    let mut last = BTreeMap::new();
+    for (position, pair) in (0..).zip(pairs) {
+        let read = &history.events[pair.invoked as usize];
+        let completion = pair.completed.map(|at| &history.events[at as usize]);
+        if marked.contains(&read.index) && completion.is_some_and(|it| it.kind == Kind::Ok) {
+            let source = read.node.as_deref();
+            let source = source.map_or(Source::Process(read.process), Source::Node);
+            last.insert((source, &read.key, &read.f, &read.value), position);
+        }
+    }
+    last.into_values().collect()
+}
+
+/// Assigns classes to the operations on one key.
+struct ModelDecoder {
+    context: Arc<CheckContext>,
+    keys: Vec<ClassKey>,
+    classes: Vec<CallClass>,
+    numbers: FxHashMap<ClassKey, u32>,
+}
+
+impl ModelDecoder {
+    fn boxed(context: Arc<CheckContext>) -> Box<dyn OpDecoder> {
+        Box::new(ModelDecoder {
+            context,
+            keys: Vec::new(),
+            classes: Vec::new(),
+            numbers: FxHashMap::default(),
+        })
+    }
+
+    fn intern(&mut self, key: ClassKey) -> u32 {
+        if let Some(&class) = self.numbers.get(&key) {
+            return class;
+        }
+
+        // In a prefix, the call may still be open. A model that asks for its answer gets the real one.
+        let mut unknown = self.classes.len() as u32;
+        if key.completes {
+            unknown = self.intern(ClassKey {
+                completes: false,
+                ..key.clone()
+            });
+        }
+
+        let operation = &self.context.model.operations()[key.call.operation];
+        let mut effect = Effect::Other;
+        if operation.access.is_read() {
+            effect = Effect::Observe(None);
+        }
+        let class = self.classes.len() as u32;
+        self.classes.push(CallClass {
+            effect,
+            is_known: key.completes,
+            unknown,
+        });
+        self.keys.push(key.clone());
+        self.numbers.insert(key, class);
+        class
+    }
+}
+
+impl OpDecoder for ModelDecoder {
+    fn classify(&mut self, raw: RawCall<'_>, answer: RawAnswer<'_>) -> Decoded<OpClass> {
+        let operation = self.context.model.position(raw.f);
+        let operation = operation.expect("the name is one of the specification");
+        let answer = match answer {
+            RawAnswer::Ok(_) if self.context.echoing.contains(&operation) => Answer::Echo,
+            RawAnswer::Ok(value) => Answer::Known(Arc::new(Value::clone(value))),
+            RawAnswer::Failed | RawAnswer::Unknown => Answer::Unknown,
+        };
+
+        let completes = answer != Answer::Unknown;
+        let argument = raw.argument.clone();
+        let class = self.intern(ClassKey {
+            call: Arc::new(ModelCall {
+                operation,
+                argument,
+            }),
+            answer,
+            completes,
+        });
+        if completes {
+            return Ok(OpClass::Answered(class));
+        }
+        Ok(OpClass::Unanswered(class))
+    }
+
+    fn finish(self: Box<Self>) -> Arc<Object> {
+        Arc::new(Object {
+            initial: KeySteps::INITIAL,
+            classes: self.classes,
+            steps: Box::new(KeySteps::new(self.context, self.keys)),
+        })
+    }
+}

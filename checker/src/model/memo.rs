@@ -1,0 +1,250 @@
+//! Remembers the steps that a model has taken, and checks its replies.
+//!
+//! Asking a model takes a thousand times as long as a step of a built-in specification. Keys begin
+//! in the same state, and a live check goes through the same steps again and again, so all searches
+//! share one memory.
+
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use rustc_hash::FxHashMap;
+use tribunal_histories::Value;
+
+use super::describe::{self, call_text, state_text};
+use super::{AnswerPart, ModelError, ModelOutcome, ModelSpec, ModelState, StepReply, StepRequest};
+use crate::heap_size;
+
+/// The memory is emptied at this size. It holds about 100,000 steps of a small model.
+const BYTES_MAX: usize = 64 << 20;
+
+/// A model that uses a clock or a global variable shows that at once, so the first steps are all
+/// asked twice. Later, a sample costs 3 % of the time.
+const FIRST_REPEATED: usize = 500;
+const REPEAT_PERIOD: usize = 32;
+
+/// An operation of the model, by its position, with its argument.
+#[derive(Debug, PartialEq, Eq, Hash)]
+pub(super) struct ModelCall {
+    pub(super) operation: usize,
+    pub(super) argument: Value,
+}
+
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub(super) struct Step {
+    pub(super) state: Arc<ModelState>,
+    pub(super) call: Arc<ModelCall>,
+    pub(super) parts: Vec<AnswerPart>,
+}
+
+/// A [`StepReply`] in a form that can be compared.
+#[derive(PartialEq, Eq)]
+pub(super) enum Reply {
+    Outcomes(Vec<Outcome>),
+    Ask(Vec<Value>),
+    Error(ModelError),
+}
+
+#[derive(Clone, PartialEq, Eq)]
+pub(super) struct Outcome {
+    pub(super) state: Arc<ModelState>,
+    /// Sorted if it is unordered.
+    pub(super) answer: Value,
+    pub(super) is_unordered: bool,
+}
+
+impl Outcome {
+    pub(super) fn has_answer(&self, answer: &Value) -> bool {
+        match answer {
+            Value::List(_) if self.is_unordered => sorted(answer.clone()) == self.answer,
+            _ => *answer == self.answer,
+        }
+    }
+}
+
+/// The model has made a mistake, which [`ModelSpec::failure`] describes.
+pub(super) struct ModelFailed;
+
+#[derive(Default)]
+pub(super) struct StepMemo {
+    steps: Mutex<KnownSteps>,
+    /// The number of steps that the model was asked for.
+    asked: AtomicUsize,
+    failure: Mutex<Option<String>>,
+    has_failed: AtomicBool,
+}
+
+#[derive(Default)]
+struct KnownSteps {
+    replies: FxHashMap<Step, KnownReply>,
+    bytes: usize,
+}
+
+#[derive(Clone)]
+struct KnownReply {
+    reply: Arc<Reply>,
+    /// Whether the model has given it twice.
+    is_confirmed: bool,
+}
+
+impl StepMemo {
+    /// Keeps the first mistake. Later ones often follow from it.
+    pub(super) fn fail(&self, why: String) -> ModelFailed {
+        lock(&self.failure).get_or_insert(why);
+        self.has_failed.store(true, Relaxed);
+        ModelFailed
+    }
+
+    pub(super) fn failure(&self) -> Option<String> {
+        lock(&self.failure).clone()
+    }
+
+    pub(super) fn take_failure(&self) -> Option<String> {
+        self.has_failed.store(false, Relaxed);
+        lock(&self.failure).take()
+    }
+
+    fn remember(&self, step: &Step, known: KnownReply) {
+        let mut steps = lock(&self.steps);
+        if steps.bytes > BYTES_MAX {
+            *steps = KnownSteps::default();
+        }
+        steps.bytes += bytes_of(step, &known.reply);
+        steps.replies.insert(step.clone(), known);
+    }
+}
+
+impl ModelSpec {
+    /// Returns the reply to a step. With `must_confirm`, the model has given that reply twice.
+    pub(super) fn reply(&self, step: &Step, must_confirm: bool) -> Result<Arc<Reply>, ModelFailed> {
+        if self.memo.has_failed.load(Relaxed) {
+            return Err(ModelFailed);
+        }
+
+        // The lock is free while the model works, so that other threads can go on.
+        let known = lock(&self.memo.steps).replies.get(step).cloned();
+        let (reply, is_confirmed) = match known {
+            Some(known) if known.is_confirmed || !must_confirm => return Ok(known.reply),
+            Some(known) => (known.reply, true),
+            None => {
+                let count = self.memo.asked.fetch_add(1, Relaxed);
+                let is_sample = count < FIRST_REPEATED || count.is_multiple_of(REPEAT_PERIOD);
+                (Arc::new(self.ask(step, false)?), must_confirm || is_sample)
+            }
+        };
+
+        if is_confirmed {
+            self.confirm(step, &reply)?;
+        }
+        let known = KnownReply {
+            reply: Arc::clone(&reply),
+            is_confirmed,
+        };
+        self.memo.remember(step, known);
+        Ok(reply)
+    }
+
+    /// Reports a mistake at a step. Its place is that of the operation, unless there is a better one.
+    pub(super) fn fail_at(&self, step: &Step, place: Option<&str>, what: &str) -> ModelFailed {
+        let operation = &self.operations()[step.call.operation];
+        let place = place.or(operation.place.as_deref());
+        let place = place.map_or(String::new(), |place| format!("{place}: "));
+        let call = call_text(operation, &step.call.argument);
+
+        let mut text = format!("{place}`{call}` {what}");
+        text += &format!("\n  state before the call: {}", state_text(&step.state));
+        text.extend(step.parts.iter().map(describe::part_line));
+        self.memo.fail(text)
+    }
+
+    fn ask(&self, step: &Step, is_repeat: bool) -> Result<Reply, ModelFailed> {
+        let operation = &self.operations()[step.call.operation];
+        let request = StepRequest {
+            state: &step.state,
+            operation: &operation.name,
+            argument: &step.call.argument,
+            parts: &step.parts,
+            is_repeat,
+        };
+        let outcomes = match self.model.step(&request) {
+            Ok(StepReply::Outcomes(outcomes)) => outcomes,
+            Ok(StepReply::Ask(path)) => return Ok(Reply::Ask(path)),
+            Ok(StepReply::Error(error)) => return Ok(Reply::Error(error)),
+            Err(why) => return Err(self.fail_at(step, None, &format!("got no reply: {why}"))),
+        };
+
+        let outcomes = in_standard_form(outcomes, &step.state);
+        if operation.access.is_read()
+            && let Some(changed) = outcomes.iter().find(|it| it.state != step.state)
+        {
+            let after = state_text(&changed.state);
+            let what = format!("is marked as a read, but it changed the state to {after}");
+            return Err(self.fail_at(step, None, &what));
+        }
+        Ok(Reply::Outcomes(outcomes))
+    }
+
+    fn confirm(&self, step: &Step, first: &Reply) -> Result<(), ModelFailed> {
+        let second = self.ask(step, true)?;
+        if second == *first {
+            return Ok(());
+        }
+
+        let [first, second] = [first, &second].map(describe::reply_text);
+        let what = format!(
+            "behaved differently the second time. A model may depend only on its state and its \
+             arguments: not on a clock, a random number, a global variable, or the order of a set or \
+             a dict (for an order, use a list or an OrderedDict)\n  first:  {first}\n  second: {second}"
+        );
+        Err(self.fail_at(step, None, &what))
+    }
+}
+
+/// Gives each outcome its state, and removes every order that means nothing.
+fn in_standard_form(outcomes: Vec<ModelOutcome>, before: &Arc<ModelState>) -> Vec<Outcome> {
+    let mut all = Vec::with_capacity(outcomes.len());
+    for outcome in outcomes {
+        let changed = outcome.state.filter(|state| state != &**before);
+        let mut answer = outcome.answer;
+        if outcome.is_unordered {
+            answer = sorted(answer);
+        }
+        all.push(Outcome {
+            state: changed.map_or_else(|| Arc::clone(before), Arc::new),
+            answer,
+            is_unordered: outcome.is_unordered,
+        });
+    }
+
+    all.sort_by(|one, other| {
+        (one.state.text(), &one.answer).cmp(&(other.state.text(), &other.answer))
+    });
+    all.dedup();
+    all
+}
+
+fn sorted(mut value: Value) -> Value {
+    if let Value::List(elements) = &mut value {
+        elements.sort();
+    }
+    value
+}
+
+/// The size of an entry. States that it shares with other entries count each time.
+fn bytes_of(step: &Step, reply: &Reply) -> usize {
+    let entry = size_of::<(Step, KnownReply)>() + size_of::<ModelCall>() + size_of::<Reply>();
+    let mut bytes = entry + step.state.bytes() + heap_size::value(&step.call.argument);
+    if let Reply::Outcomes(outcomes) = reply {
+        for outcome in outcomes {
+            bytes += size_of::<Outcome>() + heap_size::value(&outcome.answer);
+            if !Arc::ptr_eq(&outcome.state, &step.state) {
+                bytes += outcome.state.bytes();
+            }
+        }
+    }
+    bytes
+}
+
+/// Ignores poisoning: no critical section leaves its data half changed.
+pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

@@ -1,0 +1,187 @@
+//! Histories that a model or a checker of the user's own judges.
+//!
+//! A folder may come from anybody, so the programs that it names run only with `--trust`.
+
+use std::path::Path;
+
+use tribunal_adapter::manifest_schema::{Command, HISTORY, WorkloadTable, WorkloadWord};
+use tribunal_checker::model::OWN_WORKLOAD;
+use tribunal_histories::{History, Kind, Meanings};
+
+use super::{FilePrompt, FileReport, InputFile, VerifyArgs};
+use crate::campaign::checks::own_check;
+use crate::terminal::exit::{Conclusion, read_error, usage};
+use crate::terminal::output::{shell_path, shell_words};
+use crate::workload::own::{OwnPrograms, kept};
+
+/// The name of a model in reports, if no manifest gives it one.
+const MODEL: &str = "model";
+
+/// Returns the programs that the flags choose for this file, and starts the model.
+pub fn programs(file: &Path, args: &VerifyArgs) -> anyhow::Result<Option<&'static OwnPrograms>> {
+    let programs = if args.trust {
+        let folder = if file.is_dir() {
+            Some(file)
+        } else {
+            file.parent()
+        };
+        kept::read(folder.unwrap_or(file))?
+    } else {
+        given_programs(args)?
+    };
+
+    if let Some(programs) = programs {
+        programs.start_model()?;
+    }
+    Ok(programs)
+}
+
+/// The programs that `--model` and `--check` name.
+pub fn given_programs(args: &VerifyArgs) -> anyhow::Result<Option<&'static OwnPrograms>> {
+    if args.model.is_none() && args.check.is_none() {
+        return Ok(None);
+    }
+
+    let model = args.model.as_deref().map(|text| words_of("--model", text));
+    let mut check = args
+        .check
+        .as_deref()
+        .map(|text| words_of("--check", text))
+        .transpose()?;
+    if let Some(words) = &mut check
+        && !words.iter().any(|word| word.contains(HISTORY))
+    {
+        words.push(HISTORY.to_owned());
+    }
+
+    let table = WorkloadTable {
+        model: model.transpose()?.map(to_command).transpose()?,
+        client: None,
+        check: check.map(to_command).transpose()?,
+    };
+    Ok(Some(OwnPrograms::of(
+        MODEL,
+        &table,
+        &std::env::current_dir()?,
+    )))
+}
+
+/// The command for a Python file, a program, or a command line.
+fn words_of(flag: &str, text: &str) -> anyhow::Result<Vec<String>> {
+    let path = Path::new(text);
+    if path.is_file() {
+        let file = std::path::absolute(path)?.to_string_lossy().into_owned();
+        if path.extension().is_some_and(|it| it == "py") {
+            return Ok(vec!["python3".to_owned(), file]);
+        }
+        return Ok(vec![file]);
+    }
+
+    let mut words = shell_words(text);
+    words.retain(|word| !word.is_empty());
+    if words.len() < 2 && (text.contains(['.', '/']) || path.is_dir() || words.is_empty()) {
+        refuse!(
+            "{flag} {text}: no such file; expected a Python file, a program, or a command in quotes"
+        );
+    }
+    Ok(words)
+}
+
+fn to_command(words: Vec<String>) -> anyhow::Result<Command<WorkloadWord>> {
+    let words = words
+        .iter()
+        .map(|word| WorkloadWord::parse(word).map_err(usage));
+    Ok(Command(words.collect::<Result<_, _>>()?))
+}
+
+/// Whether the programs judge the history by themselves, without a built-in checker.
+pub fn judge_alone(programs: &OwnPrograms, args: &VerifyArgs) -> bool {
+    let has_built_in = args.spec.is_some() || args.level.is_some();
+    programs.has_own_operations() || !args.trust && !has_built_in
+}
+
+/// Tells the reader of a file that the names of operations have no usual meaning.
+pub fn define_operations(programs: &OwnPrograms, meanings: &mut Meanings) {
+    meanings.keep_operations();
+    for operation in programs.model().into_iter().flat_map(|it| it.operations()) {
+        meanings.define_operation(&operation.name, &operation.parameters);
+    }
+}
+
+/// Refuses a history that only the programs of its own workload can judge.
+pub fn require_programs(history: &History, prompt: &FilePrompt) -> anyhow::Result<()> {
+    let Some(name) = history.header.workload.strip_prefix(OWN_WORKLOAD) else {
+        return Ok(());
+    };
+
+    let again = prompt.args.to_command(prompt.file);
+    let mut text = format!(
+        "{}: the workload `{name}` has a model or a checker of its own, and `verify` starts no \
+         program unless you ask for it",
+        prompt.path.display()
+    );
+    if let Some(commands) = prompt.path.parent().and_then(kept::commands_file) {
+        let commands = shell_path(&commands);
+        text += &format!("\n  {again} --trust            runs the commands in {commands}");
+    }
+    refuse!("{text}\n  {again} --model model.py   runs yours; --check takes a checker")
+}
+
+/// Fails if the model has made a mistake. The next file then gets another chance.
+pub fn check_model(case: &InputFile) -> anyhow::Result<()> {
+    let model = case.programs.and_then(OwnPrograms::model);
+    match model.and_then(|model| model.take_failure()) {
+        Some(why) => refuse!(
+            "{why}\nthis is a mistake in the model, so {} has no verdict",
+            case.file.display()
+        ),
+        None => Ok(()),
+    }
+}
+
+/// The report on a history before its only checker has run.
+pub fn count_operations(case: &InputFile, report: FileReport) -> anyhow::Result<FileReport> {
+    let operations = case.history.operations().map_err(read_error)?;
+    let keys: std::collections::BTreeSet<_> = operations.iter().map(|it| &it.key).collect();
+    let mut report = FileReport {
+        operations: operations.len(),
+        keys: keys.len(),
+        checker: case.judge.name(),
+        verdict: Conclusion::Valid,
+        ..report
+    };
+
+    if !case.history.client_events().any(|it| it.kind == Kind::Ok) {
+        report.verdict = Conclusion::Unknown;
+        report.reason = Some(super::NO_SUCCESS.to_owned());
+    }
+    Ok(report)
+}
+
+/// Runs the user's checker, whose verdict counts if it is worse than the one in the report.
+pub fn add_check(
+    case: &InputFile,
+    args: &VerifyArgs,
+    report: &mut FileReport,
+) -> anyhow::Result<()> {
+    let Some(programs) = case.programs else {
+        if let Some(commands) = kept::commands_file(&case.file) {
+            let commands = shell_path(&commands);
+            report.warn(format!(
+                "its own checker was not run; --trust runs the command in {commands}"
+            ));
+        }
+        return Ok(());
+    };
+
+    let check = own_check::check_history(programs, &*case.full_history(args)?, args.time())?;
+    if let Some(check) = check.filter(|check| check.verdict > report.verdict) {
+        report.checker = check.checker;
+        report.verdict = check.verdict;
+        (report.reason, report.kind) = (check.reason, check.kind);
+        (report.says, report.shown) = (check.says, check.shown);
+        report.witness = check.witness;
+        report.again = None;
+    }
+    Ok(())
+}

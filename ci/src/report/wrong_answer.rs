@@ -1,0 +1,67 @@
+//! The sentence about an answer that the user's model does not allow.
+
+use tribunal_checker::linearizability::witness::{Witness, WitnessOp};
+use tribunal_histories::History;
+use tribunal_histories::faults::{FaultSpan, faults};
+use tribunal_nemesis::{FaultKind, parse_node};
+
+use super::anomaly::Anomaly;
+use super::failure::{Failure, FailureKind};
+use crate::terminal::output::joined;
+
+/// Returns the model's own sentence, with the fault that came between the operations of the proof.
+pub fn explain(history: &History, witness: &Witness) -> Option<Failure> {
+    let refuted = witness.refuted.as_ref()?;
+    let mut sentence = format!("{}.", witness.explanation);
+    if let Some(fault) = fault_in_between(history, witness, refuted) {
+        sentence += &format!(" {} in between.", describe(&fault));
+    }
+
+    let anomaly = Anomaly::WrongAnswer(refuted.f.clone());
+    Some(FailureKind::Anomaly(anomaly).because(sentence))
+}
+
+/// The last fault between the refuted operation and the one before it in the proof. One that ends
+/// a process comes first, since it is the likeliest to lose something.
+fn fault_in_between<'a>(
+    history: &'a History,
+    witness: &Witness,
+    refuted: &WitnessOp,
+) -> Option<FaultSpan<'a>> {
+    let needed = witness
+        .needed
+        .iter()
+        .filter(|it| it.invoked < refuted.invoked);
+    let last_placed = witness.steps.last().map(|step| &step.operation);
+    let from = needed.max_by_key(|it| it.invoked).or(last_placed)?.invoked;
+
+    let mut between = faults(history, witness.prefix.last);
+    between.retain(|fault| match fault.last {
+        Some(end) => end.index > from,
+        None => !fault.is_moment || fault.first.index > from,
+    });
+    let ends_process = |fault: &FaultSpan<'_>| kind_of(fault).is_some_and(|it| it.ends_processes());
+    between.into_iter().max_by_key(ends_process)
+}
+
+fn kind_of(fault: &FaultSpan<'_>) -> Option<FaultKind> {
+    fault.name().parse().ok()
+}
+
+/// `n1 was killed`, or `A partition came`.
+fn describe(fault: &FaultSpan<'_>) -> String {
+    let words = fault.words.iter().map(|word| word.to_text());
+    let nodes: Vec<String> = words.filter(|word| parse_node(word).is_some()).collect();
+    let how = match kind_of(fault).map(|kind| (kind, kind.info().nodes_were)) {
+        // Its targets are only one side.
+        Some((FaultKind::Partition, _)) => return "A partition came".to_owned(),
+        Some((_, how)) if !how.is_empty() => how,
+        _ => &format!("hit by the fault `{}`", fault.name()),
+    };
+
+    match nodes.len() {
+        0 => format!("The fault `{}` came", fault.name()),
+        1 => format!("{} was {how}", nodes[0]),
+        _ => format!("{} were {how}", joined(&nodes, " and ")),
+    }
+}

@@ -1,0 +1,138 @@
+//! The processes of a model. A request carries its state, so any of them can answer it, and each
+//! thread of a search gets one.
+
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+
+use serde::de::DeserializeOwned;
+use tribunal_adapter::CommandLine;
+use tribunal_adapter::model_process::ModelProcess;
+use tribunal_checker::model::{Model, ModelInterface, ModelState, StepReply, StepRequest};
+
+use super::protocol::{Hello, HelloReply, Request, StepLine, VERSION};
+
+pub struct ModelProgram {
+    command: CommandLine,
+    folder: PathBuf,
+    /// Set by the first process.
+    description: OnceLock<Result<Description, String>>,
+    idle: Mutex<Vec<ModelProcess>>,
+}
+
+/// Everything that a program says about itself.
+pub struct Description {
+    pub interface: ModelInterface,
+    pub has_client: bool,
+    pub files: Vec<PathBuf>,
+}
+
+impl ModelProgram {
+    pub fn new(command: CommandLine, folder: &Path) -> ModelProgram {
+        ModelProgram {
+            command,
+            folder: folder.to_owned(),
+            description: OnceLock::new(),
+            idle: Mutex::default(),
+        }
+    }
+
+    /// Starts the first process, unless that was done before.
+    pub fn describe(&self) -> Result<&Description, String> {
+        let description = self.description.get_or_init(|| {
+            let (process, hello) = self.start_process()?;
+            self.idle().push(process);
+            Ok(Description {
+                files: hello
+                    .files
+                    .iter()
+                    .map(|file| self.folder.join(file))
+                    .collect(),
+                has_client: hello.client,
+                interface: ModelInterface {
+                    initial: ModelState::new(&hello.state, hello.saved),
+                    operations: hello.operations,
+                },
+            })
+        });
+        description.as_ref().map_err(String::clone)
+    }
+
+    /// The description of a program that must have a model.
+    pub fn interface(&self) -> Result<&ModelInterface, String> {
+        let interface = &self.describe()?.interface;
+        let changes = |it: &tribunal_checker::model::ModelOperation| !it.access.is_read();
+        if !interface.operations.iter().any(changes) {
+            let why = "has no operation that changes its state; pass its class to `serve`, with a \
+                       public method for each operation";
+            return Err(self.mistake(why));
+        }
+        Ok(interface)
+    }
+
+    /// Sends a request to an idle process, or to a new one.
+    pub fn request<R: DeserializeOwned>(&self, request: &Request<'_>) -> Result<R, String> {
+        let initial = &self.describe()?.interface.initial;
+        let idle = self.idle().pop();
+        let mut process = match idle {
+            Some(process) => process,
+            None => self.start_another(initial)?,
+        };
+
+        let reply = process.request(&request.to_line());
+        let reply = reply.map_err(|why| self.mistake(&why))?;
+        self.idle().push(process);
+        Ok(reply)
+    }
+
+    /// An error that names the program. `what` is the predicate.
+    pub fn mistake(&self, what: &str) -> String {
+        format!("the model `{}` {what}", super::shown(&self.command))
+    }
+
+    fn start_another(&self, initial: &ModelState) -> Result<ModelProcess, String> {
+        let (process, hello) = self.start_process()?;
+        let other = ModelState::new(&hello.state, None);
+        if other != *initial {
+            let (first, second) = (initial.text(), other.text());
+            let what = format!(
+                "began with {first:.200} the first time, and with {second:.200} the second"
+            );
+            return Err(self.mistake(&what));
+        }
+        Ok(process)
+    }
+
+    fn start_process(&self) -> Result<(ModelProcess, Hello), String> {
+        let request = Request::Hello { version: VERSION }.to_line();
+        let started = ModelProcess::start(&self.command, &self.folder, &request);
+        match started.map_err(|why| self.mistake(&why))? {
+            (process, HelloReply::HelloOk(hello)) if hello.version == VERSION => {
+                Ok((process, hello))
+            }
+            (_, HelloReply::HelloOk(Hello { version, .. })) => Err(self.mistake(&format!(
+                "speaks version {version} of the protocol, not {VERSION}"
+            ))),
+            (_, HelloReply::Error(error)) => {
+                Err(self.mistake(&format!("failed at its start: {error}")))
+            }
+        }
+    }
+
+    fn idle(&self) -> MutexGuard<'_, Vec<ModelProcess>> {
+        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// A program as the checker sees it.
+pub struct SharedModel(pub Arc<ModelProgram>);
+
+impl Model for SharedModel {
+    fn interface(&self) -> Result<&ModelInterface, String> {
+        self.0.interface()
+    }
+
+    fn step(&self, request: &StepRequest<'_>) -> Result<StepReply, String> {
+        let reply: StepLine = self.0.request(&Request::step(request))?;
+        Ok(reply.into())
+    }
+}

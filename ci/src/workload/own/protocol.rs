@@ -1,0 +1,163 @@
+//! The lines of JSON that are exchanged with a model. `docs/model-reference.md` describes them.
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value as Json;
+use serde_json::value::RawValue;
+use tribunal_checker::model::{
+    AnswerPart, ModelError, ModelOperation, ModelOutcome, ModelState, StepReply, StepRequest,
+};
+use tribunal_histories::Value;
+
+pub const VERSION: u32 = 1;
+
+#[derive(Serialize)]
+#[serde(tag = "type", rename_all = "lowercase")]
+pub enum Request<'a> {
+    Hello {
+        version: u32,
+    },
+    Step {
+        state: &'a RawValue,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        saved: Option<&'a str>,
+        f: &'a str,
+        value: &'a Value,
+        #[serde(skip_serializing_if = "<[_]>::is_empty")]
+        parts: &'a [AnswerPart],
+        #[serde(skip_serializing_if = "std::ops::Not::not")]
+        again: bool,
+    },
+    Visit {
+        visit: u64,
+        seed: u64,
+        name: String,
+    },
+    Resume {
+        visit: u64,
+        answer: Value,
+    },
+    Leave {
+        visit: u64,
+    },
+}
+
+impl<'a> Request<'a> {
+    pub fn step(request: &StepRequest<'a>) -> Request<'a> {
+        Request::Step {
+            state: serde_json::from_str(request.state.text()).expect("a state is JSON"),
+            saved: request.state.saved(),
+            f: request.operation,
+            value: request.argument,
+            parts: request.parts,
+            again: request.is_repeat,
+        }
+    }
+
+    pub fn to_line(&self) -> String {
+        serde_json::to_string(self).expect("a request has no map with other keys than texts")
+    }
+}
+
+/// The reply to `hello`.
+#[derive(Deserialize)]
+#[serde(tag = "type", rename_all = "snake_case")]
+pub enum HelloReply {
+    HelloOk(Hello),
+    Error(ErrorLine),
+}
+
+#[derive(Deserialize)]
+pub struct Hello {
+    pub version: u32,
+    #[serde(default)]
+    pub operations: Vec<ModelOperation>,
+    /// The initial state, which may be nil.
+    #[serde(default)]
+    pub state: Json,
+    pub saved: Option<String>,
+    /// Whether it answers `visit`.
+    #[serde(default)]
+    pub client: bool,
+    /// Files that it needs, besides those in its command.
+    #[serde(default)]
+    pub files: Vec<String>,
+}
+
+#[derive(Deserialize)]
+pub struct ErrorLine {
+    pub error: String,
+    pub place: Option<String>,
+}
+
+impl std::fmt::Display for ErrorLine {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match &self.place {
+            Some(place) => write!(f, "{place}: {}", self.error),
+            None => f.write_str(&self.error),
+        }
+    }
+}
+
+/// The reply to `step`.
+#[derive(Deserialize)]
+#[serde(tag = "type", rename_all = "snake_case")]
+pub enum StepLine {
+    StepOk { outcomes: Vec<OutcomeLine> },
+    Ask { path: Vec<Value> },
+    Error(ErrorLine),
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct OutcomeLine {
+    #[serde(default)]
+    answer: Value,
+    #[serde(default)]
+    unordered: bool,
+    /// Left out if the state stays the same. Nil is a state like any other.
+    #[serde(default, deserialize_with = "present")]
+    state: Option<Json>,
+    saved: Option<String>,
+}
+
+fn present<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Option<Json>, D::Error> {
+    Json::deserialize(deserializer).map(Some)
+}
+
+impl From<StepLine> for StepReply {
+    fn from(line: StepLine) -> StepReply {
+        match line {
+            StepLine::StepOk { outcomes } => {
+                StepReply::Outcomes(outcomes.into_iter().map(ModelOutcome::from).collect())
+            }
+            StepLine::Ask { path } => StepReply::Ask(path),
+            StepLine::Error(ErrorLine { error, place }) => {
+                StepReply::Error(ModelError { text: error, place })
+            }
+        }
+    }
+}
+
+impl From<OutcomeLine> for ModelOutcome {
+    fn from(line: OutcomeLine) -> ModelOutcome {
+        ModelOutcome {
+            state: line.state.map(|state| ModelState::new(&state, line.saved)),
+            answer: line.answer,
+            is_unordered: line.unordered,
+        }
+    }
+}
+
+/// The reply to `visit`, `resume` and `leave`.
+#[derive(Deserialize)]
+#[serde(tag = "type", rename_all = "snake_case")]
+pub enum VisitLine {
+    Invoke {
+        f: String,
+        #[serde(default)]
+        value: Value,
+        place: Option<String>,
+    },
+    End,
+    Error(ErrorLine),
+}

@@ -1,0 +1,342 @@
+//! The operations that the user's clients draw. A *visit* is a short sequence of operations of one
+//! client on one key, in which each may depend on the answers before it.
+//!
+//! Tribunal chooses the keys. The seed and the name of a visit depend only on the campaign's seed,
+//! its worker and its number, so the same seed draws the same visits.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::{Mutex, OnceLock, PoisonError};
+
+use rand::RngExt;
+use rand_chacha::ChaCha8Rng;
+use tribunal_adapter::did_you_mean::did_you_mean;
+use tribunal_adapter::{Completion, Invocation};
+use tribunal_checker::model::ModelOperation;
+use tribunal_histories::Value;
+
+use super::OwnPrograms;
+use super::program::ModelProgram;
+use super::protocol::{Request, VisitLine};
+use crate::workload::keys::KeyPool;
+use crate::workload::{LoadParams, Workload, op};
+
+/// Each change with an unknown outcome can double the search of its key. After this many, the key
+/// is replaced.
+const UNKNOWN_MAX: u32 = 4;
+
+/// A client that ends this many visits in a row without an operation has none.
+const EMPTY_VISITS_MAX: usize = 1_000;
+
+/// The number of visits, and of operations in each, in which a change is looked for.
+const CHANGE_TRIES: usize = 10;
+
+/// Every language can read a seed below this from JSON.
+const SEED_LIMIT: u64 = 1 << 53;
+
+/// The streams of seeds come after those of all workers.
+const FIRST_SEED_STREAM: u64 = 1 << 32;
+
+/// The program that has the clients.
+pub struct Clients {
+    program: ModelProgram,
+    /// Held during a request, so that the one process that knows the visits gets it.
+    turn: Mutex<()>,
+    next_visit: AtomicU64,
+    failure: OnceLock<String>,
+}
+
+impl Clients {
+    pub fn new(program: ModelProgram) -> Clients {
+        Clients {
+            program,
+            turn: Mutex::default(),
+            next_visit: AtomicU64::new(1),
+            failure: OnceLock::new(),
+        }
+    }
+
+    pub fn start(&self) -> Result<(), String> {
+        if !self.program.describe()?.has_client {
+            let why =
+                "has no client, which draws the operations; pass one, as in `serve(Model, client)`";
+            return Err(self.program.mistake(why));
+        }
+        Ok(())
+    }
+
+    pub fn program(&self) -> &ModelProgram {
+        &self.program
+    }
+
+    pub fn operations(&self) -> &[ModelOperation] {
+        let description = self.program.describe();
+        description.map_or(&[], |it| &it.interface.operations)
+    }
+
+    pub fn failure(&self) -> Option<String> {
+        self.failure.get().cloned()
+    }
+
+    fn fail(&self, why: String) {
+        self.failure.get_or_init(|| why);
+    }
+
+    /// After a mistake, every visit ends at once.
+    fn request(&self, request: &Request<'_>) -> VisitLine {
+        let _turn = self.turn.lock().unwrap_or_else(PoisonError::into_inner);
+        if self.failure.get().is_some() {
+            return VisitLine::End;
+        }
+
+        match self.program.request(request) {
+            Ok(VisitLine::Error(error)) => self.fail(format!("{error}\n  in a visit of a client")),
+            Ok(line) => return line,
+            Err(why) => self.fail(why),
+        }
+        VisitLine::End
+    }
+}
+
+pub struct Visits {
+    programs: &'static OwnPrograms,
+    clients: &'static Clients,
+    keys: KeyPool,
+    /// One for each worker, and a last one for the harness's own operations.
+    lanes: Vec<Lane>,
+    /// A longer visit is ended, so that its worker goes on to new keys.
+    visit_max: u64,
+    unknown_changes: BTreeMap<i64, u32>,
+    /// The reads that need no argument.
+    plain_reads: Vec<String>,
+    /// Without such reads: the reads that clients have drawn, with their keys and arguments.
+    drawn_reads: BTreeSet<(i64, String, Value)>,
+    probe: Invocation,
+}
+
+struct Lane {
+    key_stream: ChaCha8Rng,
+    seed_stream: ChaCha8Rng,
+    begun: u64,
+    visit: Option<Visit>,
+}
+
+struct Visit {
+    number: u64,
+    key: i64,
+    operations: u64,
+    last: Invocation,
+    /// Nil until the last operation has succeeded.
+    answer: Value,
+}
+
+impl Visits {
+    pub fn new(
+        programs: &'static OwnPrograms,
+        clients: &'static Clients,
+        params: LoadParams,
+    ) -> Visits {
+        let lane = |number: u64| Lane {
+            key_stream: params.stream(1 + number),
+            seed_stream: params.stream(FIRST_SEED_STREAM + number),
+            begun: 0,
+            visit: None,
+        };
+        let operations = programs.operations().iter();
+        let plain_reads = operations.filter(|it| it.access.is_read() && it.parameters.is_empty());
+
+        let keys = KeyPool::new(&params);
+        let probe_key = keys.probe_key();
+        let mut visits = Visits {
+            programs,
+            clients,
+            keys,
+            lanes: (0..=params.workers as u64).map(lane).collect(),
+            visit_max: params.operations_per_key,
+            unknown_changes: BTreeMap::new(),
+            plain_reads: plain_reads.map(|it| it.name.clone()).collect(),
+            drawn_reads: BTreeSet::new(),
+            probe: op("read", probe_key, Value::Null),
+        };
+
+        // Nobody judges the key of the probe, so a change does no harm there.
+        let read = visits.plain_read(probe_key);
+        if let Some(probe) = read.or_else(|| visits.draw_alone(probe_key, |_| true)) {
+            visits.probe = probe;
+        }
+        visits
+    }
+
+    fn plain_read(&self, key: i64) -> Option<Invocation> {
+        Some(op(self.plain_reads.first()?, key, Value::Null))
+    }
+
+    /// Begins the next visit of a lane that has an operation. `None` after a mistake of the clients.
+    fn begin(&mut self, lane: usize, key: i64) -> Option<Visit> {
+        for _ in 0..EMPTY_VISITS_MAX {
+            let name = format!(
+                "c{}",
+                self.lanes[lane].begun * self.lanes.len() as u64 + lane as u64
+            );
+            self.lanes[lane].begun += 1;
+            let seed = self.lanes[lane].seed_stream.random_range(0..SEED_LIMIT);
+
+            let number = self.clients.next_visit.fetch_add(1, Relaxed);
+            let visit = number;
+            if let Some(first) = self.draw(&Request::Visit { visit, seed, name }, key) {
+                return Some(Visit {
+                    number,
+                    key,
+                    operations: 1,
+                    last: first,
+                    answer: Value::Null,
+                });
+            }
+        }
+
+        let why = format!("has a client that drew no operation in {EMPTY_VISITS_MAX} visits");
+        self.clients.fail(self.clients.program.mistake(&why));
+        None
+    }
+
+    /// Tells a visit the last answer. `None` if the visit is over.
+    fn resume(&mut self, mut visit: Visit) -> Option<Visit> {
+        if visit.operations >= self.visit_max {
+            self.leave(&visit);
+            return None;
+        }
+
+        let request = Request::Resume {
+            visit: visit.number,
+            answer: std::mem::take(&mut visit.answer),
+        };
+        visit.last = self.draw(&request, visit.key)?;
+        visit.operations += 1;
+        Some(visit)
+    }
+
+    fn leave(&self, visit: &Visit) {
+        let visit = visit.number;
+        self.clients.request(&Request::Leave { visit });
+    }
+
+    fn draw(&self, request: &Request<'_>, key: i64) -> Option<Invocation> {
+        let VisitLine::Invoke { f, value, place } = self.clients.request(request) else {
+            return None;
+        };
+        if self
+            .programs
+            .model()
+            .is_some_and(|model| model.operation(&f).is_none())
+        {
+            self.clients
+                .fail(unknown_operation(&f, place, self.programs.operations()));
+            return None;
+        }
+        Some(op(&f, key, value))
+    }
+
+    /// Draws a single operation for the harness, from visits in which nothing is answered.
+    fn draw_alone(&mut self, key: i64, fits: impl Fn(&Invocation) -> bool) -> Option<Invocation> {
+        for _ in 0..CHANGE_TRIES {
+            let mut next = Some(self.begin(self.lanes.len() - 1, key)?);
+            while let Some(visit) = next {
+                let is_found = fits(&visit.last);
+                if is_found || visit.operations == CHANGE_TRIES as u64 {
+                    self.leave(&visit);
+                    if is_found {
+                        return Some(visit.last);
+                    }
+                    break;
+                }
+                next = self.resume(visit);
+            }
+        }
+        None
+    }
+}
+
+impl Workload for Visits {
+    fn next(&mut self, worker: usize) -> Invocation {
+        let visit = self.lanes[worker].visit.take();
+        let mut visit = visit.and_then(|visit| self.resume(visit));
+        if let Some(visit) = &visit {
+            // The visit stays with its key, even if that has just been replaced.
+            self.keys.reuse(visit.key);
+        } else {
+            let key = self.keys.draw_to_read(&mut self.lanes[worker].key_stream);
+            visit = self.begin(worker, key);
+        }
+
+        // The campaign is about to notice the mistake of the clients.
+        let Some(visit) = visit else {
+            return self.probe();
+        };
+        let next = visit.last.clone();
+        if self.plain_reads.is_empty() && self.programs.access(&next.f).is_read() {
+            self.drawn_reads
+                .insert((visit.key, next.f.clone(), next.value.clone()));
+        }
+        self.lanes[worker].visit = Some(visit);
+        next
+    }
+
+    fn observe(&mut self, worker: usize, invocation: &Invocation, completion: &Completion) {
+        match (completion, &mut self.lanes[worker].visit, &invocation.key) {
+            // A late answer belongs to an operation that its visit has given up.
+            (Completion::Ok(answer), Some(visit), _) if visit.last == *invocation => {
+                visit.answer = answer.clone();
+            }
+            (Completion::Info(_), _, Value::Int(key))
+                if !self.programs.access(&invocation.f).is_read() =>
+            {
+                let count = self.unknown_changes.entry(*key).or_default();
+                *count += 1;
+                if *count >= UNKNOWN_MAX {
+                    self.keys.abandon(*key);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn write_to_fresh_key(&mut self) -> Option<[Invocation; 2]> {
+        self.plain_reads.first()?;
+        let (key, programs) = (self.keys.allocate(), self.programs);
+        let change = self.draw_alone(key, |it| !programs.access(&it.f).is_read())?;
+        Some([change, self.plain_read(key)?])
+    }
+
+    fn final_reads(&self) -> Vec<Invocation> {
+        let mut reads = Vec::new();
+        for key in self.keys.used() {
+            reads.extend(self.plain_reads.iter().map(|f| op(f, key, Value::Null)));
+        }
+        let drawn = self.drawn_reads.iter();
+        reads.extend(drawn.map(|(key, f, value)| op(f, *key, value.clone())));
+        reads
+    }
+
+    fn probe(&self) -> Invocation {
+        self.probe.clone()
+    }
+}
+
+/// The program outlives a run, and would keep its visits.
+impl Drop for Visits {
+    fn drop(&mut self) {
+        for visit in self.lanes.iter().flat_map(|lane| &lane.visit) {
+            self.leave(visit);
+        }
+    }
+}
+
+fn unknown_operation(f: &str, place: Option<String>, operations: &[ModelOperation]) -> String {
+    let names: Vec<&str> = operations.iter().map(|it| it.name.as_str()).collect();
+    let hint = match did_you_mean(f, &names) {
+        Some(meant) => format!("did you mean `{meant}`?"),
+        None => format!("it has {}", names.join(", ")),
+    };
+    let place = place.map_or(String::new(), |place| format!("{place}: "));
+    format!("{place}the client asks for `{f}`, which the model does not have; {hint}")
+}

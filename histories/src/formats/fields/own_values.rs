@@ -1,0 +1,84 @@
+//! The argument and the answer in the record of [an operation of one's own](crate::formats::own_operations).
+
+use std::collections::BTreeMap;
+
+use super::record::RowFields;
+use super::{Field, OpRecord, RecordPart, fill_extras};
+use crate::Value;
+use crate::formats::own_operations::{self, OwnOperations};
+
+/// Fills in the key, the argument and the answer of a record, and masks its name.
+pub(super) fn fill(record: &mut OpRecord, fields: &mut RowFields, operations: &OwnOperations) {
+    if !record.f.is_empty() {
+        record.f = own_operations::mask(&record.f);
+    }
+    let parameters = own_operations::parameters(operations, &record.f).unwrap_or_default();
+
+    let value = fields.take_own_value(parameters, record.part);
+    record.key = fields.take_key();
+    let answer = fields.take(Field::Result);
+    (record.value, record.answer) = match record.part {
+        RecordPart::Begin => (value, None),
+        RecordPart::End => (answer.or(value), None),
+        RecordPart::Whole => (value, answer.or_else(|| fields.take(Field::Value))),
+    };
+    fill_extras(record, fields);
+}
+
+impl RowFields<'_> {
+    /// Takes the argument, or what the end of an operation has in its place.
+    fn take_own_value(&mut self, parameters: &[String], part: RecordPart) -> Option<Value> {
+        if self.has_field_for_each(parameters, part) {
+            let named = self
+                .fields
+                .extract_if(.., |it| parameters.iter().any(|name| *name == it.name));
+            let named: BTreeMap<String, Value> =
+                named.map(|it| (it.name.into_owned(), it.value)).collect();
+            if part != RecordPart::End {
+                return Some(Value::Map(named));
+            }
+        }
+
+        if let Some(arguments) = self.take_some(Field::Args) {
+            return Some(from_list(arguments, parameters));
+        }
+        let roles = [Field::Value, Field::Input, Field::Content, Field::Item];
+        roles.into_iter().find_map(|role| self.take(role))
+    }
+
+    /// Whether each parameter has a field of its own, as in a table.
+    fn has_field_for_each(&self, parameters: &[String], part: RecordPart) -> bool {
+        let has_field = |name: &String| self.fields.iter().any(|it| it.name == *name);
+        if parameters.is_empty() || !parameters.iter().all(has_field) {
+            return false;
+        }
+
+        let Some(value) = self.get(Field::Value).filter(|it| it.value != Value::Null) else {
+            return true;
+        };
+        if parameters.iter().any(|name| *name == value.name) {
+            // A field `value` for a parameter `value` is the whole argument, or one part of it.
+            let has_all = |fields: &BTreeMap<String, Value>| {
+                parameters.iter().all(|it| fields.contains_key(it))
+            };
+            return parameters.len() > 1 && !value.value.as_map().is_some_and(has_all);
+        }
+        // The value is then the answer, unless the record has another one, or none.
+        part != RecordPart::Begin && !self.has(Field::Result)
+    }
+}
+
+/// Converts arguments in a row to the value that a model takes.
+fn from_list(arguments: Value, parameters: &[String]) -> Value {
+    let Value::List(mut all) = arguments else {
+        return arguments;
+    };
+    match all.len() {
+        0 => Value::Null,
+        1 => all.remove(0),
+        count if count <= parameters.len() => {
+            Value::Map(parameters.iter().cloned().zip(all).collect())
+        }
+        _ => Value::List(all),
+    }
+}

@@ -1,0 +1,109 @@
+//! Files whose operations are the user's own, because a model defines them.
+//!
+//! The readers know what `get`, `commit` or `transfer` usually mean, and repair records by that
+//! knowledge. A model may mean anything by these names. So they are masked while a file is read, and
+//! arguments and answers stay as they are written.
+
+use std::collections::BTreeMap;
+
+use super::fields::OpRecord;
+use super::fields::RecordPart::{Begin, Whole};
+use super::outcome::{Meaning, Vocabulary};
+use super::pairs::PairedRecords;
+use super::source::ParseResult;
+use crate::{Header, History, Kind, Process, Value};
+
+/// No table of names has a word that begins like this.
+const MASK: &str = "own:";
+
+/// The workload in the header of such a file.
+const WORKLOAD: &str = "model";
+
+/// The names of the parameters of each operation.
+pub(super) type OwnOperations = BTreeMap<String, Vec<String>>;
+
+pub(super) fn mask(name: &str) -> String {
+    format!("{MASK}{name}")
+}
+
+/// The parameters of an operation with a masked name; `None` if the model does not have it.
+pub(super) fn parameters<'a>(operations: &'a OwnOperations, masked: &str) -> Option<&'a [String]> {
+    let name = masked.strip_prefix(MASK)?;
+    let found = operations.get(name);
+    let found = found.or_else(|| operations.get(&name.replace('-', "_")));
+    found.map(Vec::as_slice)
+}
+
+/// Gives the operations their names back.
+pub(super) fn unmask(history: &mut History) {
+    for event in &mut history.events {
+        if event.process != Process::Nemesis && event.f.starts_with(MASK) {
+            event.f.replace_range(..MASK.len(), "");
+        }
+    }
+    history.header = Header::new(WORKLOAD);
+}
+
+/// Pass 4 for such a file: settles the outcome and the answer of every operation.
+pub(super) fn resolve_outcomes(
+    pairs: &mut PairedRecords,
+    operations: &OwnOperations,
+    words: &mut Vocabulary,
+) -> ParseResult<()> {
+    let ends: Vec<usize> = (0..pairs.records.len())
+        .filter(|end| pairs.records[*end].part != Begin && !pairs.records[*end].is_nemesis())
+        .collect();
+
+    let mut has_answers: BTreeMap<String, bool> = BTreeMap::new();
+    for &end in &ends {
+        let begin = pairs.begins[end].unwrap_or(end);
+        if pairs.records[end].f.is_empty() {
+            pairs.records[end].f = pairs.records[begin].f.clone();
+        }
+
+        // If the operation takes nothing, the only value of its record is the answer.
+        if parameters(operations, &pairs.records[end].f).is_some_and(<[String]>::is_empty) {
+            let value = pairs.records[begin].value.take();
+            let record = &mut pairs.records[end];
+            if record.part == Whole && record.answer.is_none() {
+                record.answer = value;
+            }
+        }
+
+        let record = &mut pairs.records[end];
+        record.kind = Some(outcome(record, words)?);
+        *has_answers.entry(record.f.clone()).or_default() |= record.result().is_some();
+    }
+
+    // An operation that never has an answer is only acknowledged, which a history shows as its
+    // argument. If only some have none, the writer of the file has left out nil.
+    for &end in &ends {
+        if !has_answers[&pairs.records[end].f] {
+            let argument = pairs.records[pairs.begins[end].unwrap_or(end)]
+                .value
+                .clone();
+            *pairs.records[end].result_mut() = argument;
+        }
+    }
+    Ok(())
+}
+
+fn outcome(record: &OpRecord, words: &mut Vocabulary) -> ParseResult<Kind> {
+    let stated = match record.kind {
+        Some(kind) => Meaning::Outcome(kind),
+        None => words.combine(&record.extras().statuses, record.place)?,
+    };
+    let answer = record.result().filter(|_| record.part == Whole);
+
+    Ok(match (stated, answer) {
+        (Meaning::Outcome(kind @ (Kind::Fail | Kind::Info)), _) => kind,
+        (_, Some(answer)) if let Some(kind) = words.user_outcome(&answer.to_text()) => kind,
+        // A word such as `timeout` may be an answer, but taking it for none accuses nobody.
+        (Meaning::Nothing, Some(Value::Text(word)))
+            if words.classify(word) == Meaning::Outcome(Kind::Info) =>
+        {
+            Kind::Info
+        }
+        _ => Kind::Ok,
+    })
+}

@@ -1,0 +1,103 @@
+//! `[workload.NAME]`: operations of the user's own, and the programs that judge them.
+
+use std::path::Path;
+
+use serde::{Deserialize, Serialize, Serializer};
+
+use super::Command;
+use crate::template::GlobalTemplate;
+use crate::toml_fields::parsed_from_text;
+
+/// The placeholder for the file that a checker reads.
+pub const HISTORY: &str = "{history}";
+
+/// A workload of the user's own, or a checker for a built-in one.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(try_from = "WorkloadFields")]
+pub struct WorkloadTable {
+    /// The program that has the model, and the clients unless `client` has them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub model: Option<Command<WorkloadWord>>,
+    /// The program that has the clients.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub client: Option<Command<WorkloadWord>>,
+    /// The command that judges a history.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub check: Option<Command<WorkloadWord>>,
+}
+
+impl WorkloadTable {
+    /// Whether it has its own operations, and not those of the built-in workload with its name.
+    pub fn has_own_operations(&self) -> bool {
+        self.model.is_some() || self.client.is_some()
+    }
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct WorkloadFields {
+    model: Option<Command<WorkloadWord>>,
+    client: Option<Command<WorkloadWord>>,
+    check: Option<Command<WorkloadWord>>,
+}
+
+impl TryFrom<WorkloadFields> for WorkloadTable {
+    type Error = String;
+
+    fn try_from(fields: WorkloadFields) -> Result<WorkloadTable, String> {
+        let WorkloadFields {
+            model,
+            client,
+            check,
+        } = fields;
+        let names_history =
+            |command: &Command<WorkloadWord>| command.0.iter().any(|word| word.0.contains(HISTORY));
+
+        if model.is_none() && check.is_none() {
+            return Err("missing field `model` or `check`, which judges the operations".to_owned());
+        }
+        if model.iter().chain(&client).any(names_history) {
+            return Err(format!("expected {HISTORY} only in `check`"));
+        }
+        if !check.iter().all(names_history) {
+            return Err(format!(
+                "expected {HISTORY} in `check`, as in [\"python3\", \"{{here}}/check.py\", \"{HISTORY}\"]"
+            ));
+        }
+        Ok(WorkloadTable {
+            model,
+            client,
+            check,
+        })
+    }
+}
+
+/// A word of a workload's command, as it is written. It may contain `{here}` and `{history}`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct WorkloadWord(String);
+
+impl WorkloadWord {
+    /// Parses a word; an error if it has another placeholder.
+    pub fn parse(text: &str) -> Result<WorkloadWord, String> {
+        let expected = |_| format!("expected no placeholder here except {{here}} and {HISTORY}");
+        for part in text.split(HISTORY) {
+            GlobalTemplate::parse(part).map_err(expected)?;
+        }
+        Ok(WorkloadWord(text.to_owned()))
+    }
+
+    /// Replaces the placeholders.
+    pub fn fill(&self, here: &Path, history: &Path) -> String {
+        let parts = self.0.split(HISTORY).flat_map(GlobalTemplate::parse);
+        let parts: Vec<String> = parts.map(|part| part.fill(here)).collect();
+        parts.join(&history.to_string_lossy())
+    }
+}
+
+parsed_from_text!(WorkloadWord, WorkloadWord::parse);
+
+impl Serialize for Command<WorkloadWord> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_seq(self.0.iter().map(|word| &word.0))
+    }
+}

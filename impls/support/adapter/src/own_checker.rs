@@ -1,0 +1,185 @@
+//! Runs a checker of the user's: a command that reads a history, prints an explanation, and exits
+//! with 0, 1 or 2.
+//!
+//! An interpreter also exits with 1 after an exception, and with 2 if it finds no script. Neither
+//! may pass for a verdict.
+
+use std::fs::File;
+use std::io::{self, Read, Seek};
+use std::path::Path;
+use std::process::{ExitStatus, Stdio};
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use crate::command::{blocking_command, describe_status};
+use crate::log_tail::{cause_in, log_tail};
+use crate::process_group::kill_group;
+use crate::python_helpers;
+use crate::system::CommandLine;
+
+/// An explanation goes into a report, so only its beginning is kept.
+const OUTPUT_BYTES_MAX: u64 = 64 << 10;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
+
+/// The verdict of a checker, with everything that it printed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum CheckerAnswer {
+    /// It exited with 0.
+    Valid(String),
+    /// It exited with 1.
+    Invalid(String),
+    /// It exited with 2.
+    Unknown(String),
+    /// It was killed before it had a verdict.
+    Stopped,
+}
+
+/// Runs a checker in `folder`, until it ends or `must_stop` is true for the time so far. An error
+/// continues a sentence that begins with "the checker".
+pub fn run(
+    command: &CommandLine,
+    folder: &Path,
+    must_stop: &dyn Fn(Duration) -> bool,
+) -> Result<CheckerAnswer, String> {
+    let ended = spawn_and_wait(command, folder, must_stop);
+    let program = command.program.display();
+    match ended.map_err(|error| format!("cannot be run: {program}: {error}"))? {
+        Some(output) => output.into_answer(),
+        None => Ok(CheckerAnswer::Stopped),
+    }
+}
+
+struct CheckerOutput {
+    status: ExitStatus,
+    stdout: String,
+    stderr: String,
+}
+
+impl CheckerOutput {
+    fn into_answer(self) -> Result<CheckerAnswer, String> {
+        let errors: Vec<String> = self.stderr.lines().map(str::to_owned).collect();
+        let crash = cause_in(&errors);
+        match self.status.code() {
+            Some(0) => return Ok(CheckerAnswer::Valid(self.stdout)),
+            // Python's `sys.exit("why")` writes to standard error.
+            Some(1) if crash.is_none() && self.stdout.is_empty() => {
+                return Ok(CheckerAnswer::Invalid(self.stderr));
+            }
+            Some(1) if crash.is_none() => return Ok(CheckerAnswer::Invalid(self.stdout)),
+            Some(2) if crash.is_none() && !self.stdout.is_empty() => {
+                return Ok(CheckerAnswer::Unknown(self.stdout));
+            }
+            _ => {}
+        }
+
+        let how = describe_status(self.status);
+        let why = crash.or_else(|| log_tail(errors, 1).pop());
+        let why = why.map_or(String::new(), |why| format!(": {why}"));
+        Err(format!(
+            "{how}{why}\nexpected an explanation on standard output, and the exit code 0 (valid), \
+             1 (invalid) or 2 (unknown)"
+        ))
+    }
+}
+
+/// The output goes to files: a pipe would fill up, or stay open in a child of the checker.
+fn spawn_and_wait(
+    command: &CommandLine,
+    folder: &Path,
+    must_stop: &dyn Fn(Duration) -> bool,
+) -> io::Result<Option<CheckerOutput>> {
+    let mut line = command.clone();
+    let _helpers = python_helpers::supply_briefly(&mut line)?;
+    let (stdout, stderr) = (tempfile::tempfile()?, tempfile::tempfile()?);
+    let mut command = blocking_command(&line, folder);
+    command
+        .stdout(stdout.try_clone()?)
+        .stderr(stderr.try_clone()?);
+    let mut child = command.stdin(Stdio::null()).spawn()?;
+
+    let began = Instant::now();
+    while !must_stop(began.elapsed()) {
+        if let Some(status) = child.try_wait()? {
+            let (stdout, stderr) = (beginning_of(stdout)?, end_of(stderr)?);
+            return Ok(Some(CheckerOutput {
+                status,
+                stdout,
+                stderr,
+            }));
+        }
+        sleep(POLL_INTERVAL);
+    }
+
+    kill_group(&mut child);
+    child.wait()?;
+    Ok(None)
+}
+
+fn beginning_of(file: File) -> io::Result<String> {
+    text_from(file, 0)
+}
+
+/// A stack trace comes last.
+fn end_of(file: File) -> io::Result<String> {
+    let from = file.metadata()?.len().saturating_sub(OUTPUT_BYTES_MAX);
+    text_from(file, from)
+}
+
+fn text_from(mut file: File, from: u64) -> io::Result<String> {
+    let mut bytes = Vec::new();
+    file.seek(io::SeekFrom::Start(from))?;
+    file.take(OUTPUT_BYTES_MAX).read_to_end(&mut bytes)?;
+    Ok(String::from_utf8_lossy(bytes.trim_ascii()).into_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn answer(script: &str) -> Result<CheckerAnswer, String> {
+        let command = CommandLine {
+            program: "python3".into(),
+            arguments: vec!["-c".to_owned(), format!("import sys\n{script}")],
+            environment: [].into(),
+        };
+        run(&command, Path::new("."), &|_| false)
+    }
+
+    #[test]
+    fn an_exit_code_with_an_explanation_is_a_verdict() {
+        use CheckerAnswer::{Invalid, Unknown, Valid};
+        assert_eq!(answer("import tribunal_model"), Ok(Valid(String::new())));
+        assert_eq!(
+            answer("print('lost'); sys.exit(1)"),
+            Ok(Invalid("lost".into()))
+        );
+        assert_eq!(answer("sys.exit('lost')"), Ok(Invalid("lost".into())));
+        assert_eq!(
+            answer("print('too few'); sys.exit(2)"),
+            Ok(Unknown("too few".into()))
+        );
+    }
+
+    #[test]
+    fn a_checker_that_crashes_has_no_verdict() {
+        let crashed = answer("print('so far so good')\n{}['key']").unwrap_err();
+        assert!(
+            crashed.contains("line 3") && crashed.contains("KeyError"),
+            "{crashed}"
+        );
+        assert!(answer("sys.exit(2)").is_err());
+        assert!(answer("print('why'); sys.exit(3)").is_err());
+    }
+
+    #[test]
+    fn a_checker_that_hangs_is_stopped() {
+        let command = CommandLine {
+            program: "sleep".into(),
+            arguments: vec!["1000".to_owned()],
+            environment: [].into(),
+        };
+        let answer = run(&command, Path::new("."), &|time| time > POLL_INTERVAL);
+        assert_eq!(answer, Ok(CheckerAnswer::Stopped));
+    }
+}
