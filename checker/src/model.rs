@@ -90,6 +90,16 @@ impl ModelSpec {
         self.position(name).map(|place| &self.operations()[place])
     }
 
+    /// An operation in the words of the model: `hold(seat=1, customer=c39) -> true`. `None` if the
+    /// model has no such operation.
+    pub fn label(&self, name: &str, argument: &Value, answer: Option<&Value>) -> Option<String> {
+        let call = describe::call_text(self.operation(name)?, argument);
+        Some(match answer {
+            Some(answer) => format!("{call} -> {}", describe::value_text(answer)),
+            None => call,
+        })
+    }
+
     /// The first mistake of the model, with its place.
     pub fn failure(&self) -> Option<String> {
         self.memo.failure()

@@ -15,6 +15,7 @@ mod maelstrom;
 mod manual;
 mod merge;
 mod nodes;
+mod own_models;
 mod protocols;
 mod replay;
 mod serve;

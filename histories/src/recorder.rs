@@ -241,6 +241,23 @@ mod tests {
     }
 
     #[test]
+    fn the_mark_of_a_final_read_is_read_back_and_written_again() {
+        let (_folder, path, recorder) = recorder();
+        let _usual = recorder
+            .invoke(0, "read", None, &"final".into(), None)
+            .expect("recorded");
+        let _last = recorder
+            .invoke_final(1, "read", None, &Value::Null, None)
+            .expect("recorded");
+        let history = History::open(&path).expect("a history");
+        assert_eq!(history.final_reads(), [1].into());
+
+        let mut written = Vec::new();
+        history.write(&mut written).expect("it is in memory");
+        assert_eq!(written, fs::read(&path).expect("the file"));
+    }
+
+    #[test]
     fn who_watches_is_told_what_is_on_record() {
         let (_folder, path, recorder) = recorder();
         let watched = recorder.watch();

@@ -18,6 +18,11 @@ const MOVES_IN_FIRST_ROUND: u64 = 1 << 16;
 /// The moves of a model are far slower. This many are still enough for a usual key.
 const MODEL_MOVES_IN_FIRST_ROUND: u64 = 1 << 10;
 
+/// Every move looks at all stale reads that may be next, so a long key with many of them takes
+/// quadratic time. Most are not very stale. They first go back by this many operations, which is all
+/// of a usual key, and further only if that leaves no order.
+const FIRST_LOOK_BACK: usize = 256;
+
 pub(crate) struct KeyJob<'a> {
     pub(crate) key: &'a KeyHistory,
     /// The only allowed engine.
@@ -32,6 +37,8 @@ pub(crate) struct KeyJob<'a> {
     /// Whether the order that was found is correct.
     pub(crate) is_sound: bool,
     bytes: usize,
+    /// How far stale reads go back; `None` without a limit.
+    look_back: Option<usize>,
 }
 
 impl<'a> KeyJob<'a> {
@@ -45,6 +52,7 @@ impl<'a> KeyJob<'a> {
             blame: Vec::new(),
             is_sound: true,
             bytes: 0,
+            look_back: key.spec.model().map(|_| FIRST_LOOK_BACK),
         }
     }
 
@@ -62,6 +70,19 @@ impl<'a> KeyJob<'a> {
         self.progress == SearchStatus::Paused && !is_exhausted
     }
 
+    fn new_checker(&mut self) -> KeyChecker {
+        let limited = self
+            .look_back
+            .and_then(|it| self.key.calls_looking_back(it));
+        let calls = limited.unwrap_or_else(|| {
+            self.look_back = None;
+            let mut calls = Vec::with_capacity(self.key.operations.len());
+            calls.extend(self.key.all_calls());
+            calls
+        });
+        KeyChecker::new(&self.key.object, calls, self.engine)
+    }
+
     fn take_turn(&mut self, moves: u64, budget: &Budget<'_>) {
         if self.checker.is_none() && budget.may_run() {
             let bytes = self.key.operations.len() * size_of::<Call>();
@@ -70,11 +91,7 @@ impl<'a> KeyJob<'a> {
         if !budget.may_run() {
             return;
         }
-        let mut judge = self.checker.take().unwrap_or_else(|| {
-            let mut calls = Vec::with_capacity(self.key.operations.len());
-            calls.extend(self.key.all_calls());
-            KeyChecker::new(&self.key.object, calls, self.engine)
-        });
+        let mut judge = self.checker.take().unwrap_or_else(|| self.new_checker());
         let bytes = &mut self.bytes;
         self.progress = judge.decide(moves, &mut |held| {
             budget.update_usage(bytes, held);
@@ -90,6 +107,10 @@ impl<'a> KeyJob<'a> {
             SearchStatus::Explained => {
                 self.is_sound = judge.order().is_some();
                 drop(judge);
+            }
+            SearchStatus::Refuted if let Some(operations) = self.look_back => {
+                self.look_back = Some(operations.saturating_mul(8));
+                self.progress = SearchStatus::Paused;
             }
             SearchStatus::Refuted if self.key.object.steps.look_closer() => {
                 self.progress = SearchStatus::Paused;

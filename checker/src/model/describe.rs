@@ -21,8 +21,11 @@ const ANSWERS_MAX: usize = 4;
 pub(super) const FEWER_STATES: &str = "a model is checked faster if it keeps only what later \
     answers depend on, and if each key has fewer operations and fewer clients at once";
 
+pub(super) const EVERY_STATE: &str =
+    "the search also tries orders that never happened, so an operation must work in every state";
+
 /// A call as it is written in code: `hold(seat=1, customer=c39)`.
-pub(crate) fn call_text(operation: &ModelOperation, argument: &Value) -> String {
+pub(super) fn call_text(operation: &ModelOperation, argument: &Value) -> String {
     let arguments = match argument {
         Value::Null => String::new(),
         Value::Map(fields) => {
@@ -54,7 +57,7 @@ fn argument_text(value: &Value) -> String {
     }
 }
 
-pub(crate) fn value_text(value: &Value) -> String {
+pub(super) fn value_text(value: &Value) -> String {
     match value {
         Value::Null => "nil".to_owned(),
         other => shorten(&other.to_string(), VALUE_MAX),
@@ -177,10 +180,7 @@ impl fmt::Display for Refusal<'_> {
         }
         if let Some((position, class)) = self.turning_point {
             let call = self.call_text(class);
-            write!(
-                f,
-                ". That answer was last right before `{call}` (#{position})"
-            )?;
+            write!(f, ". That answer was possible until `{call}` (#{position})")?;
         }
         Ok(())
     }

@@ -12,7 +12,7 @@ use std::time::Instant;
 use rustc_hash::{FxHashMap, FxHashSet};
 use tribunal_histories::Value;
 
-use super::describe::{self, Refusal};
+use super::describe::{self, EVERY_STATE, Refusal};
 use super::guesses::{AnswerSamples, Breadth, Guesses, KeyValues, part_at};
 use super::memo::{ModelCall, ModelFailed, Outcome, Reply, Step, lock};
 use super::{AnswerPart, ModelSpec, ModelState};
@@ -286,7 +286,7 @@ impl KeySteps {
             // A guess may have a form that no real answer has.
             Reply::Error(_) if is_guess => {}
             Reply::Error(error) => {
-                let what = format!("failed: {}", error.text);
+                let what = format!("failed: {}\n  {EVERY_STATE}", error.text);
                 return Err(model.fail_at(step, error.place.as_deref(), &what).into());
             }
             Reply::Ask(_) if step.parts.len() == PARTS_MAX => {

@@ -253,8 +253,8 @@ fn a_refutation_names_the_call_the_right_answer_and_the_state() {
     ]));
     assert_eq!(
         verdict(bag(), &history),
-        "`take()` returned 1, but the model says 2; its state was [2]. That answer was last right \
-         before `take()` (#2)"
+        "`take()` returned 1, but the model says 2; its state was [2]. That answer was possible \
+         until `take()` (#2)"
     );
 }
 
@@ -287,6 +287,20 @@ fn only_the_last_final_read_must_be_current() {
     ]));
     assert!(verdict(bag, &never_right).ends_with("No earlier state gives that answer either"));
     assert_eq!(lagging(&never_right), []);
+}
+
+#[test]
+fn a_read_may_be_as_old_as_a_long_key() {
+    let history = |last: Json| {
+        let mut operations = vec![json!(["put", 7, null]), json!(["take", null, 7])];
+        for _ in 0..300 {
+            operations.extend([json!(["put", 1, null]), json!(["take", null, 1])]);
+        }
+        operations.push(json!(["peek", null, last]));
+        sequential(json!(operations))
+    };
+    assert_eq!(verdict(bag(), &history(json!([7]))), "valid");
+    assert!(verdict(bag(), &history(json!([8]))).starts_with("`peek()` returned [8]"));
 }
 
 #[test]

@@ -672,7 +672,7 @@ fn judge_file(case: &InputFile, args: &VerifyArgs) -> anyhow::Result<FileReport>
     report = match case.judge {
         Judge::History(checker) => judge_history(case, checker, args, report)?,
         Judge::Detection => judge_detection(case, args, report)?,
-        Judge::OwnCheck => own::count_operations(case, report)?,
+        Judge::OwnCheck => own::count_operations(case, args, report)?,
     };
     own::add_check(case, args, &mut report)?;
     report.seconds = begun.elapsed().as_secs_f64();

@@ -7,7 +7,6 @@ use tribunal_nemesis::{FaultKind, parse_node};
 
 use super::anomaly::Anomaly;
 use super::failure::{Failure, FailureKind};
-use crate::terminal::output::joined;
 
 /// Returns the model's own sentence, with the fault that came between the operations of the proof.
 pub fn explain(history: &History, witness: &Witness) -> Option<Failure> {
@@ -59,9 +58,9 @@ fn describe(fault: &FaultSpan<'_>) -> String {
         _ => &format!("hit by the fault `{}`", fault.name()),
     };
 
-    match nodes.len() {
-        0 => format!("The fault `{}` came", fault.name()),
-        1 => format!("{} was {how}", nodes[0]),
-        _ => format!("{} were {how}", joined(&nodes, " and ")),
+    match nodes.split_last() {
+        None => format!("The fault `{}` came", fault.name()),
+        Some((only, [])) => format!("{only} was {how}"),
+        Some((last, others)) => format!("{} and {last} were {how}", others.join(", ")),
     }
 }

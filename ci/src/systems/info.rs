@@ -243,7 +243,7 @@ impl SystemInfo {
         if workload.has_own_operations() {
             system = system.with_own_operations();
         }
-        programs.start()?;
+        programs.start(manifest)?;
         Ok(Arc::new(system))
     }
 

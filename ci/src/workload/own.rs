@@ -29,6 +29,7 @@ use self::program::{ModelProgram, SharedModel};
 use self::visits::{Clients, Visits};
 use super::{Judge, ObjectKind, Workload, WorkloadInfo};
 use crate::terminal::exit::usage;
+use crate::terminal::output::joined;
 
 /// The programs of one workload. They keep running from one run or file to the next.
 pub struct OwnPrograms {
@@ -148,13 +149,31 @@ impl OwnPrograms {
         Ok(())
     }
 
-    /// Starts the model and the clients.
-    pub fn start(&self) -> anyhow::Result<()> {
+    /// Starts the model and the clients of a manifest, and looks for its checker.
+    pub fn start(&self, manifest: &Manifest) -> anyhow::Result<()> {
+        self.find_checker(manifest).map_err(usage)?;
         self.start_model()?;
         if let Some(clients) = &self.clients {
             clients.start().map_err(usage)?;
         }
         Ok(())
+    }
+
+    /// A missing checker would only show after the run, which may take all night.
+    fn find_checker(&self, manifest: &Manifest) -> Result<(), String> {
+        let Some(command) = &self.table.check else {
+            return Ok(());
+        };
+        let line = command_line(command, &self.here, Path::new(""));
+        manifest.program(&line.program.to_string_lossy(), "")?;
+
+        // An interpreter's first argument is its script.
+        match line.arguments.first().map(Path::new) {
+            Some(script) if script.starts_with(&self.here) && !script.exists() => {
+                Err(manifest.mistake("check", format!("there is no file {}", script.display())))
+            }
+            _ => Ok(()),
+        }
     }
 
     /// The operations that the model defines. Without a model, only the final reads are known.
@@ -221,5 +240,96 @@ fn shown(line: &CommandLine) -> String {
     let words = line.arguments.iter().map(Path::new);
     let words = [line.program.as_path()].into_iter().chain(words);
     let names = words.map(|word| word.file_name().unwrap_or(word.as_os_str()).display());
-    crate::terminal::output::joined(names, " ")
+    joined(names, " ")
+}
+
+#[cfg(test)]
+mod tests {
+    use rand::{RngExt, SeedableRng};
+    use rand_chacha::ChaCha8Rng;
+    use tribunal_checker::{Conclusion, Limits, Spec};
+    use tribunal_histories::generate::{Object, Shape, linearizable};
+    use tribunal_histories::{History, Kind, Value};
+
+    use super::*;
+
+    /// A cas that did not succeed has `fail` in these histories.
+    const REGISTER: &str = "
+from tribunal_model import read, serve
+class Register:
+    def __init__(self): self.value = None
+    def write(self, value): self.value = value
+    def cas(self, pair):
+        if self.value != pair[0]: return False
+        self.value = pair[1]
+        return True
+    @read
+    def read(self): return self.value
+serve(Register)
+";
+
+    /// A history with unknown outcomes. In every second one, a read returns any value.
+    fn random_history(seed: u64) -> History {
+        let mut random = ChaCha8Rng::seed_from_u64(seed);
+        let shape = Shape {
+            processes: random.random_range(2..6),
+            info_one_in: random.random_range(3..10),
+            ..Shape::small(Object::CasRegister)
+        };
+        let script: Vec<u32> = (0..random.random_range(10..90))
+            .map(|_| random.random())
+            .collect();
+        let mut history = linearizable(&shape, &script);
+
+        let events = history.events.iter_mut();
+        let mut reads: Vec<_> = events
+            .filter(|it| it.kind == Kind::Ok && it.f == "read")
+            .collect();
+        if seed % 2 == 1 && !reads.is_empty() {
+            let place = random.random_range(0..reads.len());
+            reads[place].value = Value::Int(random.random_range(0..3));
+        }
+        history
+    }
+
+    fn compare_with_built_in_register(histories: u64) {
+        let words = ["python3", "-c", REGISTER].map(|word| WorkloadWord::parse(word).unwrap());
+        let table = WorkloadTable {
+            model: Some(Command(words.into())),
+            ..WorkloadTable::default()
+        };
+        let model = OwnPrograms::of("register", &table, Path::new("."))
+            .model()
+            .unwrap();
+
+        let mut invalid = 0;
+        for seed in 0..histories {
+            let history = random_history(seed);
+            let [own, built_in] = [model.spec(), Spec::CasRegister].map(|spec| {
+                let judged = Checker::Order(spec).judge(&history, None, None, Limits::default());
+                let judged = judged.unwrap();
+                (
+                    judged.verdict,
+                    judged.reason,
+                    judged.unordered.map(|it| it.prefix),
+                )
+            });
+            assert_eq!(own, built_in, "seed {seed}");
+            invalid += u64::from(own.0 == Conclusion::Invalid);
+        }
+        assert!(invalid > histories / 10, "only {invalid} are invalid");
+    }
+
+    #[test]
+    fn a_register_in_python_gets_the_verdict_of_the_built_in_one() {
+        compare_with_built_in_register(200);
+    }
+
+    mod sweeps {
+        #[test]
+        #[ignore = "a sweep: run by .ci/run"]
+        fn a_register_in_python_gets_the_same_verdict_on_ten_thousand_histories() {
+            super::compare_with_built_in_register(10_000);
+        }
+    }
 }

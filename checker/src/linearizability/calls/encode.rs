@@ -78,6 +78,26 @@ impl KeyHistory {
         operations.filter_map(|op| self.call(op, NEVER - 1))
     }
 
+    /// Like [`Self::all_calls`], but a stale read goes back by at most so many other operations. An
+    /// order of these calls is one of the key, too. `None` if they would be the same calls.
+    pub(crate) fn calls_looking_back(&self, operations: usize) -> Option<Vec<Call>> {
+        let others = self.operations.iter().filter(|op| !op.is_stale);
+        let invocations: Vec<u32> = others.map(|op| op.invoked).collect();
+        if invocations.len() <= operations || invocations.len() == self.operations.len() {
+            return None;
+        }
+
+        let limited = |op: &KeyOp| {
+            let mut call = self.call(op, NEVER - 1)?;
+            let begun = invocations.partition_point(|invoked| *invoked < op.completed);
+            if op.is_stale && !call.is_unknown() && begun > operations {
+                call.invoked = invocations[begun - operations];
+            }
+            Some(call)
+        };
+        Some(self.operations.iter().filter_map(limited).collect())
+    }
+
     /// The call for an operation in the prefix up to the event `until`, if it is one.
     fn call(&self, op: &KeyOp, until: u32) -> Option<Call> {
         let has_completed = op.completed != NEVER && op.completed <= until;

@@ -3,7 +3,7 @@
 use tribunal_histories::Value;
 
 use super::witness::{Witness, WitnessAnswer, WitnessOp, WitnessStatus};
-use crate::model::describe::{call_text, shown_state_text, value_text};
+use crate::model::describe::shown_state_text;
 use crate::spec::Spec;
 use crate::{ClientNames, brief};
 
@@ -87,12 +87,9 @@ impl Witness {
     /// The label of an operation: `write 3`, `read 1`, `dequeue -> 3`.
     pub(crate) fn label(&self, operation: &WitnessOp) -> String {
         let WitnessOp { f, value, seen, .. } = operation;
-        if let Some(defined) = self.spec.model().and_then(|model| model.operation(f)) {
-            let call = call_text(defined, value);
-            return match seen {
-                Some(WitnessAnswer(answer)) => format!("{call} -> {}", value_text(answer)),
-                None => call,
-            };
+        let answer = seen.as_ref().map(|answer| &answer.0);
+        if let Some(label) = self.spec.model().and_then(|it| it.label(f, value, answer)) {
+            return label;
         }
         if !self.spec.is_register() {
             let asked = self.describe_call(operation);

@@ -231,7 +231,9 @@ impl Witness {
         if self.needed.is_empty() || self.needed.len() > DRAWN_MAX {
             return Ok(());
         }
-        let is_drawn = self.needed.len() + self.optional.len() <= DRAWN_MAX;
+        // The labels of a model are long, and nearly all other operations on its key are optional.
+        let room = self.spec.model().map_or(DRAWN_MAX, |_| DRAWN_MAX / 3);
+        let is_drawn = self.needed.len() + self.optional.len() <= room;
         match self.needed.len() {
             1 => write!(f, "This operation alone proves it")?,
             needed => write!(f, "These {needed} operations alone prove it")?,

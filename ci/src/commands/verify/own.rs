@@ -2,13 +2,14 @@
 //!
 //! A folder may come from anybody, so the programs that it names run only with `--trust`.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use tribunal_adapter::manifest_schema::{Command, HISTORY, WorkloadTable, WorkloadWord};
 use tribunal_checker::model::OWN_WORKLOAD;
 use tribunal_histories::{History, Kind, Meanings};
 
-use super::{FilePrompt, FileReport, InputFile, VerifyArgs};
+use super::{FilePrompt, FileReport, InputFile, VerifyArgs, recorded};
 use crate::campaign::checks::own_check;
 use crate::terminal::exit::{Conclusion, read_error, usage};
 use crate::terminal::output::{shell_path, shell_words};
@@ -140,9 +141,13 @@ pub fn check_model(case: &InputFile) -> anyhow::Result<()> {
 }
 
 /// The report on a history before its only checker has run.
-pub fn count_operations(case: &InputFile, report: FileReport) -> anyhow::Result<FileReport> {
+pub fn count_operations(
+    case: &InputFile,
+    args: &VerifyArgs,
+    report: FileReport,
+) -> anyhow::Result<FileReport> {
     let operations = case.history.operations().map_err(read_error)?;
-    let keys: std::collections::BTreeSet<_> = operations.iter().map(|it| &it.key).collect();
+    let keys: BTreeSet<_> = operations.iter().map(|it| &it.key).collect();
     let mut report = FileReport {
         operations: operations.len(),
         keys: keys.len(),
@@ -155,7 +160,7 @@ pub fn count_operations(case: &InputFile, report: FileReport) -> anyhow::Result<
         report.verdict = Conclusion::Unknown;
         report.reason = Some(super::NO_SUCCESS.to_owned());
     }
-    Ok(report)
+    Ok(recorded::compare_with_run(report, "", args))
 }
 
 /// Runs the user's checker, whose verdict counts if it is worse than the one in the report.
@@ -182,6 +187,15 @@ pub fn add_check(
         (report.says, report.shown) = (check.says, check.shown);
         report.witness = check.witness;
         report.again = None;
+    }
+
+    // The comparison with the run was made before this checker had its say.
+    if let Some(run) = report
+        .recorded
+        .as_mut()
+        .filter(|run| run.verdict == report.verdict)
+    {
+        run.differs = None;
     }
     Ok(())
 }

@@ -6,6 +6,7 @@ use serde::Serialize;
 use serde_json::{Value as Json, json};
 use tribunal_checker::checkers::Proof;
 use tribunal_checker::linearizability::witness::Witness;
+use tribunal_checker::model::ModelSpec;
 use tribunal_histories::{FailedCas, History, HistoryError, Operation, Outcome};
 
 use super::faults::{FaultBar, faults};
@@ -25,6 +26,8 @@ pub struct HistoryPage {
     facts: Vec<PageFact>,
     next: Vec<NextCommand>,
     witness: Json,
+    /// Whether the states of the witness are descriptions that a model wrote, and not values.
+    has_model: bool,
     /// The operations of the witness in its order. For a single object, also those around them.
     operations: Vec<OperationBar>,
     left_out: LeftOut,
@@ -134,8 +137,12 @@ impl HistoryPage {
         let on_key: Vec<&Operation> = all.iter().filter(|it| it.key == witness.key).collect();
         let begun = on_key.partition_point(|operation| operation.invoked <= last);
         let kept = select_operations(&on_key[..begun], last, &named_by(witness));
-        let operations = kept.iter().map(|it| OperationBar::new(it, history, last));
-        page.operations.extend(operations);
+        let model = witness.spec.model();
+        for operation in &kept {
+            let bar = OperationBar::new(operation, history, last);
+            page.operations.push(bar.in_words_of(model, operation));
+        }
+        page.has_model = model.is_some();
         page.left_out = LeftOut {
             before: begun - kept.len(),
             after: on_key.len() - begun,
@@ -180,6 +187,22 @@ fn select_operations<'a>(
 }
 
 impl OperationBar {
+    /// Takes the label from the model, if there is one. Every answer to a model counts, also nil.
+    fn in_words_of(mut self, model: Option<&ModelSpec>, operation: &Operation) -> OperationBar {
+        let answer = match &operation.outcome {
+            Outcome::Ok(answer) => Some(answer),
+            Outcome::Fail | Outcome::Info => None,
+        };
+        let in_prefix = answer.filter(|_| self.later.is_none());
+        if let Some(label) =
+            model.and_then(|it| it.label(&operation.f, &operation.argument, in_prefix))
+        {
+            self.label = label;
+            self.seen = answer.map(full_text);
+        }
+        self
+    }
+
     fn new(operation: &Operation, history: &History, last: u64) -> OperationBar {
         let event = |index: u64| {
             let place = history.events.partition_point(|event| event.index < index);

@@ -90,9 +90,10 @@ pub fn page_info(campaign: &Campaign, run: &Path) -> PageInfo {
     facts.push(PageFact::new("run", run.display()));
     let (word, program) = (shell_path(run), program::name());
     let next = |about, command: String| NextCommand { about, command };
+    let trust = campaign.workload().own.map_or("", |_| " --trust");
     let mut steps = vec![
         next("run it again", format!("{program} replay {word}")),
-        next("judge it again", format!("{program} verify {word}")),
+        next("judge it again", format!("{program} verify {word}{trust}")),
     ];
     if campaign.trace {
         let command = format!("{program} verify {word} --trace");

@@ -7,6 +7,13 @@
 
 const page = readData();
 
+// A model describes its state in a text, which is shown as far as a row has room for it.
+function stateText(state) {
+  if (!page.has_model) return brief(state);
+  const text = typeof state === 'string' ? state : written(state);
+  return text.length <= 160 ? text : `${text.slice(0, 160)}…`;
+}
+
 // What the witness says, by the places of its operations.
 function resolve({ witness, operations }) {
   const places = new Map(operations.map(({ invoked }, place) => [invoked, place]));
@@ -25,10 +32,10 @@ function resolve({ witness, operations }) {
     },
     orders: witness.orders.map(order => ({
       skipped: order.skipped,
-      before: brief(order.before),
-      state: brief(order.state),
+      before: stateText(order.before),
+      state: stateText(order.state),
       missing: order.missing.map(place),
-      steps: order.steps.map(step => ({ operation: place(step.operation), state: brief(step.state), whole: written(step.state) })),
+      steps: order.steps.map(step => ({ operation: place(step.operation), state: stateText(step.state), whole: written(step.state) })),
     })),
   };
 }

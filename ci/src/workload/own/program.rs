@@ -7,7 +7,9 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use serde::de::DeserializeOwned;
 use tribunal_adapter::CommandLine;
 use tribunal_adapter::model_process::ModelProcess;
-use tribunal_checker::model::{Model, ModelInterface, ModelState, StepReply, StepRequest};
+use tribunal_checker::model::{
+    Model, ModelInterface, ModelOperation, ModelState, StepReply, StepRequest,
+};
 
 use super::protocol::{Hello, HelloReply, Request, StepLine, VERSION};
 
@@ -60,7 +62,7 @@ impl ModelProgram {
     /// The description of a program that must have a model.
     pub fn interface(&self) -> Result<&ModelInterface, String> {
         let interface = &self.describe()?.interface;
-        let changes = |it: &tribunal_checker::model::ModelOperation| !it.access.is_read();
+        let changes = |it: &ModelOperation| !it.access.is_read();
         if !interface.operations.iter().any(changes) {
             let why = "has no operation that changes its state; pass its class to `serve`, with a \
                        public method for each operation";

@@ -391,8 +391,10 @@ def _describe(value: Any) -> str:
         return f"{kind.__name__}.{value.name}"
     elif _has_fields(value):
         content = _describe_fields(value)
+    elif " at 0x" not in repr(value):
+        return repr(value)
     else:
-        content = _describe(value.__reduce_ex__(2)[1:]) if kind.__repr__ is object.__repr__ else repr(value)
+        content = _describe(value.__reduce_ex__(2)[1:])
     return f"{kind.__name__}({content})"
 
 
