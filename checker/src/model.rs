@@ -19,6 +19,7 @@
 //! | `keys` | a history as calls of a model on each key |
 //! | `steps` | the states and steps of one key |
 //! | `guesses` | the answers that an operation with unknown outcome may have had |
+//! | `numbered` | ids such as `job-17`, whose form a guess must keep |
 //! | `describe` | calls, states and refutations in words |
 
 pub(crate) mod describe;
@@ -26,6 +27,7 @@ mod guesses;
 mod interface;
 pub(crate) mod keys;
 mod memo;
+mod numbered;
 mod steps;
 
 #[cfg(test)]

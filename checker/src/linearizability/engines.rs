@@ -1,6 +1,8 @@
 //! The algorithms that search for an order. Begin with `search`, which tries one order after
-//! another. `zones` decides registers with distinct values without a search.
+//! another. `best_first` tries them in an order that suits models. `zones` decides registers with
+//! distinct values without a search.
 
+pub(crate) mod best_first;
 pub(crate) mod depth_first;
 pub mod engine;
 pub(crate) mod failed_cas;

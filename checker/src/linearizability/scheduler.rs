@@ -1,22 +1,23 @@
 //! Judges many keys at once, fairly and within limits.
 //!
-//! In each round, every undecided key gets a number of moves, eight times as many as in the
-//! previous round. So an obvious violation does not wait for a difficult key. The results are read
-//! only after a round, so the verdict does not depend on the number of threads.
+//! In each round, every undecided key gets a number of moves: eight times as many as in the
+//! previous round, or twice as many if they are a model's. So an obvious violation does not wait for
+//! a difficult key. The results are read only after a round, so the verdict does not depend on the
+//! number of threads.
 
 use std::sync::{Mutex, PoisonError};
 
 use super::budget::Budget;
 use super::engine_choice::KeyChecker;
 use crate::linearizability::calls::encode::KeyHistory;
-use crate::linearizability::calls::object::Call;
+use crate::linearizability::calls::object::{Call, NEVER};
 use crate::linearizability::engines::engine::Engine;
 use crate::linearizability::engines::search::SearchStatus;
 
 const MOVES_IN_FIRST_ROUND: u64 = 1 << 16;
 
 /// The moves of a model are far slower. This many are still enough for a usual key.
-const MODEL_MOVES_IN_FIRST_ROUND: u64 = 1 << 10;
+const MODEL_MOVES_IN_FIRST_ROUND: u64 = 1 << 11;
 
 /// Every move looks at all stale reads that may be next, so a long key with many of them takes
 /// quadratic time. Most are not very stale. They first go back by this many operations, which is all
@@ -83,6 +84,22 @@ impl<'a> KeyJob<'a> {
         KeyChecker::new(&self.key.object, calls, self.engine)
     }
 
+    /// Whether a refutation may be due to shortcuts of a model's steps. Calls that began after the
+    /// furthest completion play no part in it.
+    fn must_look_closer(&self) -> bool {
+        if self.key.spec.model().is_none() {
+            return false;
+        }
+        let furthest = self
+            .furthest
+            .and_then(|call| self.key.all_calls().nth(call as usize));
+        let until = furthest.map_or(NEVER, |call| call.completed);
+
+        let involved = self.key.all_calls().filter(|call| call.invoked <= until);
+        let classes = involved.map(|call| call.class as usize + 1).max();
+        self.key.object.steps.look_closer(classes.unwrap_or(0))
+    }
+
     fn take_turn(&mut self, moves: u64, budget: &Budget<'_>) {
         if self.checker.is_none() && budget.may_run() {
             let bytes = self.key.operations.len() * size_of::<Call>();
@@ -112,8 +129,12 @@ impl<'a> KeyJob<'a> {
                 self.look_back = Some(operations.saturating_mul(8));
                 self.progress = SearchStatus::Paused;
             }
-            SearchStatus::Refuted if self.key.object.steps.look_closer() => {
+            // In the next round, a violation would wait for many more moves of difficult keys.
+            SearchStatus::Refuted if self.must_look_closer() => {
+                drop(judge);
+                self.key.object.steps.clear_cache();
                 self.progress = SearchStatus::Paused;
+                return self.take_turn(moves, budget);
             }
             SearchStatus::Refuted => self.blame = judge.into_blame(),
         }
@@ -124,16 +145,16 @@ impl<'a> KeyJob<'a> {
 
 /// Runs the jobs until all are decided, one is refuted, or a limit is reached.
 pub(crate) fn run(jobs: &mut [KeyJob<'_>], budget: &Budget<'_>) {
-    let mut moves = match jobs.first().and_then(|job| job.key.spec.model()) {
-        Some(_) => MODEL_MOVES_IN_FIRST_ROUND,
-        None => MOVES_IN_FIRST_ROUND,
+    let (mut moves, growth) = match jobs.first().and_then(|job| job.key.spec.model()) {
+        Some(_) => (MODEL_MOVES_IN_FIRST_ROUND, 2),
+        None => (MOVES_IN_FIRST_ROUND, 8),
     };
     while budget.may_run() && jobs.iter().any(KeyJob::needs_turn) {
         run_round(jobs, moves, budget);
         if jobs.iter().any(KeyJob::is_refuted) {
             return;
         }
-        moves = moves.saturating_mul(8);
+        moves = moves.saturating_mul(growth);
     }
 }
 

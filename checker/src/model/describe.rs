@@ -10,6 +10,8 @@ use super::memo::Reply;
 use super::steps::{Answer, ClassKey, Doubt};
 use super::{Access, AnswerPart, ModelOperation, ModelState};
 use crate::interrupt;
+use crate::linearizability::calls::encode::KeyHistory;
+use crate::linearizability::calls::object::Call;
 
 /// The longest value and the longest state in a sentence, in characters.
 const VALUE_MAX: usize = 120;
@@ -19,7 +21,8 @@ const STATE_MAX: usize = 240;
 const ANSWERS_MAX: usize = 4;
 
 pub(super) const FEWER_STATES: &str = "a model is checked faster if it keeps only what later \
-    answers depend on, and if each key has fewer operations and fewer clients at once";
+    answers depend on, and if each key has fewer operations (--ops-per-key of a run) and fewer \
+    clients at once";
 
 pub(super) const EVERY_STATE: &str =
     "the search also tries orders that never happened, so an operation must work in every state";
@@ -126,6 +129,24 @@ pub(super) fn doubt_text(doubt: Doubt) -> String {
         Doubt::OutOfTime if interrupt::is_requested() => interrupt::REASON.to_owned(),
         Doubt::OutOfTime => format!("the time limit was met; {FEWER_STATES}"),
     }
+}
+
+/// Names the undecided key of a model with the most unknown outcomes, if it has several.
+pub(crate) fn hardest_key<'a>(undecided: impl Iterator<Item = &'a KeyHistory>) -> Option<String> {
+    let unknown_calls = |key: &KeyHistory| {
+        let changes = key
+            .all_calls()
+            .filter(|call| !key.object.effect(call.class).is_read_only());
+        changes.filter(Call::is_unknown).count()
+    };
+    let of_model = undecided.filter(|key| key.spec.model().is_some());
+    let key = of_model.max_by_key(|key| unknown_calls(key))?;
+
+    let (name, count) = (key.key.as_ref()?, unknown_calls(key));
+    let name = value_text(name);
+    (count > 1).then(|| {
+        format!("key {name} is undecided, and has {count} changes with an unknown outcome")
+    })
 }
 
 /// An answer that the model gives in none of the possible states.

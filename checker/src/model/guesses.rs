@@ -5,7 +5,8 @@
 //! differs from all others and has the same place in their order.
 //!
 //! Each guess is one more possible state. So a search first leaves out the values that other
-//! operations have received. Only if that refutes the key does it try all of them.
+//! operations have received. Only if that refutes the key does it try all of them, and then only
+//! those up to the point of the refutation.
 
 use std::collections::BTreeSet;
 use std::mem::discriminant;
@@ -15,6 +16,7 @@ use rustc_hash::FxHashMap;
 use tribunal_histories::{History, Kind, Value};
 
 use super::memo::lock;
+use super::numbered;
 use super::steps::{Answer, ClassKey};
 use super::{ModelSpec, ModelState};
 
@@ -50,38 +52,50 @@ impl AnswerSamples {
     }
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, Hash)]
-pub(super) enum Breadth {
-    /// The values that were seen, but that no change has returned.
-    Likely,
-    All,
-}
-
 /// The values to try for one part of one operation's answer.
 pub(super) struct Guesses {
     /// Values of the history.
-    pub(super) seen: Vec<Value>,
-    /// For numbers and for texts: values next to the seen ones, in ascending order.
-    pub(super) gaps: Vec<Vec<Value>>,
+    pub(super) seen: BTreeSet<Value>,
+    /// For each form that the part may have: values next to the seen ones, in ascending order.
+    pub(super) gaps: Vec<(Form, Vec<Value>)>,
+}
+
+#[derive(Clone, Copy)]
+pub(super) enum Form {
+    Number,
+    Text,
+    /// A text that ends with a number, such as `job-17` or `1700000000000-3`. A model may parse it.
+    NumberedText,
+}
+
+impl Form {
+    /// One of many different values of this form that are far above `value`.
+    fn far_above(self, value: &Value, count: i64) -> Option<Value> {
+        match (self, value) {
+            (Form::Number, Value::Int(number)) => number.checked_add(FAR + count).map(Value::Int),
+            (Form::Text, Value::Text(text)) => Some(Value::Text(format!("{text}~{count}~"))),
+            (Form::NumberedText, Value::Text(text)) => {
+                numbered::add(text, FAR + count).map(Value::Text)
+            }
+            _ => None,
+        }
+    }
 }
 
 impl Guesses {
-    /// For numbers and for texts: a value above all others, which the state does not contain.
+    /// For each form: a value above all others, which the state does not contain.
     pub(super) fn made_up(&self, state: &ModelState) -> Vec<Value> {
         let mut values = Vec::new();
-        for largest in self.gaps.iter().filter_map(|gaps| gaps.last()) {
-            let mut candidates = (0..FAR).map(|count| match largest {
-                Value::Int(number) => Value::Int(number.saturating_add(FAR + count)),
-                text => Value::Text(format!("{}~{count}~", text.to_text())),
-            });
+        for (form, gaps) in &self.gaps {
+            let mut candidates = (0..FAR).map_while(|count| form.far_above(gaps.last()?, count));
             values.extend(candidates.find(|it| !state.text().contains(&it.to_text())));
         }
         values
     }
 }
 
-/// The operation, the path of the part, and the breadth.
-type Question = (usize, Vec<Value>, Breadth);
+/// The operation, the path of the part, and the number of classes whose values are all guessed.
+type Question = (usize, Vec<Value>, usize);
 
 /// The numbers and texts in the history of one key.
 pub(super) struct KeyValues {
@@ -120,17 +134,20 @@ impl KeyValues {
         }
     }
 
+    /// The guesses are the values that were seen but that no change has returned, and all values of
+    /// the `thorough` classes.
+    ///
     /// Returns `None` if the part may be a list or an object, of which there are too many.
     pub(super) fn guesses(
         &self,
         operation: usize,
         path: &[Value],
         samples: &BTreeSet<Value>,
-        breadth: Breadth,
+        thorough: &[ClassKey],
     ) -> Option<Arc<Guesses>> {
         let mut known = lock(&self.known);
-        let entry = known.entry((operation, path.to_vec(), breadth));
-        let find = || self.find_guesses(path, samples, breadth).map(Arc::new);
+        let entry = known.entry((operation, path.to_vec(), thorough.len()));
+        let find = || self.find_guesses(path, samples, thorough).map(Arc::new);
         entry.or_insert_with(find).clone()
     }
 
@@ -138,7 +155,7 @@ impl KeyValues {
         &self,
         path: &[Value],
         samples: &BTreeSet<Value>,
-        breadth: Breadth,
+        thorough: &[ClassKey],
     ) -> Option<Guesses> {
         let parts: Vec<&Value> = samples.iter().map(|it| part_at(it, path)).collect();
         if parts
@@ -153,24 +170,46 @@ impl KeyValues {
             !is_type_known || types.any(|it| it == discriminant(value))
         };
 
-        let mut seen = vec![Value::Null, Value::Bool(false), Value::Bool(true)];
-        match breadth {
-            Breadth::All => seen.extend(self.all.iter().cloned()),
-            Breadth::Likely => {
-                let answers = self.change_answers.iter();
-                let taken: BTreeSet<&Value> = answers.map(|it| part_at(it, path)).collect();
-                let free = self.from_server.iter().filter(|it| !taken.contains(it));
-                seen.extend(free.cloned());
+        let answers = self.change_answers.iter();
+        let taken: BTreeSet<&Value> = answers.map(|it| part_at(it, path)).collect();
+        let free = self.from_server.iter().filter(|it| !taken.contains(it));
+
+        let mut seen = BTreeSet::from([Value::Null, Value::Bool(false), Value::Bool(true)]);
+        seen.extend(free.cloned());
+        for class in thorough {
+            seen.extend(atoms(&class.call.argument));
+            if let Answer::Known(answer) = &class.answer {
+                seen.extend(atoms(answer));
             }
         }
         seen.retain(has_type_of);
 
-        let mut gaps = vec![self.number_gaps(), self.text_gaps()];
-        gaps.retain(|values| values.first().is_some_and(has_type_of));
+        let mut gaps = vec![(Form::Number, self.number_gaps())];
+        let is_numbered =
+            |part: &Value| matches!(part, Value::Text(it) if numbered::is_numbered(it));
+        let numbered = parts.iter().copied().find(|part| is_numbered(part));
+        let are_all_numbered = numbered.is_some() && parts.iter().all(|part| is_numbered(part));
+        if let Some(example) = numbered {
+            gaps.push((Form::NumberedText, self.numbered_gaps(&example.to_text())));
+        }
+        if !are_all_numbered || !thorough.is_empty() {
+            gaps.push((Form::Text, self.text_gaps()));
+        }
+
+        // A value that is only returned after the `thorough` classes is unseen for them.
+        let known = if thorough.is_empty() {
+            &self.from_server
+        } else {
+            &seen
+        };
+        for (_, values) in &mut gaps {
+            values.retain(|value| !known.contains(value));
+        }
+        gaps.retain(|(_, values)| values.first().is_some_and(has_type_of));
         Some(Guesses { seen, gaps })
     }
 
-    /// The numbers that are next to 0 or to one of the history, and that the server never returned.
+    /// The numbers that are next to 0 or to one of the history.
     fn number_gaps(&self) -> Vec<Value> {
         let mut gaps = BTreeSet::new();
         for value in self.all.iter().chain([&Value::Int(0)]) {
@@ -179,7 +218,24 @@ impl KeyValues {
                 gaps.extend(above.map(Value::Int));
             }
         }
-        gaps.difference(&self.from_server).cloned().collect()
+        gaps.into_iter().collect()
+    }
+
+    /// The texts with the form of `example` that are next to the smallest such text, or to one that
+    /// the server returned.
+    fn numbered_gaps(&self, example: &str) -> Vec<Value> {
+        let smallest = numbered::smallest_like(example);
+        let mut gaps = Vec::new();
+        let returned = self.from_server.iter().map(Value::to_text);
+        for text in returned.chain([smallest.clone()]) {
+            if numbered::have_same_form(&text, &smallest) {
+                gaps.extend((1..=GAP_WIDTH).filter_map(|step| numbered::add(&text, step)));
+            }
+        }
+
+        gaps.sort_by_cached_key(|text| numbered::numbers(text));
+        gaps.dedup();
+        gaps.into_iter().map(Value::Text).collect()
     }
 
     /// The texts that come right after the empty one, or after one that the server returned.

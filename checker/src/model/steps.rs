@@ -5,7 +5,7 @@
 //! refutation always holds, and an order that passes through this state proves nothing.
 
 use std::collections::BTreeSet;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Instant;
 
@@ -13,7 +13,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use tribunal_histories::Value;
 
 use super::describe::{self, EVERY_STATE, Refusal};
-use super::guesses::{AnswerSamples, Breadth, Guesses, KeyValues, part_at};
+use super::guesses::{AnswerSamples, Guesses, KeyValues, part_at};
 use super::memo::{ModelCall, ModelFailed, Outcome, Reply, Step, lock};
 use super::{AnswerPart, ModelSpec, ModelState};
 use crate::linearizability::calls::object::{DeadEnd, DynSteps, StateId};
@@ -98,10 +98,12 @@ pub(super) struct KeySteps {
     classes: Vec<ClassKey>,
     /// Collected at the first guess. Most keys need none.
     values: OnceLock<KeyValues>,
-    /// Set after a first refutation: every value is guessed, and every reply is confirmed.
-    is_thorough: AtomicBool,
+    /// Every value of the classes below this one is guessed. It is 0 until a first refutation, after
+    /// which every reply is also confirmed.
+    horizon: AtomicUsize,
     table: Mutex<StateTable>,
     bytes: AtomicUsize,
+    model_steps: AtomicU64,
     doubt: Mutex<Option<Doubt>>,
 }
 
@@ -148,11 +150,16 @@ impl KeySteps {
             context,
             classes,
             values: OnceLock::new(),
-            is_thorough: AtomicBool::new(false),
+            horizon: AtomicUsize::new(0),
             table: Mutex::default(),
             bytes: AtomicUsize::new(0),
+            model_steps: AtomicU64::new(0),
             doubt: Mutex::new(None),
         }
+    }
+
+    fn is_thorough(&self) -> bool {
+        self.horizon.load(Relaxed) > 0
     }
 
     fn states(&self, state: StateId) -> PossibleStates {
@@ -279,9 +286,10 @@ impl KeySteps {
             return Err(Doubt::OutOfTime);
         }
 
+        self.model_steps.fetch_add(1, Relaxed);
         let model = self.context.model;
         let is_guess = !step.parts.is_empty() && !matches!(answer, Answer::Known(_));
-        match &*model.reply(step, self.is_thorough.load(Relaxed))? {
+        match &*model.reply(step, self.is_thorough())? {
             Reply::Outcomes(all) => outcomes.extend_from_slice(all),
             // A guess may have a form that no real answer has.
             Reply::Error(_) if is_guess => {}
@@ -338,7 +346,7 @@ impl KeySteps {
             self.try_part(step, path, value, &Answer::Unknown, outcomes)?;
         }
 
-        for gaps in &guesses.gaps {
+        for (_, gaps) in &guesses.gaps {
             outcomes.extend(self.smallest_accepted(step, path, gaps)?);
         }
         Ok(())
@@ -365,7 +373,7 @@ impl KeySteps {
         }
 
         // Bisection can miss values that have an upper bound too.
-        if smallest.is_empty() && self.is_thorough.load(Relaxed) {
+        if smallest.is_empty() && self.is_thorough() {
             for value in ascending.iter().take(GAPS_TRIED) {
                 if self.try_part(step, path, value, &Answer::Unknown, &mut smallest)? {
                     break;
@@ -382,11 +390,8 @@ impl KeySteps {
             .values
             .get_or_init(|| KeyValues::collect(&self.classes, model));
 
-        let mut breadth = Breadth::Likely;
-        if self.is_thorough.load(Relaxed) {
-            breadth = Breadth::All;
-        }
-        values.guesses(step.call.operation, path, samples, breadth)
+        let thorough = &self.classes[..self.horizon.load(Relaxed)];
+        values.guesses(step.call.operation, path, samples, thorough)
     }
 }
 
@@ -435,6 +440,10 @@ impl DynSteps for KeySteps {
         true
     }
 
+    fn model_steps(&self) -> u64 {
+        self.model_steps.load(Relaxed)
+    }
+
     fn choices(&self, state: StateId) -> Vec<StateId> {
         let states = self.states(state);
         if states.len() < 2 {
@@ -446,8 +455,8 @@ impl DynSteps for KeySteps {
         states.iter().map(single).collect()
     }
 
-    fn look_closer(&self) -> bool {
-        !self.is_thorough.swap(true, Relaxed)
+    fn look_closer(&self, classes: usize) -> bool {
+        self.horizon.fetch_max(classes, Relaxed) < classes
     }
 
     fn doubt(&self) -> Option<String> {

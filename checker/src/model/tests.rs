@@ -408,6 +408,66 @@ fn a_guess_that_looks_taken_is_still_tried_before_a_refutation() {
 }
 
 #[test]
+fn a_guess_keeps_the_form_of_an_id_that_the_model_parses() {
+    let operations = [("add", Access::Change), ("count", Access::Read)];
+    let stream = model(&operations, json!([]), |state, request| {
+        let mut ids: Vec<(u64, u64)> = serde_json::from_value(state.clone()).expect("a list");
+        let id = match (request.operation, request.parts) {
+            ("count", _) => return outcomes([(state, json!(ids.len()))]),
+            (_, []) => return StepReply::Ask(Vec::new()),
+            (_, [part, ..]) => part.value.to_text(),
+        };
+
+        let parse = |(time, count): (&str, &str)| time.parse().ok().zip(count.parse().ok());
+        let parsed = id.split_once('-').and_then(parse);
+        let is_new = parsed > ids.last().copied();
+        ids.extend(parsed);
+        outcomes(is_new.then(|| (json!(ids), json!(id))))
+    });
+
+    let between = |first: &str, last: &str| {
+        let (unknown, count) = (json!(["add", null]), json!(["count", null, 3]));
+        let history = json!([
+            unknown,
+            ["add", null, first],
+            unknown,
+            count,
+            ["add", null, last]
+        ]);
+        verdict(stream, &sequential(history))
+    };
+    assert_eq!(between("1700-9", "1700-11"), "valid");
+    assert!(between("0-1", "0-2").contains("but the model"));
+}
+
+#[test]
+fn unknown_changes_wait_until_the_completed_ones_have_been_reordered() {
+    static STEPS: AtomicI64 = AtomicI64::new(0);
+    let operations = [("append", Access::Change), ("list", Access::Read)];
+    let list = model(&operations, json!([]), |mut state, request| {
+        STEPS.fetch_add(1, Relaxed);
+        if request.operation == "list" {
+            return outcomes([(state.clone(), state)]);
+        }
+        let elements = state.as_array_mut().expect("a list");
+        elements.push(json!(request.argument));
+        outcomes([(state, Json::Null)])
+    });
+
+    // Seven appends are lost, which have 13,700 sequences. Two others take effect in reverse.
+    let mut history = sequential((0..7).map(|lost| json!(["append", lost])).collect());
+    push(&mut history, 10, Kind::Invoke, "append", json!(10));
+    push(&mut history, 11, Kind::Invoke, "append", json!(11));
+    push(&mut history, 10, Kind::Ok, "append", Json::Null);
+    push(&mut history, 11, Kind::Ok, "append", Json::Null);
+    push(&mut history, 12, Kind::Invoke, "list", Json::Null);
+    push(&mut history, 12, Kind::Ok, "list", json!([11, 10]));
+
+    assert_eq!(verdict(list, &history), "valid");
+    assert!(STEPS.load(Relaxed) < 50, "{STEPS:?}");
+}
+
+#[test]
 fn a_part_that_cannot_be_guessed_makes_the_verdict_unknown() {
     let stamp = json!(["stamp", null, { "at": [1] }]);
     let history = sequential(json!([stamp, ["stamp", null], ["list", null, [[1], [2]]]]));

@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
+use super::best_first::BestFirst;
 use super::search::{OrderSearch, SearchStatus};
+use super::slots::SlotSet;
 use super::timeline::{SearchRules, Timeline};
 use crate::linearizability::calls::object::{Object, StateId};
 use crate::linearizability::limiter::Limiter;
@@ -58,9 +60,16 @@ pub(crate) fn with_rules(
     let watch = watch.map(|call| timeline.ends[call as usize].moment);
     let (object, timeline) = (Arc::clone(object), Arc::clone(timeline));
     match timeline.slots {
-        0..=64 => Box::new(OrderSearch::<u64>::new(object, timeline, rules, watch)),
-        _ => Box::new(OrderSearch::<Box<[u64]>>::new(
+        0..=64 => start(OrderSearch::<u64>::new(object, timeline, rules, watch)),
+        _ => start(OrderSearch::<Box<[u64]>>::new(
             object, timeline, rules, watch,
         )),
     }
+}
+
+fn start<B: SlotSet + 'static>(search: OrderSearch<B>) -> Box<dyn DepthFirst> {
+    if search.is_model {
+        return Box::new(BestFirst::start(search));
+    }
+    Box::new(search.start_depth_first())
 }

@@ -63,7 +63,7 @@ impl<B: SlotSet> OrderSearch<B> {
     /// The results of the last step, if it has several and none is chosen yet.
     #[inline]
     pub(super) fn open_choices(&self, config: &SearchState<B>) -> Vec<StateId> {
-        if !self.has_choices {
+        if !self.is_model {
             return Vec::new();
         }
         self.object.steps.choices(config.state)
@@ -96,7 +96,8 @@ impl<B: SlotSet> OrderSearch<B> {
         config.at = self.cursor.at;
     }
 
-    /// Lists the possible decisions, best last.
+    /// Lists the possible decisions, best last. Most of them are never tried, so a model is not asked
+    /// about them yet: see [`OrderSearch::is_worth_trying`].
     pub(super) fn list_moves(&mut self, config: &SearchState<B>) {
         let choices = self.open_choices(config);
         if !choices.is_empty() {
@@ -111,6 +112,24 @@ impl<B: SlotSet> OrderSearch<B> {
         self.list_unknown(config);
         self.list_open(config, completing);
         self.list_completing(config, completing);
+    }
+
+    /// Whether a move that was listed for a model is possible, and can make a difference.
+    pub(super) fn is_worth_trying(&self, config: &SearchState<B>, next: Move) -> bool {
+        match next {
+            Move::Place(call) if self.end(call).moment != config.at => {
+                self.may_come_early(config, call)
+            }
+            Move::Use(kind) => {
+                self.is_useful(config, self.timeline.unknown.calls[kind as usize][0])
+            }
+            Move::Place(_) | Move::Pass | Move::Choose(_) => true,
+        }
+    }
+
+    /// Whether a move with this call is listed without asking what it does.
+    fn is_asked_later(&self, call: u32) -> bool {
+        self.is_model && !self.effect(call).is_read_only()
     }
 
     fn completing(&self) -> Option<(u32, CallEnd)> {
@@ -289,7 +308,8 @@ impl<B: SlotSet> OrderSearch<B> {
         let unknown = &self.timeline.unknown;
         let is_left = |kind: u32| self.is_unused(config, kind);
         let mut consider = |kind: u32| {
-            if self.is_useful(config, unknown.calls[kind as usize][0]) && is_left(kind) {
+            let call = unknown.calls[kind as usize][0];
+            if (self.is_asked_later(call) || self.is_useful(config, call)) && is_left(kind) {
                 moves.push(Move::Use(kind));
             }
         };
@@ -339,12 +359,7 @@ impl<B: SlotSet> OrderSearch<B> {
         candidates.clear();
         self.cursor.open.each_without(&config.placed, |slot| {
             let call = self.cursor.call_in(slot);
-            let possible = match self.effect(call) {
-                Effect::Observe(_) | Effect::Avoid(_) => false,
-                Effect::Replace(_) => self.is_useful(config, call),
-                _ if self.is_optional(call) => self.is_useful(config, call),
-                _ => self.step(call, config.state).is_some(),
-            };
+            let possible = self.is_asked_later(call) || self.may_come_early(config, call);
             if possible && call != completing && !self.is_equal(call, completing) {
                 self.keep_first_to_complete(&mut candidates, call);
             }
@@ -352,6 +367,16 @@ impl<B: SlotSet> OrderSearch<B> {
         self.moves
             .extend(candidates.iter().map(|&call| Move::Place(call)));
         self.candidates = candidates;
+    }
+
+    /// Whether an open call can be placed before its completion, and may be of use there.
+    fn may_come_early(&self, config: &SearchState<B>, call: u32) -> bool {
+        match self.effect(call) {
+            Effect::Observe(_) | Effect::Avoid(_) => false,
+            Effect::Replace(_) => self.is_useful(config, call),
+            _ if self.is_optional(call) => self.is_useful(config, call),
+            _ => self.step(call, config.state).is_some(),
+        }
     }
 
     fn keep_first_to_complete(&self, candidates: &mut Vec<u32>, call: u32) {

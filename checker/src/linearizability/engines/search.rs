@@ -74,20 +74,20 @@ pub(crate) struct OrderSearch<B> {
     /// The configurations with untried moves.
     frames: Vec<SearchFrame<B>>,
     /// The moves to the current configuration.
-    path: Vec<Move>,
+    pub(super) path: Vec<Move>,
     /// The untried moves. Those of each frame begin at its `moves_from`.
     pub(super) moves: Vec<Move>,
     pub(super) goals: GoalStates,
     pub(super) candidates: Vec<u32>,
-    progress: SearchStatus,
+    pub(super) progress: SearchStatus,
     pub(super) rules: SearchRules,
-    /// Whether a step can have several results.
-    pub(super) has_choices: bool,
+    /// Whether the steps are a model's: they are slow, and can have several results.
+    pub(super) is_model: bool,
     /// The first completion without any earlier call that leaves the state that it needs.
     dead_end: Option<u32>,
     /// The completion whose furthest orders are kept.
     watch: Option<u32>,
-    furthest: DeepestPoint,
+    pub(super) furthest: DeepestPoint,
 }
 
 /// The table at the beginning of the file explains the fields.
@@ -151,7 +151,7 @@ impl<B: SlotSet> OrderSearch<B> {
         rules: SearchRules,
         watch: Option<u32>,
     ) -> Self {
-        let mut search = OrderSearch {
+        OrderSearch {
             cursor: TimeCursor::new(&timeline),
             used_sets: UsedSets::new(timeline.unknown.calls.len()),
             seen: FxHashSet::default(),
@@ -163,22 +163,32 @@ impl<B: SlotSet> OrderSearch<B> {
             progress: SearchStatus::Paused,
             dead_end: timeline.find_dead_end(&object, &rules),
             rules,
-            has_choices: object.steps.is_model(),
+            is_model: object.steps.is_model(),
             watch,
             furthest: DeepestPoint::default(),
             object,
             timeline,
-        };
-        for place in 0..search.rules.starts.len() {
-            search.cursor.go_to(&search.timeline, 0);
-            let mut config = search.start(search.rules.starts[place]);
-            search.settle(&mut config, &mut OrderTrace::default());
-            search.enter(config);
-            if search.progress == SearchStatus::Explained {
+        }
+    }
+
+    /// Begins a depth-first search.
+    pub(super) fn start_depth_first(mut self) -> Self {
+        for place in 0..self.rules.starts.len() {
+            let config = self.settled_start(self.rules.starts[place]);
+            self.enter(config);
+            if self.progress == SearchStatus::Explained {
                 break;
             }
         }
-        search
+        self
+    }
+
+    /// The configuration at the first decision.
+    pub(super) fn settled_start(&mut self, state: StateId) -> SearchState<B> {
+        self.cursor.go_to(&self.timeline, 0);
+        let mut config = self.start(state);
+        self.settle(&mut config, &mut OrderTrace::default());
+        config
     }
 
     fn replay_moves(&mut self, moves: &[Move]) -> Vec<u32> {
@@ -216,7 +226,7 @@ impl<B: SlotSet> OrderSearch<B> {
         }
         self.cursor.go_to(&self.timeline, config.at);
         self.apply_move(&mut config, next, &mut OrderTrace::default());
-        if self.is_at_end() || !self.seen.contains(&self.normalize(&config)) {
+        if self.is_new(&config) {
             self.path.push(next);
             self.enter(config);
         }
@@ -226,9 +236,32 @@ impl<B: SlotSet> OrderSearch<B> {
         self.cursor.at as usize == self.timeline.moments.len()
     }
 
+    /// `config` is at the cursor.
+    pub(super) fn is_new(&self, config: &SearchState<B>) -> bool {
+        self.is_at_end() || !self.seen.contains(&self.normalize(config))
+    }
+
+    /// Whether [`OrderSearch::visit`] would keep the path to this configuration.
+    pub(super) fn needs_path(&self, config: &SearchState<B>) -> bool {
+        self.is_at_end() || Some(config.at) == self.watch
+    }
+
     fn enter(&mut self, config: SearchState<B>) {
-        if self.open_choices(&config).is_empty() {
-            self.update_furthest(&config);
+        let moves_from = self.moves.len();
+        self.visit(&config);
+        if self.moves.len() > moves_from {
+            self.frames.push(SearchFrame {
+                config,
+                depth: self.path.len() as u32,
+                moves_from: moves_from as u32,
+            });
+        }
+    }
+
+    /// Records a new configuration, and lists its moves unless it ends the search.
+    pub(super) fn visit(&mut self, config: &SearchState<B>) {
+        if self.open_choices(config).is_empty() {
+            self.update_furthest(config);
         }
         if self.is_at_end() {
             self.progress = SearchStatus::Explained;
@@ -239,19 +272,13 @@ impl<B: SlotSet> OrderSearch<B> {
             self.progress = SearchStatus::Refuted;
             return;
         }
+
         let moves_from = self.moves.len();
-        self.list_moves(&config);
+        self.list_moves(config);
         let choices = self.moves.len() - moves_from;
         // Without a choice, the next one is near, unless calls can be used repeatedly.
         if choices > 1 || self.rules.unlimited || config.at.is_multiple_of(CACHE_EVERY) {
-            self.seen.insert(self.normalize(&config));
-        }
-        if choices > 0 {
-            self.frames.push(SearchFrame {
-                config,
-                depth: self.path.len() as u32,
-                moves_from: moves_from as u32,
-            });
+            self.seen.insert(self.normalize(config));
         }
     }
 

@@ -1,0 +1,186 @@
+//! Searches for an order of a model's calls. The moves are those of [`super::search`], but they are
+//! tried in a different order.
+//!
+//! A step of a model is slow, and nothing is known about its effect. At every dead end, a depth-first
+//! search would try all sequences of the calls with unknown outcome, with all their guessed answers,
+//! before it swaps the last two completed calls. So here each use of such a call is a *debt*, until
+//! the order gets further than all others. A move with more debt waits until those with less have
+//! been tried for a longer part of the history. Every move is tried in the end, so no order is missed.
+
+use std::cmp::Ordering;
+use std::collections::BinaryHeap;
+
+use super::depth_first::DepthFirst;
+use super::order::OrderTrace;
+use super::search::{Move, OrderSearch, SearchState, SearchStatus};
+use super::slots::SlotSet;
+use crate::heap_size;
+use crate::linearizability::calls::object::StateId;
+use crate::linearizability::limiter::Limiter;
+
+/// The first debt sets a move back by this many moments. Each further one doubles the distance.
+const FIRST_SETBACK: i64 = 8;
+
+/// With this much debt, a move already waits for the whole of any history.
+const DEBT_MAX: u32 = 32;
+
+pub(super) struct BestFirst<B> {
+    search: OrderSearch<B>,
+    untried: BinaryHeap<Candidate<B>>,
+    /// The number of moves that were ever listed.
+    listed: u64,
+    /// The moves that were made, as a tree.
+    made: Vec<MadeMove>,
+}
+
+/// A position in [`BestFirst::made`]; `None` before the first move.
+type PathEnd = Option<u32>;
+
+struct MadeMove {
+    before: PathEnd,
+    next: Move,
+}
+
+struct Candidate<B> {
+    /// The highest is tried first, and of equal ones the last that was listed.
+    rank: (i64, u64),
+    config: SearchState<B>,
+    path: PathEnd,
+    next: Move,
+    /// Including that of `next`.
+    debt: u32,
+}
+
+impl<B: SlotSet> BestFirst<B> {
+    /// `search` has not started yet.
+    pub(super) fn start(search: OrderSearch<B>) -> Self {
+        let mut this = BestFirst {
+            search,
+            untried: BinaryHeap::new(),
+            listed: 0,
+            made: Vec::new(),
+        };
+        for state in this.search.rules.starts.clone() {
+            if this.search.progress != SearchStatus::Explained {
+                let config = this.search.settled_start(state);
+                this.enter(config, None, 0);
+            }
+        }
+        this
+    }
+
+    fn try_next(&mut self) {
+        let Some(candidate) = self.untried.pop() else {
+            self.search.progress = SearchStatus::Refuted;
+            return;
+        };
+        let Candidate {
+            mut config, next, ..
+        } = candidate;
+
+        let search = &mut self.search;
+        search.cursor.go_to(&search.timeline, config.at);
+        if !search.is_worth_trying(&config, next) {
+            return;
+        }
+        search.apply_move(&mut config, next, &mut OrderTrace::default());
+        if !search.is_new(&config) {
+            return;
+        }
+
+        let is_record = config.at > search.furthest.moment;
+        let debt = if is_record { 0 } else { candidate.debt };
+        let before = candidate.path;
+        self.made.push(MadeMove { before, next });
+        self.enter(config, Some(self.made.len() as u32 - 1), debt);
+    }
+
+    fn enter(&mut self, config: SearchState<B>, path: PathEnd, debt: u32) {
+        if self.search.needs_path(&config) {
+            self.search.path = self.moves_to(path);
+        }
+        self.search.visit(&config);
+
+        for next in self.search.moves.drain(..) {
+            let debt = debt + u32::from(matches!(next, Move::Use(_)));
+            let setback = FIRST_SETBACK * ((1 << debt.min(DEBT_MAX)) - 1);
+            self.listed += 1;
+            self.untried.push(Candidate {
+                rank: (i64::from(config.at) - setback, self.listed),
+                config: config.clone(),
+                path,
+                next,
+                debt,
+            });
+        }
+    }
+
+    fn moves_to(&self, mut end: PathEnd) -> Vec<Move> {
+        let mut moves = Vec::new();
+        while let Some(position) = end {
+            let made = &self.made[position as usize];
+            moves.push(made.next);
+            end = made.before;
+        }
+        moves.reverse();
+        moves
+    }
+}
+
+impl<B: SlotSet> DepthFirst for BestFirst<B> {
+    /// Each step that the model takes counts as a move, so that a turn takes about the same time
+    /// for every key.
+    fn run(&mut self, moves: &mut u64, limiter: &mut Limiter<'_>) -> SearchStatus {
+        while *moves > 0
+            && self.search.progress == SearchStatus::Paused
+            && limiter.allows(|| self.bytes())
+        {
+            let before = self.search.object.steps.model_steps();
+            self.try_next();
+            let taken = self.search.object.steps.model_steps() - before;
+            *moves = moves.saturating_sub(taken.max(1));
+        }
+        self.search.progress
+    }
+
+    fn bytes(&self) -> usize {
+        // Each configuration has two sets of slots.
+        let beside = 2 * self.search.cursor.open.heap_bytes();
+        self.search.bytes()
+            + self.untried.capacity() * size_of::<Candidate<B>>()
+            + self.untried.len() * beside
+            + heap_size::list(&self.made)
+    }
+
+    fn furthest(&self) -> Option<u32> {
+        self.search.furthest()
+    }
+
+    fn states(&self) -> Vec<StateId> {
+        self.search.states()
+    }
+
+    fn orders(&mut self) -> Vec<Vec<u32>> {
+        self.search.orders()
+    }
+}
+
+impl<B> Ord for Candidate<B> {
+    fn cmp(&self, other: &Self) -> Ordering {
+        self.rank.cmp(&other.rank)
+    }
+}
+
+impl<B> PartialOrd for Candidate<B> {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl<B> PartialEq for Candidate<B> {
+    fn eq(&self, other: &Self) -> bool {
+        self.rank == other.rank
+    }
+}
+
+impl<B> Eq for Candidate<B> {}
