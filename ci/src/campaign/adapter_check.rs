@@ -25,7 +25,7 @@ use super::{Campaign, block_on, notes, tested_program};
 use crate::terminal::exit::{Conclusion, usage};
 use crate::terminal::interrupt::Interrupt;
 use crate::terminal::output::joined;
-use crate::terminal::units::HumanTime;
+use crate::terminal::units::{HumanTime, plural};
 use crate::workload::{Judge, ObjectKind};
 
 /// The minimum number of operations, and the maximum to try until one of each kind took effect.
@@ -89,11 +89,11 @@ async fn run_steps(
         return Err(usage(running.record.never_served.unwrap_or_default()));
     }
     let cluster = &running.cluster;
-    let (nodes, served) = (campaign.nodes, HumanTime(began.elapsed()));
+    let nodes = plural(campaign.nodes, "node");
+    let served = HumanTime(began.elapsed());
     let tested = tested_program::find(&*cluster.run.system, &cluster.run.plans[0]).await;
-    let about = format!(
-        "{nodes} nodes ready, and a first operation done, after {served}; program: {tested}"
-    );
+    let about =
+        format!("{nodes} ready, and a first operation done, after {served}; program: {tested}");
     report("start", (about, find_closed_port(&cluster.run).await))?;
     let ended = tokio::select! {
         done = check_faults(campaign, folder, cluster, report) => match (done, running.exits.try_recv()) {

@@ -4,6 +4,8 @@
 //! |---|---|
 //! | `histories` | `verify --model` and `--check`, and the Python helper |
 //! | `campaigns` | the commands that run a system |
+//! | `examples` | the models of etcd and Redis in the manual |
 
 mod campaigns;
+mod examples;
 mod histories;

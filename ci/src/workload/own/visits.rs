@@ -21,9 +21,9 @@ use super::protocol::{Request, VisitLine};
 use crate::workload::keys::KeyPool;
 use crate::workload::{LoadParams, Workload, op};
 
-/// Each change with an unknown outcome can double the search of its key. After this many, the key
-/// is replaced.
-const UNKNOWN_MAX: u32 = 4;
+/// Each change with an unknown outcome multiplies the search of its key. At this many, the key is
+/// replaced, and its visits end.
+const UNKNOWN_MAX: usize = 4;
 
 /// A client that ends this many visits in a row without an operation has none.
 const EMPTY_VISITS_MAX: usize = 1_000;
@@ -106,7 +106,9 @@ pub struct Visits {
     lanes: Vec<Lane>,
     /// A longer visit is ended, so that its worker goes on to new keys.
     visit_max: u64,
-    unknown_changes: BTreeMap<i64, u32>,
+    unknown_changes: BTreeMap<i64, usize>,
+    /// The keys that were replaced for their unknown outcomes.
+    spent: BTreeSet<i64>,
     /// The reads that need no argument.
     plain_reads: Vec<String>,
     /// Without such reads: the reads that clients have drawn, with their keys and arguments.
@@ -126,6 +128,8 @@ struct Visit {
     key: i64,
     operations: u64,
     last: Invocation,
+    /// Whether the last operation has not ended yet.
+    is_open: bool,
     /// Nil until the last operation has succeeded.
     answer: Value,
 }
@@ -154,6 +158,7 @@ impl Visits {
             lanes: (0..=params.workers as u64).map(lane).collect(),
             visit_max: params.operations_per_key,
             unknown_changes: BTreeMap::new(),
+            spent: BTreeSet::new(),
             plain_reads: plain_reads.map(|it| it.name.clone()).collect(),
             drawn_reads: BTreeSet::new(),
             probe: op("read", probe_key, Value::Null),
@@ -189,6 +194,7 @@ impl Visits {
                     key,
                     operations: 1,
                     last: first,
+                    is_open: true,
                     answer: Value::Null,
                 });
             }
@@ -201,7 +207,7 @@ impl Visits {
 
     /// Tells a visit the last answer. `None` if the visit is over.
     fn resume(&mut self, mut visit: Visit) -> Option<Visit> {
-        if visit.operations >= self.visit_max {
+        if visit.operations >= self.visit_max || self.spent.contains(&visit.key) {
             self.leave(&visit);
             return None;
         }
@@ -211,8 +217,24 @@ impl Visits {
             answer: std::mem::take(&mut visit.answer),
         };
         visit.last = self.draw(&request, visit.key)?;
+        visit.is_open = true;
         visit.operations += 1;
         Some(visit)
+    }
+
+    /// An outcome is known to be unknown only after a timeout, and many changes begin until then.
+    /// So after the first unknown one, those that are open count too.
+    fn replace_if_spent(&mut self, key: i64) {
+        let Some(&unknown) = self.unknown_changes.get(&key) else {
+            return;
+        };
+        let visits = self.lanes.iter().flat_map(|lane| &lane.visit);
+        let open = visits.filter(|visit| visit.key == key && visit.is_open);
+        let changes = open.filter(|visit| !self.programs.access(&visit.last.f).is_read());
+
+        if unknown + changes.count() >= UNKNOWN_MAX && self.spent.insert(key) {
+            self.keys.abandon(key);
+        }
     }
 
     fn leave(&self, visit: &Visit) {
@@ -277,26 +299,27 @@ impl Workload for Visits {
             self.drawn_reads
                 .insert((visit.key, next.f.clone(), next.value.clone()));
         }
+        let key = visit.key;
         self.lanes[worker].visit = Some(visit);
+        self.replace_if_spent(key);
         next
     }
 
     fn observe(&mut self, worker: usize, invocation: &Invocation, completion: &Completion) {
-        match (completion, &mut self.lanes[worker].visit, &invocation.key) {
-            // A late answer belongs to an operation that its visit has given up.
-            (Completion::Ok(answer), Some(visit), _) if visit.last == *invocation => {
+        // A late answer belongs to an operation that its visit has given up.
+        let visit = self.lanes[worker].visit.as_mut();
+        if let Some(visit) = visit.filter(|visit| visit.last == *invocation) {
+            visit.is_open = false;
+            if let Completion::Ok(answer) = completion {
                 visit.answer = answer.clone();
             }
-            (Completion::Info(_), _, Value::Int(key))
-                if !self.programs.access(&invocation.f).is_read() =>
-            {
-                let count = self.unknown_changes.entry(*key).or_default();
-                *count += 1;
-                if *count >= UNKNOWN_MAX {
-                    self.keys.abandon(*key);
-                }
-            }
-            _ => {}
+        }
+
+        if let (Completion::Info(_), Value::Int(key)) = (completion, &invocation.key)
+            && !self.programs.access(&invocation.f).is_read()
+        {
+            *self.unknown_changes.entry(*key).or_default() += 1;
+            self.replace_if_spent(*key);
         }
     }
 

@@ -130,7 +130,8 @@ fn text_from(mut file: File, from: u64) -> io::Result<String> {
     let mut bytes = Vec::new();
     file.seek(io::SeekFrom::Start(from))?;
     file.take(OUTPUT_BYTES_MAX).read_to_end(&mut bytes)?;
-    Ok(String::from_utf8_lossy(bytes.trim_ascii()).into_owned())
+    // The indentation of the first line stays: Python begins a syntax error with it.
+    Ok(String::from_utf8_lossy(bytes.trim_ascii_end()).into_owned())
 }
 
 #[cfg(test)]
@@ -168,6 +169,7 @@ mod tests {
             crashed.contains("line 3") && crashed.contains("KeyError"),
             "{crashed}"
         );
+        assert!(answer("def f(:").unwrap_err().contains("SyntaxError"));
         assert!(answer("sys.exit(2)").is_err());
         assert!(answer("print('why'); sys.exit(3)").is_err());
     }
