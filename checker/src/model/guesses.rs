@@ -209,9 +209,9 @@ impl KeyValues {
         Some(Guesses { seen, gaps })
     }
 
-    /// The numbers that are next to 0 or to one of the history.
+    /// 0, and the numbers that come right after it or after one of the history.
     fn number_gaps(&self) -> Vec<Value> {
-        let mut gaps = BTreeSet::new();
+        let mut gaps = BTreeSet::from([Value::Int(0)]);
         for value in self.all.iter().chain([&Value::Int(0)]) {
             if let Value::Int(number) = value {
                 let above = (1..=GAP_WIDTH).filter_map(|step| number.checked_add(step));

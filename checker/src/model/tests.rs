@@ -341,6 +341,8 @@ fn an_unknown_answer_is_guessed_whether_or_not_anybody_sees_it() {
     let count = |count: u8| json!(["count", null, count]);
     let valid = [
         json!([unknown, ["list", null, [700]]]),
+        // The first stamp is 0, which no operation has seen.
+        json!([unknown, count(1), stamp(json!(1))]),
         json!([
             stamp(json!(10)),
             unknown,

@@ -160,15 +160,15 @@ fn with_kept_history(
     let Some(programs) = campaign.workload().own.filter(|_| is_usage(&error)) else {
         return error;
     };
-    let flag = if programs.failure().is_some() {
-        "--model"
-    } else {
-        "--check"
+    let flags = match (programs.model().is_some(), programs.has_check()) {
+        (true, true) => "--model FILE --check FILE",
+        (true, false) => "--model FILE",
+        (false, _) => "--check FILE",
     };
     let (name, run) = (&campaign.info.name, shell_path(folder.shown()));
     usage(format!(
         "{error:#}\nthis says nothing about {name}. The history is kept: after a correction, `{} verify \
-         {run} {flag} FILE` judges it",
+         {run} {flags}` judges it",
         program::name()
     ))
 }

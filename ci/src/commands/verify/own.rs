@@ -163,19 +163,48 @@ pub fn count_operations(
     Ok(recorded::compare_with_run(report, "", args))
 }
 
+/// A verdict without the run's own model or checker may miss what they would find.
+fn warn_of_skipped_programs(case: &InputFile, report: &mut FileReport) {
+    let folder = if case.file.is_dir() {
+        Some(&*case.file)
+    } else {
+        case.file.parent()
+    };
+    let Some(folder) = folder else {
+        return;
+    };
+    // Reading the commands starts none of them.
+    let (Some(commands), Ok(Some(kept))) = (kept::commands_file(folder), kept::read(folder)) else {
+        return;
+    };
+
+    let commands = shell_path(&commands);
+    let has_model = |programs: &OwnPrograms| programs.model().is_some();
+    let skipped = [
+        (
+            "model",
+            has_model(kept) && !case.programs.is_some_and(has_model),
+        ),
+        (
+            "checker",
+            kept.has_check() && !case.programs.is_some_and(OwnPrograms::has_check),
+        ),
+    ];
+    for (program, _) in skipped.iter().filter(|(_, is_skipped)| *is_skipped) {
+        report.warn(format!(
+            "its own {program} was not run; --trust runs the command in {commands}"
+        ));
+    }
+}
+
 /// Runs the user's checker, whose verdict counts if it is worse than the one in the report.
 pub fn add_check(
     case: &InputFile,
     args: &VerifyArgs,
     report: &mut FileReport,
 ) -> anyhow::Result<()> {
+    warn_of_skipped_programs(case, report);
     let Some(programs) = case.programs else {
-        if let Some(commands) = kept::commands_file(&case.file) {
-            let commands = shell_path(&commands);
-            report.warn(format!(
-                "its own checker was not run; --trust runs the command in {commands}"
-            ));
-        }
         return Ok(());
     };
 

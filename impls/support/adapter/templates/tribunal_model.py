@@ -134,6 +134,9 @@ def serve(
     if sys.stdin.isatty():
         sys.exit("This is a model for Tribunal. Name it in system.toml, or pass it to `tribunal verify --model`.")
 
+    if isinstance(final_reads, str):
+        final_reads = [final_reads]
+
     output = sys.stdout.buffer
     sys.stdout = sys.stderr  # so that print() cannot disturb the replies
     server = _Server(model, client, list(final_reads))
@@ -314,6 +317,7 @@ def _run_method(request: Message) -> Message:
     if "again" in request:
         _reverse_dicts(state, set())
 
+    shared = _describe_shared(type(state))
     method, value = getattr(state, request["f"]), request.get("value")
     if isinstance(value, dict):
         answer = method(**value)
@@ -321,6 +325,10 @@ def _run_method(request: Message) -> Message:
         answer = _call_without_argument(method)
     else:
         answer = method(value)
+
+    for name, text in _describe_shared(type(state)).items():
+        if text != shared[name]:
+            raise _Mistake(f"it changed `{name}` of the class, which all keys share; create it in __init__", None)
 
     outcome: Message = {"answer": answer}
     if isinstance(answer, (set, frozenset)):
@@ -366,6 +374,18 @@ def _describe_state(state: object) -> str:
     return _describe_fields(state) or "(empty)"
 
 
+_shared_names: dict[type, list[str]] = {}
+
+
+def _describe_shared(kind: type) -> dict[str, str]:
+    """The containers that belong to a class. They are no part of a state, so they must not change."""
+    if kind not in _shared_names:
+        containers = (dict, list, set, collections.deque)
+        names = [name for name in dir(kind) if not name.startswith("__")]
+        _shared_names[kind] = [name for name in names if isinstance(getattr(kind, name), containers)]
+    return {name: _describe(getattr(kind, name)) for name in _shared_names[kind]}
+
+
 def _describe(value: Any) -> str:
     kind = type(value)
     if kind in _PLAIN_TYPES:
@@ -376,7 +396,7 @@ def _describe(value: Any) -> str:
         return "[" + ", ".join(map(_describe, value)) + "]"
     if kind is tuple:
         return "(" + ", ".join(map(_describe, value)) + ")"
-    if isinstance(value, (set, frozenset)):
+    if kind is set or kind is frozenset:
         return "{" + ", ".join(sorted(map(_describe, value))) + "}" if value else "set()"
 
     if isinstance(value, collections.OrderedDict):
@@ -385,6 +405,8 @@ def _describe(value: Any) -> str:
         content = ", ".join(sorted(_describe_items(value)))
     elif isinstance(value, (list, tuple, collections.deque)):
         content = ", ".join(map(_describe, value))
+    elif isinstance(value, (set, frozenset)):
+        content = ", ".join(sorted(map(_describe, value)))
     elif isinstance(value, (type, types.FunctionType)):
         return value.__qualname__
     elif isinstance(value, enum.Enum):
@@ -395,6 +417,10 @@ def _describe(value: Any) -> str:
         return repr(value)
     else:
         content = _describe(value.__reduce_ex__(2)[1:])
+
+    # A subclass of a container can have fields too.
+    if isinstance(value, (dict, list, tuple, set, frozenset, collections.deque)) and _fields(value):
+        content += f"; {_describe_fields(value)}"
     return f"{kind.__name__}({content})"
 
 
