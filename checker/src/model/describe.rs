@@ -184,7 +184,7 @@ impl fmt::Display for Refusal<'_> {
         let listed: Vec<String> = listed.map(|answer| value_text(answer)).collect();
         match expected.len() {
             0 => write!(f, ", but the model refuses that answer")?,
-            ..=ANSWERS_MAX => write!(f, ", but the model says {}", listed.join(" or "))?,
+            1..=ANSWERS_MAX => write!(f, ", but the model says {}", listed.join(" or "))?,
             _ => write!(f, ", but the model says {} or …", listed.join(" or "))?,
         }
 

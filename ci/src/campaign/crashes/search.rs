@@ -34,7 +34,7 @@ pub struct RecordedRun {
 
 pub enum Job {
     /// Restart on a disk with this fingerprint.
-    Restart(u64, TrialDisk),
+    Restart(u64, Box<TrialDisk>),
     /// Record the recovery from this crash.
     Record(CrashState, DiskImage),
     /// Another cluster's result may bring more work.
@@ -202,7 +202,7 @@ impl<'a> Search<'a> {
             None => {
                 self.disks
                     .insert(fingerprint, DiskStatus::Running(vec![scenario]));
-                return Ok(Some(Job::Restart(fingerprint, disk)));
+                return Ok(Some(Job::Restart(fingerprint, Box::new(disk))));
             }
         }
         Ok(None)
