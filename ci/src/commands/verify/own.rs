@@ -21,12 +21,7 @@ const MODEL: &str = "model";
 /// Returns the programs that the flags choose for this file, and starts the model.
 pub fn programs(file: &Path, args: &VerifyArgs) -> anyhow::Result<Option<&'static OwnPrograms>> {
     let programs = if args.trust {
-        let folder = if file.is_dir() {
-            Some(file)
-        } else {
-            file.parent()
-        };
-        kept::read(folder.unwrap_or(file))?
+        kept::read(run_folder(file))?
     } else {
         given_programs(args)?
     };
@@ -35,6 +30,14 @@ pub fn programs(file: &Path, args: &VerifyArgs) -> anyhow::Result<Option<&'stati
         programs.start_model()?;
     }
     Ok(programs)
+}
+
+/// The folder that may keep programs: the one that the user named, or that of the file.
+fn run_folder(file: &Path) -> &Path {
+    if file.is_dir() {
+        return file;
+    }
+    file.parent().unwrap_or(file)
 }
 
 /// The programs that `--model` and `--check` name.
@@ -165,14 +168,7 @@ pub fn count_operations(
 
 /// A verdict without the run's own model or checker may miss what they would find.
 fn warn_of_skipped_programs(case: &InputFile, report: &mut FileReport) {
-    let folder = if case.file.is_dir() {
-        Some(&*case.file)
-    } else {
-        case.file.parent()
-    };
-    let Some(folder) = folder else {
-        return;
-    };
+    let folder = run_folder(&case.file);
     // Reading the commands starts none of them.
     let (Some(commands), Ok(Some(kept))) = (kept::commands_file(folder), kept::read(folder)) else {
         return;
