@@ -2,7 +2,8 @@
 //!
 //! The histories are like those of a run: six clients, a new name for every visit, and keys that are
 //! replaced. So few steps repeat, and the model is asked about once for each operation. The benchmark
-//! fails if ten times the operations take more than twelve times as long.
+//! fails if the shorter one takes more than 10 s, or ten times the operations more than twelve times
+//! as long.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -15,6 +16,7 @@ use tribunal_histories::recorder::Invocation;
 use tribunal_histories::{Header, Kind, Recorder, Value};
 
 const SIZES: [u64; 2] = [100_000, 1_000_000];
+const SHORTER_SECONDS_MAX: f64 = 10.0;
 const RATIO_MAX: f64 = 12.0;
 
 const CLIENTS: usize = 6;
@@ -151,5 +153,6 @@ fn main() -> std::io::Result<ExitCode> {
 
     let ratio = seconds[1] / seconds[0];
     println!("ratio: {ratio:.1} (at most {RATIO_MAX})");
-    Ok(ExitCode::from(u8::from(ratio > RATIO_MAX)))
+    let is_too_slow = seconds[0] > SHORTER_SECONDS_MAX || ratio > RATIO_MAX;
+    Ok(ExitCode::from(u8::from(is_too_slow)))
 }

@@ -209,7 +209,8 @@ fn adapter_check_says_first_that_model_and_system_disagree() {
 const COUNTS_FINAL_READS: &str = "import sys
 from tribunal_model import operations
 if any(op.final and op.f == 'bookings' and op.outcome == 'ok' for op in operations(sys.argv[1])):
-    sys.exit('The checker has seen a final read.')";
+    print('The checker has seen a final read.')
+    sys.exit(1)";
 
 #[test]
 fn a_checker_judges_clients_without_a_model() {
@@ -220,7 +221,7 @@ fn a_checker_judges_clients_without_a_model() {
     rooms.edit(
         "model.py",
         "serve(Day, client)",
-        "serve(client=client, final_reads=['bookings'])",
+        "serve(client=client, final_reads='bookings')",
     );
 
     let (code, report, stderr) = rooms.run_without_faults();
@@ -322,6 +323,10 @@ mod sweeps {
         assert!(says.contains("but the model says"), "{says}");
         assert!(says.contains("n1 was killed in between."), "{says}");
         assert!(fs::exists(check["page"].as_str().unwrap()).unwrap());
+
+        let (latest, out) = (rooms.path("runs/latest"), rooms.path("runs"));
+        let (code, report, stderr) = json(&["replay", &latest, "--out", &out]);
+        assert_eq!(code, 1, "{report} {stderr}");
     }
 
     /// An odd number of writes, or each booking could be cancelled again.

@@ -221,6 +221,32 @@ class Model:
 }
 
 #[test]
+fn a_model_may_be_a_dict() {
+    let model = "
+class Model(dict):
+    def put(self, name): self[name] = True
+    @read
+    def count(self): return len(self)
+";
+    let history = |count| json!([["put", "a", null], ["count", null, count]]);
+    assert_ends(&verify(model, history(1)), 0, &[]);
+    assert_ends(&verify(model, history(0)), 1, &["the model says 1"]);
+}
+
+#[test]
+fn a_state_in_the_class_is_a_mistake_and_no_verdict() {
+    let model = "
+class Model:
+    names = []
+    def put(self, name): self.names.append(name)
+    @read
+    def count(self): return len(self.names)
+";
+    let history = json!([["put", "a", null], ["count", null, 1]]);
+    assert_ends(&verify(model, history), 254, &["model.py"]);
+}
+
+#[test]
 fn a_mistake_in_a_model_has_its_line_and_is_no_verdict() {
     let model = "import random
 class Model:

@@ -60,16 +60,11 @@ impl CheckerOutput {
     fn into_answer(self) -> Result<CheckerAnswer, String> {
         let errors: Vec<String> = self.stderr.lines().map(str::to_owned).collect();
         let crash = cause_in(&errors);
+        let is_explained = crash.is_none() && !self.stdout.is_empty();
         match self.status.code() {
             Some(0) => return Ok(CheckerAnswer::Valid(self.stdout)),
-            // Python's `sys.exit("why")` writes to standard error.
-            Some(1) if crash.is_none() && self.stdout.is_empty() => {
-                return Ok(CheckerAnswer::Invalid(self.stderr));
-            }
-            Some(1) if crash.is_none() => return Ok(CheckerAnswer::Invalid(self.stdout)),
-            Some(2) if crash.is_none() && !self.stdout.is_empty() => {
-                return Ok(CheckerAnswer::Unknown(self.stdout));
-            }
+            Some(1) if is_explained => return Ok(CheckerAnswer::Invalid(self.stdout)),
+            Some(2) if is_explained => return Ok(CheckerAnswer::Unknown(self.stdout)),
             _ => {}
         }
 
@@ -155,7 +150,6 @@ mod tests {
             answer("print('lost'); sys.exit(1)"),
             Ok(Invalid("lost".into()))
         );
-        assert_eq!(answer("sys.exit('lost')"), Ok(Invalid("lost".into())));
         assert_eq!(
             answer("print('too few'); sys.exit(2)"),
             Ok(Unknown("too few".into()))
@@ -170,6 +164,8 @@ mod tests {
             "{crashed}"
         );
         assert!(answer("def f(:").unwrap_err().contains("SyntaxError"));
+        assert!(answer("sys.exit(1)").is_err());
+        assert!(answer("sys.exit('No module named typo')").is_err());
         assert!(answer("sys.exit(2)").is_err());
         assert!(answer("print('why'); sys.exit(3)").is_err());
     }
