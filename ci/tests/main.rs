@@ -16,6 +16,7 @@ mod manual;
 mod merge;
 mod nodes;
 mod own_models;
+mod own_tests;
 mod protocols;
 mod replay;
 mod serve;

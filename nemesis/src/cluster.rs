@@ -50,6 +50,31 @@ pub trait Administration: Send + Sync {
     fn compact(&self, node: Node) -> BoxFuture<'_, Result<(), String>>;
 }
 
+/// Changes of members by the commands of a third-party system. `Ok` describes a command that has
+/// succeeded; after an error, its effect is unknown. Each has its own time limit.
+pub trait MemberChanges: Send + Sync {
+    /// Asks the member `via` to remove a node.
+    fn remove(&self, node: Node, via: Node) -> BoxFuture<'_, Result<String, String>>;
+
+    /// Prepares a node that is down to start as a new one, without data.
+    fn reset(&self, node: Node) -> BoxFuture<'_, Result<(), String>>;
+
+    /// Asks the member `via` to add a node.
+    fn add(&self, node: Node, via: Node) -> BoxFuture<'_, Result<String, String>>;
+
+    /// Checks whether a node serves as a member, or returns why not.
+    fn has_joined(&self, node: Node) -> BoxFuture<'_, Result<(), String>>;
+}
+
+/// Changes between two versions of a system.
+pub trait VersionChanges: Send + Sync {
+    /// Checks whether a node can change its version, or returns why not.
+    fn may_change(&self, node: Node) -> Result<(), String>;
+
+    /// Lets a node that is down restart with the other version, and returns that in words.
+    fn change(&self, node: Node) -> Result<String, String>;
+}
+
 /// The cluster under test, as a nemesis sees it.
 pub trait Cluster: Send + Sync {
     /// Its nodes, in order.
@@ -89,6 +114,16 @@ pub trait Cluster: Send + Sync {
 
     /// Administrative requests, if the cluster supports them.
     fn administration(&self) -> Option<&dyn Administration> {
+        None
+    }
+
+    /// Changes of members, if commands make them instead of [`Cluster::administration`].
+    fn member_changes(&self) -> Option<&dyn MemberChanges> {
+        None
+    }
+
+    /// Changes of versions, if the system has two.
+    fn version_changes(&self) -> Option<&dyn VersionChanges> {
         None
     }
 

@@ -75,6 +75,8 @@ pub enum FaultScope {
     Cluster,
     /// Whatever the fault's commands in the system's description change.
     Anything,
+    /// The links between clients and nodes.
+    Clients,
 }
 
 /// Whether node processes end because of a fault.
@@ -168,6 +170,11 @@ impl FaultKind {
         self.info().strikes == FaultScope::Packets
     }
 
+    /// Whether it is a fault between clients and nodes, which needs a switch.
+    pub fn is_on_clients(self) -> bool {
+        self.info().strikes == FaultScope::Clients
+    }
+
     pub(crate) fn is_on_links(self) -> bool {
         matches!(self.info().strikes, FaultScope::Links | FaultScope::Packets)
     }
@@ -187,6 +194,12 @@ impl FaultKind {
     /// untouched.
     pub fn is_asked_for(self) -> bool {
         self.info().strikes == FaultScope::Cluster
+    }
+
+    /// Whether it waits for its turn in a cluster that recovers slowly. An upgrade goes on beside
+    /// the other faults, so that they meet a cluster with both versions.
+    pub(crate) fn takes_turns(self) -> bool {
+        !self.is_asked_for() && self != FaultKind::Upgrade
     }
 
     /// Whether it ends node processes, which restart when it is over.
@@ -257,7 +270,12 @@ mod tests {
         let on_packets = of(FaultScope::Packets).map(|info| &info.fault);
         assert!(on_packets.eq(FaultKind::ON_PACKETS));
         let is_on_nodes = |info: &&FaultInfo| {
-            let others = [FaultScope::Links, FaultScope::Packets, FaultScope::Cluster];
+            let others = [
+                FaultScope::Links,
+                FaultScope::Packets,
+                FaultScope::Cluster,
+                FaultScope::Clients,
+            ];
             !others.contains(&info.strikes) && info.targets.contains(&Target::Minority)
         };
         let on_nodes: BTreeSet<FaultKind> = FaultKind::ON_NODES.iter().copied().collect();

@@ -52,12 +52,12 @@ pub use mechanisms::netns;
 #[cfg(target_os = "linux")]
 pub use mechanisms::switch;
 #[cfg(unix)]
-pub use mechanisms::{clock, commands, disk, hangup, links, loopback, ports, process};
+pub use mechanisms::{clock, commands, disk, hangup, host_names, links, loopback, ports, process};
 
 #[cfg(unix)]
 pub use cluster::{
-    Administration, BoxFuture, Cluster, DamageTargets, FaultCommand, Leader, Members, Network,
-    NodeStatus, Processes, Transactions,
+    Administration, BoxFuture, Cluster, DamageTargets, FaultCommand, Leader, MemberChanges,
+    Members, Network, NodeStatus, Processes, Transactions, VersionChanges,
 };
 pub use fault::{
     Carrier, ClockChange, CrashAfter, CrashChoice, CrashOutput, CrashPlace, Cut, Damage, DiskCall,

@@ -88,13 +88,25 @@ async fn run_steps(
     if !serves {
         return Err(usage(running.record.never_served.unwrap_or_default()));
     }
-    let cluster = &running.cluster;
+    let cluster = &Arc::clone(&running.cluster);
     let nodes = plural(campaign.nodes, "node");
     let served = HumanTime(began.elapsed());
     let tested = tested_program::find(&*cluster.run.system, &cluster.run.plans[0]).await;
-    let about =
-        format!("{nodes} ready, and a first operation done, after {served}; program: {tested}");
+    let done = if cluster.run.entry.has_only_tests() {
+        ""
+    } else {
+        ", and a first operation done,"
+    };
+    let about = format!("{nodes} ready{done} after {served}; program: {tested}");
     report("start", (about, find_closed_port(&cluster.run).await))?;
+    if campaign.has_tests() {
+        tokio::select! {
+            tried = running.try_tests() => tried?,
+            () = interrupt.wait() => refuse!("interrupted before the tests were done"),
+        }
+        let about = "those that are repeated under faults pass without them".to_owned();
+        report("tests", (about, None))?;
+    }
     let ended = tokio::select! {
         done = check_faults(campaign, folder, cluster, report) => match (done, running.exits.try_recv()) {
             (Err(_), Ok(event)) => Some(event),
@@ -123,30 +135,11 @@ async fn check_faults(
     report: &mut OnStep<'_>,
 ) -> anyhow::Result<()> {
     let nodes = campaign.nodes;
-    let operations = check_operations(campaign, &cluster.run).await;
-    // An operation may never succeed only because the model and the system disagree on another.
-    let answers = check_answers(campaign, folder).await?;
-    let mut unknown = campaign.unknown_operations();
-    unknown.extend(notes::unused_operations(&cluster.run));
-    let note = (!unknown.is_empty()).then(|| unknown.join("; "));
-    report("operations", (operations?, note))?;
-    report("answers", answers)?;
-    if let Some(result) = try_own_check(campaign, folder)? {
-        report("checker", result)?;
+    if !cluster.run.entry.has_only_tests() {
+        check_driver(campaign, folder, cluster, report).await?;
     }
 
     let can = |fault| campaign.info.has_command_for(fault);
-    let not_tried = || ("not tried: there is no command for it".to_owned(), None);
-    let mut paused = not_tried();
-    if can(FaultKind::Pause) {
-        paused = check_pause(cluster, nodes).await?;
-        // While the leader is paused, all clients may wait.
-        if paused.1.is_some() && nodes > 2 {
-            let again = check_pause(cluster, nodes - 1).await?;
-            paused = if again.1.is_none() { again } else { paused };
-        }
-    }
-    report("pause", paused)?;
     let killed = match can(FaultKind::Kill) {
         true => (check_restart(cluster, nodes).await?, None),
         false => not_tried(),
@@ -169,6 +162,42 @@ async fn check_faults(
         sleep(Duration::from_millis(50)).await;
     }
     Ok(())
+}
+
+/// Performs operations without faults, and while a node is paused.
+async fn check_driver(
+    campaign: &Campaign,
+    folder: &RunFolder,
+    cluster: &LiveCluster,
+    report: &mut OnStep<'_>,
+) -> anyhow::Result<()> {
+    let operations = check_operations(campaign, &cluster.run).await;
+    // An operation may never succeed only because the model and the system disagree on another.
+    let answers = check_answers(campaign, folder).await?;
+    let mut unknown = campaign.unknown_operations();
+    unknown.extend(notes::unused_operations(&cluster.run));
+    let note = (!unknown.is_empty()).then(|| unknown.join("; "));
+    report("operations", (operations?, note))?;
+    report("answers", answers)?;
+    if let Some(result) = try_own_check(campaign, folder)? {
+        report("checker", result)?;
+    }
+
+    let nodes = campaign.nodes;
+    let mut paused = not_tried();
+    if campaign.info.has_command_for(FaultKind::Pause) {
+        paused = check_pause(cluster, nodes).await?;
+        // While the leader is paused, all clients may wait.
+        if paused.1.is_some() && nodes > 2 {
+            let again = check_pause(cluster, nodes - 1).await?;
+            paused = if again.1.is_none() { again } else { paused };
+        }
+    }
+    report("pause", paused)
+}
+
+fn not_tried() -> StepResult {
+    ("not tried: there is no command for it".to_owned(), None)
 }
 
 /// Performs one operation at a time, on each node in turn, until one of each kind took effect.
@@ -354,19 +383,28 @@ async fn check_pause(cluster: &LiveCluster, paused: Node) -> anyhow::Result<Step
 async fn check_restart(cluster: &LiveCluster, node: Node) -> anyhow::Result<String> {
     let (processes, run) = (cluster.processes(), &cluster.run);
     processes.kill(node).await.map_err(to_usage)?;
-    let came = describe(&send_probe(run, node).await);
+    let has_driver = !run.entry.has_only_tests();
+    let came = if has_driver {
+        format!(
+            ": a request there {}",
+            describe(&send_probe(run, node).await)
+        )
+    } else {
+        String::new()
+    };
     processes.restart(node).await.map_err(to_usage)?;
     let began = Instant::now();
     let name = node_name(node);
     loop {
         let answered = match cluster.ready(node).await {
-            Ok(()) => send_probe(run, node).await,
+            Ok(()) if has_driver => send_probe(run, node).await,
+            Ok(()) => Completion::Ok(Value::Null),
             Err(why) => Completion::Fail(why),
         };
         if run.entry.is_answer(&answered) {
             let again = HumanTime(began.elapsed());
             return Ok(format!(
-                "{name} was killed: a request there {came}; it served again {again} after its restart"
+                "{name} was killed{came}; it served again {again} after its restart"
             ));
         }
         let limit = run.system.patience().restart;

@@ -1,5 +1,9 @@
 //! The checkers of a run. [`judge`] lists them with their verdicts.
 
+#[cfg(unix)]
+pub mod assertions;
+#[cfg(unix)]
+mod circumstances;
 pub mod coverage;
 pub mod detection;
 #[cfg(unix)]
@@ -16,6 +20,8 @@ pub mod minority_loss;
 #[cfg(unix)]
 pub mod online;
 pub mod own_check;
+#[cfg(unix)]
+pub mod own_tests;
 #[cfg(unix)]
 pub mod thin;
 pub mod traces;

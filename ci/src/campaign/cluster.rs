@@ -1,16 +1,19 @@
 //! The running cluster for the nemesis and the campaign: processes, links, and the status of nodes.
 //! It only uses a system's adapter.
 
+pub mod commands;
 pub mod cpu;
 pub mod fault_exposure;
 pub mod fd_limit;
 pub mod final_reads;
 pub mod leaders;
 pub mod load;
+mod members;
 pub mod net;
 pub mod quiet_period;
 pub mod restarts;
 pub mod run_state;
+pub mod versions;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -20,19 +23,19 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tribunal_adapter::log_tail::log_tail;
 use tribunal_nemesis::cluster::QuietPeriod;
-use tribunal_nemesis::commands;
 use tribunal_nemesis::process::{NodeHost, ProcessState};
 use tribunal_nemesis::{
     Administration, BoxFuture, Cluster, CrashPlace, DamageTargets, Edge, FaultCommand, Leader,
-    Network, Node, Processes, Transactions, node_name,
+    MemberChanges, Network, Node, Processes, Transactions, VersionChanges, node_name,
 };
 use tribunal_runtime::adapter::{
     Administration as Asked, Capability, Completion, CrashPlace as Asking, NodePlan, NodeStatus,
 };
 
 use self::run_state::RunState;
-use super::lock;
+use super::{Campaign, lock};
 use crate::report::phase::Phase;
+use crate::report::run::VersionSpan;
 
 /// How long to wait for other nodes once a leader is known.
 const LEADER_GRACE: Duration = Duration::from_millis(500);
@@ -46,6 +49,8 @@ pub struct LiveCluster {
     pub run: Arc<RunState>,
     pub host: Box<dyn NodeHost>,
     pub links: Box<dyn Network>,
+    has_standbys: bool,
+    version_spans: Mutex<Vec<VersionSpan>>,
 }
 
 /// The result of polling every node, which ends when this is dropped.
@@ -61,6 +66,33 @@ impl<T> NodePoller<T> {
 }
 
 impl LiveCluster {
+    pub fn new(
+        campaign: &Campaign,
+        run: RunState,
+        host: Box<dyn NodeHost>,
+        links: Box<dyn Network>,
+    ) -> LiveCluster {
+        LiveCluster {
+            has_standbys: campaign
+                .info
+                .manifest()
+                .is_some_and(|it| it.says.node.standbys),
+            version_spans: Mutex::new(versions::first_spans(&run)),
+            run: Arc::new(run),
+            host,
+            links,
+        }
+    }
+
+    /// Lets a node that is down restart with the command that the system has for it now.
+    fn update_command(&self, plan: &NodePlan) -> Result<(), String> {
+        if !self.run.system.is_elsewhere() {
+            let command = commands::node_command(&*self.run.system, plan, true)?;
+            self.host.set_command(plan.node, command);
+        }
+        Ok(())
+    }
+
     /// The status of every node that is running and answers.
     pub async fn statuses(&self) -> BTreeMap<Node, NodeStatus> {
         let limit = self.run.system.patience().status;
@@ -205,6 +237,9 @@ impl Cluster for LiveCluster {
     fn answers(&self, node: Node) -> BoxFuture<'_, Result<(), String>> {
         Box::pin(async move {
             self.ready(node).await?;
+            if self.run.entry.has_only_tests() {
+                return Ok(());
+            }
             let RunState { plans, options, .. } = &*self.run;
             let probe = self.run.workload().probe();
             let mut client = self.run.system.client(self.plan(node)?, plans, options);
@@ -250,6 +285,14 @@ impl Cluster for LiveCluster {
         Capability::OPERATOR.iter().any(can).then_some(self)
     }
 
+    fn member_changes(&self) -> Option<&dyn MemberChanges> {
+        self.run.system.member_commands().map(|_| self as _)
+    }
+
+    fn version_changes(&self) -> Option<&dyn VersionChanges> {
+        self.run.system.versions().map(|_| self as _)
+    }
+
     fn own_fault<'a>(
         &'a self,
         fault: &'a str,
@@ -257,7 +300,7 @@ impl Cluster for LiveCluster {
         edge: Edge,
     ) -> BoxFuture<'a, Vec<FaultCommand>> {
         let RunState { system, plans, .. } = &*self.run;
-        commands::own_fault(&**system, plans, (fault, nodes, edge))
+        tribunal_nemesis::commands::own_fault(&**system, plans, (fault, nodes, edge))
     }
 
     fn damageable(&self, node: Node) -> Option<DamageTargets> {

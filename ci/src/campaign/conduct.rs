@@ -22,12 +22,10 @@ use tribunal_nemesis::clock::FakeClock;
 use tribunal_nemesis::disk::FaultyDisk;
 use tribunal_nemesis::disk::crash::CallRecorder;
 use tribunal_nemesis::nemesis::Limits;
-use tribunal_nemesis::process::{
-    Exit, ExitEvent, NodeCommand, NodeHost, NodeSetup, RemoteNodes, Supervisor,
-};
+use tribunal_nemesis::process::{Exit, ExitEvent, NodeHost, NodeSetup, RemoteNodes, Supervisor};
 use tribunal_nemesis::schedule::Schedule;
 use tribunal_nemesis::{Cluster, FaultReport, Healing, Nemesis, Notice, node_name};
-use tribunal_runtime::adapter::{BoxFuture, System};
+use tribunal_runtime::adapter::{BoxFuture, NodePlan, System};
 use tribunal_runtime::runtime::EXIT_REFUSED;
 
 use super::Campaign;
@@ -41,12 +39,15 @@ use super::cluster::final_reads::{self, MissedReads};
 use super::cluster::net::{self, RunNetwork};
 use super::cluster::restarts::Restarts;
 use super::cluster::run_state::RunState;
-use super::cluster::{LiveCluster, NodePoller, cpu, leaders, load};
+use super::cluster::{LiveCluster, NodePoller, commands, cpu, leaders, load};
 use super::folder::RunFolder;
+use super::outputs::OutputWatch;
+use super::outputs::findings::Findings;
 use super::overtime::RunningLoad;
+use super::own_tests::{OwnTests, TestRecord};
 use super::progress::RunProgress;
 use crate::report::phase::Phase;
-use crate::report::run::{CpuUsage, Leadership};
+use crate::report::run::{CpuUsage, Leadership, VersionSpan};
 use crate::terminal::exit::usage;
 use crate::terminal::interrupt::Interrupt;
 use crate::terminal::units::{HumanTime, Time};
@@ -77,6 +78,11 @@ pub struct RunRecord {
     pub faults: Vec<FaultReport>,
     /// Which node led when, if the nodes report it.
     pub leaders: Vec<Leadership>,
+    /// Which node ran which version when, if any was upgraded.
+    pub versions: Vec<VersionSpan>,
+    pub tests: Option<TestRecord>,
+    /// The assertions in logs and from SDKs.
+    pub findings: Findings,
     pub healing: Healing,
     /// Processes that ended without being asked to.
     pub exits: Vec<ExitEvent>,
@@ -119,6 +125,7 @@ pub struct ActiveRun {
     pub(super) cluster: Arc<LiveCluster>,
     pub(super) exits: mpsc::UnboundedReceiver<ExitEvent>,
     pub(super) record: RunRecord,
+    tests: Option<Arc<OwnTests>>,
     cpu_before: [f64; 2],
     in_doubt: Option<NodePoller<DoubtTracker>>,
     leaders: Option<NodePoller<Vec<Leadership>>>,
@@ -149,6 +156,12 @@ pub async fn conduct(
             folder.save_plan(campaign, schedule)?;
             progress.print_line(&pace_notice(campaign, began.elapsed()));
         }
+        tokio::select! {
+            tried = running.try_tests() => tried?,
+            () = interrupt.wait() => {}
+        }
+    }
+    if serves && !interrupt.is_set() {
         let load = running.run_load(campaign, schedule, folder, &mut interrupt);
         load.await?;
     }
@@ -205,9 +218,19 @@ impl ActiveRun {
         progress: &Arc<RunProgress>,
     ) -> anyhow::Result<ActiveRun> {
         let (began, cpu_before) = (Instant::now().into_std(), cpu::seconds_used());
+        // `crashes` runs no tests.
+        let test_plan = if campaign.records_calls {
+            None
+        } else {
+            campaign.test_plan()?
+        };
         let network = net::set_up(&*system, campaign, folder).await?;
-        let prepared = system.prepare(&network.plans, folder.absolute()).await;
+        net::publish_names(campaign, &network.plans)?;
+        let outputs = OutputWatch::start(campaign, &*system, &network.plans);
+        let outputs = outputs.context("watch the output of the nodes")?;
+        let prepared = prepare(&*system, &network.plans, folder).await;
         prepared.map_err(|why| usage(format!("{}: {why}", campaign.info.name)))?;
+
         let (host, exits): (Box<dyn NodeHost>, _) = match system.is_elsewhere() {
             true => {
                 let started = RemoteNodes::start(Arc::clone(&system), Arc::clone(&network.plans));
@@ -217,12 +240,19 @@ impl ActiveRun {
             false => start_processes(&*system, &network, (campaign, schedule), folder).await?,
         };
         let restarts = system.manners(&network.plans[0]).restarts;
-        let run = RunState::begin(system, network.plans, campaign, folder, progress, began)?;
-        let cluster = Arc::new(LiveCluster {
-            run: Arc::new(run),
-            host,
-            links: network.links,
-        });
+        let run = RunState::new(
+            system,
+            network.plans,
+            outputs,
+            campaign,
+            folder,
+            progress,
+            began,
+        )?;
+        let cluster = Arc::new(LiveCluster::new(campaign, run, host, network.links));
+        let tests = test_plan.zip(campaign.info.manifest());
+        let tests =
+            tests.map(|(plan, manifest)| OwnTests::new(plan, manifest, campaign, &cluster.run));
         let record = RunRecord::default();
         let exits = match restarts {
             true => record.restarts.supervise(&cluster, exits),
@@ -232,6 +262,7 @@ impl ActiveRun {
             cluster,
             exits,
             record,
+            tests: tests.transpose()?.map(Arc::new),
             cpu_before,
             in_doubt: None,
             leaders: None,
@@ -249,19 +280,27 @@ impl ActiveRun {
             refuse!("{why}");
         }
         let (system, limit) = (&run.system, run.system.patience().start);
-        let deadline = Instant::now() + limit;
         let serving = async {
-            if let Err(last) = await_all_ready(cluster, deadline).await {
+            let mut deadline = Instant::now() + limit;
+            let mut ready = await_nodes(cluster, deadline).await;
+            if ready.is_ok() {
+                let began = Instant::now();
+                let done = commands::set_up_cluster(&**system, &run.plans).await;
+                done.map_err(|why| usage(format!("{}: {why}", system.name())))?;
+                deadline += began.elapsed();
+                ready = load::await_answer(run, deadline).await;
+            }
+            if let Err(last) = ready {
                 let why = why_not_ready(cluster, &last).await;
                 let more = match system.described_in() {
                     Some(_) => " (`start` under [limits] gives it more time)",
                     None => "",
                 };
-                return Some(format!(
+                return Ok(Some(format!(
                     "the cluster served nothing within {limit:?} of its start{more}: {why}"
-                ));
+                )));
             }
-            load::set_up(run, deadline).await.err()
+            anyhow::Ok(load::set_up(run, deadline).await.err())
         };
         let waiting = async {
             sleep(WAIT_NOTICE).await;
@@ -273,6 +312,7 @@ impl ActiveRun {
         };
         tokio::select! {
             silent = serving => {
+                let silent = silent?;
                 if let (Some(_), Some(why)) = (&silent, system.gives_up()) {
                     refuse!("{}: {why}", system.name());
                 }
@@ -302,6 +342,23 @@ impl ActiveRun {
         }
     }
 
+    /// Runs the user's tests once without faults, if there are any.
+    pub(super) async fn try_tests(&mut self) -> anyhow::Result<()> {
+        let Some(tests) = &self.tests else {
+            return Ok(());
+        };
+        let tried = tests.try_without_faults().await;
+        match (tried, self.exits.is_empty()) {
+            (Err(error), false) => {
+                self.drain_exits();
+                let ExitEvent { node, exit, .. } = &self.record.exits[0];
+                let why = format!("{error:#}\n{} {exit}", node_name(*node));
+                Err(usage(self.cluster.with_log_tail(*node, &why)))
+            }
+            (tried, _) => tried,
+        }
+    }
+
     /// Runs clients and nemesis until the time is up or Ctrl-C, then heals everything.
     async fn run_load(
         &mut self,
@@ -319,9 +376,16 @@ impl ActiveRun {
             ObjectKind::Locks => campaign.timeout.0,
             _ => campaign.patience.0,
         };
-        let all: Vec<usize> = (0..campaign.concurrency.into()).collect();
+        let mut all: Vec<usize> = (0..campaign.concurrency.into()).collect();
+        all.retain(|_| !run.entry.has_only_tests());
         let pace = (campaign.seed ^ PACE_STREAM, campaign.rate);
         let (mut workers, stop) = load::spawn_workers(&run, &all, pace, patience);
+        let has_faults = !schedule.faults.is_empty();
+        let drivers = self
+            .tests
+            .as_ref()
+            .map(|tests| tests.spawn_drivers(has_faults));
+        let mut drivers = drivers.unwrap_or_default();
         let (nemesis, mut errors) = spawn_nemesis(&self.cluster, campaign, schedule);
 
         let stops_on_invalid = campaign.stop_on_invalid;
@@ -345,15 +409,16 @@ impl ActiveRun {
                 ended.context("a worker panicked")??;
                 bail!("a worker ended before the load did");
             }
+            Err(error) = join_all(&mut drivers) => return Err(error),
             Some(error) = errors.recv() => return Err(error),
         }
 
         run.enter_phase(Phase::Heal);
         stop.send_replace(true);
+        self.tests.iter().for_each(|tests| tests.end_load());
         self.record.healing = nemesis.heal_all().await;
-        while let Some(ended) = workers.join_next().await {
-            ended.context("a worker panicked")??;
-        }
+        self.end_drivers(&mut drivers, interrupt).await?;
+        join_all(&mut workers).await?;
         self.drain_exits();
         let goes_on = !self.record.has_ended_early();
         let last = schedule.last.as_ref();
@@ -368,6 +433,25 @@ impl ActiveRun {
         }
         self.record.faults = nemesis.reports();
         Ok(())
+    }
+
+    /// Waits for the executions of tests that are running after the heal.
+    async fn end_drivers(
+        &mut self,
+        drivers: &mut JoinSet<anyhow::Result<()>>,
+        interrupt: &mut Interrupt,
+    ) -> anyhow::Result<()> {
+        let Some(tests) = &self.tests else {
+            return Ok(());
+        };
+        // A test may wait for a crashed node until its time limit.
+        tests.end_heal(self.record.has_ended_early() || !self.exits.is_empty());
+        tokio::select! {
+            ended = join_all(drivers) => return ended,
+            () = interrupt.wait() => self.record.interrupted = true,
+        }
+        tests.end_heal(true);
+        join_all(drivers).await
     }
 
     /// Waits for recovery, and compares what clients and replicas see then.
@@ -404,6 +488,12 @@ impl ActiveRun {
         let limits = history::limits(campaign);
         final_reads::await_current(run, &folder.history(), limits, &mut unanswered).await?;
         record.unanswered = Some((unanswered, stalled));
+        if let Some(tests) = &self.tests
+            && record.recovered.is_some()
+            && record.is_healed()
+        {
+            tests.run_last().await?;
+        }
         run.enter_phase(Phase::Digests);
         let patience = match record.recovered {
             Some(_) => limit(CATCH_UP_LIMIT.max(5 * campaign.blocked_after())),
@@ -433,6 +523,9 @@ impl ActiveRun {
         record.blocked =
             doubts.map(|it| it.state().blocked(campaign.blocked_after(), &record.faults));
         record.online = self.cluster.run.online.as_ref().map(|it| it.result());
+        record.versions = self.cluster.version_spans();
+        record.tests = self.tests.take().map(|tests| tests.record());
+        record.findings = self.cluster.run.outputs.finish();
         record.cpu = cpu::since(self.cpu_before);
         record
     }
@@ -500,6 +593,27 @@ fn spawn_nemesis(
     (nemesis, receiver)
 }
 
+/// Writes the files of the nodes, runs their `prepare`, and starts the driver.
+async fn prepare(
+    system: &dyn System,
+    plans: &[NodePlan],
+    folder: &RunFolder,
+) -> Result<(), String> {
+    system.prepare(plans, folder.absolute()).await?;
+    for plan in plans {
+        commands::prepare_node(system, plan).await?;
+    }
+    system.start_clients().await
+}
+
+/// Waits until all tasks have ended, or one has an error.
+async fn join_all(tasks: &mut JoinSet<anyhow::Result<()>>) -> anyhow::Result<()> {
+    while let Some(ended) = tasks.join_next().await {
+        ended.context("a worker panicked")??;
+    }
+    Ok(())
+}
+
 /// Starts the nodes on this machine. The receiver gets those that end by themselves.
 async fn start_processes(
     system: &dyn System,
@@ -531,14 +645,8 @@ async fn start_processes(
             clock: clock.map(Arc::new),
             disk: recorded.or(faulty).map(Arc::new),
         };
-        let line = system.command(plan);
-        let command = NodeCommand {
-            program: line.program,
-            arguments: line.arguments,
-            environment: line.environment,
-            log: directory.join("log"),
-            directory,
-        };
+        let is_watched = !campaign.info.is_built_in() && !campaign.records_calls;
+        let command = commands::node_command(system, plan, is_watched).map_err(usage)?;
         supervisor.start_at(plan.node, command, home).await?;
     }
     Ok((Box::new(supervisor), exits))
@@ -546,13 +654,18 @@ async fn start_processes(
 
 /// Waits until every node is ready, and then until the cluster answers a client.
 async fn await_all_ready(cluster: &LiveCluster, deadline: Instant) -> Result<(), String> {
+    await_nodes(cluster, deadline).await?;
+    load::await_answer(&cluster.run, deadline).await
+}
+
+async fn await_nodes(cluster: &LiveCluster, deadline: Instant) -> Result<(), String> {
     while cluster.statuses().await.len() < cluster.run.plans.len() {
         if Instant::now() >= deadline {
             return Err("not every node was ready".to_owned());
         }
         sleep(POLL_INTERVAL).await;
     }
-    load::await_answer(&cluster.run, deadline).await
+    Ok(())
 }
 
 /// Waits for a future, and returns how long this process was stalled meanwhile.
@@ -583,6 +696,9 @@ async fn why_not_ready(cluster: &LiveCluster, last: &str) -> String {
     }
     if !why.is_empty() {
         return why.join("; ");
+    }
+    if is_described && last.is_empty() {
+        return "every node is ready, and `setup` has not ended".to_owned();
     }
     if is_described {
         return format!("every node is ready, and an operation failed: {last}");

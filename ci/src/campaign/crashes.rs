@@ -127,6 +127,13 @@ impl CrashSetup {
             ));
         }
 
+        let manifest = campaign.info.manifest();
+        let program = manifest.and_then(|it| it.says.program());
+        if campaign.has_tests() || program.is_some_and(|it| !it.log_never.is_empty()) {
+            let note = "[test] and `log-never` apply to `run` and `soak`, and were left out here";
+            report.notes.push(note.to_owned());
+        }
+
         let runtime = new_runtime(THREADS)?;
         let _context = runtime.enter();
         let interrupt = Interrupt::listen(on_interrupt, "")?;
@@ -220,6 +227,12 @@ fn resolve(options: UserOptions) -> anyhow::Result<Campaign> {
             "the nodes of {name} run elsewhere; their calls can only be recorded on this machine"
         );
     }
+    if campaign.workload().has_only_tests() {
+        refuse!(
+            "`crashes` must know which writes {name} has acknowledged, so it needs a [client]; tests \
+             meet power failures with `run --faults power-loss`"
+        );
+    }
     if !can_show_loss(campaign.workload()) {
         refuse!(
             "the workload `{workload}` cannot show what a crash lost; choose another --workload"
@@ -232,7 +245,7 @@ fn resolve(options: UserOptions) -> anyhow::Result<Campaign> {
 fn can_show_loss(workload: &WorkloadInfo) -> bool {
     match workload.judge {
         // The nodes need not store anything.
-        Judge::Detection | Judge::History(Checker::Echo) => false,
+        Judge::Detection | Judge::Tests | Judge::History(Checker::Echo) => false,
         // A read may be stale.
         Judge::History(Checker::Converging(_) | Checker::LocalReads | Checker::Weaker { .. }) => {
             false
@@ -394,8 +407,10 @@ impl TrialCluster {
             let mut search = Search::new(run, report, began + options.limit.0);
             if !options.is_workload_only {
                 search.include_recoveries();
-                // The history lacks the operation that sets up such a workload.
-                if self.running.cluster.run.workload().set_up().is_none() {
+                // Nothing would repeat the set-up of such a workload or cluster.
+                let live = &self.running.cluster.run;
+                let has_setup = !live.system.setup_commands(&live.plans).is_empty();
+                if live.workload().set_up().is_none() && !has_setup {
                     search.include_first_start();
                 }
             }

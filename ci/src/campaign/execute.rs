@@ -6,9 +6,9 @@ use std::sync::Arc;
 use tribunal_nemesis::schedule::Schedule;
 
 use super::checks::history::{self, Refutation};
-use super::checks::{coverage, judge, own_check, traces};
+use super::checks::{assertions, coverage, judge, own_check, own_tests, traces};
 use super::cluster::fd_limit;
-use super::cluster::leaders::role_of_node;
+use super::cluster::leaders::describe_node;
 use super::cluster::run_state::RunState;
 use super::conduct::{self, ActiveRun, RunRecord};
 use super::folder::RunFolder;
@@ -48,6 +48,7 @@ pub async fn run(
     campaign.check_support(&*system, &campaign.requested_faults(&schedule))?;
     campaign.check_crashes(&*system, &schedule)?;
     campaign.check_syscalls(&*system, &schedule)?;
+    campaign.test_plan()?;
 
     let folder = RunFolder::create(out, &campaign)?;
     folder.save_plan(&campaign, &schedule)?;
@@ -113,6 +114,8 @@ async fn run_checks(
         checked.map_err(|error| with_kept_history(error, campaign, folder))?;
     judge::cross_check(record, &mut checks);
 
+    checks.extend(own_tests::check(record));
+    checks.extend(assertions::check(record, run.recorder.started()));
     checks.extend(judge::check_digests(record));
     checks.extend(judge::check_termination(record));
     checks.extend(traces::check(campaign, folder, &record.faults).await?);
@@ -136,12 +139,12 @@ async fn check_history(
     campaign.check_own_programs()?;
     let (mut checks, refutation) = match campaign.judge() {
         Judge::History(checker) => {
-            let role = |history: &_, judged: &_| role_of_node(&record.leaders, history, judged);
+            let role = |history: &_, judged: &_| describe_node(record, history, judged);
             let (check, refutation) = history::check(checker, campaign, folder, role).await?;
             (vec![check], refutation)
         }
         Judge::Detection => (vec![judge::check_detection(run, record, folder)?], None),
-        Judge::OwnCheck => (Vec::new(), None),
+        Judge::OwnCheck | Judge::Tests => (Vec::new(), None),
     };
 
     if let Some(programs) = campaign.workload().own {
@@ -189,7 +192,9 @@ fn summarize(
     let meter = run.meter();
     let mut faults = record.faults.clone();
     run.exposure().add_to(&mut faults);
-    meter.add_outages_to(&mut faults);
+    if !run.entry.has_only_tests() {
+        meter.add_outages_to(&mut faults);
+    }
     // For the user, the run began before the history did.
     let (began, started) = (run.progress.began, run.recorder.started());
     let offset = started.saturating_duration_since(began);
@@ -202,10 +207,14 @@ fn summarize(
         bug: campaign.bug.clone(),
         program: tested,
         nodes: campaign.nodes,
+        workload: campaign.workload.clone(),
         seed: campaign.seed,
         operations: meter.all,
         faults,
         leaders: record.leaders.clone(),
+        versions: record.versions.clone(),
+        tests: own_tests::count(record),
+        assertions: record.findings.reports(),
         checks,
         replay: format!("{} replay {}", program::name(), shell_path(folder.shown())),
         seconds: began.elapsed().as_secs_f64(),

@@ -43,6 +43,8 @@ const LISTED_MAX: usize = 8;
 ///       report.html          the course of the run
 ///       linearizability.html why no order fits
 ///       nodes/1/             data, log and optional trace of node n1
+///       tests/               the output of the user's tests
+///       assertions/n1/       what n1 wrote through an SDK of Antithesis
 ///     latest                 links to the newest run
 /// ```
 #[derive(Debug)]

@@ -7,6 +7,8 @@
 //! | [`checks`] | the checkers that judge a run |
 //! | [`execute`], [`conduct`] | one run: from folder to verdict, and from start to stop |
 //! | [`overtime`] | the end of the load, which waits until the run has tested enough |
+//! | [`test_plan`], [`own_tests`] | the user's tests: their commands, and their executions |
+//! | [`outputs`] | the logs and assertions that programs write during a run |
 //! | [`notes`] | the notes next to the verdict |
 //! | [`tested_program`] | the program of the nodes, and its version |
 //! | [`folder`], [`messages`] | a run's folder; the messages between its nodes |
@@ -28,6 +30,7 @@ pub mod options;
 #[cfg_attr(windows, path = "platform/windows.rs")]
 mod platform;
 pub mod scripted_model;
+mod test_plan;
 
 // Modules that start nodes, or are needed only for that.
 #[cfg(unix)]
@@ -45,7 +48,11 @@ mod meter;
 #[cfg(unix)]
 mod notes;
 #[cfg(unix)]
+mod outputs;
+#[cfg(unix)]
 mod overtime;
+#[cfg(unix)]
+mod own_tests;
 #[cfg(unix)]
 pub mod progress;
 #[cfg(unix)]

@@ -6,6 +6,7 @@ use tribunal_histories::Value;
 use tribunal_nemesis::report::LATE;
 use tribunal_nemesis::{FaultReport, node_name};
 
+use super::checks::assertions;
 use super::checks::digests::Digests;
 use super::checks::online::LiveResult;
 use super::checks::thin::{self, LoadUptime};
@@ -32,7 +33,7 @@ pub fn collect(
             "interrupted: the checks cover only what was recorded, without final reads or a comparison \
              of replicas",
         );
-    } else if record.digests == Digests::NothingToCompare {
+    } else if record.digests == Digests::NothingToCompare && !run.entry.has_only_tests() {
         note("replicas were not compared: the nodes report no digests, or there is only one node");
     }
     if record.stopped {
@@ -44,6 +45,8 @@ pub fn collect(
         notes.extend(record.faults.iter().filter_map(late_fault_note));
     }
     notes.extend(unused_operations(run));
+    notes.extend(record.tests.iter().flat_map(|tests| tests.notes.clone()));
+    notes.extend(assertions::notes(record));
     notes.extend(record.restarts.notes());
     notes.extend(run.system.troubles());
     let operations = run.meter().all.total();
@@ -65,8 +68,9 @@ fn thin_notes(
     (run, record): (&RunState, &RunRecord),
     load: Option<&PhaseReport>,
 ) -> Vec<ThinNote> {
-    // Everything else follows from a flood, and more clients would make it worse.
-    if record.flood.is_some() {
+    // Everything else follows from a flood, and more clients would make it worse. Nobody knows what
+    // tests ask of which node.
+    if record.flood.is_some() || run.entry.has_only_tests() {
         return Vec::new();
     }
     let mut notes = Vec::new();

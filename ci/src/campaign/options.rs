@@ -77,6 +77,9 @@ pub struct Campaign {
     pub stop_on_invalid: bool,
     pub check_timeout: Time,
     pub check_memory: Size,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub test: Vec<String>,
+    pub test_directory: Option<PathBuf>,
 
     /// Looked up again when a file is read.
     #[serde(skip)]
@@ -90,4 +93,7 @@ pub struct Campaign {
     /// The calls of the nodes are recorded, for `tribunal crashes`.
     #[serde(skip)]
     pub records_calls: bool,
+    /// The thread that starts the nodes has its own mounts, although it has no switch.
+    #[serde(skip)]
+    pub has_private_mounts: bool,
 }

@@ -40,6 +40,17 @@ const EXIT_GRACE: Duration = Duration::from_secs(60);
 /// The lines at the end of its errors that explain a missing answer: a panic has three.
 const ERROR_LINES: usize = 3;
 
+/// The words of a command line before the user's test, which follows `--`.
+pub fn own_words(words: &[String]) -> &[String] {
+    words.split(|word| word == "--").next().unwrap_or_default()
+}
+
+/// Adds flags to a command line, before the user's test.
+pub fn add_flags(words: &mut Vec<String>, flags: impl IntoIterator<Item = String>) {
+    let end = own_words(words).len();
+    words.splice(end..end, flags);
+}
+
 /// Runs a command line, without the program's name. Asks it to end after `limit`, when `stop`
 /// returns, or with this process. An inherited `stderr` shows the child's progress; a piped one
 /// explains a missing answer.
@@ -50,10 +61,11 @@ pub async fn run(
     stderr: Stdio,
 ) -> anyhow::Result<ChildOutput> {
     let program = std::env::current_exe().context("find this program")?;
+    let mut words = words.to_vec();
+    add_flags(&mut words, ["--format", "json"].map(str::to_owned));
     let mut command = tokio::process::Command::new(program);
     command
         .args(words)
-        .args(["--format", "json"])
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
         .stderr(stderr)

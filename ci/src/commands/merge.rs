@@ -154,7 +154,11 @@ impl MergeReport {
         let missed = missed.reduce(|one, other| &one & &other);
         let is_check = parts.iter().any(|(_, part)| part.states > 0);
         split.states = is_check.then(|| parts.iter().map(|(_, part)| part.states).sum());
+        let mut assertions = Vec::new();
         for (_, part) in parts {
+            for total in part.summary.assertions.clone() {
+                total.add_to(&mut assertions);
+            }
             let (number, count) = part.shard;
             split.parts.push(format!("{number}/{count}"));
             split.began_unix_ms = split.began_unix_ms.min(part.began_unix_ms);
@@ -168,7 +172,10 @@ impl MergeReport {
             true => ("a goal was never reached", Conclusion::Invalid),
             false => ("a kind of fault never took effect", Conclusion::Unknown),
         };
-        for missed in missed.into_iter().flatten().filter(|_| is_valid) {
+        let missed = missed.into_iter().flatten().map(|name| (kind, name));
+        let unmet = assertions.iter().filter(|it| it.runs == 0);
+        let unmet = unmet.map(|it| ("an assertion was never met", it.to_string()));
+        for (kind, missed) in missed.chain(unmet).filter(|_| is_valid) {
             *split.verdicts.count_mut(verdict) += 1;
             self.summary.add_group(FailureGroup {
                 system: split.of.clone(),

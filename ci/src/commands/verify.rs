@@ -447,6 +447,9 @@ fn judge_for(history: &mut History, prompt: &FilePrompt) -> anyhow::Result<Judge
 /// The judge of a history for which no flag names one. The folder of its run may say more than the
 /// history does.
 fn default_judge(history: &mut History, prompt: &FilePrompt) -> anyhow::Result<Judge> {
+    if history.header.workload == workload::TESTS_ONLY.name {
+        return Ok(Judge::Tests);
+    }
     own::require_programs(history, prompt)?;
     let test = JepsenTest::of_history(prompt.path);
     if let Some(checker) = test.converging_checker(history) {
@@ -490,7 +493,7 @@ impl VerifyArgs {
         let (checker, spec) = match judge {
             Judge::History(checker @ Checker::Order(spec)) => (Some(checker), Some(spec)),
             Judge::History(checker) => (Some(checker), None),
-            Judge::Detection | Judge::OwnCheck => (None, None),
+            Judge::Detection | Judge::OwnCheck | Judge::Tests => (None, None),
         };
         let is_level = matches!(checker, Some(Checker::Level(_)));
         let is_bank = matches!(checker, Some(Checker::Bank { .. }));
@@ -673,6 +676,7 @@ fn judge_file(case: &InputFile, args: &VerifyArgs) -> anyhow::Result<FileReport>
         Judge::History(checker) => judge_history(case, checker, args, report)?,
         Judge::Detection => judge_detection(case, args, report)?,
         Judge::OwnCheck => own::count_operations(case, args, report)?,
+        Judge::Tests => own::judge_executions(case, args, report)?,
     };
     own::add_check(case, args, &mut report)?;
     report.seconds = begun.elapsed().as_secs_f64();

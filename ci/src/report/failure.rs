@@ -30,6 +30,12 @@ pub enum FailureKind {
     LowAvailability,
     /// A checker of the user's own has refuted the history.
     OwnCheck,
+    /// The user's test with this name has failed.
+    TestFailed(String),
+    /// The assertion with this message has failed.
+    AssertionFailed(String),
+    /// A line of a log matches this pattern.
+    ForbiddenLine(String),
 
     // Reasons for an unknown verdict.
     CheckerGaveUp,
@@ -52,6 +58,8 @@ pub enum FailureKind {
     NoSuccessUnderFaults,
     LongDowntime,
     NodeOnlyFails,
+    NoTestUnderFaults,
+    NoTestAfterHeal,
 }
 
 impl FailureKind {
@@ -76,6 +84,9 @@ impl fmt::Display for FailureKind {
             SilentNode => "a node answered no read after the heal",
             LowAvailability => "too few operations succeeded",
             OwnCheck => "the workload's own checker found a violation",
+            TestFailed(name) => return write!(f, "`{name}` failed"),
+            AssertionFailed(message) => return write!(f, "`{message}` failed"),
+            ForbiddenLine(pattern) => return write!(f, "a line matches `{pattern}`"),
 
             CheckerGaveUp => "the checker gave up",
             CheckerContradiction => "the checker contradicts itself",
@@ -96,6 +107,8 @@ impl fmt::Display for FailureKind {
             NoSuccessUnderFaults => "no operation took effect under any fault",
             LongDowntime => "the cluster was down for most of the load",
             NodeOnlyFails => "a node answered only with errors",
+            NoTestUnderFaults => "no execution that met a fault came to an end",
+            NoTestAfterHeal => "a test had no result after the heal",
         })
     }
 }

@@ -23,6 +23,9 @@ pub const PAGE: &str = "linearizability.html";
 /// The messages between the nodes, if the harness carried them one by one.
 pub const JOURNAL: &str = "messages.jsonl";
 
+/// The folder with the output of the user's tests.
+pub const TESTS: &str = "tests";
+
 /// The path that a run has followed, if it had no campaign.
 pub const PATH: &str = "path.json";
 

@@ -3,7 +3,7 @@
 //! | module | holds |
 //! |---|---|
 //! | [`run`], [`run_text`] | the report of a run, as data and for the terminal |
-//! | [`counts`], [`phase`], [`tested_program`] | its parts |
+//! | [`counts`], [`phase`], [`tested_program`], [`assertions`] | its parts |
 //! | [`failure`], [`anomaly`] | the kinds of failure, by which results are grouped |
 //! | [`diagnosis`], `wrong_answer` | the anomaly in a refuted history, and a sentence about it |
 //! | [`summary`], [`shard`], [`junit`] | the results of many runs, of one machine, and for CI services |
@@ -11,6 +11,7 @@
 //! | [`files`] | the names of the files of a run |
 
 pub mod anomaly;
+pub mod assertions;
 pub mod counts;
 pub mod diagnosis;
 pub mod failure;

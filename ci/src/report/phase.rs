@@ -20,6 +20,9 @@ pub enum Phase {
     Agreement,
     #[serde(rename = "final reads")]
     FinalReads,
+    /// The user's tests that run after the heal.
+    #[serde(rename = "last tests")]
+    LastTests,
     Digests,
     Stop,
     Check,
@@ -35,6 +38,7 @@ impl fmt::Display for Phase {
             Phase::Recovery => "recovery",
             Phase::Agreement => "agreement",
             Phase::FinalReads => "final reads",
+            Phase::LastTests => "last tests",
             Phase::Digests => "digests",
             Phase::Stop => "stop",
             Phase::Check => "check",

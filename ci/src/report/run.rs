@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tribunal_nemesis::{FaultKind, FaultReport};
 
+use super::assertions::AssertionReport;
 use super::counts::{Availability, ByOperation, OpCounts};
 use super::failure::{Failure, FailureKind};
 use super::phase::Phase;
@@ -17,6 +18,9 @@ use crate::terminal::output::joined;
 pub const LINEARIZABILITY: &str = "linearizability";
 pub const LIVENESS: &str = "liveness";
 pub const OWN_CHECK: &str = "own-check";
+pub const TESTS: &str = "tests";
+pub const ASSERTIONS: &str = "assertions";
+pub const LOG: &str = "log-lines";
 
 #[derive(Clone, Debug, Serialize)]
 pub struct RunReport {
@@ -32,12 +36,22 @@ pub struct RunReport {
     pub bug: Option<String>,
     pub program: TestedProgram,
     pub nodes: u8,
+    pub workload: String,
     pub seed: u64,
     pub operations: OpCounts,
     pub faults: Vec<FaultReport>,
     /// Sorted by epoch, if the nodes report who leads.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub leaders: Vec<Leadership>,
+    /// Which node ran which version when, if the system has two.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub versions: Vec<VersionSpan>,
+    /// The executions of the user's tests, by command.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub tests: Vec<TestCounts>,
+    /// The most urgent ones come first.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub assertions: Vec<AssertionReport>,
     /// Kinds of faults that the system does not claim to survive, which prove nothing.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub beyond_contract: Vec<FaultKind>,
@@ -76,6 +90,30 @@ pub struct Leadership {
     pub from_ms: u64,
     /// `None` if it led until the end.
     pub until_ms: Option<u64>,
+}
+
+/// A time during which a node had one version, in milliseconds since the run began.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct VersionSpan {
+    pub node: String,
+    /// The settings that the versions differ in, such as `version=B`.
+    pub version: String,
+    pub from_ms: u64,
+    /// `None` if it had this version until the end.
+    pub until_ms: Option<u64>,
+    /// The number of operations that it answered.
+    pub answered: u64,
+}
+
+/// The executions of one command of the user's tests.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct TestCounts {
+    pub name: String,
+    pub passed: u64,
+    pub failed: u64,
+    pub no_result: u64,
+    /// Those that passed or failed while a fault was in place.
+    pub under_faults: u64,
 }
 
 /// A kind of fault, the nodes that it left out, and a sentence about them.
@@ -188,6 +226,11 @@ pub struct CpuUsage {
 impl RunReport {
     pub fn load_phase(&self) -> Option<&PhaseReport> {
         self.phases.iter().find(|it| it.phase == Phase::Load)
+    }
+
+    /// Whether its operations are executions of tests. The time between two of them is no outage.
+    pub fn has_only_tests(&self) -> bool {
+        self.workload == TESTS && !self.tests.is_empty()
     }
 
     pub fn first_check(&self, verdict: Conclusion) -> Option<&Check> {

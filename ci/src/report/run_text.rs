@@ -18,15 +18,26 @@ use crate::terminal::units::HumanTime;
 /// The width of the fault table without the column for evidence.
 const BEFORE_EVIDENCE: usize = 86;
 
+/// The page of the run has all of them.
+const ASSERTIONS_SHOWN: usize = 40;
+
 pub fn show(report: &RunReport) -> String {
     let mut text = String::new();
-    let mut parts = vec![
-        operation_table(report),
-        phase_table(report),
-        availability_table(report),
+    let mut parts = Vec::new();
+    if !report.has_only_tests() {
+        parts.extend([
+            operation_table(report),
+            phase_table(report),
+            availability_table(report),
+        ]);
+    }
+    parts.extend([
         fault_table(report),
+        version_table(report),
+        test_table(report),
+        assertion_table(report),
         check_table(report),
-    ];
+    ]);
     let measured = report.checks.iter().filter_map(|it| it.figures.as_ref());
     for CheckTable { title, rows, .. } in measured.filter(|it| it.rows.len() > 1) {
         let table = output::table(Builder::from_iter(rows));
@@ -54,13 +65,16 @@ fn footer(report: &RunReport) -> String {
     let served = report.seconds_to_first_operation;
     let served = served.map_or("never".to_owned(), |served| seconds(served).to_string());
     let mut lines = vec![format!(
-        "{:.0} ok/s; served after {served}; longest outage {}; harness {:.0}% of {:.1} s CPU; {} in all",
-        report.ok_per_second,
-        seconds(report.seconds_without_ok_max),
+        "harness {:.0}% of {:.1} s CPU; {} in all",
         report.cpu.harness_share * 100.0,
         report.cpu.harness + report.cpu.nodes,
         seconds(report.seconds),
     )];
+    if !report.has_only_tests() {
+        let (rate, outage) = (report.ok_per_second, seconds(report.seconds_without_ok_max));
+        let service = format!("{rate:.0} ok/s; served after {served}; longest outage {outage}; ");
+        lines[0].insert_str(0, &service);
+    }
     let says = report.checks.iter().find_map(|check| check.says.as_ref());
     lines.push(match report.reason.as_ref().or(says) {
         Some(reason) => format!("verdict: {}: {reason}", report.verdict),
@@ -179,6 +193,57 @@ fn fault_table(report: &RunReport) -> String {
         rows.push_record(row);
     }
     output::table(rows)
+}
+
+fn version_table(report: &RunReport) -> String {
+    if report.versions.is_empty() {
+        return String::new();
+    }
+    let seconds = |ms: u64| format!("{:.2} s", ms as f64 / 1e3);
+    let mut rows = Builder::default();
+    rows.push_record(["node", "version", "from", "until", "answered"]);
+    for span in &report.versions {
+        rows.push_record([
+            span.node.clone(),
+            span.version.clone(),
+            seconds(span.from_ms),
+            span.until_ms.map_or("the end".to_owned(), seconds),
+            span.answered.to_string(),
+        ]);
+    }
+    output::table(rows)
+}
+
+fn test_table(report: &RunReport) -> String {
+    if report.tests.is_empty() {
+        return String::new();
+    }
+    let titles = ["passed", "failed", "no result", "ended under faults"];
+    let rows = report.tests.iter().map(|it| {
+        let counts = [it.passed, it.failed, it.no_result, it.under_faults];
+        let counts = counts.map(|count| count.to_string());
+        [it.name.clone()].into_iter().chain(counts).collect()
+    });
+    number_table("test", &titles, rows)
+}
+
+fn assertion_table(report: &RunReport) -> String {
+    if report.assertions.is_empty() {
+        return String::new();
+    }
+    let mut rows = Builder::default();
+    rows.push_record(["assertion", "result", "message", "place"]);
+    for it in report.assertions.iter().take(ASSERTIONS_SHOWN) {
+        let (kind, result) = (it.kind.to_string(), it.result.to_string());
+        let place = it.place.clone().unwrap_or_default();
+        rows.push_record([kind, result, it.message.clone(), place]);
+    }
+
+    let table = output::table(rows);
+    match report.assertions.len().saturating_sub(ASSERTIONS_SHOWN) {
+        0 => table,
+        more => format!("{table}\nand {more} more, which the page has"),
+    }
 }
 
 fn to_text(what: Option<impl ToString>) -> Option<String> {

@@ -9,13 +9,14 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use tabled::builder::Builder;
 
+use super::assertions::AssertionTotal;
 use super::counts::OpCounts;
 use super::files::CAMPAIGN;
 use super::run::{Check, RunNote, RunReport, ThinKind};
 use crate::program;
 use crate::terminal::exit::Conclusion;
 use crate::terminal::output::{self, joined, shell_path};
-use crate::terminal::units::HumanTime;
+use crate::terminal::units::{HumanTime, plural};
 
 /// How many valid runs the terminal shows. The file has all of them.
 const VALID_SHOWN: usize = 20;
@@ -37,6 +38,12 @@ pub struct Summary {
     /// What the runs tested little or not at all. It outlasts the folders of valid runs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub notes: Vec<NoteGroup>,
+    /// The assertions that must be met, over all runs.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub assertions: Vec<AssertionTotal>,
+    /// Whether one that no run has met makes the verdict unknown.
+    #[serde(skip)]
+    pub needs_assertions: bool,
     /// Valid runs whose folders still exist.
     #[serde(skip)]
     pub valid: Vec<ResultRow>,
@@ -101,6 +108,10 @@ impl Summary {
             self.missed.remove(fault.fault.name());
         }
 
+        for total in report.assertions.iter().filter_map(AssertionTotal::of_run) {
+            total.add_to(&mut self.assertions);
+        }
+
         self.programs.insert(report.program.to_string());
         for note in &report.notes {
             if let RunNote::Thin(note) = note {
@@ -130,7 +141,12 @@ impl Summary {
         }
     }
 
-    /// The lines about all runs: their notes, and their programs.
+    /// The assertions that no run has met.
+    pub fn unmet_assertions(&self) -> impl Iterator<Item = &AssertionTotal> {
+        self.assertions.iter().filter(|it| it.runs == 0)
+    }
+
+    /// The lines about all runs: their notes, their assertions, and their programs.
     pub fn remarks(&self) -> Vec<String> {
         let mut lines = Vec::new();
         for NoteGroup {
@@ -142,6 +158,15 @@ impl Summary {
                 _ => format!("{count} times, first with seed {seed}"),
             };
             lines.push(format!("note:    {when}: {note}"));
+        }
+        for total in self.assertions.iter().filter(|it| it.runs > 0) {
+            lines.push(format!(
+                "met:     {total}, in {}",
+                plural(total.runs, "run")
+            ));
+        }
+        for total in self.unmet_assertions() {
+            lines.push(format!("not met: {total}"));
         }
         for program in &self.programs {
             lines.push(format!("program: {program}"));
@@ -174,6 +199,9 @@ impl Summary {
         self.verdicts.valid += other.verdicts.valid;
         self.valid.extend(other.valid);
         self.programs.extend(other.programs);
+        for total in other.assertions {
+            total.add_to(&mut self.assertions);
+        }
         for note in other.notes {
             self.add_note(note);
         }
@@ -193,7 +221,7 @@ impl Summary {
         let rows = self.kinds.iter().flat_map(|kind| &kind.runs);
         let reasons = rows.map(|row| format!("{}: {}", row.title(), row.why));
         let none = (self.verdicts.total() == 0).then(|| "no run finished".to_owned());
-        let none = none.or_else(|| self.without_effect());
+        let none = none.or_else(|| self.what_never_happened());
         let reasons: Vec<String> = reasons.take(GROUP_SHOWN).chain(none).collect();
         match worst {
             Some(Conclusion::Invalid) => (Conclusion::Invalid, None),
@@ -202,9 +230,25 @@ impl Summary {
         }
     }
 
-    fn without_effect(&self) -> Option<String> {
-        let kinds = joined(&self.missed, " and no ");
-        (!kinds.is_empty()).then(|| format!("no {kinds} took effect in any run"))
+    /// Names the kinds of fault and the assertions that at least one run should have had.
+    fn what_never_happened(&self) -> Option<String> {
+        let mut clauses = Vec::new();
+        if !self.missed.is_empty() {
+            let kinds = joined(&self.missed, " and no ");
+            clauses.push(format!("no {kinds} took effect in any run"));
+        }
+
+        let mut unmet = self.unmet_assertions().filter(|_| self.needs_assertions);
+        if let Some(first) = unmet.next() {
+            clauses.push(match unmet.count() as u64 {
+                0 => format!("no run met the {first}"),
+                more => format!(
+                    "no run met the {first}, nor {}",
+                    plural(more, "other assertion")
+                ),
+            });
+        }
+        (!clauses.is_empty()).then(|| clauses.join("; "))
     }
 
     /// The numbers of runs by verdict.
@@ -219,7 +263,9 @@ impl Summary {
             _ => "runs",
         };
         let (time, verdicts) = (HumanTime(self.time), self.verdicts);
-        let missed = self.without_effect().map(|missed| format!("; {missed}"));
+        let missed = self
+            .what_never_happened()
+            .map(|missed| format!("; {missed}"));
         let missed = missed.unwrap_or_default();
         format!("{runs}{cut} {noun} in {time}: {verdicts}{missed}")
     }
@@ -431,6 +477,32 @@ mod tests {
         assert_eq!(summary.verdict(), unknown);
         summary.missed.clear();
         assert_eq!(summary.verdict(), (Conclusion::Valid, None));
+    }
+
+    #[test]
+    fn an_assertion_must_be_met_in_one_run_of_a_soak() {
+        let part = |runs| {
+            let mut summary = Summary::default();
+            summary.verdicts.valid = 1;
+            summary.assertions.push(AssertionTotal {
+                kind: tribunal_adapter::antithesis::AssertionKind::Sometimes,
+                message: "a log is cut".to_owned(),
+                runs,
+            });
+            serde_json::from_value::<Summary>(serde_json::to_value(summary).unwrap()).unwrap()
+        };
+        let mut all = part(0);
+        assert_eq!(all.verdict(), (Conclusion::Valid, None));
+        all.needs_assertions = true;
+        let why = "no run met the sometimes `a log is cut`".to_owned();
+        assert_eq!(all.verdict(), (Conclusion::Unknown, Some(why)));
+
+        all.merge(part(1));
+        assert_eq!(all.verdict(), (Conclusion::Valid, None));
+        assert!(
+            all.show()
+                .ends_with("met:     sometimes `a log is cut`, in 1 run")
+        );
     }
 
     #[test]

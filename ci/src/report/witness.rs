@@ -25,6 +25,9 @@ pub struct WitnessFields {
     explanation: Option<String>,
     #[serde(deserialize_with = "or_default")]
     why: Option<Reasons>,
+    /// The time of a violation that is no part of the history, in milliseconds since the run began.
+    #[serde(deserialize_with = "or_default")]
+    pub at_ms: Option<u64>,
     /// The edges of a cycle.
     #[serde(deserialize_with = "or_default")]
     pub links: Vec<Link>,

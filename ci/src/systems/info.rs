@@ -22,7 +22,7 @@ use super::{find_entry, find_server, maelstrom, model};
 use crate::program;
 use crate::terminal::exit::usage;
 use crate::terminal::output::joined;
-use crate::workload::{self, WORKLOADS, WorkloadInfo};
+use crate::workload::{self, TESTS_ONLY, WORKLOADS, WorkloadInfo};
 
 /// What a campaign knows of a system before it starts.
 #[derive(Clone, Debug)]
@@ -106,6 +106,10 @@ fn default_workload(
     manifest: &Manifest,
     own: &[&'static WorkloadInfo],
 ) -> anyhow::Result<&'static WorkloadInfo> {
+    if !manifest.says.client.has_driver() {
+        return Ok(&TESTS_ONLY);
+    }
+
     let operations = &manifest.says.operations;
     // A table in the manifest shows what the user wants to test.
     let own_operations = own.iter().find(|it| it.has_own_operations());
@@ -141,14 +145,18 @@ fn default_faults(
     conventions: &Conventions,
 ) -> anyhow::Result<Vec<FaultKind>> {
     let own = own_faults(manifest)?;
-    Ok(match &manifest.says.node.runs {
+    let mut faults: Vec<FaultKind> = match &manifest.says.node.runs {
         Deployment::Here(_) => conventions.default_faults.to_vec(),
         Deployment::Elsewhere(commands) => {
             let kill = commands.kill.as_ref().map(|_| FaultKind::Kill);
             let pause = commands.pause.as_ref().map(|_| FaultKind::Pause);
             kill.into_iter().chain(pause).chain(own).collect()
         }
-    })
+    };
+
+    // The table shows what the user wants to test.
+    faults.extend(manifest.says.upgrade.as_ref().map(|_| FaultKind::Upgrade));
+    Ok(faults)
 }
 
 /// The contract of a manifest, fault by fault. A package means all its faults, and a kill means
@@ -178,9 +186,12 @@ fn contract(manifest: &Manifest) -> anyhow::Result<Contract> {
 
 /// The faults that a manifest adds. They are declared, so that `--faults` accepts them.
 fn own_faults(manifest: &Manifest) -> anyhow::Result<Vec<FaultKind>> {
+    let is_upgrade = |name| name == FaultKind::Upgrade.name() && manifest.says.upgrade.is_some();
     let names = manifest.says.faults.keys();
     let declared = names.map(|name| match OwnFault::declare(&name.0) {
-        Some(fault) if name.0 != "none" => Ok(FaultKind::Own(fault)),
+        Some(fault) if name.0 != "none" && !is_upgrade(name.0.as_str()) => {
+            Ok(FaultKind::Own(fault))
+        }
         _ => {
             let table = format!("fault.{}", name.0);
             let taken = format!("the name [{table}] is taken; choose another");
@@ -235,6 +246,10 @@ impl SystemInfo {
         bug: Option<&str>,
         tuning: Tuning,
     ) -> anyhow::Result<Arc<dyn System>> {
+        if let (SystemSource::File(manifest), true) = (&self.source, workload.has_only_tests()) {
+            let system = ManifestSystem::without_driver(Arc::clone(manifest));
+            return Ok(Arc::new(system.map_err(usage)?));
+        }
         let (SystemSource::File(manifest), Some(programs)) = (&self.source, workload.own) else {
             return self.start(bug, tuning);
         };
@@ -250,6 +265,7 @@ impl SystemInfo {
     /// All workloads by name. One of its own hides a built-in one with the same name.
     pub fn workloads(&self) -> Vec<&'static WorkloadInfo> {
         let mut built_in = workload::all();
+        built_in.extend(self.manifest().map(|_| &TESTS_ONLY));
         built_in.retain(|it| self.own_workloads.iter().all(|own| own.name != it.name));
         [self.own_workloads.clone(), built_in].concat()
     }
@@ -333,7 +349,7 @@ impl SystemInfo {
     pub fn has_command_for(&self, fault: FaultKind) -> bool {
         match (fault, self.manifest().map(|it| &it.says.node.runs)) {
             (FaultKind::Own(_), _) => self.own_fault(fault).is_some(),
-            (FaultKind::Terminate, Some(Deployment::Elsewhere(commands))) => {
+            (FaultKind::Terminate | FaultKind::Upgrade, Some(Deployment::Elsewhere(commands))) => {
                 commands.stop.is_some() && commands.start.is_some()
             }
             (_, Some(Deployment::Elsewhere(_))) => self.faults.contains(&fault),
@@ -381,6 +397,9 @@ impl SystemInfo {
         let Some(manifest) = self.manifest() else {
             return String::new();
         };
+        if !manifest.says.client.has_driver() {
+            return format!(": {} has no [client]", manifest.path.display());
+        }
         if workload.needs.is_some() {
             return ", which no driver can serve".to_owned();
         }

@@ -16,6 +16,7 @@ pub mod own;
 mod reads_and_updates;
 mod register;
 mod suspects;
+mod tests_only;
 mod total_queue;
 mod transactions;
 mod unique_ids;
@@ -44,9 +45,10 @@ use tribunal_search::simulate::SimWorkload;
 use tribunal_search::system::WorkloadOp;
 
 use self::own::OwnPrograms;
+pub use self::tests_only::TESTS_ONLY;
 pub use self::unread::UnreadWrites;
 use crate::program;
-use crate::report::run::OWN_CHECK;
+use crate::report::run::{OWN_CHECK, TESTS};
 use crate::terminal::units::Share;
 
 /// The parameters of a workload.
@@ -226,6 +228,8 @@ pub enum ObjectKind {
     Custom(&'static str),
     /// An object whose operations a manifest's own workload defines.
     Own,
+    /// Whatever the user's tests ask.
+    Tests,
 }
 
 /// The defaults of a run.
@@ -275,6 +279,8 @@ pub enum Judge {
     Detection,
     /// Only a checker of the user's own.
     OwnCheck,
+    /// Only the user's tests.
+    Tests,
 }
 
 impl Judge {
@@ -299,6 +305,7 @@ impl Judge {
             Judge::History(checker) => checker.name(),
             Judge::Detection => "detection",
             Judge::OwnCheck => OWN_CHECK,
+            Judge::Tests => TESTS,
         }
     }
 }
@@ -622,6 +629,11 @@ impl WorkloadInfo {
     /// Whether the operations are the user's own. Their names then mean nothing to Tribunal.
     pub fn has_own_operations(&self) -> bool {
         self.object == ObjectKind::Own
+    }
+
+    /// Whether only the user's tests are the clients, so that no driver runs.
+    pub fn has_only_tests(&self) -> bool {
+        self.object == ObjectKind::Tests
     }
 
     /// Whether one of its operations may change something.

@@ -13,12 +13,14 @@ pub(super) static MEMBERSHIP: FaultDef = FaultDef {
             for systems whose membership can change",
         install: "the leader is asked to remove the target, repeatedly, until that takes effect or \
             the next such fault is due. At least two voters must remain, and most of them must \
-            run. The target's process and links are untouched.",
+            run. The target's process and links are untouched. A third-party system is asked with \
+            the command `remove`, and the target may exit.",
         evidence: "the status of the leader of the highest epoch: at a committed position, the \
-            target is not a member",
+            target is not a member; or the exit code of `remove`",
         heal: "the leader is asked to add the target as a learner, and as a voter when it has \
             caught up; verified by the leader's status, at a committed position with no other \
-            change in progress",
+            change in progress. A third-party node gets an empty data folder, and starts after the \
+            command `add`; verified by its answer",
         ..BASE.info
     },
     ..BASE

@@ -21,6 +21,7 @@ macro_rules! summary {
     };
 }
 
+mod clients;
 mod clock;
 mod cluster;
 mod crash_at;
@@ -54,4 +55,8 @@ pub(crate) static FAULTS: &[&FaultDef] = &[
     &processes::STARVE,
     &processes::FEW_FILES,
     &disk::FULL_DISK,
+    &processes::UPGRADE,
+    &clients::CLIENT_CUT,
+    &clients::LATE_ANSWERS,
+    &clients::LOST_ANSWERS,
 ];

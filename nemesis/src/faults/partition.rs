@@ -1,7 +1,7 @@
 //! The links between two groups of nodes are cut.
 
 use super::*;
-use crate::schedule::{Targets, plural};
+use crate::schedule::{NodePair, Targets, plural};
 use crate::vocabulary::{Cut, Shape};
 
 pub(super) static PARTITION: FaultDef = FaultDef {
@@ -10,14 +10,16 @@ pub(super) static PARTITION: FaultDef = FaultDef {
         strikes: FaultScope::Links,
         targets: &[],
         nodes_min: 2,
-        options: &["shape", "cut"],
+        options: &["shape", "cut", "links"],
         nodes_were: "cut off",
         about: "cuts all links between two groups of nodes; shapes isolate-one, majority-minority, \
-            halves, bridge, and for roles that nodes report: isolate-leader, isolate-coordinator; \
+            halves, bridge, on request majorities-ring, in a schedule links, and for roles that \
+            nodes report: isolate-leader, isolate-coordinator; \
             cuts hold, reset, and with --net switch also mute, deaf, out, in, which cut one \
             direction only",
         install: "every link from one side to the other is cut. A bridge is on neither side: it \
-            keeps its links, and the other nodes are cut into halves. Hold: data and new \
+            keeps its links, and the other nodes are cut into halves. In a ring, each node keeps \
+            the links to enough neighbours for a majority. Hold: data and new \
             connections wait, and nothing is lost. Reset: existing and new connections are reset. \
             Links within a side, and those of clients, are untouched.",
         evidence: "a probe through each cut link is held or reset; the number of bytes held or \
@@ -34,10 +36,25 @@ pub(super) static PARTITION: FaultDef = FaultDef {
             return Err(format!("{expected}, one of {}", known.join(", ")));
         };
         fault.cut.get_or_insert(Cut::Hold);
+        if shape == Shape::Links || !fault.links.is_empty() {
+            return check_links(shape, &fault.links);
+        }
         check_side(shape, &fault.targets, nodes)
     },
     ..BASE
 };
+
+fn check_links(shape: Shape, links: &[NodePair]) -> Result<(), String> {
+    if shape != Shape::Links {
+        return Err(format!("expected no `links` in {shape}"));
+    }
+    if links.is_empty() || links.iter().any(|NodePair(one, other)| one == other) {
+        return Err(
+            "expected `links` with pairs of two nodes, such as [[\"n1\", \"n2\"]]".to_owned(),
+        );
+    }
+    Ok(())
+}
 
 fn check_side(shape: Shape, targets: &Targets, nodes: usize) -> Result<(), String> {
     let Some(sizes) = shape.side_sizes(nodes) else {
@@ -54,6 +71,8 @@ fn check_side(shape: Shape, targets: &Targets, nodes: usize) -> Result<(), Strin
     let expected = match (shape, shape.role()) {
         (_, Some(role)) if *targets == Targets::Role(role) => return Ok(()),
         (_, Some(role)) => format!("\"{role}\" as the target of {shape}"),
+        (Shape::MajoritiesRing, _) if *targets == Targets::All => return Ok(()),
+        (Shape::MajoritiesRing, _) => format!("\"all\" as the target of {shape}"),
         (Shape::Bridge, _) if named == Some(1) => return Ok(()),
         (Shape::Bridge, _) => format!("the one node that keeps its links in a {shape}"),
         _ if named.is_some_and(is_side) => return Ok(()),

@@ -75,6 +75,25 @@ pub(super) static TERMINATE: FaultDef = FaultDef {
     ..BASE
 };
 
+pub(super) static UPGRADE: FaultDef = FaultDef {
+    info: FaultInfo {
+        fault: FaultKind::Upgrade,
+        strikes: FaultScope::Processes,
+        ends: ExitEffect::Always,
+        nodes_were: "upgraded",
+        targets: &[Target::One],
+        needs: Some(Capability::Upgrade),
+        about: "restarts one node after the other with the next version; target one; for systems \
+            with [upgrade] in their system.toml",
+        install: "the target shuts down as for terminate, and gets the settings of [upgrade]. A \
+            node that has them already returns to the first ones, if `rollback` allows that",
+        evidence: "the wait status of the process, and the settings with which it restarts",
+        heal: "as for kill; the node keeps its version",
+        ..BASE.info
+    },
+    ..BASE
+};
+
 pub(super) static RESTART_STORM: FaultDef = FaultDef {
     info: FaultInfo {
         fault: FaultKind::RestartStorm,

@@ -16,6 +16,8 @@ use crate::vocabulary::{FaultKind, Node, node_name};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
+const SHUTDOWN_GRACE: Duration = Duration::from_secs(5);
+
 /// How long after the last error a node may still end because of it.
 const ENDS_WITHIN: Duration = Duration::from_millis(500);
 
@@ -122,6 +124,27 @@ impl Injection<'_> {
             false => processes.kill(node),
         };
         self.end_each("killed", nodes, kill).await
+    }
+
+    /// Shuts down nodes, and returns those that ended.
+    pub async fn terminate(&mut self, nodes: &[Node]) -> Vec<Node> {
+        let processes = self.processes();
+        let began = Instant::now();
+        let terminate = |node| processes.terminate(node, SHUTDOWN_GRACE);
+        let hit = self.end_each("terminated", nodes, terminate).await;
+        let took_ms = began.elapsed().as_millis();
+        self.say(format!("done within {took_ms} ms"));
+        self.fact("terminated_within_ms", took_ms as i64);
+        for node in nodes {
+            let state = processes.state(*node);
+            if matches!(state, ProcessState::Exited { exit, .. } if exit.by_kill()) {
+                let (name, limit) = (node_name(*node), SHUTDOWN_GRACE.as_secs());
+                self.because(format!(
+                    "{name} was still running after {limit} s, and was killed"
+                ));
+            }
+        }
+        hit
     }
 
     /// Ends nodes, and returns those that died. `fact` names them in the report.
@@ -301,15 +324,25 @@ impl NemesisCore {
         node: Node,
         limit: Duration,
     ) -> Result<(), String> {
-        self.lock().answering.insert(id);
         let ask = || self.cluster.answers(node);
-        // Faults whose nodes are being waited for here do not count: two such faults would wait for
-        // each other.
-        let has_other_faults = || {
-            let state = self.lock();
-            !state.open.is_subset(&state.answering)
-        };
-        self.poll_node(node, limit, ask, has_other_faults).await
+        let is_excused = || self.has_other_faults(id);
+        self.poll_node(node, limit, ask, is_excused).await
+    }
+
+    /// Like [`NemesisCore::answers_again`], until the node passes its readiness check.
+    pub(crate) async fn await_reachable(&self, id: u64, node: Node) -> Result<(), String> {
+        let ask = || self.cluster.ready(node);
+        let is_excused = || self.has_other_faults(id);
+        self.poll_node(node, self.limits.ready, ask, is_excused)
+            .await
+    }
+
+    /// Whether the fault `id`, which waits for its nodes, must also wait for another fault. Those
+    /// that only wait for their nodes do not count: two of them would wait for each other.
+    pub(crate) fn has_other_faults(&self, id: u64) -> bool {
+        let mut state = self.lock();
+        state.answering.insert(id);
+        !state.open.is_subset(&state.answering)
     }
 
     /// Asks a node until it agrees or ends, for at most `limit`, not counting the time in which it

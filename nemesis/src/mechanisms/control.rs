@@ -121,6 +121,11 @@ pub trait Network: Send + Sync {
         0
     }
 
+    /// The end of the links at which the clients are, if they use this network.
+    fn clients(&self) -> Option<Node> {
+        None
+    }
+
     /// The present cut of a link, if there is one; `reset` outranks `hold`.
     fn cut_of(&self, link: Link) -> Option<Cut>;
 

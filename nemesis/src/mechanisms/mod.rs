@@ -18,6 +18,10 @@ pub mod disk;
 #[cfg(unix)]
 pub mod hangup;
 #[cfg(unix)]
+#[cfg_attr(target_os = "linux", path = "host_names/linux.rs")]
+#[cfg_attr(not(target_os = "linux"), path = "host_names/unsupported.rs")]
+pub mod host_names;
+#[cfg(unix)]
 pub(crate) mod join;
 #[cfg(unix)]
 pub mod links;

@@ -408,6 +408,13 @@ impl NemesisCore {
         state.reports.values().filter(stuck).cloned().collect()
     }
 
+    /// Whether a fault of this kind is in place, or has ended without a heal.
+    pub(crate) fn has_unhealed(&self, kind: FaultKind) -> bool {
+        let state = self.lock();
+        let mut reports = state.reports.values();
+        reports.any(|it| it.fault == kind && it.outcome != Outcome::Skipped && !it.healed)
+    }
+
     async fn sweep_node(&self, node: Node) -> Option<(Node, String)> {
         let processes = self.cluster.processes();
         let killed = self.lock().killed.contains(&node);

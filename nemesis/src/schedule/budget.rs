@@ -85,6 +85,7 @@ impl Budget {
                 (Targets::All, _) => return nodes,
                 (Targets::Role(_) | Targets::Rolling, _) => others += 1,
                 (Targets::Nodes(_), Some(Shape::Bridge)) => others += cut_off(Shape::Bridge, nodes),
+                (Targets::Nodes(ends), Some(Shape::Links)) => named.extend(ends),
                 // Either side of a partition may be named.
                 (Targets::Nodes(side), Some(_)) if 2 * side.len() > nodes => {
                     named.extend((1..=nodes as Node).filter(|node| !side.contains(node)));

@@ -19,6 +19,7 @@
 //! does not allow it.
 
 mod coverage;
+mod upgrades;
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
@@ -65,7 +66,9 @@ fn draw_with(seed: u64, options: &ScheduleOptions, may_roll: bool) -> Result<Sch
     let mut slots = Vec::new();
     let turn = options.turn_ms();
     for (index, kind) in kinds.iter_mut().enumerate() {
-        if turn.is_none() || kind.fault.is_asked_for() {
+        if kind.fault == FaultKind::Upgrade {
+            slots.extend(upgrades::timeline(index, &mut kind.rng, options, kind.pace));
+        } else if turn.is_none() || !kind.fault.takes_turns() {
             slots.extend(kind.timeline(index));
         }
     }
@@ -73,7 +76,11 @@ fn draw_with(seed: u64, options: &ScheduleOptions, may_roll: bool) -> Result<Sch
     for slot in slots.iter_mut().filter(|slot| slot.sure) {
         kinds[slot.kind].lengthen(slot);
     }
-    slots.sort_by_key(|slot| (!slot.sure, if slot.sure { 0 } else { slot.at }, slot.kind));
+    // A slot with a fixed node has the fewest choices.
+    slots.sort_by_key(|slot| {
+        let at = if slot.sure { 0 } else { slot.at };
+        (!slot.sure, slot.node.is_none(), at, slot.kind)
+    });
     let lengths = slots.iter().map(|slot| slot.lasts);
     let mut placed = Placement {
         faults: Vec::new(),
@@ -125,12 +132,14 @@ struct TimeSlot {
     at: u64,
     lasts: u64,
     sure: bool,
+    /// The node that it must hit, if that is fixed.
+    node: Option<Node>,
 }
 
 /// The times of faults that take turns of `turn` milliseconds. In the first round they are sure.
 fn turn_slots(seed: u64, kinds: &[KindDraw], turn: u64) -> Vec<TimeSlot> {
     let mut rng = FaultRng(stream(seed, "nemesis/turns"));
-    let in_turns = (0..kinds.len()).filter(|kind| !kinds[*kind].fault.is_asked_for());
+    let in_turns = (0..kinds.len()).filter(|kind| kinds[*kind].fault.takes_turns());
     let in_turns: Vec<usize> = in_turns.collect();
     let FaultPace { start, end, .. } = kinds[in_turns[0]].pace;
     let (mut left, mut rounds) = (Vec::new(), 0);
@@ -153,6 +162,7 @@ fn turn_slots(seed: u64, kinds: &[KindDraw], turn: u64) -> Vec<TimeSlot> {
             at,
             lasts: rng.between(least, most).min(end - at),
             sure: round == 0,
+            node: None,
         });
     }
     slots
@@ -176,7 +186,7 @@ impl HitKind {
         };
         let targets = options.targets.get(&fault).map_or(&[][..], Vec::as_slice);
         let given = hits(&options.shapes, targets);
-        let mut all = hits(Shape::ALL, fault.targets());
+        let mut all = hits(Shape::DEFAULT, fault.targets());
         all.retain(|hit| Role::is_had(hit.role(), &options.roles));
         if given.is_empty() { all } else { given }
     }
@@ -219,7 +229,7 @@ impl HitKind {
 
     /// Whether it names the nodes that the others must do without. The bridge keeps its links.
     fn is_by_name(self) -> bool {
-        self.role().is_none() && !matches!(self, HitKind::Side(Shape::Bridge))
+        self.role().is_none() && !matches!(self, HitKind::Side(shape) if !shape.has_sides())
     }
 
     fn is_rolling(self) -> bool {
@@ -314,6 +324,7 @@ impl<'a> KindDraw<'a> {
             at,
             lasts,
             sure: false,
+            node: None,
         };
         let mut slots = Vec::new();
         let mut at = pace.start + self.rng.between(0, gap);
@@ -461,9 +472,10 @@ impl<'a> KindDraw<'a> {
         if self.fault.claims_nodes() {
             placed.keep_free(slot, &mut free);
         }
-        free.retain(|node| self.only.is_none_or(|only| only == *node));
+        free.retain(|node| slot.node.or(self.only).is_none_or(|only| only == *node));
         match hit {
             HitKind::Nodes(Target::All) => return (free.len() == nodes).then_some(Targets::All),
+            HitKind::Side(Shape::MajoritiesRing) => return Some(Targets::All),
             _ if hit.is_rolling() => return (free.len() == nodes).then_some(Targets::Rolling),
             _ => {}
         }

@@ -33,7 +33,7 @@
 //! The targets of a partition are the nodes on one side, or the node that keeps its links in a
 //! `bridge`. `isolate-leader` needs `"leader"`, and `isolate-coordinator` needs `"coordinator"`. A
 //! `crash` can name a kind of message or record, as in `{"after":"send:vote-reply","ordinal":1}`.
-//! With a `lag` such as `"50ms"`, the other targets die later.
+//! A partition with `"links": [["n1","n2"]]` needs neither shape nor targets. With a `lag` such as `"50ms"`, the other targets die later.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -109,6 +109,9 @@ pub struct ScheduledFault {
     /// How a partition cuts its links.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub cut: Option<Cut>,
+    /// The links that a partition cuts, if it lists them.
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    pub links: Vec<NodePair>,
     /// The output after which a node ends itself.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub crash: Option<CrashPlace>,
@@ -145,8 +148,37 @@ pub struct ScheduledFault {
     )]
     pub main_process: bool,
     /// The nodes that it hits. For a partition, the nodes on one side, or the node that keeps its
-    /// links in a bridge.
+    /// links in a bridge. Listed links imply them.
+    #[serde(default = "no_targets")]
     pub targets: Targets,
+}
+
+fn no_targets() -> Targets {
+    Targets::Nodes(Vec::new())
+}
+
+/// The two ends of a link. Written as a list of their names; a cut in one direction takes the first
+/// as its target.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(try_from = "[String; 2]", into = "[String; 2]")]
+pub struct NodePair(pub Node, pub Node);
+
+impl TryFrom<[String; 2]> for NodePair {
+    type Error = String;
+
+    fn try_from([one, other]: [String; 2]) -> Result<NodePair, String> {
+        Ok(NodePair(node_named(&one)?, node_named(&other)?))
+    }
+}
+
+impl From<NodePair> for [String; 2] {
+    fn from(NodePair(one, other): NodePair) -> [String; 2] {
+        [one, other].map(node_name)
+    }
+}
+
+fn node_named(name: &str) -> Result<Node, String> {
+    parse_node(name).ok_or_else(|| format!("expected a node such as \"n1\", found {name:?}"))
 }
 
 /// The nodes that a scheduled fault hits.
@@ -199,6 +231,8 @@ impl Schedule {
         let FaultWindow { quiet, end } = window;
         let end = if is_asked_for { end } else { quiet };
         let in_the_way = |other: &&ScheduledFault| match is_asked_for {
+            // No later fault would upgrade this node.
+            _ if fault.fault == FaultKind::Upgrade => false,
             true => other.fault == fault.fault,
             false => !other.fault.is_asked_for(),
         };
@@ -247,6 +281,7 @@ impl ScheduledFault {
             fault,
             shape: None,
             cut: None,
+            links: Vec::new(),
             crash: None,
             strength: None,
             damage: None,
@@ -328,8 +363,7 @@ impl<'de> Deserialize<'de> for Targets {
             ) -> Result<Targets, A::Error> {
                 let mut nodes = Vec::new();
                 while let Some(name) = names.next_element::<String>()? {
-                    let why = format!("expected a node such as \"n1\", found {name:?}");
-                    nodes.push(parse_node(&name).ok_or_else(|| serde::de::Error::custom(why))?);
+                    nodes.push(node_named(&name).map_err(serde::de::Error::custom)?);
                 }
                 nodes.sort_unstable();
                 nodes.dedup();

@@ -33,7 +33,7 @@ pub struct ScheduleOptions {
     /// The allowed targets for each kind of fault; any if not given. Partitions use
     /// [`ScheduleOptions::shapes`] instead.
     pub targets: BTreeMap<FaultKind, Vec<Target>>,
-    /// The allowed shapes of partitions; any if empty.
+    /// The allowed shapes of partitions; those of [`Shape::DEFAULT`] if empty.
     pub shapes: Vec<Shape>,
     /// The allowed cuts of partitions; `hold` and `reset` if empty.
     pub cuts: Vec<Cut>,
@@ -62,6 +62,8 @@ pub struct ScheduleOptions {
     /// The time that a slow cluster needs to recover from a fault. Faults of all kinds then take
     /// turns, with this time between them. They do not if this is 0, or if a pace is given.
     pub recovery: Duration,
+    /// Whether an upgraded node may return to its first version.
+    pub can_roll_back: bool,
 }
 
 pub(crate) fn plural(count: u64, noun: &str) -> String {
@@ -149,7 +151,8 @@ impl ScheduleOptions {
         let calm = CALM_MS_MAX.0 + self.quiet_ms().max(CALM_MS_MAX.1);
         let kinds = self.in_turns().into_iter();
         let turns: u64 = kinds.map(|kind| self.turns_of(kind)).sum();
-        Duration::from_millis(calm + turns * self.whole_turn_ms())
+        let upgrades = usize::from(self.faults.contains(&FaultKind::Upgrade)) * self.nodes;
+        Duration::from_millis(calm + turns.max(upgrades as u64) * self.whole_turn_ms())
     }
 
     pub(crate) fn has_length(&self, fault: FaultKind) -> bool {
@@ -173,7 +176,7 @@ impl ScheduleOptions {
 
     fn in_turns(&self) -> BTreeSet<FaultKind> {
         let kinds = self.faults.iter().copied();
-        kinds.filter(|kind| !kind.is_asked_for()).collect()
+        kinds.filter(|kind| kind.takes_turns()).collect()
     }
 
     /// The number of turns in which a kind of fault hits every node, within limits.

@@ -2,6 +2,7 @@
 //!
 //! Faults are read one by one, so that an error names the line and column of its fault.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -12,7 +13,7 @@ use tribunal_adapter::toml_fields::line_and_column;
 
 use super::{LastFault, Schedule, ScheduledFault, Targets};
 use crate::fault::FaultOption;
-use crate::vocabulary::{FaultKind, Node, Target, node_name};
+use crate::vocabulary::{FaultKind, Node, Shape, Target, node_name};
 
 /// An error from reading a schedule.
 #[derive(Debug, thiserror::Error)]
@@ -124,9 +125,14 @@ fn explain(what: &str, error: &serde_json::Error) -> String {
 
 /// Refuses a fault that is impossible with `nodes` nodes, and fills in defaults.
 pub(crate) fn validate(mut fault: ScheduledFault, nodes: usize) -> Result<ScheduledFault, String> {
+    if !fault.links.is_empty() && fault.fault.has_option(FaultOption::Shape) {
+        let ends: BTreeSet<Node> = fault.links.iter().flat_map(|it| [it.0, it.1]).collect();
+        fault.targets = Targets::Nodes(ends.into_iter().collect());
+        fault.shape.get_or_insert(Shape::Links);
+    }
     if let Targets::Nodes(list) = &fault.targets {
         if list.is_empty() {
-            return Err("expected at least one target, found []".to_owned());
+            return Err("expected at least one node in `targets`".to_owned());
         }
         list.iter().try_for_each(|node| check_node(*node, nodes))?;
     }
@@ -237,6 +243,20 @@ mod tests {
     }
 
     #[test]
+    fn listed_links_imply_shape_and_targets() {
+        let fault =
+            r#"{"at":"1s","for":"1s","fault":"partition","links":[["n4","n1"],["n1","n2"]]}"#;
+        let parse = |text: &str| Schedule::parse(Path::new("s.json"), text, 5).unwrap();
+        let schedule = parse(&format!(r#"{{"faults": [{fault}]}}"#));
+        assert_eq!(schedule.faults[0].shape, Some(Shape::Links));
+        assert_eq!(schedule.faults[0].targets, Targets::Nodes(vec![1, 2, 4]));
+        assert_eq!(parse(&schedule.to_json()), schedule);
+
+        assert!(error_of_fault(&fault.replace("n4", "n6")).ends_with("found n6"));
+        assert!(error_of_fault(&fault.replace("n4", "n1")).contains("pairs of two nodes"));
+    }
+
+    #[test]
     fn a_list_alone_is_no_schedule() {
         let says = "s.json:1:1: expected {\"faults\": […]}, found only the list";
         assert_eq!(error("[]"), says);
@@ -269,11 +289,11 @@ mod tests {
             ),
             (
                 r#"{"at":"1s","for":"1s","fault":"kill","targets":[]}"#,
-                "s.json:2:3: expected at least one target, found []",
+                "s.json:2:3: expected at least one node in `targets`",
             ),
             (
                 r#"{"at":"1s","for":"1s","fault":"partition","targets":["n1"]}"#,
-                "s.json:2:3: expected the `shape` of the partition, one of isolate-one, isolate-leader, isolate-coordinator, majority-minority, halves, bridge",
+                "s.json:2:3: expected the `shape` of the partition, one of isolate-one, isolate-leader, isolate-coordinator, majority-minority, halves, bridge, majorities-ring, links",
             ),
             (
                 r#"{"at":"1s","for":"1s","fault":"partition","shape":"bridge","targets":["n1","n2"]}"#,

@@ -54,6 +54,14 @@ words! {
         FewFiles = "few-files",
         /// A node's files cannot grow.
         FullDisk = "full-disk",
+        /// A node restarts with another version of the system.
+        Upgrade = "upgrade",
+        /// Clients are cut off from nodes.
+        ClientCut = "client-cut",
+        /// The answers of nodes reach their clients late.
+        LateAnswers = "late-answers",
+        /// Connections are reset in place of an answer.
+        LostAnswers = "lost-answers",
     }
     and
     /// A fault from the system's own description.
@@ -68,10 +76,20 @@ pub struct OwnFault(pub(crate) &'static str);
 /// All declared names. They are leaked, since there are few and each is stored once.
 static DECLARED: Mutex<BTreeSet<&'static str>> = Mutex::new(BTreeSet::new());
 
+/// The built-in faults that are younger than manifests. A manifest may have one of these names for
+/// a fault of its own, which then wins.
+const REPLACEABLE: &[FaultKind] = &[
+    FaultKind::Upgrade,
+    FaultKind::ClientCut,
+    FaultKind::LateAnswers,
+    FaultKind::LostAnswers,
+];
+
 impl OwnFault {
-    /// Declares a name. Returns `None` if a built-in fault has it.
+    /// Declares a name. Returns `None` if it is reserved for a built-in fault.
     pub fn declare(name: &str) -> Option<OwnFault> {
-        if FaultKind::ALL.iter().any(|kind| kind.name() == name) {
+        let mut reserved = FaultKind::ALL.iter().filter(|it| !REPLACEABLE.contains(it));
+        if reserved.any(|kind| kind.name() == name) {
             return None;
         }
         let mut declared = lock(&DECLARED);

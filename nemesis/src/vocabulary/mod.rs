@@ -105,7 +105,7 @@ macro_rules! words {
             type Err = $crate::vocabulary::UnknownWord;
             fn from_str(text: &str) -> Result<Self, Self::Err> {
                 let found = Self::ALL.iter().copied().find(|word| word.name() == text);
-                $(let found = found.or_else(|| $inner::find(text).map($name::$found_out));)?
+                $(let found = $inner::find(text).map($name::$found_out).or(found);)?
                 found.ok_or_else(|| {
                     let known: Vec<&'static str> = Self::ALL.iter().map(|word| word.name()).collect();
                     $(let known = [known, $inner::names()].concat();)?

@@ -72,6 +72,11 @@ words! {
         /// One node keeps all its links. The others are cut into halves, in the order of their
         /// names.
         Bridge = "bridge",
+        /// The nodes form a ring in the order of their names, and each reaches only enough
+        /// neighbours for a majority. No two see the same one.
+        MajoritiesRing = "majorities-ring",
+        /// Only the links that a schedule lists.
+        Links = "links",
     }
 }
 
@@ -111,12 +116,28 @@ impl Cut {
 }
 
 impl Shape {
+    /// The shapes that are drawn unless others are asked for.
+    pub const DEFAULT: &'static [Shape] = &[
+        Shape::IsolateOne,
+        Shape::IsolateLeader,
+        Shape::IsolateCoordinator,
+        Shape::MajorityMinority,
+        Shape::Halves,
+        Shape::Bridge,
+    ];
+
+    /// Whether it has two sides, one of which is its targets.
+    pub fn has_sides(self) -> bool {
+        !matches!(self, Shape::Bridge | Shape::MajoritiesRing | Shape::Links)
+    }
+
     /// The role that determines the node on one side, if there is one.
     pub fn role(self) -> Option<Role> {
         Role::named(self.name().strip_prefix("isolate-")?)
     }
 
-    /// The possible sizes of the smaller side, or `None` if there are too few nodes.
+    /// The possible sizes of the smaller side, or `None` if there are too few nodes or it cannot be
+    /// drawn. A ring has all nodes.
     pub fn side_sizes(self, nodes: usize) -> Option<std::ops::RangeInclusive<usize>> {
         match self {
             Shape::IsolateOne | Shape::IsolateLeader | Shape::IsolateCoordinator if nodes >= 2 => {
@@ -124,6 +145,7 @@ impl Shape {
             }
             Shape::Bridge if nodes >= 3 => Some(1..=1),
             Shape::MajorityMinority if nodes >= 3 => Some(1..=(nodes - 1) / 2),
+            Shape::MajoritiesRing if nodes >= 4 => Some(nodes..=nodes),
             Shape::Halves if nodes >= 2 => Some(nodes / 2..=nodes / 2),
             _ => None,
         }

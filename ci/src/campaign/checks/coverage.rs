@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use tribunal_histories::Value;
 use tribunal_nemesis::FaultOption;
 use tribunal_nemesis::report::AFTER_ACKNOWLEDGED;
-use tribunal_nemesis::{FaultKind, FaultReport, Shape, node_name};
+use tribunal_nemesis::{FaultKind, FaultReport, node_name};
 
 use crate::campaign::Campaign;
 use crate::report::run::CoverageGap;
@@ -23,8 +23,10 @@ pub fn find_gaps(
     if is_chosen || campaign.schedule.is_some() {
         return Vec::new();
     }
-    let is_on_nodes =
-        |kind: &&FaultKind| **kind == FaultKind::Partition || FaultKind::ON_NODES.contains(kind);
+    let is_on_nodes = |kind: &&FaultKind| {
+        matches!(kind, FaultKind::Partition | FaultKind::Upgrade)
+            || FaultKind::ON_NODES.contains(kind)
+    };
     let kinds = requested.iter().filter(is_on_nodes);
     let mut workload = (campaign.workload().make)(campaign.load_params());
     let has_last_write = workload.write_to_fresh_key().is_some();
@@ -73,8 +75,8 @@ fn gaps_of(
 fn affected_nodes(fault: &FaultReport, all: &BTreeSet<String>) -> Vec<String> {
     let named = &fault.targets;
     match fault.shape {
-        // One node keeps all links, and has a majority with each half of the others.
-        Some(Shape::Bridge) => Vec::new(),
+        // Every node may still be part of a majority.
+        Some(shape) if !shape.has_sides() => Vec::new(),
         Some(_) if 2 * named.len() == all.len() => all.iter().cloned().collect(),
         Some(_) if 2 * named.len() > all.len() => {
             let others = all.iter().filter(|node| !named.contains(node));

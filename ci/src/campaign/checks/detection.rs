@@ -14,7 +14,7 @@ use anyhow::Context;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use tribunal_histories::{Event, History, Kind, Process, Value};
-use tribunal_nemesis::{FaultReport, Outcome, Shape, node_name, parse_node};
+use tribunal_nemesis::{FaultReport, Outcome, node_name, parse_node};
 use tribunal_runtime::adapter::DetectionBound;
 
 use crate::campaign::folder::RunFolder;
@@ -250,8 +250,8 @@ impl DetectionRun<'_> {
             None if !fault.fault.info().nodes_were.is_empty() => {
                 !hit.contains(one) && hit.contains(other)
             }
-            None | Some(Shape::Bridge) => false,
-            Some(_) => hit.contains(one) != hit.contains(other),
+            Some(shape) if shape.has_sides() => hit.contains(one) != hit.contains(other),
+            _ => false,
         };
         pairs.filter(should).collect()
     }
@@ -455,7 +455,7 @@ fn was_awake(reply: &[NodeReply], from: u64, to: u64) -> bool {
 fn affects_pair(fault: &FaultReport, node: u8, other: u8) -> bool {
     let hit = targets(fault);
     match fault.shape {
-        Some(Shape::Bridge) => true,
+        Some(shape) if !shape.has_sides() => true,
         Some(_) => hit.contains(&node) != hit.contains(&other),
         // A detector should not depend on the time of day.
         None => fault.clock.is_none() && (hit.contains(&node) || hit.contains(&other)),

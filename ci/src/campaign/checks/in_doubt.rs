@@ -362,12 +362,13 @@ fn overlaps(fault: &FaultReport, from: u64, until: u64) -> bool {
     fault.effective && began < until && times.healed_ns.is_none_or(|healed| from < healed)
 }
 
-/// Whether a partition separates two nodes. The report of a bridge does not name its two sides.
+/// Whether a partition may separate two nodes. Only one with two sides says so for certain.
 fn separates(fault: &FaultReport, one: &str, other: &str) -> bool {
     let is_named = |node: &str| fault.targets.iter().any(|target| target == node);
     match fault.shape {
         None => false,
         Some(Shape::Bridge) => !is_named(one) && !is_named(other),
+        Some(Shape::MajoritiesRing | Shape::Links) => is_named(one) && is_named(other),
         Some(_) => is_named(one) != is_named(other),
     }
 }

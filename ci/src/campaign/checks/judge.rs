@@ -9,6 +9,8 @@
 //! | `detection` | a failed node is not suspected, or a healthy one is suspected forever | a node did not answer |
 //! | `local-reads` | a read does not match its position | – |
 //! | `own-check` | the workload's own command exits with 1 | it exits with 2, or is out of time |
+//! | `tests` | a test of the user's fails | no execution that met a fault has a result |
+//! | `log-lines`, `assertions` | a log has a forbidden line; an assertion of an SDK fails | – |
 //! | `digest` | replicas differ at the same position, or one does not catch up | positions never met |
 //! | `trace` | a node did not do what its state machine requested | a node took no step |
 //! | `liveness` | after the heal, the cluster or one of its nodes did not serve; or the other nodes did not serve while a few stayed broken | a fault was not healed, or the harness was stalled |
@@ -35,6 +37,7 @@ use super::{detection, thin};
 use crate::campaign::Campaign;
 use crate::campaign::cluster::final_reads::MissedReads;
 use crate::campaign::cluster::run_state::RunState;
+use crate::campaign::cluster::versions;
 use crate::campaign::conduct::{NoRecovery, RunRecord};
 use crate::campaign::folder::RunFolder;
 use crate::campaign::options::contract::beyond_contract_reason;
@@ -79,7 +82,11 @@ pub fn check_crashes(run: &RunState, record: &RunRecord, folder: &RunFolder) -> 
     let is_own = |event: &&ExitEvent| !event.exit.from_outside();
     let mut own = record.exits.iter().filter(is_own);
     if let Some(event) = own.next() {
-        return crash_result(event, 1 + own.count());
+        let mut check = crash_result(event, 1 + own.count());
+        let at = event.at.saturating_duration_since(run.recorder.started());
+        let versions = versions::describe_at(&record.versions, at);
+        check.says = check.says.map(|says| says + &versions);
+        return check;
     }
     let refused = |node: u8| {
         let mut faults = record.faults.iter();

@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use tribunal_nemesis::{FaultReport, FaultScope, node_name, parse_node};
+use tribunal_nemesis::{FaultKind, FaultReport, FaultScope, node_name, parse_node};
 
 use crate::campaign::Campaign;
 use crate::campaign::cluster::fault_exposure::FaultExposure;
@@ -36,6 +36,15 @@ impl LoadUptime {
         faults: &[FaultReport],
         load: Duration,
     ) -> LoadUptime {
+        // A test takes its time, and may have its only result after the heal.
+        if run.entry.has_only_tests() {
+            return LoadUptime {
+                load,
+                down: Duration::ZERO,
+                needed: Duration::ZERO,
+            };
+        }
+
         // Whoever sets the time may want a short run with many faults.
         let divisor = if campaign.may_take_longer { 2 } else { 4 };
         let now = run.recorder.started().elapsed();
@@ -101,7 +110,7 @@ pub fn untested_faults<'a>(
     exposure: &FaultExposure,
     faults: &'a [FaultReport],
 ) -> Vec<&'a FaultReport> {
-    if exposure.has_success_under(faults) {
+    if exposure.has_success_under(faults) || campaign.workload().has_only_tests() {
         return Vec::new();
     }
     let effective = faults.iter().filter(|fault| fault.effective);
@@ -120,6 +129,8 @@ fn can_serve_under(campaign: &Campaign, fault: &FaultReport) -> bool {
     match fault.fault.info().strikes {
         // A request to the cluster may be over before the next operation.
         FaultScope::Cluster => false,
+        // It cannot be repeated for longer.
+        _ if fault.fault == FaultKind::Upgrade => false,
         FaultScope::Links | FaultScope::Packets => true,
         _ if fault.fault.ends_processes() => {
             leaves_majority && campaign.info.serves_without(campaign.nodes, &hit)
@@ -187,7 +198,9 @@ fn must_every_node_serve(campaign: &Campaign) -> bool {
         return false;
     };
     let with_standbys = campaign.info.conventions.workloads_with_standbys;
-    !manifest.says.node.standbys && !with_standbys.contains(&campaign.workload.as_str())
+    !manifest.says.node.standbys
+        && !campaign.workload().has_only_tests()
+        && !with_standbys.contains(&campaign.workload.as_str())
 }
 
 fn standby_hint(campaign: &Campaign) -> &'static str {

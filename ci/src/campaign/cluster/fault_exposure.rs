@@ -63,6 +63,11 @@ impl FaultExposure {
         current.filter_map(|id| Some((*id, self.faults.get(id)?)))
     }
 
+    /// Whether any fault has begun.
+    pub fn has_any_fault(&self) -> bool {
+        !self.faults.is_empty()
+    }
+
     pub fn active_kinds(&self) -> Vec<String> {
         let open = self.current().filter(|(_, fault)| fault.is_open);
         let kinds: BTreeSet<&str> = open.map(|(_, fault)| fault.kind.name()).collect();

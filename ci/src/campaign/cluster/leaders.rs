@@ -8,7 +8,8 @@ use tribunal_histories::History;
 use tribunal_nemesis::{Node, node_name};
 use tribunal_runtime::adapter::Capability;
 
-use super::{LiveCluster, NodePoller};
+use super::{LiveCluster, NodePoller, versions};
+use crate::campaign::conduct::RunRecord;
 use crate::report::run::Leadership;
 
 /// Ten polls a second reduced the throughput of a busy cluster by a tenth.
@@ -60,16 +61,22 @@ fn on_poll(all: &mut Vec<Leadership>, node: Node, at: Duration, leads: Option<(u
     }));
 }
 
-/// Describes whether the node led when it gave the unexplained answer.
-pub fn role_of_node(
-    leaders: &[Leadership],
+/// Describes the node that gave the unexplained answer: whether it led, and its version.
+pub fn describe_node(
+    record: &RunRecord,
     history: &History,
     judged: &CheckerReport,
 ) -> Option<String> {
     let completed = judged.unordered.as_ref()?.refuted.as_ref()?.completed?;
     let mut events = history.events.iter();
     let answer = events.find(|event| event.index == completed)?;
-    describe_role(leaders, answer.node.as_deref()?, answer.time / 1_000_000)
+    let (node, at) = (answer.node.as_deref()?, Duration::from_nanos(answer.time));
+
+    let role = describe_role(&record.leaders, node, at.as_millis() as u64);
+    let version = versions::version_at(&record.versions, node, at);
+    let version = version.map(|version| format!("{node} answered with {version}."));
+    let sentences: Vec<String> = role.into_iter().chain(version).collect();
+    (!sentences.is_empty()).then(|| sentences.join(" "))
 }
 
 fn describe_role(leaders: &[Leadership], node: &str, at: u64) -> Option<String> {

@@ -154,6 +154,9 @@ const LOG_CATCH_UP_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Sends reads that are not recorded until a node answers. Returns the last error at the deadline.
 pub async fn await_answer(run: &RunState, deadline: Instant) -> Result<(), String> {
+    if run.entry.has_only_tests() {
+        return Ok(());
+    }
     let probe = run.workload().probe();
     let mut index = 0;
     let mut last = "no answer in time".to_owned();

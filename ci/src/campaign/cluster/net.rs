@@ -5,6 +5,7 @@ mod switched;
 
 use std::any::Any;
 use std::collections::BTreeMap;
+use std::io;
 use std::net::{SocketAddr, TcpListener};
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
@@ -15,7 +16,7 @@ use tribunal_nemesis::links::{Link, Links, MessageLog, ProxyRoute};
 use tribunal_nemesis::loopback::{self, Loopback};
 use tribunal_nemesis::netns::{self, is_inside};
 use tribunal_nemesis::ports::{self, PortLease};
-use tribunal_nemesis::{Network, Node};
+use tribunal_nemesis::{Network, Node, host_names, node_name};
 
 use crate::campaign::Campaign;
 use crate::campaign::folder::{RunFolder, trace_of};
@@ -55,11 +56,15 @@ fn choose_net(campaign: &mut Campaign, leave_running: bool) -> anyhow::Result<()
     let advertises = campaign.info.advertises();
     let name = &campaign.info.name;
     let special = campaign.needs_switch(&campaign.load_schedule()?);
-    let may_route = special.is_none() && campaign.uses_router() && !is_inside();
+    let needs_names = campaign.needs_host_names();
+    let may_route = special.is_none() && !needs_names && campaign.uses_router() && !is_inside();
     if campaign.net == NetKind::Auto && may_route {
         campaign.net = NetKind::Router;
     }
     match (campaign.net, &special) {
+        (NetKind::Router | NetKind::Proxy, _) if needs_names => {
+            refuse!("the host names of {name} need a network of their own; try --net switch")
+        }
         (NetKind::Router, _) if !campaign.info.sends_lines() => refuse!(
             "--net router is for nodes whose messages are lines, as `messages` in a system.toml says, and \
              {name} has no such nodes; try --net switch"
@@ -79,7 +84,7 @@ fn choose_net(campaign: &mut Campaign, leave_running: bool) -> anyhow::Result<()
         _ if is_inside() => return Ok(()),
         _ => {}
     }
-    let must = campaign.net == NetKind::Switch || advertises || special.is_some();
+    let must = campaign.net == NetKind::Switch || advertises || needs_names || special.is_some();
     if must && leave_running {
         refuse!(
             "no other program could reach nodes on a switch, so --leave-running needs --net proxy"
@@ -107,6 +112,40 @@ fn choose_net(campaign: &mut Campaign, leave_running: bool) -> anyhow::Result<()
             );
             Ok(())
         }
+    }
+}
+
+/// Lets the names of the nodes resolve, if this thread has its own mounts.
+pub fn publish_names(campaign: &Campaign, plans: &[NodePlan]) -> anyhow::Result<()> {
+    let Some(manifest) = campaign
+        .info
+        .manifest()
+        .filter(|it| it.says.program().is_some())
+    else {
+        return Ok(());
+    };
+    let names_of = |plan: &NodePlan| {
+        let mut names = vec![manifest.says.nodes.host(plan.node), node_name(plan.node)];
+        names.dedup();
+        (plan.client_listen.ip(), names)
+    };
+
+    let names: Vec<_> = plans.iter().map(names_of).collect();
+    let published = if is_inside() || campaign.has_private_mounts {
+        host_names::publish(&names, plans[0].run_folder())
+    } else {
+        Err(io::Error::other(
+            "this machine allows no namespaces; see `tribunal doctor`",
+        ))
+    };
+    match published {
+        Err(error) if campaign.needs_host_names() => {
+            refuse!(
+                "the host names of {} cannot be set up: {error}",
+                campaign.info.name
+            )
+        }
+        _ => Ok(()),
     }
 }
 

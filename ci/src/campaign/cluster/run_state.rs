@@ -1,15 +1,15 @@
 //! The shared state of a run, and how its clients perform and record operations.
 
 use std::io;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use tribunal_checker::checkers::Checker;
 use tribunal_checker::transactions::TXN;
-use tribunal_histories::{Kind, Recorder, Value};
-use tribunal_nemesis::{Edge, Notice, node_name};
+use tribunal_histories::{Kind, Recorder, Value, recorder};
+use tribunal_nemesis::{Edge, Node, Notice, node_name};
 use tribunal_runtime::adapter::{Client, ClientOptions, Completion, Invocation, NodePlan, System};
 
 use super::fault_exposure::FaultExposure;
@@ -18,6 +18,7 @@ use super::quiet_period::ClientGate;
 use crate::campaign::checks::online::LiveChecker;
 use crate::campaign::folder::RunFolder;
 use crate::campaign::meter::{LoadMeter, OpSample};
+use crate::campaign::outputs::OutputWatch;
 use crate::campaign::progress::RunProgress;
 use crate::campaign::{Campaign, lock};
 use crate::report::phase::Phase;
@@ -42,6 +43,8 @@ pub struct RunState {
     pub progress: Arc<RunProgress>,
     pub entry: &'static WorkloadInfo,
     pub gate: Arc<ClientGate>,
+    pub outputs: OutputWatch,
+    has_failed_test: AtomicBool,
     workload: Mutex<Box<dyn Workload>>,
     unread_writes: Mutex<UnreadWrites>,
     meter: Mutex<LoadMeter>,
@@ -51,11 +54,25 @@ pub struct RunState {
     next_process: AtomicU64,
 }
 
+/// An operation whose invocation is recorded.
+pub struct OpenOperation<'a> {
+    invocation: &'a Invocation,
+    recorded: recorder::Invocation,
+    asked_node: Node,
+    began: Instant,
+    /// The kinds of fault that were active at its invocation.
+    conditions: Vec<String>,
+    /// The faults that were open then, and those that it has met at its node.
+    open_faults: Vec<u64>,
+    met_faults: Vec<u64>,
+}
+
 impl RunState {
     /// Begins the history of a run whose nodes were started at `began`.
-    pub fn begin(
+    pub fn new(
         system: Arc<dyn System>,
         plans: Arc<[NodePlan]>,
+        outputs: OutputWatch,
         campaign: &Campaign,
         folder: &RunFolder,
         progress: &Arc<RunProgress>,
@@ -78,6 +95,8 @@ impl RunState {
             progress: Arc::clone(progress),
             entry,
             gate: Arc::default(),
+            outputs,
+            has_failed_test: AtomicBool::new(false),
             workload: Mutex::new(workload),
             unread_writes: Mutex::new(UnreadWrites::for_judge(campaign.judge())),
             meter: Mutex::default(),
@@ -87,12 +106,27 @@ impl RunState {
         })
     }
 
-    /// Waits until the online checker finds a violation.
+    /// Waits until the online checker finds a violation, or a test or an assertion fails.
     pub async fn await_violation(&self) {
-        match &self.online {
-            Some(online) => online.await_violation().await,
-            None => std::future::pending().await,
+        let in_history = async {
+            match &self.online {
+                Some(online) => online.await_violation().await,
+                None => std::future::pending().await,
+            }
+        };
+        let elsewhere = async {
+            while !self.has_failed_test.load(Ordering::Relaxed) && !self.outputs.has_violation() {
+                tokio::time::sleep(FAILURE_POLL_INTERVAL).await;
+            }
+        };
+        tokio::select! {
+            () = in_history => {}
+            () = elsewhere => {}
         }
+    }
+
+    pub fn note_failed_test(&self) {
+        self.has_failed_test.store(true, Ordering::Relaxed);
     }
 
     /// Waits until the user's model or clients have made a mistake.
@@ -109,7 +143,11 @@ impl RunState {
     pub fn client(&self, index: usize) -> (u64, Box<dyn Client>) {
         let plan = &self.plans[index % self.plans.len()];
         let client = self.system.client(plan, &self.plans, &self.options);
-        (self.next_process.fetch_add(1, Ordering::Relaxed), client)
+        (self.new_process(), client)
+    }
+
+    pub fn new_process(&self) -> u64 {
+        self.next_process.fetch_add(1, Ordering::Relaxed)
     }
 
     /// Performs an operation through a new client, and does not record it.
@@ -125,14 +163,30 @@ impl RunState {
         client: &mut dyn Client,
         invocation: &Invocation,
     ) -> anyhow::Result<Completion> {
+        let operation = self.begin(process, client.node(), invocation)?;
+        let limit = self.options.timeout + CLIENT_GRACE;
+        let answered = tokio::time::timeout(limit, client.invoke(invocation)).await;
+        let completion = answered.unwrap_or_else(|_| {
+            Completion::Info(format!("the client gave no answer within {limit:?}"))
+        });
+        self.complete(operation, client.node(), &completion)?;
+        Ok(completion)
+    }
+
+    /// Records the invocation of an operation that is about to be sent to a node.
+    pub fn begin<'a>(
+        &self,
+        process: u64,
+        asked_node: Node,
+        invocation: &'a Invocation,
+    ) -> anyhow::Result<OpenOperation<'a>> {
         let mut conditions = self.exposure().active_kinds();
         if conditions.is_empty() {
             conditions.push(NO_FAULT.to_owned());
         }
         let open_faults = self.exposure().open_faults();
-        let asked_node = client.node();
         let node = node_name(asked_node);
-        let mut faults = self.exposure().faults_at(&node);
+        let met_faults = self.exposure().faults_at(&node);
         let Invocation { f, key, value } = invocation;
         // Operations on several keys have them in their value, and the only object needs no name.
         let is_single = matches!(self.entry.judge, Judge::History(Checker::Converging(_)));
@@ -150,41 +204,63 @@ impl RunState {
             self.recorder
                 .invoke(process, recorded, key, value, Some(&node))
         };
-        let invoked = invoked.map_err(history_error)?;
-        let began = Instant::now();
-        let limit = self.options.timeout + CLIENT_GRACE;
-        let answered = tokio::time::timeout(limit, client.invoke(invocation)).await;
-        let completion = answered.unwrap_or_else(|_| {
-            Completion::Info(format!("the client gave no answer within {limit:?}"))
-        });
+        Ok(OpenOperation {
+            invocation,
+            recorded: invoked.map_err(history_error)?,
+            asked_node,
+            began: Instant::now(),
+            conditions,
+            open_faults,
+            met_faults,
+        })
+    }
+
+    /// Records the completion of an operation, which `answered_by` has given.
+    pub fn complete(
+        &self,
+        operation: OpenOperation<'_>,
+        answered_by: Node,
+        completion: &Completion,
+    ) -> anyhow::Result<()> {
+        let OpenOperation {
+            invocation,
+            recorded,
+            asked_node,
+            began,
+            conditions,
+            open_faults,
+            mut met_faults,
+        } = operation;
+        let Invocation { f, value, .. } = invocation;
         let latency = began.elapsed();
         fd_limit::check()?;
-        let (kind, value, error) = match &completion {
+        let (kind, value, error) = match completion {
             Completion::Ok(seen) => (Kind::Ok, self.entry.recorded_value(invocation, seen), None),
             Completion::Fail(why) | Completion::Refused(why) => (Kind::Fail, value, Some(&**why)),
             Completion::Info(why) => (Kind::Info, value, Some(&**why)),
         };
-        let answered = node_name(client.node());
+        let answered = node_name(answered_by);
         self.recorder
-            .complete(invoked, kind, value, error, Some(&answered))
+            .complete(recorded, kind, value, error, Some(&answered))
             .map_err(history_error)?;
         // Another node may have answered after a redirect.
-        if answered != node {
-            faults.extend(self.exposure().faults_at(&answered));
+        if answered_by != asked_node {
+            met_faults.extend(self.exposure().faults_at(&answered));
         }
         let at = self.recorder.started().elapsed();
-        self.exposure().record_operation(&faults, &completion, at);
+        self.exposure()
+            .record_operation(&met_faults, completion, at);
         if kind == Kind::Ok {
             let invoked_at = began.duration_since(self.recorder.started());
-            if !is_own {
+            if !self.entry.has_own_operations() {
                 self.unread_writes()
                     .add_acknowledged(invocation, invoked_at..at);
             }
             self.exposure().record_success(&open_faults, invoked_at, at);
         }
         let phase = self.phase();
-        let is_answer = self.entry.is_answer(&completion);
-        (self.meter()).record_at_node(asked_node, &completion, is_answer);
+        let is_answer = self.entry.is_answer(completion);
+        (self.meter()).record_at_node(asked_node, completion, is_answer);
         self.meter().record(&OpSample {
             f,
             refusable: self.entry.refusable.contains(&f.as_str())
@@ -193,9 +269,9 @@ impl RunState {
             conditions: &conditions,
             at,
             latency,
-            completion: &completion,
+            completion,
         });
-        Ok(completion)
+        Ok(())
     }
 
     /// Records an event of the nemesis, and tracks active faults.

@@ -111,7 +111,7 @@ fn checker(campaign: &Campaign) -> Option<Checker> {
     };
     match judge {
         Judge::History(checker) => Some(checker),
-        Judge::Detection | Judge::OwnCheck => None,
+        Judge::Detection | Judge::OwnCheck | Judge::Tests => None,
     }
 }
 

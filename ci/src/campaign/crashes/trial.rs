@@ -126,12 +126,13 @@ pub fn with_refusal(error: anyhow::Error, recorder: &CallRecorder) -> anyhow::Er
 impl TrialCluster {
     /// Starts the nodes on empty disks.
     pub async fn start(
-        campaign: Campaign,
+        mut campaign: Campaign,
         folder: RunFolder,
         model: DiskModel,
         machine: Option<PrivateMachine>,
         interrupt: Interrupt,
     ) -> anyhow::Result<Self> {
+        campaign.has_private_mounts = machine.is_some();
         let system = campaign.start_system()?;
         let progress = Arc::new(RunProgress::new(Instant::now(), None));
         let no_faults = Schedule::default();

@@ -136,7 +136,7 @@ impl Campaign {
     /// Draws the nodes that stay broken at the end, if the system must serve without them.
     pub fn draw_last_fault(&self) -> Option<LastFault> {
         // Chosen settings may change how many nodes the system needs.
-        if !self.set.is_empty() || matches!(self.judge(), Judge::Detection) {
+        if !self.set.is_empty() || matches!(self.judge(), Judge::Detection | Judge::Tests) {
             return None;
         }
         let budget = self.fault_budget();

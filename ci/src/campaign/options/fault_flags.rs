@@ -27,7 +27,7 @@ pub struct FaultOptions {
     /// Nodes that faults may hit (except damage): one, minority, majority, all, rolling (one after the other), or those in a role: leader, coordinator, prepared; for one kind of fault: kill:leader [default: any that the system supports]
     #[arg(long, value_name = "LIST", help_heading = "Faults")]
     pub targets: Option<List<TargetArg>>,
-    /// Shapes of partitions: isolate-one, majority-minority, halves, bridge, isolate-leader, isolate-coordinator [default: any that the system supports]
+    /// Shapes of partitions: isolate-one, majority-minority, halves, bridge, isolate-leader, isolate-coordinator, majorities-ring [default: any that the system supports; the ring only with --faults all]
     #[arg(long, value_name = "LIST", help_heading = "Faults")]
     pub shapes: Option<List<Shape>>,
     /// How partitions cut a link: hold, reset [default: any of these]; with --net switch or router also in only

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use tribunal_adapter::System;
+use tribunal_adapter::template::Template;
 use tribunal_adapter::toml_fields;
 use tribunal_nemesis::schedule::{
     self, DrawError, FaultWindow, Schedule, ScheduleError, ScheduleOptions,
@@ -133,6 +134,10 @@ impl Campaign {
         {
             refuse!("{}: {overlap}", path.display());
         }
+        if schedule.last.is_some() && self.workload().has_only_tests() {
+            let path = path.display();
+            refuse!("{path}: the last fault needs the clients of a workload; leave out `last`");
+        }
         self.check_roles_scheduled(path, &schedule, &self.roles())?;
         self.check_contract_scheduled(path, &schedule)?;
         // Schedules written by hand have no seed.
@@ -154,6 +159,11 @@ impl Campaign {
         }
         for fault in &options.budget.once {
             options.targets.insert(*fault, vec![Target::All]);
+        }
+        let upgrade = self.info.manifest().and_then(|it| it.says.upgrade.as_ref());
+        options.can_roll_back = upgrade.is_some_and(|it| it.rollback);
+        if self.all_faults && options.shapes.is_empty() {
+            options.shapes = validate::drawn_shapes(&options.roles);
         }
         if options.crash_after.is_empty() {
             options.crash_after = self.info.crash_points();
@@ -193,15 +203,26 @@ impl Campaign {
         self.info.sends_lines() && matches!(self.net, NetKind::Auto | NetKind::Router)
     }
 
+    /// Whether nodes, drivers or tests reach the nodes on this machine by their host names.
+    pub fn needs_host_names(&self) -> bool {
+        let mut words = self.test.iter().flat_map(|word| Template::parse(word));
+        let is_typed = self.info.shares_ports() && words.any(|word| word.has_host());
+        is_typed
+            || self
+                .info
+                .manifest()
+                .is_some_and(|it| it.says.needs_host_names())
+    }
+
     /// A requested fault that only a virtual switch can produce.
     pub fn needs_switch(&self, schedule: &Schedule) -> Option<String> {
         let knows_messages = self.uses_router();
         let faults = schedule.faults.iter();
-        let mut faults = faults.filter(|it| !knows_messages || it.fault == FaultKind::Corrupt);
+        let mut faults = faults.filter(|it| !knows_messages || is_beyond_routers(it.fault));
         faults.find_map(|fault| {
             let cut = fault.cut.filter(|cut| !Cut::DEFAULT.contains(cut));
             let cut = cut.map(|cut| format!("partitions cut by {cut}"));
-            let is_on_packets = fault.fault.is_on_packets();
+            let is_on_packets = fault.fault.is_on_packets() || fault.fault.is_on_clients();
             cut.or_else(|| is_on_packets.then(|| format!("a {}", fault.fault)))
         })
     }
@@ -297,6 +318,11 @@ impl Campaign {
             "# One run, with nothing left open; `tribunal replay` runs it again.\n{fields}"
         ))
     }
+}
+
+/// Whether a fault needs packets, even where the harness knows the messages between the nodes.
+pub(super) fn is_beyond_routers(fault: FaultKind) -> bool {
+    fault == FaultKind::Corrupt || fault.is_on_clients()
 }
 
 /// A random first key, so that runs against a cluster that keeps its data use different keys. The

@@ -15,7 +15,7 @@ use super::{Campaign, UserOptions};
 use crate::systems::lookup::{self, NameKind};
 use crate::systems::{self, SystemInfo};
 use crate::terminal::units::{Size, Time};
-use crate::workload::{self, Judge, ObjectKind, WorkloadInfo};
+use crate::workload::{self, Judge, ObjectKind, TESTS_ONLY, WorkloadInfo};
 
 // The defaults that depend neither on the system nor on the workload. The help of each flag repeats
 // its default, and a test compares them.
@@ -45,7 +45,9 @@ impl Campaign {
 
         let mut campaign = with_defaults(options, info, workload, nodes);
         campaign.apply_pace_of(workload, options);
+        campaign.apply_test_defaults(options);
         campaign.check_times()?;
+        campaign.check_tests()?;
 
         // The faults that are left decide which flags make sense.
         campaign.drop_unfit_faults(options)?;
@@ -114,7 +116,12 @@ impl Campaign {
 
     fn check_live_checking(&self) -> anyhow::Result<()> {
         let judge = self.judge();
-        if self.stop_on_invalid && !matches!(judge, Judge::History(Checker::Order(_))) {
+        // Tests, logs and assertions are watched during the run, too.
+        let is_watched = self.has_tests() || self.info.shares_ports();
+        if self.stop_on_invalid
+            && !is_watched
+            && !matches!(judge, Judge::History(Checker::Order(_)))
+        {
             let name = judge.name();
             refuse!(
                 "--stop-on-invalid needs a workload that is checked during the run, and {name} is checked \
@@ -129,7 +136,12 @@ fn choose_workload(
     options: &UserOptions,
     info: &SystemInfo,
 ) -> anyhow::Result<&'static WorkloadInfo> {
-    let name = options.workload.as_deref().unwrap_or(info.workload);
+    let default = if options.test.is_empty() || info.is_built_in() {
+        info.workload
+    } else {
+        TESTS_ONLY.name
+    };
+    let name = options.workload.as_deref().unwrap_or(default);
     let workloads = info.workloads();
     let chosen = *lookup::find(NameKind::Other("workload"), name, &workloads, |it| it.name)?;
     if let ObjectKind::Custom(object) = chosen.object {
@@ -142,7 +154,8 @@ fn choose_workload(
     // The objects of built-in protocols are not meant for third-party systems.
     let is_offered = |workload: &&&WorkloadInfo| {
         let is_custom = matches!(workload.object, ObjectKind::Custom(_));
-        info.supports(workload) && !(is_custom && info.file().is_some())
+        let lacks_tests = workload.has_only_tests() && info.workload != workload.name;
+        info.supports(workload) && !(is_custom && info.file().is_some()) && !lacks_tests
     };
     let offered = workloads.iter().filter(is_offered);
     let offered = List(offered.map(|workload| workload.name).collect());
@@ -155,6 +168,13 @@ fn choose_nodes(options: &UserOptions, info: &SystemInfo) -> anyhow::Result<u8> 
     if info.is_remote() && nodes != info.nodes {
         let (name, addresses) = (&info.name, info.nodes);
         refuse!("{name} has addresses for {addresses} nodes; leave out --nodes {nodes}");
+    }
+    let hosts = info.manifest().map_or(0, |it| it.says.cluster.hosts.len());
+    if (1..usize::from(nodes)).contains(&hosts) {
+        let name = &info.name;
+        refuse!(
+            "{name} has `hosts` for {hosts} nodes; add more names, or leave out --nodes {nodes}"
+        );
     }
     Ok(nodes)
 }
@@ -176,9 +196,12 @@ fn with_defaults(
     let asks_for_all = options.faults == Some(FaultsArg::All);
     let faults = match options.faults {
         Some(FaultsArg::These(faults)) => faults,
-        Some(FaultsArg::All) => List([FaultKind::ALL, &info.own_faults()].concat()),
+        Some(FaultsArg::All) => List(all_faults(&info)),
         None => List(info.faults.clone()),
     };
+    let typed_in = (!options.test.is_empty()).then(|| ".".into());
+    let test_directory = options.test_directory.or(typed_in);
+    let test_directory = test_directory.and_then(|folder| std::path::absolute(folder).ok());
     let default_clients = (2 * u16::from(nodes)).max(CLIENTS_MIN);
 
     Campaign {
@@ -217,11 +240,22 @@ fn with_defaults(
         stop_on_invalid: options.stop_on_invalid.unwrap_or(false),
         check_timeout: options.check_timeout.unwrap_or(DEFAULT_CHECK_TIMEOUT),
         check_memory: options.check_memory.unwrap_or(DEFAULT_CHECK_MEMORY),
+        test: options.test,
+        test_directory,
         info,
         in_series: false,
         may_take_longer: options.time.is_none(),
         records_calls: false,
+        has_private_mounts: false,
     }
+}
+
+/// A fault of the system's own hides a built-in one with the same name.
+fn all_faults(info: &SystemInfo) -> Vec<FaultKind> {
+    let own = info.own_faults();
+    let mut built_in = FaultKind::ALL.to_vec();
+    built_in.retain(|kind| own.iter().all(|it| it.name() != kind.name()));
+    [built_in, own].concat()
 }
 
 /// Returns the isolation level for a workload, if the system promises less than the workload's own.

@@ -126,6 +126,13 @@ pub struct UserOptions {
     /// Memory limit for each checker [default: 2GiB]
     #[arg(long, value_name = "SIZE", help_heading = "Judging")]
     pub check_memory: Option<Size>,
+    /// Your test, which runs again and again under faults, and passes with exit code 0. It can use
+    /// {address} and the other placeholders of system.toml
+    #[arg(last = true, value_name = "COMMAND")]
+    pub test: Vec<String>,
+    /// The folder in which `test` runs.
+    #[arg(skip)]
+    pub test_directory: Option<PathBuf>,
 }
 
 fn parse_positive(text: &str) -> Result<f64, String> {
@@ -152,7 +159,11 @@ impl UserOptions {
     fn parse(text: &str, folder: &Path) -> Result<UserOptions, TomlError> {
         let (table, flags) = (toml_fields::parse(text)?, flags());
         let names = flags.get_arguments().filter_map(Arg::get_long);
-        let names = ["system"].into_iter().chain(names).chain(["all-faults"]);
+        let names =
+            ["system"]
+                .into_iter()
+                .chain(names)
+                .chain(["all-faults", "test", "test-directory"]);
         toml_fields::check_fields(&table, &Vec::from_iter(names))?;
 
         // Errors have no position in flattened fields, so those are read separately first.
@@ -161,6 +172,10 @@ impl UserOptions {
         options.check_ranges(&table, &flags)?;
 
         options.schedule = options.schedule.map(|schedule| folder.join(schedule));
+        if !options.test.is_empty() {
+            let directory = options.test_directory.unwrap_or_else(|| ".".into());
+            options.test_directory = Some(folder.join(directory));
+        }
         if let Some(system) = &mut options.system
             && Manifest::is_file(system)
         {
@@ -212,6 +227,9 @@ impl UserOptions {
             file.draw.remove_unused(&faults.0, &faults.0);
             file.all_faults = None;
         }
+        if !self.test.is_empty() {
+            file.test_directory = None;
+        }
         self.or(file)
     }
 
@@ -255,6 +273,12 @@ impl UserOptions {
             stop_on_invalid: self.stop_on_invalid.or(other.stop_on_invalid),
             check_timeout: self.check_timeout.or(other.check_timeout),
             check_memory: self.check_memory.or(other.check_memory),
+            test: if self.test.is_empty() {
+                other.test
+            } else {
+                self.test
+            },
+            test_directory: self.test_directory.or(other.test_directory),
         }
     }
 }

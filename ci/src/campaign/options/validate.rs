@@ -8,6 +8,7 @@ use tribunal_nemesis::schedule::{self, DrawError, Schedule, Seconds, Targets, Tr
 use tribunal_nemesis::{Carrier, FaultKind, FaultScope, Role, Shape, Target};
 use tribunal_runtime::adapter::{Capability, System};
 
+use super::plan::is_beyond_routers;
 use super::types::{List, NetKind};
 use super::{Campaign, UserOptions};
 use crate::systems::lookup;
@@ -166,7 +167,21 @@ impl Campaign {
         let lacks = |kind: &FaultKind| kind.info().needs.is_some_and(|need| !known.contains(&need));
         if let Some(kind) = faults.iter().find(|kind| lacks(kind)) {
             let fits = List(faults.iter().copied().filter(|kind| !lacks(kind)).collect());
-            refuse!("{name} does not support the fault {kind}; try --faults {fits}");
+            let table = match (kind, system.described_in().filter(|it| it.is_file())) {
+                (FaultKind::Membership | FaultKind::Upgrade, Some(file)) => {
+                    format!("add the table [{kind}] to {}, or ", file.display())
+                }
+                _ => String::new(),
+            };
+            refuse!("{name} does not support the fault {kind}; {table}try --faults {fits}");
+        }
+        if let Some(versions) = system
+            .versions()
+            .filter(|_| faults.contains(&FaultKind::Upgrade))
+        {
+            versions
+                .may_change(1)
+                .map_err(|why| usage(format!("{name}: {why}")))?;
         }
         let (workload, asked, usual) = (self.workload(), &self.workload, WORKLOADS[0].name);
         if workload.needs.is_some_and(|need| !known.contains(&need)) {
@@ -266,6 +281,9 @@ impl Campaign {
         }
         for shape in List::items(&self.draw.shapes) {
             let prefix = format!("--shapes {shape}");
+            if *shape == Shape::Links {
+                refuse!("{prefix}: only a schedule can list single links; try --schedule FILE");
+            }
             self.check_role(&prefix, shape.role(), list_shapes(known), known)?;
         }
         Ok(())
@@ -330,8 +348,8 @@ impl Campaign {
         self.drop_unpromised();
         let mut can = self.faults.clone();
         can.0.retain(|kind| {
-            (sees_packets || !kind.is_on_packets())
-                && !(sees_messages && *kind == FaultKind::Corrupt)
+            (sees_packets || !kind.is_on_packets() && !kind.is_on_clients())
+                && !(sees_messages && is_beyond_routers(*kind))
                 && self.check_support(&*system, &[*kind]).is_ok()
         });
         self.faults = can;
@@ -412,9 +430,13 @@ fn list_targets(all: &[Target], known: &[Role]) -> String {
 
 /// The shapes that need no other role, in words.
 fn list_shapes(known: &[Role]) -> String {
-    let has = |shape: &Shape| Role::is_had(shape.role(), known);
-    let all = Shape::ALL.iter().copied().filter(has).collect();
-    format!("shapes {}", List::<Shape>(all))
+    format!("shapes {}", List(drawn_shapes(known)))
+}
+
+/// The shapes that can be drawn, and need no other role.
+pub(super) fn drawn_shapes(known: &[Role]) -> Vec<Shape> {
+    let fits = |shape: &Shape| *shape != Shape::Links && Role::is_had(shape.role(), known);
+    Shape::ALL.iter().copied().filter(fits).collect()
 }
 
 /// Returns the first of these flags that the user gave.
@@ -580,7 +602,7 @@ mod tests {
         assert_eq!(
             refused("one", shapes, transactions).unwrap(),
             "--shapes isolate-leader names a role that no node of raft has; raft supports the shapes \
-             isolate-one,isolate-coordinator,majority-minority,halves,bridge"
+             isolate-one,isolate-coordinator,majority-minority,halves,bridge,majorities-ring"
         );
     }
 
@@ -609,7 +631,7 @@ mod tests {
         assert_eq!(
             refused(cut, &[]).unwrap(),
             "s.json: the partition at 1.5s, on leader, names a role that no node of raft has; \
-             raft supports the shapes isolate-one,majority-minority,halves,bridge"
+             raft supports the shapes isolate-one,majority-minority,halves,bridge,majorities-ring"
         );
     }
 

@@ -15,3 +15,7 @@ pub fn check_platform() -> anyhow::Result<()> {
 pub fn lacking_user() -> Option<String> {
     try_user().err().map(|error| error.to_string())
 }
+
+pub fn is_executable(file: &std::path::Path) -> bool {
+    nix::unistd::access(file, nix::unistd::AccessFlags::X_OK).is_ok()
+}

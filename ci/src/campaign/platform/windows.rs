@@ -23,3 +23,8 @@ pub fn lacking_user() -> Option<String> {
 pub fn follow_scripts(_: &dyn System, _: Option<String>) -> anyhow::Result<ScriptFollower> {
     check_platform().map(|()| Box::new(|_: &_| serde_json::Value::Null) as ScriptFollower)
 }
+
+/// Windows has no such permission.
+pub fn is_executable(_: &std::path::Path) -> bool {
+    true
+}

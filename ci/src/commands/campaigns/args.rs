@@ -148,10 +148,14 @@ pub struct ShrinkArgs {
 impl CampaignArgs {
     /// Returns the flags, over the campaign file if there is one.
     pub fn options(&self) -> anyhow::Result<UserOptions> {
-        let flags = UserOptions {
+        let mut flags = UserOptions {
             system: self.system.clone(),
             ..self.options.clone()
         };
+        // `run -- raft` names no test.
+        if self.system.is_none() && self.campaign.is_none() && flags.test.len() == 1 {
+            flags.system = flags.test.pop();
+        }
         match &self.campaign {
             Some(file) => Ok(flags.override_file(UserOptions::read(file)?)),
             None => Ok(flags),

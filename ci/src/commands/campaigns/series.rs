@@ -98,6 +98,8 @@ pub async fn soak(
         ..RunSeries::default()
     };
     series.what.missed = needed_faults(campaign)?;
+    // Another part may meet them: `merge` knows.
+    series.what.needs_assertions = args.shard.is_none();
     let keeps = match args.keep_all {
         false => "; folders of valid runs are removed (--keep-all keeps them)",
         true => "",

@@ -24,7 +24,7 @@ use crate::campaign::shrink::search::{
 use crate::campaign::{Campaign, block_on, read_campaign};
 use crate::program;
 use crate::report::files::{CAMPAIGN, LATEST, VERDICT};
-use crate::report::run::{LINEARIZABILITY, LIVENESS, RunReport};
+use crate::report::run::{ASSERTIONS, LINEARIZABILITY, LIVENESS, LOG, RunReport, TESTS};
 use crate::report::saved::SavedReport;
 use crate::terminal::exit::{Conclusion, UsageError, usage};
 use crate::terminal::interrupt::Interrupt;
@@ -55,7 +55,8 @@ pub fn run(args: &ShrinkArgs, format: OutputFormat) -> anyhow::Result<Conclusion
     // Only liveness is checked after the heal.
     before.last = before.last.filter(|_| checker == LIVENESS);
     let is_order = matches!(whole.judge(), Judge::History(Checker::Order(_)));
-    whole.stop_on_invalid |= is_order && checker == LINEARIZABILITY;
+    let is_watched = [TESTS, LOG, ASSERTIONS].contains(&checker.as_str());
+    whole.stop_on_invalid |= is_order && checker == LINEARIZABILITY || is_watched;
     let out = folder::out_for(args.out.clone(), &args.run);
     // Resolve `latest` now, because new runs will change it.
     let from = resolve_link(&args.run);

@@ -8,6 +8,7 @@ use serde::{Deserialize, Deserializer};
 use tribunal_adapter::toml_fields::TomlError;
 
 use super::variants::{RawEntry, raw_entries};
+use crate::commands::child;
 use crate::terminal::exit::{Conclusion, first_lines, usage};
 use crate::terminal::units::Time;
 
@@ -123,7 +124,7 @@ fn error_position(
 
 /// Finds a wrong field, and describes the mistake.
 fn check_entry(entry: &SuiteEntry, validate: Validator) -> Option<(&'static str, String)> {
-    let words = entry.command.iter().map(String::as_str);
+    let words = child::own_words(&entry.command).iter().map(String::as_str);
     let command = entry.command.first().map_or("", String::as_str);
     if !COMMANDS.contains(&command) {
         let known = COMMANDS.join(", ");

@@ -238,7 +238,7 @@ pub async fn run(
         }
         let mut words = entry.command.clone();
         if let Some(seed) = seed {
-            words.extend(["--seed".to_owned(), seed.to_string()]);
+            child::add_flags(&mut words, ["--seed".to_owned(), seed.to_string()]);
         }
         let command = command_line(&words);
 
@@ -256,8 +256,11 @@ pub async fn run(
 /// Sends the runs of a command to the suite's folder, unless it names its own.
 fn add_out_folder(words: &mut Vec<String>, out: &Path) {
     let makes_runs = matches!(&*words[0], "run" | "crashes" | "replay" | "findings");
-    if makes_runs && !words.iter().any(|word| word == "--out") {
-        words.extend(["--out".to_owned(), out.to_string_lossy().into_owned()]);
+    if makes_runs && !child::own_words(words).iter().any(|word| word == "--out") {
+        child::add_flags(
+            words,
+            ["--out".to_owned(), out.to_string_lossy().into_owned()],
+        );
     }
 }
 

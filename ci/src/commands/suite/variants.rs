@@ -18,6 +18,7 @@ use toml::de::{DeTable, DeValue};
 use tribunal_adapter::toml_fields::{self, TomlError};
 
 use super::file::{SuiteEntry, parse_words};
+use crate::commands::child;
 
 /// Fields of an entry that a variant can replace.
 const COMMON: [&str; 7] = [
@@ -108,7 +109,7 @@ impl RawEntry<'_> {
         }
         let mut entry: SuiteEntry = toml_fields::read_value(fields)?;
         entry.name = format!("{}: {}", entry.name, added.name);
-        entry.command.extend(added.add);
+        child::add_flags(&mut entry.command, added.add);
         entry.tags.retain(|tag| !added.tags.contains(tag));
         entry.tags.splice(..0, added.tags);
         Ok(entry)

@@ -166,6 +166,29 @@ pub fn count_operations(
     Ok(recorded::compare_with_run(report, "", args))
 }
 
+/// The report on a run that had only tests. Each operation is an execution, and has its verdict.
+pub fn judge_executions(
+    case: &InputFile,
+    args: &VerifyArgs,
+    report: FileReport,
+) -> anyhow::Result<FileReport> {
+    let mut events = case.history.client_events();
+    let Some(failed) = events.find(|event| event.kind == Kind::Fail) else {
+        return count_operations(case, args, report);
+    };
+
+    let how = failed.error.as_deref().unwrap_or("failed");
+    let says = recorded::full_sentence(&case.file, format!("`{}` {how}", failed.f));
+    let report = FileReport {
+        operations: case.history.operations().map_err(read_error)?.len(),
+        checker: case.judge.name(),
+        verdict: Conclusion::Invalid,
+        says: Some(says),
+        ..report
+    };
+    Ok(recorded::compare_with_run(report, "", args))
+}
+
 /// A verdict without the run's own model or checker may miss what they would find.
 fn warn_of_skipped_programs(case: &InputFile, report: &mut FileReport) {
     let folder = run_folder(&case.file);

@@ -137,7 +137,8 @@ pub fn from_events(
     let mut operations = Vec::new();
     let mut checks = report.checks.iter();
     let refuted_at = checks.find_map(|check| check.witness.last_event());
-    let (mut last, mut refuted_ns) = (0, None);
+    let at_ms = report.checks.iter().find_map(|check| check.witness.at_ms);
+    let (mut last, mut refuted_ns) = (0, at_ms.map(|ms| ms.saturating_mul(1_000_000)));
     for event in events {
         let event = event?;
         last = last.max(event.time);

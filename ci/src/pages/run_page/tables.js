@@ -33,6 +33,9 @@ function lengthOf(ms) {
 }
 const percent = share => (share === undefined ? '–' : `${(share * 100).toFixed(1)}%`);
 
+// The time between two executions of a test is no outage.
+const hasOnlyTests = verdict.workload === 'tests' && verdict.tests !== undefined;
+
 const checks = verdict.checks ?? [];
 const broken = checks.filter(check => check.verdict === 'invalid');
 const sentence = ({ checker, witness, says }) => {
@@ -53,7 +56,7 @@ for (const [name, value] of [
   ['nodes', verdict.nodes],
   ['lasted', lengthOf((verdict.seconds ?? 0) * 1000)],
   ['operations', `${verdict.operations?.ok} ok, ${verdict.operations?.fail} fail, ${verdict.operations?.info} info`],
-  ['longest outage', verdict.seconds_without_ok_max === undefined ? undefined : lengthOf(verdict.seconds_without_ok_max * 1000)],
+  ['longest outage', verdict.seconds_without_ok_max === undefined || hasOnlyTests ? undefined : lengthOf(verdict.seconds_without_ok_max * 1000)],
   ['run', verdict.run],
 ]) {
   if (value !== undefined) byId('facts').append(element('div', [element('dt', name), element('dd', theirs(value))]));
@@ -117,13 +120,13 @@ table(byId('faults'), 'Faults', ['fault', 'from', 'lasted', 'took effect', 'outa
       fault.until_ms === null ? 'not healed' : lengthOf(until - fault.from_ms),
       // A run that was cut off has no evidence of what was open then.
       fault.evidence === '' ? 'not known' : fault.effective ? 'yes' : 'no',
-      lengthOf(fault.silence_ms),
+      hasOnlyTests ? '–' : lengthOf(fault.silence_ms),
       fault.evidence,
     ],
   };
 }));
 
-for (const { from_ms: from, until_ms: until } of gathered.outages) {
+for (const { from_ms: from, until_ms: until } of hasOnlyTests ? [] : gathered.outages) {
   const stretch = `from ${(from / 1000).toFixed(2)} s to ${(until / 1000).toFixed(2)} s`;
   byId('faults').append(element('p', `Nothing took effect ${stretch}, though there was no fault.`, { className: 'invalid' }));
 }
@@ -138,6 +141,21 @@ if (idle.length > 0) {
 table(byId('checks'), 'Checks', ['checker', 'verdict', 'what was checked'], checks.map(check => ({
   kind: check.verdict,
   cells: [check.checker, check.verdict, [check.about, check.reason].filter(Boolean).join('; ')],
+})));
+
+table(byId('checks'), 'Tests', ['test', 'passed', 'failed', 'no result', 'ended under faults'], (verdict.tests ?? []).map(one => ({
+  cells: [one.name, one.passed, one.failed, one.no_result, one.under_faults],
+})));
+
+table(byId('checks'), 'Assertions', ['assertion', 'result', 'message', 'place'], (verdict.assertions ?? []).map(one => ({
+  kind: { failed: 'invalid', 'not met': 'unknown' }[one.result],
+  cells: [one.kind, one.result, one.message, one.place ?? ''],
+})));
+
+table(byId('faults'), 'Versions', ['node', 'version', 'from', 'until', 'answered'], (verdict.versions ?? []).map(one => ({
+  from: one.from_ms,
+  until: one.until_ms ?? whole,
+  cells: [one.node, one.version, lengthOf(one.from_ms), one.until_ms === null ? 'the end' : lengthOf(one.until_ms), one.answered],
 })));
 
 table(byId('figures'), 'Operations', ['operation', 'ok', 'fail', 'info', 'p50 ms', 'p95 ms', 'p99 ms', 'max ms'], (verdict.by_operation ?? []).map(one => {

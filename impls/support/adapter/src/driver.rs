@@ -30,6 +30,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 use tribunal_histories::Value;
 use tribunal_histories::objects::{AnswerKind, signature};
 
+use crate::antithesis;
 use crate::command::describe_status;
 use crate::fd_exhaustion::track_fds;
 use crate::log_tail::{cause_in, lines_from, log_tail};
@@ -297,7 +298,7 @@ async fn read_replies(output: ChildStdout, waiting: &Mutex<OpenRequests>) -> Opt
         if line.last() != Some(&b'\n') && line.len() as u64 == LINE_BYTES_MAX {
             return Some(format!("wrote a line of more than {LINE_BYTES_MAX} bytes"));
         }
-        if line.trim_ascii().is_empty() {
+        if line.trim_ascii().is_empty() || line.starts_with(antithesis::GREETING) {
             continue;
         }
         if let Err(wrong) = handle_reply(&line, waiting) {

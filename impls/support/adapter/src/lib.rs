@@ -14,6 +14,7 @@
 //! | [`driver`] | runs a driver: a client program that exchanges lines of JSON |
 //! | [`model_process`] | runs a model: a program that says what a correct system answers |
 //! | [`own_checker`] | runs a command that judges a history |
+//! | [`antithesis`] | reads the assertions that programs make with Antithesis's SDKs |
 //! | `python_helpers` | the modules that these programs can import |
 //! | [`fd_exhaustion`] | detects whether the harness ran out of open files |
 //! | [`log_tail`] | the end of a log, including the line with the cause |
@@ -29,6 +30,7 @@
 //!
 //! Except for [`shipped`], nothing here knows a particular system.
 
+pub mod antithesis;
 pub mod command;
 pub mod contract;
 pub mod did_you_mean;

@@ -5,10 +5,11 @@
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
 
-use crate::manifest_schema::ManifestSchema;
+use crate::manifest_schema::{Command, ManifestSchema};
 use crate::settings::{Settings, apply_settings};
 use crate::shipped::SYSTEMS;
-use crate::system::Capability;
+use crate::system::{Capability, CommandLine, NodePlan};
+use crate::template::{Template, TemplateContext};
 use crate::toml_fields::{self, TomlError, line_and_column};
 
 /// The name of the file in the folder of a system.
@@ -78,10 +79,69 @@ impl Manifest {
 
     /// The optional capabilities of the system.
     pub fn capabilities(&self) -> &'static [Capability] {
-        match self.says.node.leader {
-            Some(_) => &[Capability::Leader],
-            None => &[],
+        use Capability::{Leader, Membership, Upgrade};
+        let says = &self.says;
+        match (
+            says.node.leader.is_some(),
+            says.membership.is_some(),
+            says.upgrade.is_some(),
+        ) {
+            (false, false, false) => &[],
+            (false, false, true) => &[Upgrade],
+            (false, true, false) => &[Membership],
+            (false, true, true) => &[Membership, Upgrade],
+            (true, false, false) => &[Leader],
+            (true, false, true) => &[Leader, Upgrade],
+            (true, true, false) => &[Leader, Membership],
+            (true, true, true) => &[Leader, Membership, Upgrade],
         }
+    }
+
+    /// The same manifest with some settings changed.
+    pub(crate) fn with_settings(&self, changed: &Settings) -> Result<Manifest, String> {
+        let mut chosen = self.says.settings.clone();
+        chosen.extend(changed.clone());
+        let text = &self.says.text;
+        let says = read(text, &chosen).map_err(|mistake| mistake.in_file(&self.path, text))?;
+        Ok(Manifest {
+            says,
+            ..self.clone()
+        })
+    }
+
+    /// The values of the placeholders for a node.
+    pub fn context<'a>(&'a self, plan: &'a NodePlan) -> TemplateContext<'a> {
+        TemplateContext {
+            plan: Some(plan),
+            here: &self.here,
+            nodes: Some(&self.says.nodes),
+        }
+    }
+
+    /// The path of a command's program, which may only depend on the manifest's folder.
+    pub fn program_of(&self, command: &Command<Template>) -> Result<PathBuf, String> {
+        let name = command.0[0].fill_without_node(&self.here);
+        self.program(&name, &self.says.node.needs)
+    }
+
+    /// A command with the placeholders of a node replaced. Its program is empty if
+    /// [`Manifest::program_of`] finds none.
+    pub fn command_line(&self, command: &Command<Template>, plan: &NodePlan) -> CommandLine {
+        let arguments = command.0[1..].iter();
+        CommandLine {
+            program: self.program_of(command).unwrap_or_default(),
+            arguments: arguments
+                .map(|word| word.fill(self.context(plan)))
+                .collect(),
+            environment: self.path_variable().into_iter().collect(),
+        }
+    }
+
+    /// `PATH` and its value, if the manifest adds folders to it.
+    pub fn path_variable(&self) -> Option<(String, String)> {
+        self.says.program().filter(|it| !it.path.is_empty())?;
+        let path = std::env::join_paths(self.path()).ok()?;
+        Some(("PATH".to_owned(), path.to_string_lossy().into_owned()))
     }
 
     /// The folders that are searched for programs: those in the manifest, with the newest version
@@ -142,7 +202,10 @@ fn read(text: &str, chosen: &Settings) -> Result<ManifestSchema, TomlError> {
         return Err(mistake(("version", what)));
     }
     says.check_operations().map_err(mistake)?;
+    let has_count = field_offset(text, "nodes").is_some();
+    says.name_nodes(has_count).map_err(mistake)?;
     says.check().map_err(mistake)?;
+    says.text = text.to_owned();
     let promised = says.client.promises();
     says.level = says.level.or(promised.map(str::to_owned));
     Ok(says)
@@ -240,11 +303,7 @@ command = ["sh", "{here}/driver"]
                 "{node}",
                 "system.toml:12:18: expected no placeholder here",
             ),
-            (
-                "http =",
-                "https =",
-                "system.toml:9:11: unknown field `https`",
-            ),
+            ("http =", "ftp =", "system.toml:9:11: unknown field `ftp`"),
             (
                 "ports = [7000]",
                 "",
@@ -274,6 +333,26 @@ command = ["sh", "{here}/driver"]
                 "operations = [\"read\", \"write\"]",
                 "",
                 "system.toml:1:1: missing field `operations`",
+            ),
+            (
+                "[client]",
+                "[test]\nparallel = 2\n[client]",
+                "system.toml:11:2: missing field `command`, `folder` or `finally`",
+            ),
+            (
+                "[client]",
+                "[cluster]\nhosts = [\"n2\", \"db\"]\n[client]",
+                "system.toml:12:1: `n2` would name two nodes",
+            ),
+            (
+                "[client]",
+                "[cluster]\nsetup = [[\"sh\", \"{adress}\"]]\n[client]",
+                "system.toml:12:17: unknown placeholder",
+            ),
+            (
+                "[client]",
+                "[upgrade]\nto = { version = \"B\" }\n[client]",
+                "system.toml:12:1: there is no setting `version`",
             ),
             (
                 "[client]",

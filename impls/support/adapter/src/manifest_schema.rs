@@ -9,7 +9,7 @@ use std::time::Duration;
 use serde::{Deserialize, Deserializer, de};
 
 use crate::contract::Contract;
-use crate::readiness::NodeProbe;
+use crate::readiness::{NodeProbe, Pattern};
 use crate::settings::Settings;
 use crate::span::parse_span;
 use crate::system::NodeNumber;
@@ -17,9 +17,13 @@ use crate::template::Template;
 use crate::toml_fields::parsed_from_text;
 
 mod client;
+mod cluster;
+mod test;
 mod workload;
 
 pub use client::ClientTable;
+pub use cluster::{ClusterTable, CommandList, HostName, MemberWord, MembershipTable, UpgradeTable};
+pub use test::TestTable;
 pub use workload::{HISTORY, WorkloadTable, WorkloadWord};
 
 /// A whole manifest.
@@ -41,7 +45,8 @@ pub struct ManifestSchema {
     pub nodes: Nodes,
     /// How a node runs.
     pub node: NodeTable,
-    /// The client.
+    /// The client. A system that has only tests needs none; see [`ClientTable::has_driver`].
+    #[serde(default)]
     pub client: ClientTable,
     /// The isolation level that it promises for transactions.
     pub level: Option<String>,
@@ -60,6 +65,18 @@ pub struct ManifestSchema {
     /// Its own workloads and checkers, by the name of the workload.
     #[serde(default, rename = "workload")]
     pub workloads: BTreeMap<Name, WorkloadTable>,
+    /// Its own tests.
+    pub test: Option<TestTable>,
+    /// The names of its nodes, and its set-up.
+    #[serde(default)]
+    pub cluster: ClusterTable,
+    /// Its next version.
+    pub upgrade: Option<UpgradeTable>,
+    /// The commands that change its members.
+    pub membership: Option<MembershipTable>,
+    /// The text of the file, to read it again with other settings.
+    #[serde(skip)]
+    pub(crate) text: String,
 }
 
 /// The number of nodes, or their addresses.
@@ -69,6 +86,8 @@ pub enum Nodes {
     Count(u8),
     /// The nodes run elsewhere, at these addresses, beginning with `n1`.
     Elsewhere(Vec<NodeAddress>),
+    /// The host names of the nodes, from `[cluster]`. They also give the default number.
+    Named(Vec<String>),
 }
 
 /// The address of a node that runs elsewhere: `10.0.0.1`, `db1.example.org` or `localhost:7001`.
@@ -138,6 +157,12 @@ pub struct Program {
     pub programs: Vec<String>,
     /// Folders that are searched for programs, before `PATH` unless `$PATH` is among them.
     pub path: Vec<String>,
+    /// The commands that run before its first start.
+    pub prepare: CommandList,
+    /// Patterns that no line of its logs may match.
+    pub log_never: Vec<Pattern>,
+    /// Patterns that some line of the logs should match.
+    pub log_sometimes: Vec<Pattern>,
 }
 
 /// When a supervisor restarts a node.
@@ -304,13 +329,24 @@ impl Nodes {
         match self {
             Nodes::Count(count) => *count,
             Nodes::Elsewhere(places) => places.len() as u8,
+            Nodes::Named(hosts) => hosts.len() as u8,
         }
+    }
+
+    /// The host name of a node: `n1`, unless the manifest gives another.
+    pub fn host(&self, node: NodeNumber) -> String {
+        let named = match self {
+            Nodes::Count(_) => None,
+            Nodes::Elsewhere(_) => self.place(node).map(|place| &place.host),
+            Nodes::Named(hosts) => hosts.get(usize::from(node).wrapping_sub(1)),
+        };
+        named.cloned().unwrap_or_else(|| format!("n{node}"))
     }
 
     /// The address of a node that runs elsewhere.
     pub fn place(&self, node: NodeNumber) -> Option<&NodeAddress> {
         match self {
-            Nodes::Count(_) => None,
+            Nodes::Count(_) | Nodes::Named(_) => None,
             Nodes::Elsewhere(places) => places.get(usize::from(node).checked_sub(1)?),
         }
     }
@@ -399,7 +435,7 @@ enum MessageFraming {
 
 /// All fields of `[node]`, for every kind of node.
 #[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case")]
 struct NodeFields {
     ports: Option<Ports>,
     ready: Option<NodeProbe>,
@@ -419,6 +455,9 @@ struct NodeFields {
     programs: Option<Vec<String>>,
     path: Option<Vec<String>>,
     restarts: Option<Restarts>,
+    prepare: Option<CommandList>,
+    log_never: Option<Vec<Pattern>>,
+    log_sometimes: Option<Vec<Pattern>>,
     /// A signal here, a command elsewhere.
     stop: Option<StopField>,
     /// Files here, a command elsewhere.
@@ -473,6 +512,9 @@ impl TryFrom<NodeFields> for NodeTable {
             ("programs", fields.programs.is_some()),
             ("path", fields.path.is_some()),
             ("restarts", fields.restarts.is_some()),
+            ("prepare", fields.prepare.is_some()),
+            ("log-never", fields.log_never.is_some()),
+            ("log-sometimes", fields.log_sometimes.is_some()),
         ];
         let of_elsewhere = [
             ("start", fields.start.is_some()),
@@ -530,6 +572,9 @@ impl TryFrom<NodeFields> for NodeTable {
                 programs: fields.programs.unwrap_or_default(),
                 path: fields.path.unwrap_or_default(),
                 restarts: fields.restarts,
+                prepare: fields.prepare.unwrap_or_default(),
+                log_never: fields.log_never.unwrap_or_default(),
+                log_sometimes: fields.log_sometimes.unwrap_or_default(),
             })),
             None => Deployment::Elsewhere(Box::new(Commands {
                 start: fields.start,
@@ -555,9 +600,12 @@ impl TryFrom<NodeFields> for NodeTable {
 impl ManifestSchema {
     /// Finds fields that contradict each other. Returns one of them, and how to correct it.
     pub(crate) fn check(&self) -> Result<(), (&'static str, String)> {
+        self.test.iter().try_for_each(TestTable::check)?;
+        self.check_changes()?;
+
         let places = match (&self.nodes, &self.node.runs) {
-            (Nodes::Count(_), Deployment::Here(_)) => return Ok(()),
-            (Nodes::Count(_), Deployment::Elsewhere(_)) => {
+            (Nodes::Count(_) | Nodes::Named(_), Deployment::Here(_)) => return Ok(()),
+            (Nodes::Count(_) | Nodes::Named(_), Deployment::Elsewhere(_)) => {
                 let what = "missing field `command`, which starts a node; if nodes run elsewhere, \
                             list their addresses in [nodes]";
                 return Err(("node", what.to_owned()));
@@ -572,7 +620,10 @@ impl ManifestSchema {
         let has_port = |place: &NodeAddress| place.port.is_some() || !self.node.ports.is_empty();
         let without_port = places.iter().find(|place| !has_port(place));
         let what = match (&self.node.ready, without_port) {
-            (NodeProbe::Tcp(None) | NodeProbe::Http(None, _), Some(place)) => format!(
+            (
+                NodeProbe::Tcp(None) | NodeProbe::Http(None, _) | NodeProbe::Https(None, _),
+                Some(place),
+            ) => format!(
                 "expected `ports`, or a port in the address (\"{}:7000\"), to see when a node is ready",
                 place.text
             ),
@@ -586,10 +637,13 @@ impl ManifestSchema {
         Err(("node", what))
     }
 
-    /// All commands except the driver's.
+    /// All commands except those of the driver, of the tests and of `[membership]`.
     pub(crate) fn commands(&self) -> Vec<&Command<Template>> {
-        let of_node = match &self.node.runs {
-            Deployment::Here(program) => vec![&program.command],
+        let of_node: Vec<_> = match &self.node.runs {
+            Deployment::Here(program) => [&program.command]
+                .into_iter()
+                .chain(&program.prepare.0)
+                .collect(),
             Deployment::Elsewhere(it) => {
                 let all = [
                     &it.start, &it.stop, &it.kill, &it.pause, &it.resume, &it.logs,
@@ -600,7 +654,30 @@ impl ManifestSchema {
         let of_faults = self.faults.values();
         let of_faults = of_faults.flat_map(|fault| [&fault.install, &fault.heal]);
         let all = of_node.into_iter().chain(of_faults);
+        let all = all.chain(&self.cluster.setup.0);
         all.chain(&self.node.version).collect()
+    }
+
+    /// Whether nodes that run here must be reached by their host names.
+    pub fn needs_host_names(&self) -> bool {
+        let Some(program) = self.program() else {
+            return false;
+        };
+        let tests = self.test.iter();
+        let of_tests = tests
+            .clone()
+            .flat_map(|it| it.command.iter().chain(&it.finally));
+        let commands = self.commands().into_iter().chain(of_tests);
+        let of_members = self.membership.iter();
+        let of_members = of_members.flat_map(|it| it.remove.0.iter().chain(&it.add.0));
+
+        let mut texts = commands
+            .flat_map(|command| &command.0)
+            .chain(of_members.flat_map(MemberWord::parts))
+            .chain(tests.flat_map(|it| it.environment.values()))
+            .chain(program.environment.values())
+            .chain(program.files.values());
+        matches!(self.nodes, Nodes::Named(_)) || texts.any(Template::has_host)
     }
 
     /// The fault that the manifest defines with this name.

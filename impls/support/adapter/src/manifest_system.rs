@@ -1,5 +1,7 @@
 //! Implements the traits for the system of a manifest.
 
+mod changes;
+
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
@@ -7,18 +9,21 @@ use std::time::Duration;
 use serde_json::json;
 use tokio::time::timeout;
 
+use self::changes::NodeManifests;
+use crate::antithesis;
 use crate::command;
 use crate::driver::{Driver, DriverClient, lock};
 use crate::manifest::Manifest;
-use crate::manifest_schema::{Command, Commands, Deployment, FaultTable, Program};
+use crate::manifest_schema::{Command, Deployment, FaultTable, Nodes};
 use crate::program_info::{ProgramInfo, ask_version, is_wrapper, main_file};
 use crate::python_helpers;
-use crate::readiness::NodeProbe;
+use crate::readiness::{CURL, NodeProbe};
 use crate::shipped::protocols::{Access, VARIABLE};
 use crate::span::Seconds;
 use crate::system::{
     AdminCommand, BoxFuture, Capability, Client, ClientError, ClientOptions, CommandLine,
-    Completion, Invocation, NodeNumber, NodePlan, NodeStatus, NodeTimeouts, ProcessOptions, System,
+    Completion, Invocation, MemberCommands, NodeNumber, NodePlan, NodeStatus, NodeTimeouts,
+    ProcessOptions, System, Versions,
 };
 use crate::template::{Template, TemplateContext};
 
@@ -31,7 +36,9 @@ const HELPERS: &str = ".python";
 #[derive(Debug)]
 pub struct ManifestSystem {
     manifest: Arc<Manifest>,
-    driver: PathBuf,
+    nodes: NodeManifests,
+    /// The program of the driver, if the run has one.
+    driver: Option<PathBuf>,
     /// Set when a run has a folder.
     running: OnceLock<Arc<Driver>>,
     /// The last answer to `leader`, or the first yes.
@@ -42,16 +49,27 @@ pub struct ManifestSystem {
 impl ManifestSystem {
     /// Creates the system of a manifest. For a missing program, the error says how to install it.
     pub fn new(manifest: Arc<Manifest>) -> Result<ManifestSystem, String> {
-        let schema = &manifest.says;
-        for command in schema.commands() {
-            program_path(&manifest, command)?;
-        }
-        for name in schema.program().iter().flat_map(|node| &node.programs) {
-            manifest.program(name, &schema.node.needs)?;
-        }
-        let driver = schema.client.command.0[0].fill(&manifest.here);
+        let client = &manifest.says.client;
+        let driver = client
+            .command
+            .0
+            .first()
+            .map(|word| word.fill(&manifest.here));
+        let driver = driver.map(|name| manifest.program(&name, &client.needs));
+        let system = ManifestSystem::without_driver(Arc::clone(&manifest))?;
         Ok(ManifestSystem {
-            driver: manifest.program(&driver, &schema.client.needs)?,
+            driver: driver.transpose()?,
+            ..system
+        })
+    }
+
+    /// Like [`ManifestSystem::new`], for a run in which only tests are the clients.
+    pub fn without_driver(manifest: Arc<Manifest>) -> Result<ManifestSystem, String> {
+        let nodes = NodeManifests::new(&manifest)?;
+        nodes.all().try_for_each(find_programs)?;
+        Ok(ManifestSystem {
+            nodes,
+            driver: None,
             running: OnceLock::new(),
             leader_probe: Mutex::default(),
             has_own_operations: false,
@@ -69,35 +87,32 @@ impl ManifestSystem {
     }
 
     fn context<'a>(&'a self, plan: &'a NodePlan) -> TemplateContext<'a> {
-        TemplateContext {
-            plan: Some(plan),
-            here: &self.manifest.here,
-            nodes: Some(&self.manifest.says.nodes),
-        }
+        self.manifest.context(plan)
     }
 
+    /// `new` has checked that the program exists.
     fn command_line(&self, command: &Command<Template>, plan: &NodePlan) -> CommandLine {
-        let context = self.context(plan);
-        let arguments = command.0[1..].iter();
-        CommandLine {
-            // `new` has checked that the program exists.
-            program: program_path(&self.manifest, command).unwrap_or_default(),
-            arguments: arguments.map(|word| word.fill(context)).collect(),
-            environment: [].into(),
-        }
+        self.nodes.of(plan.node).command_line(command, plan)
     }
 
-    fn write_files(&self, program: &Program, plan: &NodePlan) -> Result<(), String> {
-        let folder = plan.data.parent().unwrap_or(&plan.data);
-        let wrote = std::fs::create_dir_all(&plan.data);
-        wrote.map_err(|error| format!("cannot create {}: {error}", plan.data.display()))?;
-        for (name, text) in &program.files {
-            let path = folder.join(&name.0);
-            let wrote = std::fs::create_dir_all(path.parent().unwrap_or(folder))
-                .and_then(|()| std::fs::write(&path, text.fill(self.context(plan))));
-            wrote.map_err(|error| format!("cannot write {}: {error}", path.display()))?;
-        }
-        Ok(())
+    /// A command with the environment of a node.
+    fn node_command(&self, command: &Command<Template>, plan: &NodePlan) -> CommandLine {
+        let program = self.nodes.of(plan.node).says.program();
+        let variables = program.into_iter().flat_map(|it| &it.environment);
+        let variables =
+            variables.map(|(name, value)| (name.clone(), value.fill(self.context(plan))));
+
+        let mut line = self.command_line(command, plan);
+        line.environment.extend(variables);
+        line
+    }
+
+    /// The names and texts of the files in a node's folder.
+    fn files(&self, plan: &NodePlan) -> Vec<(String, String)> {
+        let program = self.nodes.of(plan.node).says.program();
+        let files = program.into_iter().flat_map(|it| &it.files);
+        let files = files.map(|(name, text)| (name.0.clone(), text.fill(self.context(plan))));
+        files.collect()
     }
 
     /// The time limit of a single probe. Connections are fast, but a program such as `rabbitmqctl`
@@ -126,9 +141,9 @@ impl ManifestSystem {
     /// The file that a node runs, if it runs here. Of the other programs that it starts, the one that
     /// is asked for its version counts instead, or the first one if the command is only a wrapper.
     fn main_program(&self, plan: &NodePlan, asked: Option<&CommandLine>) -> Option<PathBuf> {
-        let node = self.manifest.says.program()?;
-        let others = node.programs.iter();
-        let others = others.flat_map(|name| self.manifest.program(name, ""));
+        let manifest = self.nodes.of(plan.node);
+        let others = manifest.says.program()?.programs.iter();
+        let others = others.flat_map(|name| manifest.program(name, ""));
         let others: Vec<PathBuf> = others.collect();
 
         if let Some(asked) = asked.filter(|line| others.contains(&line.program)) {
@@ -141,24 +156,50 @@ impl ManifestSystem {
         }
     }
 
-    /// The address of a node for the driver.
+    /// The address of a node for the driver. A certificate has the name that the manifest gives.
     fn address(&self, plan: &NodePlan) -> String {
+        if let nodes @ Nodes::Named(_) = &self.manifest.says.nodes {
+            return nodes.host(plan.node);
+        }
         let ip = plan.client_listen.ip();
         self.context(plan).address(plan.node, ip)
     }
-
-    fn commands(&self) -> Option<&Commands> {
-        match &self.manifest.says.node.runs {
-            Deployment::Elsewhere(commands) => Some(commands),
-            Deployment::Here(_) => None,
-        }
-    }
 }
 
-/// The path of a command's program, which may only depend on the manifest's folder.
-fn program_path(manifest: &Manifest, command: &Command<Template>) -> Result<PathBuf, String> {
-    let name = command.0[0].fill_without_node(&manifest.here);
-    manifest.program(&name, &manifest.says.node.needs)
+/// Checks that the programs of a manifest exist, except those of the driver and the tests.
+fn find_programs(manifest: &Manifest) -> Result<(), String> {
+    let schema = &manifest.says;
+    for command in schema.commands() {
+        manifest.program_of(command)?;
+    }
+    for name in schema.program().iter().flat_map(|node| &node.programs) {
+        manifest.program(name, &schema.node.needs)?;
+    }
+
+    let joined = schema.membership.iter().flat_map(|it| &it.joined);
+    let mut probes = [&schema.node.ready]
+        .into_iter()
+        .chain(&schema.node.leader)
+        .chain(joined);
+    if probes.any(|probe| matches!(probe, NodeProbe::Https(..))) {
+        manifest.program(CURL, "apt install curl, which asks `https` probes")?;
+    }
+    Ok(())
+}
+
+/// Creates the data folder of a node, and writes files next to it.
+fn write_files(plan: &NodePlan, files: Vec<(String, String)>) -> Result<(), String> {
+    let folder = plan.data.parent().unwrap_or(&plan.data);
+    let wrote = std::fs::create_dir_all(&plan.data);
+    wrote.map_err(|error| format!("cannot create {}: {error}", plan.data.display()))?;
+
+    for (name, text) in files {
+        let path = folder.join(name);
+        let wrote = std::fs::create_dir_all(path.parent().unwrap_or(folder))
+            .and_then(|()| std::fs::write(&path, text));
+        wrote.map_err(|error| format!("cannot write {}: {error}", path.display()))?;
+    }
+    Ok(())
 }
 
 impl System for ManifestSystem {
@@ -167,19 +208,10 @@ impl System for ManifestSystem {
     }
 
     fn command(&self, plan: &NodePlan) -> CommandLine {
-        let context = self.context(plan);
-        let Some(program) = self.manifest.says.program() else {
+        let Some(program) = self.nodes.of(plan.node).says.program() else {
             unreachable!("nodes that run elsewhere are started by a deed")
         };
-        let variables = program.environment.iter();
-        let variables = variables.map(|(name, value)| (name.clone(), value.fill(context)));
-        let folders = (!program.path.is_empty()).then(|| self.manifest.path());
-        let path = folders.and_then(|folders| std::env::join_paths(folders).ok());
-        let path = path.map(|path| ("PATH".to_owned(), path.to_string_lossy().into_owned()));
-        CommandLine {
-            environment: path.into_iter().chain(variables).collect(),
-            ..self.command_line(&program.command, plan)
-        }
+        self.node_command(&program.command, plan)
     }
 
     fn programs(&self) -> Vec<PathBuf> {
@@ -189,13 +221,13 @@ impl System for ManifestSystem {
         let needs = &self.manifest.says.node.needs;
         let others = node.programs.iter();
         let others = others.map(|name| self.manifest.program(name, needs));
-        let main = program_path(&self.manifest, &node.command);
+        let main = self.manifest.program_of(&node.command);
         main.into_iter().chain(others.flatten()).collect()
     }
 
     fn program_info<'a>(&'a self, plan: &'a NodePlan) -> BoxFuture<'a, ProgramInfo> {
         Box::pin(async move {
-            let command = self.manifest.says.node.version.as_ref();
+            let command = self.nodes.of(plan.node).says.node.version.as_ref();
             let line = command.map(|command| self.command_line(command, plan));
             let path = self.main_program(plan, line.as_ref());
             let Some(mut line) = line else {
@@ -215,7 +247,7 @@ impl System for ManifestSystem {
 
     fn status<'a>(&'a self, plan: &'a NodePlan) -> BoxFuture<'a, Result<NodeStatus, ClientError>> {
         Box::pin(async move {
-            let node = &self.manifest.says.node;
+            let node = &self.nodes.of(plan.node).says.node;
             let ready = self.run_probe(&node.ready, plan).await;
             ready.map_err(ClientError::NotReady)?;
             let mut leads = false;
@@ -279,7 +311,7 @@ impl System for ManifestSystem {
     }
 
     fn is_elsewhere(&self) -> bool {
-        self.commands().is_some()
+        self.manifest.says.program().is_none()
     }
 
     fn damageable(&self) -> Vec<String> {
@@ -289,16 +321,20 @@ impl System for ManifestSystem {
     }
 
     fn deed(&self, deed: AdminCommand<'_>, plan: &NodePlan) -> Option<CommandLine> {
-        let schema = &self.manifest.says;
+        let schema = &self.nodes.of(plan.node).says;
+        let commands = match &schema.node.runs {
+            Deployment::Elsewhere(commands) => Some(commands),
+            Deployment::Here(_) => None,
+        };
         let command = match deed {
             AdminCommand::Install(name) => Some(&schema.fault(name)?.install),
             AdminCommand::Heal(name) => Some(&schema.fault(name)?.heal),
-            AdminCommand::Start => self.commands()?.start.as_ref(),
-            AdminCommand::Stop => self.commands()?.stop.as_ref(),
-            AdminCommand::Kill => self.commands()?.kill.as_ref(),
-            AdminCommand::Pause => self.commands()?.pause.as_ref(),
-            AdminCommand::Resume => self.commands()?.resume.as_ref(),
-            AdminCommand::Logs => self.commands()?.logs.as_ref(),
+            AdminCommand::Start => commands?.start.as_ref(),
+            AdminCommand::Stop => commands?.stop.as_ref(),
+            AdminCommand::Kill => commands?.kill.as_ref(),
+            AdminCommand::Pause => commands?.pause.as_ref(),
+            AdminCommand::Resume => commands?.resume.as_ref(),
+            AdminCommand::Logs => commands?.logs.as_ref(),
         };
         command.map(|command| self.command_line(command, plan))
     }
@@ -314,11 +350,13 @@ impl System for ManifestSystem {
         folder: &'a Path,
     ) -> BoxFuture<'a, Result<(), String>> {
         Box::pin(async move {
-            if let Some(program) = self.manifest.says.program() {
-                for plan in plans {
-                    self.write_files(program, plan)?;
-                }
+            for plan in plans.iter().filter(|_| !self.is_elsewhere()) {
+                write_files(plan, self.files(plan))?;
             }
+            let Some(program) = self.driver.clone() else {
+                return Ok(());
+            };
+
             let table = &self.manifest.says.client;
             let here = &self.manifest.here;
             let arguments = table.command.0[1..].iter();
@@ -330,7 +368,7 @@ impl System for ManifestSystem {
             });
             let access = access.map(|access| (VARIABLE.to_owned(), json!(access).to_string()));
             let mut command = CommandLine {
-                program: self.driver.clone(),
+                program,
                 arguments: arguments.map(|word| word.fill(here)).collect(),
                 environment: environment.chain(access).collect(),
             };
@@ -338,6 +376,10 @@ impl System for ManifestSystem {
                 let helpers = folder.join(HELPERS);
                 let supplied = python_helpers::supply(&mut command, &helpers);
                 supplied.map_err(|error| format!("cannot write {}: {error}", helpers.display()))?;
+
+                let output = antithesis::output_folder(folder, antithesis::DRIVER);
+                let supplied = antithesis::supply(&mut command.environment, &output);
+                supplied.map_err(|error| format!("cannot create {}: {error}", output.display()))?;
             }
 
             let places = (folder.to_owned(), folder.join(DRIVER_LOG));
@@ -346,10 +388,38 @@ impl System for ManifestSystem {
             if self.has_own_operations {
                 driver = driver.with_own_operations();
             }
-            driver.begin().await?;
             let _ = self.running.set(Arc::new(driver));
             Ok(())
         })
+    }
+
+    fn prepare_commands(&self, plan: &NodePlan) -> Vec<CommandLine> {
+        let program = self.nodes.of(plan.node).says.program();
+        let commands = program.into_iter().flat_map(|it| &it.prepare.0);
+        commands.map(|it| self.node_command(it, plan)).collect()
+    }
+
+    fn start_clients(&self) -> BoxFuture<'_, Result<(), String>> {
+        Box::pin(async {
+            match self.running.get() {
+                Some(driver) => driver.begin().await,
+                None => Ok(()),
+            }
+        })
+    }
+
+    fn setup_commands(&self, plans: &[NodePlan]) -> Vec<CommandLine> {
+        let first = plans[0].seen_by_clients(plans);
+        let commands = self.manifest.says.cluster.setup.0.iter();
+        commands.map(|it| self.command_line(it, &first)).collect()
+    }
+
+    fn versions(&self) -> Option<&dyn Versions> {
+        self.manifest.says.upgrade.is_some().then_some(self)
+    }
+
+    fn member_commands(&self) -> Option<&dyn MemberCommands> {
+        self.manifest.says.membership.is_some().then_some(self)
     }
 
     fn troubles(&self) -> Vec<String> {

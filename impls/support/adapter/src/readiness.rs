@@ -23,6 +23,9 @@ pub const START_MARKER: &str = "-- started by tribunal --";
 
 const STATUS_LINE_MAX: u64 = 1024;
 
+/// The program that asks over TLS. A library for that would slow down every build, for one request.
+pub(crate) const CURL: &str = "curl";
+
 /// A check with a yes or a reason as its result.
 #[derive(Clone, Debug, PartialEq)]
 pub enum NodeProbe {
@@ -32,6 +35,8 @@ pub enum NodeProbe {
     Line(u16, String, Pattern),
     /// Does it answer a GET of this path with success?
     Http(Option<u16>, String),
+    /// The same over TLS, with any certificate.
+    Https(Option<u16>, String),
     /// Has it written a line that matches this pattern since its start?
     Log(Pattern),
     /// Does this command exit with 0?
@@ -41,6 +46,18 @@ pub enum NodeProbe {
 /// A regular expression. Two are equal if their texts are.
 #[derive(Clone, Debug)]
 pub struct Pattern(Regex);
+
+impl Pattern {
+    /// Whether it matches a part of this line.
+    pub fn is_match(&self, line: &str) -> bool {
+        self.0.is_match(line)
+    }
+
+    /// The expression as it was written.
+    pub fn as_str(&self) -> &str {
+        self.0.as_str()
+    }
+}
 
 impl PartialEq for Pattern {
     fn eq(&self, other: &Pattern) -> bool {
@@ -60,6 +77,7 @@ struct ProbeFields {
     send: Option<String>,
     answer: Option<Pattern>,
     http: Option<PortAndPath>,
+    https: Option<PortAndPath>,
     log: Option<Pattern>,
     command: Option<Command<Template>>,
 }
@@ -94,6 +112,7 @@ impl<'de> Deserialize<'de> for NodeProbe {
         let given = [
             tcp,
             table.http.map(|at| NodeProbe::Http(at.0, at.1)),
+            table.https.map(|at| NodeProbe::Https(at.0, at.1)),
             table.log.map(NodeProbe::Log),
             table.command.map(NodeProbe::Command),
         ];
@@ -101,7 +120,7 @@ impl<'de> Deserialize<'de> for NodeProbe {
         match (given.next(), given.next()) {
             (Some(probe), None) => Ok(probe),
             _ => Err(serde::de::Error::custom(
-                "expected one of tcp, http, log and command",
+                "expected one of tcp, http, https, log and command",
             )),
         }
     }
@@ -128,6 +147,7 @@ impl NodeProbe {
                 }
             }
             NodeProbe::Http(port, path) => http_get(&reach(*port)?, path).await,
+            NodeProbe::Https(port, path) => https_get(&reach(*port)?, path, context.here).await,
             NodeProbe::Log(pattern) => {
                 let log = plan.data.with_file_name("log");
                 let text = std::fs::read(&log).unwrap_or_default();
@@ -175,6 +195,21 @@ async fn http_get(at: &(String, u16), path: &str) -> Result<(), String> {
         true => Ok(()),
         false => Err(format!("GET {path} returned {line:?}")),
     }
+}
+
+/// The certificate is not checked: a probe asks whether the node answers, and its clients decide
+/// whom they trust.
+async fn https_get(at: &(String, u16), path: &str, here: &Path) -> Result<(), String> {
+    // Saves a process while the node starts.
+    connect(at).await?;
+
+    let url = match at {
+        (host, port) if host.contains(':') => format!("https://[{host}]:{port}{path}"),
+        (host, port) => format!("https://{host}:{port}{path}"),
+    };
+    let options = "--disable --silent --show-error --fail --insecure --globoff --noproxy *";
+    let words = [CURL].into_iter().chain(options.split(' ')).chain([&*url]);
+    run_command(&Vec::from_iter(words.map(str::to_owned)), here).await
 }
 
 async fn run_command(words: &[String], here: &Path) -> Result<(), String> {

@@ -42,6 +42,22 @@ pub struct NodePlan {
     pub trace: Option<PathBuf>,
 }
 
+impl NodePlan {
+    /// The folder of the run, which has the data in `nodes/N/data`.
+    pub fn run_folder(&self) -> &Path {
+        self.data.ancestors().nth(3).unwrap_or(&self.data)
+    }
+
+    /// This plan with the addresses at which clients reach the other nodes. No partition cuts them.
+    pub fn seen_by_clients(&self, plans: &[NodePlan]) -> NodePlan {
+        let others = plans.iter().filter(|other| other.node != self.node);
+        NodePlan {
+            peers: others.map(|it| (it.node, it.client_listen)).collect(),
+            ..self.clone()
+        }
+    }
+}
+
 /// A command line to run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CommandLine {
@@ -101,7 +117,8 @@ pub struct Members {
 pub enum Capability {
     /// Nodes can compact their logs. Their status has the position.
     Compaction,
-    /// The members of the cluster can change. The status of the nodes has them.
+    /// The members of the cluster can change. The status of the nodes has them, or else the system
+    /// has [`MemberCommands`].
     Membership,
     /// Leadership can be moved to another node.
     Transfer,
@@ -112,6 +129,8 @@ pub enum Capability {
     Leader,
     /// The status of a node has the transactions that it coordinates, and those in doubt.
     Transactions,
+    /// A node can change to another version of the system.
+    Upgrade,
 }
 
 impl Capability {
@@ -220,6 +239,35 @@ pub struct DetectionBound {
     pub within: Duration,
     /// Whether a node's opinion about another one does not depend on third nodes.
     pub pairwise: bool,
+}
+
+/// The two versions of a system between which its nodes can change. A node keeps its version until
+/// the next change.
+pub trait Versions: Send + Sync {
+    /// The version of a node in words, such as `version=B`.
+    fn version(&self, node: NodeNumber) -> String;
+
+    /// Checks whether a node can change its version, or returns why not.
+    fn may_change(&self, node: NodeNumber) -> Result<(), String>;
+
+    /// Gives a node that is down the other version. [`System::command`] then starts that one.
+    fn change(&self, plan: &NodePlan) -> Result<(), String>;
+}
+
+/// The commands that change the members of a third-party system.
+pub trait MemberCommands: Send + Sync {
+    /// The command that asks the member `via` to remove a node.
+    fn remove(&self, plan: &NodePlan, via: &NodePlan) -> CommandLine;
+
+    /// The command that asks the member `via` to add a node.
+    fn add(&self, plan: &NodePlan, via: &NodePlan) -> CommandLine;
+
+    /// Empties the data folder of a node that is down. [`System::command`] then starts it as a
+    /// node that joins.
+    fn reset(&self, plan: &NodePlan) -> Result<(), String>;
+
+    /// Checks whether a node that was added has become a member, or returns why not.
+    fn has_joined<'a>(&'a self, plan: &'a NodePlan) -> BoxFuture<'a, Result<(), String>>;
 }
 
 /// A kind of system under test.
@@ -350,6 +398,34 @@ pub trait System: Send + Sync {
     ) -> BoxFuture<'a, Result<(), String>> {
         let _ = (plans, folder);
         Box::pin(async { Ok(()) })
+    }
+
+    /// The commands that run before the first start of a node, in its folder.
+    fn prepare_commands(&self, plan: &NodePlan) -> Vec<CommandLine> {
+        let _ = plan;
+        Vec::new()
+    }
+
+    /// Starts the programs of the clients, so that their mistakes show before any node starts. They
+    /// may need what [`System::prepare_commands`] have created. Errors are for the user.
+    fn start_clients(&self) -> BoxFuture<'_, Result<(), String>> {
+        Box::pin(async { Ok(()) })
+    }
+
+    /// The commands that run once, when all nodes are ready for the first time.
+    fn setup_commands(&self, plans: &[NodePlan]) -> Vec<CommandLine> {
+        let _ = plans;
+        Vec::new()
+    }
+
+    /// Its versions, if it has [`Capability::Upgrade`].
+    fn versions(&self) -> Option<&dyn Versions> {
+        None
+    }
+
+    /// The commands that change its members, if it needs commands for that.
+    fn member_commands(&self) -> Option<&dyn MemberCommands> {
+        None
     }
 
     /// Problems of the harness's side, such as a restarted driver. They say nothing about the system.

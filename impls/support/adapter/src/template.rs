@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `{node}`, `{number}` | the node: `n1`, `1` |
 //! | `{address}` | its address |
+//! | `{host}` | its host name |
 //! | `{n2}` | the address at which this node reaches another one |
 //! | `{peers}` | all nodes, `n1=ADDRESS,n2=ADDRESS` |
 //! | `{peers:…}` | the text after the colon, once for each node, separated by commas |
@@ -11,11 +12,12 @@
 //! | `{lines:…}` | the text after the colon, once for each node, on separate lines |
 //! | `{data}` | its data folder |
 //! | `{folder}` | its working directory, which has its files |
+//! | `{run}` | the folder of the run |
 //! | `{here}` | the folder of the manifest |
 //! | `{tribunal}` | this program |
 //!
-//! After a colon, `{node}`, `{number}` and `{address}` belong to the listed node. `{{word}}` gives
-//! the text `{word}`. Any other brace is plain text.
+//! After a colon, `{node}`, `{number}`, `{address}` and `{host}` belong to the listed node.
+//! `{{word}}` gives the text `{word}`. Any other brace is plain text.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -35,10 +37,12 @@ enum Token {
     Node,
     Number,
     Address,
+    Host,
     AddressOf(NodeNumber),
     Each(NodeList),
     Data,
     Folder,
+    Run,
     Here,
     Tribunal,
 }
@@ -127,11 +131,21 @@ impl Template {
     /// Whether it depends on a single node.
     pub fn is_for_one(&self) -> bool {
         let about_one = |token: &Token| match token {
-            Token::Node | Token::Number | Token::Address | Token::Data | Token::Folder => true,
+            Token::Node | Token::Number | Token::Address | Token::Host => true,
+            Token::Data | Token::Folder => true,
             Token::Each(list) => list.skips_self,
-            Token::Text(_) | Token::AddressOf(_) | Token::Here | Token::Tribunal => false,
+            Token::Text(_) | Token::AddressOf(_) => false,
+            Token::Run | Token::Here | Token::Tribunal => false,
         };
         self.0.iter().any(about_one)
+    }
+
+    /// Whether it has the host name of a node.
+    pub fn has_host(&self) -> bool {
+        self.0.iter().any(|token| match token {
+            Token::Each(list) => list.of.has_host(),
+            token => *token == Token::Host,
+        })
     }
 
     /// Replaces all placeholders.
@@ -141,7 +155,7 @@ impl Template {
     }
 
     /// Replaces the placeholders that do not depend on a node.
-    pub(crate) fn fill_without_node(&self, here: &Path) -> String {
+    pub fn fill_without_node(&self, here: &Path) -> String {
         let (plan, nodes) = (None, None);
         self.fill(TemplateContext { plan, here, nodes })
     }
@@ -163,6 +177,10 @@ impl Template {
                 (Token::Node, _, Some((node, _))) => format!("n{node}"),
                 (Token::Number, _, Some((node, _))) => node.to_string(),
                 (Token::Address, _, Some((_, address))) => address.clone(),
+                (Token::Host, _, Some((node, _))) => {
+                    context.nodes.unwrap_or(&Nodes::default()).host(*node)
+                }
+                (Token::Run, Some(plan), _) => plan.run_folder().to_string_lossy().into_owned(),
                 (Token::AddressOf(node), Some(plan), _) => {
                     // Without such a node, the address stays empty.
                     context.addresses(plan).remove(node).unwrap_or_default()
@@ -218,12 +236,12 @@ fn parse_token(text: &str) -> Result<(Token, usize), String> {
         let is_listed = |token: &Token| {
             matches!(
                 token,
-                Token::Text(_) | Token::Node | Token::Number | Token::Address
+                Token::Text(_) | Token::Node | Token::Number | Token::Address | Token::Host
             )
         };
         if !of.0.iter().all(is_listed) {
             return Err(format!(
-                "expected only {{node}}, {{number}} and {{address}} within {{{name}:…}}"
+                "expected only {{node}}, {{number}}, {{address}} and {{host}} within {{{name}:…}}"
             ));
         }
         let each = Token::Each(NodeList {
@@ -240,6 +258,8 @@ fn parse_token(text: &str) -> Result<(Token, usize), String> {
         "node" => Token::Node,
         "number" => Token::Number,
         "address" => Token::Address,
+        "host" => Token::Host,
+        "run" => Token::Run,
         "data" => Token::Data,
         "folder" => Token::Folder,
         "here" => Token::Here,
@@ -250,7 +270,7 @@ fn parse_token(text: &str) -> Result<(Token, usize), String> {
             _ => {
                 return Err(format!(
                     "unknown placeholder `{{{name}}}`, expected one of {{node}}, {{number}}, \
-                     {{address}}, {{peers}}, {{n1}}, {{data}}, {{folder}}, {{here}}; \
+                     {{address}}, {{host}}, {{peers}}, {{n1}}, {{data}}, {{folder}}, {{run}}, {{here}}; \
                      to write the text itself, double the braces: {{{{{name}}}}}"
                 ));
             }
@@ -342,6 +362,7 @@ mod tests {
             ),
             ("{others:{address}}", "127.1.2.1,127.1.2.3"),
             ("{lines:{number}}", "1\n2\n3"),
+            ("{host} {others:{host}} {run}", "n2 n1,n3 /run"),
             ("{n1} {n2} {n9}", "127.1.2.1 127.1.0.2 "),
             (
                 "{data} {folder} {here}",

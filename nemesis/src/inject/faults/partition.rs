@@ -1,9 +1,11 @@
 //! Cuts links, and probes them.
 
+use std::collections::BTreeSet;
+
 use self::heal::CutClaim;
 use super::*;
 use crate::links::{Counters, Link};
-use crate::schedule::plural;
+use crate::schedule::{NodePair, plural};
 
 pub(super) mod heal;
 
@@ -15,6 +17,8 @@ pub(super) async fn inject(it: &mut Injection<'_>, side: &[Node]) -> HealResult 
     let how = it.report.cut.unwrap_or(Cut::Hold);
     let links = match it.report.shape {
         Some(Shape::Bridge) => beside_bridge(side, &nodes, how),
+        Some(Shape::MajoritiesRing) => links_of_pairs(&across_ring(&nodes), how),
+        Some(Shape::Links) => links_of_pairs(&it.plan.links, how),
         _ => links_across(side, &nodes, how),
     };
     if links.is_empty() {
@@ -37,6 +41,10 @@ pub(super) async fn inject(it: &mut Injection<'_>, side: &[Node]) -> HealResult 
     it.await_heal().await;
     let kept: Vec<Counters> = before.iter().zip(count()).map(difference).collect();
     judge_effect(it, how, &stopped, &kept);
+    if matches!(it.report.shape, Some(Shape::MajoritiesRing | Shape::Links)) {
+        let names: Vec<String> = links.iter().map(Link::to_string).collect();
+        it.say(format!("cut: {}", names.join(", ")));
+    }
     for link in cut {
         if let Err(error) = network.heal(link, how) {
             it.because(error.to_string());
@@ -112,6 +120,31 @@ fn beside_bridge(bridge: &[Node], nodes: &[Node], how: Cut) -> Vec<Link> {
     links_across(&others[..others.len() / 2], &others, how)
 }
 
+/// The links between the ends of each pair, in the directions of the cut.
+fn links_of_pairs(pairs: &[NodePair], how: Cut) -> Vec<Link> {
+    let of_pair = |&NodePair(one, other): &NodePair| links_across(&[one], &[one, other], how);
+    let links: BTreeSet<Link> = pairs.iter().flat_map(of_pair).collect();
+    links.into_iter().collect()
+}
+
+/// The pairs of nodes that are too far apart in a ring, like Jepsen's `majorities-ring`.
+fn across_ring(nodes: &[Node]) -> Vec<NodePair> {
+    let count = nodes.len();
+    let majority = count / 2 + 1;
+    let neighbours_each_way = majority / 2;
+
+    let mut pairs = Vec::new();
+    for one in 0..count {
+        for other in one + 1..count {
+            let distance = (other - one).min(count - (other - one));
+            if distance > neighbours_each_way {
+                pairs.push(NodePair(nodes[one], nodes[other]));
+            }
+        }
+    }
+    pairs
+}
+
 fn difference((before, after): (&Counters, Counters)) -> Counters {
     Counters {
         bytes_forwarded: after.bytes_forwarded - before.bytes_forwarded,
@@ -146,6 +179,25 @@ mod tests {
             assert_eq!(links_across(&side, &[1, 2], how), [link], "{how}");
             // The bridge is on neither side.
             assert_eq!(beside_bridge(&[3], &[1, 2, 3], how), [link], "{how}");
+        }
+    }
+
+    #[test]
+    fn in_a_ring_each_node_sees_a_majority_of_its_own() {
+        for count in 4..=9 {
+            let nodes: Vec<Node> = (1..=count).collect();
+            let cut = links_of_pairs(&across_ring(&nodes), Cut::Hold);
+            let seen_by = |&from: &Node| {
+                let mut seen = nodes.clone();
+                seen.retain(|&to| !cut.contains(&Link { from, to }));
+                seen
+            };
+            let views: BTreeSet<Vec<Node>> = nodes.iter().map(seen_by).collect();
+            assert_eq!(views.len(), nodes.len(), "{views:?}");
+            assert!(
+                views.iter().all(|it| 2 * it.len() > nodes.len()),
+                "{views:?}"
+            );
         }
     }
 

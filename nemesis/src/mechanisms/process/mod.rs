@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `supervisor` | controls the nodes on this machine |
 //! | `remote` | controls nodes that run elsewhere, with commands |
+//! | `runner` | runs commands that end by themselves, such as tests |
 //! | `spawn` | the thread that starts all nodes |
 //! | `sandbox` | the namespaces and the user of a node |
 //! | `child` | one process: its wait status, and signals that cannot hit another process |
@@ -46,6 +47,7 @@ mod guardian;
 mod inspect;
 mod mark;
 mod remote;
+mod runner;
 #[cfg_attr(target_os = "linux", path = "sandbox/linux.rs")]
 #[cfg_attr(target_os = "macos", path = "sandbox/macos.rs")]
 mod sandbox;
@@ -54,6 +56,7 @@ mod supervisor;
 mod wait;
 
 pub use remote::RemoteNodes;
+pub use runner::{CommandEnd, CommandRunner, OUTPUT_BYTES_MAX};
 #[cfg(target_os = "linux")]
 pub(super) use sandbox::FakeUser;
 pub use sandbox::{end_with_parent, try_user};
@@ -66,6 +69,9 @@ pub trait NodeHost: Processes {
 
     /// The last lines of a node's output, if they are known.
     fn last_lines(&self, node: Node) -> Vec<String>;
+
+    /// Lets all later restarts of a node use this command, unless it runs elsewhere.
+    fn set_command(&self, _node: Node, _command: NodeCommand) {}
 
     /// Fetches a node's log if a command is needed for that.
     fn fetch_log(&self, _node: Node) -> BoxFuture<'_, ()> {

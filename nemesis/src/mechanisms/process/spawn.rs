@@ -36,6 +36,20 @@ type SpawnReply = oneshot::Sender<io::Result<SpawnedNode>>;
 pub(super) struct Spawner(Worker<mpsc::Sender<SpawnJob>>);
 
 impl Spawner {
+    /// Starts a spawner, and a guardian for its processes if possible.
+    pub fn with_guardian() -> io::Result<(Spawner, Option<Arc<Guardian>>)> {
+        let prefix = mark::new_prefix();
+        let guardian = match Guardian::new(&format!("{}={prefix}", mark::VARIABLE)) {
+            Ok(guardian) => Some(Arc::new(guardian)),
+            Err(error) if !ENDS_WITH_PARENT => return Err(error),
+            Err(error) => {
+                tracing::warn!(%error, "no guardian: processes that nodes start may outlive a killed harness");
+                None
+            }
+        };
+        Ok((Spawner::new(guardian.clone(), prefix)?, guardian))
+    }
+
     pub fn new(guardian: Option<Arc<Guardian>>, mark_prefix: String) -> io::Result<Self> {
         let (requests, inbox) = mpsc::channel::<SpawnJob>();
         let serve = move || {

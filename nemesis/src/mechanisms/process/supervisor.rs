@@ -12,8 +12,6 @@ use tokio::time::{Instant, sleep, timeout};
 use super::child::{NodeProcess, last_lines_of};
 use super::guardian::Guardian;
 use super::inspect::{ProcessTree, ThreadCounts};
-use super::mark;
-use super::sandbox::ENDS_WITH_PARENT;
 use super::spawn::Spawner;
 use super::{
     Exit, ExitEvent, ExitRequest, KillInfo, NodeCommand, NodeHost, NodeSetup, PauseInfo,
@@ -59,21 +57,13 @@ impl Supervisor {
     /// Creates a supervisor without nodes, and a channel for unexpected ends of processes.
     pub fn new() -> Result<(Self, mpsc::UnboundedReceiver<ExitEvent>), ProcessError> {
         let (events, announced) = mpsc::unbounded_channel();
-        let prefix = mark::new_prefix();
-        let guardian = match Guardian::new(&format!("{}={prefix}", mark::VARIABLE)) {
-            Ok(guardian) => Some(Arc::new(guardian)),
-            Err(error) if !ENDS_WITH_PARENT => return Err(ProcessError::Supervisor(error)),
-            Err(error) => {
-                tracing::warn!(%error, "no guardian: processes that nodes start may outlive a killed harness");
-                None
-            }
-        };
+        let (spawner, guardian) = Spawner::with_guardian().map_err(ProcessError::Supervisor)?;
         let supervisor = Supervisor {
             nodes: Mutex::default(),
             events,
-            guardian: guardian.clone(),
+            guardian,
             starting: tokio::sync::Mutex::default(),
-            spawner: Spawner::new(guardian, prefix).map_err(ProcessError::Supervisor)?,
+            spawner,
         };
         Ok((supervisor, announced))
     }
@@ -199,6 +189,12 @@ impl NodeHost for Supervisor {
 
     fn last_lines(&self, node: Node) -> Vec<String> {
         Supervisor::last_lines(self, node)
+    }
+
+    fn set_command(&self, node: Node, command: NodeCommand) {
+        if let Some(entry) = lock(&self.nodes).get_mut(&node) {
+            entry.command = command;
+        }
     }
 }
 

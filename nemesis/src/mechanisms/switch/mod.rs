@@ -215,6 +215,10 @@ impl Network for Switch {
         treated.unwrap_or_default()
     }
 
+    fn clients(&self) -> Option<Node> {
+        Some(HARNESS)
+    }
+
     fn cut_of(&self, link: Link) -> Option<Cut> {
         let cut = self.fabric.with_rules(link, |rules| rules.cuts.strongest());
         cut.unwrap_or_default()

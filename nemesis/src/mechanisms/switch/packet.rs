@@ -69,10 +69,14 @@ impl TcpSegment {
         u32::from_be_bytes([bytes[0], bytes[1], bytes[2], bytes[3]])
     }
 
+    pub fn has_data(self, packet: &[u8]) -> bool {
+        packet.len() > self.payload
+    }
+
     /// Whether it carries more than an acknowledgement.
     pub fn has_content(self, packet: &[u8]) -> bool {
         let flags = self.flags(packet);
-        packet.len() > self.payload || flags & (FIN | RST) != 0 || flags & (SYN | ACK) == SYN
+        self.has_data(packet) || flags & (FIN | RST) != 0 || flags & (SYN | ACK) == SYN
     }
 
     /// Whether the receiver needs it before an older packet of the same connection.

@@ -58,6 +58,12 @@ impl LinkRules {
             }
             None => self.counters.bytes_forwarded += packet.len() as u64,
         }
+        if self.netem.hits(FaultKind::LostAnswers, rng)
+            && TcpSegment::parse(packet).is_some_and(|tcp| tcp.has_data(packet))
+        {
+            self.netem.affected += 1;
+            return self.reset(packet);
+        }
         let before = self.netem.affected;
         let (times, due) = self.netem.decide(packet.len(), rng);
         if times == 0 {

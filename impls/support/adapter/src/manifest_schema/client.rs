@@ -25,7 +25,25 @@ pub struct ClientTable {
     pub needs: String,
 }
 
+/// No client.
+impl Default for ClientTable {
+    fn default() -> ClientTable {
+        ClientTable {
+            command: Command(Vec::new()),
+            speaks: None,
+            environment: BTreeMap::new(),
+            processes: Processes(1),
+            needs: String::new(),
+        }
+    }
+}
+
 impl ClientTable {
+    /// Whether the manifest has this table. Otherwise its command is empty.
+    pub fn has_driver(&self) -> bool {
+        !self.command.0.is_empty()
+    }
+
     /// The isolation level that transactions must have, if it is known.
     pub fn promises(&self) -> Option<&'static str> {
         let access = self.speaks.as_ref()?;
@@ -113,6 +131,16 @@ impl TryFrom<ClientFields> for ClientTable {
 impl ManifestSchema {
     /// Adds the operations of a built-in driver if none are given, and checks those that are.
     pub(crate) fn check_operations(&mut self) -> Result<(), (&'static str, String)> {
+        if !self.client.has_driver() {
+            let field = match (self.operations.is_empty(), self.workloads.is_empty()) {
+                (true, true) => return Ok(()),
+                (false, _) => "operations",
+                (true, false) => "workload",
+            };
+            let what = "missing table [client], whose driver performs the operations";
+            return Err((field, what.to_owned()));
+        }
+
         let speaks = self.client.speaks.as_ref();
         let Some(protocol) = speaks.and_then(|it| protocols::protocol(&it.speaks).ok()) else {
             let mut workloads = self.workloads.values();

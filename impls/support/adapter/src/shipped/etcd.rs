@@ -93,6 +93,40 @@ pub fn is_leader(address: &str) -> bool {
     })
 }
 
+/// Asks the node at `member` to remove the member with this URL for peers, unless it is gone.
+pub fn remove_member(member: &str, peer_url: &str) -> Result<(), OpError> {
+    let at = host_port(member, PORT);
+    match find_member(&at, peer_url)? {
+        Some(id) => post(&at, "cluster/member/remove", &json!({ "ID": id })).map(drop),
+        None => Ok(()),
+    }
+}
+
+/// Asks the node at `member` to add a member with this URL for peers, unless there is one.
+pub fn add_member(member: &str, peer_url: &str) -> Result<(), OpError> {
+    let at = host_port(member, PORT);
+    match find_member(&at, peer_url)? {
+        Some(_) => Ok(()),
+        None => post(
+            &at,
+            "cluster/member/add",
+            &json!({ "peerURLs": [peer_url] }),
+        )
+        .map(drop),
+    }
+}
+
+/// Returns the id of a member.
+fn find_member(at: &HostPort, peer_url: &str) -> Result<Option<Json>, OpError> {
+    // Before etcd 3.5, a node lists the members that it knows. A read brings it up to date.
+    post(at, "kv/range", &json!({ "key": encode(&Value::Null) }))?;
+
+    let list = post(at, "cluster/member/list", &json!({}))?;
+    let mut members = list["members"].as_array().into_iter().flatten();
+    let found = members.find(|member| member["peerURLs"][0] == peer_url);
+    Ok(found.map(|member| member["ID"].clone()))
+}
+
 fn encode(value: &Value) -> String {
     STANDARD.encode(value.to_string())
 }

@@ -105,7 +105,8 @@ type OpHandler = Box<dyn FnMut(&DriverOp) -> Result<Value, OpError>>;
 type HostPort = (String, u16);
 
 /// Runs as the driver of a system until its input ends. With the arguments `leads` and an address,
-/// returns whether that node leads instead.
+/// returns whether that node leads instead. For etcd, `remove` and `add` with the address of a member
+/// and a URL for peers change the members.
 ///
 /// # Errors
 ///
@@ -116,6 +117,19 @@ pub fn drive(system: &str, arguments: &[String]) -> io::Result<bool> {
         && leads == "leads"
     {
         return Ok(self::leads(protocol.name, address));
+    }
+    if let ("etcd", [change, member, peer_url]) = (protocol.name, arguments) {
+        let changed = match change.as_str() {
+            "remove" => etcd::remove_member(member, peer_url),
+            "add" => etcd::add_member(member, peer_url),
+            _ => Err(OpError::Failed(format!(
+                "expected remove or add, not {change}"
+            ))),
+        };
+        return match changed {
+            Err(OpError::Failed(why) | OpError::Unknown(why)) => Err(io::Error::other(why)),
+            changed => Ok(changed.is_ok()),
+        };
     }
     if let ("maelstrom", [node, arguments @ ..]) = (protocol.name, arguments)
         && node == "node"

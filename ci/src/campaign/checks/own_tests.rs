@@ -1,0 +1,145 @@
+//! The verdict of the user's tests.
+
+use serde_json::json;
+use tribunal_nemesis::{FaultReport, node_name};
+
+use super::circumstances::{describe, describe_fault_before, faults_during};
+use crate::campaign::cluster::versions;
+use crate::campaign::conduct::RunRecord;
+use crate::campaign::own_tests::TestRecord;
+use crate::campaign::own_tests::execution::{Execution, TestEnd, TestOutcome, TestStage};
+use crate::report::failure::{Failure, FailureKind};
+use crate::report::run::{Check, TESTS, TestCounts};
+use crate::terminal::output::joined;
+use crate::terminal::units::plural;
+
+/// The number of faults that a sentence names, and the length of the line of output in it.
+const FAULTS_NAMED: usize = 4;
+const LINE_LENGTH_MAX: usize = 200;
+
+/// `None` if the run has no tests.
+pub fn check(record: &RunRecord) -> Option<Check> {
+    let tests = record.tests.as_ref()?;
+    let counts = count(record);
+    let sum = |of: fn(&TestCounts) -> u64| counts.iter().map(of).sum::<u64>();
+    let about = format!(
+        "{}: {} passed, {} failed, {} without a result; {} ended under faults",
+        plural(tests.executions.len() as u64, "execution"),
+        sum(|it| it.passed),
+        sum(|it| it.failed),
+        sum(|it| it.no_result),
+        sum(|it| it.under_faults),
+    );
+
+    let mut executions = tests.executions.iter();
+    if let Some(failed) = executions.find(|it| it.outcome() == TestOutcome::Failed) {
+        return Some(violation(about, failed, record));
+    }
+    Some(
+        match why_too_little(tests, record).filter(|_| !record.has_ended_early()) {
+            Some(reason) => Check::unknown(TESTS, about, reason),
+            None => Check::valid(TESTS, about),
+        },
+    )
+}
+
+/// Counts the executions of each command.
+pub fn count(record: &RunRecord) -> Vec<TestCounts> {
+    let Some(tests) = &record.tests else {
+        return Vec::new();
+    };
+
+    let mut all = Vec::new();
+    for command in &tests.plan.commands {
+        let mut counts = TestCounts {
+            name: command.name.clone(),
+            ..TestCounts::default()
+        };
+        for execution in tests.executions.iter().filter(|it| it.name == command.name) {
+            match execution.outcome() {
+                TestOutcome::Passed => counts.passed += 1,
+                TestOutcome::Failed => counts.failed += 1,
+                TestOutcome::NoResult => counts.no_result += 1,
+            }
+            counts.under_faults += u64::from(has_result_under_fault(execution, &record.faults));
+        }
+        all.push(counts);
+    }
+    all
+}
+
+fn has_result_under_fault(execution: &Execution, faults: &[FaultReport]) -> bool {
+    let met = faults_during(faults, execution.began, execution.ended);
+    execution.outcome() != TestOutcome::NoResult && met.iter().any(|fault| fault.effective)
+}
+
+fn violation(about: String, failed: &Execution, record: &RunRecord) -> Check {
+    let met = faults_during(&record.faults, failed.began, failed.ended);
+    let faults = match met.len() {
+        0 => describe_fault_before(&record.faults, failed.began),
+        count => {
+            // The last ones are the closest to the failure.
+            let earlier = count.saturating_sub(FAULTS_NAMED);
+            let named = joined(met[earlier..].iter().map(|fault| describe(fault)), "; ");
+            match earlier as u64 {
+                0 => format!("It met {named}."),
+                earlier => format!("It met {}; {named}.", plural(earlier, "earlier fault")),
+            }
+        }
+    };
+
+    let last_line = failed.output.as_ref().and_then(|it| it.last_lines.last());
+    let printed =
+        last_line.map(|line| format!(", and printed `{:.LINE_LENGTH_MAX$}`", line.trim()));
+    let (name, how, printed) = (&failed.name, &failed.how, printed.unwrap_or_default());
+    let when = match failed.stage {
+        TestStage::Last => "after the heal".to_owned(),
+        _ => format!("at {:.1} s", failed.ended.as_secs_f64()),
+    };
+    let versions = versions::describe_at(&record.versions, failed.ended);
+    let says = format!("`{name}` {how} {when}{printed}. {faults}{versions}");
+
+    let lines = failed.describe_output();
+    let witness = json!({
+        "test": name,
+        "node": node_name(failed.node),
+        "ended": how,
+        "began_ms": failed.began.as_millis() as u64,
+        "at_ms": failed.ended.as_millis() as u64,
+        "faults": Vec::from_iter(met.iter().map(|fault| fault.id)),
+        "output": failed.output.as_ref().map(|it| &it.file),
+        "lines": lines,
+    });
+    let says = FailureKind::TestFailed(name.clone()).because(says);
+    Check::invalid(TESTS, about, witness, lines.join("\n")).saying(says)
+}
+
+fn why_too_little(tests: &TestRecord, record: &RunRecord) -> Option<Failure> {
+    let executions = || tests.executions.iter();
+    let last = || executions().filter(|it| it.stage == TestStage::Last);
+    let has_passed = |name| last().any(|it| it.name == name && it.end == TestEnd::Passed);
+    if let Some(execution) = last().find(|it| !has_passed(it.name.as_str())) {
+        let (name, how) = (&execution.name, &execution.how);
+        let why = format!("`{name}` had no result after the heal: it {how}");
+        return Some(FailureKind::NoTestAfterHeal.because(why));
+    }
+
+    // The last commands judge for drivers that were killed for them, and in a run without drivers.
+    let has_drivers = tests.plan.commands.iter().any(|it| it.role.meets_faults());
+    let leaves_it_to_last = !has_drivers || executions().any(|it| it.end == TestEnd::Stopped);
+    let is_enough = !record.faults.iter().any(|fault| fault.effective)
+        || executions().any(|it| has_result_under_fault(it, &record.faults))
+        || leaves_it_to_last && last().next().is_some();
+    if is_enough {
+        return None;
+    }
+
+    let mut without_result = executions().filter(|it| it.outcome() == TestOutcome::NoResult);
+    let hint = match without_result.next() {
+        Some(Execution { name, how, .. }) => format!(": `{name}` {how}"),
+        None => ": all were over before the first one, or ran between two".to_owned(),
+    };
+    Some(
+        FailureKind::NoTestUnderFaults.because(format!("{}{hint}", FailureKind::NoTestUnderFaults)),
+    )
+}

@@ -1,0 +1,147 @@
+//! The command of a node, and an operator's commands around it: `prepare` and `setup`.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use tokio::time::sleep;
+use tribunal_adapter::log_tail::{lines_from, log_tail};
+use tribunal_adapter::{CommandLine, NodePlan, System, antithesis};
+use tribunal_nemesis::node_name;
+use tribunal_nemesis::process::{
+    CommandEnd, CommandRunner, Exit, NodeCommand, NodeSetup, OUTPUT_BYTES_MAX,
+};
+
+use crate::terminal::units::HumanTime;
+
+/// The number of last lines of an output that an error shows, and their maximum length.
+const LINES_SHOWN: usize = 5;
+const LINE_LENGTH_MAX: usize = 300;
+
+/// The command that starts a node now. With `is_watched`, it gets a folder for its assertions.
+pub fn node_command(
+    system: &dyn System,
+    plan: &NodePlan,
+    is_watched: bool,
+) -> Result<NodeCommand, String> {
+    let mut line = system.command(plan);
+    if is_watched {
+        let folder = antithesis::output_folder(plan.run_folder(), &node_name(plan.node));
+        let supplied = antithesis::supply(&mut line.environment, &folder);
+        supplied.map_err(|error| format!("cannot create {}: {error}", folder.display()))?;
+    }
+
+    let directory = node_folder(plan);
+    Ok(NodeCommand {
+        program: line.program,
+        arguments: line.arguments,
+        environment: line.environment,
+        log: directory.join("log"),
+        directory,
+    })
+}
+
+/// Runs the commands that a node needs before it starts without data.
+pub async fn prepare_node(system: &dyn System, plan: &NodePlan) -> Result<(), String> {
+    for line in system.prepare_commands(plan) {
+        let command = OperatorCommand {
+            name: "prepare",
+            line,
+            directory: node_folder(plan),
+            log: plan.data.with_file_name("prepare.log"),
+            user: system.manners(plan).user,
+        };
+        let done = command.run_at_start(system).await;
+        done.map_err(|why| format!("{}: {why}", node_name(plan.node)))?;
+    }
+    Ok(())
+}
+
+/// Runs the commands that make a cluster of ready nodes.
+pub async fn set_up_cluster(system: &dyn System, plans: &[NodePlan]) -> Result<(), String> {
+    for line in system.setup_commands(plans) {
+        let command = OperatorCommand {
+            name: "setup",
+            line,
+            directory: manifest_folder(system, &plans[0]),
+            log: plans[0].run_folder().join("setup.log"),
+            user: None,
+        };
+        command.run_at_start(system).await?;
+    }
+    Ok(())
+}
+
+/// The folder of the manifest, or that of the run for a system that comes with this program.
+pub fn manifest_folder(system: &dyn System, plan: &NodePlan) -> PathBuf {
+    let here = system.described_in().and_then(Path::parent);
+    here.filter(|it| it.is_dir())
+        .unwrap_or(plan.run_folder())
+        .to_owned()
+}
+
+fn node_folder(plan: &NodePlan) -> PathBuf {
+    plan.data.parent().unwrap_or(&plan.data).to_owned()
+}
+
+/// A command of a manifest that must exit with 0.
+pub struct OperatorCommand {
+    /// Its field in the manifest.
+    pub name: &'static str,
+    pub line: CommandLine,
+    pub directory: PathBuf,
+    pub log: PathBuf,
+    pub user: Option<String>,
+}
+
+impl OperatorCommand {
+    async fn run_at_start(self, system: &dyn System) -> Result<(), String> {
+        let hint = " (`start` under [limits] gives it more time)";
+        self.run_with_hint(system.patience().start, hint).await
+    }
+
+    /// Returns how it has failed, with the end of its output.
+    pub async fn run(self, limit: Duration) -> Result<(), String> {
+        self.run_with_hint(limit, "").await
+    }
+
+    async fn run_with_hint(self, limit: Duration, hint: &str) -> Result<(), String> {
+        let (name, log, program) = (self.name, self.log.clone(), self.line.program.clone());
+        let from = log.metadata().map_or(0, |file| file.len());
+        let how = match self.spawn_and_wait(limit).await {
+            Ok(CommandEnd::Exited(Exit::Code(0))) => return Ok(()),
+            Ok(CommandEnd::Exited(exit)) => exit.to_string(),
+            Ok(CommandEnd::Stopped) => format!("did not end within {}{hint}", HumanTime(limit)),
+            Ok(CommandEnd::Flooded) => format!("printed more than {} MiB", OUTPUT_BYTES_MAX >> 20),
+            Err(error) => format!("cannot be run: {}: {error}", program.display()),
+        };
+
+        let mut text = format!("`{name}` {how}");
+        let lines = log_tail(lines_from(&log, from), LINES_SHOWN);
+        if !lines.is_empty() {
+            text += &format!("; the end of {}:", log.display());
+        }
+        text.extend(
+            lines
+                .iter()
+                .map(|line| format!("\n  {line:.LINE_LENGTH_MAX$}")),
+        );
+        Err(text)
+    }
+
+    async fn spawn_and_wait(self, limit: Duration) -> std::io::Result<CommandEnd> {
+        let command = NodeCommand {
+            program: self.line.program,
+            arguments: self.line.arguments,
+            environment: self.line.environment,
+            directory: self.directory,
+            log: self.log,
+        };
+        let setup = NodeSetup {
+            user: self.user,
+            ..NodeSetup::default()
+        };
+        CommandRunner::new()?
+            .run(command, setup, Box::pin(sleep(limit)))
+            .await
+    }
+}

@@ -1,0 +1,157 @@
+//! Watches what programs write during a run: the logs of nodes, and the assertions of Antithesis's
+//! SDKs. So each finding has a time, whatever the format of its line.
+//!
+//! | module | holds |
+//! |---|---|
+//! | [`findings`] | the assertions so far |
+//! | `logs` | compares the lines of logs with the manifest's patterns |
+//! | `sdk_files` | collects the files of the SDKs before another process can truncate them |
+//! | `tail` | reads the new lines of a growing file |
+//! | `new_files` | waits until a file is created |
+
+pub mod findings;
+mod logs;
+#[cfg_attr(target_os = "linux", path = "outputs/new_files/linux.rs")]
+#[cfg_attr(not(target_os = "linux"), path = "outputs/new_files/polled.rs")]
+mod new_files;
+mod sdk_files;
+mod tail;
+
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
+use std::thread::{self, JoinHandle};
+use std::time::Duration;
+
+use tribunal_adapter::{NodePlan, System, antithesis};
+use tribunal_nemesis::node_name;
+
+use self::findings::Findings;
+use self::logs::NodeLogs;
+use self::new_files::NewFiles;
+use self::sdk_files::SdkFolder;
+use super::{Campaign, lock};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// Watches until it is finished or dropped.
+#[derive(Default)]
+pub struct OutputWatch {
+    shared: Arc<WatchState>,
+    threads: Mutex<Vec<JoinHandle<()>>>,
+}
+
+#[derive(Default)]
+struct WatchState {
+    findings: Mutex<Findings>,
+    folders: Mutex<Vec<SdkFolder>>,
+    new_files: NewFiles,
+    is_over: AtomicBool,
+}
+
+impl OutputWatch {
+    /// Begins to watch the nodes and drivers of a third-party system, before any of them starts.
+    pub fn start(
+        campaign: &Campaign,
+        system: &dyn System,
+        plans: &[NodePlan],
+    ) -> std::io::Result<Self> {
+        let watch = OutputWatch::default();
+        let Some(manifest) = campaign.info.manifest().filter(|_| !campaign.records_calls) else {
+            return Ok(watch);
+        };
+
+        let run = plans[0].run_folder();
+        let nodes = plans.iter().map(|plan| node_name(plan.node));
+        for program in nodes.chain([antithesis::DRIVER.to_owned()]) {
+            let folder = antithesis::output_folder(run, &program);
+            std::fs::create_dir_all(&folder)?;
+            watch.watch_assertions(program, &folder);
+        }
+        watch.repeat("watch-assertions", |state| {
+            state.new_files.wait(POLL_INTERVAL);
+            state.read_assertions();
+        })?;
+
+        // Patterns can be slow, and must not delay the files of the SDKs.
+        let program = manifest.says.program();
+        if let Some(mut logs) = program.and_then(|it| NodeLogs::new(it, system, plans)) {
+            logs.declare(&mut lock(&watch.shared.findings));
+            watch.repeat("watch-logs", move |state| {
+                thread::sleep(POLL_INTERVAL);
+                logs.read(&state.findings, state.is_over.load(Ordering::Relaxed));
+            })?;
+        }
+        Ok(watch)
+    }
+
+    /// Repeats a step on a thread. Its last time begins after the end of the watch.
+    fn repeat(
+        &self,
+        name: &str,
+        mut step: impl FnMut(&WatchState) + Send + 'static,
+    ) -> std::io::Result<()> {
+        let state = Arc::clone(&self.shared);
+        let thread = thread::Builder::new()
+            .name(name.to_owned())
+            .spawn(move || {
+                while !state.is_over.load(Ordering::Relaxed) {
+                    step(&state);
+                }
+                step(&state);
+            })?;
+        lock(&self.threads).push(thread);
+        Ok(())
+    }
+
+    /// Watches an output folder of the SDKs. `source` names its program in reports.
+    pub fn watch_assertions(&self, source: String, folder: &Path) {
+        self.shared.new_files.add_folder(folder);
+        lock(&self.shared.folders).push(SdkFolder::new(source, folder));
+    }
+
+    /// Reads the rest of a folder whose programs have ended. Returns whether it has the first
+    /// failure of an assertion.
+    pub fn finish_assertions(&self, folder: &Path) -> bool {
+        let mut folders = lock(&self.shared.folders);
+        let Some(index) = folders.iter().position(|it| it.path() == folder) else {
+            return false;
+        };
+        folders.swap_remove(index).finish(&self.shared.findings)
+    }
+
+    pub fn has_violation(&self) -> bool {
+        !lock(&self.shared.findings).failures().is_empty()
+    }
+
+    /// Reads everything that was written until now, and ends the watch.
+    pub fn finish(&self) -> Findings {
+        self.shared.is_over.store(true, Ordering::Relaxed);
+        for thread in std::mem::take(&mut *lock(&self.threads)) {
+            if let Err(panic) = thread.join() {
+                std::panic::resume_unwind(panic);
+            }
+        }
+
+        for folder in std::mem::take(&mut *lock(&self.shared.folders)) {
+            folder.finish(&self.shared.findings);
+        }
+        std::mem::take(&mut lock(&self.shared.findings))
+    }
+}
+
+impl Drop for OutputWatch {
+    fn drop(&mut self) {
+        self.shared.is_over.store(true, Ordering::Relaxed);
+    }
+}
+
+impl WatchState {
+    fn read_assertions(&self) {
+        let mut folders = lock(&self.folders);
+        folders.iter_mut().for_each(SdkFolder::take_new_file);
+        for folder in folders.iter_mut() {
+            folder.read(&self.findings, false);
+        }
+    }
+}

@@ -1,0 +1,82 @@
+//! Compares the lines of the nodes' logs with `log-never` and `log-sometimes`.
+
+use std::path::Path;
+use std::sync::Mutex;
+
+use serde_json::Value as Json;
+use tribunal_adapter::antithesis::{AssertionEvent, AssertionKind, AssertionOutcome};
+use tribunal_adapter::manifest_schema::Program;
+use tribunal_adapter::readiness::{Pattern, START_MARKER};
+use tribunal_adapter::{NodePlan, System};
+use tribunal_nemesis::node_name;
+
+use super::findings::Findings;
+use super::tail::FileTail;
+use crate::campaign::lock;
+
+pub struct NodeLogs {
+    /// Those that no line has matched yet.
+    patterns: Vec<(AssertionKind, Pattern)>,
+    /// With the name of their node.
+    logs: Vec<(String, FileTail)>,
+}
+
+impl NodeLogs {
+    /// `None` if the manifest has no patterns.
+    pub fn new(program: &Program, system: &dyn System, plans: &[NodePlan]) -> Option<NodeLogs> {
+        let never = program
+            .log_never
+            .iter()
+            .map(|it| (AssertionKind::LogNever, it.clone()));
+        let sometimes = program.log_sometimes.iter();
+        let sometimes = sometimes.map(|it| (AssertionKind::LogSometimes, it.clone()));
+        let patterns: Vec<_> = never.chain(sometimes).collect();
+
+        let mut logs = Vec::new();
+        for plan in plans {
+            for file in ["log".into()].into_iter().chain(system.manners(plan).logs) {
+                let path = plan.data.with_file_name(file);
+                logs.push((node_name(plan.node), FileTail::new(path)));
+            }
+        }
+        (!patterns.is_empty()).then_some(NodeLogs { patterns, logs })
+    }
+
+    pub fn declare(&self, findings: &mut Findings) {
+        for (kind, pattern) in &self.patterns {
+            findings.add(event(*kind, pattern, None), "", Path::new(""));
+        }
+    }
+
+    pub fn read(&mut self, findings: &Mutex<Findings>, is_last: bool) {
+        for (node, log) in &mut self.logs {
+            let file = log.path().to_owned();
+            log.read(is_last, &mut |line| {
+                // The marker may continue a line that a kill has cut off.
+                let line = match line.strip_suffix(START_MARKER) {
+                    Some("") => return,
+                    cut => cut.unwrap_or(line),
+                };
+                for (kind, pattern) in self.patterns.extract_if(.., |it| it.1.is_match(line)) {
+                    lock(findings).add(event(kind, &pattern, Some(line)), node, &file);
+                }
+            });
+        }
+    }
+}
+
+/// The declaration of a pattern, or its match with a line.
+fn event(kind: AssertionKind, pattern: &Pattern, line: Option<&str>) -> AssertionEvent {
+    let outcome = match (line, kind) {
+        (None, _) => AssertionOutcome::Declared,
+        (Some(_), AssertionKind::LogNever) => AssertionOutcome::Failed,
+        (Some(_), _) => AssertionOutcome::Met,
+    };
+    AssertionEvent {
+        kind,
+        message: pattern.as_str().to_owned(),
+        place: None,
+        details: line.map_or(Json::Null, Json::from),
+        outcome,
+    }
+}

@@ -1,0 +1,274 @@
+//! Runs the user's tests, each at its time.
+//!
+//! ```text
+//!   without faults         load                          after the heal
+//!   first_                 command, the drivers,         command once more; finally_,
+//!   a trial of the others  anytime_                      eventually_; `finally`
+//! ```
+
+pub mod execution;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use rand::RngExt;
+use tokio::sync::{RwLock, watch};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep, sleep_until};
+use tribunal_adapter::{BoxFuture, Manifest};
+use tribunal_nemesis::schedule::stream;
+
+use self::execution::{Execution, Executor, TestEnd, TestOutcome, TestStage};
+use super::Campaign;
+use super::cluster::run_state::RunState;
+use super::test_plan::TestRole::*;
+use super::test_plan::{TestCommand, TestPlan};
+use crate::report::phase::Phase;
+use crate::terminal::exit::usage;
+use crate::terminal::units::Time;
+
+/// How long a first execution that fails is repeated: ready nodes may still be electing a leader.
+const WARM_UP: Duration = Duration::from_secs(3);
+
+/// How long an execution without a result is repeated after the heal.
+const RECOVERY_LIMIT: Duration = Duration::from_secs(30);
+
+/// The pause after an execution that did not pass. A command may fail within a millisecond.
+const RETRY_INTERVAL: Duration = Duration::from_millis(200);
+
+pub struct OwnTests {
+    executor: Executor,
+    run: Arc<RunState>,
+    seed: u64,
+    /// The least time from the start of one execution of a worker to that of its next one.
+    interval: Duration,
+    /// A serial driver holds it alone.
+    turn: RwLock<()>,
+}
+
+/// What became of the tests of a run.
+pub struct TestRecord {
+    pub plan: Arc<TestPlan>,
+    /// In the order of their ends.
+    pub executions: Vec<Execution>,
+    pub notes: Vec<String>,
+}
+
+impl OwnTests {
+    pub fn new(
+        plan: TestPlan,
+        manifest: &Manifest,
+        campaign: &Campaign,
+        run: &Arc<RunState>,
+    ) -> anyhow::Result<OwnTests> {
+        let interval = (plan.parallel as f64 / campaign.rate).min(3600.0);
+        Ok(OwnTests {
+            executor: Executor::new(plan, manifest, run)?,
+            run: Arc::clone(run),
+            seed: campaign.seed,
+            interval: Duration::from_secs_f64(interval),
+            turn: RwLock::default(),
+        })
+    }
+
+    fn plan(&self) -> &TestPlan {
+        &self.executor.plan
+    }
+
+    /// Runs `first_`, and tries the commands that will be repeated under faults. An error is the
+    /// user's: a test that fails now says nothing about faults.
+    pub async fn try_without_faults(self: &Arc<Self>) -> anyhow::Result<()> {
+        self.run
+            .progress
+            .print_line("trying the tests without faults");
+        for command in self.plan().with_role(First) {
+            let execution = self.executor.execute(command, 0).await?;
+            self.require_pass(&execution, "")?;
+        }
+        for role in [Command, ParallelDriver, SerialDriver, Anytime] {
+            for command in self.plan().with_role(role) {
+                self.warm_up(command).await?;
+            }
+        }
+
+        // Many tests expect an empty system, or one for themselves.
+        let mut copies = JoinSet::<anyhow::Result<Execution>>::new();
+        for command in self.plan().with_role(Command) {
+            for worker in 0..self.plan().parallel {
+                let (tests, command) = (Arc::clone(self), command.clone());
+                let copy = async move { tests.executor.execute(&command, worker).await };
+                copies.spawn(Box::pin(copy) as BoxFuture<'static, _>);
+            }
+        }
+        while let Some(execution) = copies.join_next().await {
+            let execution = execution??;
+            if execution.end != TestEnd::NoResultCode {
+                self.require_pass(&execution, self.repetition_hint())?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn warm_up(&self, command: &TestCommand) -> anyhow::Result<()> {
+        let began = Instant::now();
+        loop {
+            let execution = self.executor.execute(command, 0).await?;
+            let limit = match execution.end {
+                TestEnd::Failed => WARM_UP,
+                TestEnd::NoResultCode => self.run.system.patience().start,
+                _ => Duration::ZERO,
+            };
+            if began.elapsed() >= limit {
+                return self.require_pass(&execution, "");
+            }
+            sleep(RETRY_INTERVAL).await;
+        }
+    }
+
+    fn repetition_hint(&self) -> &'static str {
+        match self.plan().parallel {
+            1 => " It passed before: can it run again on the data of earlier executions?",
+            _ => " It passed before: can it run again, and next to copies of itself?",
+        }
+    }
+
+    fn require_pass(&self, execution: &Execution, hint: &str) -> anyhow::Result<()> {
+        let hint = match execution.end {
+            TestEnd::Passed => return Ok(()),
+            TestEnd::TimedOut if self.run.entry.has_only_tests() => {
+                let longer = Time(4 * self.plan().timeout);
+                &format!(
+                    " If it needs more time, try --timeout {longer}, or `timeout` under [test]."
+                )
+            }
+            TestEnd::TimedOut => " If it needs more time, set `timeout` under [test].",
+            _ => hint,
+        };
+        let (name, how, system) = (&execution.name, &execution.how, self.run.system.name());
+        Err(usage(format!(
+            "`{name}` {how} before any fault, which says nothing about {system} under faults.{hint}\n{}",
+            execution.describe_output().join("\n")
+        )))
+    }
+
+    /// Starts the commands that run under faults. `has_faults` is whether any will come.
+    pub fn spawn_drivers(self: &Arc<Self>, has_faults: bool) -> JoinSet<anyhow::Result<()>> {
+        self.executor.enter(TestStage::Load);
+        let of_roles = |roles: &[_]| -> Vec<TestCommand> {
+            let commands = self.plan().commands.iter();
+            commands
+                .filter(|it| roles.contains(&it.role))
+                .cloned()
+                .collect()
+        };
+
+        let drivers = of_roles(&[Command, ParallelDriver, SerialDriver]);
+        let mut workers = vec![drivers; self.plan().parallel];
+        workers.extend([of_roles(&[SingletonDriver]), of_roles(&[Anytime])]);
+        workers.retain(|commands| !commands.is_empty());
+
+        let mut tasks = JoinSet::new();
+        for (worker, commands) in workers.into_iter().enumerate() {
+            let work = Arc::clone(self).run_worker(worker, commands, has_faults);
+            tasks.spawn(Box::pin(work) as BoxFuture<'static, _>);
+        }
+        tasks
+    }
+
+    /// Runs one of these commands after the other, each at the next node, until the load ends.
+    async fn run_worker(
+        self: Arc<Self>,
+        worker: usize,
+        commands: Vec<TestCommand>,
+        has_faults: bool,
+    ) -> anyhow::Result<()> {
+        let mut rng = stream(self.seed, &format!("tests/worker/{worker}"));
+        let mut stage = self.executor.watch_stage();
+        for node in worker.. {
+            let command = &commands[rng.random_range(0..commands.len())];
+            let turn = match command.role {
+                SerialDriver => (None, Some(self.turn.write().await)),
+                ParallelDriver => (Some(self.turn.read().await), None),
+                _ => (None, None),
+            };
+            if *stage.borrow() != TestStage::Load {
+                break;
+            }
+
+            let mut next = Instant::now() + self.interval;
+            let execution = self.executor.execute(command, node).await?;
+            if execution.end == TestEnd::Failed {
+                if has_faults && !self.run.exposure().has_any_fault() {
+                    self.require_pass(&execution, self.repetition_hint())?;
+                }
+                self.run.note_failed_test();
+            }
+            if command.role == SingletonDriver {
+                break;
+            }
+
+            drop(turn);
+            if execution.outcome() != TestOutcome::Passed {
+                next = next.max(Instant::now() + RETRY_INTERVAL);
+            }
+            await_turn(next, &mut stage).await;
+        }
+        Ok(())
+    }
+
+    /// Lets no more executions begin.
+    pub fn end_load(&self) {
+        self.executor.enter(TestStage::Heal);
+    }
+
+    /// Lets the running executions come to their end, or kills them: if the run ends early, or if an
+    /// `eventually_` command follows, and no `finally_` needs them.
+    pub fn end_heal(&self, ends_early: bool) {
+        let is_eventually_next = self.plan().has_role(Eventually) && !self.plan().has_role(Finally);
+        if ends_early || is_eventually_next {
+            self.executor.enter(TestStage::Kill);
+        } else {
+            self.executor.enter(TestStage::Drain);
+        }
+    }
+
+    /// Runs the commands for a cluster that has recovered.
+    pub async fn run_last(&self) -> anyhow::Result<()> {
+        self.run.enter_phase(Phase::LastTests);
+        self.executor.enter(TestStage::Last);
+
+        let roles = [Command, Finally, Eventually, Audit].into_iter();
+        let was_killed = self.executor.was_any_killed();
+        for role in roles.filter(|role| *role != Finally || !was_killed) {
+            for command in self.plan().with_role(role) {
+                let deadline = Instant::now() + RECOVERY_LIMIT;
+                while self.executor.execute(command, 0).await?.end == TestEnd::NoResultCode
+                    && Instant::now() < deadline
+                {
+                    sleep(RETRY_INTERVAL).await;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    pub fn record(&self) -> TestRecord {
+        let mut notes = self.plan().notes.clone();
+        if self.plan().has_role(Finally) && self.executor.was_any_killed() {
+            notes.push("no finally_ command ran, because an execution before it was killed".into());
+        }
+        TestRecord {
+            plan: Arc::clone(&self.executor.plan),
+            executions: self.executor.executions(),
+            notes,
+        }
+    }
+}
+
+/// Waits until this time, or until the load ends.
+async fn await_turn(at: Instant, stage: &mut watch::Receiver<TestStage>) {
+    tokio::select! {
+        () = sleep_until(at) => {}
+        _ = stage.wait_for(|stage| *stage != TestStage::Load) => {}
+    }
+}

@@ -1,0 +1,348 @@
+//! One execution of a test: its process, its output and its outcome.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use anyhow::Context;
+use tokio::sync::watch;
+use tokio::time::sleep;
+use tribunal_adapter::log_tail::{lines_from, log_tail};
+use tribunal_adapter::{Completion, Invocation, Manifest, NodePlan, antithesis};
+use tribunal_histories::Value;
+use tribunal_nemesis::Node;
+use tribunal_nemesis::process::{
+    CommandEnd, CommandRunner, Exit, NodeCommand, NodeSetup, OUTPUT_BYTES_MAX,
+};
+
+use crate::campaign::cluster::run_state::RunState;
+use crate::campaign::lock;
+use crate::campaign::test_plan::{TestCommand, TestPlan, TestRole};
+use crate::report::files::TESTS;
+use crate::terminal::exit::usage;
+use crate::terminal::output::{joined, shell_word};
+use crate::terminal::units::HumanTime;
+
+/// The number of last lines of an output that a report shows, and their maximum length.
+const LINES_SHOWN: usize = 20;
+const LINE_LENGTH_MAX: usize = 400;
+
+/// How many outputs of each outcome stay in the folder of the run.
+const OUTPUTS_KEPT: u64 = 10;
+
+/// The folder in which the commands of a template run.
+const SHARED_FOLDER: &str = "work";
+
+/// The stages of a run in their order, as its tests see them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum TestStage {
+    /// Before the load. Only passes are recorded: anything else is repeated, or ends the run.
+    Trial,
+    Load,
+    Heal,
+    /// The faults are healed, and running executions come to their end.
+    Drain,
+    /// They are killed instead.
+    Kill,
+    Last,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TestEnd {
+    Passed,
+    Failed,
+    /// It exited with one of the manifest's codes for that.
+    NoResultCode,
+    TimedOut,
+    /// The run went on without it.
+    Stopped,
+    /// It printed too much, or another process killed it.
+    Killed,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TestOutcome {
+    Passed,
+    Failed,
+    NoResult,
+}
+
+#[derive(Clone, Debug)]
+pub struct Execution {
+    pub name: String,
+    /// The stage in which it began.
+    pub stage: TestStage,
+    /// The node of its placeholders.
+    pub node: Node,
+    /// Since the run began.
+    pub began: Duration,
+    pub ended: Duration,
+    pub end: TestEnd,
+    /// The end in words, such as `exited with code 1`.
+    pub how: String,
+    /// Only the first executions of each outcome keep this.
+    pub output: Option<Box<TestOutput>>,
+}
+
+#[derive(Clone, Debug)]
+pub struct TestOutput {
+    /// The command, as a shell would take it.
+    pub command: String,
+    pub file: PathBuf,
+    pub last_lines: Vec<String>,
+}
+
+impl Execution {
+    pub fn outcome(&self) -> TestOutcome {
+        match self.end {
+            TestEnd::Passed => TestOutcome::Passed,
+            TestEnd::Failed => TestOutcome::Failed,
+            // No fault is left that could excuse it.
+            TestEnd::TimedOut if self.stage == TestStage::Last => TestOutcome::Failed,
+            _ => TestOutcome::NoResult,
+        }
+    }
+
+    /// The lines for the user: the command, and the end of its output.
+    pub fn describe_output(&self) -> Vec<String> {
+        let Some(output) = &self.output else {
+            return Vec::new();
+        };
+        let mut lines = vec![format!("the command: {}", output.command)];
+        if output.last_lines.is_empty() {
+            lines.push("it printed nothing".to_owned());
+        } else {
+            lines.push(format!("the end of {}:", output.file.display()));
+            lines.extend(output.last_lines.iter().map(|line| format!("  {line}")));
+        }
+        lines
+    }
+}
+
+/// Runs executions, and keeps their results.
+pub struct Executor {
+    pub plan: Arc<TestPlan>,
+    manifest: Manifest,
+    run: Arc<RunState>,
+    runner: CommandRunner,
+    folder: PathBuf,
+    stage: watch::Sender<TestStage>,
+    next_number: AtomicU64,
+    /// The number of executions of the load with each [`TestOutcome`].
+    ended: [AtomicU64; 3],
+    executions: Mutex<Vec<Execution>>,
+}
+
+impl Executor {
+    pub fn new(plan: TestPlan, manifest: &Manifest, run: &Arc<RunState>) -> anyhow::Result<Self> {
+        let folder = run.plans[0].run_folder().join(TESTS);
+        fs::create_dir_all(&folder).with_context(|| format!("create {}", folder.display()))?;
+        if plan.commands.iter().any(|it| it.directory.is_none()) {
+            fs::create_dir(folder.join(SHARED_FOLDER)).context("create the folder of the tests")?;
+        }
+        Ok(Executor {
+            plan: Arc::new(plan),
+            manifest: manifest.clone(),
+            run: Arc::clone(run),
+            runner: CommandRunner::new().context("prepare to run tests")?,
+            folder,
+            stage: watch::Sender::new(TestStage::Trial),
+            next_number: AtomicU64::new(1),
+            ended: Default::default(),
+            executions: Mutex::default(),
+        })
+    }
+
+    pub fn enter(&self, stage: TestStage) {
+        self.stage.send_replace(stage);
+    }
+
+    pub fn watch_stage(&self) -> watch::Receiver<TestStage> {
+        self.stage.subscribe()
+    }
+
+    pub fn executions(&self) -> Vec<Execution> {
+        lock(&self.executions).clone()
+    }
+
+    /// Whether an execution of the load did not end by itself.
+    pub fn was_any_killed(&self) -> bool {
+        use TestEnd::{Killed, Stopped, TimedOut};
+        let executions = lock(&self.executions);
+        let mut of_load = executions.iter().filter(|it| it.stage == TestStage::Load);
+        of_load.any(|it| matches!(it.end, TimedOut | Stopped | Killed))
+    }
+
+    /// Runs a command once, with the placeholders of the node at `index` in the list.
+    pub async fn execute(&self, test: &TestCommand, index: usize) -> anyhow::Result<Execution> {
+        let plans = &self.run.plans;
+        let plan = plans[index % plans.len()].seen_by_clients(plans);
+        let number = self.next_number.fetch_add(1, Ordering::Relaxed);
+        let folder = self.folder.join(format!("{number}-{}", test.name));
+        let command = self.command(test, &plan, &folder)?;
+        let source = format!("`{}`", test.name);
+        self.run.outputs.watch_assertions(source, &folder);
+
+        let stage = *self.stage.borrow();
+        let invocation = Invocation {
+            f: test.name.clone(),
+            key: Value::Null,
+            value: Value::Null,
+        };
+        let is_operation = self.run.entry.has_only_tests() && stage != TestStage::Trial;
+        let begin = || {
+            self.run
+                .begin(self.run.new_process(), plan.node, &invocation)
+        };
+        let operation = is_operation.then(begin).transpose()?;
+
+        let began = self.run.recorder.started().elapsed();
+        let stop = Box::pin(self.await_stop(test.role));
+        let end = self
+            .runner
+            .run(command.clone(), NodeSetup::default(), stop)
+            .await;
+        let end = end.map_err(|error| start_error(&command.program, &error))?;
+        let (end, how) = self.classify(end);
+        let mut execution = Execution {
+            name: test.name.clone(),
+            stage,
+            node: plan.node,
+            began,
+            ended: self.run.recorder.started().elapsed(),
+            end,
+            how,
+            output: None,
+        };
+
+        if let Some(operation) = operation {
+            self.run
+                .complete(operation, plan.node, &completion_of(&execution))?;
+        }
+        let has_failed_assertion = self.run.outputs.finish_assertions(&folder);
+        self.keep(&mut execution, &command, has_failed_assertion);
+        Ok(execution)
+    }
+
+    fn command(
+        &self,
+        test: &TestCommand,
+        plan: &NodePlan,
+        folder: &Path,
+    ) -> anyhow::Result<NodeCommand> {
+        let context = self.manifest.context(plan);
+        let variables = self.plan.environment.iter();
+        let variables = variables.map(|(name, value)| (name.clone(), value.fill(context)));
+        let mut environment = self
+            .manifest
+            .path_variable()
+            .into_iter()
+            .chain(variables)
+            .collect();
+        let supplied = antithesis::supply(&mut environment, folder);
+        supplied.with_context(|| format!("create {}", folder.display()))?;
+
+        let shared = || self.folder.join(SHARED_FOLDER);
+        Ok(NodeCommand {
+            program: test.program.clone(),
+            arguments: test
+                .arguments
+                .iter()
+                .map(|word| word.fill(context))
+                .collect(),
+            environment,
+            directory: test.directory.clone().unwrap_or_else(shared),
+            log: folder.join("output"),
+        })
+    }
+
+    /// Waits until an execution that begins now must be killed.
+    async fn await_stop(&self, role: TestRole) {
+        let (mut for_kill, mut for_heal) = (self.stage.subscribe(), self.stage.subscribe());
+        let time_limit = async {
+            // The only driver is meant to last for the whole load.
+            if role == TestRole::SingletonDriver {
+                let _ = for_heal.wait_for(|stage| *stage > TestStage::Heal).await;
+            }
+            sleep(self.plan.timeout).await;
+        };
+        tokio::select! {
+            () = time_limit => {}
+            _ = for_kill.wait_for(|stage| *stage == TestStage::Kill) => {}
+        }
+    }
+
+    fn classify(&self, end: CommandEnd) -> (TestEnd, String) {
+        let is_no_result = |code| self.plan.no_result.iter().any(|it| i32::from(*it) == code);
+        match end {
+            CommandEnd::Exited(exit) => {
+                let end = match exit {
+                    Exit::Code(0) => TestEnd::Passed,
+                    Exit::Code(code) if is_no_result(code) => TestEnd::NoResultCode,
+                    Exit::Signal(_) if exit.from_outside() => TestEnd::Killed,
+                    Exit::Unknown => TestEnd::Killed,
+                    Exit::Code(_) | Exit::Signal(_) => TestEnd::Failed,
+                };
+                (end, exit.to_string())
+            }
+            CommandEnd::Stopped if *self.stage.borrow() == TestStage::Kill => {
+                (TestEnd::Stopped, "was killed after the load".to_owned())
+            }
+            CommandEnd::Stopped => {
+                let limit = HumanTime(self.plan.timeout);
+                (TestEnd::TimedOut, format!("did not end within {limit}"))
+            }
+            CommandEnd::Flooded => {
+                let limit = OUTPUT_BYTES_MAX >> 20;
+                (TestEnd::Killed, format!("printed more than {limit} MiB"))
+            }
+        }
+    }
+
+    /// Adds an execution to the record, and removes its folder unless the user may need it.
+    fn keep(&self, execution: &mut Execution, command: &NodeCommand, has_failed_assertion: bool) {
+        let outcome = execution.outcome();
+        let has_room =
+            || self.ended[outcome as usize].fetch_add(1, Ordering::Relaxed) < OUTPUTS_KEPT;
+
+        if execution.stage != TestStage::Load || has_room() || has_failed_assertion {
+            execution.output = Some(Box::new(read_output(command)));
+        } else if let Some(folder) = command.log.parent() {
+            // A folder that stays is harmless.
+            let _ = fs::remove_dir_all(folder);
+        }
+        if execution.stage != TestStage::Trial || outcome == TestOutcome::Passed {
+            lock(&self.executions).push(execution.clone());
+        }
+    }
+}
+
+fn read_output(command: &NodeCommand) -> TestOutput {
+    let program = [command.program.to_string_lossy().into_owned()];
+    let words = program.iter().chain(&command.arguments).map(shell_word);
+    let lines = log_tail(lines_from(&command.log, 0), LINES_SHOWN);
+    TestOutput {
+        command: joined(words, " "),
+        file: command.log.clone(),
+        last_lines: Vec::from_iter(lines.iter().map(|line| format!("{line:.LINE_LENGTH_MAX$}"))),
+    }
+}
+
+/// In a history, a failed test is `fail`, and one without a result is `info`.
+fn completion_of(execution: &Execution) -> Completion {
+    match execution.outcome() {
+        TestOutcome::Passed => Completion::Ok(Value::Null),
+        TestOutcome::Failed => Completion::Fail(execution.how.clone()),
+        TestOutcome::NoResult => Completion::Info(execution.how.clone()),
+    }
+}
+
+fn start_error(program: &Path, error: &std::io::Error) -> anyhow::Error {
+    let program = program.display();
+    usage(format!(
+        "the test {program} cannot be run: {error}; is it executable, and does the interpreter in its \
+         first line exist?"
+    ))
+}

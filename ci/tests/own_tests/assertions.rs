@@ -1,0 +1,84 @@
+//! Patterns for logs, and the assertions of Antithesis's SDKs.
+
+use serde_json::json;
+
+use super::{KILL, Scripted, assert_says, check};
+
+const TEST: &str = "[test]\nfinally = ['true']";
+
+/// A line as the SDK for Rust writes it.
+fn assertion(kind: &str, message: &str, condition: bool) -> String {
+    format!(
+        r#"{{"antithesis_assert":{{"assert_type":"{kind}","condition":{condition},"message":"{message}","location":{{"file":"src/log.rs","begin_line":7}},"hit":true,"must_hit":true,"id":"{message}","details":{{"index":4}}}}}}"#
+    )
+}
+
+#[test]
+fn a_forbidden_line_has_its_node_and_the_fault_before_it() {
+    let patterns =
+        "log-never = ['^ASSERTION FAILED', 'tribunal']\nlog-sometimes = ['^up$', 'compacted']";
+    let system = Scripted::new(
+        "[ $starts = 1 ] || echo 'ASSERTION FAILED: two tickets'",
+        &format!("{patterns}\n{TEST}"),
+    );
+
+    let (code, report) = system.run(&[KILL], &[]);
+    assert_eq!(code, 1, "{report}");
+    let says = [
+        "n1 logged `ASSERTION FAILED: two tickets`",
+        "was the kill of n1",
+    ];
+    assert_says(&check(&report, "log-lines")["says"], &says);
+    assert_eq!(
+        check(&report, "log-lines")["about"],
+        "4 patterns: 1 failed, 1 not met, 1 met, 1 held"
+    );
+}
+
+#[test]
+fn no_assertion_is_lost_to_a_kill_or_to_a_process_that_truncates_the_file() {
+    let failed = assertion("always", "the log has no gap", false);
+    let (cut, met) = (
+        &failed[..failed.len() - 4],
+        assertion("sometimes", "a node restarts", true),
+    );
+    let script = format!(
+        "if [ $starts = 1 ]; then printf %s '{cut}'; else echo '{met}'; fi >$ANTITHESIS_SDK_LOCAL_OUTPUT"
+    );
+
+    let (code, report) = Scripted::new(&script, TEST).run(&[KILL], &["-n1"]);
+    assert_eq!(code, 1, "{report}");
+    assert_says(
+        &check(&report, "assertions")["says"],
+        &["The always `the log has no gap` failed in n1"],
+    );
+    let expected = json!([
+        { "kind": "always", "message": "the log has no gap", "place": "src/log.rs:7", "result": "failed" },
+        { "kind": "sometimes", "message": "a node restarts", "place": "src/log.rs:7", "result": "met" },
+    ]);
+    assert_eq!(report["assertions"], expected);
+}
+
+#[test]
+fn only_a_soak_needs_every_sometimes() {
+    let system = Scripted::new("", "[test]\nfinally = ['sh', '{here}/test.sh']");
+    let unmet = assertion("sometimes", "a log is compacted", false);
+    system.write(
+        "test.sh",
+        &format!("echo '{unmet}' >$ANTITHESIS_OUTPUT_DIR/sdk.jsonl"),
+    );
+
+    let (code, report) = system.run(&[], &[]);
+    assert_eq!(
+        (code, &report["assertions"][0]["result"]),
+        (0, &"not met".into()),
+        "{report}"
+    );
+
+    let (code, report) = system.command("soak", &[], &["--for=1s"]);
+    assert_eq!(code, 2, "{report}");
+    assert_eq!(
+        report["reason"],
+        "no run met the sometimes `a log is compacted`"
+    );
+}

@@ -1,0 +1,194 @@
+//! `[cluster]`, `[upgrade]` and `[membership]`: what an operator does with a cluster.
+
+use serde::{Deserialize, Deserializer, de};
+
+use super::{Command, ManifestSchema, Nodes};
+use crate::readiness::NodeProbe;
+use crate::settings::Settings;
+use crate::template::{Template, TemplateContext};
+use crate::toml_fields::parsed_from_text;
+
+/// The placeholder for the address of a member that stays in the cluster.
+const MEMBER: &str = "{member}";
+
+/// The names of the nodes, and the commands that make a cluster of them.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+#[non_exhaustive]
+pub struct ClusterTable {
+    /// A host name for each node, beginning with `n1`.
+    pub hosts: Vec<HostName>,
+    /// The commands that run once, when all nodes are ready.
+    pub setup: CommandList,
+}
+
+/// The next version of the system.
+#[derive(Clone, Debug, PartialEq, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct UpgradeTable {
+    /// The settings with which a node runs that version.
+    pub to: Settings,
+    /// Whether a node may return to the first version.
+    #[serde(default)]
+    pub rollback: bool,
+}
+
+/// The commands that change the members of the cluster.
+#[derive(Clone, Debug, PartialEq, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct MembershipTable {
+    /// Removes a node.
+    pub remove: Command<MemberWord>,
+    /// Adds it again, before it starts.
+    pub add: Command<MemberWord>,
+    /// The settings with which a node runs once it was added.
+    #[serde(default)]
+    pub join: Settings,
+    /// The check for whether it has become a member.
+    pub joined: Option<NodeProbe>,
+}
+
+/// A name that `/etc/hosts` and a certificate can hold.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct HostName(pub String);
+
+parsed_from_text!(HostName, |text| {
+    let fits = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
+    let is_name = text.chars().all(fits) && text.contains(|c: char| c.is_ascii_alphabetic());
+    if !is_name || text == "localhost" {
+        return Err(format!(
+            "expected a host name such as \"db1\", not {text:?}"
+        ));
+    }
+    Ok(HostName(text.to_owned()))
+});
+
+/// A word of a command that changes the members. It may contain `{member}`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MemberWord(Vec<Template>);
+
+parsed_from_text!(MemberWord, |text| {
+    let parts: Result<_, String> = text.split(MEMBER).map(Template::parse).collect();
+    parts.map(MemberWord)
+});
+
+impl MemberWord {
+    /// Replaces all placeholders. `member` is the address of a member that stays.
+    pub fn fill(&self, context: TemplateContext<'_>, member: &str) -> String {
+        let parts: Vec<String> = self.0.iter().map(|part| part.fill(context)).collect();
+        parts.join(member)
+    }
+
+    pub(super) fn parts(&self) -> &[Template] {
+        &self.0
+    }
+}
+
+/// Commands that run one after the other. A single one needs no list around it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct CommandList(pub Vec<Command<Template>>);
+
+/// An item of a [`CommandList`] as it is written.
+enum WordOrCommand {
+    Word(Template),
+    Command(Command<Template>),
+}
+
+impl<'de> Deserialize<'de> for WordOrCommand {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        struct Visitor;
+        impl<'de> de::Visitor<'de> for Visitor {
+            type Value = WordOrCommand;
+
+            fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+                f.write_str("a word of a command, or a command")
+            }
+
+            fn visit_str<E: de::Error>(self, text: &str) -> Result<WordOrCommand, E> {
+                let word = Template::parse(text);
+                word.map(WordOrCommand::Word).map_err(E::custom)
+            }
+
+            fn visit_seq<A: de::SeqAccess<'de>>(self, words: A) -> Result<WordOrCommand, A::Error> {
+                let words = de::value::SeqAccessDeserializer::new(words);
+                Command::deserialize(words).map(WordOrCommand::Command)
+            }
+        }
+        deserializer.deserialize_any(Visitor)
+    }
+}
+
+impl<'de> Deserialize<'de> for CommandList {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let (mut words, mut commands) = (Vec::new(), Vec::new());
+        for item in Vec::deserialize(deserializer)? {
+            match item {
+                WordOrCommand::Word(word) => words.push(word),
+                WordOrCommand::Command(command) => commands.push(command),
+            }
+        }
+
+        if words.is_empty() {
+            return Ok(CommandList(commands));
+        }
+        if !commands.is_empty() {
+            return Err(de::Error::custom(
+                "expected one command, [\"a\", \"b\"], or a list of them, [[\"a\"], [\"b\"]]",
+            ));
+        }
+        Ok(CommandList(vec![Command(words)]))
+    }
+}
+
+impl ManifestSchema {
+    /// Gives the nodes their host names. `has_count` is whether the file says how many there are.
+    pub(crate) fn name_nodes(&mut self, has_count: bool) -> Result<(), (&'static str, String)> {
+        let hosts: Vec<String> = self.cluster.hosts.iter().map(|it| it.0.clone()).collect();
+        if hosts.is_empty() {
+            return Ok(());
+        }
+
+        let Nodes::Count(count) = self.nodes else {
+            let what = "expected no `hosts` for nodes that run elsewhere; [nodes] takes names too";
+            return Err(("hosts", what.to_owned()));
+        };
+        if hosts.len() > 64 || has_count && hosts.len() != usize::from(count) {
+            let what = format!(
+                "expected a name for each of {count} nodes, not {}",
+                hosts.len()
+            );
+            return Err(("hosts", what));
+        }
+        for (index, host) in hosts.iter().enumerate() {
+            let is_of = |other: usize| hosts[other] == *host || *host == format!("n{}", other + 1);
+            if (0..hosts.len()).any(|other| other != index && is_of(other)) {
+                return Err(("hosts", format!("`{host}` would name two nodes")));
+            }
+        }
+
+        self.nodes = Nodes::Named(hosts);
+        Ok(())
+    }
+
+    /// Checks `[upgrade]` and `[membership]` against the rest of the manifest.
+    pub(super) fn check_changes(&self) -> Result<(), (&'static str, String)> {
+        if self.membership.is_some() && self.program().is_none() {
+            let what = "expected no [membership] for nodes that run elsewhere; a [fault.NAME] can \
+                        remove and add them";
+            return Err(("membership", what.to_owned()));
+        }
+
+        let upgrade = self.upgrade.iter().map(|it| ("to", &it.to));
+        let join = self.membership.iter().map(|it| ("join", &it.join));
+        for (field, settings) in upgrade.chain(join) {
+            let mut names = settings.keys();
+            if let Some(name) = names.find(|name| !self.settings.contains_key(*name)) {
+                let what = format!("there is no setting `{name}`; declare it under [settings]");
+                return Err((field, what));
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,47 @@
+//! `[test]`: commands of the user's own that run under faults, and judge the system themselves.
+
+use std::collections::BTreeMap;
+
+use serde::Deserialize;
+
+use super::{Command, Limit, Processes};
+use crate::template::{GlobalTemplate, Template};
+
+/// The tests of a system.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case")]
+#[non_exhaustive]
+pub struct TestTable {
+    /// The command that runs again and again.
+    pub command: Option<Command<Template>>,
+    /// A folder of commands whose names say when they run, as in Antithesis's test templates.
+    pub folder: Option<GlobalTemplate>,
+    /// The command that runs once, after the heal.
+    pub finally: Option<Command<Template>>,
+    /// The number of executions at the same time.
+    pub parallel: Option<Processes>,
+    /// The time limit of one execution.
+    pub timeout: Option<Limit>,
+    /// The exit codes that mean neither a pass nor a violation.
+    #[serde(default)]
+    pub no_result: Vec<u8>,
+    /// Additional environment variables.
+    #[serde(default)]
+    pub environment: BTreeMap<String, Template>,
+}
+
+impl TestTable {
+    /// Finds fields that contradict each other. Returns one of them, and how to correct it.
+    pub(super) fn check(&self) -> Result<(), (&'static str, String)> {
+        let (field, what) = match (&self.command, &self.folder, &self.finally) {
+            (Some(_), Some(_), _) => ("folder", "expected `command` or `folder`, not both"),
+            (None, None, None) => ("test", "missing field `command`, `folder` or `finally`"),
+            _ if self.no_result.contains(&0) => (
+                "no-result",
+                "expected exit codes from 1: the code 0 is a pass",
+            ),
+            _ => return Ok(()),
+        };
+        Err((field, what.to_owned()))
+    }
+}

@@ -1,0 +1,172 @@
+//! Upgrades and changes of members. Both let a node run with other settings than the manifest's.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::Mutex;
+
+use super::ManifestSystem;
+use crate::driver::lock;
+use crate::manifest::Manifest;
+use crate::manifest_schema::{Command, MemberWord, MembershipTable};
+use crate::settings::Settings;
+use crate::system::{BoxFuture, CommandLine, MemberCommands, NodeNumber, NodePlan, Versions};
+
+/// The changes that a node has gone through.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+struct NodeStage {
+    is_upgraded: bool,
+    has_joined: bool,
+}
+
+/// The manifest for each stage, and the stage of each node.
+#[derive(Debug)]
+pub(super) struct NodeManifests {
+    by_stage: BTreeMap<NodeStage, Manifest>,
+    stages: Mutex<BTreeMap<NodeNumber, NodeStage>>,
+}
+
+impl NodeManifests {
+    pub fn new(manifest: &Manifest) -> Result<NodeManifests, String> {
+        let mut by_stage = BTreeMap::new();
+        for (is_upgraded, has_joined) in
+            [(false, false), (false, true), (true, false), (true, true)]
+        {
+            let upgrade = manifest.says.upgrade.iter().filter(|_| is_upgraded);
+            let membership = manifest.says.membership.iter().filter(|_| has_joined);
+            let tables = upgrade
+                .map(|it| &it.to)
+                .chain(membership.map(|it| &it.join));
+            let changed: Settings = tables.flat_map(Settings::clone).collect();
+
+            let stage = NodeStage {
+                is_upgraded,
+                has_joined,
+            };
+            let of_stage = if changed.is_empty() {
+                manifest.clone()
+            } else {
+                manifest.with_settings(&changed)?
+            };
+            by_stage.insert(stage, of_stage);
+        }
+        Ok(NodeManifests {
+            by_stage,
+            stages: Mutex::default(),
+        })
+    }
+
+    pub fn all(&self) -> impl Iterator<Item = &Manifest> {
+        self.by_stage.values()
+    }
+
+    /// The manifest with which a node runs now.
+    pub fn of(&self, node: NodeNumber) -> &Manifest {
+        &self.by_stage[&self.stage(node)]
+    }
+
+    fn stage(&self, node: NodeNumber) -> NodeStage {
+        lock(&self.stages).get(&node).copied().unwrap_or_default()
+    }
+
+    fn update(&self, node: NodeNumber, change: impl FnOnce(&mut NodeStage)) {
+        change(lock(&self.stages).entry(node).or_default());
+    }
+}
+
+impl Versions for ManifestSystem {
+    fn version(&self, node: NodeNumber) -> String {
+        let settings = &self.nodes.of(node).says.settings;
+        let names = self
+            .manifest
+            .says
+            .upgrade
+            .iter()
+            .flat_map(|it| it.to.keys());
+        let values = names.filter_map(|name| Some(format!("{name}={}", settings.get(name)?)));
+        values.collect::<Vec<_>>().join(" ")
+    }
+
+    fn may_change(&self, node: NodeNumber) -> Result<(), String> {
+        let upgrade = self.manifest.says.upgrade.as_ref();
+        let stage = self.nodes.stage(node);
+        if stage.is_upgraded && upgrade.is_none_or(|it| !it.rollback) {
+            let version = self.version(node);
+            return Err(format!(
+                "n{node} runs with {version} already, and [upgrade] allows no `rollback`"
+            ));
+        }
+
+        let other = NodeStage {
+            is_upgraded: !stage.is_upgraded,
+            ..stage
+        };
+        if self.nodes.by_stage[&other].says.node == self.nodes.of(node).says.node {
+            return Err("the settings of [upgrade] change nothing under [node]".to_owned());
+        }
+        Ok(())
+    }
+
+    fn change(&self, plan: &NodePlan) -> Result<(), String> {
+        let before = self.files(plan);
+        self.nodes
+            .update(plan.node, |it| it.is_upgraded = !it.is_upgraded);
+
+        // Some servers keep their state in their configuration, so other files stay as they are.
+        let mut changed = self.files(plan);
+        changed.retain(|file| !before.contains(file));
+        super::write_files(plan, changed)
+    }
+}
+
+impl ManifestSystem {
+    fn membership(&self) -> &MembershipTable {
+        let table = self.manifest.says.membership.as_ref();
+        table.expect("only a system with this table offers its commands")
+    }
+
+    fn member_command(
+        &self,
+        command: &Command<MemberWord>,
+        plan: &NodePlan,
+        via: &NodePlan,
+    ) -> CommandLine {
+        let (context, member) = (self.manifest.context(plan), self.address(via));
+        let mut words = command.0.iter().map(|word| word.fill(context, &member));
+        let name = words.next().unwrap_or_default();
+        CommandLine {
+            // The error of a missing program then has its name.
+            program: self.manifest.program(&name, "").unwrap_or(name.into()),
+            arguments: words.collect(),
+            environment: self.manifest.path_variable().into_iter().collect(),
+        }
+    }
+}
+
+impl MemberCommands for ManifestSystem {
+    fn remove(&self, plan: &NodePlan, via: &NodePlan) -> CommandLine {
+        self.member_command(&self.membership().remove, plan, via)
+    }
+
+    fn add(&self, plan: &NodePlan, via: &NodePlan) -> CommandLine {
+        self.member_command(&self.membership().add, plan, via)
+    }
+
+    fn reset(&self, plan: &NodePlan) -> Result<(), String> {
+        self.nodes.update(plan.node, |it| it.has_joined = true);
+        match std::fs::remove_dir_all(&plan.data) {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => {
+                Err(format!("cannot empty {}: {error}", plan.data.display()))
+            }
+            _ => super::write_files(plan, self.files(plan)),
+        }
+    }
+
+    fn has_joined<'a>(&'a self, plan: &'a NodePlan) -> BoxFuture<'a, Result<(), String>> {
+        Box::pin(async move {
+            match &self.membership().joined {
+                Some(probe) => self.run_probe(probe, plan).await,
+                None => Ok(()),
+            }
+        })
+    }
+}

@@ -1,0 +1,55 @@
+//! Faults between clients and nodes. The links between the nodes stay as they are.
+
+use super::*;
+
+macro_rules! on_clients {
+    ($what:literal) => {
+        summary!($what, "needs --net switch")
+    };
+}
+
+const CLIENT_FAULT: FaultInfo = FaultInfo {
+    strikes: FaultScope::Clients,
+    takes_nodes_away: false,
+    evidence: "the number of affected packets",
+    heal: "packets pass unchanged again, verified by each target's readiness check",
+    ..BASE.info
+};
+
+pub(super) static CLIENT_CUT: FaultDef = FaultDef {
+    info: FaultInfo {
+        fault: FaultKind::ClientCut,
+        about: on_clients!("cuts all clients off from some nodes"),
+        install: "no packet passes between the clients and each target. Requests on open \
+            connections wait, and arrive after the heal, when their clients may have given up",
+        evidence: "the number of bytes held",
+        ..CLIENT_FAULT
+    },
+    ..BASE
+};
+
+pub(super) static LATE_ANSWERS: FaultDef = FaultDef {
+    info: FaultInfo {
+        fault: FaultKind::LateAnswers,
+        options: &["strength"],
+        strengths: Some((Strength::Late(100), Strength::Late(1000))),
+        about: on_clients!("delays the answers of some nodes to their clients"),
+        install: "each packet from a target to a client waits for 100 to 1000 ms (or the time in \
+            --strength), plus or minus half of that",
+        ..CLIENT_FAULT
+    },
+    ..BASE
+};
+
+pub(super) static LOST_ANSWERS: FaultDef = FaultDef {
+    info: FaultInfo {
+        fault: FaultKind::LostAnswers,
+        options: &["strength"],
+        strengths: Some((Strength::Percent(5), Strength::Percent(30))),
+        about: on_clients!("loses answers of some nodes, after the requests have taken effect"),
+        install: "5 to 30% of the TCP packets with data from a target to a client (or the share in \
+            --strength) are dropped, and their connections are reset",
+        ..CLIENT_FAULT
+    },
+    ..BASE
+};

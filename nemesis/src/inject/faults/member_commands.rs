@@ -1,0 +1,142 @@
+//! Removes a member of a third-party system with its own commands, and adds it again as a new one.
+//!
+//! ```text
+//!   remove ── its time ── kill, empty its folder ── add ── start, until it has joined
+//! ```
+//!
+//! A command that failed may still have taken effect. So each one is repeated until it succeeds, and
+//! the node loses its data only when it is known to be removed.
+
+use super::*;
+use crate::cluster::MemberChanges;
+use crate::process::ProcessState;
+
+/// The pause after a failed attempt, each of which starts a process.
+const RETRY_INTERVAL: Duration = Duration::from_millis(200);
+
+pub(super) async fn inject(
+    it: &mut Injection<'_>,
+    changes: &dyn MemberChanges,
+    node: Node,
+) -> HealResult {
+    let (core, id, name) = (it.core, it.report.id, node_name(node));
+    let may_begin = || async { may_remove(core, node) };
+    core.retry(it.timing.deadline(), may_begin).await?;
+    it.claim(&[node])?;
+
+    // Most servers exit when they learn that they are removed.
+    let _ = it.processes().may_end(node);
+    let remove = |turn| changes.remove(node, member_to_ask(core, node, turn));
+    match repeat(core, id, remove).await {
+        Ok(done) => it.say(format!("{name} was removed: {done}")),
+        Err(why) => {
+            it.mark_unsure(why);
+            return Ok(start_and_join(it, changes, node).await);
+        }
+    }
+    it.took_effect(true);
+    core.lock().answering.remove(&id);
+    core.until(it.timing.heal_at()).await;
+
+    it.begin_heal();
+    match it.processes().state(node) {
+        ProcessState::Exited { exit, .. } => it.say(format!("it {exit}")),
+        // It may have exited by now.
+        _ => drop(core.timed(it.processes().kill(node)).await),
+    }
+    let add = |turn| changes.add(node, member_to_ask(core, node, turn));
+    let added = async {
+        changes.reset(node).await?;
+        repeat(core, id, add).await
+    };
+    if let Err(why) = added.await {
+        it.because(format!("{name} was not added again: {why}"));
+        return Ok(false);
+    }
+    Ok(start_and_join(it, changes, node).await)
+}
+
+/// Only one member changes at a time, and most of the others must be up.
+fn may_remove(core: &NemesisCore, node: Node) -> Result<(), String> {
+    if core.has_unhealed(FaultKind::Membership) {
+        return Err("another member has not returned yet".to_owned());
+    }
+    if !core.is_healthy(node) {
+        return Err(format!("{} is under another fault", node_name(node)));
+    }
+
+    let stay = others(core, node);
+    let up = stay.iter().filter(|it| core.is_healthy(**it)).count();
+    if 2 * up <= stay.len() {
+        let (name, stay) = (node_name(node), stay.len());
+        return Err(format!(
+            "without {name}, only {up} of {stay} members would be up"
+        ));
+    }
+    Ok(())
+}
+
+fn others(core: &NemesisCore, node: Node) -> Vec<Node> {
+    let mut nodes = core.cluster.nodes();
+    nodes.retain(|other| *other != node);
+    nodes
+}
+
+/// The other members in turn; those that are up, if any is.
+fn member_to_ask(core: &NemesisCore, node: Node, turn: usize) -> Node {
+    let mut members = others(core, node);
+    if members.iter().any(|it| core.is_healthy(*it)) {
+        members.retain(|it| core.is_healthy(*it));
+    }
+    members[turn % members.len()]
+}
+
+/// Starts the node until it has joined. It may exit while it cannot reach the other members.
+async fn start_and_join(it: &mut Injection<'_>, changes: &dyn MemberChanges, node: Node) -> bool {
+    let (core, processes, began) = (it.core, it.processes(), Instant::now());
+    let attempt = |_| -> BoxFuture<'_, Result<(), String>> {
+        Box::pin(async move {
+            if let ProcessState::Exited { .. } = processes.state(node) {
+                core.timed(processes.restart_in_doubt(node)).await?;
+            }
+            changes.has_joined(node).await?;
+            let watched = processes.expect_exit(node, None);
+            watched.map_err(|error| error.to_string())
+        })
+    };
+
+    let joined = repeat(core, it.report.id, attempt).await;
+    let (name, ms) = (node_name(node), began.elapsed().as_millis());
+    match &joined {
+        Ok(()) => {
+            it.say(format!("{name} is a member {ms} ms after its start"));
+            it.fact("rejoined_after_ms", ms as i64);
+        }
+        Err(why) => it.because(format!("{name} did not join: {why}")),
+    }
+    joined.is_ok()
+}
+
+/// Repeats an attempt until it succeeds. Time during other faults does not count for its limit.
+async fn repeat<'a, T>(
+    core: &NemesisCore,
+    id: u64,
+    attempt: impl Fn(usize) -> BoxFuture<'a, Result<T, String>>,
+) -> Result<T, String> {
+    let limit = core.limits.ready;
+    let (mut deadline, mut turn) = (Instant::now() + limit, 0);
+    loop {
+        let why = match attempt(turn).await {
+            Ok(done) => return Ok(done),
+            Err(why) => why,
+        };
+        if core.has_other_faults(id) {
+            deadline = Instant::now() + limit;
+        }
+        if Instant::now() >= deadline {
+            return Err(why);
+        }
+        turn += 1;
+        tokio::time::sleep(RETRY_INTERVAL).await;
+    }
+}

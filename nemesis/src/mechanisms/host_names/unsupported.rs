@@ -1,0 +1,10 @@
+//! Other systems have no mount namespaces, which host names need.
+
+use std::io;
+use std::net::IpAddr;
+use std::path::Path;
+
+/// Always fails.
+pub fn publish(_: &[(IpAddr, Vec<String>)], _: &Path) -> io::Result<()> {
+    Err(io::ErrorKind::Unsupported.into())
+}
