@@ -158,9 +158,10 @@ impl FaultExposure {
             *all += asked;
             *ok += served;
         }
-        // A paused node is not expected to answer.
+        // A paused node is not expected to answer, and neither is one whose answers are held up.
         let stands = |kind: FaultKind| {
             kind.info().strikes == FaultScope::Processes && !kind.ends_processes()
+                || kind.is_on_clients()
         };
         let is_unmet = |kind, all, ok| all == 0 || ok == 0 && !stands(kind);
         let note = |(kind, (all, ok)): (FaultKind, (u64, u64))| {

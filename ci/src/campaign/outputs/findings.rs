@@ -25,13 +25,13 @@ pub struct AssertionFailure {
     /// The node or the other program that wrote it.
     pub source: String,
     pub file: PathBuf,
-    /// When the harness read it.
+    /// When it was written, or a little later.
     pub at: Instant,
 }
 
 impl Findings {
     /// Counts an event from this file. Returns whether it is the first failure of its assertion.
-    pub fn add(&mut self, event: AssertionEvent, source: &str, file: &Path) -> bool {
+    pub fn add(&mut self, event: AssertionEvent, source: &str, file: &Path, at: Instant) -> bool {
         let has_failed = event.outcome == AssertionOutcome::Failed;
         let has_room = self.assertions.len() < ASSERTIONS_MAX
             || has_failed && self.failures.len() < FAILURES_MAX;
@@ -58,7 +58,7 @@ impl Findings {
                 event,
                 source: source.to_owned(),
                 file: file.to_owned(),
-                at: Instant::now(),
+                at,
             });
         }
         is_first_failure

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 use std::sync::Mutex;
+use std::time::Instant;
 
 use serde_json::Value as Json;
 use tribunal_adapter::antithesis::{AssertionEvent, AssertionKind, AssertionOutcome};
@@ -44,21 +45,26 @@ impl NodeLogs {
 
     pub fn declare(&self, findings: &mut Findings) {
         for (kind, pattern) in &self.patterns {
-            findings.add(event(*kind, pattern, None), "", Path::new(""));
+            findings.add(
+                event(*kind, pattern, None),
+                "",
+                Path::new(""),
+                Instant::now(),
+            );
         }
     }
 
     pub fn read(&mut self, findings: &Mutex<Findings>, is_last: bool) {
         for (node, log) in &mut self.logs {
             let file = log.path().to_owned();
-            log.read(is_last, &mut |line| {
+            log.read(is_last, &mut |line, at| {
                 // The marker may continue a line that a kill has cut off.
                 let line = match line.strip_suffix(START_MARKER) {
                     Some("") => return,
                     cut => cut.unwrap_or(line),
                 };
                 for (kind, pattern) in self.patterns.extract_if(.., |it| it.1.is_match(line)) {
-                    lock(findings).add(event(kind, &pattern, Some(line)), node, &file);
+                    lock(findings).add(event(kind, &pattern, Some(line)), node, &file, at);
                 }
             });
         }

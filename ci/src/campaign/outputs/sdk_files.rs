@@ -47,12 +47,12 @@ impl SdkFolder {
     pub fn read(&mut self, findings: &Mutex<Findings>, is_last: bool) {
         for file in &mut self.files {
             let path = file.path().to_owned();
-            file.read(is_last, &mut |line| {
+            file.read(is_last, &mut |line, at| {
                 for event in antithesis::parse_line(line) {
                     let mut findings = lock(findings);
                     match event {
                         Some(event) => {
-                            self.has_first_failure |= findings.add(event, &self.source, &path)
+                            self.has_first_failure |= findings.add(event, &self.source, &path, at)
                         }
                         None => findings.unreadable += 1,
                     }

@@ -4,6 +4,7 @@ use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader, Read, Seek, SeekFrom};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::time::Instant;
 
 /// A longer line is read in parts of this size.
 const LINE_BYTES_MAX: u64 = 1 << 20;
@@ -14,7 +15,11 @@ pub struct FileTail {
     position: (u64, u64),
     /// The beginning of a line whose end has not been written yet.
     partial: Vec<u8>,
+    written_at: Instant,
 }
+
+/// Receives a line, and the time of the last write to its file before it was read.
+pub type OnLine<'a> = dyn FnMut(&str, Instant) + 'a;
 
 impl FileTail {
     pub fn new(path: PathBuf) -> FileTail {
@@ -22,6 +27,7 @@ impl FileTail {
             path,
             position: (0, 0),
             partial: Vec::new(),
+            written_at: Instant::now(),
         }
     }
 
@@ -30,7 +36,7 @@ impl FileTail {
     }
 
     /// Passes on the lines since the last call; with `is_last`, also one without an end.
-    pub fn read(&mut self, is_last: bool, on_line: &mut dyn FnMut(&str)) {
+    pub fn read(&mut self, is_last: bool, on_line: &mut OnLine<'_>) {
         // The file may not exist yet.
         let _ = self.read_new_bytes(on_line);
         if is_last {
@@ -38,7 +44,7 @@ impl FileTail {
         }
     }
 
-    fn read_new_bytes(&mut self, on_line: &mut dyn FnMut(&str)) -> io::Result<()> {
+    fn read_new_bytes(&mut self, on_line: &mut OnLine<'_>) -> io::Result<()> {
         let about = fs::metadata(&self.path)?;
         let (inode, mut offset) = self.position;
         if about.ino() != inode || about.len() < offset {
@@ -50,6 +56,10 @@ impl FileTail {
         if about.len() == offset {
             return Ok(());
         }
+
+        // The time of this read could be after a kill that followed the write.
+        let age = about.modified()?.elapsed().unwrap_or_default();
+        self.written_at = Instant::now().checked_sub(age).unwrap_or(self.written_at);
 
         let mut file = File::open(&self.path)?;
         file.seek(SeekFrom::Start(offset))?;
@@ -67,9 +77,10 @@ impl FileTail {
         }
     }
 
-    fn end_line(&mut self, on_line: &mut dyn FnMut(&str)) {
+    fn end_line(&mut self, on_line: &mut OnLine<'_>) {
         if !self.partial.is_empty() {
-            on_line(String::from_utf8_lossy(&self.partial).trim_end_matches(['\n', '\r']));
+            let line = String::from_utf8_lossy(&self.partial);
+            on_line(line.trim_end_matches(['\n', '\r']), self.written_at);
             self.partial.clear();
         }
     }
@@ -87,7 +98,7 @@ mod tests {
         let mut after = |text: &str, is_last| {
             fs::write(&path, text).unwrap();
             let mut lines = Vec::new();
-            tail.read(is_last, &mut |line| lines.push(line.to_owned()));
+            tail.read(is_last, &mut |line, _| lines.push(line.to_owned()));
             lines
         };
 
