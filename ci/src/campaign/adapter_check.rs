@@ -80,7 +80,15 @@ async fn run_steps(
     let began = Instant::now();
     let no_faults = Schedule::default();
     let progress = Arc::new(RunProgress::new(began.into_std(), None));
-    let mut running = ActiveRun::start(system, campaign, &no_faults, folder, &progress).await?;
+    let mut running = ActiveRun::start(
+        system,
+        campaign,
+        &no_faults,
+        folder,
+        &progress,
+        &mut interrupt,
+    )
+    .await?;
     let serves = tokio::select! {
         serves = running.await_service() => serves?,
         () = interrupt.wait() => refuse!("interrupted before the cluster served"),

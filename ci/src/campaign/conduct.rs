@@ -48,7 +48,7 @@ use super::own_tests::{OwnTests, TestRecord};
 use super::progress::RunProgress;
 use crate::report::phase::Phase;
 use crate::report::run::{CpuUsage, Leadership, VersionSpan};
-use crate::terminal::exit::usage;
+use crate::terminal::exit::{is_usage, usage};
 use crate::terminal::interrupt::Interrupt;
 use crate::terminal::units::{HumanTime, Time};
 use crate::workload::ObjectKind;
@@ -144,7 +144,8 @@ pub async fn conduct(
 ) -> anyhow::Result<ActiveRun> {
     progress.set_phase(Phase::Start);
     let began = Instant::now();
-    let mut running = ActiveRun::start(system, campaign, schedule, folder, progress).await?;
+    let mut running =
+        ActiveRun::start(system, campaign, schedule, folder, progress, &mut interrupt).await?;
     let _ticker = spawn_ticker(&running.cluster.run);
     let serves = tokio::select! {
         serves = running.await_service() => serves?,
@@ -216,6 +217,7 @@ impl ActiveRun {
         schedule: &Schedule,
         folder: &RunFolder,
         progress: &Arc<RunProgress>,
+        interrupt: &mut Interrupt,
     ) -> anyhow::Result<ActiveRun> {
         let (began, cpu_before) = (Instant::now().into_std(), cpu::seconds_used());
         // `crashes` runs no tests.
@@ -228,7 +230,11 @@ impl ActiveRun {
         net::publish_names(campaign, &network.plans)?;
         let outputs = OutputWatch::start(campaign, &*system, &network.plans);
         let outputs = outputs.context("watch the output of the nodes")?;
-        let prepared = prepare(&*system, &network.plans, folder).await;
+        let prepared = tokio::select! {
+            biased;
+            prepared = prepare(&*system, &network.plans, folder) => prepared,
+            () = interrupt.wait() => Err("interrupted before the nodes were started".to_owned()),
+        };
         prepared.map_err(|why| usage(format!("{}: {why}", campaign.info.name)))?;
 
         let (host, exits): (Box<dyn NodeHost>, _) = match system.is_elsewhere() {
@@ -409,7 +415,13 @@ impl ActiveRun {
                 ended.context("a worker panicked")??;
                 bail!("a worker ended before the load did");
             }
-            Err(error) = join_all(&mut drivers) => return Err(error),
+            Err(error) = join_all(&mut drivers) => {
+                // A test that fails before the first fault is not to blame if the system has failed.
+                if !is_usage(&error) || self.exits.is_empty() && !run.outputs.has_violation() {
+                    return Err(error);
+                }
+                self.record.stopped = true;
+            }
             Some(error) = errors.recv() => return Err(error),
         }
 
@@ -445,13 +457,22 @@ impl ActiveRun {
             return Ok(());
         };
         // A test may wait for a crashed node until its time limit.
-        tests.end_heal(self.record.has_ended_early() || !self.exits.is_empty());
-        tokio::select! {
-            ended = join_all(drivers) => return ended,
-            () = interrupt.wait() => self.record.interrupted = true,
+        if !self.record.has_ended_early() && self.exits.is_empty() {
+            tests.end_heal(false);
+            tokio::select! {
+                ended = join_all(drivers) => return ended,
+                () = interrupt.wait() => self.record.interrupted = true,
+            }
         }
+
+        // The run has its result, so the set-up is no longer in question.
         tests.end_heal(true);
-        join_all(drivers).await
+        while let Err(error) = join_all(drivers).await {
+            if !is_usage(&error) {
+                return Err(error);
+            }
+        }
+        Ok(())
     }
 
     /// Waits for recovery, and compares what clients and replicas see then.

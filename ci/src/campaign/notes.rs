@@ -45,8 +45,13 @@ pub fn collect(
         notes.extend(record.faults.iter().filter_map(late_fault_note));
     }
     notes.extend(unused_operations(run));
-    notes.extend(record.tests.iter().flat_map(|tests| tests.notes.clone()));
-    notes.extend(assertions::notes(record));
+    notes.extend(
+        record
+            .tests
+            .iter()
+            .flat_map(|tests| tests.plan.notes.clone()),
+    );
+    notes.extend(assertions::notes(campaign, record));
     notes.extend(record.restarts.notes());
     notes.extend(run.system.troubles());
     let operations = run.meter().all.total();

@@ -21,7 +21,7 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::thread::{self, JoinHandle};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use tribunal_adapter::{NodePlan, System, antithesis};
 use tribunal_nemesis::node_name;
@@ -33,6 +33,11 @@ use self::sdk_files::SdkFolder;
 use super::{Campaign, lock};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// New files of the SDKs are taken at once, and reading must not get in the way of that. So it has
+/// an interval, and only a small share of the time if there are many files.
+const READ_INTERVAL: Duration = Duration::from_millis(200);
+const READ_SHARE_DIVISOR: u32 = 50;
 
 /// Watches until it is finished or dropped.
 #[derive(Default)]
@@ -68,9 +73,19 @@ impl OutputWatch {
             std::fs::create_dir_all(&folder)?;
             watch.watch_assertions(program, &folder);
         }
-        watch.repeat("watch-assertions", |state| {
+        let mut next_read = Instant::now();
+        watch.repeat("watch-assertions", move |state| {
             state.new_files.wait(POLL_INTERVAL);
-            state.read_assertions();
+            let mut folders = lock(&state.folders);
+            folders.iter_mut().for_each(SdkFolder::take_new_file);
+
+            let began = Instant::now();
+            if began >= next_read {
+                for folder in folders.iter_mut() {
+                    folder.read(&state.findings, false);
+                }
+                next_read = began + READ_INTERVAL.max(READ_SHARE_DIVISOR * began.elapsed());
+            }
         })?;
 
         // Patterns can be slow, and must not delay the files of the SDKs.
@@ -143,15 +158,5 @@ impl OutputWatch {
 impl Drop for OutputWatch {
     fn drop(&mut self) {
         self.shared.is_over.store(true, Ordering::Relaxed);
-    }
-}
-
-impl WatchState {
-    fn read_assertions(&self) {
-        let mut folders = lock(&self.folders);
-        folders.iter_mut().for_each(SdkFolder::take_new_file);
-        for folder in folders.iter_mut() {
-            folder.read(&self.findings, false);
-        }
     }
 }

@@ -51,7 +51,8 @@ pub struct TestRecord {
     pub plan: Arc<TestPlan>,
     /// In the order of their ends.
     pub executions: Vec<Execution>,
-    pub notes: Vec<String>,
+    /// Whether no `finally_` command could run, because an execution before it was killed.
+    pub has_skipped_finally: bool,
 }
 
 impl OwnTests {
@@ -197,7 +198,7 @@ impl OwnTests {
 
             let mut next = Instant::now() + self.interval;
             let execution = self.executor.execute(command, node).await?;
-            if execution.end == TestEnd::Failed {
+            if execution.outcome() == TestOutcome::Failed {
                 if has_faults && !self.run.exposure().has_any_fault() {
                     self.require_pass(&execution, self.repetition_hint())?;
                 }
@@ -237,30 +238,34 @@ impl OwnTests {
         self.run.enter_phase(Phase::LastTests);
         self.executor.enter(TestStage::Last);
 
-        let roles = [Command, Finally, Eventually, Audit].into_iter();
-        let was_killed = self.executor.was_any_killed();
-        for role in roles.filter(|role| *role != Finally || !was_killed) {
-            for command in self.plan().with_role(role) {
-                let deadline = Instant::now() + RECOVERY_LIMIT;
-                while self.executor.execute(command, 0).await?.end == TestEnd::NoResultCode
-                    && Instant::now() < deadline
-                {
-                    sleep(RETRY_INTERVAL).await;
-                }
+        // A command that hung under faults must not hang without them.
+        let repeated = [ParallelDriver, SerialDriver, Anytime].into_iter();
+        let mut hung: Vec<_> = repeated
+            .flat_map(|role| self.plan().with_role(role))
+            .collect();
+        hung.retain(|command| self.executor.has_timed_out(command));
+
+        let mut roles = vec![Command, Finally, Eventually, Audit];
+        roles.retain(|role| *role != Finally || !self.executor.was_any_killed());
+        let last = roles
+            .into_iter()
+            .flat_map(|role| self.plan().with_role(role));
+        for command in hung.into_iter().chain(last).collect::<Vec<_>>() {
+            let deadline = Instant::now() + RECOVERY_LIMIT;
+            while self.executor.execute(command, 0).await?.end == TestEnd::NoResultCode
+                && Instant::now() < deadline
+            {
+                sleep(RETRY_INTERVAL).await;
             }
         }
         Ok(())
     }
 
     pub fn record(&self) -> TestRecord {
-        let mut notes = self.plan().notes.clone();
-        if self.plan().has_role(Finally) && self.executor.was_any_killed() {
-            notes.push("no finally_ command ran, because an execution before it was killed".into());
-        }
         TestRecord {
             plan: Arc::clone(&self.executor.plan),
             executions: self.executor.executions(),
-            notes,
+            has_skipped_finally: self.plan().has_role(Finally) && self.executor.was_any_killed(),
         }
     }
 }

@@ -67,6 +67,22 @@ fn a_node_keeps_its_version_and_returns_only_if_it_may() {
 }
 
 #[test]
+fn an_upgrade_waits_for_the_node_before_it() {
+    let script = "[ $starts = 1 ] || { mkdir ../../down || exit 1; sleep 0.3; rmdir ../../down; }";
+    let rest = format!(
+        "environment = {{ VERSION = '{{set:version}}' }}\n{TEST}\n[settings]\nversion = 'A'\n\
+         [upgrade]\nto = {{ version = 'B' }}"
+    );
+    let steps = [fault("upgrade", 0, "n1"), fault("upgrade", 100, "n2")];
+    let (code, report) = Scripted::new(script, &rest).run(&[&steps[0], &steps[1]], &["-n2"]);
+    assert_eq!(
+        (code, &report["faults"][1]["effective"]),
+        (0, &true.into()),
+        "{report}"
+    );
+}
+
+#[test]
 fn a_fault_of_ones_own_keeps_the_name_upgrade() {
     let rest =
         format!("{TEST}\n[fault.upgrade]\ninstall = ['touch', '{{folder}}/new']\nheal = ['true']");
@@ -78,7 +94,7 @@ fn a_fault_of_ones_own_keeps_the_name_upgrade() {
 
 #[test]
 fn a_removed_node_may_exit_and_returns_as_a_new_one() {
-    let script = "echo start $MODE $starts >>order; echo $$ >pid";
+    let script = "ulimit -c 0; echo start $MODE $starts >>order; echo $$ >pid";
     let rest = format!(
         "environment = {{ MODE = '{{set:mode}}' }}\nprepare = ['sh', '-c', 'echo prepare >>order']\n{TEST}\n\
          [settings]\nmode = 'new'\n[membership]\njoin = {{ mode = 'join' }}\n\
@@ -92,6 +108,18 @@ fn a_removed_node_may_exit_and_returns_as_a_new_one() {
     assert_eq!(
         order,
         "prepare, start new 1, remove, prepare, add, add, start join 1, "
+    );
+
+    let manifest = system.read("system.toml");
+    system.write(
+        "system.toml",
+        &manifest.replace("kill $(", "kill -s SEGV $("),
+    );
+    let (code, report) = system.run(&[&fault("membership", 0, "n2")], &[]);
+    assert_eq!(code, 1, "{report}");
+    assert_says(
+        &check(&report, "crash")["says"],
+        &["n2 was killed by SIGSEGV"],
     );
 }
 

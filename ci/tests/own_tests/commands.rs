@@ -111,13 +111,48 @@ fn a_template_runs_in_the_order_of_its_prefixes() {
     let during = order
         .strip_prefix("first\n")
         .and_then(|it| it.strip_suffix("finally\neventually\naudit\n"));
-    let mut during: Vec<&str> = during
+    let during = during.unwrap_or_else(|| panic!("{order}"));
+    let under_faults = during.strip_prefix("parallel\nserial\nanytime\n");
+    let under_faults: Vec<&str> = under_faults
         .unwrap_or_else(|| panic!("{order}"))
         .lines()
         .collect();
-    during.sort();
-    during.dedup();
-    assert_eq!(during, ["anytime", "parallel", "serial"]);
+    let count = |kind| under_faults.iter().filter(|it| **it == kind).count();
+    assert!(
+        count("anytime") > 0 && count("parallel") + count("serial") > 0,
+        "{order}"
+    );
+    assert_eq!(
+        count("anytime") + count("parallel") + count("serial"),
+        under_faults.len()
+    );
+}
+
+#[test]
+fn a_driver_that_hangs_must_end_after_the_heal_and_leaves_no_finally() {
+    let run = |until: &str| {
+        let system = Scripted::new(
+            "",
+            "[test]\nfolder = 'template'\nparallel = 1\ntimeout = '1s'",
+        );
+        let hangs = format!(
+            "#!/bin/sh\ngrep -qs invoke ../../history.jsonl && ! {until} && exec sleep 1000; :"
+        );
+        system.write("template/parallel_driver_a", &hangs);
+        system.write("template/finally_b", "#!/bin/sh");
+        system.run(&[KILL], &[])
+    };
+
+    let (code, report) = run("false");
+    assert_eq!(code, 1, "{report}");
+    assert_says(
+        &check(&report, "tests")["says"],
+        &["did not end within 1.0 s after the heal"],
+    );
+
+    let (code, report) = run("grep -qs 'did not end' ../../history.jsonl");
+    assert_eq!(code, 2, "{report}");
+    assert_says(&report["reason"], &["no finally_ command ran"]);
 }
 
 #[test]

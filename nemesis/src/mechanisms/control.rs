@@ -65,6 +65,16 @@ pub trait Processes: Send + Sync {
         self.expect_exit(node, None)
     }
 
+    /// Like [`Processes::may_end`], but a crash signal or a panic is still unexpected.
+    fn may_exit(&self, node: Node) -> Result<(), ProcessError> {
+        self.may_end(node)
+    }
+
+    /// Like [`Processes::restart`], followed at once by [`Processes::may_exit`].
+    fn restart_may_exit(&self, node: Node) -> ProcessFuture<'_, u32> {
+        self.restart_in_doubt(node)
+    }
+
     /// Waits until it is dead.
     fn ended(&self, node: Node) -> BoxFuture<'_, Exit>;
 

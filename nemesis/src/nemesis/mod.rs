@@ -110,7 +110,8 @@ pub(crate) struct NemesisState {
     pub open: BTreeSet<u64>,
     /// Faults that are healed except for nodes that had to answer again.
     pub answering: BTreeSet<u64>,
-    requested: BTreeMap<u64, FaultKind>,
+    /// The faults that are due and for which the load may last longer.
+    pub requested: BTreeMap<u64, FaultKind>,
     /// The fault on processes that has claimed each node.
     pub claims: BTreeMap<Node, (u64, FaultKind)>,
     /// The claimed nodes whose calls on files are failing. A power loss may take them over.
@@ -253,11 +254,12 @@ impl Nemesis {
         })
     }
 
-    /// Whether a request to the cluster is open for a kind of fault that has not taken effect yet.
+    /// Whether a request to the cluster is open for a kind of fault that has not taken effect yet,
+    /// or an upgrade has steps left.
     pub fn awaits_effect(&self) -> bool {
         let state = self.core.lock();
         let mut requested = state.requested.values();
-        requested.any(|kind| !state.has_effect(*kind))
+        requested.any(|kind| *kind == FaultKind::Upgrade || !state.has_effect(*kind))
     }
 
     /// The reports of all faults so far, in the order of the schedule.
@@ -301,8 +303,10 @@ impl NemesisCore {
                 vec![node]
             }
         };
-        let is_blocked =
-            fault.fault.claims_nodes() && !self.are_free_by(&nodes, fault.fault, last_call).await;
+        // An upgrade waits by its own rules.
+        let is_blocked = fault.fault.claims_nodes()
+            && fault.fault != FaultKind::Upgrade
+            && !self.are_free_by(&nodes, fault.fault, last_call).await;
         if is_blocked && !self.lock().has_effect(fault.fault) {
             // The load lasts longer for it.
             self.lock().requested.insert(id, fault.fault);

@@ -231,8 +231,6 @@ impl Schedule {
         let FaultWindow { quiet, end } = window;
         let end = if is_asked_for { end } else { quiet };
         let in_the_way = |other: &&ScheduledFault| match is_asked_for {
-            // No later fault would upgrade this node.
-            _ if fault.fault == FaultKind::Upgrade => false,
             true => other.fault == fault.fault,
             false => !other.fault.is_asked_for(),
         };

@@ -3,9 +3,10 @@
 use std::time::Instant;
 
 use serde_json::{Value as Json, json};
-use tribunal_adapter::antithesis::AssertionKind;
+use tribunal_adapter::antithesis::{self, AssertionKind};
 
 use super::circumstances::{describe_fault_before, fault_before};
+use crate::campaign::Campaign;
 use crate::campaign::cluster::versions;
 use crate::campaign::conduct::RunRecord;
 use crate::campaign::outputs::findings::AssertionFailure;
@@ -128,9 +129,20 @@ fn evidence(failure: &AssertionFailure) -> Vec<String> {
     lines
 }
 
-/// Names what a single run has not met, and lines that it could not read.
-pub fn notes(record: &RunRecord) -> Vec<String> {
+/// Names what a single run has not met, and what it could not read.
+pub fn notes(campaign: &Campaign, record: &RunRecord) -> Vec<String> {
     let mut notes = Vec::new();
+    if let Some(name) = campaign
+        .info
+        .manifest()
+        .and_then(antithesis::variable_set_by)
+    {
+        notes.push(format!(
+            "assertions may not have been read, because the manifest sets {name}; remove that, and \
+             Tribunal sets it"
+        ));
+    }
+
     let reports = record.findings.reports();
     let unmet = reports
         .iter()

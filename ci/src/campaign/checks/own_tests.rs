@@ -124,6 +124,12 @@ fn why_too_little(tests: &TestRecord, record: &RunRecord) -> Option<Failure> {
         return Some(FailureKind::NoTestAfterHeal.because(why));
     }
 
+    if tests.has_skipped_finally {
+        let why = "no finally_ command ran, because an execution before it was killed; try a longer \
+                   `timeout` under [test]";
+        return Some(FailureKind::NoTestAfterHeal.because(why));
+    }
+
     // The last commands judge for drivers that were killed for them, and in a run without drivers.
     let has_drivers = tests.plan.commands.iter().any(|it| it.role.meets_faults());
     let leaves_it_to_last = !has_drivers || executions().any(|it| it.end == TestEnd::Stopped);

@@ -130,13 +130,21 @@ impl TrialCluster {
         folder: RunFolder,
         model: DiskModel,
         machine: Option<PrivateMachine>,
-        interrupt: Interrupt,
+        mut interrupt: Interrupt,
     ) -> anyhow::Result<Self> {
         campaign.has_private_mounts = machine.is_some();
         let system = campaign.start_system()?;
         let progress = Arc::new(RunProgress::new(Instant::now(), None));
         let no_faults = Schedule::default();
-        let running = ActiveRun::start(system, &campaign, &no_faults, &folder, &progress).await?;
+        let running = ActiveRun::start(
+            system,
+            &campaign,
+            &no_faults,
+            &folder,
+            &progress,
+            &mut interrupt,
+        )
+        .await?;
 
         // The recorder keeps writing, to a file without a name.
         let header = History::open(&folder.history())?.header;

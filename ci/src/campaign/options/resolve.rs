@@ -116,16 +116,24 @@ impl Campaign {
 
     fn check_live_checking(&self) -> anyhow::Result<()> {
         let judge = self.judge();
-        // Tests, logs and assertions are watched during the run, too.
-        let is_watched = self.has_tests() || self.info.shares_ports();
-        if self.stop_on_invalid
-            && !is_watched
-            && !matches!(judge, Judge::History(Checker::Order(_)))
+        if !self.stop_on_invalid
+            || matches!(judge, Judge::History(Checker::Order(_)) | Judge::Tests)
         {
-            let name = judge.name();
+            return Ok(());
+        }
+
+        let name = judge.name();
+        if !self.has_tests() && !self.info.shares_ports() {
             refuse!(
                 "--stop-on-invalid needs a workload that is checked during the run, and {name} is checked \
                  when the run is over; leave it out"
+            );
+        }
+        // In a network namespace, the outer process has already printed this.
+        if !is_inside() {
+            eprintln!(
+                "note: {name} is checked when the run is over, so only tests, logs and assertions can \
+                 stop it"
             );
         }
         Ok(())

@@ -58,6 +58,7 @@ impl SdkFolder {
                     }
                 }
             });
+            file.close();
         }
     }
 

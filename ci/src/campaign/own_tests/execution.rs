@@ -80,6 +80,8 @@ pub struct Execution {
     pub began: Duration,
     pub ended: Duration,
     pub end: TestEnd,
+    /// Whether a timeout is excused: by a fault during the load, or because it need not end.
+    may_hang: bool,
     /// The end in words, such as `exited with code 1`.
     pub how: String,
     /// Only the first executions of each outcome keep this.
@@ -99,8 +101,7 @@ impl Execution {
         match self.end {
             TestEnd::Passed => TestOutcome::Passed,
             TestEnd::Failed => TestOutcome::Failed,
-            // No fault is left that could excuse it.
-            TestEnd::TimedOut if self.stage == TestStage::Last => TestOutcome::Failed,
+            TestEnd::TimedOut if !self.may_hang => TestOutcome::Failed,
             _ => TestOutcome::NoResult,
         }
     }
@@ -175,6 +176,14 @@ impl Executor {
         of_load.any(|it| matches!(it.end, TimedOut | Stopped | Killed))
     }
 
+    /// Whether an execution of this command has run into its time limit.
+    pub fn has_timed_out(&self, test: &TestCommand) -> bool {
+        let executions = lock(&self.executions);
+        executions
+            .iter()
+            .any(|it| it.name == test.name && it.end == TestEnd::TimedOut)
+    }
+
     /// Runs a command once, with the placeholders of the node at `index` in the list.
     pub async fn execute(&self, test: &TestCommand, index: usize) -> anyhow::Result<Execution> {
         let plans = &self.run.plans;
@@ -213,6 +222,8 @@ impl Executor {
             began,
             ended: self.run.recorder.started().elapsed(),
             end,
+            may_hang: test.role == TestRole::SingletonDriver
+                || stage == TestStage::Load && self.run.exposure().has_any_fault(),
             how,
             output: None,
         };

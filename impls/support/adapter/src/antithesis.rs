@@ -13,6 +13,8 @@ use serde::de::{IgnoredAny, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value as Json;
 
+use crate::manifest::Manifest;
+
 /// The file that the SDKs write in an output folder.
 pub const FILE: &str = "sdk.jsonl";
 
@@ -25,6 +27,9 @@ pub const DRIVER: &str = "driver";
 /// The beginning of the line that the SDK for Python prints to standard output when it is imported.
 pub(crate) const GREETING: &[u8] = b"Assertion output will be sent to";
 
+const FOLDER_VARIABLE: &str = "ANTITHESIS_OUTPUT_DIR";
+const FILE_VARIABLE: &str = "ANTITHESIS_SDK_LOCAL_OUTPUT";
+
 const KEY: &str = "\"antithesis_assert\"";
 
 /// The output folder of a program in a run.
@@ -35,13 +40,28 @@ pub fn output_folder(run: &Path, program: &str) -> PathBuf {
 /// Creates an output folder, and names it in an environment that names no other.
 pub fn supply(environment: &mut BTreeMap<String, String>, folder: &Path) -> io::Result<()> {
     for (name, path) in [
-        ("ANTITHESIS_OUTPUT_DIR", folder),
-        ("ANTITHESIS_SDK_LOCAL_OUTPUT", &folder.join(FILE)),
+        (FOLDER_VARIABLE, folder),
+        (FILE_VARIABLE, &folder.join(FILE)),
     ] {
         let value = path.to_string_lossy().into_owned();
         environment.entry(name.to_owned()).or_insert(value);
     }
     std::fs::create_dir_all(folder)
+}
+
+/// A variable that a manifest sets itself, so that some output goes elsewhere.
+pub fn variable_set_by(manifest: &Manifest) -> Option<&'static str> {
+    let says = &manifest.says;
+    let is_set = |name: &&str| {
+        says.program()
+            .is_some_and(|it| it.environment.contains_key(*name))
+            || says
+                .test
+                .iter()
+                .any(|it| it.environment.contains_key(*name))
+            || says.client.environment.contains_key(*name)
+    };
+    [FILE_VARIABLE, FOLDER_VARIABLE].into_iter().find(is_set)
 }
 
 tribunal_histories::named_enum! {

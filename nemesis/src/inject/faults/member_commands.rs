@@ -7,6 +7,8 @@
 //! A command that failed may still have taken effect. So each one is repeated until it succeeds, and
 //! the node loses its data only when it is known to be removed.
 
+use std::sync::atomic::{AtomicU32, Ordering};
+
 use super::*;
 use crate::cluster::MemberChanges;
 use crate::process::ProcessState;
@@ -25,13 +27,15 @@ pub(super) async fn inject(
     it.claim(&[node])?;
 
     // Most servers exit when they learn that they are removed.
-    let _ = it.processes().may_end(node);
+    let _ = it.processes().may_exit(node);
     let remove = |turn| changes.remove(node, member_to_ask(core, node, turn));
     match repeat(core, id, remove).await {
         Ok(done) => it.say(format!("{name} was removed: {done}")),
         Err(why) => {
             it.mark_unsure(why);
-            return Ok(start_and_join(it, changes, node).await);
+            // Even if it serves again, nobody knows whether it is still a member.
+            start_and_join(it, changes, node).await;
+            return Ok(false);
         }
     }
     it.took_effect(true);
@@ -94,10 +98,12 @@ fn member_to_ask(core: &NemesisCore, node: Node, turn: usize) -> Node {
 /// Starts the node until it has joined. It may exit while it cannot reach the other members.
 async fn start_and_join(it: &mut Injection<'_>, changes: &dyn MemberChanges, node: Node) -> bool {
     let (core, processes, began) = (it.core, it.processes(), Instant::now());
+    let starts = &AtomicU32::new(0);
     let attempt = |_| -> BoxFuture<'_, Result<(), String>> {
         Box::pin(async move {
             if let ProcessState::Exited { .. } = processes.state(node) {
-                core.timed(processes.restart_in_doubt(node)).await?;
+                starts.fetch_add(1, Ordering::Relaxed);
+                core.timed(processes.restart_may_exit(node)).await?;
             }
             changes.has_joined(node).await?;
             let watched = processes.expect_exit(node, None);
@@ -107,6 +113,9 @@ async fn start_and_join(it: &mut Injection<'_>, changes: &dyn MemberChanges, nod
 
     let joined = repeat(core, it.report.id, attempt).await;
     let (name, ms) = (node_name(node), began.elapsed().as_millis());
+    if let starts @ 2.. = starts.load(Ordering::Relaxed) {
+        it.say(format!("{name} had to be started {starts} times"));
+    }
     match &joined {
         Ok(()) => {
             it.say(format!("{name} is a member {ms} ms after its start"));

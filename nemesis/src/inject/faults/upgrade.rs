@@ -2,9 +2,12 @@
 
 use super::*;
 
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+
 pub(super) async fn inject(it: &mut Injection<'_>, node: Node) -> HealResult {
     let versions = it.cluster().version_changes();
     let versions = versions.ok_or("the system has no other version")?;
+    await_turn(it, node).await?;
     versions.may_change(node)?;
 
     let nodes = it.claim(&[node])?;
@@ -24,4 +27,28 @@ pub(super) async fn inject(it: &mut Injection<'_>, node: Node) -> HealResult {
     }
     it.took_effect(changed.is_ok());
     Ok(it.restart_later(&nodes).await)
+}
+
+/// Waits until the earlier steps are over and the node is free, as an operator would. The schedule
+/// has not foreseen a late step, so that one also waits for the faults on other nodes.
+async fn await_turn(it: &mut Injection<'_>, node: Node) -> Result<(), &'static str> {
+    let (core, id) = (it.core, it.report.id);
+    let is_blocked = |is_late: bool| {
+        let state = core.lock();
+        let mut earlier = state.requested.range(..id);
+        earlier.any(|(_, kind)| *kind == FaultKind::Upgrade)
+            || state.claims.contains_key(&node)
+            || is_late && !state.claims.is_empty()
+    };
+
+    core.lock().requested.insert(id, FaultKind::Upgrade);
+    while is_blocked(Instant::now() > it.timing.end) {
+        if !core.until(Instant::now() + POLL_INTERVAL).await {
+            return Err("the load ended before it was this node's turn");
+        }
+    }
+    if core.has_unhealed(FaultKind::Upgrade) {
+        return Err("the node before it is not ready again");
+    }
+    Ok(())
 }

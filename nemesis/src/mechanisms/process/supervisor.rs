@@ -276,6 +276,15 @@ impl Processes for Supervisor {
         Ok(())
     }
 
+    fn may_exit(&self, node: Node) -> Result<(), ProcessError> {
+        self.living(node)?.expect(ExitRequest::Stop);
+        Ok(())
+    }
+
+    fn restart_may_exit(&self, node: Node) -> ProcessFuture<'_, u32> {
+        Box::pin(self.restart(node, ExitRequest::Stop))
+    }
+
     fn ended(&self, node: Node) -> BoxFuture<'_, Exit> {
         Box::pin(async move {
             match self.child(node) {
