@@ -6,10 +6,10 @@ use tribunal_histories::Value;
 use tribunal_nemesis::report::LATE;
 use tribunal_nemesis::{FaultReport, node_name};
 
-use super::checks::assertions;
 use super::checks::digests::Digests;
 use super::checks::online::LiveResult;
 use super::checks::thin::{self, LoadUptime};
+use super::checks::{assertions, own_tests};
 use super::cluster::run_state::RunState;
 use super::conduct::RunRecord;
 use super::options::CONCURRENCY_MAX;
@@ -45,12 +45,7 @@ pub fn collect(
         notes.extend(record.faults.iter().filter_map(late_fault_note));
     }
     notes.extend(unused_operations(run));
-    notes.extend(
-        record
-            .tests
-            .iter()
-            .flat_map(|tests| tests.plan.notes.clone()),
-    );
+    notes.extend(own_tests::notes(record));
     notes.extend(assertions::notes(campaign, record));
     notes.extend(record.restarts.notes());
     notes.extend(run.system.troubles());

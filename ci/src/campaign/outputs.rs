@@ -7,13 +7,13 @@
 //! | `logs` | compares the lines of logs with the manifest's patterns |
 //! | `sdk_files` | collects the files of the SDKs before another process can truncate them |
 //! | `tail` | reads the new lines of a growing file |
-//! | `new_files` | waits until a file is created |
+//! | `leases` | holds up a process that opens a file |
 
 pub mod findings;
+#[cfg_attr(target_os = "linux", path = "outputs/leases/linux.rs")]
+#[cfg_attr(not(target_os = "linux"), path = "outputs/leases/unsupported.rs")]
+mod leases;
 mod logs;
-#[cfg_attr(target_os = "linux", path = "outputs/new_files/linux.rs")]
-#[cfg_attr(not(target_os = "linux"), path = "outputs/new_files/polled.rs")]
-mod new_files;
 mod sdk_files;
 mod tail;
 
@@ -27,12 +27,13 @@ use tribunal_adapter::{NodePlan, System, antithesis};
 use tribunal_nemesis::node_name;
 
 use self::findings::Findings;
+use self::leases::LeaseKeeper;
 use self::logs::NodeLogs;
-use self::new_files::NewFiles;
 use self::sdk_files::SdkFolder;
 use super::{Campaign, lock};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
+const POLL_INTERVAL_WITHOUT_LEASES: Duration = Duration::from_millis(2);
 
 /// New files of the SDKs are taken at once, and reading must not get in the way of that. So it has
 /// an interval, and only a small share of the time if there are many files.
@@ -50,7 +51,7 @@ pub struct OutputWatch {
 struct WatchState {
     findings: Mutex<Findings>,
     folders: Mutex<Vec<SdkFolder>>,
-    new_files: NewFiles,
+    leases: LeaseKeeper,
     is_over: AtomicBool,
 }
 
@@ -66,18 +67,18 @@ impl OutputWatch {
             return Ok(watch);
         };
 
-        let run = plans[0].run_folder();
-        let nodes = plans.iter().map(|plan| node_name(plan.node));
-        for program in nodes.chain([antithesis::DRIVER.to_owned()]) {
-            let folder = antithesis::output_folder(run, &program);
-            std::fs::create_dir_all(&folder)?;
-            watch.watch_assertions(program, &folder);
-        }
-        let mut next_read = Instant::now();
+        let (mut pause, mut next_read) = (Duration::ZERO, Instant::now());
         watch.repeat("watch-assertions", move |state| {
-            state.new_files.wait(POLL_INTERVAL);
+            state.leases.wait(pause);
             let mut folders = lock(&state.folders);
-            folders.iter_mut().for_each(SdkFolder::take_new_file);
+            for folder in folders.iter_mut() {
+                folder.take_new_file(&state.leases);
+            }
+            pause = if folders.iter().all(SdkFolder::has_lease) {
+                POLL_INTERVAL
+            } else {
+                POLL_INTERVAL_WITHOUT_LEASES
+            };
 
             let began = Instant::now();
             if began >= next_read {
@@ -87,6 +88,14 @@ impl OutputWatch {
                 next_read = began + READ_INTERVAL.max(READ_SHARE_DIVISOR * began.elapsed());
             }
         })?;
+
+        let run = plans[0].run_folder();
+        let nodes = plans.iter().map(|plan| node_name(plan.node));
+        for program in nodes.chain([antithesis::DRIVER.to_owned()]) {
+            let folder = antithesis::output_folder(run, &program);
+            std::fs::create_dir_all(&folder)?;
+            watch.watch_assertions(program, &folder);
+        }
 
         // Patterns can be slow, and must not delay the files of the SDKs.
         let program = manifest.says.program();
@@ -119,10 +128,11 @@ impl OutputWatch {
         Ok(())
     }
 
-    /// Watches an output folder of the SDKs. `source` names its program in reports.
+    /// Watches an output folder of the SDKs, in a run of a third-party system. `source` names its
+    /// program in reports.
     pub fn watch_assertions(&self, source: String, folder: &Path) {
-        self.shared.new_files.add_folder(folder);
-        lock(&self.shared.folders).push(SdkFolder::new(source, folder));
+        let folder = SdkFolder::new(source, folder, &self.shared.leases);
+        lock(&self.shared.folders).push(folder);
     }
 
     /// Reads the rest of a folder whose programs have ended. Returns whether it has the first

@@ -223,9 +223,12 @@ impl OwnTests {
     }
 
     /// Lets the running executions come to their end, or kills them: if the run ends early, or if an
-    /// `eventually_` command follows, and no `finally_` needs them.
+    /// `eventually_` command follows. A `finally_` command needs their end, and so does a singleton
+    /// driver, whose only result would be lost.
     pub fn end_heal(&self, ends_early: bool) {
-        let is_eventually_next = self.plan().has_role(Eventually) && !self.plan().has_role(Finally);
+        let is_eventually_next = self.plan().has_role(Eventually)
+            && !self.plan().has_role(Finally)
+            && !self.plan().has_role(SingletonDriver);
         if ends_early || is_eventually_next {
             self.executor.enter(TestStage::Kill);
         } else {
@@ -251,14 +254,35 @@ impl OwnTests {
             .into_iter()
             .flat_map(|role| self.plan().with_role(role));
         for command in hung.into_iter().chain(last).collect::<Vec<_>>() {
-            let deadline = Instant::now() + RECOVERY_LIMIT;
-            while self.executor.execute(command, 0).await?.end == TestEnd::NoResultCode
-                && Instant::now() < deadline
-            {
-                sleep(RETRY_INTERVAL).await;
-            }
+            self.run_until_result(command).await?;
         }
         Ok(())
+    }
+
+    /// Runs a command until it has a result. One that visits the nodes in turn needs one at each of
+    /// them, or at any if there are standbys.
+    async fn run_until_result(&self, command: &TestCommand) -> anyhow::Result<()> {
+        let is_for_each = command.role.meets_faults() && self.plan().names_a_node(command);
+        let count = if is_for_each { self.run.plans.len() } else { 1 };
+        let mut left: Vec<usize> = (0..count).collect();
+
+        let deadline = Instant::now() + RECOVERY_LIMIT;
+        loop {
+            for node in std::mem::take(&mut left) {
+                let execution = self.executor.execute(command, node).await?;
+                match execution.end {
+                    TestEnd::NoResultCode => left.push(node),
+                    // The run has its verdict, and the other nodes could take as long.
+                    TestEnd::TimedOut => return Ok(()),
+                    _ => {}
+                }
+            }
+            let is_enough = left.is_empty() || self.plan().has_standbys && left.len() < count;
+            if is_enough || Instant::now() >= deadline {
+                return Ok(());
+            }
+            sleep(RETRY_INTERVAL).await;
+        }
     }
 
     pub fn record(&self) -> TestRecord {

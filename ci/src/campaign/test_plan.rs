@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use tribunal_adapter::Manifest;
 use tribunal_adapter::manifest_schema::{Command, TestTable};
+use tribunal_adapter::settings::fill_text;
 use tribunal_adapter::template::Template;
 
 use super::{Campaign, UserOptions};
@@ -65,6 +66,8 @@ pub struct TestPlan {
     pub parallel: usize,
     pub timeout: Duration,
     pub no_result: Vec<u8>,
+    /// Whether a node may refuse all clients, so that a test has no result there.
+    pub has_standbys: bool,
     /// What of a template does not run, and why.
     pub notes: Vec<String>,
 }
@@ -72,6 +75,12 @@ pub struct TestPlan {
 impl TestPlan {
     pub fn with_role(&self, role: TestRole) -> impl Iterator<Item = &TestCommand> {
         self.commands.iter().filter(move |it| it.role == role)
+    }
+
+    /// Whether the executions of a command differ by their node.
+    pub fn names_a_node(&self, command: &TestCommand) -> bool {
+        let mut words = command.arguments.iter().chain(self.environment.values());
+        words.any(Template::is_for_one)
     }
 
     pub fn has_role(&self, role: TestRole) -> bool {
@@ -172,6 +181,15 @@ impl Campaign {
             commands.push(from_table("finally", TestRole::Audit, command)?);
         }
 
+        // An empty address would look like a violation, above all to `shrink`.
+        let words = commands.iter().flat_map(|it| &it.arguments);
+        let named = words
+            .chain(table.environment.values())
+            .filter_map(Template::highest_node);
+        if let Some(node) = named.max().filter(|node| *node > self.nodes) {
+            refuse!("a test names {{n{node}}}, so it needs at least --nodes {node}");
+        }
+
         let (parallel, timeout) = if self.workload().has_only_tests() {
             (self.concurrency, self.timeout.0)
         } else {
@@ -183,13 +201,26 @@ impl Campaign {
             parallel: parallel.into(),
             timeout,
             no_result: table.no_result,
+            has_standbys: manifest.says.node.standbys,
             notes,
         }))
     }
 
     fn typed_test(&self, manifest: &Manifest, directory: &Path) -> Result<TestCommand, String> {
-        let words = self.test.iter().map(|word| Template::parse(word));
-        let words: Vec<Template> = words.collect::<Result<_, _>>()?;
+        if let [only] = &self.test[..]
+            && only.contains(' ')
+            && !directory.join(only).exists()
+        {
+            return Err(format!(
+                "expected a program and its arguments, without quotes around `{only}`"
+            ));
+        }
+
+        let parse = |word: &String| {
+            let word = fill_text(word, &manifest.says.settings).map_err(|mistake| mistake.what)?;
+            Template::parse(&word)
+        };
+        let words: Vec<Template> = self.test.iter().map(parse).collect::<Result<_, _>>()?;
         find_command(manifest, ("test", TestRole::Command), &words, directory)
     }
 }

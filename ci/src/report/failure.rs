@@ -30,7 +30,7 @@ pub enum FailureKind {
     LowAvailability,
     /// A checker of the user's own has refuted the history.
     OwnCheck,
-    /// The user's test with this name has failed.
+    /// A test of the user's has failed, in this way.
     TestFailed(String),
     /// The assertion with this message has failed.
     AssertionFailed(String),
@@ -84,7 +84,7 @@ impl fmt::Display for FailureKind {
             SilentNode => "a node answered no read after the heal",
             LowAvailability => "too few operations succeeded",
             OwnCheck => "the workload's own checker found a violation",
-            TestFailed(name) => return write!(f, "`{name}` failed"),
+            TestFailed(how) => how,
             AssertionFailed(message) => return write!(f, "`{message}` failed"),
             ForbiddenLine(pattern) => return write!(f, "a line matches `{pattern}`"),
 
@@ -107,7 +107,7 @@ impl fmt::Display for FailureKind {
             NoSuccessUnderFaults => "no operation took effect under any fault",
             LongDowntime => "the cluster was down for most of the load",
             NodeOnlyFails => "a node answered only with errors",
-            NoTestUnderFaults => "no execution that met a fault came to an end",
+            NoTestUnderFaults => "no execution that met a fault has a result",
             NoTestAfterHeal => "a test had no result after the heal",
         })
     }

@@ -18,7 +18,7 @@ fn a_forbidden_line_has_its_node_and_the_fault_before_it() {
     let patterns =
         "log-never = ['^ASSERTION FAILED', 'tribunal']\nlog-sometimes = ['^up$', 'compacted']";
     let system = Scripted::new(
-        "[ $starts = 1 ] || echo 'ASSERTION FAILED: two tickets'",
+        "[ $starts = 1 ] || printf '\\033[1;31mASSERTION FAILED\\033[0m: two tickets\\n'",
         &format!("{patterns}\n{TEST}"),
     );
 
@@ -57,6 +57,21 @@ fn no_assertion_is_lost_to_a_kill_or_to_a_process_that_truncates_the_file() {
         { "kind": "sometimes", "message": "a node restarts", "place": "src/log.rs:7", "result": "met" },
     ]);
     assert_eq!(report["assertions"], expected);
+}
+
+#[test]
+fn no_assertion_is_lost_to_the_next_command_of_a_script() {
+    let system = Scripted::new("", "[test]\nfinally = ['sh', '{here}/test.sh']");
+    let line = assertion("sometimes", "'$number'", true);
+    let script =
+        format!("for number in $(seq 50); do echo '{line}' >$ANTITHESIS_SDK_LOCAL_OUTPUT; done");
+    system.write("test.sh", &script);
+
+    let (_, report) = system.run(&[], &["-n1"]);
+    assert_eq!(
+        check(&report, "assertions")["about"],
+        "50 assertions: 50 met"
+    );
 }
 
 #[test]

@@ -32,6 +32,21 @@ fn a_test_that_fails_under_a_fault_is_a_violation_with_its_output() {
 }
 
 #[test]
+fn after_the_heal_the_test_must_end_at_every_node() {
+    let system = Scripted::new("", "[settings]\nwedged = 'n3'");
+    let hangs = "grep -qs kill {run}/history.jsonl && [ {node} = {set:wedged} ] && sleep 1000; :";
+    let (code, report) = system.run(
+        &[KILL],
+        &["--timeout=1s", "--rate=5", "--", "sh", "-c", hangs],
+    );
+    assert_eq!(code, 1, "{report}");
+    assert_says(
+        &check(&report, "tests")["says"],
+        &["`test` at n3 did not end", "after the heal"],
+    );
+}
+
+#[test]
 fn executions_without_a_result_prove_nothing() {
     let command =
         format!("{AWAITS_RESTART}; [ -e {{run}}/met ] || {{ touch {{run}}/met; exit 75; }}");
@@ -62,6 +77,7 @@ fn a_test_that_fails_without_faults_is_an_error_of_the_set_up() {
             &["--timeout=300ms", "--", "sh", "-c", &hangs],
             "did not end within 300 ms",
         ),
+        (&["--", "echo", "{n4}"], "needs at least --nodes 4"),
         (&["--", "yes"], "printed more than 64 MiB"),
         (&[], "add a [test] or a [client]"),
     ] {
@@ -158,7 +174,8 @@ fn a_driver_that_hangs_must_end_after_the_heal_and_leaves_no_finally() {
 #[test]
 fn an_eventually_command_kills_the_drivers_and_judges_for_them() {
     let system = Scripted::new("", "[test]\nfolder = 'template'");
-    system.write("template/singleton_driver_a", "#!/bin/sh\nexec sleep 1000");
+    let hangs = "#!/bin/sh\ngrep -qs invoke ../../history.jsonl && exec sleep 1000; :";
+    system.write("template/parallel_driver_a", hangs);
     system.write("template/eventually_b", "#!/bin/sh");
 
     let (code, report) = system.run(&[KILL], &[]);
@@ -167,7 +184,7 @@ fn an_eventually_command_kills_the_drivers_and_judges_for_them() {
         &report["tests"][0]["passed"],
         &report["tests"][1]["no_result"],
     );
-    assert_eq!(counts, (&1.into(), &1.into()), "{report}");
+    assert_eq!(counts, (&1.into(), &3.into()), "{report}");
 }
 
 mod sweeps {

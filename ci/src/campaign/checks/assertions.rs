@@ -153,6 +153,12 @@ pub fn notes(campaign: &Campaign, record: &RunRecord) -> Vec<String> {
             "this run has not met {count}; `soak` requires each in one of its runs"
         ));
     }
+    if let Some(file) = &record.findings.missing_log {
+        notes.push(format!(
+            "no pattern was tried on {}, which does not exist",
+            file.display()
+        ));
+    }
     if let count @ 1.. = record.findings.unreadable {
         let count = plural(count, "assertion");
         notes.push(format!(

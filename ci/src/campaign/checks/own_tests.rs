@@ -1,5 +1,7 @@
 //! The verdict of the user's tests.
 
+use std::collections::BTreeSet;
+
 use serde_json::json;
 use tribunal_nemesis::{FaultReport, node_name};
 
@@ -8,6 +10,7 @@ use crate::campaign::cluster::versions;
 use crate::campaign::conduct::RunRecord;
 use crate::campaign::own_tests::TestRecord;
 use crate::campaign::own_tests::execution::{Execution, TestEnd, TestOutcome, TestStage};
+use crate::campaign::test_plan::TestRole;
 use crate::report::failure::{Failure, FailureKind};
 use crate::report::run::{Check, TESTS, TestCounts};
 use crate::terminal::output::joined;
@@ -16,6 +19,9 @@ use crate::terminal::units::plural;
 /// The number of faults that a sentence names, and the length of the line of output in it.
 const FAULTS_NAMED: usize = 4;
 const LINE_LENGTH_MAX: usize = 200;
+
+/// The number of words of output by which summaries tell failures apart.
+const KIND_WORDS: usize = 8;
 
 /// `None` if the run has no tests.
 pub fn check(record: &RunRecord) -> Option<Check> {
@@ -33,7 +39,7 @@ pub fn check(record: &RunRecord) -> Option<Check> {
 
     let mut executions = tests.executions.iter();
     if let Some(failed) = executions.find(|it| it.outcome() == TestOutcome::Failed) {
-        return Some(violation(about, failed, record));
+        return Some(violation(about, failed, tests, record));
     }
     Some(
         match why_too_little(tests, record).filter(|_| !record.has_ended_early()) {
@@ -73,7 +79,43 @@ fn has_result_under_fault(execution: &Execution, faults: &[FaultReport]) -> bool
     execution.outcome() != TestOutcome::NoResult && met.iter().any(|fault| fault.effective)
 }
 
-fn violation(about: String, failed: &Execution, record: &RunRecord) -> Check {
+/// `test` in quotes, with its node if its command names one.
+fn title(execution: &Execution, tests: &TestRecord) -> String {
+    let mut commands = tests.plan.commands.iter();
+    let command = commands.find(|it| it.name == execution.name);
+    match command.filter(|it| tests.plan.names_a_node(it)) {
+        Some(_) => format!("`{}` at {}", execution.name, node_name(execution.node)),
+        None => format!("`{}`", execution.name),
+    }
+}
+
+/// The executions that the end of the load has cut off.
+fn killed_drivers(tests: &TestRecord) -> Vec<&Execution> {
+    let singleton = tests.plan.with_role(TestRole::SingletonDriver).next();
+    let is_cut_off = |it: &&Execution| match it.end {
+        TestEnd::TimedOut => singleton.is_some_and(|driver| driver.name == it.name),
+        end => end == TestEnd::Stopped,
+    };
+    tests.executions.iter().filter(is_cut_off).collect()
+}
+
+/// Names the commands that did not run, or did not end.
+pub fn notes(record: &RunRecord) -> Vec<String> {
+    let Some(tests) = &record.tests else {
+        return Vec::new();
+    };
+    let mut notes = tests.plan.notes.clone();
+    let killed = BTreeSet::from_iter(killed_drivers(tests).into_iter().map(|it| &it.name));
+    if !killed.is_empty() && !record.has_ended_early() {
+        notes.push(format!(
+            "killed after the load, without a result: {}",
+            joined(killed, ", ")
+        ));
+    }
+    notes
+}
+
+fn violation(about: String, failed: &Execution, tests: &TestRecord, record: &RunRecord) -> Check {
     let met = faults_during(&record.faults, failed.began, failed.ended);
     let faults = match met.len() {
         0 => describe_fault_before(&record.faults, failed.began),
@@ -97,9 +139,17 @@ fn violation(about: String, failed: &Execution, record: &RunRecord) -> Check {
         _ => format!("at {:.1} s", failed.ended.as_secs_f64()),
     };
     let versions = versions::describe_at(&record.versions, failed.ended);
-    let says = format!("`{name}` {how} {when}{printed}. {faults}{versions}");
+    let says = format!(
+        "{} {how} {when}{printed}. {faults}{versions}",
+        title(failed, tests)
+    );
 
-    let lines = failed.describe_output();
+    let mut lines = failed.describe_output();
+    if !met.is_empty() && tests.plan.no_result.is_empty() {
+        let hint = "if this only means that a node did not answer, let the test retry, or exit with a \
+                    code that `no-result` under [test] names";
+        lines.push(hint.to_owned());
+    }
     let witness = json!({
         "test": name,
         "node": node_name(failed.node),
@@ -110,17 +160,33 @@ fn violation(about: String, failed: &Execution, record: &RunRecord) -> Check {
         "output": failed.output.as_ref().map(|it| &it.file),
         "lines": lines,
     });
-    let says = FailureKind::TestFailed(name.clone()).because(says);
+    let says = FailureKind::TestFailed(way_of_failing(failed)).because(says);
     Check::invalid(TESTS, about, witness, lines.join("\n")).saying(says)
+}
+
+/// The part of a failure that is the same in other runs: its last line, without the numbers.
+fn way_of_failing(failed: &Execution) -> String {
+    let last_line = failed.output.as_ref().and_then(|it| it.last_lines.last());
+    let line = last_line.map_or("", |line| line.trim());
+    let words = line
+        .split_whitespace()
+        .filter(|word| !word.contains(|c: char| c.is_ascii_digit()));
+    match joined(words.take(KIND_WORDS), " ") {
+        words if words.is_empty() => format!("`{}` {}", failed.name, failed.how),
+        words => format!("`{}` failed: {words}", failed.name),
+    }
 }
 
 fn why_too_little(tests: &TestRecord, record: &RunRecord) -> Option<Failure> {
     let executions = || tests.executions.iter();
     let last = || executions().filter(|it| it.stage == TestStage::Last);
-    let has_passed = |name| last().any(|it| it.name == name && it.end == TestEnd::Passed);
-    if let Some(execution) = last().find(|it| !has_passed(it.name.as_str())) {
-        let (name, how) = (&execution.name, &execution.how);
-        let why = format!("`{name}` had no result after the heal: it {how}");
+    let is_made_up_for = |execution: &&Execution| {
+        let mut passed = last().filter(|it| it.name == execution.name && it.end == TestEnd::Passed);
+        passed.any(|it| it.node == execution.node || tests.plan.has_standbys)
+    };
+    if let Some(execution) = last().find(|it| !is_made_up_for(it)) {
+        let (name, how) = (title(execution, tests), &execution.how);
+        let why = format!("{name} had no result after the heal: it {how}");
         return Some(FailureKind::NoTestAfterHeal.because(why));
     }
 
@@ -132,7 +198,8 @@ fn why_too_little(tests: &TestRecord, record: &RunRecord) -> Option<Failure> {
 
     // The last commands judge for drivers that were killed for them, and in a run without drivers.
     let has_drivers = tests.plan.commands.iter().any(|it| it.role.meets_faults());
-    let leaves_it_to_last = !has_drivers || executions().any(|it| it.end == TestEnd::Stopped);
+    let leaves_it_to_last = !has_drivers
+        || tests.plan.has_role(TestRole::Eventually) && !killed_drivers(tests).is_empty();
     let is_enough = !record.faults.iter().any(|fault| fault.effective)
         || executions().any(|it| has_result_under_fault(it, &record.faults))
         || leaves_it_to_last && last().next().is_some();

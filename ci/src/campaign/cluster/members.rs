@@ -8,6 +8,7 @@ use tribunal_nemesis::{BoxFuture, Cluster, MemberChanges, Node};
 
 use super::LiveCluster;
 use super::commands::{self, OperatorCommand};
+use crate::terminal::output::joined;
 
 /// The time limit of one attempt. The member that was asked may be cut off, so another gets a turn.
 const COMMAND_LIMIT: Duration = Duration::from_secs(10);
@@ -34,7 +35,7 @@ impl LiveCluster {
             log: plan.data.with_file_name("membership.log"),
             user: None,
         };
-        command.run(COMMAND_LIMIT).await?;
+        command.run(COMMAND_LIMIT).await.map_err(in_one_line)?;
         Ok(format!("`{name}` at n{via} exited with code 0"))
     }
 
@@ -65,7 +66,8 @@ impl MemberChanges for LiveCluster {
             let plan = self.plan(node)?;
             self.member_commands()?.reset(plan)?;
             self.update_command(plan)?;
-            commands::prepare_node(&*self.run.system, plan).await
+            let prepared = commands::prepare_node(&*self.run.system, plan).await;
+            prepared.map_err(in_one_line)
         })
     }
 
@@ -82,7 +84,14 @@ impl MemberChanges for LiveCluster {
                 self.member_commands()?.has_joined(plan).await?;
                 self.serves(plan).await
             };
-            joined.await.map_err(|why| self.with_log_tail(node, &why))
+            joined
+                .await
+                .map_err(|why| in_one_line(self.with_log_tail(node, &why)))
         })
     }
+}
+
+/// The reason of a fault stands in a row of a table.
+fn in_one_line(text: String) -> String {
+    joined(text.lines().map(str::trim), " / ").replacen(": / ", ": ", 1)
 }

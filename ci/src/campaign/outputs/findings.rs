@@ -18,6 +18,8 @@ pub struct Findings {
     failures: Vec<AssertionFailure>,
     /// The number of assertions that were cut off before their outcome, or had an unknown form.
     pub unreadable: u64,
+    /// A file from `logs` that no node has written.
+    pub missing_log: Option<PathBuf>,
 }
 
 pub struct AssertionFailure {

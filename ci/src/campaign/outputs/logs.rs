@@ -1,5 +1,6 @@
 //! Compares the lines of the nodes' logs with `log-never` and `log-sometimes`.
 
+use std::borrow::Cow;
 use std::path::Path;
 use std::sync::Mutex;
 use std::time::Instant;
@@ -63,12 +64,34 @@ impl NodeLogs {
                     Some("") => return,
                     cut => cut.unwrap_or(line),
                 };
+                let line = &*without_colours(line);
                 for (kind, pattern) in self.patterns.extract_if(.., |it| it.1.is_match(line)) {
                     lock(findings).add(event(kind, &pattern, Some(line)), node, &file, at);
                 }
             });
         }
+
+        if is_last {
+            let files = self.logs.iter().map(|(_, log)| log.path());
+            let (found, missing): (Vec<_>, Vec<_>) = files.partition(|file| file.exists());
+            // Not every node need write each of its logs.
+            let is_nowhere =
+                |file: &&Path| found.iter().all(|it| it.file_name() != file.file_name());
+            lock(findings).missing_log = missing.into_iter().find(is_nowhere).map(Path::to_owned);
+        }
     }
+}
+
+/// Removes the escape sequences that colour a line (ECMA-48, 5.4), so that `^` matches its text.
+fn without_colours(line: &str) -> Cow<'_, str> {
+    let Some((first, rest)) = line.split_once("\x1b[") else {
+        return Cow::Borrowed(line);
+    };
+    let after_sequence = |part: &str| {
+        let last = part.find(|c: char| c.is_ascii_alphabetic());
+        last.map_or(String::new(), |last| part[last + 1..].to_owned())
+    };
+    Cow::Owned(first.to_owned() + &String::from_iter(rest.split("\x1b[").map(after_sequence)))
 }
 
 /// The declaration of a pattern, or its match with a line.

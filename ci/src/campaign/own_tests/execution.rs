@@ -333,7 +333,9 @@ impl Executor {
 fn read_output(command: &NodeCommand) -> TestOutput {
     let program = [command.program.to_string_lossy().into_owned()];
     let words = program.iter().chain(&command.arguments).map(shell_word);
-    let lines = log_tail(lines_from(&command.log, 0), LINES_SHOWN);
+    let mut lines = lines_from(&command.log, 0);
+    lines.retain(|line| !line.starts_with(antithesis::GREETING));
+    let lines = log_tail(lines, LINES_SHOWN);
     TestOutput {
         command: joined(words, " "),
         file: command.log.clone(),

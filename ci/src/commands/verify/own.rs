@@ -178,7 +178,11 @@ pub fn judge_executions(
     };
 
     let how = failed.error.as_deref().unwrap_or("failed");
-    let says = recorded::full_sentence(&case.file, format!("`{}` {how}", failed.f));
+    let name = format!("`{}`", failed.f);
+    let says = match recorded::full_sentence(&case.file, name.clone()) {
+        only_name if only_name == name => format!("{name} {how}."),
+        sentence => sentence,
+    };
     let report = FileReport {
         operations: case.history.operations().map_err(read_error)?.len(),
         checker: case.judge.name(),

@@ -25,7 +25,7 @@ pub const FOLDER: &str = "assertions";
 pub const DRIVER: &str = "driver";
 
 /// The beginning of the line that the SDK for Python prints to standard output when it is imported.
-pub(crate) const GREETING: &[u8] = b"Assertion output will be sent to";
+pub const GREETING: &str = "Assertion output will be sent to";
 
 const FOLDER_VARIABLE: &str = "ANTITHESIS_OUTPUT_DIR";
 const FILE_VARIABLE: &str = "ANTITHESIS_SDK_LOCAL_OUTPUT";

@@ -298,7 +298,7 @@ async fn read_replies(output: ChildStdout, waiting: &Mutex<OpenRequests>) -> Opt
         if line.last() != Some(&b'\n') && line.len() as u64 == LINE_BYTES_MAX {
             return Some(format!("wrote a line of more than {LINE_BYTES_MAX} bytes"));
         }
-        if line.trim_ascii().is_empty() || line.starts_with(antithesis::GREETING) {
+        if line.trim_ascii().is_empty() || line.starts_with(antithesis::GREETING.as_bytes()) {
             continue;
         }
         if let Err(wrong) = handle_reply(&line, waiting) {

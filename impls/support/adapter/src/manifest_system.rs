@@ -176,6 +176,15 @@ fn find_programs(manifest: &Manifest) -> Result<(), String> {
         manifest.program(name, &schema.node.needs)?;
     }
 
+    for command in schema
+        .membership
+        .iter()
+        .flat_map(|it| [&it.remove, &it.add])
+    {
+        let name = command.0[0].parts()[0].fill_without_node(&manifest.here);
+        manifest.program(&name, &schema.node.needs)?;
+    }
+
     let joined = schema.membership.iter().flat_map(|it| &it.joined);
     let mut probes = [&schema.node.ready]
         .into_iter()

@@ -55,7 +55,8 @@ fn fill_value(value: &mut Spanned<DeValue<'_>>, settings: &Settings) -> Result<(
     }
 }
 
-fn fill_text(text: &str, settings: &Settings) -> Result<String, TomlError> {
+/// Replaces each `{set:NAME}` in a text.
+pub fn fill_text(text: &str, settings: &Settings) -> Result<String, TomlError> {
     let mut parts = text.split(PREFIX);
     let mut filled = parts.next().unwrap_or_default().to_owned();
     for part in parts {

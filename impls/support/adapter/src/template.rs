@@ -140,6 +140,15 @@ impl Template {
         self.0.iter().any(about_one)
     }
 
+    /// The highest node that it names, as in `{n3}`.
+    pub fn highest_node(&self) -> Option<NodeNumber> {
+        let named = self.0.iter().filter_map(|token| match token {
+            Token::AddressOf(node) => Some(*node),
+            _ => None,
+        });
+        named.max()
+    }
+
     /// Whether it has the host name of a node.
     pub fn has_host(&self) -> bool {
         self.0.iter().any(|token| match token {

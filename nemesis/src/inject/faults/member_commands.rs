@@ -117,6 +117,7 @@ async fn start_and_join(it: &mut Injection<'_>, changes: &dyn MemberChanges, nod
         it.say(format!("{name} had to be started {starts} times"));
     }
     match &joined {
+        Ok(()) if starts.load(Ordering::Relaxed) == 0 => {}
         Ok(()) => {
             it.say(format!("{name} is a member {ms} ms after its start"));
             it.fact("rejoined_after_ms", ms as i64);

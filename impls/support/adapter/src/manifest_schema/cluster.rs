@@ -81,7 +81,7 @@ impl MemberWord {
         parts.join(member)
     }
 
-    pub(super) fn parts(&self) -> &[Template] {
+    pub(crate) fn parts(&self) -> &[Template] {
         &self.0
     }
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
+use std::path::PathBuf;
 use std::sync::Mutex;
 
 use super::ManifestSystem;
@@ -103,6 +104,24 @@ impl Versions for ManifestSystem {
         if self.nodes.by_stage[&other].says.node == self.nodes.of(node).says.node {
             return Err("the settings of [upgrade] change nothing under [node]".to_owned());
         }
+
+        // A missing script would look like a crash of that version.
+        let command = self.nodes.by_stage[&other]
+            .says
+            .program()
+            .map(|it| &it.command.0);
+        let script = command
+            .and_then(|words| words.get(1))
+            .filter(|it| it.is_for_all());
+        let script = script.map(|it| PathBuf::from(it.fill_without_node(&self.manifest.here)));
+        if let Some(script) =
+            script.filter(|it| it.starts_with(&self.manifest.here) && !it.exists())
+        {
+            return Err(format!(
+                "there is no file {} for [upgrade]",
+                script.display()
+            ));
+        }
         Ok(())
     }
 
@@ -134,8 +153,8 @@ impl ManifestSystem {
         let mut words = command.0.iter().map(|word| word.fill(context, &member));
         let name = words.next().unwrap_or_default();
         CommandLine {
-            // The error of a missing program then has its name.
-            program: self.manifest.program(&name, "").unwrap_or(name.into()),
+            // `new` has checked that the program exists.
+            program: self.manifest.program(&name, "").unwrap_or_default(),
             arguments: words.collect(),
             environment: self.manifest.path_variable().into_iter().collect(),
         }
