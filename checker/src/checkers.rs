@@ -16,6 +16,7 @@
 //! | eventually consistent sets or counters | [`Checker::Converging`] |
 //! | exactly-once delivery, in any order | [`Checker::Drained`] |
 //! | logs with offsets, as in Kafka | [`Checker::OffsetLog`] |
+//! | revisions and watches, as in etcd | [`Checker::Watches`] |
 //! | unique ids | [`Checker::UniqueIds`] |
 //! | replies that repeat the request | [`Checker::Echo`] |
 //!
@@ -42,7 +43,7 @@ use crate::transactions::{self, Level, Levels, bank};
 use crate::verdict::{self, Conclusion};
 use crate::{
     ClientNames, Engine, Limits, Options, Prepared, Report, Resource, Spec, Verdict, check, crdt,
-    echo, local_reads, offset_log, total_queue, unique_ids,
+    echo, local_reads, offset_log, total_queue, unique_ids, watches,
 };
 
 /// How long it is tried to show by a search what is known without one.
@@ -84,6 +85,8 @@ pub enum Checker {
         /// True if a read may return an old snapshot, as under snapshot isolation.
         snapshots: bool,
     },
+    /// [Watches](watches): revisions only grow, and events come once, in order and without gaps.
+    Watches,
 }
 
 /// The witness of an invalid history, from which callers build a sentence or a page.
@@ -192,7 +195,7 @@ impl Checker {
     /// All checkers except those of isolation levels, which are in [`Checker::LEVELS`].
     pub const SPECS: &[Checker] = &{
         let (orders, weaker) = (Spec::ALL.len(), Property::ALL.len());
-        let mut all = [Checker::BANK; Spec::ALL.len() + Property::ALL.len() + 8];
+        let mut all = [Checker::BANK; Spec::ALL.len() + Property::ALL.len() + 9];
         let mut place = 0;
         while place < orders {
             all[place] = Checker::Order(Spec::ALL[place]);
@@ -209,6 +212,7 @@ impl Checker {
         all[place + 4] = Checker::Converging(crdt::CrdtKind::Set);
         all[place + 5] = Checker::Converging(crdt::CrdtKind::Counter);
         all[place + 6] = Checker::Echo;
+        all[place + 7] = Checker::Watches;
         all
     };
 
@@ -272,6 +276,7 @@ impl Checker {
             Checker::OffsetLog => "offset-log",
             Checker::UniqueIds => "unique-ids",
             Checker::Echo => "echo",
+            Checker::Watches => "watch",
             Checker::Converging(object) => object.name(),
             Checker::Level(level) => level.name(),
             Checker::Bank {
@@ -294,6 +299,9 @@ impl Checker {
             }
             Checker::OffsetLog => {
                 "logs with offsets, such as Kafka's: send and poll; no message is lost or moved"
+            }
+            Checker::Watches => {
+                "stores with revisions, such as etcd: store, erase and watch; no event is missed"
             }
             Checker::Echo => "servers that return what they are sent: echo",
             Checker::UniqueIds => "generators: generate; no id is given out twice",
@@ -417,6 +425,12 @@ impl Checker {
                 let (count, logs, polled) = (report.operations, report.keys, report.values);
                 let about =
                     format!("{count} operations on {logs} logs, {polled} messages were polled");
+                Ok(from_values(history, &report, about, names))
+            }
+            Checker::Watches => {
+                let report = watches::check(history)?;
+                let (count, keys) = (report.operations, count_keys(report.keys));
+                let about = format!("{count} operations on {keys}, {} events", report.values);
                 Ok(from_values(history, &report, about, names))
             }
             Checker::UniqueIds => {

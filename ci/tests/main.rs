@@ -28,4 +28,5 @@ mod support;
 mod thin_runs;
 mod usage;
 mod user_histories;
+mod variety;
 mod verify;

@@ -151,10 +151,28 @@ pub trait Cluster: Send + Sync {
         Box::pin(async { Ok(()) })
     }
 
+    /// Prepares a node whose data folder is empty again, as before its first start.
+    fn prepare_again(&self, node: Node) -> BoxFuture<'_, Result<(), String>> {
+        let _ = node;
+        Box::pin(async { Ok(()) })
+    }
+
+    /// Tells that a node has restarted with damaged files, so that clients can read there.
+    fn read_after_damage(&self, node: Node) {
+        let _ = node;
+    }
+
     /// Lets clients pause, and writes one more time, if possible through one of these nodes. `None` if
     /// there are no clients.
     fn quiet_period(&self, nodes: &[Node]) -> BoxFuture<'_, Option<QuietPeriod>> {
         let _ = nodes;
+        Box::pin(async { None })
+    }
+
+    /// May begin maintenance on nodes that are about to crash, as the seed decides. Returns its name
+    /// when the moment for the crash has come.
+    fn begin_maintenance(&self, nodes: &[Node], seed: u64) -> BoxFuture<'_, Option<String>> {
+        let _ = (nodes, seed);
         Box::pin(async { None })
     }
 

@@ -26,7 +26,7 @@ use crate::terminal::exit::{Conclusion, usage};
 use crate::terminal::interrupt::Interrupt;
 use crate::terminal::output::joined;
 use crate::terminal::units::{HumanTime, plural};
-use crate::workload::{Judge, ObjectKind};
+use crate::workload::{Judge, ObjectKind, Sizes};
 
 /// The minimum number of operations, and the maximum to try until one of each kind took effect.
 const OPERATIONS: (usize, usize) = (60, 400);
@@ -147,6 +147,13 @@ async fn check_faults(
         check_driver(campaign, folder, cluster, report).await?;
     }
 
+    let maintenance = &cluster.maintenance;
+    if !maintenance.names().is_empty() {
+        maintenance.try_all().await?;
+        let about = format!("each command succeeds: {}", maintenance.names().join(", "));
+        report("maintenance", (about, None))?;
+    }
+
     let can = |fault| campaign.info.has_command_for(fault);
     let killed = match can(FaultKind::Kill) {
         true => (check_restart(cluster, nodes).await?, None),
@@ -217,6 +224,12 @@ async fn check_operations(campaign: &Campaign, run: &RunState) -> anyhow::Result
     let mut given = BTreeSet::new();
     let plain = [ObjectKind::Keys, ObjectKind::Sets, ObjectKind::Queues];
     let plain = plain.contains(&campaign.workload().object);
+    let of_sizes = match campaign.sizes {
+        Sizes::Small => "",
+        _ => {
+            ", and a long text whole. If the system stores only numbers, set `large-values = false` under [client]"
+        }
+    };
     let places = 0..run.plans.len();
     let mut clients: Vec<_> = places.map(|index| run.client(index)).collect();
     for count in 0..=OPERATIONS.1 {
@@ -244,7 +257,7 @@ async fn check_operations(campaign: &Campaign, run: &RunState) -> anyhow::Result
                 if let Some(value) = find_unwritten(&given, read).filter(|_| plain) {
                     refuse!(
                         "a {} at {} returned {value}, which no client wrote: the driver must return \
-                         values as it received them, a number as a number",
+                         values as it received them, a number as a number{of_sizes}",
                         invocation.f,
                         node_name(client.node())
                     );
@@ -409,10 +422,17 @@ async fn check_restart(cluster: &LiveCluster, node: Node) -> anyhow::Result<Stri
             Ok(()) => Completion::Ok(Value::Null),
             Err(why) => Completion::Fail(why),
         };
+        let again = HumanTime(began.elapsed());
         if run.entry.is_answer(&answered) {
-            let again = HumanTime(began.elapsed());
             return Ok(format!(
                 "{name} was killed{came}; it served again {again} after its restart"
+            ));
+        }
+        let is_refusal = matches!(answered, Completion::Fail(_)) && !answered.is_timeout();
+        if cluster.has_standbys && is_refusal && cluster.ready(node).await.is_ok() {
+            return Ok(format!(
+                "{name} was killed{came}; it was a standby {again} after its restart: a request {}",
+                describe(&answered)
             ));
         }
         let limit = run.system.patience().restart;
@@ -483,7 +503,8 @@ async fn check_stop(cluster: &LiveCluster) -> anyhow::Result<StepResult> {
     };
     let mut killed = Vec::new();
     for (node, end) in ends {
-        if end.map_err(to_usage)?.by_kill() {
+        // A manifest can choose SIGKILL, which takes no time.
+        if end.map_err(to_usage)?.by_kill() && began.elapsed() >= STOP_GRACE {
             killed.push(node_name(node));
         }
     }

@@ -3,13 +3,17 @@
 
 pub mod commands;
 pub mod cpu;
+mod damage_reads;
 pub mod fault_exposure;
 pub mod fd_limit;
 pub mod final_reads;
 pub mod leaders;
 pub mod load;
+pub mod maintenance;
 mod members;
 pub mod net;
+mod padded_client;
+pub mod pressure;
 pub mod quiet_period;
 pub mod restarts;
 pub mod run_state;
@@ -32,6 +36,8 @@ use tribunal_runtime::adapter::{
     Administration as Asked, Capability, Completion, CrashPlace as Asking, NodePlan, NodeStatus,
 };
 
+use self::damage_reads::DamageReads;
+use self::maintenance::Maintenance;
 use self::run_state::RunState;
 use super::{Campaign, lock};
 use crate::report::phase::Phase;
@@ -49,7 +55,9 @@ pub struct LiveCluster {
     pub run: Arc<RunState>,
     pub host: Box<dyn NodeHost>,
     pub links: Box<dyn Network>,
-    has_standbys: bool,
+    pub maintenance: Maintenance,
+    pub damage_reads: DamageReads,
+    pub has_standbys: bool,
     version_spans: Mutex<Vec<VersionSpan>>,
 }
 
@@ -72,13 +80,16 @@ impl LiveCluster {
         host: Box<dyn NodeHost>,
         links: Box<dyn Network>,
     ) -> LiveCluster {
+        let run = Arc::new(run);
         LiveCluster {
+            maintenance: Maintenance::new(campaign, &run),
+            damage_reads: DamageReads::new(),
             has_standbys: campaign
                 .info
                 .manifest()
                 .is_some_and(|it| it.says.node.standbys),
             version_spans: Mutex::new(versions::first_spans(&run)),
-            run: Arc::new(run),
+            run,
             host,
             links,
         }
@@ -324,9 +335,22 @@ impl Cluster for LiveCluster {
         })
     }
 
+    fn prepare_again(&self, node: Node) -> BoxFuture<'_, Result<(), String>> {
+        Box::pin(async move { commands::prepare_node(&*self.run.system, self.plan(node)?).await })
+    }
+
+    fn read_after_damage(&self, node: Node) {
+        self.damage_reads.request(node);
+    }
+
     fn quiet_period(&self, nodes: &[Node]) -> BoxFuture<'_, Option<QuietPeriod>> {
         let nodes = nodes.to_vec();
         Box::pin(async move { Some(quiet_period::begin(&self.run, &nodes).await) })
+    }
+
+    fn begin_maintenance(&self, nodes: &[Node], seed: u64) -> BoxFuture<'_, Option<String>> {
+        let nodes = nodes.to_vec();
+        Box::pin(async move { self.maintenance.begin_before_crash(&nodes, seed).await })
     }
 
     fn served(&self) -> u64 {

@@ -1,9 +1,9 @@
 //! Conducts a run, and judges nothing.
 //!
 //! ```text
-//!   start ── load ── heal ── last fault ── quiet ── final reads ── digests ── stop
-//!             │                                                                ▲
-//!             └── Ctrl-C, a violation or a flood: heal, then straight to ──────┘
+//!   start ── pressure ── load ── heal ── last fault ── quiet ── final reads ── digests ── stop
+//!                         │                                                                ▲
+//!                         └── Ctrl-C, a violation or a flood: heal, then straight to ──────┘
 //! ```
 //!
 //! An error from here is a harness failure. Dropping [`ActiveRun`] ends all processes and links.
@@ -39,7 +39,7 @@ use super::cluster::final_reads::{self, MissedReads};
 use super::cluster::net::{self, RunNetwork};
 use super::cluster::restarts::Restarts;
 use super::cluster::run_state::RunState;
-use super::cluster::{LiveCluster, NodePoller, commands, cpu, leaders, load};
+use super::cluster::{LiveCluster, NodePoller, commands, cpu, leaders, load, pressure};
 use super::folder::RunFolder;
 use super::outputs::OutputWatch;
 use super::outputs::findings::Findings;
@@ -47,7 +47,7 @@ use super::overtime::RunningLoad;
 use super::own_tests::{OwnTests, TestRecord};
 use super::progress::RunProgress;
 use crate::report::phase::Phase;
-use crate::report::run::{CpuUsage, Leadership, VersionSpan};
+use crate::report::run::{CpuUsage, Leadership, MaintenanceCounts, VersionSpan};
 use crate::terminal::exit::{is_usage, usage};
 use crate::terminal::interrupt::Interrupt;
 use crate::terminal::units::{HumanTime, Time};
@@ -80,6 +80,7 @@ pub struct RunRecord {
     pub leaders: Vec<Leadership>,
     /// Which node ran which version when, if any was upgraded.
     pub versions: Vec<VersionSpan>,
+    pub maintenance: Vec<MaintenanceCounts>,
     pub tests: Option<TestRecord>,
     /// The assertions in logs and from SDKs.
     pub findings: Findings,
@@ -159,6 +160,10 @@ pub async fn conduct(
         }
         tokio::select! {
             tried = running.try_tests() => tried?,
+            () = interrupt.wait() => {}
+        }
+        tokio::select! {
+            tried = running.cluster.maintenance.try_all() => tried?,
             () = interrupt.wait() => {}
         }
     }
@@ -375,6 +380,11 @@ impl ActiveRun {
     ) -> anyhow::Result<()> {
         let run = Arc::clone(&self.cluster.run);
         self.leaders = leaders::spawn_poller(&self.cluster).await;
+        tokio::select! {
+            applied = pressure::apply(campaign, &run) => applied?,
+            () = interrupt.wait() => {}
+        }
+
         run.enter_phase(Phase::Load);
         self.in_doubt = in_doubt::spawn_poller(&self.cluster);
         // Whoever gets a lock late must still be there to release it.
@@ -407,6 +417,8 @@ impl ActiveRun {
         };
         tokio::select! {
             uptime = load.await_end() => self.record.uptime = Some(uptime?),
+            () = self.cluster.maintenance.run_during_load() => unreachable!("it never ends"),
+            error = self.cluster.damage_reads.run_during_load(&run) => return Err(error),
             flood = flood => self.record.flood = Some(flood),
             () = run.await_violation(), if stops_on_invalid => self.record.stopped = true,
             () = run.await_own_failure() => self.record.stopped = true,
@@ -426,6 +438,7 @@ impl ActiveRun {
         }
 
         run.enter_phase(Phase::Heal);
+        self.cluster.maintenance.stop();
         stop.send_replace(true);
         self.tests.iter().for_each(|tests| tests.end_load());
         self.record.healing = nemesis.heal_all().await;
@@ -545,6 +558,7 @@ impl ActiveRun {
             doubts.map(|it| it.state().blocked(campaign.blocked_after(), &record.faults));
         record.online = self.cluster.run.online.as_ref().map(|it| it.result());
         record.versions = self.cluster.version_spans();
+        record.maintenance = self.cluster.maintenance.counts();
         record.tests = self.tests.take().map(|tests| tests.record());
         record.findings = self.cluster.run.outputs.finish();
         record.cpu = cpu::since(self.cpu_before);

@@ -13,6 +13,7 @@ mod status;
 mod trial;
 
 use std::fs::{self, File};
+use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
@@ -37,8 +38,8 @@ pub use self::trial::KEPT;
 use self::trial::{
     KeptDisk, OPTIONS, TrialCluster, TrialDisk, WAIT_FACTOR, WORKLOAD, with_refusal,
 };
-use super::cluster::fd_limit;
 use super::cluster::run_state::RunState;
+use super::cluster::{LiveCluster, fd_limit};
 use super::folder::RunFolder;
 use super::options::fault_flags::FaultsArg;
 use super::progress::RunProgress;
@@ -157,7 +158,7 @@ pub fn replay(kept_in: &Path, out: Option<&Path>, times: u32) -> anyhow::Result<
     let unreadable = |why: &dyn ToString| usage(format!("{}: {}", file.display(), why.to_string()));
     let text = fs::read_to_string(&file).map_err(|why| unreadable(&why))?;
     let mut kept: KeptDisk = serde_json::from_str(&text).map_err(|why| unreadable(&why))?;
-    let campaign = resolve(UserOptions::read(&kept_in.join(OPTIONS))?)?;
+    let campaign = resolve(UserOptions::read_recorded(&kept_in.join(OPTIONS))?)?;
     let before = History::open(&kept_in.join(WORKLOAD)).map_err(|why| unreadable(&why))?;
     let image = DiskImage::read(&trial::data_folders(kept_in, campaign.nodes));
     let image = image.map_err(|why| unreadable(&format!("cannot read its disk: {why}")))?;
@@ -247,24 +248,47 @@ fn can_show_loss(workload: &WorkloadInfo) -> bool {
         // The nodes need not store anything.
         Judge::Detection | Judge::Tests | Judge::History(Checker::Echo) => false,
         // A read may be stale.
-        Judge::History(Checker::Converging(_) | Checker::LocalReads | Checker::Weaker { .. }) => {
-            false
-        }
+        Judge::History(
+            Checker::Converging(_)
+            | Checker::LocalReads
+            | Checker::Weaker { .. }
+            | Checker::Watches,
+        ) => false,
         // A crash may release a lock.
         Judge::History(_) => workload.object != ObjectKind::Locks,
         Judge::OwnCheck => true,
     }
 }
 
-/// Performs operations until enough writes have taken effect, or none does for a long time. Returns
-/// their number.
-async fn perform_writes(run: &Arc<RunState>, clients: u16, wanted: u32) -> anyhow::Result<u32> {
-    let (writes, mut workers) = (Arc::new(AtomicU32::new(0)), JoinSet::new());
+/// Performs writes, with each command for maintenance once between them. Returns their number.
+async fn perform_workload(live: &LiveCluster, clients: u16, wanted: u32) -> anyhow::Result<u32> {
+    let names = live.maintenance.names();
+    let (parts, mut done) = (names.len() as u32 + 1, 0);
+    for (name, part) in names.iter().zip(1..) {
+        let until = wanted * part / parts;
+        done = perform_writes(&live.run, clients, done..until, wanted).await?;
+        if done < until {
+            return Ok(done);
+        }
+        live.maintenance.run_anywhere(name).await?;
+    }
+    perform_writes(&live.run, clients, done..wanted, wanted).await
+}
+
+/// Performs operations until this part of all writes has taken effect, or none does for a long time.
+/// Returns the number of writes so far.
+async fn perform_writes(
+    run: &Arc<RunState>,
+    clients: u16,
+    part: Range<u32>,
+    wanted: u32,
+) -> anyhow::Result<u32> {
+    let (writes, mut workers) = (Arc::new(AtomicU32::new(part.start)), JoinSet::new());
     for worker in 0..usize::from(clients) {
         let (run, writes) = (Arc::clone(run), Arc::clone(&writes));
         workers.spawn(async move {
             let (mut node, (mut process, mut client)) = (worker, run.client(worker));
-            while writes.load(Relaxed) < wanted && run.entry.failure().is_none() {
+            while writes.load(Relaxed) < part.end && run.entry.failure().is_none() {
                 let invocation = run.workload().next(worker);
                 let done = run.perform(process, client.as_mut(), &invocation).await?;
                 run.workload().observe(worker, &invocation, &done);
@@ -281,7 +305,7 @@ async fn perform_writes(run: &Arc<RunState>, clients: u16, wanted: u32) -> anyho
             anyhow::Ok(())
         });
     }
-    let (mut line, mut done, mut since) = (ProgressLine::new(), 0, Instant::now());
+    let (mut line, mut done, mut since) = (ProgressLine::new(), part.start, Instant::now());
     while !workers.is_empty() && since.elapsed() < run.system.patience().start {
         line.show(|| format!("recording: {done} of {wanted} writes"));
         let joined = timeout(Duration::from_millis(100), workers.join_next()).await;
@@ -304,7 +328,7 @@ impl TrialCluster {
         let live = &self.running.cluster;
         self.recorder.end_start();
         report.writes = tokio::select! {
-            writes = perform_writes(&live.run, self.campaign.concurrency, wanted) => writes?,
+            writes = perform_workload(live, self.campaign.concurrency, wanted) => writes?,
             Some(event) = self.running.exits.recv() => {
                 let why = format!("{} {} before any crash", node_name(event.node), event.exit);
                 let why = usage(live.with_log_tail(event.node, &why));

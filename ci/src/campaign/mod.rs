@@ -90,7 +90,7 @@ pub fn read_campaign(run: &Path, command: &str) -> anyhow::Result<Campaign> {
     if !file.exists() {
         return Err(no_run_error(run, CAMPAIGN, command));
     }
-    let options = UserOptions::read(&file)?;
+    let options = UserOptions::read_recorded(&file)?;
     match Campaign::resolve(&options) {
         Ok(campaign) if campaign.load_schedule().is_ok() => Ok(campaign),
         // A recorded run can be repeated even if the system's contract has changed.

@@ -148,8 +148,12 @@ fn rate_note(campaign: &Campaign, load: &PhaseReport, by_f: &[ByOperation]) -> O
     let wait = most.latency_ms?.p50 / 1e3;
     let (clients, rate) = (f64::from(campaign.concurrency), campaign.rate);
     // Whoever did not choose the rate only needs to know if few operations meet the faults.
-    let is_chosen = rate != DEFAULT_RATE;
-    let least = rate / if is_chosen { 2.0 } else { 10.0 };
+    let is_chosen = rate != DEFAULT_RATE && !campaign.has_drawn_rate;
+    let least = if is_chosen {
+        rate / 2.0
+    } else {
+        DEFAULT_RATE / 10.0
+    };
     (reached.max(clients / wait) < least).then(|| {
         let enough = (rate * wait).ceil().min(CONCURRENCY_MAX.into());
         format!(

@@ -4,6 +4,8 @@
 //! |---|---|
 //! | [`user`], [`fault_flags`], [`types`] | [`UserOptions`]: the options that the user gave |
 //! | [`resolve`] | the defaults, which turn them into a [`Campaign`] |
+//! | [`variety`] | sizes, pressure and maintenance: their defaults, and where they cannot be |
+//! | [`swarm`] | the options that each run of a soak draws |
 //! | [`validate`], [`contract`] | options that are refused |
 //! | [`plan`] | the schedule, the workload and the nodes' settings that follow from a campaign |
 
@@ -11,9 +13,11 @@ pub mod contract;
 pub mod fault_flags;
 pub mod plan;
 pub mod resolve;
+pub mod swarm;
 pub mod types;
 mod user;
 mod validate;
+mod variety;
 
 use std::path::PathBuf;
 
@@ -25,6 +29,7 @@ use self::types::{List, NetKind, SettingArg};
 pub use self::user::UserOptions;
 use crate::systems::SystemInfo;
 use crate::terminal::units::{Share, Size, Time};
+use crate::workload::Sizes;
 
 /// There is a link for every ordered pair of nodes.
 const NODES_MAX: u8 = 64;
@@ -62,6 +67,8 @@ pub struct Campaign {
     pub concurrency: u16,
     pub patience: Time,
     pub rate: f64,
+    pub pressure: Time,
+    pub sizes: Sizes,
     pub keys: u16,
     pub ops_per_key: u32,
     pub timeout: Time,
@@ -72,6 +79,7 @@ pub struct Campaign {
     pub disk_jitter: Option<Time>,
     pub trace: bool,
     pub compact_after: Option<u32>,
+    pub maintenance: bool,
     pub set: Vec<SettingArg>,
     pub level: Option<String>,
     pub stop_on_invalid: bool,
@@ -87,6 +95,12 @@ pub struct Campaign {
     /// The run is one of several, which need an effect of every kind of fault only in all.
     #[serde(skip)]
     pub in_series: bool,
+    /// A soak has drawn the rate, so nobody expects the clients to reach it.
+    #[serde(skip)]
+    pub has_drawn_rate: bool,
+    /// Whether a swarm chose its kinds of fault.
+    #[serde(skip)]
+    pub has_drawn_faults: bool,
     /// The user set no time, so the load may last longer.
     #[serde(skip)]
     pub may_take_longer: bool,

@@ -6,12 +6,15 @@ use std::time::Instant;
 use clap::{Args, Subcommand};
 use serde::Serialize;
 use tribunal_adapter::manifest_schema::Name;
+use tribunal_adapter::shipped;
 use tribunal_adapter::skeleton::{self, Language};
 
 use super::campaigns;
 use crate::campaign::options::fault_flags::FaultsArg;
 use crate::campaign::{NetKind, UserOptions};
 use crate::program;
+use crate::systems::lookup::{self, NameKind};
+use crate::systems::maelstrom;
 use crate::terminal::exit::{Conclusion, usage};
 use crate::terminal::output::{self, OutputFormat, shell_path};
 use crate::terminal::units::one_of;
@@ -39,6 +42,9 @@ enum AdapterCommand {
         /// Write a service with operations of its own and a model of them, not a key-value store
         #[arg(long)]
         model: bool,
+        /// Copy a third-party system that comes with this program, such as zookeeper
+        #[arg(long, value_name = "SYSTEM", conflicts_with_all = ["driver", "model"])]
+        from: Option<String>,
     },
     /// Check a system step by step: start it, try every operation, pause, kill and stop nodes
     Check {
@@ -63,8 +69,14 @@ pub fn run(args: AdapterArgs, format: OutputFormat) -> anyhow::Result<Conclusion
     match args.command {
         AdapterCommand::New {
             folder,
+            from: Some(original),
+            ..
+        } => copy(&folder, &original, format),
+        AdapterCommand::New {
+            folder,
             driver,
             model,
+            from: None,
         } => create(&folder, driver, model, format),
         AdapterCommand::Check { file, nodes, net } => {
             let file = match file.is_dir() {
@@ -95,27 +107,60 @@ fn create(
     format: OutputFormat,
 ) -> anyhow::Result<Conclusion> {
     let began = Instant::now();
-    let name = folder.file_name().unwrap_or(folder.as_os_str());
-    let name = Name::new(name.to_string_lossy().into_owned()).map_err(usage)?;
-
     let write = if has_model {
         skeleton::write_with_model
     } else {
         skeleton::write
     };
-    let files = write(folder, &name.0, language).map_err(|error| {
+    let written = write_folder(folder, |name| write(folder, name, language))?;
+
+    let shown = next_steps(folder, &written.files, has_model);
+    output::print_done("adapter", began, written, format, || shown)
+}
+
+fn copy(folder: &Path, original: &str, format: OutputFormat) -> anyhow::Result<Conclusion> {
+    let began = Instant::now();
+    let mut known = Vec::from_iter(shipped::SYSTEMS.map(|(name, _)| name));
+    // Its settings come from Maelstrom's flags.
+    known.retain(|name| *name != maelstrom::NAME);
+    lookup::find(
+        NameKind::Other("third-party system"),
+        original,
+        &known,
+        |name| name,
+    )?;
+    let written = write_folder(folder, |name| skeleton::write_copy(folder, name, original))?;
+
+    let (program, folder, files) = (
+        program::name(),
+        shell_path(folder),
+        written.files.join(", "),
+    );
+    let shown = format!(
+        "created {folder}/ as a copy of {original}: {files}\ntry it:\n  \
+         {program} adapter check {folder}\n  {program} run {folder}"
+    );
+    output::print_done("adapter", began, written, format, || shown)
+}
+
+/// Lets `write` create the folder. It gets the name of the system, and returns the files.
+fn write_folder(
+    folder: &Path,
+    write: impl FnOnce(&str) -> std::io::Result<Vec<&'static str>>,
+) -> anyhow::Result<NewAdapter> {
+    let name = folder.file_name().unwrap_or(folder.as_os_str());
+    let name = Name::new(name.to_string_lossy().into_owned()).map_err(usage)?;
+
+    let files = write(&name.0).map_err(|error| {
         usage(format!(
             "cannot write the folder {}: {error}",
             shell_path(folder)
         ))
     })?;
-
-    let shown = next_steps(folder, &files, has_model);
-    let written = NewAdapter {
+    Ok(NewAdapter {
         folder: folder.to_owned(),
         files,
-    };
-    output::print_done("adapter", began, written, format, || shown)
+    })
 }
 
 /// Describes the new folder, and lists the commands that try it.

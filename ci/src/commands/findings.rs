@@ -11,6 +11,7 @@ use serde::{Serialize, Serializer};
 use tabled::builder::Builder;
 use tribunal_runtime::systems::Tuning;
 
+use self::catalogue::{FINDINGS, Finding};
 use super::child;
 use crate::campaign::{block_on, check_platform};
 use crate::systems;
@@ -19,6 +20,8 @@ use crate::systems::lookup::NameKind;
 use crate::terminal::exit::{Conclusion, UsageError};
 use crate::terminal::output::{self, CliOutput, ItemList, OutputFormat};
 use crate::terminal::units::HumanTime;
+
+mod catalogue;
 
 /// `tribunal findings`.
 #[derive(Args, Debug)]
@@ -33,96 +36,7 @@ pub struct FindingsArgs {
     pub out: PathBuf,
 }
 
-struct Finding {
-    name: &'static str,
-    /// The flags of `run`, beginning with the system.
-    run: &'static str,
-    expected: Conclusion,
-    source: &'static str,
-}
-
-const SENTINEL: &str = "aphyr.com/posts/283-jepsen-redis: replication is asynchronous, so writes that an isolated \
-                        leader acknowledged are lost when another node takes over";
-const ETCD: &str = "etcd.io/docs/v3.4/learning/api_guarantees and jepsen.io/analyses/etcd-3.4.3: serializable reads \
-                    come from a single node and may be stale; linearizable reads never are";
-const POSTGRES: &str = "jepsen.io/analyses/postgresql-12.3 and postgresql.org/docs/11/transaction-iso.html: read \
-                        committed transactions see changes that others commit in the meantime; repeatable read \
-                        transactions see one snapshot, which allows write skew; serializable transactions behave \
-                        as if one ran after the other";
-
-const LOCKS: &str = "redis.io/docs/latest/develop/clients/patterns/distributed-locks: a lock is lost if its leader fails \
-                     before a replica knows of it";
-
-const FINDINGS: [Finding; 11] = [
-    Finding {
-        name: "redis-sentinel-loses-writes",
-        run: "redis --time 20s --faults partition --shapes isolate-leader --cuts hold --fault-interval 10s --fault-lasts 6s",
-        expected: Conclusion::Invalid,
-        source: SENTINEL,
-    },
-    Finding {
-        name: "redis-sentinel-undisturbed",
-        run: "redis --time 10s --faults none",
-        expected: Conclusion::Valid,
-        source: SENTINEL,
-    },
-    Finding {
-        name: "redis-locks-are-held-twice",
-        run: "redis --workload lock --time 20s --faults partition --shapes isolate-leader --cuts hold --fault-interval 10s --fault-lasts 6s",
-        expected: Conclusion::Invalid,
-        source: LOCKS,
-    },
-    Finding {
-        name: "etcd-locks-are-not",
-        run: "etcd --workload lock --time 20s --faults partition --fault-interval 4s",
-        expected: Conclusion::Valid,
-        source: LOCKS,
-    },
-    Finding {
-        name: "etcd-serializable-reads-are-stale",
-        run: "etcd-serializable --time 20s --faults partition --fault-interval 4s",
-        expected: Conclusion::Invalid,
-        source: ETCD,
-    },
-    Finding {
-        name: "etcd-linearizable-reads-are-not",
-        run: "etcd --time 20s --faults partition --fault-interval 4s",
-        expected: Conclusion::Valid,
-        source: ETCD,
-    },
-    Finding {
-        name: "postgres-read-committed-sees-two-moments",
-        run: "postgres-read-committed --level snapshot-isolation --time 5s --faults none --concurrency 10",
-        expected: Conclusion::Invalid,
-        source: POSTGRES,
-    },
-    Finding {
-        name: "postgres-read-committed-is-as-promised",
-        run: "postgres-read-committed --time 5s --faults none --concurrency 10",
-        expected: Conclusion::Valid,
-        source: POSTGRES,
-    },
-    Finding {
-        name: "postgres-repeatable-read-allows-write-skew",
-        run: "postgres-repeatable-read --level serializable --workload write-skew --time 5s --faults none --concurrency 10",
-        expected: Conclusion::Invalid,
-        source: POSTGRES,
-    },
-    Finding {
-        name: "postgres-repeatable-read-is-a-snapshot",
-        run: "postgres-repeatable-read --workload write-skew --time 5s --faults none --concurrency 10",
-        expected: Conclusion::Valid,
-        source: POSTGRES,
-    },
-    Finding {
-        name: "postgres-serializable-has-no-write-skew",
-        run: "postgres --workload write-skew --time 5s --faults none --concurrency 10",
-        expected: Conclusion::Valid,
-        source: POSTGRES,
-    },
-];
-
-const RUN_TIMEOUT: Duration = Duration::from_secs(300);
+const RUN_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// A bug that appears under faults may not appear with every seed.
 const SEEDS: [&str; 3] = ["1", "2", "3"];

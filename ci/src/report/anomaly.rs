@@ -49,6 +49,11 @@ pub enum Anomaly {
     OffsetsGoBack,
     WriteOrder,
     SessionOrder,
+    SharedRevision,
+    RevisionGoesBack,
+    EventOrder,
+    MissedEvent,
+    DuplicateEvent,
 
     /// The user's model does not allow the answer of the operation with this name.
     WrongAnswer(String),
@@ -87,6 +92,11 @@ impl Anomaly {
             "backwards" => Anomaly::OffsetsGoBack,
             "Write Order" => Anomaly::WriteOrder,
             "Session Order" => Anomaly::SessionOrder,
+            "shared-revision" => Anomaly::SharedRevision,
+            "revision-goes-back" => Anomaly::RevisionGoesBack,
+            "event-order" => Anomaly::EventOrder,
+            "missed-event" => Anomaly::MissedEvent,
+            "duplicate-event" => Anomaly::DuplicateEvent,
             _ => return None,
         })
     }
@@ -134,6 +144,11 @@ impl Anomaly {
             Anomaly::OffsetsGoBack => "Offsets that go back",
             Anomaly::WriteOrder => "Writes out of order",
             Anomaly::SessionOrder => "A client that went back",
+            Anomaly::SharedRevision => "Two changes at one revision",
+            Anomaly::RevisionGoesBack => "A revision that goes back",
+            Anomaly::EventOrder => "Events out of order",
+            Anomaly::MissedEvent => "A missed event",
+            Anomaly::DuplicateEvent => "A duplicate event",
             Anomaly::WrongAnswer(f) => return format!("A wrong answer to `{f}`"),
             Anomaly::Lacks(property) => return format!("Not {property}"),
             Anomaly::NoOrder(name) => name.as_deref().unwrap_or("no order"),

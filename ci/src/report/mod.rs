@@ -7,12 +7,14 @@
 //! | [`failure`], [`anomaly`] | the kinds of failure, by which results are grouped |
 //! | [`diagnosis`], `wrong_answer` | the anomaly in a refuted history, and a sentence about it |
 //! | [`summary`], [`shard`], [`junit`] | the results of many runs, of one machine, and for CI services |
+//! | [`coverage`] | what the runs of a soak have drawn |
 //! | [`saved`], [`saved_path`], [`witness`] | reports that are read back from JSON |
 //! | [`files`] | the names of the files of a run |
 
 pub mod anomaly;
 pub mod assertions;
 pub mod counts;
+pub mod coverage;
 pub mod diagnosis;
 pub mod failure;
 pub mod files;

@@ -9,6 +9,8 @@ use serde::{Deserialize, Serialize};
 #[serde(rename_all = "lowercase")]
 pub enum Phase {
     Start,
+    /// Many clients, no limit on the rate, and no faults.
+    Pressure,
     Load,
     Heal,
     /// A few nodes stay broken, and the others must serve.
@@ -32,6 +34,7 @@ impl fmt::Display for Phase {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Phase::Start => "start",
+            Phase::Pressure => "pressure",
             Phase::Load => "load",
             Phase::Heal => "heal",
             Phase::MinorityDown => "minority down",

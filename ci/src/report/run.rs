@@ -37,6 +37,8 @@ pub struct RunReport {
     pub program: TestedProgram,
     pub nodes: u8,
     pub workload: String,
+    /// The sizes of its values, as `--sizes` takes them.
+    pub sizes: String,
     pub seed: u64,
     pub operations: OpCounts,
     pub faults: Vec<FaultReport>,
@@ -46,6 +48,9 @@ pub struct RunReport {
     /// Which node ran which version when, if the system has two.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub versions: Vec<VersionSpan>,
+    /// The executions of the commands for maintenance, by name.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub maintenance: Vec<MaintenanceCounts>,
     /// The executions of the user's tests, by command.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub tests: Vec<TestCounts>,
@@ -103,6 +108,16 @@ pub struct VersionSpan {
     pub until_ms: Option<u64>,
     /// The number of operations that it answered.
     pub answered: u64,
+}
+
+/// The executions of one command for maintenance.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct MaintenanceCounts {
+    pub name: String,
+    pub ok: u64,
+    pub failed: u64,
+    /// The number of crashes that came just after it had begun.
+    pub before_crashes: u64,
 }
 
 /// The executions of one command of the user's tests.

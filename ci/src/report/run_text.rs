@@ -34,6 +34,7 @@ pub fn show(report: &RunReport) -> String {
     parts.extend([
         fault_table(report),
         version_table(report),
+        maintenance_table(report),
         test_table(report),
         assertion_table(report),
         check_table(report),
@@ -193,6 +194,17 @@ fn fault_table(report: &RunReport) -> String {
         rows.push_record(row);
     }
     output::table(rows)
+}
+
+fn maintenance_table(report: &RunReport) -> String {
+    if report.maintenance.is_empty() {
+        return String::new();
+    }
+    let rows = report.maintenance.iter().map(|it| {
+        let counts = [it.ok, it.failed, it.before_crashes].map(|count| count.to_string());
+        [&[it.name.clone()][..], &counts].concat()
+    });
+    number_table("maintenance", &["ok", "failed", "before a crash"], rows)
 }
 
 fn version_table(report: &RunReport) -> String {

@@ -11,6 +11,7 @@ use tabled::builder::Builder;
 
 use super::assertions::AssertionTotal;
 use super::counts::OpCounts;
+use super::coverage::Coverage;
 use super::files::CAMPAIGN;
 use super::run::{Check, RunNote, RunReport, ThinKind};
 use crate::program;
@@ -38,6 +39,9 @@ pub struct Summary {
     /// What the runs tested little or not at all. It outlasts the folders of valid runs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub notes: Vec<NoteGroup>,
+    /// What the runs of a soak have drawn. A kind of fault counts if it took effect.
+    #[serde(default, skip_serializing_if = "Coverage::is_empty")]
+    pub covered: Coverage,
     /// The assertions that must be met, over all runs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub assertions: Vec<AssertionTotal>,
@@ -146,9 +150,9 @@ impl Summary {
         self.assertions.iter().filter(|it| it.runs == 0)
     }
 
-    /// The lines about all runs: their notes, their assertions, and their programs.
+    /// The lines about all runs: what they covered, their notes, their assertions, and their programs.
     pub fn remarks(&self) -> Vec<String> {
-        let mut lines = Vec::new();
+        let mut lines = self.covered.lines();
         for NoteGroup {
             note, seed, count, ..
         } in &self.notes
@@ -199,6 +203,7 @@ impl Summary {
         self.verdicts.valid += other.verdicts.valid;
         self.valid.extend(other.valid);
         self.programs.extend(other.programs);
+        self.covered.merge(other.covered);
         for total in other.assertions {
             total.add_to(&mut self.assertions);
         }

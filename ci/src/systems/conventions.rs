@@ -15,6 +15,8 @@ pub struct Conventions {
     pub workloads_with_standbys: &'static [&'static str],
     /// The share of operations that must succeed.
     pub availability: Option<f64>,
+    /// Whether its load stays as the user has described it, with no pressure and nothing drawn.
+    pub has_fixed_load: bool,
     /// Whether the last node calls itself n0.
     pub counts_from_zero: bool,
     /// Notes on flags that the user gave and that have no effect.
@@ -29,6 +31,7 @@ impl Default for Conventions {
             unsupported_operations: &[],
             workloads_with_standbys: &[],
             availability: None,
+            has_fixed_load: false,
             counts_from_zero: false,
             unused_flag_notes: Vec::new(),
         }

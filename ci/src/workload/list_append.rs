@@ -12,6 +12,14 @@ use super::keys::KeyPool;
 use super::transactions::{Distribution, first_key, micro, probe, read, txn};
 use super::{LoadParams, Workload};
 
+/// The number of new keys that a bulk write has.
+const BULK_KEYS: usize = 32;
+
+/// The number of transactions before the first bulk write. Each later one comes after [`BULK_FACTOR`]
+/// times as many: a short run has some, and a long one has few more keys to read in the end.
+const FIRST_BULK: u64 = 10;
+const BULK_FACTOR: u64 = 4;
+
 /// The generator of the workloads `list-append` and `rw-register`.
 pub struct ListAppend {
     params: LoadParams,
@@ -21,6 +29,9 @@ pub struct ListAppend {
     worker_streams: Vec<ChaCha8Rng>,
     keys: KeyPool,
     next_value: i64,
+    /// The number of transactions so far, and the one that is the next bulk write.
+    drawn: u64,
+    next_bulk: u64,
 }
 
 impl ListAppend {
@@ -31,6 +42,8 @@ impl ListAppend {
             worker_streams: params.worker_streams(),
             keys: KeyPool::after(first_key(&params) - 1, &params),
             next_value: 0,
+            drawn: 0,
+            next_bulk: FIRST_BULK,
             params,
         }
     }
@@ -48,6 +61,11 @@ impl ListAppend {
         self.write(key)
     }
 
+    fn write_in_bulk(&mut self) -> Invocation {
+        let keys: Vec<i64> = (0..BULK_KEYS).map(|_| self.keys.allocate()).collect();
+        txn(keys.into_iter().map(|key| self.write(key)).collect())
+    }
+
     fn write(&mut self, key: i64) -> Value {
         self.next_value += 1;
         micro(self.change, key, Value::Int(self.next_value))
@@ -56,6 +74,12 @@ impl ListAppend {
 
 impl Workload for ListAppend {
     fn next(&mut self, worker: usize) -> Invocation {
+        self.drawn += 1;
+        if self.params.txns.has_bulk_writes && self.drawn == self.next_bulk {
+            self.next_bulk *= BULK_FACTOR;
+            return self.write_in_bulk();
+        }
+
         let most = self.params.txns.keys.max(1);
         let length = self.worker_streams[worker].random_range(1..=most);
         txn((0..length).map(|_| self.draw_micro(worker)).collect())
@@ -135,5 +159,18 @@ mod tests {
         let probed = keys_of(&workload.probe());
         assert_eq!(probed.len(), 3);
         assert!(read.is_disjoint(&probed));
+    }
+
+    #[test]
+    fn bulk_writes_come_early_and_ever_more_rarely() {
+        let mut params = test_params(1);
+        params.txns.has_bulk_writes = true;
+        let mut workload = ListAppend::new("append", params);
+
+        let is_bulk = |_: &u64| workload.next(0).value.as_list().unwrap().len() == BULK_KEYS;
+        assert_eq!(
+            Vec::from_iter((1..=1000).filter(is_bulk)),
+            [10, 40, 160, 640]
+        );
     }
 }

@@ -15,12 +15,14 @@ mod long_fork;
 pub mod own;
 mod reads_and_updates;
 mod register;
+mod sizes;
 mod suspects;
 mod tests_only;
 mod total_queue;
 mod transactions;
 mod unique_ids;
 mod unread;
+mod watch;
 mod write_skew;
 
 use std::time::Duration;
@@ -35,7 +37,7 @@ use tribunal_checker::transactions::bank as banking;
 use tribunal_checker::transactions::level::Guarantee;
 use tribunal_checker::transactions::{Level, TXN};
 use tribunal_checker::{
-    Spec, local_reads as reads, offset_log, total_queue as queues, unique_ids as ids,
+    Spec, local_reads as reads, offset_log, total_queue as queues, unique_ids as ids, watches,
 };
 use tribunal_histories::objects::{AnswerKind, signature};
 use tribunal_histories::{Header, Value};
@@ -45,6 +47,7 @@ use tribunal_search::simulate::SimWorkload;
 use tribunal_search::system::WorkloadOp;
 
 use self::own::OwnPrograms;
+pub use self::sizes::{Padding, Sizes};
 pub use self::tests_only::TESTS_ONLY;
 pub use self::unread::UnreadWrites;
 use crate::program;
@@ -77,6 +80,8 @@ pub struct TxnParams {
     pub reads: Share,
     /// Whether some keys are used far more often than others.
     pub zipf: bool,
+    /// Whether a few transactions write many new keys at once.
+    pub has_bulk_writes: bool,
 }
 
 impl TxnParams {
@@ -86,6 +91,7 @@ impl TxnParams {
             keys,
             reads: Share(reads),
             zipf: false,
+            has_bulk_writes: false,
         }
     }
 }
@@ -220,6 +226,8 @@ pub enum ObjectKind {
     Ids,
     /// Logs with offsets.
     Logs,
+    /// Keys whose changes have revisions, and can be watched.
+    Watches,
     Transactions,
     /// One whose transactions search for keys by what they hold.
     Searches,
@@ -456,6 +464,21 @@ pub static WORKLOADS: &[WorkloadInfo] = &[
         ..BASE
     },
     WorkloadInfo {
+        name: "watch",
+        about: "keys are stored, erased, compacted and watched; events come once, in order and without gaps",
+        operations: &[
+            watches::STORE,
+            watches::ERASE,
+            watches::WATCH,
+            watches::COMPACT,
+        ],
+        optional: &[watches::COMPACT],
+        judge: Judge::History(Checker::Watches),
+        object: ObjectKind::Watches,
+        make: &|params| Box::new(watch::WatchWorkload::new(params)),
+        ..BASE
+    },
+    WorkloadInfo {
         name: "local-reads",
         about: "set per key, and get from one node's own copy; each returns the position it reflects",
         operations: &[reads::SET, reads::GET],
@@ -636,6 +659,31 @@ impl WorkloadInfo {
         self.object == ObjectKind::Tests
     }
 
+    /// Whether the system only stores its values, so that they can be of any size.
+    pub fn can_have_large_values(&self) -> bool {
+        matches!(
+            (self.object, self.judge),
+            (
+                ObjectKind::Keys | ObjectKind::Sets | ObjectKind::Logs,
+                Judge::History(Checker::Order(_))
+            ) | (ObjectKind::Queues, Judge::History(Checker::Drained))
+                | (ObjectKind::Transactions, Judge::History(Checker::Level(_)))
+                | (ObjectKind::Watches, _)
+        ) && !self.is_own()
+    }
+
+    /// Whether any number of clients can come and go. Those of a lock or a model are in the middle
+    /// of something, and the search of a specification of one's own may not cope with many.
+    pub fn can_have_many_clients(&self) -> bool {
+        use ObjectKind::{Custom, Detectors, Locks, Own, Tests};
+        !matches!(self.object, Custom(_) | Detectors | Locks | Own | Tests) && !self.is_converging()
+    }
+
+    /// Whether its replicas may differ for a while.
+    pub fn is_converging(&self) -> bool {
+        matches!(self.judge, Judge::History(Checker::Converging(_)))
+    }
+
     /// Whether one of its operations may change something.
     pub fn is_write(&self, invocation: &Invocation) -> bool {
         match self.own {
@@ -663,7 +711,8 @@ impl WorkloadInfo {
         // Only the specification of an object of one's own knows what nil means.
         let keeps_nil = self.is_own() || signature(&request.f).answer == AnswerKind::NilIsAnswer;
         match (answer, self.object) {
-            (_, ObjectKind::Own) => answer,
+            (_, ObjectKind::Watches) if request.f == watches::COMPACT => &request.value,
+            (_, ObjectKind::Own | ObjectKind::Watches) => answer,
             (Value::Null, ObjectKind::Counters) if request.f == "read" => &Value::Int(0),
             (Value::Bool(false), ObjectKind::Locks) => answer,
             // Some drivers return a token.
@@ -699,7 +748,7 @@ impl WorkloadInfo {
 fn is_write(invocation: &Invocation) -> bool {
     let is_read = |step: &Value| matches!(step, Value::List(it) if it.first() == Some(&"r".into()));
     match (&*invocation.f, &invocation.value) {
-        ("read" | "get" | "poll", _) => false,
+        ("read" | "get" | "poll" | watches::WATCH, _) => false,
         ("txn" | "scan", Value::List(steps)) => !steps.iter().all(is_read),
         _ => true,
     }
@@ -812,7 +861,8 @@ mod tests {
                         ("txn" | "scan" | "read" | "set", Value::Null) => &request.value,
                         ("txn" | "scan" | "read" | "set" | "get" | "dequeue", _) => &answer,
                         ("increment" | "generate" | "echo" | "send" | "poll", _) => &answer,
-                        (SUSPECTS, _) => &answer,
+                        (SUSPECTS | "store" | "erase" | "watch", _) => &answer,
+                        ("compact", _) => &request.value,
                         _ => panic!("say here, and in `SIGNATURES`, what {f} returns"),
                     };
                     let recorded = entry.recorded_value(request, &returned);

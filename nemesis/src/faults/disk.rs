@@ -125,8 +125,8 @@ pub(super) static DAMAGE: FaultDef = FaultDef {
         options: &["damage"],
         ends: ExitEffect::Always,
         about: "damages a file of a node while the node is down: flips bits, cuts off the end, or \
-            deletes the file; target one, the same throughout a run; for systems that name files \
-            they can do without",
+            deletes the file; target one, the same throughout a run. A contract can allow a \
+            minority, and the loss of a whole disk; for systems that name files they can do without",
         install: "when every node is up and has repaired all earlier damage: SIGKILL to the \
             target, then the damage to one of the files that the system names",
         evidence: "the wait status of the process, and the damage to the file",
@@ -139,6 +139,10 @@ pub(super) static DAMAGE: FaultDef = FaultDef {
         fault.damage.get_or_insert(Damage::Flip);
         Ok(())
     },
-    draw: |fault, dice, _| fault.damage = Some(dice.one_of(Damage::ALL)),
+    draw: |fault, dice, options| {
+        let mut all = Damage::ALL.to_vec();
+        all.retain(|damage| *damage != Damage::Wipe || options.can_lose_disks);
+        fault.damage = Some(dice.one_of(&all));
+    },
     ..BASE
 };

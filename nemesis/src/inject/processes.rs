@@ -48,6 +48,7 @@ impl Injection<'_> {
                 self.report.targets.truncate(hit.unwrap_or(0));
                 break;
             }
+            self.begin_maintenance(nodes).await;
             let quiet = match self.plan.quiet {
                 true => self.cluster().quiet_period(nodes).await,
                 false => None,
@@ -73,6 +74,18 @@ impl Injection<'_> {
             state.claims.retain(|node, _| !nodes.contains(node));
         }
         Ok(healed)
+    }
+
+    /// Lets the end of these nodes fall into their maintenance, now and then.
+    pub async fn begin_maintenance(&mut self, nodes: &[Node]) {
+        // A fault that has waited for an event must follow it at once.
+        if self.plan.after.is_some() {
+            return;
+        }
+        if let Some(name) = self.cluster().begin_maintenance(nodes, self.seed()).await {
+            self.say(format!("`{name}` had just begun"));
+            self.fact("maintenance", name.as_str());
+        }
     }
 
     /// Claims the running nodes that are under no other fault, and reports the others.

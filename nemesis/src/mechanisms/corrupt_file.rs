@@ -1,4 +1,4 @@
-//! Damages and repairs a file of a node that is down.
+//! Damages and repairs a file of a node that is down, or its whole data folder.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
@@ -51,6 +51,8 @@ enum Undo {
     /// The new length, and the removed bytes.
     End(u64, Vec<u8>),
     Aside(PathBuf),
+    /// The folder that has the contents of the data folder.
+    Emptied(PathBuf),
 }
 
 impl DamagedFile {
@@ -64,6 +66,8 @@ impl DamagedFile {
             Undo::End(left, _) => fs::metadata(&self.file).is_ok_and(|now| now.len() == *left),
             // The node may have created an empty one.
             Undo::Aside(_) => fs::metadata(&self.file).map_or(true, |now| now.len() == 0),
+            // What a node writes before it refuses an empty folder is worth nothing.
+            Undo::Emptied(_) => true,
         };
         let file = self.file.display();
         if !is_left {
@@ -78,6 +82,10 @@ impl DamagedFile {
                 file.and_then(|file| file.write_all_at(bytes, *left))
             }
             Undo::Aside(aside) => fs::rename(aside, &self.file),
+            Undo::Emptied(aside) => {
+                let discarded = move_contents(&self.file, &aside.join("discarded"));
+                discarded.and_then(|()| move_contents(&aside.join("original"), &self.file))
+            }
         };
         repaired.map_err(|error| format!("{file} could not be restored: {error}"))
     }
@@ -85,9 +93,11 @@ impl DamagedFile {
 
 impl Drop for DamagedFile {
     fn drop(&mut self) {
-        if let Undo::Aside(aside) = &self.undo {
-            let _ = fs::remove_file(aside);
-        }
+        let _ = match &self.undo {
+            Undo::Aside(aside) => fs::remove_file(aside),
+            Undo::Emptied(aside) => fs::remove_dir_all(aside),
+            Undo::Bytes(_) | Undo::End(..) => Ok(()),
+        };
     }
 }
 
@@ -101,8 +111,14 @@ pub(crate) fn damage(
     if files.is_empty() {
         return Err(format!("no file has content: {}", of.files.join(", ")));
     }
-    let file = &files[rng.below(files.len() as u64) as usize];
-    let name = file.strip_prefix(&of.folder).unwrap_or(file).display();
+    let (file, name) = match how {
+        Damage::Wipe => (&of.folder, Path::new("the data folder")),
+        _ => {
+            let file = &files[rng.below(files.len() as u64) as usize];
+            (file, file.strip_prefix(&of.folder).unwrap_or(file))
+        }
+    };
+    let name = name.display();
     let (undo, done) = apply_damage(of, file, how, &mut rng)
         .map_err(|error| format!("{name} could not be damaged: {error}"))?;
     let file = file.clone();
@@ -148,13 +164,32 @@ fn apply_damage(
             (Undo::End(left, end), done)
         }
         Damage::Delete => {
-            let name = of.folder.file_name().unwrap_or_default();
-            let aside = format!("{}-deleted", name.to_string_lossy());
-            let aside = of.folder.with_file_name(aside);
+            let aside = place_aside(of);
             fs::rename(file, &aside)?;
             (Undo::Aside(aside), format!("was deleted ({length} bytes)"))
         }
+        // The folder itself stays, with its owner and permissions.
+        Damage::Wipe => {
+            let aside = place_aside(of);
+            move_contents(file, &aside.join("original"))?;
+            (Undo::Emptied(aside), "was emptied".to_owned())
+        }
     })
+}
+
+/// Where deleted data waits until the node has accepted the loss.
+fn place_aside(of: &DamageTargets) -> PathBuf {
+    let name = of.folder.file_name().unwrap_or_default();
+    let aside = format!("{}-deleted", name.to_string_lossy());
+    of.folder.with_file_name(aside)
+}
+
+fn move_contents(from: &Path, to: &Path) -> io::Result<()> {
+    fs::create_dir_all(to)?;
+    for entry in fs::read_dir(from)?.collect::<io::Result<Vec<_>>>()? {
+        fs::rename(entry.path(), to.join(entry.file_name()))?;
+    }
+    Ok(())
 }
 
 fn byte_at(file: &File, at: u64) -> io::Result<u8> {
@@ -192,7 +227,7 @@ mod tests {
 
     #[test]
     fn only_what_is_named_is_damaged_and_can_be_mended() {
-        for how in Damage::ALL {
+        for how in &[Damage::Flip, Damage::Cut, Damage::Delete] {
             let (folder, of) = data();
             let file = of.folder.join("wal/1");
             let (damaged, done) = damage(&of, *how, 3).unwrap();
@@ -208,7 +243,7 @@ mod tests {
 
     #[test]
     fn what_was_written_since_stays() {
-        for how in Damage::ALL {
+        for how in &[Damage::Flip, Damage::Cut, Damage::Delete] {
             let (_folder, of) = data();
             let (damaged, _) = damage(&of, *how, 3).unwrap();
             fs::write(of.folder.join("wal/1"), "new").unwrap();
@@ -216,6 +251,25 @@ mod tests {
             assert!(why.contains("has changed since"), "{why}");
             assert_eq!(fs::read(of.folder.join("wal/1")).unwrap(), b"new");
         }
+    }
+
+    #[test]
+    fn an_emptied_folder_gets_back_what_it_had_and_nothing_else() {
+        let (folder, of) = data();
+        let count = |folder: &Path| fs::read_dir(folder).unwrap().count();
+        let before = (of.found().unwrap(), count(&of.folder), count(folder.path()));
+
+        let (damaged, done) = damage(&of, Damage::Wipe, 3).unwrap();
+        assert_eq!(
+            (&*done, count(&of.folder)),
+            ("the data folder was emptied", 0)
+        );
+        fs::write(of.folder.join("new"), "x").unwrap();
+        damaged.repair().unwrap();
+        drop(damaged);
+
+        let after = (of.found().unwrap(), count(&of.folder), count(folder.path()));
+        assert_eq!(after, before);
     }
 
     #[test]

@@ -10,8 +10,8 @@
 //! single faults need not survive both.
 //!
 //! One fault of each kind is *sure*. It names its nodes unless only roles are allowed, and no
-//! overlapping fault can take them away. Sure faults are placed first. Damage always hits the same
-//! node, and no node is taken away during it, since a system need not survive more. Other faults
+//! overlapping fault can take them away. Sure faults are placed first. Damage stays with a few
+//! nodes, and no node is taken away during it, since a system need not survive more. Other faults
 //! are placed by time, and left out if no node is free.
 //!
 //! A fault hits every node once before it hits one again. The sure fault takes all nodes, one after
@@ -253,7 +253,8 @@ struct KindDraw<'a> {
     fault: FaultKind,
     rng: FaultRng,
     choices: Vec<HitKind>,
-    only: Option<Node>,
+    /// The nodes that it may hit, if not all.
+    only: Option<Vec<Node>>,
     coverage: NodeCoverage,
     pace: FaultPace,
 }
@@ -307,7 +308,7 @@ impl<'a> KindDraw<'a> {
         let coverage = NodeCoverage::new(nodes, spares.max().unwrap_or(0), must_complete);
         Ok(KindDraw {
             fault,
-            only: is_alone.then(|| rng.between(1, nodes as u64) as Node),
+            only: is_alone.then(|| draw_damaged_nodes(&mut rng, options)),
             rng,
             choices,
             coverage,
@@ -472,7 +473,8 @@ impl<'a> KindDraw<'a> {
         if self.fault.claims_nodes() {
             placed.keep_free(slot, &mut free);
         }
-        free.retain(|node| slot.node.or(self.only).is_none_or(|only| only == *node));
+        free.retain(|node| slot.node.is_none_or(|only| only == *node));
+        free.retain(|node| self.only.as_ref().is_none_or(|only| only.contains(node)));
         match hit {
             HitKind::Nodes(Target::All) => return (free.len() == nodes).then_some(Targets::All),
             HitKind::Side(Shape::MajoritiesRing) => return Some(Targets::All),
@@ -497,6 +499,13 @@ impl<'a> KindDraw<'a> {
         nodes.sort_unstable();
         Some(Targets::Nodes(nodes))
     }
+}
+
+/// A random node, and those after it.
+fn draw_damaged_nodes(rng: &mut FaultRng, options: &ScheduleOptions) -> Vec<Node> {
+    let first = rng.between(1, options.nodes as u64) as usize;
+    let all = (1..=options.nodes as Node).cycle().skip(first - 1);
+    all.take(options.damaged_nodes.max(1)).collect()
 }
 
 /// The faults with a place, by start time, and whether each is sure.

@@ -64,6 +64,10 @@ pub struct ScheduleOptions {
     pub recovery: Duration,
     /// Whether an upgraded node may return to its first version.
     pub can_roll_back: bool,
+    /// The number of nodes that damage may hit in the course of a run. 0 means 1.
+    pub damaged_nodes: usize,
+    /// Whether damage may take all data of a node.
+    pub can_lose_disks: bool,
 }
 
 pub(crate) fn plural(count: u64, noun: &str) -> String {

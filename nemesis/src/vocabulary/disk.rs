@@ -37,5 +37,7 @@ words! {
         Cut = "cut",
         /// The file is deleted.
         Delete = "delete",
+        /// The node gets an empty data folder, as with a new disk.
+        Wipe = "wipe",
     }
 }

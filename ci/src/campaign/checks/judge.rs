@@ -400,7 +400,9 @@ pub fn check_activity(
     let (ok, all) = (run.meter().all.ok, faults.len());
     let mut about = format!("{ok} operations and {effective} of {all} faults took effect");
     // `--faults all` needs only one, and a series needs every kind only once in all its runs.
-    if (campaign.all_faults && effective > 0) || (campaign.in_series && !campaign.all_faults) {
+    // A run of a swarm has only a few of all kinds.
+    let can_leave_to_others = !campaign.all_faults || campaign.has_drawn_faults;
+    if (campaign.all_faults && effective > 0) || (campaign.in_series && can_leave_to_others) {
         let mut without = needed.to_vec();
         without.retain(|kind| why_no_effect(*kind, faults).is_some());
         if !without.is_empty() {

@@ -44,7 +44,7 @@ pub fn node_command(
 pub async fn prepare_node(system: &dyn System, plan: &NodePlan) -> Result<(), String> {
     for line in system.prepare_commands(plan) {
         let command = OperatorCommand {
-            name: "prepare",
+            name: "prepare".to_owned(),
             line,
             directory: node_folder(plan),
             log: plan.data.with_file_name("prepare.log"),
@@ -60,7 +60,7 @@ pub async fn prepare_node(system: &dyn System, plan: &NodePlan) -> Result<(), St
 pub async fn set_up_cluster(system: &dyn System, plans: &[NodePlan]) -> Result<(), String> {
     for line in system.setup_commands(plans) {
         let command = OperatorCommand {
-            name: "setup",
+            name: "setup".to_owned(),
             line,
             directory: manifest_folder(system, &plans[0]),
             log: plans[0].run_folder().join("setup.log"),
@@ -86,7 +86,7 @@ fn node_folder(plan: &NodePlan) -> PathBuf {
 /// A command of a manifest that must exit with 0.
 pub struct OperatorCommand {
     /// Its field in the manifest.
-    pub name: &'static str,
+    pub name: String,
     pub line: CommandLine,
     pub directory: PathBuf,
     pub log: PathBuf,
@@ -105,7 +105,11 @@ impl OperatorCommand {
     }
 
     async fn run_with_hint(self, limit: Duration, hint: &str) -> Result<(), String> {
-        let (name, log, program) = (self.name, self.log.clone(), self.line.program.clone());
+        let (name, log, program) = (
+            self.name.clone(),
+            self.log.clone(),
+            self.line.program.clone(),
+        );
         let from = log.metadata().map_or(0, |file| file.len());
         let how = match self.spawn_and_wait(limit).await {
             Ok(CommandEnd::Exited(Exit::Code(0))) => return Ok(()),

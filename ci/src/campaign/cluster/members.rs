@@ -29,7 +29,7 @@ impl LiveCluster {
     ) -> Result<String, String> {
         let plan = self.plan(node)?.seen_by_clients(&self.run.plans);
         let command = OperatorCommand {
-            name,
+            name: name.to_owned(),
             line: make(self.member_commands()?, &plan, self.plan(via)?),
             directory: commands::manifest_folder(&*self.run.system, &plan),
             log: plan.data.with_file_name("membership.log"),

@@ -6,7 +6,6 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
-use tribunal_checker::checkers::Checker;
 use tribunal_checker::transactions::TXN;
 use tribunal_histories::{Kind, Recorder, Value, recorder};
 use tribunal_nemesis::{Edge, Node, Notice, node_name};
@@ -14,6 +13,7 @@ use tribunal_runtime::adapter::{Client, ClientOptions, Completion, Invocation, N
 
 use super::fault_exposure::FaultExposure;
 use super::fd_limit;
+use super::padded_client::PaddedClient;
 use super::quiet_period::ClientGate;
 use crate::campaign::checks::online::LiveChecker;
 use crate::campaign::folder::RunFolder;
@@ -23,7 +23,7 @@ use crate::campaign::progress::RunProgress;
 use crate::campaign::{Campaign, lock};
 use crate::report::phase::Phase;
 use crate::report::run::PhaseReport;
-use crate::workload::{Judge, SCAN, UnreadWrites, Workload, WorkloadInfo};
+use crate::workload::{Padding, SCAN, UnreadWrites, Workload, WorkloadInfo};
 
 /// How long to wait for a client after its own timeout before it counts as stuck.
 const CLIENT_GRACE: Duration = Duration::from_secs(2);
@@ -44,6 +44,7 @@ pub struct RunState {
     pub entry: &'static WorkloadInfo,
     pub gate: Arc<ClientGate>,
     pub outputs: OutputWatch,
+    padding: Option<Arc<Padding>>,
     has_failed_test: AtomicBool,
     workload: Mutex<Box<dyn Workload>>,
     unread_writes: Mutex<UnreadWrites>,
@@ -96,6 +97,7 @@ impl RunState {
             entry,
             gate: Arc::default(),
             outputs,
+            padding: Padding::new(campaign.sizes, campaign.seed).map(Arc::new),
             has_failed_test: AtomicBool::new(false),
             workload: Mutex::new(workload),
             unread_writes: Mutex::new(UnreadWrites::for_judge(campaign.judge())),
@@ -142,7 +144,10 @@ impl RunState {
     /// A client for the node at `index` in the list, with the number of a new process.
     pub fn client(&self, index: usize) -> (u64, Box<dyn Client>) {
         let plan = &self.plans[index % self.plans.len()];
-        let client = self.system.client(plan, &self.plans, &self.options);
+        let mut client = self.system.client(plan, &self.plans, &self.options);
+        if let Some(padding) = self.padding.clone() {
+            client = Box::new(PaddedClient { client, padding });
+        }
         (self.new_process(), client)
     }
 
@@ -189,7 +194,7 @@ impl RunState {
         let met_faults = self.exposure().faults_at(&node);
         let Invocation { f, key, value } = invocation;
         // Operations on several keys have them in their value, and the only object needs no name.
-        let is_single = matches!(self.entry.judge, Judge::History(Checker::Converging(_)));
+        let is_single = self.entry.is_converging();
         let key = Some(key).filter(|key| **key != Value::Null && !is_single);
         let is_own = self.entry.has_own_operations();
         let recorded = if f == SCAN && !is_own {

@@ -21,7 +21,7 @@ use crate::report::files::{CAMPAIGN, SCHEDULE};
 use crate::systems::lookup;
 use crate::terminal::exit::usage;
 use crate::terminal::units::Time;
-use crate::workload::{self, Judge, LoadParams, TxnParams};
+use crate::workload::{self, Judge, LoadParams, Sizes, TxnParams};
 
 const WORKLOAD_STREAM: u64 = 0x776f_726b_6c6f_6164;
 
@@ -162,6 +162,12 @@ impl Campaign {
         }
         let upgrade = self.info.manifest().and_then(|it| it.says.upgrade.as_ref());
         options.can_roll_back = upgrade.is_some_and(|it| it.rollback);
+
+        let contract = &self.info.contract;
+        options.damaged_nodes = contract
+            .damaged_nodes
+            .map_or(1, |it| it.of(self.nodes.into()));
+        options.can_lose_disks = contract.loses_disks;
         if self.all_faults && options.shapes.is_empty() {
             options.shapes = validate::drawn_shapes(&options.roles);
         }
@@ -255,13 +261,14 @@ impl Campaign {
         LoadParams {
             seed: self.seed ^ WORKLOAD_STREAM,
             nodes: self.nodes,
-            workers: self.concurrency.into(),
+            workers: self.concurrency.max(self.clients_under_pressure()).into(),
             keys: self.keys.into(),
             operations_per_key: self.ops_per_key.into(),
             txns: TxnParams {
                 keys: self.txn_keys.unwrap_or_default(),
                 reads: self.reads.unwrap_or_default(),
                 zipf: self.zipf.unwrap_or_default(),
+                has_bulk_writes: self.sizes != Sizes::Small,
             },
             unsupported: self.unsupported_ops(),
             keys_from: match self.info.is_remote() {

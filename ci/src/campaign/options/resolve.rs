@@ -15,7 +15,7 @@ use super::{Campaign, UserOptions};
 use crate::systems::lookup::{self, NameKind};
 use crate::systems::{self, SystemInfo};
 use crate::terminal::units::{Size, Time};
-use crate::workload::{self, Judge, ObjectKind, TESTS_ONLY, WorkloadInfo};
+use crate::workload::{self, Judge, ObjectKind, Sizes, TESTS_ONLY, WorkloadInfo};
 
 // The defaults that depend neither on the system nor on the workload. The help of each flag repeats
 // its default, and a test compares them.
@@ -46,6 +46,7 @@ impl Campaign {
         let mut campaign = with_defaults(options, info, workload, nodes);
         campaign.apply_pace_of(workload, options);
         campaign.apply_test_defaults(options);
+        campaign.apply_variety(options)?;
         campaign.check_times()?;
         campaign.check_tests()?;
 
@@ -233,6 +234,8 @@ fn with_defaults(
         concurrency: options.concurrency.unwrap_or(default_clients),
         patience: options.patience.unwrap_or(DEFAULT_PATIENCE),
         rate: options.rate.unwrap_or(DEFAULT_RATE),
+        pressure: Time::default(),
+        sizes: Sizes::Small,
         keys: options.keys.unwrap_or(defaults.keys),
         ops_per_key: options.ops_per_key.unwrap_or(DEFAULT_OPS_PER_KEY),
         timeout: options.timeout.unwrap_or(DEFAULT_TIMEOUT),
@@ -243,6 +246,7 @@ fn with_defaults(
         disk_jitter: options.disk_jitter,
         trace: options.trace.unwrap_or(false),
         compact_after: options.compact_after,
+        maintenance: false,
         set: options.set,
         level: options.level.or_else(|| default_level(&info, workload)),
         stop_on_invalid: options.stop_on_invalid.unwrap_or(false),
@@ -252,6 +256,8 @@ fn with_defaults(
         test_directory,
         info,
         in_series: false,
+        has_drawn_rate: false,
+        has_drawn_faults: false,
         may_take_longer: options.time.is_none(),
         records_calls: false,
         has_private_mounts: false,

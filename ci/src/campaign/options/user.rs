@@ -16,6 +16,7 @@ use super::{CONCURRENCY_MAX, NODES_MAX, SEED_MAX};
 use crate::systems::declare_faults;
 use crate::terminal::exit::usage;
 use crate::terminal::units::{Share, Size, Time, in_range};
+use crate::workload::Sizes;
 
 /// An option that is `None` was not given. `Campaign::resolve` fills in the defaults.
 #[derive(Args, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -80,6 +81,13 @@ pub struct UserOptions {
     /// Operations per second that all clients together aim for [default: 500]
     #[arg(long, value_name = "R", value_parser = parse_positive, help_heading = "Clients")]
     pub rate: Option<f64>,
+    /// Time before the first fault in which many clients race, without a limit on the rate [default: a
+    /// tenth of a --time of 10s or more, at most 5s; 0s with --rate or --concurrency]
+    #[arg(long, value_name = "TIME", help_heading = "Clients")]
+    pub pressure: Option<Time>,
+    /// Sizes of the values that clients write [default: mixed, if the client takes large values]
+    #[arg(long, value_name = "SIZES", help_heading = "Clients")]
+    pub sizes: Option<Sizes>,
     /// Number of keys in use at the same time [default: 6, or 12 with
     /// transactions]
     #[arg(long, value_name = "N", value_parser = in_range(1..=u16::MAX), help_heading = "Clients")]
@@ -111,6 +119,9 @@ pub struct UserOptions {
     /// Number of log entries after which a node compacts its log [default: the system's]
     #[arg(long, value_name = "N", value_parser = in_range(1..=u32::MAX), help_heading = "Nodes")]
     pub compact_after: Option<u32>,
+    /// Run the system's commands for maintenance during the load [default: if it has any]
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", help_heading = "Nodes")]
+    pub maintenance: Option<bool>,
     /// Change a setting of the system (see `tribunal list settings`)
     #[arg(long, value_name = "NAME=VALUE", help_heading = "Nodes")]
     pub set: Vec<SettingArg>,
@@ -154,6 +165,17 @@ impl UserOptions {
         declare_faults([path.as_os_str()]);
         let folder = path.parent().unwrap_or(Path::new(""));
         UserOptions::parse(&text, folder).map_err(|mistake| usage(mistake.in_file(path, &text)))
+    }
+
+    /// Reads the options that a run has recorded. Those that are missing did not exist yet, so the run
+    /// was without them.
+    pub fn read_recorded(path: &Path) -> anyhow::Result<UserOptions> {
+        Ok(UserOptions::read(path)?.or(UserOptions {
+            pressure: Some(Time::default()),
+            sizes: Some(Sizes::Small),
+            maintenance: Some(false),
+            ..UserOptions::default()
+        }))
     }
 
     fn parse(text: &str, folder: &Path) -> Result<UserOptions, TomlError> {
@@ -254,6 +276,8 @@ impl UserOptions {
             concurrency: self.concurrency.or(other.concurrency),
             patience: self.patience.or(other.patience),
             rate: self.rate.or(other.rate),
+            pressure: self.pressure.or(other.pressure),
+            sizes: self.sizes.or(other.sizes),
             keys: self.keys.or(other.keys),
             ops_per_key: self.ops_per_key.or(other.ops_per_key),
             timeout: self.timeout.or(other.timeout),
@@ -264,6 +288,7 @@ impl UserOptions {
             disk_jitter: self.disk_jitter.or(other.disk_jitter),
             trace: self.trace.or(other.trace),
             compact_after: self.compact_after.or(other.compact_after),
+            maintenance: self.maintenance.or(other.maintenance),
             set: if self.set.is_empty() {
                 other.set
             } else {
@@ -407,7 +432,9 @@ mod tests {
                 .unwrap()
                 .1
                 .trim_end_matches(']');
-            assert_eq!(resolve(&[format!("--{name}={default}")]), usual, "{name}");
+            // A rate that the user has chosen holds for the whole run.
+            let explicit = resolve(&[format!("--{name}={default}"), "--pressure=2s".to_owned()]);
+            assert_eq!(explicit, usual, "{name}");
         }
     }
 }

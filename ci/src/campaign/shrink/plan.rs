@@ -13,6 +13,7 @@ use crate::campaign::options::types::List;
 use crate::report::files::SCHEDULE;
 use crate::terminal::exit::usage;
 use crate::terminal::units::{Time, plural};
+use crate::workload::Sizes;
 
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct ShrinkPlan {
@@ -30,7 +31,18 @@ pub struct ShrinkPlan {
     pub keys: u16,
     /// Operations per second of all clients together.
     pub rate: f64,
+    #[serde(rename = "pressure_seconds", serialize_with = "as_seconds")]
+    pub pressure: Duration,
+    pub sizes: Sizes,
+    pub maintenance: bool,
 }
+
+/// Ways to leave out what a failure may not need.
+pub const SIMPLIFICATIONS: [fn(&mut ShrinkPlan); 3] = [
+    |plan| plan.pressure = Duration::ZERO,
+    |plan| plan.sizes = Sizes::Small,
+    |plan| plan.maintenance = false,
+];
 
 /// A number that should be as small as possible.
 pub struct Dimension {
@@ -73,6 +85,9 @@ impl ShrinkPlan {
             clients: campaign.concurrency,
             keys: campaign.keys,
             rate: campaign.rate,
+            pressure: campaign.pressure.0,
+            sizes: campaign.sizes,
+            maintenance: campaign.maintenance,
         }
     }
 
@@ -98,6 +113,9 @@ impl ShrinkPlan {
             keys: self.keys,
             txn_keys: (whole.txn_keys).map(|keys| u16::from(keys).min(self.keys) as u8),
             rate: self.rate,
+            pressure: Time(self.pressure),
+            sizes: self.sizes,
+            maintenance: self.maintenance,
             ..whole.clone()
         };
         let known = &campaign.info;
@@ -198,7 +216,18 @@ impl fmt::Display for ShrinkPlan {
         let (clients, keys) = (plural(self.clients, "client"), plural(self.keys, "key"));
         let rate = plural(self.rate.ceil() as u64, "operation");
         write!(f, "{faults}, {seconds:.1} s, {nodes}, ")?;
-        write!(f, "{clients}, {keys}, {rate}/s")
+        write!(f, "{clients}, {keys}, {rate}/s")?;
+
+        if !self.pressure.is_zero() {
+            write!(f, ", {:.1} s of pressure", self.pressure.as_secs_f64())?;
+        }
+        if self.sizes != Sizes::Small {
+            write!(f, ", {} sizes", self.sizes)?;
+        }
+        if self.maintenance {
+            write!(f, ", maintenance")?;
+        }
+        Ok(())
     }
 }
 
@@ -224,6 +253,9 @@ mod tests {
             clients: 10,
             keys: 6,
             rate: 500.0,
+            pressure: Duration::ZERO,
+            sizes: Sizes::Small,
+            maintenance: false,
         }
     }
 

@@ -13,7 +13,7 @@ use std::time::Duration;
 use serde::Serialize;
 use tribunal_nemesis::schedule::Targets;
 
-use super::plan::{DIMENSIONS, Dimension, ShrinkPlan};
+use super::plan::{DIMENSIONS, Dimension, SIMPLIFICATIONS, ShrinkPlan};
 use crate::terminal::units::plural;
 
 /// The shortest load: clients need time to interact.
@@ -123,6 +123,8 @@ impl<T: PlanRunner> Shrinker<'_, T> {
             // A shorter load comes first, because it speeds up everything after it.
             self.runner.begin_step("a shorter load");
             self.shorten_load()?;
+            self.runner.begin_step("a plainer load");
+            self.simplify_load()?;
             self.runner.begin_step("fewer faults");
             self.remove_faults()?;
             self.runner.begin_step("less time between faults");
@@ -198,6 +200,15 @@ impl<T: PlanRunner> Shrinker<'_, T> {
                 return Ok(());
             }
         }
+    }
+
+    fn simplify_load(&mut self) -> Result<(), TimeUp> {
+        for simplify in SIMPLIFICATIONS {
+            let mut plan = self.best().clone();
+            simplify(&mut plan);
+            self.try_plan(plan)?;
+        }
+        Ok(())
     }
 
     /// Removes all faults, then halves, quarters and so on, down to single faults.
@@ -448,6 +459,9 @@ mod tests {
             clients: 10,
             keys: 12,
             rate: 500.0,
+            pressure: Duration::ZERO,
+            sizes: crate::workload::Sizes::Small,
+            maintenance: false,
         }
     }
 

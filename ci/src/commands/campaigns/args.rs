@@ -2,12 +2,13 @@
 
 use std::path::PathBuf;
 
-use clap::{Args, ValueEnum};
+use clap::{ArgAction, Args, ValueEnum};
 
 use crate::campaign::options::SEED_MAX;
 use crate::campaign::{Campaign, SettingArg, UserOptions};
 use crate::report::files::OUT;
 use crate::terminal::units::{Time, in_range, parse_shard};
+use crate::workload::Sizes;
 
 /// A campaign as it is asked for, and where its runs are kept.
 #[derive(Args, Debug)]
@@ -54,6 +55,9 @@ pub struct SoakArgs {
     /// Keep all files of every run, including valid runs and repeated failures
     #[arg(long)]
     pub keep_all: bool,
+    /// Let each run draw its workload, sizes, clients, rate and kinds of fault, unless flags fix them
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", default_value_t = true, action = ArgAction::Set)]
+    pub swarm: bool,
 }
 
 /// `tribunal crashes`.
@@ -88,6 +92,12 @@ pub struct CrashArgs {
     /// Number of clients that work at the same time
     #[arg(long, short, value_name = "N", default_value_t = 1, value_parser = in_range(1..=64_u16))]
     pub concurrency: u16,
+    /// Sizes of the values that clients write [default: mixed, if the client takes large values]
+    #[arg(long, value_name = "SIZES")]
+    pub sizes: Option<Sizes>,
+    /// Run the system's commands for maintenance between the writes [default: if it has any]
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    pub maintenance: Option<bool>,
     /// Number of nodes; one loses power, and the others are killed [default: as few as possible]
     #[arg(long, short = 'n', value_name = "N", value_parser = in_range(1..=9_u8))]
     pub nodes: Option<u8>,

@@ -19,6 +19,8 @@ pub fn run(args: &CrashArgs, format: OutputFormat) -> anyhow::Result<Conclusion>
         workload: args.workload.clone(),
         seed: args.seed,
         concurrency: Some(args.concurrency),
+        sizes: args.sizes,
+        maintenance: args.maintenance,
         compact_after: args.compact_after,
         set: args.set.clone(),
         ..UserOptions::default()

@@ -12,9 +12,11 @@ use serde::Serialize;
 
 use super::{SoakArgs, single};
 use crate::campaign::options::SEED_MAX;
+use crate::campaign::options::swarm::{DrawnCampaign, Swarm};
 use crate::campaign::progress::RunProgress;
 use crate::campaign::{Campaign, folder};
 use crate::pages::summary_page::{self, PageTop};
+use crate::report::coverage::{self, Choice, DrawnOption};
 use crate::report::files::{CAMPAIGN, LATEST, SCHEDULE, VERDICT};
 use crate::report::run::RunReport;
 use crate::report::shard::ShardResult;
@@ -97,7 +99,17 @@ pub async fn soak(
         page: out.join("summary.html"),
         ..RunSeries::default()
     };
-    series.what.missed = needed_faults(campaign)?;
+    let swarm = args
+        .swarm
+        .then(|| Swarm::new(args.common.options()?, campaign.clone()));
+    let swarm = swarm.transpose()?;
+    for choice in swarm.iter().flat_map(Swarm::expected_choices) {
+        series.what.covered.add(choice, 0);
+    }
+    // A kind of fault that is drawn is needed only from then on.
+    if !swarm.as_ref().is_some_and(Swarm::draws_faults) {
+        series.what.missed = needed_faults(campaign)?;
+    }
     // Another part may meet them: `merge` knows.
     series.what.needs_assertions = args.shard.is_none();
     let keeps = match args.keep_all {
@@ -112,7 +124,7 @@ pub async fn soak(
     let (system, seed) = (&campaign.info.name, campaign.seed);
     let of = format!("soak {system}{} --seed {seed}", bug.collect::<String>());
     // The options as typed, since a machine may lack a network that another has.
-    let plan = format!("{:?} {limit}", args.common.options()?);
+    let plan = format!("{:?} {limit} {}", args.common.options()?, args.swarm);
     let save = |series: &RunSeries, is_complete| {
         let part = ShardResult {
             began_unix_ms,
@@ -126,7 +138,7 @@ pub async fn soak(
     save(&series, false)?;
     let (mut number, mut failures, mut printed) = (0, 0, began);
     loop {
-        let campaign = nth(number);
+        let DrawnCampaign { campaign, choices } = draw(swarm.as_ref(), nth(number));
         number += 1;
         let place = format!("run {number}, seed {}", campaign.seed);
         let progress = RunProgress::new(Instant::now(), Some(place));
@@ -137,7 +149,10 @@ pub async fn soak(
                 match is_cut {
                     // An interrupted run proves nothing, and would make the result unknown.
                     true => folder::remove(out, &report.run),
-                    false => series.add_run(&report, began.elapsed(), args),
+                    false => {
+                        series.add_choices(&choices, &campaign, &report)?;
+                        series.add_run(&report, &choices, began.elapsed(), args);
+                    }
                 }
                 series.save()?;
                 save(&series, false)?;
@@ -183,6 +198,17 @@ fn needed_faults(campaign: &Campaign) -> anyhow::Result<BTreeSet<String>> {
     Ok(needed.map(|kind| kind.to_string()).collect())
 }
 
+/// Lets a run of a soak draw its options, if the soak is a swarm.
+fn draw(swarm: Option<&Swarm>, campaign: Campaign) -> DrawnCampaign {
+    let Some(swarm) = swarm else {
+        let choices = Vec::new();
+        return DrawnCampaign { campaign, choices };
+    };
+    let mut drawn = swarm.draw(campaign.seed);
+    drawn.campaign.in_series = true;
+    drawn
+}
+
 fn with_seed(campaign: &Campaign, offset: u64) -> Campaign {
     Campaign {
         in_series: true,
@@ -197,12 +223,42 @@ impl RunSeries {
         CliOutput::new(command, verdict, reason, self.what.time, self)
     }
 
+    /// Counts what a run of `soak` has drawn.
+    fn add_choices(
+        &mut self,
+        choices: &[Choice],
+        campaign: &Campaign,
+        report: &RunReport,
+    ) -> anyhow::Result<()> {
+        let (needed, summary) = (needed_faults(campaign)?, &mut self.what);
+        for choice in choices {
+            let mut effective = report.faults.iter().filter(|fault| fault.effective);
+            let is_covered = choice.option != DrawnOption::Faults
+                || effective.any(|fault| fault.fault.name() == choice.value);
+            summary.covered.add(choice.clone(), is_covered.into());
+
+            if summary.covered.runs_with(choice) == 0 && needed.contains(&choice.value) {
+                summary.missed.insert(choice.value.clone());
+            }
+        }
+        Ok(())
+    }
+
     /// Counts a run of `soak`, reports a failure, and removes files that are not needed.
-    fn add_run(&mut self, report: &RunReport, passed: Duration, args: &SoakArgs) {
+    fn add_run(
+        &mut self,
+        report: &RunReport,
+        choices: &[Choice],
+        passed: Duration,
+        args: &SoakArgs,
+    ) {
         let alike = self.what.add_run(report, passed);
         if alike.is_some() {
             let (verdict, seed, replay) = (report.verdict, report.seed, &report.replay);
-            let kind = summary::failure_kind(report);
+            let mut kind = summary::failure_kind(report);
+            if !choices.is_empty() {
+                kind += &format!(" ({})", coverage::describe(choices));
+            }
             let passed = HumanTime(passed).to_string();
             eprintln!("{passed:>9}  {verdict:7}  seed {seed}  {kind}  {replay}");
         }

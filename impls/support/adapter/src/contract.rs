@@ -23,6 +23,10 @@ pub struct Contract {
     /// The maximum error of a node's clock; any if not given.
     #[serde(deserialize_with = "nonzero_span")]
     pub clocks_within: Option<Duration>,
+    /// The number of nodes whose files can be damaged, one after the other; one if not given.
+    pub damaged_nodes: Option<Extent>,
+    /// Whether a node can lose its whole data folder, and return under its old name.
+    pub loses_disks: bool,
 }
 
 tribunal_histories::named_enum! {

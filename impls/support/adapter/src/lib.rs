@@ -16,6 +16,7 @@
 //! | [`own_checker`] | runs a command that judges a history |
 //! | [`antithesis`] | reads the assertions that programs make with Antithesis's SDKs |
 //! | `python_helpers` | the modules that these programs can import |
+//! | `python_modules` | finds a Python that has the modules of a driver |
 //! | [`fd_exhaustion`] | detects whether the harness ran out of open files |
 //! | [`log_tail`] | the end of a log, including the line with the cause |
 //! | [`log_times`] | reads the time of a line of a log |
@@ -46,6 +47,7 @@ pub mod own_checker;
 pub mod process_group;
 pub mod program_info;
 mod python_helpers;
+mod python_modules;
 pub mod quantity;
 pub mod readiness;
 pub mod settings;

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use crate::manifest_schema::{Command, ManifestSchema};
 use crate::settings::{Settings, apply_settings};
-use crate::shipped::SYSTEMS;
+use crate::shipped::{self, SYSTEMS};
 use crate::system::{Capability, CommandLine, NodePlan};
 use crate::template::{Template, TemplateContext};
 use crate::toml_fields::{self, TomlError, line_and_column};
@@ -20,12 +20,15 @@ const VERSION: u32 = 1;
 /// The entry of `path` that stands for the folders of the environment variable.
 const USUAL_PATH: &str = "$PATH";
 
+/// The folder within a run that has the files of a built-in description.
+const SHIPPED_FOLDER: &str = "system";
+
 /// The description of a system.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Manifest {
     /// The absolute path of the file, or the name of a built-in description.
     pub path: PathBuf,
-    /// Its folder.
+    /// Its folder. A built-in description with more files has them within the folder of each run.
     pub here: PathBuf,
     /// The fields of the file.
     pub says: ManifestSchema,
@@ -66,8 +69,20 @@ impl Manifest {
         let (name, text) = SYSTEMS.iter().find(|(known, _)| *known == name)?;
         let path = PathBuf::from(name);
         let says = read(text, chosen).map_err(|mistake| mistake.in_file(&path, text));
-        let here = PathBuf::from("/");
+        let has_files = !shipped::files_of(name).is_empty();
+        let here = PathBuf::from(if has_files { SHIPPED_FOLDER } else { "/" });
         Some(says.map(|says| Manifest { path, here, says }))
+    }
+
+    /// Writes the other files of a built-in description into the folder of a run.
+    pub(crate) fn supply_files(&self, run: &Path) -> Result<(), String> {
+        let folder = run.join(&self.here);
+        for (name, text) in shipped::files_of(&self.path.to_string_lossy()) {
+            let path = folder.join(name);
+            let wrote = std::fs::create_dir_all(&folder).and_then(|()| std::fs::write(&path, text));
+            wrote.map_err(|error| format!("cannot write {}: {error}", path.display()))?;
+        }
+        Ok(())
     }
 
     /// Describes a mistake in a top-level field or table that only the caller can recognise.

@@ -74,6 +74,9 @@ pub struct ManifestSchema {
     pub upgrade: Option<UpgradeTable>,
     /// The commands that change its members.
     pub membership: Option<MembershipTable>,
+    /// The commands by which an operator maintains a running node, by name.
+    #[serde(default)]
+    pub maintenance: BTreeMap<Name, Command<Template>>,
     /// The text of the file, to read it again with other settings.
     #[serde(skip)]
     pub(crate) text: String,
@@ -654,7 +657,9 @@ impl ManifestSchema {
         let of_faults = self.faults.values();
         let of_faults = of_faults.flat_map(|fault| [&fault.install, &fault.heal]);
         let all = of_node.into_iter().chain(of_faults);
-        let all = all.chain(&self.cluster.setup.0);
+        let all = all
+            .chain(&self.cluster.setup.0)
+            .chain(self.maintenance.values());
         all.chain(&self.node.version).collect()
     }
 

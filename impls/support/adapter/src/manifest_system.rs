@@ -17,6 +17,7 @@ use crate::manifest::Manifest;
 use crate::manifest_schema::{Command, Deployment, FaultTable, Nodes};
 use crate::program_info::{ProgramInfo, ask_version, is_wrapper, main_file};
 use crate::python_helpers;
+use crate::python_modules::find_python;
 use crate::readiness::{CURL, NodeProbe};
 use crate::shipped::protocols::{Access, VARIABLE};
 use crate::span::Seconds;
@@ -55,7 +56,10 @@ impl ManifestSystem {
             .0
             .first()
             .map(|word| word.fill(&manifest.here));
-        let driver = driver.map(|name| manifest.program(&name, &client.needs));
+        let driver = driver.map(|name| match client.modules.is_empty() {
+            true => manifest.program(&name, &client.needs),
+            false => find_python(&manifest, &name),
+        });
         let system = ManifestSystem::without_driver(Arc::clone(&manifest))?;
         Ok(ManifestSystem {
             driver: driver.transpose()?,
@@ -249,7 +253,8 @@ impl System for ManifestSystem {
             if !self.is_elsewhere() {
                 line.environment = self.command(plan).environment;
             }
-            let version = Some(ask_version(&line, &self.manifest.here).await);
+            let folder = self.context(plan).manifest_folder();
+            let version = Some(ask_version(&line, &folder).await);
             ProgramInfo { path, version }
         })
     }
@@ -359,6 +364,7 @@ impl System for ManifestSystem {
         folder: &'a Path,
     ) -> BoxFuture<'a, Result<(), String>> {
         Box::pin(async move {
+            self.manifest.supply_files(folder)?;
             for plan in plans.iter().filter(|_| !self.is_elsewhere()) {
                 write_files(plan, self.files(plan))?;
             }
@@ -421,6 +427,12 @@ impl System for ManifestSystem {
         let first = plans[0].seen_by_clients(plans);
         let commands = self.manifest.says.cluster.setup.0.iter();
         commands.map(|it| self.command_line(it, &first)).collect()
+    }
+
+    fn maintenance_command(&self, name: &str, plan: &NodePlan) -> Option<CommandLine> {
+        let mut all = self.nodes.of(plan.node).says.maintenance.iter();
+        let (_, command) = all.find(|(own, _)| own.0 == name)?;
+        Some(self.command_line(command, plan))
     }
 
     fn versions(&self) -> Option<&dyn Versions> {

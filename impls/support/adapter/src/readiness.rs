@@ -147,7 +147,9 @@ impl NodeProbe {
                 }
             }
             NodeProbe::Http(port, path) => http_get(&reach(*port)?, path).await,
-            NodeProbe::Https(port, path) => https_get(&reach(*port)?, path, context.here).await,
+            NodeProbe::Https(port, path) => {
+                https_get(&reach(*port)?, path, &context.manifest_folder()).await
+            }
             NodeProbe::Log(pattern) => {
                 let log = plan.data.with_file_name("log");
                 let text = std::fs::read(&log).unwrap_or_default();
@@ -160,7 +162,7 @@ impl NodeProbe {
             }
             NodeProbe::Command(command) => {
                 let words: Vec<String> = command.0.iter().map(|word| word.fill(context)).collect();
-                run_command(&words, context.here).await
+                run_command(&words, &context.manifest_folder()).await
             }
         }
     }

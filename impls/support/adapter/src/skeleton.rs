@@ -4,7 +4,7 @@ use std::fs;
 use std::io;
 use std::path::Path;
 
-use crate::python_helpers;
+use crate::{python_helpers, shipped};
 
 const MANIFEST: &str = include_str!("../templates/system.toml");
 const SERVER: &str = include_str!("../templates/server.py");
@@ -65,7 +65,7 @@ pub fn write(folder: &Path, name: &str, driver: Language) -> io::Result<Vec<&'st
     let manifest = MANIFEST.replace("DRIVER", driver.command);
 
     let files = [("system.toml", &*manifest), ("server.py", SERVER)];
-    write_files(folder, name, &[&files[..], &driver.files].concat())
+    write_named(folder, name, &[&files[..], &driver.files].concat())
 }
 
 /// Like [`write`], for a system with its own operations and a model of them.
@@ -79,11 +79,24 @@ pub fn write_with_model(
     let manifest = manifest.replace("MODEL", model.command);
 
     let files = [("system.toml", &*manifest), ("server.py", MODEL_SERVER)];
-    write_files(
+    write_named(
         folder,
         name,
         &[&files[..], &model.files, &driver.files].concat(),
     )
+}
+
+/// Like [`write`], with a copy of a system that comes with this program.
+pub fn write_copy(folder: &Path, name: &str, original: &str) -> io::Result<Vec<&'static str>> {
+    let found = shipped::SYSTEMS
+        .iter()
+        .find(|(known, _)| *known == original);
+    let (_, manifest) = found.ok_or(io::ErrorKind::NotFound)?;
+    let name_field = |name| format!("name = \"{name}\"");
+    let manifest = manifest.replacen(&name_field(original), &name_field(name), 1);
+
+    let files = [&[("system.toml", &*manifest)], shipped::files_of(original)].concat();
+    write_files(folder, &files)
 }
 
 fn driver_in(language: Language) -> Program {
@@ -123,16 +136,27 @@ fn model_in(language: Language) -> Program {
     }
 }
 
-fn write_files(
+/// Writes files in which `NAME` stands for the name of the system.
+fn write_named(
     folder: &Path,
     name: &str,
     files: &[(&'static str, &str)],
+) -> io::Result<Vec<&'static str>> {
+    let named = files
+        .iter()
+        .map(|(file, text)| (*file, text.replace("NAME", name)));
+    write_files(folder, &Vec::from_iter(named))
+}
+
+fn write_files(
+    folder: &Path,
+    files: &[(&'static str, impl AsRef<[u8]>)],
 ) -> io::Result<Vec<&'static str>> {
     fs::create_dir(folder)?;
     for (file, text) in files {
         let path = folder.join(file);
         fs::create_dir_all(path.parent().unwrap_or(folder))?;
-        fs::write(path, text.replace("NAME", name))?;
+        fs::write(path, text)?;
     }
     Ok(files.iter().map(|(file, _)| *file).collect())
 }

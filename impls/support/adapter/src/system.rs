@@ -418,6 +418,12 @@ pub trait System: Send + Sync {
         Vec::new()
     }
 
+    /// The command that maintains a running node in the way with this name, if there is one.
+    fn maintenance_command(&self, name: &str, plan: &NodePlan) -> Option<CommandLine> {
+        let _ = (name, plan);
+        None
+    }
+
     /// Its versions, if it has [`Capability::Upgrade`].
     fn versions(&self) -> Option<&dyn Versions> {
         None

@@ -21,7 +21,7 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use crate::manifest_schema::Nodes;
 use crate::system::{NodeNumber, NodePlan};
@@ -62,7 +62,7 @@ const ANYWHERE: &str = "{here}";
 pub struct TemplateContext<'a> {
     /// The node that the text is for, if there is one.
     pub plan: Option<&'a NodePlan>,
-    /// The manifest's folder.
+    /// The manifest's folder. A relative one is within the folder of the run.
     pub here: &'a Path,
     /// The addresses of nodes that run elsewhere.
     pub nodes: Option<&'a Nodes>,
@@ -77,6 +77,15 @@ impl TemplateContext<'_> {
         let host = place.map_or_else(|| at.ip().to_string(), |place| place.host.clone());
         let port = port.or(place.and_then(|place| place.port));
         Some((host, port.unwrap_or(at.port())))
+    }
+
+    /// The value of `{here}`.
+    pub(crate) fn manifest_folder(&self) -> PathBuf {
+        match self.plan {
+            Some(plan) => plan.run_folder().join(self.here),
+            // A driver runs in the folder of the run.
+            None => self.here.to_owned(),
+        }
     }
 
     /// The address of every node, as this node should use it.
@@ -178,7 +187,7 @@ impl Template {
         for token in &self.0 {
             text += &match (token, context.plan, listed) {
                 (Token::Text(plain), ..) => plain.clone(),
-                (Token::Here, ..) => context.here.to_string_lossy().into_owned(),
+                (Token::Here, ..) => context.manifest_folder().to_string_lossy().into_owned(),
                 (Token::Tribunal, ..) => {
                     let program = std::env::current_exe().unwrap_or_default();
                     program.to_string_lossy().into_owned()

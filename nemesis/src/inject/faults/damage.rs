@@ -1,4 +1,4 @@
-//! Kills a node, and damages one of its files.
+//! Kills a node, and damages one of its files or empties its data folder.
 //!
 //! ```text
 //!   every node up and whole ──> kill ── damage a file ── restart
@@ -86,8 +86,14 @@ async fn restart_damaged(
     node: Node,
     damaged: &DamagedFile,
 ) -> Result<RestartInfo, String> {
+    if it.plan.damage == Some(Damage::Wipe) {
+        it.cluster().prepare_again(node).await?;
+    }
     let why = match try_restart(it.core, node).await {
-        Ok(restarted) => return Ok(restarted),
+        Ok(restarted) => {
+            it.cluster().read_after_damage(node);
+            return Ok(restarted);
+        }
         Err(why) => why,
     };
     if !matches!(it.processes().state(node), ProcessState::Exited { .. }) {

@@ -24,6 +24,7 @@ pub(super) async fn inject(it: &mut Injection<'_>, nodes: &[Node]) -> HealResult
     }
     let (nodes, disks) = it.claim_disks(nodes)?;
     let began = SystemTime::now();
+    it.begin_maintenance(&nodes).await;
     let before = it.plan.sync.unwrap_or(1).saturating_sub(1);
     let calls = it.calls();
     let call = calls.call;

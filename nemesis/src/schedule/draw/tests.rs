@@ -4,7 +4,7 @@ use std::path::Path;
 use expect_test::expect;
 
 use super::*;
-use crate::vocabulary::{CrashChoice, Role};
+use crate::vocabulary::{CrashChoice, Damage, Role};
 
 /// The roles of a system that has a leader and nothing else.
 const LEADER: &[Role] = &[Role::Leader];
@@ -73,6 +73,22 @@ fn damage_always_hits_the_same_node_and_nobody_is_away_meanwhile() {
             assert_eq!(beside, None, "seed {seed}");
         }
     }
+}
+
+#[test]
+fn damage_takes_more_nodes_and_whole_disks_only_if_allowed() {
+    let mut options =
+        ScheduleOptions::new(&[FaultKind::Damage], LEADER, 5, Duration::from_secs(300));
+    let mut extent = |damaged_nodes, can_lose_disks| {
+        (options.damaged_nodes, options.can_lose_disks) = (damaged_nodes, can_lose_disks);
+        let faults = draw(1, &options).unwrap().faults;
+        let nodes = BTreeSet::from_iter(faults.iter().map(|it| it.targets.to_string()));
+        let wipes = faults.iter().any(|it| it.damage == Some(Damage::Wipe));
+        (nodes.len(), wipes)
+    };
+
+    assert_eq!(extent(0, false), (1, false));
+    assert_eq!(extent(2, true), (2, true));
 }
 
 #[test]

@@ -23,6 +23,12 @@ pub struct ClientTable {
     pub processes: Processes,
     /// The command that installs a missing program.
     pub needs: String,
+    /// The Python modules that the driver imports, and that may be missing.
+    pub modules: Vec<String>,
+    /// Whether it takes long texts in place of the numbers that workloads store.
+    pub takes_large_values: bool,
+    /// The workloads from which a soak draws, if the manifest names them.
+    pub workloads: Vec<String>,
 }
 
 /// No client.
@@ -34,6 +40,9 @@ impl Default for ClientTable {
             environment: BTreeMap::new(),
             processes: Processes(1),
             needs: String::new(),
+            modules: Vec::new(),
+            takes_large_values: false,
+            workloads: Vec::new(),
         }
     }
 }
@@ -55,7 +64,7 @@ impl ClientTable {
 
 /// All fields of `[client]`, for every kind of driver.
 #[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case")]
 struct ClientFields {
     command: Option<Command<GlobalTemplate>>,
     speaks: Option<ProtocolName>,
@@ -68,6 +77,11 @@ struct ClientFields {
     processes: Option<Processes>,
     #[serde(default)]
     needs: String,
+    #[serde(default)]
+    modules: Vec<String>,
+    large_values: Option<bool>,
+    #[serde(default)]
+    workloads: Vec<String>,
 }
 
 struct ProtocolName(&'static ClientProtocol);
@@ -96,6 +110,12 @@ impl TryFrom<ClientFields> for ClientTable {
                 }
             });
         }
+        if fields.speaks.is_some() && !fields.modules.is_empty() {
+            return Err("expected no `modules`: they are for a driver in Python".to_owned());
+        }
+
+        let protocol = fields.speaks.as_ref().map(|it| it.0);
+        let usually_takes_large = protocol.is_some_and(|it| it.takes_large_values);
         let (command, speaks) = match (fields.command, fields.speaks) {
             (Some(command), None) => (command, None),
             (None, Some(ProtocolName(known))) => {
@@ -124,6 +144,9 @@ impl TryFrom<ClientFields> for ClientTable {
             environment: fields.environment,
             processes: fields.processes.unwrap_or(Processes(1)),
             needs: fields.needs,
+            modules: fields.modules,
+            takes_large_values: fields.large_values.unwrap_or(usually_takes_large),
+            workloads: fields.workloads,
         })
     }
 }

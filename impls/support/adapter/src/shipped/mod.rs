@@ -41,7 +41,7 @@ macro_rules! of_postgres {
 }
 
 /// The manifests, by name.
-pub const SYSTEMS: [(&str, &str); 7] = [
+pub const SYSTEMS: [(&str, &str); 13] = [
     ("maelstrom", include_str!("../../systems/maelstrom.toml")),
     ("etcd", include_str!("../../systems/etcd.toml")),
     (
@@ -58,7 +58,41 @@ pub const SYSTEMS: [(&str, &str); 7] = [
         "postgres-read-committed",
         of_postgres!("-read-committed", "read-committed"),
     ),
+    (
+        "zookeeper",
+        include_str!("../../systems/zookeeper/system.toml"),
+    ),
+    ("nats", include_str!("../../systems/nats/system.toml")),
+    ("mariadb", include_str!("../../systems/mariadb/system.toml")),
+    ("galera", include_str!("../../systems/galera/system.toml")),
+    ("mongodb", include_str!("../../systems/mongodb/system.toml")),
+    (
+        "rabbitmq",
+        include_str!("../../systems/rabbitmq/system.toml"),
+    ),
 ];
+
+/// The names and texts of the files next to a manifest, such as a driver in Python.
+pub fn files_of(system: &str) -> &'static [(&'static str, &'static str)] {
+    match system {
+        "zookeeper" => &[(
+            "driver.py",
+            include_str!("../../systems/zookeeper/driver.py"),
+        )],
+        "nats" => &[("driver.py", include_str!("../../systems/nats/driver.py"))],
+        "mariadb" => &[("driver.py", include_str!("../../systems/mariadb/driver.py"))],
+        "mongodb" => &[("driver.py", include_str!("../../systems/mongodb/driver.py"))],
+        "rabbitmq" => &[(
+            "driver.py",
+            include_str!("../../systems/rabbitmq/driver.py"),
+        )],
+        "galera" => &[
+            ("driver.py", include_str!("../../systems/mariadb/driver.py")),
+            ("start.sh", include_str!("../../systems/galera/start.sh")),
+        ],
+        _ => &[],
+    }
+}
 
 const DIAL_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -106,7 +140,7 @@ type HostPort = (String, u16);
 
 /// Runs as the driver of a system until its input ends. With the arguments `leads` and an address,
 /// returns whether that node leads instead. For etcd, `remove` and `add` with the address of a member
-/// and a URL for peers change the members.
+/// and a URL for peers change the members, and `compact` and `defragment` with an address maintain it.
 ///
 /// # Errors
 ///
@@ -118,17 +152,10 @@ pub fn drive(system: &str, arguments: &[String]) -> io::Result<bool> {
     {
         return Ok(self::leads(protocol.name, address));
     }
-    if let ("etcd", [change, member, peer_url]) = (protocol.name, arguments) {
-        let changed = match change.as_str() {
-            "remove" => etcd::remove_member(member, peer_url),
-            "add" => etcd::add_member(member, peer_url),
-            _ => Err(OpError::Failed(format!(
-                "expected remove or add, not {change}"
-            ))),
-        };
-        return match changed {
+    if protocol.name == "etcd" && !arguments.is_empty() {
+        return match etcd::administer(arguments) {
             Err(OpError::Failed(why) | OpError::Unknown(why)) => Err(io::Error::other(why)),
-            changed => Ok(changed.is_ok()),
+            done => Ok(done.is_ok()),
         };
     }
     if let ("maelstrom", [node, arguments @ ..]) = (protocol.name, arguments)

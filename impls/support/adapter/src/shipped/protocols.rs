@@ -17,6 +17,8 @@ pub struct ClientProtocol {
     pub operations: &'static [&'static str],
     /// The other fields that a manifest can use with it.
     pub takes: &'static [&'static str],
+    /// Whether the client stores texts as well as numbers.
+    pub takes_large_values: bool,
     /// Makes a client of the node at an address.
     pub(super) client: fn(Access, &str) -> OpHandler,
 }
@@ -27,6 +29,7 @@ pub static PROTOCOLS: [ClientProtocol; 5] = [
         name: "postgres",
         operations: &["txn", "read", "write", "cas", "transfer", "scan"],
         takes: &["user", "password", "database", "isolation"],
+        takes_large_values: true,
         client: postgres::client,
     },
     ClientProtocol {
@@ -45,18 +48,24 @@ pub static PROTOCOLS: [ClientProtocol; 5] = [
             "poll",
         ],
         takes: &["user", "password"],
+        takes_large_values: true,
         client: redis::client,
     },
     ClientProtocol {
         name: "etcd",
-        operations: &["read", "write", "cas", "acquire", "release", "generate"],
+        operations: &[
+            "read", "write", "cas", "acquire", "release", "generate", "store", "erase", "watch",
+            "compact",
+        ],
         takes: &[],
+        takes_large_values: true,
         client: etcd::client,
     },
     ClientProtocol {
         name: "etcd-serializable",
         operations: &["read", "write", "cas"],
         takes: &[],
+        takes_large_values: true,
         client: etcd::stale_client,
     },
     ClientProtocol {
@@ -65,6 +74,7 @@ pub static PROTOCOLS: [ClientProtocol; 5] = [
             "echo", "generate", "add", "read", "write", "cas", "txn", "send", "poll",
         ],
         takes: &[],
+        takes_large_values: false,
         client: maelstrom::client,
     },
 ];

@@ -1,0 +1,414 @@
+//! Stores that number their changes, and whose clients watch keys, such as etcd.
+//!
+//! | operation | argument | answer |
+//! |---|---|---|
+//! | `store` | the new value of the key | the revision of the change |
+//! | `erase` | ignored | the revision of the change; null if the key did not exist |
+//! | `watch` | a revision | the next events of the key from this revision on, as a list of `[revision, value]`, with null for an erasure; or, if that revision has been compacted, the oldest one that is left |
+//! | `compact` | a revision | ignored |
+//!
+//! All keys share one sequence of revisions. These properties are checked:
+//!
+//! - **Shared revision**: one revision holds two changes.
+//! - **Revision goes back**: a change got a revision that is not above all those that clients had seen
+//!   before it began.
+//! - **Event order**: a watch returned an event twice, out of order, or from before its revision.
+//! - **Missed event**: a watch returned an event, but not an earlier change of the same key from its
+//!   revision on.
+//! - **Unexpected**, **duplicate**: a change is at more revisions than clients made it.
+//!
+//! A watch may be behind, so an answer may end anywhere. The verdict is unknown if no watch returned the
+//! last acknowledged change of a key, and none found it compacted.
+//!
+//! Source: etcd.io/docs/v3.5/learning/api_guarantees, "Revision" and "Watch APIs".
+
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+
+use rustc_hash::FxHashMap;
+use tribunal_histories::{History, HistoryError, Operation, Outcome, Value};
+
+use crate::Verdict;
+use crate::verdict::{ValueReport, Witness};
+
+/// The operation that gives a key a value.
+pub const STORE: &str = "store";
+/// The operation that deletes a key.
+pub const ERASE: &str = "erase";
+/// The operation that returns the changes of a key.
+pub const WATCH: &str = "watch";
+/// The operation that discards the changes before a revision.
+pub const COMPACT: &str = "compact";
+
+/// A key, and its new value. That of an erasure is null.
+type Change<'a> = (&'a Value, &'a Value);
+
+/// A change with its revision, and the operation whose answer says so.
+#[derive(Clone, Copy)]
+struct Sighting<'a> {
+    revision: i64,
+    change: Change<'a>,
+    by: &'a Operation,
+}
+
+/// A watch that returned events.
+struct Watch<'a> {
+    from: i64,
+    events: Vec<Sighting<'a>>,
+}
+
+/// All that the operations of a history say.
+#[derive(Default)]
+struct Facts<'a> {
+    acknowledged: Vec<Sighting<'a>>,
+    watches: Vec<Watch<'a>>,
+    /// How many operations may have made each change.
+    attempts: FxHashMap<Change<'a>, usize>,
+    /// The highest revision up to which a watch found the changes compacted.
+    compacted: Option<i64>,
+}
+
+/// Checks that revisions only grow, and that events come once, in order and without gaps.
+///
+/// # Errors
+///
+/// If an operation is not one that the module describes.
+pub fn check(history: &History) -> Result<ValueReport, HistoryError> {
+    let operations = history.operations()?;
+    let mut facts = Facts::default();
+    for operation in &operations {
+        facts
+            .add(operation)
+            .map_err(|expected| history.malformed(operation.invoked, expected.to_owned()))?;
+    }
+
+    let verdict = match facts.find_violation() {
+        Err(witness) => Verdict::Invalid(witness),
+        Ok(()) => facts.judge_last_changes(),
+    };
+    let keys = facts.last_changes().len();
+    let events = facts.events().count();
+    Ok(ValueReport::new(verdict, &operations, keys, events))
+}
+
+impl<'a> Facts<'a> {
+    /// The error says what was expected.
+    fn add(&mut self, operation: &'a Operation) -> Result<(), &'static str> {
+        let key = operation.key.as_ref().unwrap_or(&Value::Null);
+        match &*operation.f {
+            STORE => self.add_change(operation, (key, &operation.argument)),
+            ERASE => self.add_change(operation, (key, &Value::Null)),
+            WATCH => self
+                .add_watch(operation, key)
+                .ok_or("a `watch` from a revision, which answers with a list of [revision, value] or with a revision"),
+            COMPACT => Ok(()),
+            _ => Err("`store`, `erase`, `watch` or `compact`"),
+        }
+    }
+
+    fn add_change(&mut self, by: &'a Operation, change: Change<'a>) -> Result<(), &'static str> {
+        match by.outcome {
+            Outcome::Fail => return Ok(()),
+            Outcome::Ok(Value::Null) if by.f == ERASE => return Ok(()),
+            Outcome::Ok(Value::Int(revision)) => self.acknowledged.push(Sighting {
+                revision,
+                change,
+                by,
+            }),
+            Outcome::Ok(_) => return Err("a `store` or `erase` that answers with its revision"),
+            Outcome::Info => {}
+        }
+        *self.attempts.entry(change).or_default() += 1;
+        Ok(())
+    }
+
+    /// `None` if it is malformed.
+    fn add_watch(&mut self, by: &'a Operation, key: &'a Value) -> Option<()> {
+        let Value::Int(from) = by.argument else {
+            return None;
+        };
+        let events = match &by.outcome {
+            Outcome::Fail | Outcome::Info => return Some(()),
+            Outcome::Ok(Value::Int(oldest)) => {
+                self.compacted = self.compacted.max(Some(oldest.saturating_sub(1)));
+                return Some(());
+            }
+            Outcome::Ok(answer) => answer.as_list()?,
+        };
+
+        let read_event = |event: &'a Value| match event.as_list()? {
+            [Value::Int(revision), value] => Some(Sighting {
+                revision: *revision,
+                change: (key, value),
+                by,
+            }),
+            _ => None,
+        };
+        let events = events.iter().map(read_event).collect::<Option<_>>()?;
+        self.watches.push(Watch { from, events });
+        Some(())
+    }
+
+    fn events(&self) -> impl Iterator<Item = &Sighting<'a>> {
+        self.watches.iter().flat_map(|watch| &watch.events)
+    }
+
+    fn sightings(&self) -> impl Iterator<Item = &Sighting<'a>> {
+        self.acknowledged.iter().chain(self.events())
+    }
+
+    fn find_violation(&self) -> Result<(), Witness> {
+        self.check_growth()?;
+        let changes = self.changes_by_revision()?;
+        self.check_origins(&changes)?;
+
+        let by_key = changes.values().map(|it| ((it.change.0, it.revision), it));
+        let by_key = by_key.collect();
+        for watch in &self.watches {
+            watch.check_order()?;
+            watch.check_gaps(&by_key)?;
+        }
+        Ok(())
+    }
+
+    /// Checks that each change is above every revision that a client had seen when it began.
+    fn check_growth(&self) -> Result<(), Witness> {
+        let mut by_end: Vec<&Sighting<'_>> = self.sightings().collect();
+        by_end.sort_by_key(|it| it.by.completed);
+        let mut by_end = by_end.into_iter().peekable();
+
+        let mut highest: Option<&Sighting<'_>> = None;
+        for later in &self.acknowledged {
+            while let Some(seen) = by_end.next_if(|it| it.by.completed < Some(later.by.invoked)) {
+                highest = highest
+                    .filter(|it| it.revision >= seen.revision)
+                    .or(Some(seen));
+            }
+            if let Some(earlier) = highest.filter(|it| it.revision >= later.revision) {
+                let why = format!(
+                    "{} got revision {}, although a client had seen revision {} before it began",
+                    later.describe(),
+                    later.revision,
+                    earlier.revision
+                );
+                return Err(later.witness("revision-goes-back", why, earlier));
+            }
+        }
+        Ok(())
+    }
+
+    /// The first sighting of each revision, if all others agree with it.
+    fn changes_by_revision(&self) -> Result<BTreeMap<i64, Sighting<'a>>, Witness> {
+        let mut changes = BTreeMap::new();
+        for seen in self.sightings() {
+            let first = match changes.entry(seen.revision) {
+                Entry::Vacant(place) => {
+                    place.insert(*seen);
+                    continue;
+                }
+                Entry::Occupied(place) => *place.get(),
+            };
+            // Two acknowledgements are two changes, even if both erase the same key.
+            if first.change != seen.change || seen.by.f != WATCH {
+                let (one, other) = (first.describe(), seen.describe());
+                let why = format!("revision {} holds {one}, and also {other}", seen.revision);
+                return Err(seen.witness("shared-revision", why, &first));
+            }
+        }
+        Ok(changes)
+    }
+
+    /// Checks that an operation can have made each change.
+    fn check_origins(&self, changes: &BTreeMap<i64, Sighting<'a>>) -> Result<(), Witness> {
+        // Only an event can be one too many, so the acknowledgements are counted first.
+        let mut in_turn: Vec<&Sighting<'_>> = changes.values().collect();
+        in_turn.sort_by_key(|it| it.by.f == WATCH);
+
+        let mut counted: FxHashMap<Change<'_>, (usize, &Sighting<'_>)> = FxHashMap::default();
+        for seen in in_turn {
+            let (count, first) = counted.entry(seen.change).or_insert((0, seen));
+            *count += 1;
+            let attempts = self.attempts.get(&seen.change).copied().unwrap_or(0);
+            if *count <= attempts {
+                continue;
+            }
+
+            let (property, fault) = match attempts {
+                0 => ("unexpected", "which no client made"),
+                _ => ("duplicate-event", "more often than clients made it"),
+            };
+            let (change, revision) = (seen.describe(), seen.revision);
+            let why = format!("a watch returned {change} at revision {revision}, {fault}");
+            return Err(seen.witness(property, why, first));
+        }
+        Ok(())
+    }
+
+    /// The acknowledged change with the highest revision, for each key.
+    fn last_changes(&self) -> BTreeMap<&'a Value, &Sighting<'a>> {
+        let mut in_order: Vec<&Sighting<'a>> = self.acknowledged.iter().collect();
+        in_order.sort_by_key(|it| it.revision);
+        let mut last = BTreeMap::new();
+        last.extend(in_order.into_iter().map(|it| (it.change.0, it)));
+        last
+    }
+
+    /// Only a later event proves that one was missed, and the last change may have none.
+    fn judge_last_changes(&self) -> Verdict<Witness> {
+        let mut unseen = self.last_changes();
+        unseen.retain(|_, last| Some(last.revision) > self.compacted);
+        for event in self.events() {
+            let key = event.change.0;
+            if unseen
+                .get(key)
+                .is_some_and(|it| it.revision <= event.revision)
+            {
+                unseen.remove(key);
+            }
+        }
+
+        match unseen.values().next() {
+            None => Verdict::Valid,
+            Some(last) => Verdict::unknown(format!(
+                "no watch returned {} at revision {}, the last change of this key",
+                last.describe(),
+                last.revision
+            )),
+        }
+    }
+}
+
+impl<'a> Watch<'a> {
+    fn check_order(&self) -> Result<(), Witness> {
+        let mut previous = None;
+        for event in &self.events {
+            let why = match previous {
+                None if event.revision < self.from => {
+                    format!("a watch from revision {} returned", self.from)
+                }
+                Some(previous) if event.revision <= previous => {
+                    format!("after revision {previous}, a watch returned")
+                }
+                _ => {
+                    previous = Some(event.revision);
+                    continue;
+                }
+            };
+            let why = format!("{why} revision {}", event.revision);
+            return Err(event.witness("event-order", why, event));
+        }
+        Ok(())
+    }
+
+    /// The events must be in order, and among the changes.
+    fn check_gaps(
+        &self,
+        changes: &BTreeMap<(&'a Value, i64), &Sighting<'a>>,
+    ) -> Result<(), Witness> {
+        let Some(first) = self.events.first() else {
+            return Ok(());
+        };
+        let due = changes.range((first.change.0, self.from)..);
+        for (event, (_, due)) in self.events.iter().zip(due) {
+            if event.revision != due.revision {
+                let why = format!(
+                    "a watch from revision {} returned revision {}, but not {} at revision {}",
+                    self.from,
+                    event.revision,
+                    due.describe(),
+                    due.revision
+                );
+                return Err(event.witness("missed-event", why, due));
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Sighting<'_> {
+    fn describe(&self) -> String {
+        match self.change {
+            (key, Value::Null) => format!("the erasure of key {key}"),
+            (key, value) => format!("the value {value} of key {key}"),
+        }
+    }
+
+    fn witness(&self, property: &'static str, why: String, other: &Sighting<'_>) -> Witness {
+        let both = [self.by.invoked, other.by.invoked];
+        Witness::new(property, self.change.0, why, both.into_iter())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::total_queue::tests::{read, said};
+
+    /// Judges these operations after three changes, at the revisions 2, 5 and 6.
+    fn judged(more: &str) -> String {
+        let changes = "store 7 ok 2\nerase null ok 5\nerase null ok null\nstore 8 ok 6\n";
+        said(&check(&read(&format!("{changes}{more}"))).unwrap().verdict)
+    }
+
+    #[test]
+    fn a_watch_may_be_behind_and_may_find_its_revision_compacted() {
+        for more in [
+            "watch 1 ok [[2,7]]\nwatch 3 ok []\nwatch 3 ok [[5,null],[6,8]]",
+            "compact 5 ok 5\nwatch 2 ok 5\nwatch 5 ok [[5,null],[6,8]]",
+            "watch 6 ok 7",
+            "store 9 info 9\nerase null info null\nwatch 6 ok [[6,8],[8,null],[9,9]]",
+        ] {
+            assert_eq!(judged(more), "valid", "{more}");
+        }
+    }
+
+    #[test]
+    fn each_property_is_refuted() {
+        for (more, expected) in [
+            ("store 9 ok 6", "revision-goes-back"),
+            (
+                "store 9 info 9\nwatch 7 ok [[9,9]]\nstore 1 ok 8",
+                "revision-goes-back",
+            ),
+            ("store 9 info 9\nwatch 6 ok [[6,9]]", "shared-revision"),
+            ("watch 6 ok [[5,null],[6,8]]", "event-order"),
+            ("watch 5 ok [[5,null],[5,null]]", "event-order"),
+            ("watch 5 ok [[6,8],[5,null]]", "event-order"),
+            ("watch 5 ok [[6,8]]", "missed-event"),
+            ("watch 1 ok [[2,7],[6,8]]", "missed-event"),
+            (
+                "store 9 info 9\nwatch 3 ok [[3,9]]\nwatch 3 ok [[5,null]]",
+                "missed-event",
+            ),
+            ("store 9 fail 9\nwatch 7 ok [[7,9]]", "unexpected"),
+            ("watch 7 ok [[7,8]]", "duplicate-event"),
+            ("watch 1 ok [[1,null]]", "duplicate-event"),
+        ] {
+            let verdict = judged(more);
+            assert!(verdict.starts_with(expected), "{more}: {verdict}");
+        }
+    }
+
+    #[test]
+    fn a_last_change_that_no_watch_returned_is_not_valid() {
+        for more in ["", "watch 6 ok []", "watch 5 ok [[5,null]]", "watch 5 ok 6"] {
+            assert_eq!(
+                judged(more),
+                "no watch returned the value 8 of key 1 at revision 6, the last change of this key"
+            );
+        }
+    }
+
+    #[test]
+    fn answers_without_revisions_are_errors() {
+        for text in [
+            "store 7 ok null",
+            "watch 1 ok null",
+            "watch 1 ok [7]",
+            "watch null ok []",
+            "read null ok 1",
+        ] {
+            assert!(check(&read(text)).is_err(), "{text}");
+        }
+    }
+}
