@@ -133,13 +133,13 @@ pub const FINDINGS: [Finding; 23] = [
     },
     Finding {
         name: "mariadb-repeatable-read-loses-updates",
-        run: "mariadb --set snapshot-isolation=OFF --time 5s --faults none --concurrency 10",
+        run: "mariadb --set snapshot-isolation=OFF --workload rw-register --time 5s --faults none --concurrency 10",
         expected: Conclusion::Invalid,
         source: MARIADB,
     },
     Finding {
         name: "mariadb-snapshot-isolation-does-not",
-        run: "mariadb --time 5s --faults none --concurrency 10",
+        run: "mariadb --workload rw-register --time 5s --faults none --concurrency 10",
         expected: Conclusion::Valid,
         source: MARIADB,
     },

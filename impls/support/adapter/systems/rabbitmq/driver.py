@@ -9,6 +9,7 @@ import json
 import logging
 import sys
 import threading
+import time
 from typing import Any
 
 import pika
@@ -16,6 +17,9 @@ import tribunal_driver
 
 QUEUE_TYPE = sys.argv[1]
 PERSISTENT = pika.BasicProperties(delivery_mode=2)
+
+# Tribunal may have stopped waiting for a later delivery, which would then be missing in the history.
+DELIVERY_SECONDS = 1.5
 
 # Each queue is declared once, so that a cluster that loses it does not get a new one.
 declared: set[str] = set()
@@ -43,10 +47,13 @@ def is_new(queue: str, body: bytes) -> bool:
 
 
 def dequeue(channel: Any, queue: str) -> Any:
+    deadline = time.monotonic() + DELIVERY_SECONDS
     while True:
         delivery, _, body = channel.basic_get(queue)
         if delivery is None:
             return None
+        if time.monotonic() > deadline:
+            raise TimeoutError("timed out; the message returns to its queue")
         channel.basic_ack(delivery.delivery_tag)
         if is_new(queue, body):
             return json.loads(body)
