@@ -18,7 +18,7 @@
 //! - **Unexpected**, **duplicate**: a change is at more revisions than clients made it.
 //!
 //! A watch may be behind, so an answer may end anywhere. The verdict is unknown if no watch returned the
-//! last acknowledged change of a key, and none found it compacted.
+//! last acknowledged change of a key, and none found it compacted, or if no watch returned anything.
 //!
 //! Source: etcd.io/docs/v3.5/learning/api_guarantees, "Revision" and "Watch APIs".
 
@@ -64,8 +64,8 @@ struct Facts<'a> {
     watches: Vec<Watch<'a>>,
     /// How many operations may have made each change.
     attempts: FxHashMap<Change<'a>, usize>,
-    /// The highest revision up to which a watch found the changes compacted.
-    compacted: Option<i64>,
+    /// For each key, the highest revision that a watch named as the oldest one.
+    oldest: FxHashMap<&'a Value, i64>,
 }
 
 /// Checks that revisions only grow, and that events come once, in order and without gaps.
@@ -100,7 +100,7 @@ impl<'a> Facts<'a> {
             ERASE => self.add_change(operation, (key, &Value::Null)),
             WATCH => self
                 .add_watch(operation, key)
-                .ok_or("a `watch` from a revision, which answers with a list of [revision, value] or with a revision"),
+                .ok_or("a `watch` from a revision, which answers with a list of [revision, value] or with a later revision"),
             COMPACT => Ok(()),
             _ => Err("`store`, `erase`, `watch` or `compact`"),
         }
@@ -130,8 +130,9 @@ impl<'a> Facts<'a> {
         let events = match &by.outcome {
             Outcome::Fail | Outcome::Info => return Some(()),
             Outcome::Ok(Value::Int(oldest)) => {
-                self.compacted = self.compacted.max(Some(oldest.saturating_sub(1)));
-                return Some(());
+                let known = self.oldest.entry(key).or_insert(*oldest);
+                *known = (*known).max(*oldest);
+                return (*oldest > from).then_some(());
             }
             Outcome::Ok(answer) => answer.as_list()?,
         };
@@ -256,7 +257,10 @@ impl<'a> Facts<'a> {
     /// Only a later event proves that one was missed, and the last change may have none.
     fn judge_last_changes(&self) -> Verdict<Witness> {
         let mut unseen = self.last_changes();
-        unseen.retain(|_, last| Some(last.revision) > self.compacted);
+        // A store that calls everything compacted has shown nothing.
+        if self.events().next().is_some() {
+            unseen.retain(|key, last| Some(&last.revision) >= self.oldest.get(key));
+        }
         for event in self.events() {
             let key = event.change.0;
             if unseen
@@ -355,7 +359,7 @@ mod tests {
         for more in [
             "watch 1 ok [[2,7]]\nwatch 3 ok []\nwatch 3 ok [[5,null],[6,8]]",
             "compact 5 ok 5\nwatch 2 ok 5\nwatch 5 ok [[5,null],[6,8]]",
-            "watch 6 ok 7",
+            "watch 1 ok [[2,7]]\nwatch 6 ok 7",
             "store 9 info 9\nerase null info null\nwatch 6 ok [[6,8],[8,null],[9,9]]",
         ] {
             assert_eq!(judged(more), "valid", "{more}");
@@ -391,7 +395,13 @@ mod tests {
 
     #[test]
     fn a_last_change_that_no_watch_returned_is_not_valid() {
-        for more in ["", "watch 6 ok []", "watch 5 ok [[5,null]]", "watch 5 ok 6"] {
+        for more in [
+            "",
+            "watch 6 ok []",
+            "watch 5 ok [[5,null]]",
+            "watch 1 ok [[2,7]]\nwatch 5 ok 6",
+            "watch 1 ok 1000",
+        ] {
             assert_eq!(
                 judged(more),
                 "no watch returned the value 8 of key 1 at revision 6, the last change of this key"
@@ -405,6 +415,7 @@ mod tests {
             "store 7 ok null",
             "watch 1 ok null",
             "watch 1 ok [7]",
+            "watch 5 ok 5",
             "watch null ok []",
             "read null ok 1",
         ] {

@@ -87,7 +87,7 @@ fn a_large_value_is_checked_whole_and_only_sent_to_a_driver_that_takes_it() {
     let store = Store::new();
     let report = store.run("--set mistake=cuts-values", 1);
     let reason = report["checks"][0].to_string();
-    assert!(reason.contains("cut off after 512 of"), "{reason}");
+    assert!(reason.contains(" cut at 512"), "{reason}");
 
     let history = fs::read_to_string(format!("{}/latest/history.jsonl", store.out)).unwrap();
     assert!(history.lines().all(|line| line.len() < 300));
@@ -162,7 +162,10 @@ mod sweeps {
         let report = Store::new().run("--pressure 1s --sizes small", 0);
         let mut phases = report["phases"].as_array().unwrap().iter();
         let pressure = phases.find(|it| it["phase"] == "pressure");
-        assert!(pressure.is_some_and(|it| it["ok"].as_u64() > Some(0)), "{report}");
+        assert!(
+            pressure.is_some_and(|it| it["ok"].as_u64() > Some(0)),
+            "{report}"
+        );
     }
 
     #[test]

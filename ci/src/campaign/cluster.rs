@@ -58,6 +58,8 @@ pub struct LiveCluster {
     pub maintenance: Maintenance,
     pub damage_reads: DamageReads,
     pub has_standbys: bool,
+    /// The command that installs a third-party system.
+    pub needs: Option<String>,
     version_spans: Mutex<Vec<VersionSpan>>,
 }
 
@@ -84,6 +86,11 @@ impl LiveCluster {
         LiveCluster {
             maintenance: Maintenance::new(campaign, &run),
             damage_reads: DamageReads::new(),
+            needs: campaign
+                .info
+                .manifest()
+                .map(|it| it.says.node.needs.clone())
+                .filter(|it| !it.is_empty()),
             has_standbys: campaign
                 .info
                 .manifest()

@@ -194,10 +194,12 @@ fn pace_notice(campaign: &Campaign, start: Duration) -> String {
         true => format!("that needs --time {}", Time(enough)),
         false => format!("the load lasts {} (--time changes that)", campaign.time),
     };
-    format!(
-        "the cluster took {} to start, so faults come one at a time, with that long to recover; {time}",
-        HumanTime(start)
-    )
+    let why = match campaign.nodes {
+        1 => "there is only one node".to_owned(),
+        _ => format!("the cluster took {} to start", HumanTime(start)),
+    };
+    let recovery = campaign.draw.recovery.unwrap_or_default();
+    format!("{why}, so faults come one at a time, with {recovery} to recover; {time}")
 }
 
 /// Updates the progress line until the returned set is dropped.
@@ -333,8 +335,10 @@ impl ActiveRun {
             () = waiting => unreachable!("who waits waits for ever"),
             Some(event) = self.exits.recv() => match (event.exit, system.described_in()) {
                 (exit, Some(file)) => {
-                    // Those that are part of this program have no file to see.
+                    // Those that are part of this program have no file to see, but may lack a package.
                     let see = file.is_file().then(|| format!("; see {}", file.display()));
+                    let needs = cluster.needs.as_ref().map(|it| format!("; it needs `{it}`"));
+                    let see = see.or(needs);
                     let (node, see) = (node_name(event.node), see.unwrap_or_default());
                     let why = format!("{node} {exit} before the cluster served{see}");
                     Err(usage(cluster.with_log_tail(event.node, &why)))

@@ -47,6 +47,7 @@ use super::{Campaign, THREADS, UserOptions, tested_program};
 use crate::report::files::OUT;
 use crate::terminal::exit::{Conclusion, usage};
 use crate::terminal::interrupt::{Interrupt, new_runtime};
+use crate::terminal::output::joined;
 use crate::terminal::output::shell_path;
 use crate::terminal::progress::ProgressLine;
 use crate::terminal::units::{Time, plural};
@@ -133,6 +134,17 @@ impl CrashSetup {
         if campaign.has_tests() || program.is_some_and(|it| !it.log_never.is_empty()) {
             let note = "[test] and `log-never` apply to `run` and `soak`, and were left out here";
             report.notes.push(note.to_owned());
+        }
+        if let Some(manifest) = manifest.filter(|_| campaign.maintenance) {
+            let names = manifest
+                .says
+                .maintenance
+                .keys()
+                .map(|it| format!("`{}`", it.0));
+            let names = joined(names, ", then ");
+            report
+                .notes
+                .push(format!("maintenance ran between the writes: {names}"));
         }
 
         let runtime = new_runtime(THREADS)?;

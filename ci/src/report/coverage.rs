@@ -15,6 +15,8 @@ pub enum DrawnOption {
     Sizes,
     Clients,
     Rate,
+    /// A command of `[maintenance]`. Every run draws them as it goes.
+    Maintenance,
 }
 
 /// A value of such an option.
@@ -53,6 +55,7 @@ impl fmt::Display for DrawnOption {
             DrawnOption::Sizes => "sizes",
             DrawnOption::Clients => "clients",
             DrawnOption::Rate => "rate",
+            DrawnOption::Maintenance => "maintenance",
         })
     }
 }

@@ -147,12 +147,9 @@ fn describe_damage(number: i64, written: &str, found: &str) -> Value {
     let right = pairs
         .take_while(|(written, found)| written == found)
         .count();
-    let how = if right == found.len() {
-        format!("cut off after {right} of {} bytes", written.len())
-    } else {
-        format!("wrong after {right} of {} bytes", written.len())
-    };
-    Value::Text(format!("{number}, {how}"))
+    // Reports shorten a longer text.
+    let how = if right == found.len() { "cut" } else { "wrong" };
+    Value::Text(format!("{number} {how} at {right}"))
 }
 
 /// The values that an operation writes or compares.
@@ -311,16 +308,11 @@ mod tests {
         let flipped = format!("{}!{}", &text[..700], &text[701..]);
 
         // The length is part of the disks that `crashes` keeps.
-        assert_eq!(
-            seen(text[..512].into()),
-            "\"5, cut off after 512 of 52924 bytes\""
-        );
-        assert_eq!(
-            seen((*flipped).into()),
-            "\"5, wrong after 700 of 52924 bytes\""
-        );
-        assert_eq!(seen(5.into()), "\"5, cut off after 1 of 52924 bytes\"");
-        assert!(seen(written(&padding, 4, 5)).starts_with("\"5, wrong after 2 "));
+        assert_eq!(text.len(), 52924);
+        assert_eq!(seen(text[..512].into()), "\"5 cut at 512\"");
+        assert_eq!(seen((*flipped).into()), "\"5 wrong at 700\"");
+        assert_eq!(seen(5.into()), "\"5 cut at 1\"");
+        assert!(seen(written(&padding, 4, 5)).starts_with("\"5 wrong at 2"));
         assert_eq!(
             seen((*"é".repeat(900)).into()),
             format!("\"{}… (1800 bytes)\"", "é".repeat(24))

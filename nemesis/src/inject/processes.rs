@@ -83,7 +83,7 @@ impl Injection<'_> {
             return;
         }
         if let Some(name) = self.cluster().begin_maintenance(nodes, self.seed()).await {
-            self.say(format!("`{name}` had just begun"));
+            self.say(format!("`{name}` was started before"));
             self.fact("maintenance", name.as_str());
         }
     }

@@ -3,12 +3,13 @@
 //! The load reads mostly new data, and by the end of a run the node may have repaired or replaced
 //! the rest. So these reads ask for old data, at once, next to the load.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::{Mutex, mpsc};
 use tokio::time::{Instant, sleep};
-use tribunal_adapter::{Completion, Invocation};
+use tribunal_adapter::Completion;
 use tribunal_nemesis::Node;
 
 use super::run_state::RunState;
@@ -54,24 +55,27 @@ async fn read_at(run: &RunState, node: Node) -> anyhow::Result<()> {
     if !run.entry.can_have_many_clients() || run.workload().drains() {
         return Ok(());
     }
-    let mut reads: Vec<Invocation> = run.workload().final_reads();
-    reads.reverse();
+    let mut reads = VecDeque::from(run.workload().final_reads());
 
     let deadline = Instant::now() + READING_TIME;
     let index = usize::from(node) - 1;
     let (mut process, mut client) = run.client(index);
-    while let Some(read) = reads.pop().filter(|_| Instant::now() < deadline) {
-        match run.perform(process, &mut *client, &read).await? {
-            Completion::Ok(answer) => {
-                if let ReadProgress::Continue(next) = run.workload().read_progress(&read, &answer) {
-                    reads.push(next);
-                }
-            }
-            failed => {
-                if let Completion::Info(_) = failed {
-                    (process, client) = run.client(index);
-                }
-                reads.push(read);
+    while let Some(read) = reads.pop_front().filter(|_| Instant::now() < deadline) {
+        let done = run.perform(process, &mut *client, &read).await?;
+        let progress = match &done {
+            Completion::Ok(answer) => run.workload().read_progress(&read, answer),
+            _ => ReadProgress::Behind,
+        };
+        if let Completion::Info(_) = done {
+            (process, client) = run.client(index);
+        }
+
+        match progress {
+            ReadProgress::Complete => {}
+            ReadProgress::Continue(next) => reads.push_front(next),
+            // One key that cannot be read must not take all the time.
+            ReadProgress::Behind => {
+                reads.push_back(read);
                 sleep(REST_AFTER_FAILURE).await;
             }
         }

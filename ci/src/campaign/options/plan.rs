@@ -47,7 +47,9 @@ impl Campaign {
         let paces = is_slow && !self.info.is_built_in() && !is_set && !self.faults.0.is_empty();
         if paces {
             let seconds = start.as_secs_f64().round().max(1.0);
-            self.draw.recovery = Some(Time(Duration::from_secs_f64(seconds)));
+            let limit = self.info.manifest().and_then(|it| it.says.limits.recovery);
+            let limit = limit.map_or(Duration::MAX, |it| it.0);
+            self.draw.recovery = Some(Time(Duration::from_secs_f64(seconds).min(limit)));
             self.extend_time();
         }
         paces

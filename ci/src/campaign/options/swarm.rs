@@ -170,9 +170,13 @@ impl Swarm {
             pick(&CLIENT_FACTORS, rng),
             pick(&RATES, rng),
         );
+        // Files that are no longer written exist only after much data, and damage matters most there.
+        let has_damage = campaign.faults.0.contains(&FaultKind::Damage) && self.draws_faults();
+        let sizes = if has_damage { Sizes::Large } else { sizes };
         let mut choices = Vec::new();
 
-        if self.options.sizes.is_none() && campaign.why_only_small().is_none() {
+        // Only a run that has large values by default may have larger ones.
+        if self.options.sizes.is_none() && campaign.sizes != Sizes::Small {
             campaign.sizes = sizes;
             choices.push(DrawnOption::Sizes.with(sizes));
         }
@@ -235,7 +239,11 @@ impl Swarm {
     fn find_workloads(&self) -> anyhow::Result<Vec<String>> {
         let (usual, info) = (&self.usual, &self.usual.info);
         let mut workloads = info.workloads();
-        workloads.retain(|workload| info.supports(workload));
+        // Those of the program's protocols only share the names of some operations.
+        let is_foreign = |it: &WorkloadInfo| {
+            matches!(it.object, ObjectKind::Custom(_)) && info.manifest().is_some()
+        };
+        workloads.retain(|it| info.supports(it) && !is_foreign(it) && !it.has_only_tests());
 
         match info
             .manifest()
@@ -252,7 +260,9 @@ impl Swarm {
                 }
                 workloads.retain(|it| listed.iter().any(|name| name == it.name));
             }
-            None if self.knows_client() => workloads.retain(|it| self.is_promised(it)),
+            None if self.knows_client() && !info.is_remote() => {
+                workloads.retain(|it| self.is_promised(it))
+            }
             None => return Ok(Vec::new()),
         }
 
@@ -295,10 +305,7 @@ impl Swarm {
             workload.judge,
             Judge::History(Checker::Level(level)) if level.guarantee < Guarantee::Serializable
         );
-        // It was written for one of the program's protocols, and only shares the names of operations.
-        let is_foreign = matches!(workload.object, ObjectKind::Custom(_));
-        let is_loose = workload.is_converging() || workload.has_only_tests();
-        !is_weak && !is_repetition && !is_foreign && !is_loose
+        !is_weak && !is_repetition && !workload.is_converging()
     }
 }
 

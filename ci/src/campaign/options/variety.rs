@@ -53,11 +53,14 @@ impl Campaign {
 
     /// Whether the run may have more clients and operations than the user has asked for.
     pub(super) fn can_raise_load(&self) -> bool {
-        self.workload().can_have_many_clients() && !self.info.conventions.has_fixed_load
+        let is_fixed = self.info.conventions.has_fixed_load || self.info.is_remote();
+        self.workload().can_have_many_clients() && !is_fixed
     }
 
     fn choose_sizes(&self, asked: Option<Sizes>) -> anyhow::Result<Sizes> {
         match (asked, self.why_only_small()) {
+            // Others may use a cluster that runs elsewhere, and it keeps the data.
+            (None, None) if self.info.is_remote() => Ok(Sizes::Small),
             (_, None) => Ok(asked.unwrap_or(Sizes::Mixed)),
             (None | Some(Sizes::Small), Some(_)) => Ok(Sizes::Small),
             (Some(sizes), Some(why)) => refuse!("{why}; leave out --sizes {sizes}"),
@@ -87,7 +90,8 @@ impl Campaign {
             let name = &self.info.name;
             refuse!("{name} has no commands under [maintenance]; leave out --maintenance");
         }
-        Ok(asked.unwrap_or(has_commands))
+        // The user's tests may not expect them: a compaction takes old revisions away.
+        Ok(asked.unwrap_or(has_commands && !self.workload().has_only_tests()))
     }
 }
 
@@ -127,6 +131,19 @@ mod tests {
         ] {
             assert_eq!(variety(fields.clone()), expected, "{fields}");
         }
+    }
+
+    #[test]
+    fn a_cluster_that_runs_elsewhere_gets_only_what_the_user_asks_for() {
+        let folder = tempfile::tempdir().unwrap();
+        let text = "version = 1\nname = 'mine'\nnodes.n1 = 'localhost'\nnode.ports = [2379]\n\
+                    client.speaks = 'etcd'";
+        std::fs::write(folder.path().join("system.toml"), text).unwrap();
+
+        let system = folder.path();
+        assert_eq!(variety(json!({ "system": system })), "small 0s false");
+        let asked = json!({ "system": system, "sizes": "large", "pressure": "1s" });
+        assert_eq!(variety(asked), "large 1s false");
     }
 
     #[test]

@@ -241,6 +241,12 @@ impl RunSeries {
                 summary.missed.insert(choice.value.clone());
             }
         }
+
+        // Each command has succeeded once before the load.
+        for counts in &report.maintenance {
+            let choice = DrawnOption::Maintenance.with(&counts.name);
+            summary.covered.add(choice, (counts.ok > 1).into());
+        }
         Ok(())
     }
 

@@ -220,6 +220,18 @@ fn read(text: &str, chosen: &Settings) -> Result<ManifestSchema, TomlError> {
     let has_count = field_offset(text, "nodes").is_some();
     says.name_nodes(has_count).map_err(mistake)?;
     says.check().map_err(mistake)?;
+    let has_damage = says.program().is_some_and(|it| !it.damage.is_empty());
+    let contract = &says.contract;
+    if !has_damage && (contract.loses_disks || contract.damaged_nodes.is_some()) {
+        let what = "`loses-disks` and `damaged-nodes` are about the fault `damage`, which needs files \
+                    under [node], as in damage = [\"wal/*\"]";
+        return Err(mistake(("contract", what.to_owned())));
+    }
+    if contract.damaged_nodes == Some(crate::Extent::None) {
+        let what = "expected `damaged-nodes` of \"one\", \"minority\" or \"all\"; for no damage, \
+                    write stands = { damage = \"none\" }";
+        return Err(mistake(("contract", what.to_owned())));
+    }
     says.text = text.to_owned();
     let promised = says.client.promises();
     says.level = says.level.or(promised.map(str::to_owned));

@@ -221,6 +221,8 @@ pub struct LimitsTable {
     pub restart: Option<Limit>,
     /// One check for whether a node is ready, or leads.
     pub probe: Option<Limit>,
+    /// The time to recover between faults, if the first start takes longer than that.
+    pub recovery: Option<Limit>,
 }
 
 /// Declares a type with a check, and a text for what it expects.

@@ -176,7 +176,9 @@ impl ManifestSchema {
         };
         let known = protocol.operations;
         if self.operations.is_empty() {
-            self.operations = known.iter().map(|f| (*f).to_owned()).collect();
+            // A compaction also hits the keys of others, so a manifest must ask for it.
+            let usual = known.iter().filter(|f| **f != "compact");
+            self.operations = usual.map(|f| (*f).to_owned()).collect();
         }
         let mut given = self.operations.iter();
         let unknown = given.find(|f| !known.contains(&f.as_str()));

@@ -71,7 +71,7 @@ fn perform(at: &mut Gateway, op: &DriverOp, serializable: bool) -> Result<Value,
     match (&*op.f, &op.value) {
         ("read", _) => {
             let body = json!({ "key": key, "serializable": serializable });
-            decode(&at.post("kv/range", &body)?["kvs"][0]["value"])
+            Ok(decode(&at.post("kv/range", &body)?["kvs"][0]["value"]))
         }
         // The revision grows with every write, whatever the key.
         ("generate", _) => revision_of(&at.post("kv/put", &put(&Value::Null))?),
@@ -168,10 +168,10 @@ fn encode(value: &Value) -> String {
 }
 
 /// The value of a key, which is null if the answer has none.
-fn decode(value: &Json) -> Result<Value, OpError> {
+fn decode(value: &Json) -> Value {
     match value.as_str() {
         Some(text) => parse_stored(STANDARD.decode(text).unwrap_or_default()),
-        None => Ok(Value::Null),
+        None => Value::Null,
     }
 }
 

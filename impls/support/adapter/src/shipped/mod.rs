@@ -273,10 +273,12 @@ fn no_answer(error: &io::Error) -> String {
     }
 }
 
-/// Parses a value that a server has stored.
-fn parse_stored(bytes: impl AsRef<[u8]>) -> Result<Value, OpError> {
-    let value = serde_json::from_slice(bytes.as_ref());
-    value.map_err(|_| OpError::Failed("the stored value is not JSON".to_owned()))
+/// Parses a value that a server has stored. One that is no JSON has been damaged, and becomes a text
+/// that no client wrote, so that the checker sees it.
+fn parse_stored(bytes: impl AsRef<[u8]>) -> Value {
+    let bytes = bytes.as_ref();
+    let as_text = |_| Value::Text(String::from_utf8_lossy(bytes).into_owned());
+    serde_json::from_slice(bytes).unwrap_or_else(as_text)
 }
 
 #[doc(hidden)] // former names
@@ -293,5 +295,11 @@ mod tests {
             assert_eq!(Manifest::shipped(name).unwrap().unwrap().says.name.0, name);
         }
         assert!(Manifest::shipped("no-such").is_none());
+    }
+
+    #[test]
+    fn a_value_that_was_cut_off_reaches_the_checker() {
+        assert_eq!(parse_stored("\"7:abc\""), "7:abc".into());
+        assert_eq!(parse_stored("\"7:a"), "\"7:a".into());
     }
 }

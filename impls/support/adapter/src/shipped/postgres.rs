@@ -163,10 +163,10 @@ fn read(on: &mut PgConnection, key: &str) -> Result<Value, OpError> {
     let answer = execute(on, &format!("SELECT value FROM tribunal WHERE key = {key}"))?;
     match answer.rows.into_iter().next().flatten() {
         None => Ok(Value::Null),
-        Some(text) => parse_stored(match text.strip_suffix(',') {
+        Some(text) => Ok(parse_stored(match text.strip_suffix(',') {
             Some(elements) => format!("[{elements}]"),
             None => text,
-        }),
+        })),
     }
 }
 
@@ -196,9 +196,9 @@ fn balances(on: &mut PgConnection, accounts: &BTreeMap<String, Value>) -> Result
     let rows = execute(on, &pair)?.rows.into_iter().flatten();
     let pairs = rows.filter_map(|row| {
         let (key, value) = row.split_once(' ')?;
-        Some(parse_stored(value).map(|value| (key.to_owned(), value)))
+        Some((key.to_owned(), parse_stored(value)))
     });
-    pairs.collect::<Result<_, _>>().map(Value::Map)
+    Ok(Value::Map(pairs.collect()))
 }
 
 fn transfer(on: &mut PgConnection, parts: &BTreeMap<String, Value>) -> Result<Value, OpError> {

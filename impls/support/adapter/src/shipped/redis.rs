@@ -44,8 +44,7 @@ fn perform(access: &Access, at: &HostPort, token: &str, op: &DriverOp) -> Result
     match &*op.f {
         "enqueue" => call(&mut server, &["LPUSH", &key, &value]).map(|_| Value::Null),
         "dequeue" => match call(&mut server, &["RPOP", &key])?.into_iter().next() {
-            Some(Some(text)) => serde_json::from_str(&text)
-                .map_err(|_| OpError::Unknown("the element is not JSON".to_owned())),
+            Some(Some(text)) => Ok(parse_stored(text)),
             _ => Ok(Value::Null),
         },
         "add" => call(&mut server, &["SADD", &key, &value]).map(|_| Value::Null),
@@ -53,12 +52,10 @@ fn perform(access: &Access, at: &HostPort, token: &str, op: &DriverOp) -> Result
             Err(OpError::Failed(why)) if why.contains("WRONGTYPE") => {
                 let members = call(&mut server, &["SMEMBERS", &key])?;
                 let elements = members.into_iter().flatten();
-                let elements = elements.map(|text| serde_json::from_str(&text));
-                let list = elements.collect::<Result<Vec<Value>, _>>().map(Value::List);
-                list.map_err(|_| OpError::Failed("an element is not JSON".to_owned()))
+                Ok(Value::List(elements.map(parse_stored).collect()))
             }
             answer => match answer?.into_iter().next() {
-                Some(Some(text)) => parse_stored(text),
+                Some(Some(text)) => Ok(parse_stored(text)),
                 _ => Ok(Value::Null),
             },
         },
@@ -82,13 +79,9 @@ fn perform(access: &Access, at: &HostPort, token: &str, op: &DriverOp) -> Result
             };
             let reply = call(&mut server, &["LRANGE", &key, &value, "-1"])?;
             let texts = (from..).zip(reply.into_iter().flatten());
-            let messages = texts.map(|(offset, text)| {
-                let message = serde_json::from_str(&text)?;
-                Ok(Value::List(vec![offset.into(), message]))
-            });
-            let all = messages.collect::<Result<Vec<Value>, serde_json::Error>>();
-            all.map(Value::List)
-                .map_err(|_| OpError::Failed("a message is not JSON".to_owned()))
+            let message =
+                |(offset, text)| Value::List(vec![Value::Int(offset), parse_stored(text)]);
+            Ok(Value::List(texts.map(message).collect()))
         }
         "write" => call(&mut server, &["SET", &key, &value]).map(|_| Value::Null),
         f => Err(OpError::Failed(format!("{f} is not supported"))),

@@ -34,7 +34,7 @@ def connect(address: str) -> Any:
 def read(cursor: Any, key: int) -> Any:
     cursor.execute("SELECT v FROM tribunal.kv WHERE k = %s", [key])
     (text,) = cursor.fetchone() or ("null",)
-    return json.loads(f"[{text[:-1]}]" if text.endswith(",") else text)
+    return tribunal_driver.parse_stored(f"[{text[:-1]}]" if text.endswith(",") else text)
 
 
 def perform_step(cursor: Any, f: str, key: int, value: Any) -> list[Any]:

@@ -55,9 +55,14 @@ def connect(address: str) -> Any:
     return client_of(address)
 
 
+def change_to(value: Any) -> dict[str, Any]:
+    """An update that changes nothing would not be replicated, so each one also counts itself."""
+    return {"$set": {"value": value}, "$inc": {"updates": 1}}
+
+
 def compare_and_set(documents: Any, key: int, old: Any, new: Any) -> bool:
     if old is not None:
-        changed = documents.update_one({"_id": key, "value": old}, {"$set": {"value": new}})
+        changed = documents.update_one({"_id": key, "value": old}, change_to(new))
         return bool(changed.matched_count)
     try:
         documents.insert_one({"_id": key, "value": new})
@@ -83,7 +88,7 @@ def perform(client: Any, f: str, key: int, value: Any) -> tuple[str, Any]:
             return "ok", found and found["value"]
         if f == "cas":
             return "ok" if compare_and_set(documents, key, *value) else "fail", None
-        documents.update_one({"_id": key}, {"$set": {"value": value}}, upsert=True)
+        documents.update_one({"_id": key}, change_to(value), upsert=True)
         return "ok", None
     except PyMongoError as error:
         # "Not primary" also comes from a node that has stopped leading after the write.

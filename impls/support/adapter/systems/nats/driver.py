@@ -18,6 +18,9 @@ ANSWER_SECONDS = 2
 # Each message of a poll takes one request.
 POLL_MESSAGES_MAX = 10
 
+# JetStream's code for "no message found". The same exception stands for a missing stream.
+NO_MESSAGE = 10037
+
 # The stream is created once, so that a cluster that loses it does not get a new one.
 has_stream = threading.Event()
 
@@ -46,16 +49,28 @@ async def connect(address: str) -> Any:
     return client
 
 
+async def read_next(jetstream: Any, subject: str, offset: int, is_direct: bool) -> Any:
+    """Any replica may answer a direct request. Otherwise the leader does."""
+    try:
+        found = await jetstream.get_msg(STREAM, offset, subject, direct=is_direct, next=True)
+    except NotFoundError as error:
+        if not is_direct and error.err_code != NO_MESSAGE:
+            raise
+        return None
+    return [found.seq, tribunal_driver.parse_stored(found.data or b"")]
+
+
 async def poll(jetstream: Any, subject: str, offset: int) -> list[Any]:
-    """Any replica may answer a direct request, and usually the client's own node does."""
     messages: list[Any] = []
     while len(messages) < POLL_MESSAGES_MAX:
-        try:
-            message = await jetstream.get_msg(STREAM, max(offset, 1), subject, direct=True, next=True)
-        except NotFoundError:
+        message = await read_next(jetstream, subject, offset, is_direct=True)
+        # A replica may be behind, so only the leader can say that there is nothing.
+        if message is None and not messages:
+            message = await read_next(jetstream, subject, offset, is_direct=False)
+        if message is None:
             break
-        messages.append([message.seq, json.loads(message.data)])
-        offset = message.seq + 1
+        messages.append(message)
+        offset = message[0] + 1
     return messages
 
 
@@ -66,7 +81,7 @@ async def perform(client: Any, f: str, key: int, value: Any) -> tuple[str, Any]:
     jetstream, subject = client.jetstream(timeout=ANSWER_SECONDS), f"log.{key}"
     try:
         if f == "poll":
-            return "ok", await poll(jetstream, subject, value or 0)
+            return "ok", await poll(jetstream, subject, value or 1)
         acknowledged = await jetstream.publish(subject, json.dumps(value).encode())
         return "ok", acknowledged.seq
     except NoStreamResponseError:

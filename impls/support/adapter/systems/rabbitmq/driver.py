@@ -56,7 +56,7 @@ def dequeue(channel: Any, queue: str) -> Any:
             raise TimeoutError("timed out; the message returns to its queue")
         channel.basic_ack(delivery.delivery_tag)
         if is_new(queue, body):
-            return json.loads(body)
+            return tribunal_driver.parse_stored(body)
 
 
 def perform(channel: Any, f: str, key: int, value: Any) -> tuple[str, Any]:

@@ -51,7 +51,7 @@ def read_locally(client: KazooClient, path: str) -> tuple[Any, int]:
         data, status = wait(client.get_async(path))
     except NoNodeError:
         return None, -1
-    return json.loads(data), status.version
+    return tribunal_driver.parse_stored(data), status.version
 
 
 def read(client: KazooClient, path: str) -> Any:

@@ -107,6 +107,6 @@ fn read_event(event: &Json) -> Result<(i64, Value), OpError> {
         revision.ok_or_else(|| OpError::Failed("an event has no revision".to_owned()))?;
     match event["type"].as_str() {
         Some("DELETE") => Ok((revision, Value::Null)),
-        _ => Ok((revision, decode(&event["kv"]["value"])?)),
+        _ => Ok((revision, decode(&event["kv"]["value"]))),
     }
 }
