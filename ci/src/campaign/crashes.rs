@@ -574,7 +574,7 @@ mod tests {
         let refused = Vec::from_iter(refused.map(|workload| workload.name)).join(" ");
         assert_eq!(
             refused,
-            "g-set g-counter pn-counter echo lock local-reads suspects"
+            "g-set g-counter pn-counter echo lock watch local-reads suspects"
         );
     }
 }
