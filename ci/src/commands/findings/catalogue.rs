@@ -109,7 +109,7 @@ pub const FINDINGS: [Finding; 23] = [
     },
     Finding {
         name: "zookeeper-local-reads-are-stale",
-        run: "zookeeper --set reads=local --time 4s --faults none --concurrency 12",
+        run: "zookeeper --set reads=local --time 60s --stop-on-invalid --faults delay --strength delay:20ms --fault-interval 2s --fault-lasts 1s --concurrency 12 --sizes small",
         expected: Conclusion::Invalid,
         source: ZOOKEEPER,
     },
