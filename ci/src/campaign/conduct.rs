@@ -416,6 +416,7 @@ impl ActiveRun {
             folder,
             run: &run,
             nemesis: &nemesis,
+            tests: self.tests.as_deref(),
             exits: &self.exits,
             began: Instant::now(),
         };

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::time::{Instant, sleep};
-use tribunal_nemesis::Nemesis;
 use tribunal_nemesis::process::ExitEvent;
 use tribunal_nemesis::schedule::{Schedule, ScheduledFault};
+use tribunal_nemesis::{FaultReport, Nemesis};
 
 use super::Campaign;
 use super::checks::judge;
@@ -16,6 +16,7 @@ use super::checks::thin::{self, LoadUptime};
 use super::cluster::run_state::RunState;
 use super::folder::RunFolder;
 use super::options::plan::OVERTIME;
+use super::own_tests::OwnTests;
 use crate::terminal::units::Time;
 
 /// How much longer the load may last if the cluster was down for most of it: ten seconds to
@@ -37,6 +38,7 @@ pub struct RunningLoad<'a> {
     pub folder: &'a RunFolder,
     pub run: &'a RunState,
     pub nemesis: &'a Nemesis,
+    pub tests: Option<&'a OwnTests>,
     /// Nodes that have crashed. After a crash, more time changes no verdict.
     pub exits: &'a UnboundedReceiver<ExitEvent>,
     pub began: Instant,
@@ -111,9 +113,16 @@ impl RunningLoad<'_> {
     /// One of the faults under which nothing took effect; another one in each turn.
     fn fault_to_repeat(&self, turn: usize) -> Option<ScheduledFault> {
         let reports = self.nemesis.reports();
-        let untested = thin::untested_faults(self.campaign, &self.run.exposure(), &reports);
+        let untested = self.untested_faults(&reports);
         let report = untested.get(turn.checked_rem(untested.len())?)?;
         self.schedule.faults.get(report.id as usize).cloned()
+    }
+
+    fn untested_faults<'r>(&self, reports: &'r [FaultReport]) -> Vec<&'r FaultReport> {
+        match self.tests.filter(|_| self.run.entry.has_only_tests()) {
+            Some(tests) => thin::faults_without_result(self.campaign, &tests.record(), reports),
+            None => thin::untested_faults(self.campaign, &self.run.exposure(), reports),
+        }
     }
 
     /// Waits until the next operation takes effect. Returns false if none does in time.

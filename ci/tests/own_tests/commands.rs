@@ -192,6 +192,26 @@ mod sweeps {
 
     #[test]
     #[ignore = "a sweep: run by .ci/run"]
+    fn a_fault_is_added_if_no_execution_under_the_others_had_a_result() {
+        // The plan of the run tells whether a fault was added.
+        let command = "grep -qs kill {run}/history.jsonl || exit 0; \
+                       [ $(grep -c kill {run}/schedule.json) -gt $(cat {run}/planned) ] || exit 75";
+        let count = "grep -c kill {run}/schedule.json >{run}/planned";
+        let tables = format!(
+            "[cluster]\nsetup = ['sh', '-c', '{count}']\n\
+             [test]\ncommand = ['sh', '-c', '{command}']\nno-result = [75]"
+        );
+        let system = Scripted::new("", &tables);
+
+        let (folder, out) = (system.path(""), system.path("runs"));
+        let flags = ["--seed=1", "--time=3s", "--faults=kill", "--targets=one"];
+        let (code, report, stderr) = json(&[&["run", &folder, "--out", &out], &flags[..]].concat());
+        assert_eq!(code, 0, "{report} {stderr}");
+        assert!(stderr.contains("the load goes on with a kill"), "{stderr}");
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
     fn a_suite_adds_its_flags_before_the_test_and_a_failure_shrinks() {
         let system = Scripted::new("", "");
         let fails = "[ $(cat {run}/nodes/*/data/starts | wc -l) = $(ls {run}/nodes | wc -l) ]";

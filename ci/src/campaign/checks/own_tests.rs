@@ -74,7 +74,7 @@ pub fn count(record: &RunRecord) -> Vec<TestCounts> {
     all
 }
 
-fn has_result_under_fault(execution: &Execution, faults: &[FaultReport]) -> bool {
+pub fn has_result_under_fault(execution: &Execution, faults: &[FaultReport]) -> bool {
     let met = faults_during(faults, execution.began, execution.ended);
     execution.outcome() != TestOutcome::NoResult && met.iter().any(|fault| fault.effective)
 }

@@ -4,14 +4,18 @@
 //! While one of these holds, the load goes on (`overtime`). If it still holds in the end, the
 //! verdict is unknown.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use tribunal_nemesis::{FaultKind, FaultReport, FaultScope, node_name, parse_node};
 
+use super::circumstances::faults_during;
+use super::own_tests::has_result_under_fault;
 use crate::campaign::Campaign;
 use crate::campaign::cluster::fault_exposure::FaultExposure;
 use crate::campaign::cluster::run_state::RunState;
 use crate::campaign::conduct::RunRecord;
+use crate::campaign::own_tests::TestRecord;
 use crate::report::failure::{Failure, FailureKind};
 use crate::report::run::{ThinKind, ThinNote};
 use crate::terminal::units::{HumanTime, plural};
@@ -119,24 +123,48 @@ pub fn untested_faults<'a>(
         .collect()
 }
 
+/// The faults that executions of the user's tests met, if none of these executions has a result.
+/// One that is still running is left out: it may have its result after the heal.
+pub fn faults_without_result<'a>(
+    campaign: &Campaign,
+    tests: &TestRecord,
+    faults: &'a [FaultReport],
+) -> Vec<&'a FaultReport> {
+    let executions = || tests.executions.iter();
+    if executions().any(|execution| has_result_under_fault(execution, faults)) {
+        return Vec::new();
+    }
+
+    let met = executions().flat_map(|it| faults_during(faults, it.began, it.ended));
+    let met: BTreeSet<u64> = met.map(|fault| fault.id).collect();
+    let effective = faults.iter().filter(|fault| fault.effective);
+    effective
+        .filter(|fault| met.contains(&fault.id) && leaves_majority(campaign, fault))
+        .collect()
+}
+
 /// Whether clients can hope for an answer while this fault lasts. Otherwise it tests only what
 /// comes after it, as the kill of a single node does.
 fn can_serve_under(campaign: &Campaign, fault: &FaultReport) -> bool {
-    let hit = fault.targets.iter().filter_map(|name| parse_node(name));
-    let hit: Vec<u8> = hit.collect();
-    let leaves_majority = 2 * hit.len() < usize::from(campaign.nodes);
+    let is_promised = || campaign.info.serves_without(campaign.nodes, &nodes_hit(fault));
+    leaves_majority(campaign, fault) && (!fault.fault.ends_processes() || is_promised())
+}
 
+/// Whether this fault lasts for a time in which most nodes run.
+fn leaves_majority(campaign: &Campaign, fault: &FaultReport) -> bool {
     match fault.fault.info().strikes {
         // A request to the cluster may be over before the next operation.
         FaultScope::Cluster => false,
         // It cannot be repeated for longer.
         _ if fault.fault == FaultKind::Upgrade => false,
         FaultScope::Links | FaultScope::Packets => true,
-        _ if fault.fault.ends_processes() => {
-            leaves_majority && campaign.info.serves_without(campaign.nodes, &hit)
-        }
-        _ => leaves_majority,
+        _ => 2 * nodes_hit(fault).len() < usize::from(campaign.nodes),
     }
+}
+
+fn nodes_hit(fault: &FaultReport) -> Vec<u8> {
+    let nodes = fault.targets.iter().filter_map(|name| parse_node(name));
+    nodes.collect()
 }
 
 /// Describes the nodes of a third-party system that have answered with nothing but errors. Clients
