@@ -32,7 +32,7 @@ use std::time::Duration;
 
 use serde_json::Value as Json;
 use tribunal_histories::transactions::Transactions;
-use tribunal_histories::{Event, History, HistoryError, Nil, Value};
+use tribunal_histories::{Event, History, HistoryError, Nil, PackedHistory, Value};
 
 use crate::consistency::witness::InvolvedOp;
 use crate::consistency::{self, Property, Staleness};
@@ -469,7 +469,17 @@ fn check_order(
     options: &Options,
     names: ClientNames<'_>,
 ) -> Result<CheckerReport, HistoryError> {
-    let judged = check(history, options)?;
+    Ok(order_report(check(history, options)?, options, names))
+}
+
+/// Like [`Checker::judge`] for [`Checker::Order`], in a small part of the memory. `None` in place of
+/// an error, which only the whole history can describe.
+pub fn of_packed(history: &PackedHistory, options: &Options) -> Option<CheckerReport> {
+    let judged = Prepared::of_packed(history, options)?.check(options);
+    Some(order_report(judged, options, ClientNames::NONE))
+}
+
+fn order_report(judged: Report, options: &Options, names: ClientNames<'_>) -> CheckerReport {
     let (operations, keys) = (judged.operations, count_keys(judged.keys));
     let about = format!("{operations} operations on {keys}, {}", options.spec);
     let counts = [judged.operations, judged.completed_ok, judged.keys];
@@ -484,7 +494,7 @@ fn check_order(
     if let Verdict::Invalid(witness) = judged.verdict {
         report.unordered = Some(witness);
     }
-    Ok(report)
+    report
 }
 
 /// Judges registers of transactions by what the transactions say of each other, which is

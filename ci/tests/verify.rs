@@ -376,6 +376,52 @@ fn stale(seen: &str) -> String {
     format!("{HEADER}\n{WRITE}{read}{seen}}}\n")
 }
 
+/// Writes that each are read, and a last read of `seen`.
+fn long_history(seen: u64) -> String {
+    let mut calls = Vec::new();
+    for value in 1..=2_000 {
+        calls.extend([("write", value), ("read", value)]);
+    }
+    calls.push(("read", seen));
+
+    let mut text = format!("{HEADER}\n");
+    let events = calls
+        .iter()
+        .flat_map(|call| [("invoke", call), ("ok", call)]);
+    for (index, (kind, (f, value))) in events.enumerate() {
+        let value = Some(value).filter(|_| (kind, *f) != ("invoke", "read"));
+        let event = serde_json::json!({
+            "index": index, "time": index, "process": 0, "type": kind, "f": f, "value": value,
+            "node": "n2",
+        });
+        text += &format!("{event}\n");
+    }
+    text
+}
+
+#[test]
+fn registers_are_judged_in_less_memory_than_their_events_take() {
+    let judge = |seen, flags: &[&str]| {
+        let (_folder, path) = file("long.jsonl", &long_history(seen));
+        let (code, mut report, _) = json(&[&["verify", &path], flags].concat());
+        (code, report["files"][0].take())
+    };
+    // With `--order`, the events are read whole.
+    let little = "--memory=2MB";
+    assert_eq!(judge(2_000, &[little, "--order=file"]).0, 2);
+    assert_eq!(judge(2_000, &[little]).0, 0);
+
+    let (_, whole) = judge(7, &["--order=file"]);
+    let (_, packed) = judge(7, &[]);
+    for field in ["verdict", "operations", "witness", "kind", "says"] {
+        assert_eq!(packed[field], whole[field], "{field}");
+    }
+
+    let (code, unnamed) = judge(7, &[little]);
+    assert_eq!((code, &unnamed["witness"]), (1, &whole["witness"]));
+    assert_ne!(unnamed["kind"], whole["kind"]);
+}
+
 /// A name that a shell and a terminal would obey.
 const NASTY: &str = "-a $(touch OWNED) it's\u{1b}[2J\u{202e}.jsonl";
 

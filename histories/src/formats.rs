@@ -55,6 +55,7 @@ mod lines;
 mod merge_records;
 pub mod outcome;
 mod own_operations;
+mod packed_jsonl;
 mod pairs;
 pub mod plume;
 pub mod polylin;

@@ -11,6 +11,7 @@
 //! | [`split`] | splits operations on several elements or keys into one for each |
 //! | [`recorder`] | records a history while it happens |
 //! | [`transactions`] | transactions in flat arrays, for histories with millions of them |
+//! | [`packed`] | other events in a few bytes each, for the same purpose |
 //! | [`escape`] | makes untrusted text safe for terminals and shells |
 //! | [`formats`] | file formats: Tribunal's own, and those of other tools |
 //! | `decompress` | decompresses and decodes files |
@@ -32,6 +33,7 @@ pub mod limits;
 mod named;
 pub mod objects;
 pub mod operation;
+pub mod packed;
 pub mod recorder;
 pub mod split;
 #[cfg(feature = "strategies")]
@@ -46,6 +48,7 @@ pub use formats::{Format, Input, Meanings, WriteFormat};
 pub use history::{History, HistoryError, OpenQuestion, Truncated};
 pub use limits::{LimitReached, ReadOptions};
 pub use operation::{Operation, Outcome, Pair};
+pub use packed::PackedHistory;
 pub use recorder::{Invocation, Recorder};
 pub use value::Value;
 

@@ -37,7 +37,7 @@ impl From<LimitReached> for io::Error {
 }
 
 /// The approximate memory for each byte of text, including the fixed size of events.
-const MEMORY_PER_BYTE: usize = 7;
+pub(crate) const MEMORY_PER_BYTE: usize = 7;
 
 /// A source that returns an error when it reaches a limit.
 pub(crate) fn limit(mut source: ByteStream, begun: Instant, reading: &ReadOptions) -> ByteStream {

@@ -52,8 +52,68 @@ pub struct Pair {
 impl History {
     /// The operation at these positions.
     pub fn operation(&self, pair: Pair) -> Operation {
-        let invocation = &self.events[pair.invoked as usize];
         let completion = pair.completed.map(|place| &self.events[place as usize]);
+        Operation::of(&self.events[pair.invoked as usize], completion)
+    }
+
+    /// Like [`History::operations`], but returns only the positions of the events.
+    pub fn pairs(&self) -> Result<Vec<Pair>, HistoryError> {
+        let events = &self.events;
+        let mut pairing = Pairing::default();
+        pairing.pairs.reserve(events.len() / 2);
+
+        let mut index_last = None;
+        for (place, event) in (0..).zip(events) {
+            let refuse = |expected| Err(self.malformed_at(place as usize, expected));
+            let index = event.index;
+            if let Some(last) = index_last.replace(index).filter(|last| index <= *last) {
+                return refuse(format!(
+                    "an index above {last}, the previous one, found {index}"
+                ));
+            }
+            let Process::Client(process) = event.process else {
+                continue;
+            };
+
+            let invoked = match pairing.add(place, process, event.kind) {
+                Ok(invoked) => invoked as usize,
+                Err(state) => return refuse(self.expected_of(process, state, &event.f)),
+            };
+            if let Some((begun, found)) = find_mismatch(&events[invoked], event) {
+                let line = self.line(invoked);
+                return refuse(format!(
+                    "{begun} as in the invocation on line {line}, found {found}"
+                ));
+            }
+        }
+        Ok(pairing.pairs)
+    }
+
+    /// What a process in this state should have done in place of an event of `f`.
+    fn expected_of(&self, process: u64, state: WrongState, f: &str) -> String {
+        match state {
+            WrongState::Open(invoked) => {
+                let (f, line) = (
+                    &self.events[invoked as usize].f,
+                    self.line(invoked as usize),
+                );
+                format!(
+                    "process {process} to complete its {f} from line {line} before it invokes again"
+                )
+            }
+            WrongState::Retired(retired) => {
+                let line = self.line(retired as usize);
+                format!("another process, since process {process} ended with info on line {line}")
+            }
+            WrongState::NotOpen => {
+                format!("an invocation of {f} by process {process} before its completion")
+            }
+        }
+    }
+}
+
+impl Operation {
+    pub(crate) fn of(invocation: &Event, completion: Option<&Event>) -> Operation {
         let process = match invocation.process {
             Process::Client(process) => process,
             Process::Nemesis => u64::MAX,
@@ -73,69 +133,50 @@ impl History {
             node: invocation.node.clone(),
         }
     }
+}
 
-    /// Like [`History::operations`], but returns only the positions of the events.
-    pub fn pairs(&self) -> Result<Vec<Pair>, HistoryError> {
-        let events = &self.events;
-        let mut pairs: Vec<Pair> = Vec::with_capacity(events.len() / 2);
-        let mut clients = FxHashMap::<u64, ProcessState>::default();
-        let mut index_last = None;
-        for (place, event) in (0..).zip(events) {
-            let refuse = |expected| Err(self.malformed_at(place as usize, expected));
-            let Event { index, f, .. } = event;
-            if let Some(last) = index_last.replace(index).filter(|last| index <= *last) {
-                return refuse(format!(
-                    "an index above {last}, the previous one, found {index}"
-                ));
+/// Finds the completion of each invocation, one event after the other.
+#[derive(Default)]
+pub(crate) struct Pairing {
+    pub(crate) pairs: Vec<Pair>,
+    clients: FxHashMap<u64, ProcessState>,
+}
+
+/// Why a process cannot have an event. The numbers are positions of earlier events.
+pub(crate) enum WrongState {
+    Open(u32),
+    Retired(u32),
+    NotOpen,
+}
+
+impl Pairing {
+    /// Adds an event of a client, and returns the position of its operation's invocation.
+    pub(crate) fn add(&mut self, place: u32, process: u64, kind: Kind) -> Result<u32, WrongState> {
+        let client = self.clients.entry(process).or_default();
+        match (kind, *client) {
+            (Kind::Invoke, ProcessState::Idle) => {
+                *client = ProcessState::Open(self.pairs.len() as u32);
+                self.pairs.push(Pair {
+                    invoked: place,
+                    completed: None,
+                });
+                Ok(place)
             }
-            let Process::Client(process) = event.process else {
-                continue;
-            };
-            let client = clients.entry(process).or_default();
-            match (event.kind, *client) {
-                (Kind::Invoke, ProcessState::Idle) => {
-                    *client = ProcessState::Open(pairs.len() as u32);
-                    pairs.push(Pair {
-                        invoked: place,
-                        completed: None,
-                    });
-                }
-                (Kind::Invoke, ProcessState::Open(pair)) => {
-                    let open = pairs[pair as usize].invoked as usize;
-                    let (f, line) = (&events[open].f, self.line(open));
-                    return refuse(format!(
-                        "process {process} to complete its {f} from line {line} before it invokes again"
-                    ));
-                }
-                (Kind::Invoke, ProcessState::Retired(retired)) => {
-                    let line = self.line(retired as usize);
-                    return refuse(format!(
-                        "another process, since process {process} ended with info on line {line}"
-                    ));
-                }
-                (kind, ProcessState::Open(pair)) => {
-                    *client = match kind {
-                        Kind::Info => ProcessState::Retired(place),
-                        _ => ProcessState::Idle,
-                    };
-                    let pair = &mut pairs[pair as usize];
-                    pair.completed = Some(place);
-                    let open = pair.invoked as usize;
-                    if let Some((begun, found)) = find_mismatch(&events[open], event) {
-                        let line = self.line(open);
-                        return refuse(format!(
-                            "{begun} as in the invocation on line {line}, found {found}"
-                        ));
-                    }
-                }
-                (_, ProcessState::Idle | ProcessState::Retired(_)) => {
-                    return refuse(format!(
-                        "an invocation of {f} by process {process} before its completion"
-                    ));
-                }
+            (Kind::Invoke, ProcessState::Open(pair)) => {
+                Err(WrongState::Open(self.pairs[pair as usize].invoked))
             }
+            (Kind::Invoke, ProcessState::Retired(retired)) => Err(WrongState::Retired(retired)),
+            (kind, ProcessState::Open(pair)) => {
+                *client = match kind {
+                    Kind::Info => ProcessState::Retired(place),
+                    _ => ProcessState::Idle,
+                };
+                let pair = &mut self.pairs[pair as usize];
+                pair.completed = Some(place);
+                Ok(pair.invoked)
+            }
+            (_, ProcessState::Idle | ProcessState::Retired(_)) => Err(WrongState::NotOpen),
         }
-        Ok(pairs)
     }
 }
 

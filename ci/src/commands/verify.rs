@@ -29,6 +29,7 @@ mod own;
 mod pages;
 mod progress;
 mod recorded;
+mod registers;
 mod show;
 mod trace;
 mod transactions;
@@ -45,10 +46,11 @@ use serde::Serialize;
 use serde_json::Value as Json;
 use tribunal_checker::consistency::{Property, Staleness};
 use tribunal_checker::transactions::Levels;
-use tribunal_checker::{Engine, Limits, Resource, Spec, interrupt};
+use tribunal_checker::{Engine, Limits, Options, Resource, Spec, interrupt};
 use tribunal_histories::transactions::Transactions;
 use tribunal_histories::{
-    FailedCas, Format, History, HistoryError, Kind, LimitReached, Nil, ReadOptions, Value,
+    FailedCas, Format, History, HistoryError, Kind, LimitReached, Nil, PackedHistory, ReadOptions,
+    Value,
 };
 
 use self::infer_spec::FilePrompt;
@@ -72,7 +74,7 @@ use crate::terminal::units::{Size, Time};
 use crate::workload::own::OwnPrograms;
 use crate::workload::{self, Judge};
 use tribunal_checker::ClientNames;
-use tribunal_checker::checkers::{Checker, CheckerReport, of_transactions_with_names};
+use tribunal_checker::checkers::{Checker, CheckerReport, of_packed, of_transactions_with_names};
 
 /// How long an order is searched for, where nobody says.
 const TIMEOUT: Duration = Duration::from_secs(300);
@@ -246,6 +248,8 @@ struct InputFile {
     history: History,
     /// Its operations, where they were read without a history: it has no events then.
     transactions: Option<Transactions>,
+    /// The same for operations on registers. The history then has only the events of the nemesis.
+    packed: Option<PackedHistory>,
     /// How it is written.
     format: Format,
     judge: Judge,
@@ -261,6 +265,7 @@ impl InputFile {
             file: file.to_owned(),
             history,
             transactions: None,
+            packed: None,
             format,
             judge,
             programs: None,
@@ -268,15 +273,28 @@ impl InputFile {
         }
     }
 
-    /// The history with all its events. Reads the file again if only its transactions were kept.
+    /// The history with all its events. Reads the file again if only its operations were kept.
     fn full_history(&self, args: &VerifyArgs) -> anyhow::Result<Cow<'_, History>> {
-        if self.transactions.is_none() {
+        if self.transactions.is_none() && self.packed.is_none() {
             return Ok(Cow::Borrowed(&self.history));
         }
         let path = input::history_path(&self.file, "verify")?;
         let again = show::command(&self.file);
-        let (history, _) = input::read(&path, args.from, args.read_options(), &again)?;
+        let (mut history, _) = input::read(&path, args.from, args.read_options(), &again)?;
+        if self.packed.is_some() {
+            // Flags may have changed it.
+            history.header = self.history.header.clone();
+        }
         Ok(Cow::Owned(history))
+    }
+
+    /// The events that name an anomaly. Without them, as when they do not fit into the memory, it is
+    /// only said that no order explains the evidence.
+    fn events_to_diagnose(&self, args: &VerifyArgs) -> Cow<'_, History> {
+        let packed = self.packed.as_ref();
+        let fitting = packed.filter(|it| it.fits_whole_into(args.memory()));
+        let whole = fitting.and_then(|_| self.full_history(args).ok());
+        whole.unwrap_or(Cow::Borrowed(&self.history))
     }
 }
 
@@ -358,7 +376,13 @@ fn load_file(file: &Path, args: &VerifyArgs) -> anyhow::Result<InputFile> {
     let programs = own::programs(file, args)?;
     let mut case = match programs.filter(|it| own::judge_alone(it, args)) {
         Some(programs) => load_own_history(&prompt, programs)?,
-        None => transactions::read(&prompt)?.map_or_else(|| load_history(&prompt), Ok)?,
+        None if let Some(case) = transactions::read(&prompt)? => case,
+        None if programs.is_none()
+            && let Some(case) = registers::read(&prompt)? =>
+        {
+            case
+        }
+        None => load_history(&prompt)?,
     };
     case.programs = programs;
     transactions::adapt_level(&mut case, args)?;
@@ -551,6 +575,14 @@ impl VerifyArgs {
         Ok(judge)
     }
 
+    /// Whether flags say how to read the events of a file, or add some.
+    fn changes_events(&self) -> bool {
+        !self.meanings.to_flags().is_empty()
+            || self.order.is_some()
+            || self.as_numbers
+            || self.initial.is_some()
+    }
+
     /// What a read of nil means, if that is said.
     fn nil(&self) -> Option<Nil> {
         Some(match self.nil.as_deref()? {
@@ -725,13 +757,23 @@ fn judge_history(
         memory: Some(args.memory()),
         ..Limits::default()
     };
+    let order_options = |spec| Options {
+        spec,
+        nil,
+        engine,
+        limits: limits.clone(),
+    };
     let names = ClientNames::of(&case.history);
     let mut judged = if let (Some(all), Checker::Level(level)) = (&case.transactions, checker)
         && let Ok(judged) = of_transactions_with_names(all, level, nil, &limits, names)
     {
         judged
+    } else if let (Some(packed), Checker::Order(spec)) = (&case.packed, checker)
+        && let Some(judged) = of_packed(packed, &order_options(spec))
+    {
+        judged
     } else {
-        // Only a history knows the place of a mistake in the transactions.
+        // Only a history knows the place of a mistake in its operations.
         let judged = checker.judge_with_names(
             &*case.full_history(args)?,
             nil,
@@ -756,8 +798,9 @@ fn judge_history(
     if let Some(better) = interpretations::compare(case, checker, &mut judged, &mut report, args) {
         return Ok(better);
     }
+    let events = judged.proof().map(|_| case.events_to_diagnose(args));
     let diagnose = |names| {
-        let mut mistake = diagnosis::diagnose(&case.history, &judged, names)?;
+        let mut mistake = diagnosis::diagnose(events.as_ref()?, &judged, names)?;
         mistake.text = recorded::full_sentence(&case.file, mistake.text);
         Some(mistake)
     };

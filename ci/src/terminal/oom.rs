@@ -20,27 +20,32 @@ pub fn report_as_unknown(format: OutputFormat) {
 
 // SAFETY: all calls go to the system's allocator, or the program ends.
 unsafe impl GlobalAlloc for OomAllocator {
+    #[inline]
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         // SAFETY: the caller keeps the same promises.
         check_alloc(unsafe { System.alloc(layout) })
     }
 
+    #[inline]
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
         // SAFETY: the caller keeps the same promises.
         check_alloc(unsafe { System.alloc_zeroed(layout) })
     }
 
+    #[inline]
     unsafe fn realloc(&self, old: *mut u8, layout: Layout, size: usize) -> *mut u8 {
         // SAFETY: the caller keeps the same promises.
         check_alloc(unsafe { System.realloc(old, layout, size) })
     }
 
+    #[inline]
     unsafe fn dealloc(&self, old: *mut u8, layout: Layout) {
         // SAFETY: the caller keeps the same promises.
         unsafe { System.dealloc(old, layout) }
     }
 }
 
+#[inline]
 fn check_alloc(memory: *mut u8) -> *mut u8 {
     if memory.is_null()
         && let Some(format) = OOM_FORMAT.get()

@@ -15,10 +15,27 @@ use crate::event::FinalRead;
 use crate::{Event, Header, History, Kind, Truncated};
 
 /// After this many events, mistakes in them are reported before the rest is read.
-const EARLY_CHECK: usize = 1 << 12;
+pub(super) const EARLY_CHECK: usize = 1 << 12;
 
 pub(super) fn read(source: impl BufRead) -> ParseResult<History> {
     let mut lines = LineReader::new(source);
+    let mut history = History::new(read_header(&mut lines)?, Vec::new());
+    let final_field = Finder::new("\"final\"");
+    while let Some(event) = read_event(&mut lines, &mut history.truncated)? {
+        // Few lines have this field, so only those are parsed again.
+        let may_be_final = event.kind == Kind::Invoke && final_field.find(&lines.line).is_some();
+        history.push(event, lines.number);
+        if may_be_final && is_final(&lines.line) {
+            history.mark_final(history.events.len() - 1);
+        }
+        if history.events.len() == EARLY_CHECK && history.pairs().is_err() {
+            break;
+        }
+    }
+    Ok(history)
+}
+
+pub(super) fn read_header(lines: &mut LineReader<impl BufRead>) -> ParseResult<Header> {
     let no_header = || format!("a header: {}", Header::new("register").to_line());
     if !lines.next()? {
         return Err(lines.expected(1, no_header()));
@@ -33,32 +50,28 @@ pub(super) fn read(source: impl BufRead) -> ParseResult<History> {
         let at = text.find(&format!("\"{field}\""));
         return Err(lines.expected(at.map_or(1, |at| at + 1), expected));
     }
-    let mut history = History::new(header, Vec::new());
-    let final_field = Finder::new("\"final\"");
-    while lines.next()? {
-        match parse::<Event>(&lines.line) {
-            Ok(event) => {
-                // Few lines have this field, so only those are parsed again.
-                let may_be_final =
-                    event.kind == Kind::Invoke && final_field.find(&lines.line).is_some();
-                history.push(event, lines.number);
-                if may_be_final && is_final(&lines.line) {
-                    history.mark_final(history.events.len() - 1);
-                }
-                if history.events.len() == EARLY_CHECK && history.pairs().is_err() {
-                    return Ok(history);
-                }
-            }
-            Err(_) if !lines.line.ends_with(b"\n") => {
-                history.truncated = Some(Truncated {
-                    line: lines.number,
-                    bytes: lines.line.len(),
-                });
-            }
-            Err((column, expected)) => return Err(lines.expected(column, expected)),
-        }
+    Ok(header)
+}
+
+/// Returns `None` at the end of the file. A last line that is cut off is noted in `truncated`.
+pub(super) fn read_event(
+    lines: &mut LineReader<impl BufRead>,
+    truncated: &mut Option<Truncated>,
+) -> ParseResult<Option<Event>> {
+    if !lines.next()? {
+        return Ok(None);
     }
-    Ok(history)
+    match parse(&lines.line) {
+        Ok(event) => Ok(Some(event)),
+        Err(_) if !lines.line.ends_with(b"\n") => {
+            *truncated = Some(Truncated {
+                line: lines.number,
+                bytes: lines.line.len(),
+            });
+            Ok(None)
+        }
+        Err((column, expected)) => Err(lines.expected(column, expected)),
+    }
 }
 
 pub(crate) fn write(history: &History, sink: &mut impl Write) -> io::Result<()> {

@@ -8,7 +8,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use rustc_hash::FxHashMap;
-use tribunal_histories::{Header, History, HistoryError, Kind, Nil, Pair, Process, Value};
+use tribunal_histories::{
+    Header, History, HistoryError, Kind, Nil, PackedHistory, Pair, Process, Value,
+};
 
 use super::decoder::{DecodeError, Decoded, OpClass, OpDecoder, RawAnswer};
 use super::monitored::Monitored;
@@ -141,17 +143,13 @@ pub(crate) fn collect_keys<'a>(
     new_reader: &dyn Fn(Option<&'a Value>) -> Result<KeyReader<'a>, String>,
     current: &BTreeSet<u32>,
 ) -> Result<Vec<KeyHistory>, HistoryError> {
-    let mut keys: Vec<KeyReader> = Vec::new();
-    let mut places: FxHashMap<Option<&Value>, usize> = FxHashMap::default();
+    let mut keys = KeyReaders::default();
     for (number, &pair) in (0..).zip(pairs) {
         let invocation = &history.events[pair.invoked as usize];
-        let key = invocation.key.as_ref();
-        let place = *places.entry(key).or_insert(keys.len());
-        if place == keys.len() {
-            let malformed =
-                |expected| history.malformed_header(format!("initial to be {expected}"));
-            keys.push(new_reader(key).map_err(malformed)?);
-        }
+        let reader = keys.reader_of(invocation.key.as_ref(), new_reader);
+        let reader =
+            reader.map_err(|it| history.malformed_header(format!("initial to be {it}")))?;
+
         let (begin, end) = (pair.invoked, pair.completed.unwrap_or(pair.invoked));
         let malformed = |error| match error {
             DecodeError::InCall(expected) => history.malformed_at(begin as usize, expected),
@@ -169,13 +167,66 @@ pub(crate) fn collect_keys<'a>(
         let completion = pair.completed.map(|place| &history.events[place as usize]);
         let completion = completion.map(|event| (event.kind, &event.value));
         let completed = pair.completed.unwrap_or(NEVER);
-        let pushed = keys[place].push(number, raw, completion, pair.invoked, completed);
+        let pushed = reader.push(number, raw, completion, pair.invoked, completed);
         pushed.map_err(malformed)?;
         if current.contains(&number) {
-            keys[place].require_current();
+            reader.require_current();
         }
     }
-    Ok(keys.into_iter().flat_map(KeyReader::into_parts).collect())
+    Ok(keys.into_parts())
+}
+
+/// Like [`split_keys`]. `None` in place of an error: only a whole history knows its lines.
+pub(crate) fn split_packed_keys(
+    history: &PackedHistory,
+    spec: Spec,
+    nil: Nil,
+) -> Option<Vec<KeyHistory>> {
+    let new_reader = |key| KeyReader::new(spec, key, &history.outline.header, nil);
+    let mut keys = KeyReaders::default();
+    for (number, &pair) in (0..).zip(history.pairs()) {
+        let invocation = history.view(pair.invoked);
+        let raw = RawCall {
+            process: invocation.process,
+            f: spec.function(invocation.f)?,
+            argument: &invocation.value,
+        };
+        let completion = pair.completed.map(|place| history.view(place));
+        let completion = completion.as_ref().map(|event| (event.kind, &*event.value));
+
+        let reader = keys.reader_of(invocation.key, &new_reader).ok()?;
+        let completed = pair.completed.unwrap_or(NEVER);
+        reader
+            .push(number, raw, completion, pair.invoked, completed)
+            .ok()?;
+    }
+    Some(keys.into_parts())
+}
+
+/// A reader for each key, in the order of their first occurrence.
+#[derive(Default)]
+struct KeyReaders<'a> {
+    readers: Vec<KeyReader<'a>>,
+    places: FxHashMap<Option<&'a Value>, usize>,
+}
+
+impl<'a> KeyReaders<'a> {
+    fn reader_of(
+        &mut self,
+        key: Option<&'a Value>,
+        new_reader: &dyn Fn(Option<&'a Value>) -> Result<KeyReader<'a>, String>,
+    ) -> Result<&mut KeyReader<'a>, String> {
+        let place = *self.places.entry(key).or_insert(self.readers.len());
+        if place == self.readers.len() {
+            self.readers.push(new_reader(key)?);
+        }
+        Ok(&mut self.readers[place])
+    }
+
+    fn into_parts(self) -> Vec<KeyHistory> {
+        let readers = self.readers.into_iter();
+        readers.flat_map(KeyReader::into_parts).collect()
+    }
 }
 
 /// Collects the operations on one key.

@@ -333,7 +333,7 @@ impl<'a> Refutation<'a> {
     }
 
     fn event_index(&self, place: u32) -> u64 {
-        self.recording.history.events[place as usize].index
+        self.recording.index_at(place)
     }
 
     fn show_call(&self, call: u32) -> WitnessOp {
@@ -346,7 +346,7 @@ impl<'a> Refutation<'a> {
 
     fn show_operation(&self, operation: u32) -> WitnessOp {
         let pair = self.recording.pairs[operation as usize];
-        let it = self.recording.history.operation(pair);
+        let it = self.recording.operation(pair);
         let in_prefix = pair.completed.is_some_and(|at| at <= self.until);
         let completed = it.completed.filter(|_| in_prefix);
         let ending = match (&it.outcome, completed) {
@@ -429,7 +429,7 @@ impl<'a> Refutation<'a> {
     /// Whether an operation adds this element, or may.
     fn may_add(&self, operation: u32, element: &Value) -> bool {
         let invoked = self.recording.pairs[operation as usize].invoked;
-        let argument = &self.recording.history.events[invoked as usize].value;
+        let argument = &*self.recording.value_at(invoked);
         match self.key.spec {
             Spec::VersionedRegister => contains_value(argument, element),
             _ => argument == element,
@@ -443,8 +443,7 @@ impl<'a> Refutation<'a> {
             (Some(put), _) => self.may_add(done.operation, put),
             (None, both) => both.is_some_and(|(wanted, class)| self.may_leave(class, wanted)),
         };
-        let history = self.recording.history;
-        let has_failed = |done: &&KeyOp| history.events[done.completed as usize].kind == Kind::Fail;
+        let has_failed = |done: &&KeyOp| self.recording.kind_at(done.completed) == Kind::Fail;
         let failed = self.completed_ops().filter(has_failed).find(|it| wrote(it));
         failed.map(|done| self.show_operation(done.operation))
     }

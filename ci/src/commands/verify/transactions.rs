@@ -20,11 +20,7 @@ const NO_TIMES: &str = "it has no times, only the order of the transactions in e
 /// Returns none if the check needs a history, or if flags say how to read the file.
 pub fn read(prompt: &FilePrompt) -> anyhow::Result<Option<InputFile>> {
     let FilePrompt { file, path, args } = *prompt;
-    let has_flags = !args.meanings.to_flags().is_empty()
-        || args.order.is_some()
-        || args.as_numbers
-        || args.initial.is_some()
-        || args.engine.is_some();
+    let has_flags = args.changes_events() || args.engine.is_some();
     let is_level = |checker: &Checker| matches!(checker, Checker::Level(_));
     if has_flags || !path.is_file() || !args.checker()?.iter().all(is_level) {
         return Ok(None);
