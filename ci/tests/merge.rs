@@ -72,7 +72,15 @@ mod sweeps {
         let check = |root: &Path, shard: &str| {
             let folder = root.join(shard.replace('/', "-of-"));
             let out = folder.to_str().unwrap();
-            let words = ["check", "single-decree", "--shard", shard, "--out", out];
+            let words = [
+                "check",
+                "single-decree",
+                "--seeds=300",
+                "--shard",
+                shard,
+                "--out",
+                out,
+            ];
             assert_eq!(json(&words).0, 0, "{shard}");
             folder
         };
@@ -80,7 +88,7 @@ mod sweeps {
         let again = check(again.path(), "2/3");
         let [one, two, three] = folders.each_ref().map(|folder| &**folder);
         let (code, all) = merged(&[root.path()], root.path());
-        let (_, whole, _) = json(&["check", "single-decree"]);
+        let (_, whole, _) = json(&["check", "single-decree", "--seeds=300"]);
         assert_eq!((code, &all["verdict"]), (0, &"valid".into()), "{all}");
         assert_eq!(all["splits"][0]["states"], whole["states"]["unique"]);
         assert_eq!(all["verdicts"]["valid"], 3);

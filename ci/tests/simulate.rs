@@ -27,6 +27,32 @@ fn the_same_seeds_give_the_same_answer_on_any_number_of_threads() {
 }
 
 #[test]
+fn a_whole_check_has_seeds_before_and_after_its_searches() {
+    let (code, report, _) = answered(&["check", "single-decree", "--seeds", "50"]);
+    assert_eq!((code, &report["seeds_run"]), (0, &60.into()), "{report}");
+    let last = json!({ "first": 11, "last": 60, "run": 50 });
+    assert_eq!(report["simulated"]["seeds"], last);
+}
+
+#[test]
+fn a_violation_is_named_before_its_path_is_shortened() {
+    let words = ["simulate", "raft", "--bug", "vote-not-persisted"];
+    let (code, report, stderr) = answered(&[&words[..], &["--shorten", "1ns"]].concat());
+    assert_eq!(code, 1, "{report}");
+    let first = &report["failing"]["seed"];
+    assert!(
+        stderr.contains(&format!("seed {first} violates ")),
+        "{stderr}"
+    );
+
+    let steps = |report: &Value| {
+        let mut properties = report["properties"].as_array().unwrap().iter();
+        properties.find_map(|it| Some(it["path"].as_array()?.len()))
+    };
+    assert!(steps(&answered(&words).1) < steps(&report));
+}
+
+#[test]
 fn a_refutation_ends_in_the_command_that_repeats_it() {
     let seeds = [
         "--seeds",
@@ -176,6 +202,16 @@ fn a_chosen_workload_drives_every_seed() {
 
 mod sweeps {
     use super::*;
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_leader_that_waits_for_a_stopped_node_keeps_the_majority_from_going_on() {
+        let bounds = ["--halts=1", "--crashes=0", "--set=rounds=1"];
+        let words = ["check", "zab-election", "--bug=leader-never-gives-up"];
+        let property = "--property=A Majority Goes On";
+        let (code, report, _) = answered(&[&words[..], &bounds, &[property]].concat());
+        assert_eq!(code, 1, "{report}");
+    }
 
     #[test]
     #[ignore = "a sweep: run by .ci/run"]

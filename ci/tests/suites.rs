@@ -77,7 +77,9 @@ fn recorded_states(suite: &str) -> BTreeMap<String, u64> {
 
     let mut states = BTreeMap::new();
     for entry in file["entry"].as_array().unwrap() {
-        let command = words(&entry["command"]).join(" ");
+        let mut command = words(&entry["command"]);
+        command.retain(|word| !word.starts_with("--seeds="));
+        let command = command.join(" ");
         if command.starts_with("check ") && entry["expected"] != "invalid" {
             let count = baseline[entry["name"].as_str().unwrap()]["states"].as_u64();
             let count = count.unwrap_or_else(|| panic!("{suite} has no count of `{command}`"));

@@ -14,7 +14,9 @@ use crate::definition::system::{ModelSystem, WorkloadOp};
 use crate::erased::dyn_system::SystemSpec;
 use crate::explorer::{Exploration, explore_cluster};
 use crate::results::report::{PropertyKind, Report};
-use crate::simulate::{self, Fault, OnSimProgress, SimSetup, SimWorkload, SimulateOptions};
+use crate::simulate::{
+    self, ExtraOptions, Fault, OnSimProgress, SimSetup, SimWorkload, SimulateOptions,
+};
 
 /// A system that can be checked.
 pub trait System: Send + Sync {
@@ -131,6 +133,16 @@ pub trait System: Send + Sync {
                 Err(CheckError::Bounds(why))
             }
         }
+    }
+
+    /// Like [`System::simulate_under`], with all options that a simulation has.
+    fn simulate_with_extras(
+        &self,
+        options: &SimulateOptions,
+        extra: ExtraOptions<'_>,
+        progress: OnSimProgress<'_>,
+    ) -> CheckResult<simulate::Report> {
+        self.simulate_under(extra.faults, extra.fixed, options, progress)
     }
 
     /// Every event of one simulated seed, one per line.
@@ -325,8 +337,21 @@ impl System for SystemSpec {
         options: &SimulateOptions,
         progress: OnSimProgress<'_>,
     ) -> CheckResult<simulate::Report> {
-        let setup = SimSetup::new(self, faults, fixed, options.bug.as_deref())?;
-        simulate::simulate_any(setup, options, progress)
+        let extra = ExtraOptions {
+            faults,
+            fixed,
+            ..ExtraOptions::default()
+        };
+        self.simulate_with_extras(options, extra, progress)
+    }
+
+    fn simulate_with_extras(
+        &self,
+        options: &SimulateOptions,
+        extra: ExtraOptions<'_>,
+        progress: OnSimProgress<'_>,
+    ) -> CheckResult<simulate::Report> {
+        simulate::simulate_any(self, options, extra, progress)
     }
 
     fn trace(

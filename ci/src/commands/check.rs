@@ -3,6 +3,7 @@
 mod eta;
 mod generated;
 mod searches;
+mod seeds;
 mod shard;
 pub(crate) mod show;
 
@@ -21,7 +22,7 @@ use tribunal_search::{Bounds, CheckError, CheckOptions, Granularity, Limit};
 
 use self::eta::EtaCache;
 use self::searches::{SearchPlan, SearchResults, checkpoint_path};
-use super::simulate::{self, SeedRun};
+use self::seeds::{CheckSeeds, LAST_SEEDS};
 use crate::pages::path_page;
 use crate::report::shard::select_shard;
 use crate::systems::lookup;
@@ -56,7 +57,13 @@ pub struct CheckArgs {
     /// Check only this property (see `tribunal list properties`)
     #[arg(long, value_name = "NAME")]
     pub property: Option<String>,
-    /// After the usual searches, combine any two features in generated ones until this time is up
+    /// End with this many simulated seeds, and begin with a fifth as many
+    #[arg(long, value_name = "N", default_value_t = LAST_SEEDS, value_parser = in_range(0..=u64::from(u32::MAX)), conflicts_with_all = ["explore", "profile", "from", "property"])]
+    pub seeds: u64,
+    /// Spend up to this time on a shorter path to a seed's violation [default: a few seconds' work]
+    #[arg(long, value_name = "TIME")]
+    pub shorten: Option<Time>,
+    /// Go on until this time is up: half of it with seeds, the rest with generated searches
     #[arg(long = "for", value_name = "TIME", conflicts_with_all = ["timeout", "explore", "profile", "from", "property"])]
     pub goes_on: Option<Time>,
     /// Run only the K-th of N parts of the searches; `merge` joins the results
@@ -186,6 +193,9 @@ pub fn run(args: CheckArgs, format: OutputFormat) -> anyhow::Result<Conclusion> 
     if args.goes_on.is_some() && !args.is_unrestricted() {
         refuse!("--for goes on after the usual searches, with bounds of its own; leave out yours");
     }
+    if args.seeds != LAST_SEEDS && !args.is_unrestricted() {
+        refuse!("a check within your own bounds has no seeds; leave out --seeds, or the bounds");
+    }
 
     let mut profiles = args.profiles(system, options.bounds)?;
     let command = |profile: &Profile| args.command_line(profile.name);
@@ -200,6 +210,11 @@ pub fn run(args: CheckArgs, format: OutputFormat) -> anyhow::Result<Conclusion> 
 
     let folder = args.checkpoint_folder(&profiles)?;
     let commands: Vec<String> = profiles.iter().map(command).collect();
+    let mut seeds = CheckSeeds::new(&args, began);
+    if args.begins_with_seeds(system) {
+        seeds.run_first()?;
+    }
+
     let SearchResults {
         mut report,
         refuting,
@@ -211,8 +226,15 @@ pub fn run(args: CheckArgs, format: OutputFormat) -> anyhow::Result<Conclusion> 
         options: &options,
         folder,
         may_give_up: args.is_unrestricted() && folder.is_none(),
+        states_max: seeds.objection().map(|verdict| match verdict {
+            Verdict::Invalid => STATES_AFTER_SEED,
+            Verdict::Valid | Verdict::Unknown(_) => 0,
+        }),
         began,
     })?;
+    if report.violated().next().is_some() {
+        seeds.withdraw_objection();
+    }
     let missed = args.shard.map(|_| report.defer_goals());
 
     // Seeds may still find what a search that was given up could not.
@@ -221,30 +243,34 @@ pub fn run(args: CheckArgs, format: OutputFormat) -> anyhow::Result<Conclusion> 
         Verdict::Unknown(_) => has_overgrown,
         Verdict::Invalid => false,
     };
-    let left = options.timeout.map(|all| time_left(all, began));
-    let seeds = (is_whole && system.simulates()).then(|| simulate::after_check(&args, left));
-    let seeds = seeds.transpose()?;
+    if is_whole && system.simulates() {
+        seeds.run_last()?;
+        if let Some(Time(all)) = args.goes_on {
+            seeds.run_until(all / 2, all.saturating_sub(began.elapsed()))?;
+        }
+    }
     let repeat = args.command_line(refuting);
     if let (Some(part), Some(missed)) = (part, missed) {
-        let part = shard::finish(part, &args, (&report, seeds.as_ref()), missed);
+        let part = shard::finish(part, &args, (&report, &seeds), missed);
         part.save(&args.out)?;
         let ((number, count), program) = (part.shard, program::name());
         let out = shell_path(&args.out);
         eprintln!("part {number} of {count}: join them with {program} merge {out} …");
     }
 
-    let is_refuted = seeds.as_ref().and_then(SeedRun::objection).is_some();
+    let is_refuted = seeds.objection().is_some();
     let time = args.generation_time(system, began);
     let time = time.filter(|_| is_whole && !is_refuted);
     let searched = time.map(|time| generated::search(system, &args, time));
     let (generated, refuted) = searched.transpose()?.unzip();
     let (report, seeds, repeat) = match refuted.flatten() {
-        Some((report, repeat)) => (report, None, repeat),
+        Some((report, repeat)) => (report, CheckSeeds::new(&args, began), repeat),
         None => (report, seeds, repeat),
     };
 
-    let results = (&report, seeds.as_ref(), generated.as_ref());
-    let go_on = folder.filter(|_| report.is_cut_short && report.verdict != Verdict::Invalid);
+    let results = (&report, &seeds, generated.as_ref());
+    let is_open = ![Some(&report.verdict), seeds.objection()].contains(&Some(&Verdict::Invalid));
+    let go_on = folder.filter(|_| report.is_cut_short && is_open);
     let go_on =
         go_on.map(|folder| format!("{} --resume {}", args.command_line(""), shell_path(folder)));
     let picture = args.html.is_none();
@@ -283,21 +309,34 @@ fn create_folder(folder: &Path) -> anyhow::Result<()> {
     created.map_err(|error| usage(format!("cannot create the folder {name}: {error}")))
 }
 
+/// After one of the first seeds has failed, the searches get this many states, a few seconds' work.
+/// If they find a violation too, its path is shorter.
+const STATES_AFTER_SEED: u64 = 300_000;
+
 /// The time for generated searches of a user's own protocol, if the user gives none.
 const OWN_TIME: Duration = Duration::from_secs(10);
 
 /// The known mistakes of a built-in system that its default searches find.
 fn known_mistakes(system: &dyn System) -> Option<String> {
-    let is_checked = |bug: &&Bug| bug.hosts.iter().any(|host| *host != "run");
-    let is_usual = |bug: &&Bug| bug.check_args.is_empty() || bug.check_args.contains(&"--profile");
     let (name, program) = (system.name(), program::name());
-    let all = || system.bugs().iter().filter(is_checked);
-    let (found, all) = (all().filter(is_usual).count(), all().count());
+    let all = || system.bugs().iter().filter(|bug| is_in_model(bug));
+    let (found, all) = (
+        all().filter(|bug| is_found_by_usual_searches(bug)).count(),
+        all().count(),
+    );
     (found > 0 && !program::is_own(name)).then(|| {
         format!(
             "\nknown mistakes: these searches find {found} of {all} ({program} list bugs {name})"
         )
     })
+}
+
+fn is_in_model(bug: &Bug) -> bool {
+    bug.hosts.iter().any(|host| *host != "run")
+}
+
+fn is_found_by_usual_searches(bug: &Bug) -> bool {
+    is_in_model(bug) && (bug.check_args.is_empty() || bug.check_args.contains(&"--profile"))
 }
 
 /// The rest of a shared time limit, in tenths of a second.
@@ -449,6 +488,14 @@ impl CheckArgs {
                 (!is_short && program::is_own(system.name())).then_some(OWN_TIME)
             }
         }
+    }
+
+    /// A wrong version that the searches are known to find needs no seeds before them: it is there to
+    /// show its listed property, on the shortest path.
+    fn begins_with_seeds(&self, system: &dyn System) -> bool {
+        let mut bugs = system.bugs().iter();
+        let bug = bugs.find(|bug| Some(bug.name) == self.bug.as_deref());
+        self.is_unrestricted() && system.simulates() && !bug.is_some_and(is_found_by_usual_searches)
     }
 
     /// Whether this is the default check of the correct system.
@@ -673,6 +720,7 @@ mod tests {
                 options: &CheckOptions::new(wide),
                 folder: None,
                 may_give_up: true,
+                states_max: None,
                 began: Instant::now(),
             });
 

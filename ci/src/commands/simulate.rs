@@ -2,13 +2,15 @@
 
 pub(crate) mod show;
 
+use std::cell::RefCell;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use clap::Args;
 use tribunal_search::registry::System;
 use tribunal_search::report::Verdict;
-use tribunal_search::simulate::{Fault, Progress, Report};
+use tribunal_search::simulate::{ExtraOptions, Fault, Progress, Report};
+use tribunal_search::system::Violation;
 use tribunal_search::{Seeds, SimulateOptions};
 
 use super::check::{
@@ -55,6 +57,9 @@ pub struct SimulateArgs {
     /// Stop after this time, as in 90s or 10m
     #[arg(long, value_name = "TIME")]
     pub timeout: Option<Time>,
+    /// Spend up to this time on a shorter path to a violation [default: a few seconds' work]
+    #[arg(long, value_name = "TIME")]
+    pub shorten: Option<Time>,
     /// Draw the path to a violation as an HTML page
     #[arg(long, value_name = "PAGE")]
     pub html: Option<PathBuf>,
@@ -78,7 +83,7 @@ pub fn run(args: &SimulateArgs, format: OutputFormat) -> anyhow::Result<Conclusi
     if let (None, Some(note)) = (&args.trace, single_seed_hint(args.seeds)) {
         eprintln!("{note}");
     }
-    let report = run_seeds(system.as_ref(), args.fault_list(), &fixed, &options)?;
+    let report = args.run_seeds(system.as_ref(), &fixed, &options)?;
     if let Some(file) = &args.trace {
         let events = system.trace(args.fault_list(), &fixed, args.bug.as_deref(), first)?;
         let text = events.iter().map(|event| format!("{event}\n"));
@@ -93,27 +98,27 @@ pub fn run(args: &SimulateArgs, format: OutputFormat) -> anyhow::Result<Conclusi
     Ok(answer.verdict)
 }
 
-/// The default seeds with which a whole check ends.
-pub fn after_check(args: &CheckArgs, limit: Option<Duration>) -> anyhow::Result<SeedRun> {
-    let (part, parts) = args.shard.unwrap_or((1, 1));
-    let before = |part: usize| SEEDS.last * part as u64 / parts as u64;
+/// Runs these seeds for a check, with its wrong version and its threads.
+pub fn for_check(
+    args: &CheckArgs,
+    seeds: Seeds,
+    limit: Option<Duration>,
+) -> anyhow::Result<SeedRun> {
     let args = SimulateArgs {
         system: args.system.clone(),
         bug: args.bug.clone(),
-        seeds: Seeds {
-            first: SEEDS.first + before(part - 1),
-            last: before(part),
-        },
+        seeds,
         faults: None,
         workload: None,
         set: Vec::new(),
         timeout: limit.map(Time),
+        shorten: args.shorten,
         html: None,
         trace: None,
         threads: args.threads,
     };
     let system = args.model()?;
-    let report = run_seeds(&*system, None, &[], &args.options(&*system)?)?;
+    let report = args.run_seeds(&*system, &[], &args.options(&*system)?)?;
     let repeat = args.command_line(&report);
     Ok(SeedRun {
         report,
@@ -139,34 +144,24 @@ impl SeedRun {
     }
 }
 
-fn run_seeds(
-    system: &dyn System,
-    faults: Option<&[Fault]>,
-    fixed: &[(&'static str, u8)],
-    options: &SimulateOptions,
-) -> anyhow::Result<Report> {
-    let first = "no further seed starts, and the report covers those that ran";
-    let (interrupt, _runtime) = Interrupt::listen_blocking(first)?;
-    let (began, mut line) = (Instant::now(), ProgressLine::new());
-    let report = system.simulate_under(faults, fixed, options, &mut |progress| {
-        line.show(|| progress_text(&progress, options.seeds, began.elapsed()));
-        interrupt.flow()
-    });
-    line.finish();
-    report.map_err(check_error)
-}
-
-fn progress_text(progress: &Progress, seeds: Seeds, time: Duration) -> String {
+fn progress_text(progress: &Progress, options: &SimulateOptions, time: Duration) -> String {
     if progress.shortening {
-        return "found a seed that fails, looking for a shorter path".to_owned();
+        return "looking for a shorter path".to_owned();
     }
-    let all = (seeds.last - seeds.first).saturating_add(1);
+    let all = options.seeds.count();
     let left = all.saturating_sub(progress.seeds) as f64 / progress.seeds_per_second;
+    let left = Duration::try_from_secs_f64(left).ok();
+
+    // The number of seeds says nothing if the time ends long before them.
+    let until_limit = options.timeout.map(|limit| limit.saturating_sub(time));
+    let (of_all, left) = match until_limit.filter(|it| left.is_none_or(|left| *it < left)) {
+        Some(until_limit) => (String::new(), Some(until_limit)),
+        None => (format!(" of {}", with_commas(all)), left),
+    };
     format!(
-        "{} of {} seeds{}, {} steps",
+        "{}{of_all} seeds{}, {} steps",
         with_commas(progress.seeds),
-        with_commas(all),
-        time_and_left(time, Duration::try_from_secs_f64(left).ok()),
+        time_and_left(time, left),
         with_commas(progress.steps),
     )
 }
@@ -185,6 +180,37 @@ fn parse_faults(text: &str) -> Result<List<Fault>, String> {
 }
 
 impl SimulateArgs {
+    fn run_seeds(
+        &self,
+        system: &dyn System,
+        fixed: &[(&'static str, u8)],
+        options: &SimulateOptions,
+    ) -> anyhow::Result<Report> {
+        let first = "no further seed starts, and the report covers those that ran";
+        let (interrupt, _runtime) = Interrupt::listen_blocking(first)?;
+        let (began, line) = (Instant::now(), RefCell::new(ProgressLine::new()));
+        let on_violation = |seed: u64, violation: &Violation| {
+            line.borrow_mut().finish();
+            eprintln!(
+                "seed {seed} violates {}: {}",
+                violation.property, violation.why
+            );
+        };
+
+        let mut extra = ExtraOptions::default();
+        extra.faults = self.fault_list();
+        extra.fixed = fixed;
+        extra.shortening = self.shorten.map(|Time(time)| time);
+        extra.on_violation = Some(&on_violation);
+        let report = system.simulate_with_extras(options, extra, &mut |progress| {
+            let text = || progress_text(&progress, options, began.elapsed());
+            line.borrow_mut().show(text);
+            interrupt.flow()
+        });
+        line.borrow_mut().finish();
+        report.map_err(check_error)
+    }
+
     /// The model, whose clients perform the workloads of `run`.
     fn model(&self) -> anyhow::Result<Box<dyn System>> {
         let mut model = systems::model(&self.system)?;

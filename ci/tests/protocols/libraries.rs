@@ -75,7 +75,10 @@ impl Library for Forgetful {
 #[test]
 fn a_goal_that_is_never_reached_ends_the_check() {
     let folder = tempfile::tempdir().unwrap();
-    let words = format!("check forgetful --checkpoint {}", folder.path().display());
+    let words = format!(
+        "check forgetful --seeds 0 --checkpoint {}",
+        folder.path().display()
+    );
     assert_eq!(tribunal::typed([library::<Forgetful>()], &words), 1);
     // Each search that has run leaves a checkpoint.
     assert_eq!(folder.path().read_dir().unwrap().count(), 1);

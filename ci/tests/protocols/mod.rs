@@ -92,7 +92,7 @@ mod sweeps {
     fn the_other_examples_are_right_and_their_wrong_versions_are_not() {
         for (system, bug) in [("chain", "read-anywhere"), ("primary-backup", "takes-over")] {
             let few = match system {
-                "chain" => "",
+                "chain" => "--seeds 500",
                 _ => "--timers 1 --operations 1 --reads 1 --crashes 1",
             };
             assert_eq!(typed(&format!("check {system} {few}")), 0);
@@ -109,7 +109,7 @@ mod sweeps {
             let words = format!("check forwards {words}");
             tribunal::typed([system::<forwards::Forwards>()], &words)
         };
-        assert_eq!(checked(""), 0);
+        assert_eq!(checked("--seeds 500"), 0);
         for bug in ["joins-reads", "asks-once", "obeys-copies"] {
             assert_eq!(checked(&format!("--bug {bug}")), 1, "{bug}");
         }
@@ -137,7 +137,7 @@ mod sweeps {
     #[ignore = "a sweep: run by .ci/run"]
     fn mistakes_are_named() {
         let systems = || [system::<mistakes::Ring>()];
-        assert_eq!(tribunal::typed(systems(), "check ring"), 0);
+        assert_eq!(tribunal::typed(systems(), "check ring --seeds 500"), 0);
         for (bug, code) in [
             ("unordered", 254),
             ("endless", 254),
@@ -146,7 +146,7 @@ mod sweeps {
             ("untested", 1),
             ("unheeded", 0),
         ] {
-            let words = format!("check ring --bug {bug} --timeout 20s");
+            let words = format!("check ring --bug {bug} --seeds 500 --timeout 20s");
             assert_eq!(tribunal::typed(systems(), &words), code, "{bug}");
         }
     }

@@ -345,13 +345,20 @@ impl Protocol for Balancer {
     }
 
     fn left_behind(model: &Model<Self>, cluster: &Cluster<Self>, core: &[NodeId]) -> Judgement {
-        for (front, back) in core
-            .iter()
-            .flat_map(|it| cluster.nodes().map(move |back| (*it, back)))
-        {
-            let patience = model.setup(front).setting(PATIENCE.name);
-            if !core.contains(&back) && !cluster.believed(front).watch.suspects(back, patience) {
-                return Err(format!("{front} does not suspect {back}, which is cut off"));
+        let patience = model.bounds().setting(Self::SETTINGS, PATIENCE.name);
+        for front in core {
+            let watch = &cluster.believed(*front).watch;
+            for back in cluster.nodes() {
+                match (core.contains(&back), watch.suspects(back, patience)) {
+                    (false, false) => {
+                        return Err(format!("{front} does not suspect {back}, which is cut off"));
+                    }
+                    // With less patience, a node suspects all others after each of its own beats.
+                    (true, true) if patience >= 2 => {
+                        return Err(format!("{front} still suspects {back}, which is healed"));
+                    }
+                    _ => {}
+                }
             }
         }
         Ok(())

@@ -31,7 +31,7 @@ pub(super) fn properties() -> Vec<Property<Balancer>> {
 }
 
 fn setting(model: &Model<Balancer>, node: NodeId, name: &str) -> u8 {
-    model.setup(node).setting(name)
+    model.setup_of(node).setting(name)
 }
 
 fn nothing_waits_at_a_suspect(
@@ -98,17 +98,18 @@ fn least_to_do(model: &Model<Balancer>, before: Option<&Balancer>, after: &Balan
 }
 
 fn least_movement(model: &Model<Balancer>, cluster: &Cluster<Balancer>, node: NodeId) -> Judgement {
-    let patience = setting(model, node, PATIENCE.name);
-    let Some(front) = cluster.shown(node) else {
+    let is_by_key = setting(model, node, POLICY.name) == 4;
+    let Some(front) = cluster.shown(node).filter(|_| is_by_key) else {
         return Ok(());
     };
+    let patience = setting(model, node, PATIENCE.name);
     let nodes: Vec<NodeId> = cluster.nodes().collect();
     let is_free = |other: &NodeId| *other == node || !front.watch.suspects(*other, patience);
     let free: Vec<NodeId> = nodes.iter().copied().filter(is_free).collect();
-    if setting(model, node, POLICY.name) != 4 || free.len() == nodes.len() {
+    if free.len() == nodes.len() {
         return Ok(());
     }
-    let bug = model.setup(node).bug;
+    let bug = model.setup_of(node).bug;
     for key in 0..8 {
         let before = by_key(key, &nodes, &nodes, bug);
         let after = by_key(key, &nodes, &free, bug);

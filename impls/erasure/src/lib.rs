@@ -608,7 +608,7 @@ impl Protocol for Erasure {
                 .iter()
                 .find(|(_, shelf)| shelf.lacks_a_piece());
             if let Some((key, _)) =
-                gap.filter(|_| shown.keepers(&model.setup(*node)).contains(node))
+                gap.filter(|_| shown.keepers(model.setup_of(*node)).contains(node))
             {
                 return Err(format!("{node} has no piece of text {key}"));
             }

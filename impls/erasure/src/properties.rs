@@ -51,9 +51,9 @@ fn newest_pieces(setup: &Setup, cluster: &Cluster<Erasure>) -> Option<BTreeMap<u
 }
 
 fn enough_pieces(model: &Model<Erasure>, cluster: &Cluster<Erasure>) -> Judgement {
-    let setup = model.setup(NodeId(1));
-    let needed = Code::from_setup(&setup).data;
-    match newest_pieces(&setup, cluster).map(|pieces| pieces.len()) {
+    let setup = model.setup_of(NodeId(1));
+    let needed = Code::from_setup(setup).data;
+    match newest_pieces(setup, cluster).map(|pieces| pieces.len()) {
         Some(left) if left < needed => {
             Err(format!("{left} pieces are left, and it takes {needed}"))
         }
@@ -69,7 +69,7 @@ fn same_keepers(
 ) -> Judgement {
     let has = |node| {
         let shown = cluster.shown(node)?;
-        let keepers = shown.keepers(&model.setup(node));
+        let keepers = shown.keepers(model.setup_of(node));
         Some((shown.members.held().changes, keepers))
     };
     match (has(one), has(other)) {
@@ -83,9 +83,9 @@ fn same_keepers(
 }
 
 fn one_text(model: &Model<Erasure>, cluster: &Cluster<Erasure>) -> Judgement {
-    let setup = model.setup(NodeId(1));
-    let code = Code::from_setup(&setup);
-    let pieces = newest_pieces(&setup, cluster).filter(|pieces| pieces.len() > code.data);
+    let setup = model.setup_of(NodeId(1));
+    let code = Code::from_setup(setup);
+    let pieces = newest_pieces(setup, cluster).filter(|pieces| pieces.len() > code.data);
     match pieces.is_none_or(|pieces| are_one_text(code, pieces)) {
         true => Ok(()),
         false => Err("another text comes out of other pieces".to_owned()),

@@ -15,9 +15,9 @@ use tribunal_own::objects::Transactions;
 use tribunal_own::objects::transactions::{Committed, NUMBERS, OpResult, Operation, Transaction};
 use tribunal_own::replicated::{self, COMPACT, LOG, ReplicaDisk};
 use tribunal_own::{
-    Bounds, Bug, Cluster, Embeds, Goal, Host, Limit, Node, NodeId, Outcome, Outcomes, Profile,
-    Property, Protocol, Registration, Replicated, RequestId, Setting, Subprotocol, beginning_with,
-    settings,
+    Bounds, Bug, Cluster, Embeds, Goal, Host, Judgement, Limit, Model, Node, NodeId, Outcome,
+    Outcomes, Profile, Property, Protocol, Registration, Replicated, RequestId, Setting,
+    Subprotocol, beginning_with, settings,
 };
 
 pub use self::versions::{StoreCommand, StoreResult, Versions};
@@ -213,6 +213,19 @@ impl Protocol for Mvcc {
 
     fn must_progress(cluster: &Cluster<Self>, core: &[NodeId]) -> bool {
         core.len() > cluster.size() / 2
+    }
+
+    /// Old versions go away. A vacuum waits until `keep` more commits have come.
+    fn left_behind(model: &Model<Self>, cluster: &Cluster<Self>, core: &[NodeId]) -> Judgement {
+        let keep = u64::from(model.bounds().setting(Self::SETTINGS, KEEP.name));
+        for node in core {
+            let versions = cluster.believed(*node).store.held();
+            let oldest = (versions.now() + 1).saturating_sub(keep + keep.max(1));
+            if let Some(key) = versions.key_with_garbage(oldest) {
+                return Err(format!("{node} still has an old version of key {key}"));
+            }
+        }
+        Ok(())
     }
 
     const HAS_LEADERS: bool = true;

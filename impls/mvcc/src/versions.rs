@@ -53,6 +53,17 @@ impl Versions {
         self.vacuumed
     }
 
+    /// A key with a version that no snapshot from this commit on can see.
+    pub(crate) fn key_with_garbage(&self, oldest: u64) -> Option<Key> {
+        let is_overwritten = |versions: &[(u64, Value)]| {
+            versions
+                .get(1)
+                .is_some_and(|(written, _)| *written <= oldest)
+        };
+        let mut keys = self.keys.iter();
+        keys.find_map(|(key, versions)| is_overwritten(versions).then_some(*key))
+    }
+
     fn value_at(&self, key: Key, commit: u64) -> Option<&Value> {
         let versions = self.keys.get(&key)?.iter().rev();
         let mut seen = versions.skip_while(|(written, _)| *written > commit);

@@ -1,4 +1,5 @@
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
@@ -30,7 +31,8 @@ pub struct Accepted {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Log {
     base: Slot,
-    accepted: BTreeMap<Slot, Accepted>,
+    /// Copies of a node share them: models copy and compare a node at most of its steps.
+    accepted: Arc<BTreeMap<Slot, Accepted>>,
 }
 
 impl Log {
@@ -67,7 +69,7 @@ impl Log {
         for (slot, command) in (first..).zip(commands) {
             if slot > self.base {
                 let command = command.clone();
-                self.accepted.insert(slot, Accepted { ballot, command });
+                Arc::make_mut(&mut self.accepted).insert(slot, Accepted { ballot, command });
             }
         }
     }
@@ -75,7 +77,8 @@ impl Log {
     /// Deletes all slots up to `base`.
     pub fn begin_behind(&mut self, base: Slot) {
         self.base = self.base.max(base);
-        self.accepted = self.accepted.split_off(&(self.base + 1));
+        let accepted = Arc::make_mut(&mut self.accepted);
+        *accepted = accepted.split_off(&(self.base + 1));
     }
 }
 

@@ -296,6 +296,18 @@ impl Raft {
         }
     }
 
+    fn view_without_members(&self) -> View {
+        View {
+            epoch: self.term,
+            leads: self.leads(),
+            committed: self.commit,
+            applied: self.commit,
+            digest: Some(self.store.digest()),
+            compacted: self.log.base().index,
+            ..View::default()
+        }
+    }
+
     /// Becomes a follower in `term`. A leader gives up its open requests.
     fn follow(&mut self, term: u64, step: &mut Step<'_>) {
         if term > self.term {
@@ -506,14 +518,8 @@ impl Machine for Raft {
 
     fn view(&self, _config: &Config) -> View {
         View {
-            epoch: self.term,
-            leads: self.leads(),
-            committed: self.commit,
-            applied: self.commit,
-            digest: Some(self.store.digest()),
-            compacted: self.log.base().index,
             members: Some(self.members()),
-            ..View::default()
+            ..self.view_without_members()
         }
     }
 }

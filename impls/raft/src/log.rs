@@ -1,3 +1,5 @@
+use std::sync::Arc;
+
 use serde::{Deserialize, Serialize};
 
 use super::Membership;
@@ -39,7 +41,8 @@ pub struct Position {
 pub struct Log {
     /// The position of the last entry that a snapshot has replaced (§7).
     base: Position,
-    entries: Vec<Entry>,
+    /// Copies of a node share them: models copy and compare a node at most of its steps.
+    entries: Arc<Vec<Entry>>,
 }
 
 impl Log {
@@ -114,13 +117,13 @@ impl Log {
 
     /// Adds entries at the end.
     pub fn extend(&mut self, entries: &[Entry]) {
-        self.entries.extend_from_slice(entries);
+        Arc::make_mut(&mut self.entries).extend_from_slice(entries);
     }
 
     /// Deletes all entries from `index` on.
     pub fn truncate_from(&mut self, index: u64) {
         let kept = index.saturating_sub(self.base.index + 1);
-        self.entries.truncate(kept as usize);
+        Arc::make_mut(&mut self.entries).truncate(kept as usize);
     }
 
     /// Deletes all entries up to `base`. If the log has the same entry there, later ones are kept.
@@ -128,9 +131,9 @@ impl Log {
     pub fn begin_behind(&mut self, base: Position) {
         if self.holds(base) {
             let dropped = base.index - self.base.index;
-            self.entries.drain(..dropped as usize);
+            Arc::make_mut(&mut self.entries).drain(..dropped as usize);
         } else {
-            self.entries.clear();
+            Arc::make_mut(&mut self.entries).clear();
         }
         self.base = base;
     }

@@ -11,6 +11,7 @@
 //! A leader that removes itself leads until this is committed, but does not count (diss. §4.2.2).
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
@@ -82,23 +83,23 @@ impl Membership {
 }
 
 /// The memberships in a log, by the indices of their entries, from the last committed one on. The
-/// first membership has index 0.
+/// first membership has index 0. Copies of a node share them, because they seldom change.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) struct Memberships(Map<u64, Membership>);
+pub(super) struct Memberships(Arc<Map<u64, Membership>>);
 
 impl Memberships {
     pub(super) fn new(index: u64, membership: Membership) -> Self {
-        Memberships([(index, membership)].into_iter().collect())
+        Memberships(Arc::new(Map::from_iter([(index, membership)])))
     }
 
     pub(super) fn record(&mut self, index: u64, command: &Command) {
         if let Command::Configure(membership) = command {
-            self.0.insert(index, membership.clone());
+            Arc::make_mut(&mut self.0).insert(index, membership.clone());
         }
     }
 
     pub(super) fn truncate_from(&mut self, index: u64) {
-        self.0.retain(|at, _| *at < index);
+        self.retain(|at| at < index);
     }
 
     /// The latest membership, with its index.
@@ -115,7 +116,13 @@ impl Memberships {
     /// Forgets the memberships before the last committed one: they cannot return.
     pub(super) fn forget_below(&mut self, commit: u64) {
         let (first, _) = self.up_to(commit);
-        self.0.retain(|at, _| *at >= first);
+        self.retain(|at| at >= first);
+    }
+
+    fn retain(&mut self, stays: impl Fn(u64) -> bool) {
+        if !self.0.keys().all(|at| stays(*at)) {
+            Arc::make_mut(&mut self.0).retain(|at, _| stays(*at));
+        }
     }
 }
 

@@ -440,10 +440,10 @@ impl Raft {
         };
 
         let stored = self.stored_by_voters(leadership, step.config);
-        let mut index = majority_position(stored.clone());
-        if step.config.breaks(Wrong::WaitsForAll) {
-            index = stored.into_iter().min().unwrap_or(0);
-        }
+        let index = match step.config.breaks(Wrong::WaitsForAll) {
+            false => majority_position(stored),
+            true => stored.into_iter().min().unwrap_or(0),
+        };
 
         // Earlier leaders' entries can still be replaced, even if a majority has them (§5.4.2,
         // Figure 8).

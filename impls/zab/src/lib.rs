@@ -89,8 +89,10 @@ pub struct Config {
     pub observers: BTreeSet<NodeId>,
     /// Whether an election waits for a better vote once a quorum agrees.
     pub settles_late: bool,
-    /// Whether an established leader steps down if no quorum was heard for an election timeout. It
-    /// always does if their sessions break, or if it is not established in time.
+    /// Whether a leader steps down if no quorum was heard for an election timeout, established or
+    /// not. So a long synchronization is no reason while its followers answer, unlike with
+    /// ZooKeeper's initLimit. Without this, a leader steps down if it is not established within one
+    /// election timeout. In both cases it does if the sessions of its quorum break.
     pub check_quorum: bool,
     /// The last counter of an epoch. After it, a new epoch must begin.
     pub counter_max: u32,

@@ -1,3 +1,5 @@
+use std::sync::Arc;
+
 use serde::{Deserialize, Serialize};
 
 use super::Zxid;
@@ -19,13 +21,14 @@ pub struct Txn {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct History {
     base: Zxid,
-    txns: Vec<Txn>,
+    /// Copies of a node share them: models copy and compare a node at most of its steps.
+    txns: Arc<Vec<Txn>>,
 }
 
 impl History {
     /// An empty history that begins after `base`.
     pub fn behind(base: Zxid) -> Self {
-        let txns = Vec::new();
+        let txns = Arc::default();
         History { base, txns }
     }
 
@@ -63,17 +66,19 @@ impl History {
 
     /// Adds transactions at the end.
     pub fn extend(&mut self, txns: &[Txn]) {
-        self.txns.extend_from_slice(txns);
+        Arc::make_mut(&mut self.txns).extend_from_slice(txns);
     }
 
     /// Deletes all transactions after `zxid`.
     pub fn truncate_behind(&mut self, zxid: Zxid) {
-        self.txns.truncate(self.count_to(zxid));
+        let kept = self.count_to(zxid);
+        Arc::make_mut(&mut self.txns).truncate(kept);
     }
 
     /// Deletes all transactions up to `base`.
     pub fn begin_behind(&mut self, base: Zxid) {
-        self.txns.drain(..self.count_to(base));
+        let dropped = self.count_to(base);
+        Arc::make_mut(&mut self.txns).drain(..dropped);
         self.base = base;
     }
 }

@@ -76,7 +76,7 @@ impl AnyModel {
         broken.unwrap_or_else(|panic| Some(Violation::new(NO_PANIC, panic)))
     }
 
-    fn judge_one(&self, index: usize, state: &AnyCluster) -> Option<Violation> {
+    pub(crate) fn judge_one(&self, index: usize, state: &AnyCluster) -> Option<Violation> {
         let property = &self.properties[index];
         if !self.may_break(property.name) {
             return None;

@@ -105,29 +105,25 @@ pub fn left_behind<S: ModelSystem>(
     if !system.must_progress(cluster, core) {
         return Ok(());
     }
-    let view = |node: NodeId| (node, cluster.believed(node).view(&system.config(node)));
-    let (inside, outside): (Vec<_>, Vec<_>) = cluster
-        .nodes()
-        .map(view)
-        .partition(|it| core.contains(&it.0));
-    let leaders = inside.iter().filter(|(_, view)| view.leads);
-    let (leader, led) = leaders
-        .max_by_key(|it| it.1.epoch)
-        .ok_or("none of them leads")?;
-    let is_member = |node| {
+    let view = |node: NodeId| system.brief_view(node, cluster.believed(node));
+    let leaders = core.iter().copied().filter(|node| view(*node).leads);
+    let leader = leaders.max_by_key(|node| (view(*node).epoch, *node));
+    let leader = leader.ok_or("none of them leads")?;
+
+    let led = cluster.believed(leader).view(&system.config(leader));
+    let is_member = |node: &NodeId| {
         let members = led.members.as_ref();
         members.is_none_or(|it| it.voters.contains(node) || it.learners.contains(node))
     };
-    let behind = inside
-        .iter()
-        .find(|(node, view)| is_member(node) && view.applied != led.applied);
-    match (
-        behind,
-        outside.iter().find(|(_, view)| gives_up && view.leads),
-    ) {
-        (Some((node, _)), _) => Err(format!("{node} has not caught up with its leader {leader}")),
-        (_, Some((node, _))) => Err(format!("{node}, which is cut off, still acts as a leader")),
-        _ => Ok(()),
+    let mut inside = cluster.nodes().filter(|node| core.contains(node));
+    if let Some(node) = inside.find(|node| is_member(node) && view(*node).applied != led.applied) {
+        return Err(format!("{node} has not caught up with its leader {leader}"));
+    }
+
+    let mut outside = cluster.nodes().filter(|node| !core.contains(node));
+    match outside.find(|node| gives_up && view(*node).leads) {
+        Some(node) => Err(format!("{node}, which is cut off, still acts as a leader")),
+        None => Ok(()),
     }
 }
 
@@ -216,11 +212,14 @@ where
     }
 }
 
+/// The property that replicas agree.
+pub const REPLICA_AGREEMENT: &str = "Replica Agreement";
+
 /// Clients see a consistent register, and replicas agree.
 pub fn properties<S: ModelSystem>() -> [Property<S>; 3] {
     [
         Property {
-            name: "Replica Agreement",
+            name: REPLICA_AGREEMENT,
             about: "nodes that have applied the same part of the log hold the same data",
             check: Check::Pair(replica_agreement),
         },
@@ -246,8 +245,10 @@ fn replica_agreement<S: ModelSystem>(
     let (Some(left), Some(right)) = (cluster.shown(one), cluster.shown(other)) else {
         return Ok(());
     };
-    let left = left.view(&system.config(one));
-    let right = right.view(&system.config(other));
+    let (left, right) = (
+        system.brief_view(one, left),
+        system.brief_view(other, right),
+    );
     if left.applied == right.applied && left.digest != right.digest {
         return Err(format!(
             "{one} and {other} have both applied everything up to {}, but their objects differ",

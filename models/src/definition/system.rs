@@ -23,16 +23,18 @@
 //!
 //! `observe` runs for every generated state; checks and goals run once per unique state. Prefer
 //! [`Check::Node`] and [`Check::Pair`] to [`Check::Cluster`]: they run only for the nodes that the
-//! last action touched.
+//! last action touched. A simulation repeats a check only if the action has changed something of
+//! the kind that the check has read: a machine, a disk, a clock or the ghost.
 
 use std::fmt::Debug;
 use std::hash::Hash;
 use std::ops::{Deref, DerefMut};
+use std::ptr;
 
 use tribunal_histories::Value;
 use tribunal_machine::bugs::Bug;
 use tribunal_machine::quorum::majority;
-use tribunal_machine::{Clock, Machine, NodeId, Outcome};
+use tribunal_machine::{Clock, Machine, NodeId, Outcome, View};
 
 use crate::definition::bounds::{Bounds, Limit, Profile, Setting};
 use crate::definition::object::Object;
@@ -182,6 +184,12 @@ pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
         let _ = (ghost, seen, broken);
     }
 
+    /// [`Machine::view`], but only `epoch`, `leads`, `applied` and `digest` are read. Properties and
+    /// simulations ask at most steps, so a cheaper way to get these pays.
+    fn brief_view(&self, node: NodeId, machine: &Self::Machine) -> View {
+        machine.view(&self.config(node))
+    }
+
     /// The invariants.
     fn properties(&self) -> Vec<Property<Self>>;
 
@@ -190,6 +198,14 @@ pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
     fn needs(property: &str) -> &'static [(Limit, u8)] {
         let _ = property;
         &[]
+    }
+
+    /// Whether a violation of this property stays for many steps, as two logs that contradict each
+    /// other do. A simulation judges it only now and then, and runs a seed that fails again to find
+    /// the step. Use it for properties that go through whole logs.
+    fn is_lasting(property: &str) -> bool {
+        let _ = property;
+        false
     }
 
     /// Properties that are judged only on request, for example by a [`Profile`]: those known not to
@@ -232,6 +248,10 @@ pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
         let _ = (start, cluster);
         false
     }
+
+    /// Whether every hundredth seed is long: it has about 200 operations, whatever
+    /// [`ModelSystem::draws`] says, and faults leave time for them.
+    const HAS_LONG_SEEDS: bool = false;
 
     /// The choices that a simulation draws from.
     fn draws() -> SeedParams {
@@ -428,6 +448,17 @@ pub enum NodeEvent<'a, M: Machine> {
     },
 }
 
+impl<M: Machine> NodeEvent<'_, M> {
+    /// Whether it is known to show a machine that was shown before, and that the action has left as
+    /// it was. Most observers have nothing to do then, and half of a simulation's steps are such.
+    pub fn shows_nothing_new(&self) -> bool {
+        match *self {
+            NodeEvent::Shown { before, after, .. } => before.is_some_and(|it| ptr::eq(it, after)),
+            _ => false,
+        }
+    }
+}
+
 /// A violation.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, serde::Serialize)]
 pub struct Violation {
@@ -491,6 +522,9 @@ pub const CATCHES_UP: &str = "Whoever Is Healed Catches Up";
 
 /// The property that [`ModelSystem::left_behind`] states.
 pub const LEFT_BEHIND: &str = "Nothing Is Left Behind";
+
+/// A majority continues without the nodes that have stopped.
+pub const GOES_ON: &str = "A Majority Goes On";
 
 /// Every client eventually gets an answer.
 pub const IS_ANSWERED: &str = "Whoever Asks Is Answered";
@@ -668,34 +702,69 @@ pub enum PrefixStep<M: Machine> {
     SettleBefore(Vec<NodeId>, fn(&M::Message) -> bool),
 }
 
-/// A copy-on-write ghost.
-pub struct Draft<'a, G: Clone> {
-    base: &'a G,
-    own: Option<G>,
+/// A ghost that notices when it is written. A search copies it then.
+pub struct Draft<'a, G: Clone>(DraftGhost<'a, G>);
+
+enum DraftGhost<'a, G> {
+    Base(&'a G),
+    Copy(G),
+    InPlace { ghost: &'a mut G, is_written: bool },
 }
 
 impl<'a, G: Clone> Draft<'a, G> {
     /// Starts from `base`, without a copy.
     pub fn new(base: &'a G) -> Self {
-        Draft { base, own: None }
+        Draft(DraftGhost::Base(base))
+    }
+
+    /// Writes to `ghost` itself.
+    pub(crate) fn in_place(ghost: &'a mut G) -> Self {
+        let is_written = false;
+        Draft(DraftGhost::InPlace { ghost, is_written })
     }
 
     /// The changed copy, if anything was written.
     pub fn written(self) -> Option<G> {
-        self.own
+        match self.0 {
+            DraftGhost::Base(_) => None,
+            DraftGhost::Copy(copy) => Some(copy),
+            DraftGhost::InPlace { ghost, is_written } => is_written.then(|| ghost.clone()),
+        }
+    }
+
+    pub(crate) fn is_written(&self) -> bool {
+        match self.0 {
+            DraftGhost::Base(_) => false,
+            DraftGhost::Copy(_) => true,
+            DraftGhost::InPlace { is_written, .. } => is_written,
+        }
     }
 }
 
 impl<G: Clone> Deref for Draft<'_, G> {
     type Target = G;
     fn deref(&self) -> &G {
-        self.own.as_ref().unwrap_or(self.base)
+        match &self.0 {
+            DraftGhost::Base(base) => base,
+            DraftGhost::Copy(copy) => copy,
+            DraftGhost::InPlace { ghost, .. } => ghost,
+        }
     }
 }
 
 impl<G: Clone> DerefMut for Draft<'_, G> {
     fn deref_mut(&mut self) -> &mut G {
-        self.own.get_or_insert_with(|| self.base.clone())
+        if let DraftGhost::Base(base) = self.0 {
+            self.0 = DraftGhost::Copy(base.clone());
+        }
+        match &mut self.0 {
+            DraftGhost::Base(_) => unreachable!("it was just copied"),
+            DraftGhost::Copy(copy) => copy,
+            DraftGhost::InPlace { ghost, is_written } => {
+                *is_written = true;
+                ghost
+            }
+        }
     }
 }
 

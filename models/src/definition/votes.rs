@@ -4,8 +4,8 @@
 //! a value in a ballot votes for it, and a value is chosen once a quorum has voted for it in one
 //! ballot, even if nobody knows. [`Votes`] is the memory; [`Ledger`] updates and judges it.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Debug;
+use std::collections::BTreeMap;
+use std::fmt::{self, Debug};
 use std::hash::Hash;
 
 use tribunal_machine::NodeId;
@@ -26,7 +26,33 @@ pub struct Votes<B, V> {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Votable<V> {
     value: V,
-    voters: BTreeSet<NodeId>,
+    voters: Voters,
+}
+
+/// A set of nodes, with a bit for each. Properties go through all votes again and again.
+#[derive(Clone, Copy, Default, PartialEq, Eq, Hash)]
+struct Voters(u64);
+
+impl Voters {
+    fn insert(&mut self, node: NodeId) {
+        self.0 |= 1 << node.0;
+    }
+
+    fn contains(self, node: NodeId) -> bool {
+        self.0 >> node.0 & 1 == 1
+    }
+
+    fn is_empty(self) -> bool {
+        self.0 == 0
+    }
+}
+
+impl Debug for Voters {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let all = (0..u64::BITS as u8).map(NodeId);
+        let members = all.filter(|node| self.contains(*node));
+        f.debug_set().entries(members).finish()
+    }
 }
 
 impl<B, V> Default for Votes<B, V> {
@@ -45,6 +71,17 @@ impl<B: Copy + Ord + Debug, V: Clone + Eq + Debug> Votes<B, V> {
         &self.learned
     }
 
+    /// The last learned slot if all from 1 on are learned, and otherwise 0.
+    pub fn learned_without_gap(&self) -> u64 {
+        let count = self.learned.len() as u64;
+        let ends = (self.learned.keys().next(), self.learned.keys().next_back());
+        if ends == (Some(&1), Some(&count)) {
+            count
+        } else {
+            0
+        }
+    }
+
     /// The decision of a slot: the value that a node learned there, or the chosen one.
     pub fn decision<'a>(&'a self, slot: u64, quorums: &'a Quorums) -> Option<&'a V> {
         let chosen = || self.chosen(slot, quorums).next().map(|(_, value)| value);
@@ -60,7 +97,7 @@ impl<B: Copy + Ord + Debug, V: Clone + Eq + Debug> Votes<B, V> {
     fn propose(&mut self, slot: u64, ballot: B, value: &V) -> Result<(), Violation> {
         let fresh = || Votable {
             value: value.clone(),
-            voters: BTreeSet::new(),
+            voters: Voters::default(),
         };
         let known = self.ballots.get_or_insert_with((slot, ballot), fresh);
         if known.value == *value {
@@ -80,7 +117,13 @@ impl<B: Copy + Ord + Debug, V: Clone + Eq + Debug> Votes<B, V> {
 
     fn has_voted(&self, slot: u64, ballot: B, voter: NodeId) -> bool {
         let known = self.ballots.get(&(slot, ballot));
-        known.is_some_and(|known| known.voters.contains(&voter))
+        known.is_some_and(|known| known.voters.contains(voter))
+    }
+
+    /// Whether an acceptor has voted in a ballot whose proposal is this value.
+    pub fn has_voted_for(&self, slot: u64, ballot: B, value: &V, voter: NodeId) -> bool {
+        let known = self.ballots.get(&(slot, ballot));
+        known.is_some_and(|known| known.voters.contains(voter) && known.value == *value)
     }
 
     /// Records a vote. Agreement: no slot has two chosen values.
@@ -118,14 +161,13 @@ impl<B: Copy + Ord + Debug, V: Clone + Eq + Debug> Votes<B, V> {
         let lower = self.of_slot(slot).take_while(|(lower, _)| *lower < ballot);
         for (lower, other) in lower.filter(|(_, other)| other.value != votable.value) {
             // A vote in a ballot also counts as a promise to accept nothing lower.
-            let has_voted_above = |node: &NodeId| {
+            let has_voted_above = |node| {
                 let mut above = self.of_slot(slot).filter(|(other, _)| *other > lower);
                 above.any(|(_, votable)| votable.voters.contains(node))
             };
-            let is_past = |node| self.promised_by(node) > Some(lower) || has_voted_above(&node);
-            let may_vote = |node: &&NodeId| other.voters.contains(*node) || !is_past(**node);
-            let voters = quorums.members().iter().filter(may_vote).copied();
-            if quorums.is_quorum(Phase::Two, &voters.collect()) {
+            let is_past = |node| self.promised_by(node) > Some(lower) || has_voted_above(node);
+            let may_vote = |node| other.voters.contains(node) || !is_past(node);
+            if quorums.is_quorum_where(Phase::Two, may_vote) {
                 let why = format!(
                     "a node votes for {:?} in slot {slot} and ballot {ballot:?}, although {:?} is \
                      or can still be chosen in ballot {lower:?}",
@@ -145,12 +187,21 @@ impl<B: Copy + Ord + Debug, V: Clone + Eq + Debug> Votes<B, V> {
     /// The slots and ballots in which an acceptor has voted.
     pub fn votes_of(&self, node: NodeId) -> impl Iterator<Item = (u64, B)> {
         let voted = self.ballots.iter();
-        let voted = voted.filter(move |(_, votable)| votable.voters.contains(&node));
+        let voted = voted.filter(move |(_, votable)| votable.voters.contains(node));
+        voted.map(|(slot_and_ballot, _)| *slot_and_ballot)
+    }
+
+    /// The same as [`Votes::votes_of`], for the slots after this one.
+    pub fn votes_after(&self, slot: u64, node: NodeId) -> impl Iterator<Item = (u64, B)> {
+        let later = self.ballots.after(move |(other, _)| *other <= slot);
+        let voted = later.filter(move |(_, votable)| votable.voters.contains(node));
         voted.map(|(slot_and_ballot, _)| *slot_and_ballot)
     }
 
     fn chosen<'a>(&'a self, slot: u64, quorums: &'a Quorums) -> impl Iterator<Item = (B, &'a V)> {
-        let chosen = move |votable: &Votable<V>| quorums.is_quorum(Phase::Two, &votable.voters);
+        let chosen = move |votable: &Votable<V>| {
+            quorums.is_quorum_where(Phase::Two, |node| votable.voters.contains(node))
+        };
         self.of_slot(slot)
             .filter(move |(_, votable)| chosen(votable))
             .map(|(ballot, votable)| (ballot, &votable.value))
@@ -174,12 +225,12 @@ impl<B: Copy + Ord + Debug, V: Clone + Eq + Debug> Votes<B, V> {
 
     /// Whether a matching value was proposed in more than one ballot.
     pub fn is_any_repeated(&self, counts: impl Fn(&V) -> bool) -> bool {
-        self.ballots
-            .iter()
-            .any(|((slot, _), Votable { value, .. })| {
-                let same = self.of_slot(*slot).filter(|(_, it)| it.value == *value);
-                counts(value) && same.count() > 1
-            })
+        let mut all = self.ballots.iter().enumerate();
+        all.any(|(place, ((slot, _), Votable { value, .. }))| {
+            let later = self.ballots.iter().skip(place + 1);
+            let mut of_slot = later.take_while(|((other, _), _)| other == slot);
+            of_slot.any(|(_, other)| other.value == *value) && counts(value)
+        })
     }
 
     /// Whether a matching value was ever proposed.
@@ -188,8 +239,8 @@ impl<B: Copy + Ord + Debug, V: Clone + Eq + Debug> Votes<B, V> {
     }
 
     fn of_slot(&self, slot: u64) -> impl Iterator<Item = (B, &Votable<V>)> {
-        let all = self.ballots.iter();
-        let of_slot = all.filter(move |((other, _), _)| *other == slot);
+        let from_slot = self.ballots.after(move |(other, _)| *other < slot);
+        let of_slot = from_slot.take_while(move |((other, _), _)| *other == slot);
         of_slot.map(|((_, ballot), votable)| (*ballot, votable))
     }
 }

@@ -17,7 +17,7 @@ use crate::checking::search::{SearchModel, StateVerdict};
 use crate::results::coverage::{LocalCounts, SearchStats};
 use crate::state::cluster::AnyCluster;
 use crate::state::delta::{CoreDelta, NetworkDelta};
-use crate::state::read_tracking;
+use crate::state::read_tracking::{Parts, track_reads};
 use crate::state::shared::{content_hash, mix_position};
 use crate::steps::action::{Action, ModelStep, ReplayStep};
 use crate::steps::enabled::LocalActions;
@@ -220,7 +220,7 @@ impl AnyModel {
 
     /// Judges a state, and returns whether the result holds for all states with its core.
     pub(crate) fn evaluate(&self, state: &AnyCluster) -> (StateVerdict, bool) {
-        let (mut verdict, reads_more) = read_tracking::track_reads(|| {
+        let (mut verdict, read) = track_reads(|| {
             let goals = 0..self.goals.len();
             let reached = goals.filter(|goal| self.system.is_reached(*goal, state));
             StateVerdict {
@@ -229,7 +229,7 @@ impl AnyModel {
                 queries: 0,
             }
         });
-        let mut can_cache = !reads_more;
+        let mut can_cache = !read.overlaps(Parts::BEYOND_CORE);
         for (index, recovery) in self.recoveries.iter().flatten().enumerate() {
             if !verdict.is_valid {
                 break;

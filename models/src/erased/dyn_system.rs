@@ -34,6 +34,7 @@ pub(crate) struct SystemSpec {
     pub(crate) channel: Channel,
     pub(crate) clock: ClockUse,
     pub(crate) has_bulk: bool,
+    pub(crate) has_long_seeds: bool,
     pub(crate) default_bounds: fn() -> Bounds,
     pub(crate) wide_bounds: fn() -> Bounds,
     pub(crate) profiles: fn() -> Vec<Profile>,
@@ -69,6 +70,7 @@ impl SystemSpec {
             channel: S::Machine::CHANNEL,
             clock: S::Machine::CLOCK,
             has_bulk: S::Machine::HAS_BULK,
+            has_long_seeds: S::HAS_LONG_SEEDS,
             default_bounds: S::default_bounds,
             wide_bounds: S::wide_bounds,
             profiles: S::profiles,
@@ -187,6 +189,9 @@ pub(crate) trait DynHandler: Send + Sync {
 
     fn react(&self, at: NodeRef<'_>, input: AnyInput<'_>, settings: &Settings) -> RawReaction;
 
+    /// Reactions for a cluster that keeps no earlier state.
+    fn stepper(self: Arc<Self>) -> Box<dyn DynStepper>;
+
     /// The starts of all nodes for a script, and of their sessions if they have any.
     fn starts(&self, settings: &Settings, has_sessions: bool) -> Vec<Transition>;
 
@@ -202,9 +207,63 @@ pub(crate) trait DynHandler: Send + Sync {
     fn is_due(&self, state: &AnyCluster, node: NodeId, timer: TimerName) -> bool;
 }
 
+/// Lets the nodes of one cluster react in place. It remembers them, so nothing else may change them.
+pub(crate) trait DynStepper {
+    /// `effects` must be empty.
+    fn react(
+        &mut self,
+        at: (NodeId, &mut AnyNode),
+        input: AnyInput<'_>,
+        settings: &Settings,
+        effects: &mut StepEffects,
+    );
+
+    /// Observes the last reaction. Also returns whether the ghost may have changed.
+    fn observe(
+        &self,
+        ghost: &mut AnyValue,
+        at: NodeRef<'_>,
+        effects: &StepEffects,
+    ) -> (bool, FirstViolation);
+
+    /// One for another cluster of the same system.
+    fn fresh(&self) -> Box<dyn DynStepper>;
+}
+
+/// What a node has done in place.
+#[derive(Default)]
+pub(crate) struct StepEffects {
+    pub(crate) changed: bool,
+    /// Whether its machine has changed, or whether properties may see it.
+    pub(crate) shows_other: bool,
+    /// Whether a persist completed, or the disk was damaged.
+    pub(crate) wrote: bool,
+    /// Intermediate durable states, oldest first, then the outputs.
+    pub(crate) outputs: Vec<AnyOutput>,
+    pub(crate) timers: Vec<TimerChange>,
+}
+
+impl StepEffects {
+    pub(crate) fn clear(&mut self) {
+        (self.changed, self.shows_other, self.wrote) = (false, false, false);
+        self.outputs.clear();
+        self.timers.clear();
+    }
+
+    /// Whether no node has noticed the step.
+    pub(crate) fn is_no_op(&self) -> bool {
+        !self.changed && self.outputs.is_empty()
+    }
+
+    pub(crate) fn sent(&self) -> impl Iterator<Item = &Shared<AnyEnvelope>> {
+        self.outputs.iter().filter_map(AnyOutput::envelope)
+    }
+}
+
 /// A [`crate::system::ClientOp`], without its content.
 pub(crate) struct AnyClientOp {
     pub(crate) client: usize,
+    pub(crate) is_first_of_client: bool,
     pub(crate) read: bool,
     pub(crate) follows: Option<usize>,
     /// Whether a client may retry while the first attempt may still take effect.
@@ -247,6 +306,7 @@ pub(crate) type TimerChange = (TimerName, Option<Span>);
 
 #[derive(Debug)]
 pub(crate) enum AnyOutput {
+    /// A [`Shared`] handle to a durable state.
     Durable(AnyValue),
     Send(Shared<AnyEnvelope>),
     Answer(AnyAnswer),
@@ -257,6 +317,13 @@ impl AnyOutput {
         match self {
             AnyOutput::Send(envelope) => Some(envelope),
             AnyOutput::Durable(_) | AnyOutput::Answer(_) => None,
+        }
+    }
+
+    pub(crate) fn answer(&self) -> Option<&AnyAnswer> {
+        match self {
+            AnyOutput::Answer(answer) => Some(answer),
+            AnyOutput::Durable(_) | AnyOutput::Send(_) => None,
         }
     }
 }
@@ -282,10 +349,10 @@ pub(crate) trait DynObserver: Send + Sync {
 
     fn update_history(
         &self,
-        history: &AnyHistory,
+        history: &mut AnyHistory,
         events: &ClientEvents<'_>,
         only: OnlyProperty,
-    ) -> (AnyHistory, FirstViolation);
+    ) -> FirstViolation;
 
     /// Whether a client ever received a result that could be wrong, and whether one was refused.
     fn answer_flags(&self) -> [bool; 2];
@@ -294,7 +361,13 @@ pub(crate) trait DynObserver: Send + Sync {
 
     /// Judges the complete history, to verify the incremental judgement.
     fn is_consistent(&self, history: &AnyHistory, mode: HistoryMode, only: OnlyProperty) -> bool;
+
+    /// The verdict that [`ClientEvents::defers_long_history`] has put off.
+    fn judge_whole_history(&self, history: &AnyHistory) -> HistoryVerdict;
 }
+
+/// `None` if the search for an order gave up, which only happens to long histories.
+pub(crate) type HistoryVerdict = Option<Result<(), Violation>>;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum HistoryCheck {
@@ -317,6 +390,8 @@ pub(crate) struct ClientEvents<'a> {
     pub(crate) request: Option<usize>,
     pub(crate) outputs: &'a [AnyOutput],
     pub(crate) answer_lost: bool,
+    /// Whether a long history is judged later: each verdict takes a search of its own.
+    pub(crate) defers_long_history: bool,
 }
 
 pub(crate) trait DynJudge: Send + Sync {
@@ -351,6 +426,8 @@ pub(crate) struct AnyProperty {
     pub(crate) check: CheckKind,
     /// Whether it is judged only on request ([`crate::ModelSystem::weaknesses`]).
     pub(crate) is_optional: bool,
+    /// [`crate::ModelSystem::is_lasting`].
+    pub(crate) is_lasting: bool,
 }
 
 #[derive(Clone, Copy, Debug)]

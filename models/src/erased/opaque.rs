@@ -37,6 +37,15 @@ impl AnyValue {
         let value: &dyn Any = &*self.0;
         value.downcast_ref().expect("a value of this system")
     }
+
+    /// The value, to change it. It is copied first if others share it.
+    pub(crate) fn make_mut<T: Any + Clone + Debug + Eq + Hash + Send + Sync>(&mut self) -> &mut T {
+        if Arc::strong_count(&self.0) > 1 {
+            *self = AnyValue::new(self.get::<T>().clone());
+        }
+        let value: &mut dyn Any = Arc::get_mut(&mut self.0).expect("nobody shares it");
+        value.downcast_mut().expect("a value of this system")
+    }
 }
 
 impl PartialEq for AnyValue {
@@ -74,6 +83,11 @@ impl<L> Labelled<L> {
 
     pub(crate) fn value(&self) -> &AnyValue {
         &self.value
+    }
+
+    /// Whoever changes the value must keep the label true.
+    pub(crate) fn parts_mut(&mut self) -> (&mut L, &mut AnyValue) {
+        (&mut self.label, &mut self.value)
     }
 }
 

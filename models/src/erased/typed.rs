@@ -5,10 +5,11 @@ mod describe;
 mod judge;
 mod observe;
 mod react;
+mod stepper;
 
 use std::sync::atomic::AtomicBool;
 
-use tribunal_machine::{Machine, NodeId};
+use tribunal_machine::{Clock, Machine, NodeId};
 
 use crate::definition::object::{CallOf, Object};
 use crate::definition::system::{
@@ -19,6 +20,7 @@ use crate::erased::dyn_system::OnlyProperty;
 pub(crate) struct TypedSystem<S: ModelSystem> {
     system: S,
     configs: Vec<<S::Machine as Machine>::Config>,
+    clocks_at_start: Vec<Clock>,
     plan: Vec<ClientOp<S::Operation>>,
     administration: Vec<Administration<S::Machine>>,
     properties: Vec<Property<S>>,
@@ -36,8 +38,10 @@ impl<S: ModelSystem> TypedSystem<S> {
         let mut properties = system.properties();
         let required_count = properties.len();
         properties.extend(system.weaknesses());
+        let ids = || (1..=nodes).map(NodeId);
         TypedSystem {
-            configs: (1..=nodes).map(|id| system.config(NodeId(id))).collect(),
+            configs: ids().map(|id| system.config(id)).collect(),
+            clocks_at_start: ids().map(|id| system.clock_at_start(id)).collect(),
             plan: system.plan(),
             administration: system.administration(),
             properties,

@@ -11,7 +11,7 @@ use tribunal_machine::{Machine, NodeId};
 use crate::checking::check::{CheckError, CheckResult};
 use crate::results::growth::truncate;
 use crate::state::intern_table::lock;
-use crate::state::node::{Host, Node, Reaction, Stimulus};
+use crate::state::node::{Host, Node, NodeEffects, Stimulus};
 
 /// The first reactions of a thread are all repeated, later ones only sometimes.
 const REPEAT_FIRST: u64 = 1_000;
@@ -32,29 +32,31 @@ pub(crate) fn flaw_of(system: &str) -> Option<String> {
     lock(&FLAWS).get(system).cloned()
 }
 
-/// Sometimes repeats a reaction and notes a difference: a machine must be a function of its inputs.
-pub(crate) fn check_reaction<M: Machine>(
-    system: &'static str,
-    (id, node): (NodeId, &Node<M>),
-    stimulus: &Stimulus<M>,
-    host: Host<'_, M>,
-    first: &Reaction<M>,
-) {
+/// Whether the next reaction of this thread is one to repeat.
+pub(crate) fn is_repeat_due() -> bool {
     thread_local! {
         static COUNT: Cell<u64> = const { Cell::new(0) };
     }
     let count = COUNT.get();
     COUNT.set(count + 1);
-    if count >= REPEAT_FIRST && !count.is_multiple_of(REPEAT_EVERY) {
-        return;
-    }
+    count < REPEAT_FIRST || count.is_multiple_of(REPEAT_EVERY)
+}
+
+/// Repeats a reaction and notes a difference: a machine must be a function of its inputs.
+pub(crate) fn repeat_reaction<M: Machine>(
+    system: &'static str,
+    (id, node): (NodeId, &Node<M>),
+    stimulus: &Stimulus<M>,
+    host: Host<'_, M>,
+    (became, first): (&Node<M>, &NodeEffects<M>),
+) {
     let second = node.react(stimulus, host);
     let two_ways = match () {
         () if first.left != second.left => contrast("sent", &first.left, &second.left),
         () if first.timers != second.timers => {
             contrast("set its timers by", &first.timers, &second.timers)
         }
-        () if first.node != second.node => contrast("became", &first.node, &second.node),
+        () if *became != second.node => contrast("became", became, &second.node),
         () => return,
     };
     let cause = match stimulus {

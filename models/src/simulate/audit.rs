@@ -1,20 +1,30 @@
 //! Internals of simulations, for tests in crates that depend on this one. Each function panics if
 //! the simulator breaks a promise.
 
+use std::rc::Rc;
+
 use crate::checking::judge::HistoryMode;
 use crate::definition::system::ModelSystem;
 use crate::erased::dyn_system::SystemSpec;
+use crate::results::path::StatePath;
 use crate::steps::action::{Action, ReplayStep};
 
 use super::features::{self, SwarmFeature};
-use super::rng::{RngStream, SimRng};
-use super::seed::{SeedRun, SimSetup, run, system_faults};
+use super::seed::{Keeping, SeedRun, SimSetup, run};
 use super::swarm::SwarmConfig;
 use super::world::SimCluster;
 
-fn run_seed(spec: &SystemSpec, seed: u64, bug: Option<&'static str>) -> SeedRun {
+/// A seed's run, its cluster at the start, and its path as a search would take it.
+fn run_seed(
+    spec: &SystemSpec,
+    seed: u64,
+    bug: Option<&'static str>,
+) -> (SeedRun, SimCluster, StatePath) {
     let setup = SimSetup::new(spec, None, &[], bug).expect("a known bug");
-    run(setup, seed, &|| false).expect("nobody stops it")
+    let outcome = run(&setup, seed, Keeping::Choices, &|| false).expect("nobody stops it");
+    let world = outcome.conditions.new_cluster(&setup);
+    let path = world.model.path_of(&outcome.taken);
+    (outcome, world, path.expect("it was possible before"))
 }
 
 /// Every action taken is one that the model offers. Returns the number of actions.
@@ -22,19 +32,14 @@ pub fn actions_are_offered<S: ModelSystem>() -> usize {
     let spec = &SystemSpec::of::<S>();
     let mut actions = 0;
     for seed in 1..=40 {
-        let outcome = run_seed(spec, seed, None);
-        let mut world = SimCluster::new(spec, &outcome.conditions.bounds, None, None);
-        for choice in outcome.taken.iter().take(400) {
-            let ready = world.prepare(choice).expect("it was possible before");
-            world.state.reset_budget(&world.model.settings.bounds);
+        let (_, world, path) = run_seed(spec, seed, None);
+        for (state, action) in path.steps.iter().take(400) {
             let mut offered: Vec<Action> = Vec::new();
-            world.model.list_enabled(&world.state, &mut offered);
+            world.model.list_enabled(state, &mut offered);
             assert!(
-                offered.contains(&ready.action),
-                "seed {seed}, action {actions}: {:?} is none of {offered:#?}",
-                ready.action
+                offered.contains(action),
+                "seed {seed}, action {actions}: {action:?} is none of {offered:#?}"
             );
-            world.take(&ready);
             actions += 1;
         }
     }
@@ -46,17 +51,14 @@ pub fn cut_short<S: ModelSystem>() -> usize {
     let spec = &SystemSpec::of::<S>();
     let mut cut_short = 0;
     for seed in 1..=150 {
-        let outcome = run_seed(spec, seed, None);
+        let (outcome, _, path) = run_seed(spec, seed, None);
         // Lossy links would hide the difference.
         if outcome.conditions.lost > 0 {
             continue;
         }
-        let mut world = SimCluster::new(spec, &outcome.conditions.bounds, None, None);
-        for choices in outcome.taken.windows(2) {
-            let ready = world.prepare(&choices[0]).expect("it was possible before");
-            let sent: Vec<_> = ready.action.sent().cloned().collect();
-            world.take(&ready);
-            let is_cut_short = match &choices[1].0 {
+        for ((_, action), (next, _)) in path.steps.iter().zip(outcome.taken.iter().skip(1)) {
+            let sent: Vec<_> = action.sent().cloned().collect();
+            let is_cut_short = match next {
                 ReplayStep::Lose(lost) => sent.get(1..).is_some_and(|later| later.contains(lost)),
                 _ => false,
             };
@@ -70,13 +72,11 @@ pub fn cut_short<S: ModelSystem>() -> usize {
 pub fn pairs_of_features<S: ModelSystem>() -> usize {
     let spec = &SystemSpec::of::<S>();
     let setup = SimSetup::new(spec, None, &[], None).expect("no bug");
-    let faults = system_faults(spec);
-    let features = features::all_features(spec, &faults);
+    let features = &setup.space.features;
     let count = features.len() * (features.len() - 1) / 2;
     let mut pairs: Vec<Vec<SwarmFeature>> = Vec::new();
-    for seed in (1_000..).take(count) {
-        let rng = &mut SimRng::new(seed, RngStream::Conditions);
-        let drawn = SwarmConfig::draw(setup, seed, rng, &faults);
+    for seed in (1_001..).take(count) {
+        let drawn = SwarmConfig::draw(&setup, seed);
         let has = |feature: &SwarmFeature| match *feature {
             SwarmFeature::Fault(fault) => drawn.faults.contains(&fault),
             SwarmFeature::Has(limit) => drawn.bounds.get(limit) > 0,
@@ -84,7 +84,7 @@ pub fn pairs_of_features<S: ModelSystem>() -> usize {
             SwarmFeature::Copies => drawn.copied > 0,
             SwarmFeature::EarlyTimers => drawn.early > 0,
         };
-        let pair = features::pair_for_seed(&features, seed);
+        let pair = features::pair_for_seed(features, seed);
         assert!(pair.iter().all(has), "seed {seed}: {pair:?} of {drawn:?}");
         assert!(!pairs.contains(&pair), "{pair:?} comes twice");
         pairs.push(pair);
@@ -92,19 +92,35 @@ pub fn pairs_of_features<S: ModelSystem>() -> usize {
     count
 }
 
-/// Recorded choices lead to the same end again.
+/// Recorded choices lead to the same end again, in place and with the steps of a search.
 pub fn leads_to_the_same_end<S: ModelSystem>() {
-    let spec = &SystemSpec::of::<S>();
     for seed in 1..=20 {
-        let outcome = run_seed(spec, seed, None);
-        let fresh = || SimCluster::new(spec, &outcome.conditions.bounds, None, None);
-        let mut followed = fresh();
-        for choice in &outcome.taken {
-            assert!(followed.take_similar(choice).as_ref() == Some(choice));
-        }
-        let walk = fresh().replay(&outcome.taken).expect("a possible path");
-        assert!(walk.end == followed.state && walk.broken.is_none());
+        assert_eq!(compare_with_search::<S>(seed, None), None, "seed {seed}");
     }
+}
+
+/// Steps in place lead through the same states as those of a search, and each state gets the same
+/// verdict from all properties. Returns the property that the last one breaks, if any.
+pub fn compare_with_search<S: ModelSystem>(
+    seed: u64,
+    bug: Option<&'static str>,
+) -> Option<&'static str> {
+    let (outcome, mut world, _) = run_seed(&SystemSpec::of::<S>(), seed, bug);
+    let model = Rc::clone(&world.model);
+    let mut state = model.start.clone();
+
+    for (number, choice) in outcome.taken.iter().enumerate() {
+        let action = model.chosen_action(&state, choice).expect("it is possible");
+        state.reset_budget(&model.settings.bounds);
+        state = model.successor(&state, &action);
+
+        assert!(world.take_similar(choice).as_ref() == Some(choice));
+        assert_eq!(world.broken, model.judge(&state), "step {number} of {seed}");
+        if world.broken.is_none() {
+            assert_eq!(world.state, state, "step {number} of {seed}");
+        }
+    }
+    world.broken.map(|violation| violation.property)
 }
 
 /// Counts actions after which the clients' history was linearizable, and others. Compares
@@ -113,14 +129,10 @@ pub fn verdicts<S: ModelSystem>(bug: Option<&'static str>) -> [usize; 2] {
     let spec = SystemSpec::of::<S>();
     let mut verdicts = [0; 2];
     for seed in 1..=60 {
-        let outcome = run_seed(&spec, seed, bug);
-        let mut world = SimCluster::new(&spec, &outcome.conditions.bounds, bug, None);
-        for choice in &outcome.taken {
-            let Some(ready) = world.prepare(choice) else {
-                break;
-            };
-            world.take(&ready);
-            let (system, history) = (&world.model.system, &world.state.history);
+        let (_, world, path) = run_seed(&spec, seed, bug);
+        let states = path.steps.iter().map(|(state, _)| state);
+        for state in states.chain([&path.end]).skip(1) {
+            let (system, history) = (&world.model.system, &state.history);
             let whole = system.is_consistent(history, HistoryMode::Strict, None);
             let by_event = history.typed::<S>().is_linearizable();
             assert_eq!(by_event, whole, "seed {seed}: {history:?}");

@@ -2,17 +2,66 @@
 
 use std::collections::BTreeSet;
 
+use smallvec::SmallVec;
 use tribunal_machine::NodeId;
 
 use crate::definition::bounds::Limit;
 use crate::state::clients::Stage;
+use crate::state::read_tracking::Parts;
 use crate::steps::action::ModelStep;
 
 use super::event_queue::SimEvent;
-use super::phase::{ClientLoad, SimPhase};
+use super::phase::SimPhase;
+use super::step_judge::Dependencies;
 use super::swarm::{Micros, RESERVED};
 
+pub(super) enum ClientLoad {
+    /// All operations except the reserved writes, in any order.
+    Drawn,
+    /// Any operation that is requested and answered in this phase, reserved ones first.
+    One { asked: BTreeSet<usize>, at: Micros },
+    /// None, until the core has left nothing behind.
+    Settling(Settling),
+}
+
+pub(super) struct Settling {
+    pub(super) core: Vec<NodeId>,
+    is_settled: bool,
+    dependencies: Dependencies,
+}
+
+/// The operations that are not reserved for later, by what clients can do with them.
+#[derive(Default)]
+pub(super) struct Requestable {
+    first_time: Vec<usize>,
+    again: Vec<usize>,
+    /// The number of those that are open.
+    open: usize,
+}
+
 impl SimPhase {
+    /// Stops the clients, and begins to wait until these nodes have left nothing behind.
+    pub(super) fn begin_settling(&mut self, core: Vec<NodeId>) {
+        self.load = ClientLoad::Settling(Settling {
+            core,
+            is_settled: false,
+            dependencies: Dependencies::default(),
+        });
+        self.note_changes(Parts::NONE);
+    }
+
+    pub(super) fn note_changes(&mut self, changed: Parts) {
+        if changed.overlaps(Parts::CLIENTS) {
+            self.requestable = None;
+        }
+        if let ClientLoad::Settling(settling) = &mut self.load {
+            let judge = || self.world.left_behind(&settling.core).is_ok();
+            if let Some(is_settled) = settling.dependencies.repeat(changed, judge) {
+                settling.is_settled = is_settled;
+            }
+        }
+    }
+
     pub(super) fn send_request(&mut self) {
         let think = self.conditions.think;
         let next = self.now + self.rng.between(think / 2, think * 3 / 2) + 1;
@@ -37,17 +86,17 @@ impl SimPhase {
         let next = self.now + self.rng.between(every / 2, every * 3 / 2) + 1;
         self.events.push(next, SimEvent::Administer);
         let model = &self.world.model;
-        let may = |limit: &Limit| model.settings.bounds.get(*limit) > 0;
-        let mut limits: Vec<Limit> = model.administration.iter().map(|each| each.limit).collect();
+        let limits = model.administration.iter().map(|each| each.limit);
+        let mut limits: SmallVec<[Limit; 32]> = limits.collect();
         limits.dedup();
-        limits.retain(may);
+        limits.retain(|limit| model.settings.bounds.get(*limit) > 0);
         // Choose the kind first, so that kinds with many variants are not more frequent.
         let Some(limit) = self.rng.pick(&limits).copied() else {
             return;
         };
         let all = self.world.model.administration.iter().enumerate();
         let places = all.filter(|(_, each)| each.limit == limit);
-        let places: Vec<u8> = places.map(|(place, _)| place as u8).collect();
+        let places: SmallVec<[u8; 32]> = places.map(|(place, _)| place as u8).collect();
         let place = self.rng.one_of(&places);
         if let Some(node) = self.pick_node() {
             self.take_step(ModelStep::Administer { node, place, limit });
@@ -60,44 +109,67 @@ impl SimPhase {
         match &self.load {
             ClientLoad::Drawn => false,
             ClientLoad::One { asked, .. } => asked.iter().any(answered),
-            ClientLoad::Settling(core) => self.world.left_behind(core).is_ok(),
+            ClientLoad::Settling(settling) => settling.is_settled,
         }
     }
 
     /// Draws an operation that is not reserved for later, for the first time or again.
     fn draw_operation(&mut self) -> Option<(usize, bool)> {
-        let reserved = self.reserved_ops();
-        let mine = (0..self.world.state.ops().len()).filter(|index| !reserved.contains(index));
-        let mine: Vec<usize> = mine.collect();
-        let stage = |index: &usize| &self.world.state.ops()[*index].stage;
-        let is_open = |index: &&usize| matches!(stage(index), Stage::Open { .. });
-        let open = mine.iter().filter(is_open).count();
-        let again = self.world.has_retries() && self.rng.chance(self.conditions.again);
-        let may = |index: &usize| self.world.may_ask(*index, again);
-        let may: Vec<usize> = mine.into_iter().filter(may).collect();
-        if !again && open >= self.conditions.open {
+        if self.requestable.is_none() {
+            self.requestable = Some(self.find_requestable());
+        }
+        let requestable = self.requestable.as_ref()?;
+
+        if self.world.model.has_retries() && self.rng.chance(self.conditions.again) {
+            return Some((*self.rng.pick(&requestable.again)?, true));
+        }
+        if requestable.open >= self.conditions.open {
             return None;
         }
         // Mostly in order, so that a cas meets the value that it expects.
-        let index = match !again && self.rng.chance(700) {
-            true => may.first().copied(),
-            false => self.rng.pick(&may).copied(),
+        let index = match self.rng.chance(700) {
+            true => requestable.first_time.first(),
+            false => self.rng.pick(&requestable.first_time),
         };
-        index.map(|index| (index, again))
+        Some((*index?, false))
+    }
+
+    fn find_requestable(&self) -> Requestable {
+        let (model, state) = (&self.world.model, &self.world.state);
+        let reserved = self.reserved_ops();
+        let mut found = Requestable::default();
+        found.first_time.reserve(state.ops().len());
+
+        for (index, progress) in state.ops().iter().enumerate() {
+            if reserved.contains(&index) {
+                continue;
+            }
+            // Clients of a long run go on after an operation that nobody will answer.
+            let is_waited_for = progress.owing != 0 || !self.world.has_long_history();
+            found.open +=
+                usize::from(is_waited_for && matches!(progress.stage, Stage::Open { .. }));
+            if model.may_ask(state, index, false) {
+                found.first_time.push(index);
+            } else if model.may_ask(state, index, true) {
+                found.again.push(index);
+            }
+        }
+        found
     }
 
     /// The last [`RESERVED`] writes of the plan.
-    fn reserved_ops(&self) -> Vec<usize> {
+    fn reserved_ops(&self) -> SmallVec<[usize; RESERVED as usize]> {
         let plan = &self.world.model.plan;
         let writes = (0..plan.len()).rev().filter(|index| !plan[*index].read);
-        let mut reserved: Vec<usize> = writes.take(RESERVED.into()).collect();
+        let mut reserved: SmallVec<_> = writes.take(RESERVED.into()).collect();
         reserved.reverse();
         reserved
     }
 
     /// The first operation that a client may request, reserved ones first, after a timeout.
     fn next_operation(&self, asked: &BTreeSet<usize>, at: Micros) -> Option<(usize, bool)> {
-        let operations = self.world.state.ops();
+        let (model, state) = (&self.world.model, &self.world.state);
+        let operations = state.ops();
         let stage = |index: &usize| &operations[*index].stage;
         let is_in_time = self.now - at < CLIENT_TIMEOUT * self.conditions.election;
         let waits = |index: &usize| matches!(stage(index), Stage::Open { pending: 1.., .. });
@@ -107,10 +179,10 @@ impl SimPhase {
         let mut wanted = self.reserved_ops().into_iter().chain(0..operations.len());
         wanted.find_map(|index| match stage(&index) {
             Stage::Ok(_) => None,
-            Stage::Failed if self.world.may_renew(index) => Some((index, false)),
+            Stage::Failed if model.may_renew(state, index) => Some((index, false)),
             stage => {
                 let again = !matches!(stage, Stage::Planned);
-                self.world.may_ask(index, again).then_some((index, again))
+                model.may_ask(state, index, again).then_some((index, again))
             }
         })
     }
@@ -120,7 +192,7 @@ impl SimPhase {
             true => self.draw_leader(),
             false => None,
         };
-        let nodes: Vec<NodeId> = self.world.state.nodes().collect();
+        let nodes: SmallVec<[NodeId; 8]> = self.world.state.nodes().collect();
         let node = leader.or_else(|| self.rng.pick(&nodes).copied())?;
         (!self.faults.is_out(node)).then_some(node)
     }

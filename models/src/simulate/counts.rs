@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use crate::results::coverage::ActionKind;
-use crate::steps::action::Action;
 
 use super::swarm::Fault;
 use super::world::SimCluster;
@@ -39,17 +38,19 @@ pub struct GoalCount {
 }
 
 impl Counts {
-    pub(super) fn count_action(&mut self, action: &Action, world: &SimCluster) {
+    pub(super) fn count_action(&mut self, kind: ActionKind) {
         self.steps += 1;
-        self.actions[action.kind() as usize] += 1;
+        self.actions[kind as usize] += 1;
+    }
+
+    /// Notes the goals of a run, and those that this cluster of it has reached.
+    pub(super) fn count_goals(&mut self, world: &SimCluster) {
         for (place, goal) in world.model.goals.iter().enumerate() {
-            let reached = self.goals.entry(goal.name).or_insert(GoalCount {
+            let count = self.goals.entry(goal.name).or_insert(GoalCount {
                 about: goal.about,
                 runs: 0,
             });
-            if reached.runs == 0 && world.model.system.is_reached(place, &world.state) {
-                reached.runs = 1;
-            }
+            count.runs |= u64::from(world.judge.has_reached(place));
         }
     }
 
@@ -61,9 +62,10 @@ impl Counts {
         self.faults[fault as usize].1 += 1;
     }
 
-    /// Adds the counters of the second phase of the same run.
+    /// Adds the counters of another phase of the same run.
     pub(super) fn add_phase(&mut self, later: &Counts) {
         self.add(later);
+        self.healed = self.healed.min(1);
         for reached in self.goals.values_mut() {
             reached.runs = reached.runs.min(1);
         }

@@ -1,6 +1,7 @@
 //! Planned events.
 
-use std::collections::BTreeMap;
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
 
 use tribunal_machine::NodeId;
 
@@ -40,18 +41,49 @@ pub(super) enum SimEvent {
 /// Events by time. Events at the same time happen in the order in which they were planned.
 #[derive(Default)]
 pub(super) struct EventQueue {
-    events: BTreeMap<(Micros, u64), SimEvent>,
-    planned: u64,
+    /// The time of each event, its number, and its place in `events`.
+    order: BinaryHeap<Reverse<QueueKey>>,
+    events: Vec<Option<SimEvent>>,
+    free_places: Vec<u32>,
+    planned: u32,
+}
+
+/// Three numbers in one, which is compared without a branch.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct QueueKey(u128);
+
+impl QueueKey {
+    fn new(at: Micros, number: u32, place: u32) -> Self {
+        QueueKey(u128::from(at) << 64 | u128::from(number) << 32 | u128::from(place))
+    }
+
+    fn at(self) -> Micros {
+        (self.0 >> 64) as Micros
+    }
+
+    fn place(self) -> u32 {
+        self.0 as u32
+    }
 }
 
 impl EventQueue {
     pub(super) fn push(&mut self, at: Micros, event: SimEvent) {
+        let place = self.free_places.pop().unwrap_or_else(|| {
+            self.events.push(None);
+            self.events.len() as u32 - 1
+        });
+        self.events[place as usize] = Some(event);
+
         self.planned += 1;
-        self.events.insert((at, self.planned), event);
+        let key = QueueKey::new(at, self.planned, place);
+        self.order.push(Reverse(key));
     }
 
-    pub(super) fn pop(&mut self) -> Option<(Micros, SimEvent)> {
-        let ((at, _), event) = self.events.pop_first()?;
-        Some((at, event))
+    /// The next event, unless it comes after `limit`.
+    pub(super) fn pop_until(&mut self, limit: Micros) -> Option<(Micros, SimEvent)> {
+        let Reverse(key) = *self.order.peek().filter(|next| next.0.at() <= limit)?;
+        self.order.pop();
+        self.free_places.push(key.place());
+        Some((key.at(), self.events[key.place() as usize].take()?))
     }
 }

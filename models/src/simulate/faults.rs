@@ -6,15 +6,16 @@
 
 use std::collections::BTreeSet;
 
+use smallvec::SmallVec;
 use tribunal_machine::NodeId;
 use tribunal_machine::quorum::majority;
 
+use crate::erased::dyn_system::StepEffects;
 use crate::steps::action::{ModelStep, ReplayStep};
 
 use super::event_queue::SimEvent;
 use super::phase::SimPhase;
 use super::swarm::Fault;
-use super::world::SharedEnvelope;
 
 pub(super) struct ActiveFaults {
     outages: Vec<Option<NodeOutage>>,
@@ -38,6 +39,17 @@ impl ActiveFaults {
             held: None,
             had_effect: false,
         }
+    }
+
+    /// The same nodes are down, and there is no other fault.
+    pub(super) fn only_crashes(&self) -> Self {
+        let mut copy = ActiveFaults::none(self.outages.len());
+        for (copied, outage) in copy.outages.iter_mut().zip(&self.outages) {
+            if let Some(NodeOutage::Down { damaged }) = *outage {
+                *copied = Some(NodeOutage::Down { damaged });
+            }
+        }
+        copy
     }
 
     fn outage(&mut self, node: NodeId) -> &mut Option<NodeOutage> {
@@ -149,14 +161,15 @@ impl SimPhase {
     }
 
     /// Sometimes crashes a node between the messages of one step, as a host sends them singly.
-    pub(super) fn crash_amid_sends(&mut self, node: NodeId, sent: &[SharedEnvelope]) {
+    pub(super) fn crash_amid_sends(&mut self, node: NodeId, effects: &StepEffects) {
         let may = self.conditions.faults.contains(&Fault::Kill) && !self.world.is_lossless();
-        if !may || sent.len() < 2 || !self.rng.chance(self.conditions.amid_sends) {
+        let count = effects.sent().count() as u64;
+        if !may || count < 2 || !self.rng.chance(self.conditions.amid_sends) {
             return;
         }
         self.stop_node(node, Fault::Kill);
-        let left = self.rng.between(0, sent.len() as u64 - 1) as usize;
-        for unsent in &sent[left..] {
+        let left = self.rng.between(0, count - 1) as usize;
+        for unsent in effects.sent().skip(left) {
             if self.world.is_bag() {
                 self.take(ReplayStep::Lose(unsent.clone()));
             } else if !self.faults.is_out(unsent.to) {
@@ -237,7 +250,7 @@ impl SimPhase {
 
     pub(super) fn draw_leader(&mut self) -> Option<NodeId> {
         let nodes = self.world.state.nodes();
-        let leaders: Vec<NodeId> = nodes.filter(|node| self.world.leads(*node)).collect();
+        let leaders: SmallVec<[NodeId; 8]> = nodes.filter(|node| self.world.leads(*node)).collect();
         self.rng.pick(&leaders).copied()
     }
 

@@ -10,8 +10,9 @@
 //! | `seed.rs` | one seed: a safety phase, then a liveness phase, in which the cluster also settles |
 //! | `phase.rs`, `event_queue.rs` | events and their times |
 //! | `faults.rs`, `clients.rs` | faults and requests |
-//! | `world.rs` | the cluster, one action after the other |
-//! | `shorten.rs` | shorter paths to a violation |
+//! | `choices.rs` | whether a drawn step is possible |
+//! | `world.rs`, `step_judge.rs` | the cluster, one step after the other, and its judgement |
+//! | `shorten.rs`, `similar.rs` | shorter paths to a violation |
 //! | `seeds.rs` | many seeds on many threads |
 //! | `counts.rs`, `report.rs` | the result |
 //!
@@ -19,6 +20,7 @@
 
 #[doc(hidden)]
 pub mod audit;
+mod choices;
 mod clients;
 mod counts;
 mod event_queue;
@@ -30,6 +32,8 @@ mod rng;
 mod seed;
 mod seeds;
 mod shorten;
+mod similar;
+mod step_judge;
 mod swarm;
 mod world;
 
@@ -38,13 +42,14 @@ use std::time::{Duration, Instant};
 
 pub use self::counts::Counts;
 pub use self::report::{FailingSeed, Report};
+use self::seed::Keeping;
 pub use self::seed::PROGRESS;
 pub(crate) use self::seed::{SimSetup, does_without};
-use self::shorten::SeedFinding;
+use self::shorten::{SeedFinding, ShorteningBudget};
 pub use self::swarm::Fault;
 use crate::checking::check::{CheckError, CheckResult};
 use crate::checking::panics::catch_panic;
-use crate::definition::system::{ModelSystem, WorkloadOp};
+use crate::definition::system::{ModelSystem, Violation, WorkloadOp};
 use crate::erased::dyn_system::SystemSpec;
 use crate::results::nondeterminism;
 
@@ -60,6 +65,24 @@ pub struct SimulateOptions {
     /// The number of threads.
     pub threads: usize,
 }
+
+/// More options of a simulation, all of which can be left out.
+#[derive(Clone, Copy, Default)]
+#[non_exhaustive]
+pub struct ExtraOptions<'a> {
+    /// The faults that may strike, unless all that the system has.
+    pub faults: Option<&'a [Fault]>,
+    /// Fixed values for some of the system's own settings.
+    pub fixed: &'a [(&'static str, u8)],
+    /// The time for shortening the path of a violation. Without it, a fixed amount of work is spent,
+    /// which takes a few seconds and gives the same path everywhere.
+    pub shortening: Option<Duration>,
+    /// Is told the first failing seed and its violation, before the path is shortened.
+    pub on_violation: Option<OnViolation<'a>>,
+}
+
+/// Is told a seed and its violation.
+pub type OnViolation<'a> = &'a dyn Fn(u64, &Violation);
 
 /// A workload that draws the operations of simulations.
 pub struct SimWorkload {
@@ -141,17 +164,22 @@ pub fn simulate<S: ModelSystem>(
     options: &SimulateOptions,
     progress: OnSimProgress<'_>,
 ) -> CheckResult<Report> {
-    let spec = SystemSpec::of::<S>();
-    let setup = SimSetup::new(&spec, None, &[], options.bug.as_deref())?;
-    simulate_any(setup, options, progress)
+    simulate_any(
+        &SystemSpec::of::<S>(),
+        options,
+        ExtraOptions::default(),
+        progress,
+    )
 }
 
 pub(crate) fn simulate_any(
-    setup: SimSetup<'_>,
+    spec: &SystemSpec,
     options: &SimulateOptions,
+    extra: ExtraOptions<'_>,
     progress: OnSimProgress<'_>,
 ) -> CheckResult<Report> {
-    let SimSetup { spec, faults, .. } = setup;
+    let faults = extra.faults;
+    let setup = &SimSetup::new(spec, faults, extra.fixed, options.bug.as_deref())?;
     swarm::check_settings(setup).map_err(CheckError::Bounds)?;
     let known = seed::system_faults(spec);
     let mut chosen = faults.unwrap_or_default().iter();
@@ -169,7 +197,7 @@ pub(crate) fn simulate_any(
     let time = begin.elapsed();
     let finding = match totals.failing {
         Some(seed) => {
-            let found = catch_panic(|| shortest_finding(setup, seed, options, progress));
+            let found = catch_panic(|| shortest_finding(setup, seed, options, extra, progress));
             Some(found.map_err(CheckError::Search)??)
         }
         None => None,
@@ -192,18 +220,20 @@ const TRIED_MAX: u64 = 100;
 
 /// The path of the first failing seed. If it is long, the next failing ones are tried too.
 fn shortest_finding(
-    setup: SimSetup<'_>,
+    setup: &SimSetup<'_>,
     first: u64,
     options: &SimulateOptions,
+    extra: ExtraOptions<'_>,
     progress: OnSimProgress<'_>,
 ) -> CheckResult<SeedFinding> {
-    let mut best = shorten_seed(setup, first, progress)?;
+    let budget = &mut ShorteningBudget::new(extra.shortening);
+    let mut best = shorten_seed(setup, first, budget, extra.on_violation, progress)?;
     let ran = first - options.seeds.first + 1;
     let last = first.saturating_add(TRIED_MAX.min(4 * ran));
     let last = options.seeds.last.min(last);
     let mut seed = first;
     for _ in 1..COMPARED_MAX {
-        if best.path.len() <= READABLE_STEPS || seed >= last {
+        if best.path.len() <= READABLE_STEPS || seed >= last || budget.is_spent_by(0) {
             break;
         }
         let others = Seeds {
@@ -216,7 +246,7 @@ fn shortest_finding(
         let Some(next) = ran.map_err(CheckError::Search)?.failing else {
             break;
         };
-        let other = shorten_seed(setup, next, progress)?;
+        let other = shorten_seed(setup, next, budget, None, progress)?;
         let is_same = other.broken.property == best.broken.property;
         if is_same && other.path.len() < best.path.len() {
             best = other;
@@ -228,15 +258,21 @@ fn shortest_finding(
 }
 
 fn shorten_seed(
-    setup: SimSetup<'_>,
+    setup: &SimSetup<'_>,
     seed: u64,
+    budget: &mut ShorteningBudget,
+    on_violation: Option<OnViolation<'_>>,
     progress: OnSimProgress<'_>,
 ) -> CheckResult<SeedFinding> {
     let lost = || CheckError::Search(format!("the violation of seed {seed} is not repeatable"));
-    let outcome = seed::run(setup, seed, &|| false).ok_or_else(lost)?;
+    let outcome = seed::run(setup, seed, Keeping::Choices, &|| false).ok_or_else(lost)?;
+    if let (Some(tell), Some(violation)) = (on_violation, &outcome.broken) {
+        tell(seed, violation);
+    }
+
     let progress = std::cell::RefCell::new(progress);
     let stopped = || progress.borrow_mut()(SHORTENING).is_break();
-    shorten::shorten_outcome(outcome, seed, setup, &stopped).ok_or_else(lost)
+    shorten::shorten_outcome(outcome, seed, setup, budget, &stopped).ok_or_else(lost)
 }
 
 #[doc(hidden)] // former names

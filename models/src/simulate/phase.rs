@@ -8,21 +8,26 @@
 //! | a client or an operator sends a request, a fault strikes | at random intervals |
 //! | a clock ticks | at roughly equal intervals, within the drift |
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
+use tribunal_machine::sorted::{Map, Set};
 use tribunal_machine::{ClockUse, NodeId, Span};
 
+use crate::erased::dyn_system::StepEffects;
+use crate::state::cluster::AnyCluster;
 use crate::state::labels::TimerName;
 use crate::state::shared::content_hash;
 use crate::steps::action::{ModelStep, ReplayStep};
 
+use super::choices::SimChoice;
+use super::clients::{ClientLoad, Requestable};
 use super::counts::Counts;
 use super::event_queue::{EventQueue, SimEvent};
 use super::faults::ActiveFaults;
 use super::rng::SimRng;
 use super::swarm::{Micros, SwarmConfig};
-use super::world::{ReadyAction, SharedEnvelope, SimChoice, SimCluster};
+use super::world::{SharedEnvelope, SimCluster, TakenStep};
 
 pub(super) struct SimPhase {
     pub(super) world: SimCluster,
@@ -32,26 +37,25 @@ pub(super) struct SimPhase {
     pub(super) events: EventQueue,
     pub(super) faults: ActiveFaults,
     pub(super) load: ClientLoad,
+    /// `None` after the clients' history has changed.
+    pub(super) requestable: Option<Requestable>,
     /// The latest setting of each timer, as a number.
-    timer_ids: BTreeMap<(NodeId, TimerName), u64>,
+    timer_ids: Map<(NodeId, TimerName), u64>,
     timers_set: u64,
-    pub(super) writing: BTreeSet<NodeId>,
+    pub(super) writing: Set<NodeId>,
     /// Pending session reports: the node, its peer, and whether the session is up.
     pub(super) link_events: BTreeSet<(NodeId, NodeId, bool)>,
-    pub(super) taken: Vec<SimChoice>,
     pub(super) counts: Counts,
-    /// A digest of every action's time, its kind and the resulting node.
+    /// A digest of every action's time, kind and node.
     pub(super) digest: u64,
-    pub(super) lines: Option<Vec<String>>,
+    pub(super) record: RunRecord,
 }
 
-pub(super) enum ClientLoad {
-    /// All operations except the reserved writes, in any order.
-    Drawn,
-    /// Any operation that is requested and answered in this phase, reserved ones first.
-    One { asked: BTreeSet<usize>, at: Micros },
-    /// None, until these nodes have left nothing behind.
-    Settling(Vec<NodeId>),
+/// What a run keeps of its steps. Most runs keep nothing: one that fails is simply run again.
+#[derive(Clone, Default)]
+pub(super) struct RunRecord {
+    pub(super) taken: Option<Vec<SimChoice>>,
+    pub(super) lines: Option<Vec<String>>,
 }
 
 impl SimPhase {
@@ -62,8 +66,19 @@ impl SimPhase {
         rng: SimRng,
         load: ClientLoad,
     ) -> Self {
+        let mut run = SimPhase::without_events(world, swarm, rng, load);
+        run.plan_everything();
+        run
+    }
+
+    fn without_events(
+        world: SimCluster,
+        swarm: SwarmConfig,
+        rng: SimRng,
+        load: ClientLoad,
+    ) -> Self {
         let nodes = world.state.size();
-        let mut run = SimPhase {
+        SimPhase {
             world,
             conditions: swarm,
             rng,
@@ -71,24 +86,32 @@ impl SimPhase {
             events: EventQueue::default(),
             faults: ActiveFaults::none(nodes),
             load,
-            timer_ids: BTreeMap::new(),
+            requestable: None,
+            timer_ids: Map::default(),
             timers_set: 0,
-            writing: BTreeSet::new(),
+            writing: Set::default(),
             link_events: BTreeSet::new(),
-            taken: Vec::new(),
             counts: Counts::default(),
             digest: 0,
-            lines: None,
-        };
-        run.plan_everything();
-        run
+            record: RunRecord::default(),
+        }
+    }
+
+    /// A copy of the cluster and of its crashes, to heal them. This phase goes on undisturbed.
+    pub(super) fn fork(&self, rng: SimRng) -> Self {
+        let (world, conditions) = (self.world.fork(), self.conditions.clone());
+        let mut fork = SimPhase::without_events(world, conditions, rng, ClientLoad::Drawn);
+        fork.now = self.now;
+        fork.faults = self.faults.only_crashes();
+        fork.record = self.record.clone();
+        fork
     }
 
     /// Begins the phase again from the present state, without any fault.
     pub(super) fn restart_clock(&mut self) {
         (self.now, self.events) = (0, EventQueue::default());
         self.faults = ActiveFaults::none(self.world.state.size());
-        self.writing.clear();
+        self.writing = Set::default();
         self.link_events.clear();
         self.plan_everything();
     }
@@ -107,7 +130,7 @@ impl SimPhase {
         }
         let in_flight: Vec<SharedEnvelope> = self.world.state.network.handles().cloned().collect();
         for envelope in in_flight {
-            self.plan_message(envelope);
+            self.plan_message(&envelope);
         }
         self.plan_link_events();
         self.events.push(self.now, SimEvent::Request);
@@ -123,22 +146,29 @@ impl SimPhase {
 
     /// Runs until the phase ends. Returns false if `stopped`.
     pub(super) fn run_to_end(&mut self, stopped: &dyn Fn() -> bool) -> bool {
-        while self.world.broken.is_none()
-            && self.counts.steps < self.conditions.steps
-            && !self.is_done()
-        {
+        self.run_until(self.conditions.steps, self.conditions.duration, stopped)
+    }
+
+    /// Runs for at most this many steps and this much time, both since the start of the phase.
+    pub(super) fn run_until(
+        &mut self,
+        steps: u64,
+        time: Micros,
+        stopped: &dyn Fn() -> bool,
+    ) -> bool {
+        let began = self.now;
+        while self.world.broken.is_none() && self.counts.steps < steps && !self.is_done() {
             if self.counts.steps.is_multiple_of(64) && stopped() {
                 return false;
             }
-            match self.events.pop() {
-                Some((at, event)) if at <= self.conditions.duration => {
-                    self.now = at;
-                    self.handle_event(event);
-                }
-                _ => break,
-            }
+            let Some((at, event)) = self.events.pop_until(time) else {
+                break;
+            };
+            self.now = at;
+            self.handle_event(event);
         }
-        self.counts.virtual_micros += self.now;
+        self.counts.virtual_micros += self.now - began;
+        self.world.catch_up();
         true
     }
 
@@ -184,50 +214,70 @@ impl SimPhase {
         if self.world.broken.is_some() {
             return false;
         }
-        let choice = (step, false);
-        let Some(mut ready) = self.world.prepare(&choice) else {
+        let before = self
+            .record
+            .lines
+            .is_some()
+            .then(|| self.world.state.clone());
+        let loses_answers = &mut || self.rng.chance(self.conditions.answer_loss);
+        let Some(taken) = self.world.take(&step, loses_answers) else {
             return false;
         };
-        let is_lost = self.conditions.answer_loss > 0
-            && self.world.may_lose_answer(&ready.action)
-            && self.rng.chance(self.conditions.answer_loss);
-        ready.action.answer_lost = is_lost;
-        let before = self.world.take(&ready);
-        if let Some(lines) = &mut self.lines {
-            let text = self.world.model.describe_action(&before, &ready.action);
-            lines.push(format!("{:?}: {text}", Duration::from_micros(self.now)));
+
+        self.count_step(taken);
+        self.record_step(before, (step, taken.answer_lost));
+        if self.world.broken.is_some() {
+            return true;
         }
-        self.taken.push((choice.0, is_lost));
-        self.counts.count_action(&ready.action, &self.world);
-        let state = &self.world.state;
-        let node = ready.action.node().map(|node| state.node(node));
-        let seen = (self.now, ready.action.kind() as u8, node);
-        self.digest = content_hash(self.digest, &seen);
-        self.plan_consequences(&ready);
-        !ready.action.is_no_op()
+        self.note_changes(taken.changed);
+
+        // A consequence may be another step.
+        let effects = std::mem::take(&mut self.world.effects);
+        self.plan_consequences(taken.step, &effects);
+        let is_noticed = !effects.is_no_op();
+        self.world.effects = effects;
+        is_noticed
     }
 
-    fn plan_consequences(&mut self, ready: &ReadyAction) {
-        if let Some(node) = ready.action.node() {
-            if matches!(ready.action.step, ModelStep::Crash { .. }) {
+    fn count_step(&mut self, taken: TakenStep) {
+        let kind = taken.step.kind(taken.answer_lost);
+        self.counts.count_action(kind);
+        let node = taken.step.node().map_or(0, |node| node.0);
+        self.digest = content_hash(self.digest, &(self.now, kind as u8, node));
+    }
+
+    fn record_step(&mut self, before: Option<AnyCluster>, choice: SimChoice) {
+        if let (Some(lines), Some(before)) = (&mut self.record.lines, before) {
+            let model = &self.world.model;
+            let action = model.chosen_action(&before, &choice);
+            let text = model.describe_action(&before, &action.expect("it was just taken"));
+            lines.push(format!("{:?}: {text}", Duration::from_micros(self.now)));
+        }
+        if let Some(taken) = &mut self.record.taken {
+            taken.push(choice);
+        }
+    }
+
+    fn plan_consequences(&mut self, step: ModelStep, effects: &StepEffects) {
+        if let Some(node) = step.node() {
+            if matches!(step, ModelStep::Crash { .. }) {
                 self.timer_ids.retain(|(other, _), _| *other != node);
             }
-            for (timer, span) in &ready.timers {
+            for (timer, span) in &effects.timers {
                 self.set_timer(node, *timer, *span);
             }
             self.plan_disk(node);
             self.crash_amid_writes(node);
         }
-        let sent: Vec<SharedEnvelope> = ready.action.sent().cloned().collect();
-        for envelope in &sent {
-            self.plan_message(envelope.clone());
+        for envelope in effects.sent() {
+            self.plan_message(envelope);
         }
         use ModelStep::{Break, Crash, Tell};
-        if let Tell { .. } | Break { .. } | Crash { .. } = ready.action.step {
+        if let Tell { .. } | Break { .. } | Crash { .. } = step {
             self.plan_link_events();
         }
-        if let Some(node) = ready.action.node() {
-            self.crash_amid_sends(node, &sent);
+        if let Some(node) = step.node() {
+            self.crash_amid_sends(node, effects);
         }
     }
 
@@ -272,13 +322,13 @@ impl SimPhase {
         self.rng.between(least, most)
     }
 
-    fn plan_message(&mut self, envelope: SharedEnvelope) {
+    fn plan_message(&mut self, envelope: &SharedEnvelope) {
         let at = self.now + self.delay();
         let (from, to) = (envelope.from, envelope.to);
         let event = match self.world.is_bag() {
             false => SimEvent::Lane { from, to },
-            true if self.rng.chance(self.conditions.lost) => SimEvent::Lose(envelope),
-            true => SimEvent::Arrive(envelope),
+            true if self.rng.chance(self.conditions.lost) => SimEvent::Lose(envelope.clone()),
+            true => SimEvent::Arrive(envelope.clone()),
         };
         self.events.push(at, event);
     }
@@ -310,13 +360,9 @@ impl SimPhase {
 
     fn arrive_in_order(&mut self, from: NodeId, to: NodeId) {
         let network = &self.world.state.network;
-        let mut heads = network.deliverable();
-        let head = heads.find(|(_, head)| (head.from, head.to) == (from, to));
-        let head = head.map(|(_, head)| head.clone());
-        drop(heads);
-        match head {
+        match network.head(from, to).map(|(_, head)| head.clone()) {
             Some(head) => _ = self.take(ReplayStep::Deliver(head, false)),
-            None if network.messages().any(|it| (it.from, it.to) == (from, to)) => {
+            None if network.has_queued(from, to) => {
                 // The receiver does not know of the session yet.
                 self.plan_delayed(SimEvent::Lane { from, to });
             }

@@ -13,7 +13,6 @@ use super::counts::Counts;
 use super::seed::{PROGRESS, SETTLES, SimSetup};
 use super::seeds::SeedTotals;
 use super::shorten::SeedFinding;
-use super::swarm::setting_values;
 use super::{Seeds, SimulateOptions};
 
 /// The result of a simulation for the seeds that it ran.
@@ -72,13 +71,13 @@ const BUILT_IN: [(&str, &str); 4] = [
 
 impl Report {
     pub(super) fn new(
-        setup: SimSetup<'_>,
+        setup: &SimSetup<'_>,
         options: &SimulateOptions,
         totals: SeedTotals,
         time: Duration,
         finding: Option<SeedFinding>,
     ) -> Self {
-        let SimSetup { spec, bug, .. } = setup;
+        let SimSetup { spec, bug, .. } = *setup;
         let found = finding.as_ref();
         let verdict = verdict(options, &totals, found.is_some());
         let system = (spec.build)(&(spec.default_bounds)(), bug);
@@ -117,10 +116,7 @@ impl Report {
         Report {
             system: spec.name,
             bug,
-            settings: setting_values(setup, true)
-                .into_iter()
-                .map(distinct)
-                .collect(),
+            settings: setup.space.varied.iter().cloned().map(distinct).collect(),
             seeds: options.seeds,
             seeds_run: totals.seeds,
             properties: always.chain(goals).collect(),

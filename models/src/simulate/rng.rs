@@ -14,6 +14,9 @@ pub(super) enum RngStream {
     Core,
     Liveness,
     Variety,
+    /// The heal in the middle of a run.
+    Fork,
+    Length,
 }
 
 impl SimRng {
@@ -21,6 +24,11 @@ impl SimRng {
         let mut random = ChaCha8Rng::seed_from_u64(seed);
         random.set_stream(stream as u64);
         SimRng(random)
+    }
+
+    /// Another generator, which follows from this one.
+    pub(super) fn split(&mut self) -> Self {
+        SimRng(ChaCha8Rng::from_rng(&mut self.0))
     }
 
     pub(super) fn between(&mut self, least: u64, most: u64) -> u64 {

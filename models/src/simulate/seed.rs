@@ -5,6 +5,9 @@
 //! for good. The core must complete an operation within a bound of virtual time. Healing all nodes
 //! would hide the effects of permanent faults (TigerBeetle's simulator has the same two phases).
 //! At last clients stop, the other nodes run again without links, and nothing may be left behind.
+//!
+//! A later restart or election often frees what was stuck. So copies of the cluster also go through
+//! the liveness phase in the middle of the safety phase.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -18,17 +21,24 @@ use crate::erased::dyn_system::SystemSpec;
 use crate::results::coverage::ActionKind;
 use crate::state::shared::content_hash;
 
+use super::choices::SimChoice;
+use super::clients::{ClientLoad, Settling};
 use super::counts::{Counts, GoalCount};
-use super::phase::{ClientLoad, SimPhase};
+use super::phase::{RunRecord, SimPhase};
 use super::rng::{RngStream, SimRng};
-use super::swarm::{Fault, SwarmConfig};
-use super::world::{SimChoice, SimCluster};
+use super::swarm::{Fault, SwarmConfig, SwarmSpace};
+use super::world::SimCluster;
 
 /// A healed core of the nodes completes an operation.
 pub const PROGRESS: &str = "A Healed Core Makes Progress";
 
 /// The goal that counts the seeds in which [`LEFT_BEHIND`] did not hold at once.
 pub(super) const SETTLES: &str = "the cluster has to settle";
+
+const LONG_HISTORY: &str = "a long history is judged";
+
+/// The number of states of a run from which the cluster must recover, evenly spread.
+const RECOVERIES: u64 = 3;
 
 pub(super) struct SeedRun {
     pub(super) counts: Counts,
@@ -41,14 +51,30 @@ pub(super) struct SeedRun {
     pub(super) lines: Vec<String>,
 }
 
-#[derive(Clone, Copy)]
+/// What all seeds of a simulation have in common.
 pub(crate) struct SimSetup<'a> {
     pub(super) spec: &'a SystemSpec,
     pub(super) fixed: &'a [(&'static str, u8)],
     pub(super) bug: Option<&'static str>,
-    /// The faults that may strike, unless all that the system has.
-    pub(super) faults: Option<&'a [Fault]>,
-    pub(super) trace: bool,
+    pub(super) space: SwarmSpace,
+}
+
+/// What a run keeps of its steps.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Keeping {
+    Nothing,
+    /// For a seed that fails. Every property is then judged after every step.
+    Choices,
+    Lines,
+}
+
+impl Keeping {
+    fn empty_record(self) -> RunRecord {
+        RunRecord {
+            taken: (self == Keeping::Choices).then(Vec::new),
+            lines: (self == Keeping::Lines).then(Vec::new),
+        }
+    }
 }
 
 impl<'a> SimSetup<'a> {
@@ -58,77 +84,155 @@ impl<'a> SimSetup<'a> {
         fixed: &'a [(&'static str, u8)],
         bug: Option<&str>,
     ) -> CheckResult<Self> {
+        let mut possible = system_faults(spec);
+        possible.retain(|fault| faults.is_none_or(|chosen| chosen.contains(fault)));
         Ok(SimSetup {
             spec,
             fixed,
             bug: known_bug(bug, spec.name, (spec.bugs)())?,
-            faults,
-            trace: false,
+            space: SwarmSpace::new(spec, fixed, possible),
         })
     }
 
-    pub(crate) fn trace_seed(mut self, seed: u64) -> Vec<String> {
-        self.trace = true;
-        run(self, seed, &|| false).map_or(Vec::new(), |outcome| outcome.lines)
+    pub(crate) fn trace_seed(&self, seed: u64) -> Vec<String> {
+        let outcome = run(self, seed, Keeping::Lines, &|| false);
+        outcome.map_or(Vec::new(), |outcome| outcome.lines)
     }
 }
 
-pub(super) fn run(setup: SimSetup<'_>, seed: u64, stopped: &dyn Fn() -> bool) -> Option<SeedRun> {
-    let mut rng = SimRng::new(seed, RngStream::Conditions);
-    let mut faults = system_faults(setup.spec);
-    faults.retain(|fault| setup.faults.is_none_or(|chosen| chosen.contains(fault)));
-    let mut conditions = SwarmConfig::draw(setup, seed, &mut rng, &faults);
-    let world = conditions.new_cluster(setup);
+/// Runs a seed until its first violation. `None` if it was `stopped`.
+pub(super) fn run(
+    setup: &SimSetup<'_>,
+    seed: u64,
+    keeping: Keeping,
+    stopped: &dyn Fn() -> bool,
+) -> Option<SeedRun> {
+    let mut conditions = SwarmConfig::draw(setup, seed);
+    let mut world = conditions.new_cluster(setup);
+    if keeping != Keeping::Choices {
+        world.lighten();
+    }
     if world.is_lossless() {
         conditions.lost = 0;
     }
-
     let rng = SimRng::new(seed, RngStream::Safety);
     let mut safety = SimPhase::new(world, conditions.clone(), rng, ClientLoad::Drawn);
-    safety.lines = setup.trace.then(Vec::new);
-    if !safety.run_to_end(stopped) {
-        return None;
-    }
-    // Formatting takes longer than a step, so test it once per seed.
-    let world = &mut safety.world;
-    world.broken = world.broken.take().or_else(|| world.format_panic());
-    let mut core = Vec::new();
-    if safety.world.broken.is_none() {
-        let rng = &mut SimRng::new(seed, RngStream::Core);
-        core = draw_core(&safety.world, conditions.is_varied, rng);
-        safety.heal(&core_or_all(&safety.world, &core));
-    }
-    let mut outcome = SeedRun {
-        counts: safety.counts,
-        digest: safety.digest,
-        broken: safety.world.broken.take(),
-        taken: safety.taken,
-        conditions,
-        core,
-        lines: safety.lines.unwrap_or_default(),
-    };
-    outcome.counts.operations = safety.world.operations();
-    if outcome.broken.is_some() {
-        return Some(outcome);
-    }
-    let liveness = LivenessPhase {
+    safety.record = keeping.empty_record();
+
+    let mut runner = SeedRunner {
         seed,
-        conditions: &outcome.conditions,
-        core: &outcome.core,
-        trace: setup.trace,
+        keeping,
+        stopped,
+        outcome: SeedRun {
+            counts: Counts::default(),
+            digest: 0,
+            broken: None,
+            taken: Vec::new(),
+            conditions,
+            core: Vec::new(),
+            lines: Vec::new(),
+        },
     };
-    let mut later = liveness.run(safety.world, stopped)?;
-    outcome.counts.add_phase(&later.counts);
-    outcome.counts.operations = later.world.operations();
-    outcome.digest = content_hash(outcome.digest, &later.digest);
-    outcome.lines.extend(later.lines.take().unwrap_or_default());
-    if let Some(stall) = later.stall(&outcome.core) {
-        outcome.broken = Some(stall);
-    } else if later.world.broken.is_some() {
-        outcome.broken = later.world.broken;
-        outcome.taken.extend(later.taken);
+    runner.run(safety)?;
+    Some(runner.outcome)
+}
+
+struct SeedRunner<'a> {
+    seed: u64,
+    keeping: Keeping,
+    stopped: &'a dyn Fn() -> bool,
+    outcome: SeedRun,
+}
+
+impl SeedRunner<'_> {
+    fn run(&mut self, mut safety: SimPhase) -> Option<()> {
+        let (steps, time) = (safety.conditions.steps, safety.conditions.duration);
+        let mut fork_rng = SimRng::new(self.seed, RngStream::Fork);
+        for part in 1..RECOVERIES {
+            let (steps, time) = (steps * part / RECOVERIES, time * part / RECOVERIES);
+            safety.run_until(steps, time, self.stopped).then_some(())?;
+            if safety.world.broken.is_some() {
+                break;
+            }
+
+            self.recover(safety.fork(fork_rng.split()), &mut fork_rng)?;
+            if self.outcome.broken.is_none() {
+                continue;
+            }
+            // A state that cannot be formatted comes first: no path could show it.
+            safety.world.broken = safety.world.format_panic();
+            if safety.world.broken.is_some() {
+                break;
+            }
+            self.outcome.counts.add_phase(&safety.counts);
+            return Some(());
+        }
+
+        safety.run_to_end(self.stopped).then_some(())?;
+        // Formatting takes longer than a step, so test it once per seed.
+        let world = &mut safety.world;
+        world.broken = world.broken.take().or_else(|| world.format_panic());
+        self.recover(safety, &mut SimRng::new(self.seed, RngStream::Core))
     }
-    Some(outcome)
+
+    /// Ends a safety phase, and lets the liveness phase follow unless a property is broken.
+    fn recover(&mut self, mut safety: SimPhase, core_rng: &mut SimRng) -> Option<()> {
+        if safety.world.broken.is_none() {
+            self.outcome.core = draw_core(&safety.world, safety.conditions.is_varied, core_rng);
+            safety.heal(&core_or_all(&safety.world, &self.outcome.core));
+        }
+        self.add_phase(&mut safety);
+        self.outcome.taken = safety.record.taken.unwrap_or_default();
+        self.outcome.lines = safety.record.lines.unwrap_or_default();
+        if self.outcome.broken.is_some() {
+            return Some(());
+        }
+
+        let liveness = LivenessPhase {
+            seed: self.seed,
+            conditions: &self.outcome.conditions,
+            core: &self.outcome.core,
+            keeping: self.keeping,
+        };
+        let mut later = liveness.run(safety.world, self.stopped)?;
+        let stall = later.stall(&self.outcome.core);
+        self.judge_long_history(&mut later.world);
+        self.add_phase(&mut later);
+
+        let outcome = &mut self.outcome;
+        outcome.lines.extend(later.record.lines.unwrap_or_default());
+        match outcome.broken {
+            Some(_) => outcome.taken.extend(later.record.taken.unwrap_or_default()),
+            None => outcome.broken = stall,
+        }
+        if outcome.broken.is_none() {
+            outcome.digest = content_hash(outcome.digest, &later.world.state.nodes);
+        }
+        Some(())
+    }
+
+    /// Only the last verdict of a seed counts for the goal: it covers the most.
+    fn judge_long_history(&mut self, world: &mut SimCluster) {
+        if !world.has_long_history() || world.broken.is_some() {
+            return;
+        }
+        let verdict = world.judge_history();
+        let judged = GoalCount {
+            about: "a seed has hundreds of operations, and the search for their order comes to an end",
+            runs: verdict.is_some().into(),
+        };
+        self.outcome.counts.goals.insert(LONG_HISTORY, judged);
+        world.broken = verdict.and_then(Result::err);
+    }
+
+    fn add_phase(&mut self, phase: &mut SimPhase) {
+        let outcome = &mut self.outcome;
+        outcome.counts.add_phase(&phase.counts);
+        outcome.counts.count_goals(&phase.world);
+        outcome.counts.operations = phase.world.operations();
+        outcome.digest = content_hash(outcome.digest, &phase.digest);
+        outcome.broken = phase.world.broken.take();
+    }
 }
 
 /// The faults that the system has.
@@ -189,7 +293,7 @@ pub(super) struct LivenessPhase<'a> {
     pub(super) seed: u64,
     pub(super) conditions: &'a SwarmConfig,
     pub(super) core: &'a [NodeId],
-    pub(super) trace: bool,
+    pub(super) keeping: Keeping,
 }
 
 impl LivenessPhase<'_> {
@@ -204,7 +308,7 @@ impl LivenessPhase<'_> {
         let load = ClientLoad::One { asked, at: 0 };
         let mut run = SimPhase::new(world, self.conditions.fault_free(), rng, load);
         others.iter().for_each(|node| run.faults.remove(*node));
-        run.lines = self.trace.then(Vec::new);
+        run.record = self.keeping.empty_record();
         if !self.core.is_empty() {
             run.run_to_end(stopped).then_some(())?;
             if run.world.broken.is_some() || !run.is_done() {
@@ -212,7 +316,7 @@ impl LivenessPhase<'_> {
             }
             (run.counts.healed, run.counts.healed_slowest) = (1, run.now);
         }
-        run.load = ClientLoad::Settling(core);
+        run.begin_settling(core);
         if !run.is_done() {
             run.restart_clock();
             others.iter().for_each(|node| run.faults.isolate(*node));
@@ -232,7 +336,7 @@ impl SimPhase {
         if self.world.broken.is_some() || self.is_done() {
             return None;
         }
-        let ClientLoad::Settling(core) = &self.load else {
+        let ClientLoad::Settling(Settling { core, .. }) = &self.load else {
             return Some(stall_violation(core, self));
         };
         let (left, bound) = (self.world.left_behind(core).err()?, self.time_limit());

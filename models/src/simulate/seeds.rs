@@ -4,16 +4,19 @@
 //! first failing seed.
 
 use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::time::{Duration, Instant};
 
 use crate::checking::limits::Stop;
 use crate::checking::panics::catch_panic;
+use crate::state::intern_table::lock;
 use crate::state::shared::content_hash;
 
 use super::counts::Counts;
-use super::seed::{SimSetup, run};
+use super::seed::{Keeping, SimSetup, run};
 use super::{OnSimProgress, Progress, Seeds};
 
 #[derive(Default)]
@@ -39,12 +42,14 @@ struct SeedQueue {
     /// The lowest seed known to fail. Later ones need not run.
     failing: AtomicU64,
     stop: AtomicBool,
+    /// Results that were not collected yet. Waking the collector for each would cost a twentieth.
+    finished: Mutex<Vec<SeedResult>>,
 }
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 pub(super) fn run_all(
-    setup: SimSetup<'_>,
+    setup: &SimSetup<'_>,
     seeds: Seeds,
     threads: usize,
     deadline: Option<Instant>,
@@ -55,18 +60,22 @@ pub(super) fn run_all(
         next: AtomicU64::new(0),
         failing: AtomicU64::new(u64::MAX),
         stop: AtomicBool::new(false),
+        finished: Mutex::default(),
     };
     std::thread::scope(|scope| {
-        let (sender, results) = channel();
+        // Nothing is sent: the channel closes when the last worker ends.
+        let (running, all_ended) = channel();
         let workers: Vec<_> = (0..threads)
             .map(|_| {
-                let sender = sender.clone();
-                let queue = &queue;
-                scope.spawn(move || catch_panic(|| queue.run(setup, &sender)))
+                let (running, queue) = (running.clone(), &queue);
+                scope.spawn(move || {
+                    let _running = running;
+                    catch_panic(|| queue.run(setup))
+                })
             })
             .collect();
-        drop(sender);
-        let totals = queue.collect(&results, deadline, progress);
+        drop(running);
+        let totals = queue.collect(&all_ended, deadline, progress);
         for worker in workers {
             worker.join().map_err(|_| "a thread panicked")??;
         }
@@ -75,7 +84,7 @@ pub(super) fn run_all(
 }
 
 impl SeedQueue {
-    fn run(&self, setup: SimSetup<'_>, sender: &Sender<SeedResult>) {
+    fn run(&self, setup: &SimSetup<'_>) {
         while let Some(seed) = self.seeds.at(self.next.fetch_add(1, Ordering::Relaxed)) {
             let is_needless = || {
                 let later = self.failing.load(Ordering::Relaxed) < seed;
@@ -84,7 +93,7 @@ impl SeedQueue {
             if is_needless() {
                 return;
             }
-            let Some(outcome) = run(setup, seed, &is_needless) else {
+            let Some(outcome) = run(setup, seed, Keeping::Nothing, &is_needless) else {
                 return;
             };
             let failed = outcome.broken.is_some();
@@ -97,42 +106,37 @@ impl SeedQueue {
                 digest: outcome.digest,
                 failed,
             };
-            if sender.send(result).is_err() {
-                return;
-            }
+            lock(&self.finished).push(result);
         }
     }
 
     /// Adds up the results in the order of their seeds, until all workers have ended.
     fn collect(
         &self,
-        results: &Receiver<SeedResult>,
+        all_ended: &Receiver<Infallible>,
         deadline: Option<Instant>,
         progress: OnSimProgress<'_>,
     ) -> SeedTotals {
         let began = Instant::now();
         let (mut totals, mut waiting) = (SeedTotals::default(), BTreeMap::new());
         let mut ended = None;
-        let mut polled = Instant::now();
         loop {
-            match results.recv_timeout(POLL_INTERVAL) {
-                Ok(each) => _ = waiting.insert(each.seed, each),
-                Err(RecvTimeoutError::Timeout) => {}
-                Err(RecvTimeoutError::Disconnected) => break,
-            }
+            let is_last = all_ended.recv_timeout(POLL_INTERVAL) != Err(RecvTimeoutError::Timeout);
+            let finished = std::mem::take(&mut *lock(&self.finished));
+            waiting.extend(finished.into_iter().map(|result| (result.seed, result)));
             while totals.failing.is_none()
                 && let Some(seed) = self.seeds.at(totals.seeds)
                 && let Some(next) = waiting.remove(&seed)
             {
                 totals.add(next);
             }
-            if polled.elapsed() < POLL_INTERVAL {
-                continue;
+            if is_last {
+                break;
             }
-            polled = Instant::now();
+
             let flow = progress(totals.progress(began));
             let asked = flow.is_break().then_some(Stop::Asked);
-            let late = deadline.is_some_and(|deadline| polled >= deadline);
+            let late = deadline.is_some_and(|deadline| Instant::now() >= deadline);
             ended = ended.or(asked).or(late.then_some(Stop::Time));
             if ended.is_some() {
                 self.stop.store(true, Ordering::Relaxed);

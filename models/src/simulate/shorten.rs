@@ -7,18 +7,21 @@
 use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::mem::discriminant;
+use std::time::{Duration, Instant};
 
 use crate::checking::judge::NO_PANIC;
 use crate::definition::system::{LEFT_BEHIND, Violation};
+use crate::erased::dyn_system::{AnyProperty, CheckKind};
 use crate::results::path::{StatePath, minimize};
 use crate::results::report::PathStep;
 use crate::results::script::Script;
 use crate::state::shared::content_hash;
 use crate::steps::action::ReplayStep;
 
+use super::choices::SimChoice;
 use super::report::FailingSeed;
-use super::seed::{LivenessPhase, PROGRESS, SeedRun, SimSetup};
-use super::world::{SimChoice, SimCluster, SimSnapshot};
+use super::seed::{Keeping, LivenessPhase, PROGRESS, SeedRun, SimSetup};
+use super::world::{SimCluster, SimSnapshot};
 
 pub(super) struct SeedFinding {
     pub(super) failing: FailingSeed,
@@ -27,14 +30,50 @@ pub(super) struct SeedFinding {
     pub(super) script: Script,
 }
 
-/// The most actions for one attempt. A time limit would not give the same path everywhere.
-const ACTIONS_MAX: u64 = 1_500_000;
+/// The most actions for all paths of a simulation, which take a few seconds, and for one attempt at
+/// one of them. A time limit would not give the same path everywhere.
+const ALL_ACTIONS_MAX: u64 = 2_000_000;
+const ATTEMPT_ACTIONS_MAX: u64 = 600_000;
+
+/// The work that is left for shortening paths.
+pub(super) enum ShorteningBudget {
+    Actions(u64),
+    /// The user has asked for this much time.
+    Until(Option<Instant>),
+}
+
+impl ShorteningBudget {
+    pub(super) fn new(time: Option<Duration>) -> Self {
+        match time {
+            Some(time) => ShorteningBudget::Until(Instant::now().checked_add(time)),
+            None => ShorteningBudget::Actions(ALL_ACTIONS_MAX),
+        }
+    }
+
+    /// Whether an attempt that has taken this many actions must end.
+    pub(super) fn is_spent_by(&self, actions: u64) -> bool {
+        match *self {
+            ShorteningBudget::Actions(left) => actions >= left.min(ATTEMPT_ACTIONS_MAX),
+            ShorteningBudget::Until(end) => end.is_some_and(|end| Instant::now() >= end),
+        }
+    }
+
+    fn spend(&mut self, actions: u64) {
+        if let ShorteningBudget::Actions(left) = self {
+            *left = left.saturating_sub(actions);
+        }
+    }
+}
+
+/// The number of actions that take as long as the verdict of a long history.
+const LONG_HISTORY_COST: u64 = 100;
 
 /// Shortens and describes the path of a failing seed. `None` would be an internal error.
 pub(super) fn shorten_outcome(
     outcome: SeedRun,
     seed: u64,
-    setup: SimSetup<'_>,
+    setup: &SimSetup<'_>,
+    budget: &mut ShorteningBudget,
     stopped: &dyn Fn() -> bool,
 ) -> Option<SeedFinding> {
     let property = outcome.broken.as_ref()?.property;
@@ -48,12 +87,10 @@ pub(super) fn shorten_outcome(
         seed,
         conditions: &outcome.conditions,
         core: &outcome.core,
-        trace: false,
+        keeping: Keeping::Nothing,
     };
-    let fresh = || outcome.conditions.new_cluster(setup);
-    let world = fresh();
+    let world = outcome.conditions.new_cluster(setup);
     let mut shrinker = PathShrinker {
-        fresh: &fresh,
         liveness,
         property,
         snapshots: vec![world.snapshot()],
@@ -66,13 +103,15 @@ pub(super) fn shorten_outcome(
         shrinker.cost = 0;
         let spent = Cell::new(false);
         let mut attempt = |rest: &[SimChoice]| {
-            spent.set(shrinker.cost > ACTIONS_MAX || stopped());
+            spent.set(budget.is_spent_by(shrinker.cost) || stopped());
             (!spent.get()).then(|| shrinker.try_candidate(rest))?
         };
-        shrink_choices(outcome.taken.clone(), groups_first, &spent, &mut attempt)
+        let path = shrink_choices(outcome.taken.clone(), groups_first, &spent, &mut attempt);
+        budget.spend(shrinker.cost);
+        path
     });
     let best = paths.into_iter().min_by_key(Vec::len)?;
-    shrinker.to_finding(&best, failing)
+    shrinker.into_finding(&best, failing)
 }
 
 /// Returns the part of a candidate that was used, if it still breaks the property.
@@ -168,7 +207,6 @@ fn without_pairs<T: Clone>(list: Vec<T>, spent: &Cell<bool>, kept: &mut Attempt<
 
 /// Tries candidates. The common beginning of two successive ones is only run once.
 struct PathShrinker<'a> {
-    fresh: &'a dyn Fn() -> SimCluster,
     liveness: LivenessPhase<'a>,
     property: &'static str,
     world: SimCluster,
@@ -186,10 +224,22 @@ impl PathShrinker<'_> {
         let still = match broken {
             None if [PROGRESS, LEFT_BEHIND].contains(&self.property) => self.stalls(),
             None if self.property == NO_PANIC => self.world.format_panic().is_some(),
+            None if self.is_of_long_history() => {
+                let broken = self.world.judge_history().and_then(Result::err);
+                self.cost += LONG_HISTORY_COST;
+                broken.is_some_and(|broken| broken.property == self.property)
+            }
             broken => broken == Some(self.property),
         };
         let taken = self.tried.iter().filter_map(|(_, taken)| taken.clone());
         still.then(|| taken.collect())
+    }
+
+    fn is_of_long_history(&self) -> bool {
+        let is_it = |it: &AnyProperty| {
+            it.name == self.property && matches!(it.check, CheckKind::History(_))
+        };
+        self.world.has_long_history() && self.world.model.properties.iter().any(is_it)
     }
 
     fn replay(&mut self, choices: &[SimChoice]) {
@@ -211,17 +261,16 @@ impl PathShrinker<'_> {
     }
 
     fn stalls(&mut self) -> bool {
-        let mut world = (self.fresh)();
-        world.restore(&self.world.snapshot());
-        let phase = self.liveness.run(world, &|| false);
+        let phase = self.liveness.run(self.world.fork(), &|| false);
         self.cost += phase.as_ref().map_or(0, |run| run.counts.steps);
         let stall = phase.and_then(|phase| phase.stall(self.liveness.core));
         stall.is_some_and(|stall| stall.property == self.property)
     }
 
-    fn to_finding(&self, choices: &[SimChoice], failing: FailingSeed) -> Option<SeedFinding> {
-        let mut world = (self.fresh)();
-        let walk = world.replay(choices)?;
+    fn into_finding(mut self, choices: &[SimChoice], failing: FailingSeed) -> Option<SeedFinding> {
+        self.replay(choices);
+        let world = self.world;
+        let walk = world.model.path_of(choices)?;
         let mut path = world.model.path_steps(&walk, 1, false);
         let script = world.model.script(&walk);
         let finding = |broken, path| SeedFinding {
@@ -232,7 +281,9 @@ impl PathShrinker<'_> {
         };
         let panic = || world.format_panic().filter(|_| self.property == NO_PANIC);
         if let Some(broken) = walk.broken.clone().or_else(panic) {
-            return (broken.property == self.property).then(|| finding(broken, path));
+            // The first answer that contradicts a long history may break another of its properties.
+            let is_expected = broken.property == self.property || world.has_long_history();
+            return is_expected.then(|| finding(broken, path));
         }
         let phase = self.liveness.run(world, &|| false)?;
         let broken = phase

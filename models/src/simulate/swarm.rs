@@ -7,7 +7,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::definition::bounds::{Bounds, Limit, Setting};
+use crate::definition::bounds::{Bounds, Limit, Profile, Setting};
 use crate::definition::system::WorkloadOp;
 use crate::erased::dyn_system::SystemSpec;
 use tribunal_histories::named_enum;
@@ -86,9 +86,81 @@ named_enum! {
 /// Writes kept for the liveness phase: leaders that are about to step down may lose some.
 pub(super) const RESERVED: u8 = 4;
 
+/// One in so many seeds is long, if the system allows it. It takes as long as ten others.
+const LONG_EVERY: u64 = 100;
+
+/// What seeds draw from.
+pub(super) struct SwarmSpace {
+    faults: Vec<Fault>,
+    pub(super) features: Vec<SwarmFeature>,
+    /// The values of each setting that the system lists.
+    listed: SettingValues,
+    /// The same, but unlisted settings have the values of the system's profiles.
+    pub(super) varied: SettingValues,
+}
+
+type SettingValues = Vec<(&'static str, Vec<u8>)>;
+
+impl SwarmSpace {
+    pub(super) fn new(spec: &SystemSpec, fixed: &[(&'static str, u8)], faults: Vec<Fault>) -> Self {
+        SwarmSpace {
+            features: features::all_features(spec, &faults),
+            faults,
+            listed: setting_values(spec, fixed, &[]),
+            varied: setting_values(spec, fixed, &(spec.profiles)()),
+        }
+    }
+}
+
 impl SwarmConfig {
-    pub(super) fn draw(setup: SimSetup<'_>, seed: u64, rng: &mut SimRng, faults: &[Fault]) -> Self {
-        let pair = features::pair_for_seed(&features::all_features(setup.spec, faults), seed);
+    pub(super) fn draw(setup: &SimSetup<'_>, seed: u64) -> Self {
+        let usual = SwarmConfig::draw_usual(setup, seed);
+        match setup.spec.has_long_seeds && seed.is_multiple_of(LONG_EVERY) {
+            true => usual.lengthen(&mut SimRng::new(seed, RngStream::Length)),
+            false => usual,
+        }
+    }
+
+    /// Conditions under which hundreds of operations complete, with compactions, changes of members
+    /// and elections between them.
+    fn lengthen(self, rng: &mut SimRng) -> Self {
+        let bounds = self.bounds;
+        let bounds = bounds.with(Limit::Operations, rng.between(150, 200) as u8);
+        let bounds = bounds.with(Limit::Reads, rng.between(20, 50) as u8);
+        let bounds = bounds.with(Limit::Compactions, 1).with(Limit::Changes, 1);
+        // Each operation would need a session, and every snapshot would have them all.
+        let bounds = bounds.with(Limit::Retries, 0);
+
+        let (election, quick) = (self.election, self.election / 20);
+        SwarmConfig {
+            bounds,
+            workload: None,
+            early: self.early.min(20),
+            delay: self.delay.min(quick),
+            slow: self.slow.min(5),
+            lost: self.lost.min(20),
+            copied: self.copied.min(20),
+            tick: self.tick.max(election),
+            disk: self.disk.min(quick),
+            fault_every: 6 * election,
+            fault_lasts: 4 * election,
+            amid_writes: self.amid_writes.min(2),
+            amid_sends: self.amid_sends.min(2),
+            at_leader: 700,
+            think: election / 8,
+            open: 8,
+            administered: election,
+            to_leader: 950,
+            duration: 60 * election,
+            steps: 10_000,
+            ..self
+        }
+    }
+
+    fn draw_usual(setup: &SimSetup<'_>, seed: u64) -> Self {
+        let rng = &mut SimRng::new(seed, RngStream::Conditions);
+        let faults = &setup.space.faults;
+        let pair = features::pair_for_seed(&setup.space.features, seed);
         let has = |feature| pair.contains(&feature);
         let election = rng.one_of(&[20, 50, 150, 150, 300]) * MS;
         let delay = rng.one_of(&[MS, 5 * MS, election / 20, election / 4, election]);
@@ -133,7 +205,7 @@ impl SwarmConfig {
         }
     }
 
-    pub(super) fn new_cluster(&self, setup: SimSetup<'_>) -> SimCluster {
+    pub(super) fn new_cluster(&self, setup: &SimSetup<'_>) -> SimCluster {
         let operations = self
             .workload
             .as_ref()
@@ -202,8 +274,8 @@ const LIVENESS_TIMEOUT: u64 = 100;
 /// How often to draw again if settings conflict with the fixed ones.
 const DRAWS_MAX: usize = 100;
 
-fn draw_bounds(setup: SimSetup<'_>, rng: &mut SimRng, pair: &[SwarmFeature]) -> Bounds {
-    let (spec, values) = (setup.spec, setting_values(setup, false));
+fn draw_bounds(setup: &SimSetup<'_>, rng: &mut SimRng, pair: &[SwarmFeature]) -> Bounds {
+    let (spec, values) = (setup.spec, &setup.space.listed);
     let draws = (spec.draws)();
     let fits = |bounds: &Bounds| (spec.refuses)(bounds).is_none();
     let mut drawn = (0..DRAWS_MAX).map(|_| {
@@ -227,24 +299,24 @@ fn draw_bounds(setup: SimSetup<'_>, rng: &mut SimRng, pair: &[SwarmFeature]) -> 
 }
 
 /// In half of the seeds, draws the settings that the system's [`crate::system::SeedParams`] leave out.
-fn vary_settings(setup: SimSetup<'_>, usual: Bounds, rng: &mut SimRng) -> Bounds {
+fn vary_settings(setup: &SimSetup<'_>, usual: Bounds, rng: &mut SimRng) -> Bounds {
     let (spec, mut bounds) = (setup.spec, usual);
-    let pairs = setting_values(setup, false)
-        .into_iter()
-        .zip(setting_values(setup, true));
+    let pairs = setup.space.listed.iter().zip(&setup.space.varied);
     let is_varied = rng.chance(500);
     for (_, (name, values)) in pairs.filter(|(listed, all)| is_varied && listed != all) {
-        let varied = bounds.with_setting((spec.settings)(), name, rng.one_of(&values));
+        let varied = bounds.with_setting((spec.settings)(), name, rng.one_of(values));
         bounds = (spec.refuses)(&varied).map_or(varied, |_| bounds);
     }
     bounds
 }
 
-/// The values that seeds draw. With `varies`, unlisted settings have those of the system's profiles.
-pub(super) fn setting_values(setup: SimSetup<'_>, varies: bool) -> Vec<(&'static str, Vec<u8>)> {
-    let SimSetup { spec, fixed, .. } = setup;
+/// The values that seeds draw. Unlisted settings have their default, and the values of `profiles`.
+fn setting_values(
+    spec: &SystemSpec,
+    fixed: &[(&'static str, u8)],
+    profiles: &[Profile],
+) -> SettingValues {
     let draws = (spec.draws)().settings;
-    let profiles = varies.then(spec.profiles).unwrap_or_default();
     let values = |setting: &Setting| {
         let given = fixed.iter().rfind(|(name, _)| *name == setting.name);
         let drawn = draws.iter().find(|(name, _)| *name == setting.name);
@@ -275,13 +347,13 @@ fn with_settings(
     })
 }
 
-fn fixed_bounds(setup: SimSetup<'_>) -> impl Iterator<Item = Bounds> {
-    let SimSetup { spec, fixed, .. } = setup;
+fn fixed_bounds(setup: &SimSetup<'_>) -> impl Iterator<Item = Bounds> {
+    let SimSetup { spec, fixed, .. } = *setup;
     let sizes = (spec.draws)().nodes.iter();
     sizes.map(|nodes| with_settings(spec, Bounds::of(*nodes), fixed.iter().copied()))
 }
 
-pub(super) fn check_settings(setup: SimSetup<'_>) -> Result<(), String> {
+pub(super) fn check_settings(setup: &SimSetup<'_>) -> Result<(), String> {
     let refusals = fixed_bounds(setup).map(|bounds| (setup.spec.refuses)(&bounds));
     // Any refusal will do, since all sizes are refused.
     let refused = refusals.collect::<Option<Vec<_>>>();

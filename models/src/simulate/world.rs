@@ -1,48 +1,68 @@
-//! A cluster that takes one action after the other.
+//! A cluster that takes one step after the other, and keeps no earlier state.
 //!
-//! Actions, their effects and their judgement come from the model, but a simulation does not
-//! compute all actions of a state to draw one. Budgets are refilled before every action, since the
-//! drawn conditions already bound a run.
+//! A search computes a new state for each step, because it needs the old one too. Here the same
+//! code of nodes, observers and properties works on the state in place. A copy of the cluster shares
+//! all parts with it until one of the two changes them.
 
-use std::collections::BTreeMap;
+use std::rc::Rc;
 
+use tribunal_machine::sorted::Map;
 use tribunal_machine::{NodeId, Span};
 
 use crate::checking::judge::NO_PANIC;
+use crate::checking::panics::catch_panic;
 use crate::definition::bounds::{Bounds, Granularity, Limit, Reductions};
 use crate::definition::prefix::unlimited;
 use crate::definition::system::{Judgement, Violation, WorkloadOp};
-use crate::erased::dyn_system::{SystemSpec, TimerChange};
-use crate::results::path::StatePath;
-use crate::state::clients::Stage;
-use crate::state::cluster::{ALL_TOUCHED, AnyCluster};
+use crate::erased::dyn_system::{
+    AnyInput, DynStepper, HistoryVerdict, StepEffects, SystemSpec, TimerChange,
+};
+use crate::state::clients::{SHORT_HISTORY_MAX, Stage};
+use crate::state::cluster::{ALL_TOUCHED, AnyCluster, GHOST};
 use crate::state::labels::{AnyEnvelope, TimerName};
+use crate::state::read_tracking::Parts;
 use crate::state::shared::Shared;
-use crate::steps::action::{Action, ModelStep, ReplayStep};
+use crate::steps::action::{ModelStep, ReplayStep};
 use crate::steps::model::{AnyModel, Settings};
+use crate::steps::observe::{client_events, earlier_violation};
+
+use super::step_judge::StepJudge;
 
 pub(super) struct SimCluster {
-    pub(super) model: AnyModel,
+    pub(super) model: Rc<AnyModel>,
     pub(super) state: AnyCluster,
     pub(super) broken: Option<Violation>,
-    pub(super) spans: BTreeMap<(NodeId, TimerName), Span>,
+    pub(super) spans: TimerSpans,
+    pub(super) judge: StepJudge,
+    /// What the node of the last step has done.
+    pub(super) effects: StepEffects,
+    stepper: Box<dyn DynStepper>,
+    memos: Vec<NodeMemo>,
 }
 
-pub(super) struct ReadyAction {
-    pub(super) action: Action,
-    pub(super) timers: Vec<TimerChange>,
+type TimerSpans = Map<(NodeId, TimerName), Span>;
+
+/// What is known of a node until it changes. Clients ask far more often than a leader is elected.
+#[derive(Clone, Default)]
+struct NodeMemo {
+    leads: Option<bool>,
+    futile_requests: Vec<ModelStep>,
+}
+
+#[derive(Clone, Copy)]
+pub(super) struct TakenStep {
+    pub(super) step: ModelStep,
+    pub(super) answer_lost: bool,
+    pub(super) changed: Parts,
 }
 
 pub(super) struct SimSnapshot {
     state: AnyCluster,
     broken: Option<Violation>,
-    spans: BTreeMap<(NodeId, TimerName), Span>,
+    spans: TimerSpans,
 }
 
 pub(super) type SharedEnvelope = Shared<AnyEnvelope>;
-
-/// A step, and whether its answers are lost.
-pub(super) type SimChoice = (ReplayStep, bool);
 
 fn relaxed_bounds(drawn: Bounds) -> Bounds {
     let left_out = ON_OFF_LIMITS.into_iter().filter(|it| drawn.get(*it) == 0);
@@ -71,19 +91,59 @@ impl SimCluster {
             reductions: Reductions::SIMULATED,
         };
         let system = spec.system(drawn, bug, operations);
-        let model = AnyModel::new(system, spec, settings, 0);
-        let state = model.start.clone();
-        let mut world = SimCluster {
-            broken: model.judge(&state),
-            spans: BTreeMap::new(),
-            model,
-            state,
-        };
-        for node in world.state.nodes() {
-            let set = world.model.system.start(node, &settings).timers;
-            world.record_timers(node, &set);
+        let model = AnyModel::new(system.clone(), spec, settings, 0);
+        let mut state = model.start.clone();
+
+        let mut spans = TimerSpans::default();
+        for node in state.nodes() {
+            record_timers(&mut spans, node, &system.start(node, &settings).timers);
         }
-        world
+
+        let mut judge = StepJudge::new(&model);
+        let observed = state.broken().cloned();
+        let first = || judge.find_violation(&model, &mut state, Parts::ALL);
+        let broken = observed.or_else(|| or_panic(first));
+        SimCluster {
+            memos: vec![NodeMemo::default(); state.size()],
+            model: Rc::new(model),
+            state,
+            broken,
+            spans,
+            judge,
+            effects: StepEffects::default(),
+            stepper: system.stepper(),
+        }
+    }
+
+    /// A cluster in the same state, which goes its own way.
+    pub(super) fn fork(&self) -> Self {
+        SimCluster {
+            model: Rc::clone(&self.model),
+            state: self.state.clone(),
+            broken: self.broken.clone(),
+            spans: self.spans.clone(),
+            judge: self.judge.clone(),
+            effects: StepEffects::default(),
+            stepper: self.stepper.fresh(),
+            memos: self.memos.clone(),
+        }
+    }
+
+    pub(super) fn snapshot(&self) -> SimSnapshot {
+        SimSnapshot {
+            state: self.state.clone(),
+            broken: self.broken.clone(),
+            spans: self.spans.clone(),
+        }
+    }
+
+    /// Returns to an earlier state of this cluster.
+    pub(super) fn restore(&mut self, snapshot: &SimSnapshot) {
+        self.state = snapshot.state.clone();
+        self.broken = snapshot.broken.clone();
+        self.spans = snapshot.spans.clone();
+        self.stepper = self.stepper.fresh();
+        self.memos.fill(NodeMemo::default());
     }
 
     pub(super) fn is_bag(&self) -> bool {
@@ -99,195 +159,202 @@ impl SimCluster {
         self.model.system.left_behind(&self.state, core)
     }
 
-    pub(super) fn leads(&self, node: NodeId) -> bool {
-        self.model.system.leads(node, self.state.node(node))
+    pub(super) fn leads(&mut self, node: NodeId) -> bool {
+        let ask = || self.model.system.leads(node, self.state.node(node));
+        *self.memos[index_of(node)].leads.get_or_insert_with(ask)
     }
 
-    /// The action that a choice means in this state, if it is possible.
-    pub(super) fn prepare(&self, choice: &SimChoice) -> Option<ReadyAction> {
-        let (replay, is_lost) = choice;
-        let step = match *replay {
-            ReplayStep::Deliver(ref envelope, copy) => {
-                let (slot, to) = (self.slot(envelope)?, envelope.to);
-                ModelStep::Deliver { slot, to, copy }
-            }
-            ReplayStep::Lose(ref envelope) => ModelStep::Lose {
-                slot: self.slot(envelope)?,
-            },
-            ReplayStep::Step(step) => step,
-        };
-        if !self.is_enabled(step) {
+    /// Takes a step, unless it is impossible or futile, and judges the result. `loses_answers` is
+    /// asked if a client would retry without the answers.
+    pub(super) fn take(
+        &mut self,
+        choice: &ReplayStep,
+        loses_answers: &mut dyn FnMut() -> bool,
+    ) -> Option<TakenStep> {
+        let step = self.model.resolve(&self.state, choice)?;
+        if let ModelStep::Request { node, .. } = step
+            && self.memos[index_of(node)].futile_requests.contains(&step)
+        {
             return None;
         }
-        let react = |(id, input)| self.model.react_uncached(id, self.state.node(id), input);
-        let (reaction, timers) = step.node_input(&self.state).map(react).unzip();
-        let mut action = Action::with(step, reaction.map(Into::into));
-        action.answer_lost = *is_lost && self.may_lose_answer(&action);
-        let is_futile = match step {
+
+        let message = match choice {
+            ReplayStep::Deliver(envelope, _) => Some(envelope),
+            ReplayStep::Lose(_) | ReplayStep::Step(_) => None,
+        };
+        let mut taken = TakenStep {
+            step,
+            answer_lost: false,
+            changed: Parts::BEYOND_CORE,
+        };
+        let mut is_futile = false;
+        self.broken = or_panic(|| {
+            let of_reaction = self.react(step, message);
+            is_futile = of_reaction.is_none() && self.is_futile(step);
+            if is_futile {
+                return None;
+            }
+            taken.answer_lost = self.may_lose_answers() && loses_answers();
+            of_reaction.or_else(|| self.complete(&mut taken))
+        });
+        if is_futile {
+            return None;
+        }
+
+        if self.broken.is_none() {
+            self.judge
+                .note_goals(&self.model, &self.state, taken.changed);
+        }
+        Some(taken)
+    }
+
+    /// Lets the node of a step react. Returns a violation if it heeds a message that is dead.
+    fn react(&mut self, step: ModelStep, message: Option<&SharedEnvelope>) -> Option<Violation> {
+        self.effects.clear();
+        let id = step.node()?;
+        let input = match message {
+            Some(message) => AnyInput::Message(message),
+            None => step.local_input(&self.state)?,
+        };
+        let dead = message.filter(|it| self.model.system.is_dead(it, self.state.node(id)));
+
+        let at = (id, self.state.node_mut(id));
+        self.stepper
+            .react(at, input, &self.model.settings, &mut self.effects);
+        if self.effects.changed {
+            let memo = &mut self.memos[index_of(id)];
+            memo.leads = None;
+            memo.futile_requests.clear();
+        }
+
+        let heeded = dead.filter(|_| !self.effects.is_no_op())?;
+        Some(self.model.dead_message_violation(heeded))
+    }
+
+    /// Whether the step that a node has just reacted to does not count. It has changed nothing then.
+    fn is_futile(&mut self, step: ModelStep) -> bool {
+        match step {
             // These only matter if they have an effect.
             ModelStep::Deliver { copy: true, .. }
             | ModelStep::Crash { damaged: true, .. }
-            | ModelStep::Administer { .. } => action.is_no_op(),
+            | ModelStep::Administer { .. } => self.effects.is_no_op(),
             // An immediately refused request does not count as made: the client asks another node.
-            _ => action.is_futile_request(&self.state),
-        };
-        let timers = timers.unwrap_or_default();
-        (!is_futile).then_some(ReadyAction { action, timers })
-    }
-
-    pub(super) fn may_lose_answer(&self, action: &Action) -> bool {
-        self.has_retries() && self.model.is_worth_losing(&self.state, action)
-    }
-
-    pub(super) fn has_retries(&self) -> bool {
-        self.model.settings.bounds.get(Limit::Retries) > 0
-    }
-
-    /// Whether the operation can be requested. A retry is possible even after an answer.
-    pub(super) fn may_ask(&self, index: usize, again: bool) -> bool {
-        let is_retry = self.state.ops()[index].stage != Stage::Planned;
-        again == is_retry
-            && (!again || self.has_retries())
-            && self.model.may_request(&self.state, index)
-    }
-
-    pub(super) fn may_renew(&self, index: usize) -> bool {
-        self.model.may_renew(&self.state, index)
-    }
-
-    fn slot(&self, envelope: &SharedEnvelope) -> Option<u16> {
-        let mut deliverable = self.state.network.deliverable();
-        let found = deliverable.find(|(_, other)| *other == envelope);
-        found.map(|(slot, _)| slot)
-    }
-
-    fn is_enabled(&self, step: ModelStep) -> bool {
-        use ModelStep::*;
-        let SimCluster { model, state, .. } = self;
-        match step {
-            _ if step.node().is_some_and(|node| state.is_halted(node)) => false,
-            Deliver { copy: true, .. } | Lose { .. } => state.network.is_bag(),
-            Expire { node, timer, .. } => {
-                state.node(node).timer_index(timer).is_some()
-                    && model.may_expire(state, node, timer)
+            ModelStep::Request { node, .. } => {
+                let outputs = &self.effects.outputs;
+                let is_futile = !self.effects.changed && step.is_told_nothing(&self.state, outputs);
+                let known = &mut self.memos[index_of(node)].futile_requests;
+                known.extend(is_futile.then_some(step));
+                is_futile
             }
-            Persist { node, count } => (1..=state.node(node).outstanding).contains(&count),
-            Crash { node, kept, .. } if kept > state.node(node).outstanding => false,
-            Crash { damaged, .. } => !damaged || model.may_damage(state),
-            Request {
-                operation, again, ..
-            } => {
-                self.may_ask(operation.into(), again) || !again && self.may_renew(operation.into())
-            }
-            Tell { node, peer, up } => {
-                let mut events = state.network.link_events();
-                events.any(|it| it == (node, peer, up)) && state.may_notify(node, peer, up)
-            }
-            Break { a, b } => {
-                let both_run = !state.is_halted(a) && !state.is_halted(b);
-                both_run && state.network.breakable().any(|pair| pair == (a, b))
-            }
-            Administer { limit, .. } => model.settings.bounds.get(limit) > 0,
-            Tick { node } => model.may_tick(state, node),
-            Deliver { .. } | Halt { .. } => true,
-            Stuck => false,
+            _ => false,
         }
     }
 
-    pub(super) fn take(&mut self, ready: &ReadyAction) -> AnyCluster {
-        self.state.reset_budget(&self.model.settings.bounds);
-        let next = self.model.successor(&self.state, &ready.action);
-        if let Some(node) = ready.action.node() {
-            if matches!(ready.action.step, ModelStep::Crash { .. }) {
-                self.spans.retain(|(other, _), _| *other != node);
-            }
-            self.record_timers(node, &ready.timers);
-        }
-        let before = std::mem::replace(&mut self.state, next);
-        self.broken = self.model.judge(&self.state);
-        before
+    fn may_lose_answers(&self) -> bool {
+        let outputs = &self.effects.outputs;
+        self.model.has_retries() && self.model.is_worth_losing(&self.state, outputs)
     }
 
-    fn record_timers(&mut self, node: NodeId, timers: &[TimerChange]) {
-        for (timer, span) in timers {
-            match span {
-                Some(span) => self.spans.insert((node, *timer), *span),
-                None => self.spans.remove(&(node, *timer)),
-            };
-        }
-    }
+    /// Does all that follows the reaction of the node, and returns the first violation.
+    fn complete(&mut self, taken: &mut TakenStep) -> Option<Violation> {
+        self.state.touched = 0;
+        self.update_budget(taken.step);
+        self.update_faults(taken);
+        self.update_network(taken.step);
+        self.update_spans(taken.step);
 
-    /// Takes a choice or, if it is impossible, a similar one. Returns the choice taken.
-    pub(super) fn take_similar(&mut self, choice: &SimChoice) -> Option<SimChoice> {
-        let exact = self.prepare(choice).map(|it| (choice.0.clone(), it));
-        let (replay, ready) = exact.or_else(|| self.similar_choice(choice))?;
-        self.take(&ready);
-        Some((replay, ready.action.answer_lost))
-    }
-
-    pub(super) fn snapshot(&self) -> SimSnapshot {
-        SimSnapshot {
-            state: self.state.clone(),
-            broken: self.broken.clone(),
-            spans: self.spans.clone(),
-        }
-    }
-
-    pub(super) fn restore(&mut self, snapshot: &SimSnapshot) {
-        self.state = snapshot.state.clone();
-        self.broken = snapshot.broken.clone();
-        self.spans = snapshot.spans.clone();
-    }
-
-    /// Finds a similar choice. After other choices were removed, messages have other content, fewer
-    /// persists are outstanding, and a retry may be a first request.
-    fn similar_choice(&self, choice: &SimChoice) -> Option<(ReplayStep, ReadyAction)> {
-        let outstanding = |node| self.state.node(node).outstanding;
-        let replay = match choice.0 {
-            ReplayStep::Deliver(ref envelope, copy) => {
-                ReplayStep::Deliver(self.similar_message(envelope)?, copy)
-            }
-            ReplayStep::Lose(_) => return None,
-            ReplayStep::Step(mut step) => {
-                match &mut step {
-                    ModelStep::Persist { node, count } => *count = outstanding(*node),
-                    ModelStep::Crash { node, kept, .. } => *kept = outstanding(*node),
-                    ModelStep::Request { again, .. } => *again = !*again,
-                    _ => return None,
-                }
-                ReplayStep::Step(step)
-            }
-        };
-        let choice = (replay, choice.1);
-        let ready = self.prepare(&choice)?;
-        Some((choice.0, ready))
-    }
-
-    fn similar_message(&self, envelope: &SharedEnvelope) -> Option<SharedEnvelope> {
-        let alike = self.state.network.deliverable().filter(|(_, other)| {
-            let same_way = (other.from, other.to) == (envelope.from, envelope.to);
-            same_way && other.kind == envelope.kind
-        });
-        // Messages are ordered by content: the last one has the highest term and says the most.
-        let found = alike.last();
-        found.map(|(_, other)| other.clone())
-    }
-
-    /// Takes all choices, if possible, records every state and judges the last one completely.
-    pub(super) fn replay(&mut self, choices: &[SimChoice]) -> Option<StatePath> {
-        let mut steps = Vec::new();
-        for choice in choices {
-            let ready = self.prepare(choice).filter(|_| self.broken.is_none())?;
-            let before = self.take(&ready);
-            steps.push((before, ready.action));
-        }
-        let mut end = self.state.clone();
-        end.touched = ALL_TOUCHED;
-        Some(StatePath {
-            steps,
-            broken: self.model.judge(&end),
-            end,
+        let of_ghost = self.observe_node(taken);
+        let of_history = self.update_history(taken);
+        earlier_violation(of_ghost, of_history).or_else(|| {
+            self.judge
+                .find_violation(&self.model, &mut self.state, taken.changed)
         })
+    }
+
+    fn update_budget(&mut self, step: ModelStep) {
+        self.state.reset_budget(&self.model.settings.bounds);
+        if let Some(limit) = step.spent_limit() {
+            self.state.budget.spend(limit);
+        }
+    }
+
+    fn update_faults(&mut self, taken: &mut TakenStep) {
+        match taken.step {
+            ModelStep::Halt { node } => {
+                self.state.halted |= 1 << node.0;
+                self.state.touched = ALL_TOUCHED;
+            }
+            ModelStep::Crash { .. } | ModelStep::Break { .. } if !self.state.had_faults => {}
+            _ => return,
+        }
+        self.state.had_faults = true;
+        taken.changed |= Parts::FAULTS;
+    }
+
+    fn update_network(&mut self, step: ModelStep) {
+        step.apply_to(&mut self.state.network);
+        for envelope in self.effects.sent() {
+            if !self.state.is_halted(envelope.to) {
+                self.state.network.send(envelope.clone());
+            }
+        }
+    }
+
+    fn update_spans(&mut self, step: ModelStep) {
+        if let ModelStep::Crash { node, .. } = step {
+            self.spans.retain(|(other, _), _| *other != node);
+        }
+        if let Some(node) = step.node() {
+            record_timers(&mut self.spans, node, &self.effects.timers);
+        }
+    }
+
+    fn observe_node(&mut self, taken: &mut TakenStep) -> Option<(usize, Violation)> {
+        let id = taken.step.node().filter(|_| !self.effects.is_no_op())?;
+        let AnyCluster { nodes, ghost, .. } = &mut self.state;
+        let at = (id, &*nodes[index_of(id)]);
+        let (is_written, broken) = self.stepper.observe(ghost.make_mut(), at, &self.effects);
+
+        self.state.touched |= 1 << id.0 | if is_written { GHOST } else { 0 };
+        taken.changed |= Parts::MACHINES.only_if(self.effects.shows_other)
+            | Parts::DISKS.only_if(self.effects.wrote)
+            | Parts::CLOCKS.only_if(matches!(taken.step, ModelStep::Tick { .. }))
+            | Parts::GHOST.only_if(is_written);
+        broken
+    }
+
+    fn update_history(&mut self, taken: &mut TakenStep) -> Option<(usize, Violation)> {
+        let outputs = &self.effects.outputs;
+        let mut events = client_events(&self.state, taken.step, outputs, taken.answer_lost)?;
+        events.defers_long_history = true;
+
+        taken.changed |= Parts::CLIENTS;
+        for memo in &mut self.memos {
+            memo.futile_requests.clear();
+        }
+        let history = self.state.history.make_mut();
+        self.model.system.update_history(history, &events, None)
+    }
+
+    /// From now on, judges some properties only now and then.
+    pub(super) fn lighten(&mut self) {
+        self.judge.lighten(&self.model, self.has_long_history());
+    }
+
+    /// Judges what a light run has put off, unless a property is broken.
+    pub(super) fn catch_up(&mut self) {
+        if self.broken.is_none() {
+            self.broken = or_panic(|| self.judge.catch_up(&self.model, &mut self.state));
+        }
+    }
+
+    pub(super) fn has_long_history(&self) -> bool {
+        self.state.ops().len() > SHORT_HISTORY_MAX
+    }
+
+    /// Judges the clients' history, which steps do only if it is short.
+    pub(super) fn judge_history(&self) -> HistoryVerdict {
+        self.model.system.judge_whole_history(&self.state.history)
     }
 
     pub(super) fn format_panic(&self) -> Option<Violation> {
@@ -307,5 +374,23 @@ impl SimCluster {
             }
         }
         counts
+    }
+}
+
+fn index_of(node: NodeId) -> usize {
+    usize::from(node.0) - 1
+}
+
+/// The violation that some work finds. A panic is one, too.
+fn or_panic(work: impl FnOnce() -> Option<Violation>) -> Option<Violation> {
+    catch_panic(work).unwrap_or_else(|panic| Some(Violation::new(NO_PANIC, panic)))
+}
+
+fn record_timers(spans: &mut TimerSpans, node: NodeId, timers: &[TimerChange]) {
+    for (timer, span) in timers {
+        match span {
+            Some(span) => spans.insert((node, *timer), *span),
+            None => spans.remove(&(node, *timer)),
+        };
     }
 }

@@ -19,7 +19,9 @@
 //! A failed operation can be retried while the budget allows it. For its client, it then never
 //! failed.
 //!
-//! The history is judged incrementally, and failed operations are left out.
+//! The history is judged incrementally, and failed operations are left out. That takes a bit for
+//! each operation. So a longer history, as some simulations have, keeps the order of its events
+//! instead, and is judged as a whole.
 
 use std::fmt::{self, Debug};
 use std::hash::{Hash, Hasher};
@@ -31,8 +33,32 @@ use tribunal_machine::{NodeId, Outcome};
 #[derive(Clone)]
 pub struct History<R, O: Specification> {
     operations: Vec<OpProgress<R>>,
-    /// The incremental judge. Not part of the state, since its verdicts follow from the operations.
-    judge: Incremental<O>,
+    /// Not part of the state: in a search, its verdicts follow from the operations.
+    judge: HistoryJudge<O>,
+}
+
+/// The most operations of a history that is judged incrementally.
+pub(crate) const SHORT_HISTORY_MAX: usize = u32::BITS as usize;
+
+#[derive(Clone)]
+enum HistoryJudge<O: Specification> {
+    Short(Incremental<O>),
+    Long(EventOrder),
+}
+
+/// The first request and the result of each operation, by the number of the event.
+#[derive(Clone)]
+struct EventOrder {
+    invoked: Vec<u32>,
+    completed: Vec<u32>,
+    events: u32,
+}
+
+impl EventOrder {
+    fn next_event(&mut self) -> u32 {
+        self.events += 1;
+        self.events
+    }
 }
 
 impl<R: PartialEq, O: Specification> PartialEq for History<R, O> {
@@ -60,7 +86,8 @@ impl<R: Debug, O: Specification> Debug for History<R, O> {
 pub struct OpProgress<R> {
     /// The known outcome.
     pub stage: Stage<R>,
-    /// A bit set of the operations that completed before this one was invoked.
+    /// A bit set of the operations that completed before this one was invoked. Empty in a history
+    /// of more than 32 operations.
     pub before: u32,
     /// The number of requests sent for it.
     pub attempts: u8,
@@ -120,16 +147,49 @@ fn node_bit(node: NodeId) -> u32 {
 impl<R: Clone, O: Specification> History<R, O> {
     /// A history in which none of the `planned` operations on `object` was invoked.
     pub fn new(planned: usize, object: O) -> Self {
-        assert!(planned <= 32, "a model has at most 32 operations");
         let progress = OpProgress {
             stage: Stage::Planned,
             before: 0,
             attempts: 0,
             owing: 0,
         };
-        History {
-            operations: vec![progress; planned],
-            judge: Incremental::new(object),
+        let judge = match planned {
+            0..=SHORT_HISTORY_MAX => HistoryJudge::Short(Incremental::new(object)),
+            _ => HistoryJudge::Long(EventOrder {
+                invoked: vec![0; planned],
+                completed: vec![0; planned],
+                events: 0,
+            }),
+        };
+        let operations = vec![progress; planned];
+        History { operations, judge }
+    }
+
+    /// Whether the history is too long to be judged incrementally.
+    pub(crate) fn is_long(&self) -> bool {
+        matches!(self.judge, HistoryJudge::Long(_))
+    }
+
+    /// When an operation was invoked and, if it has a result, when it completed.
+    pub(crate) fn times_of(&self, index: usize) -> (u32, u32) {
+        if let HistoryJudge::Long(order) = &self.judge {
+            return (order.invoked[index], order.completed[index]);
+        }
+
+        // Completions have an order, so the operations completed before one invocation are a
+        // subset of those before a later one. This operation completed just before the first
+        // invocation that knows of it.
+        let invoked = |progress: &OpProgress<R>| 2 * progress.before.count_ones();
+        let knows = |other: &&OpProgress<R>| other.before & (1 << index) != 0;
+        let first = self.operations.iter().filter(knows).map(invoked).min();
+        let completed = first.map_or(u32::MAX, |first| first - 1);
+        (invoked(&self.operations[index]), completed)
+    }
+
+    fn incremental(&mut self) -> Option<&mut Incremental<O>> {
+        match &mut self.judge {
+            HistoryJudge::Short(judge) => Some(judge),
+            HistoryJudge::Long(_) => None,
         }
     }
 
@@ -139,17 +199,27 @@ impl<R: Clone, O: Specification> History<R, O> {
     }
 
     /// Whether the judged operations, without failed ones, are linearizable.
+    ///
+    /// # Panics
+    ///
+    /// If the history has more than 32 operations.
     pub fn is_linearizable(&self) -> bool {
-        self.judge.is_linearizable()
+        match &self.judge {
+            HistoryJudge::Short(judge) => judge.is_linearizable(),
+            HistoryJudge::Long(_) => panic!("a long history is not judged incrementally"),
+        }
     }
 
     /// Records a request, which may be a retry. `call` is its meaning to the judged object.
     pub(crate) fn request(&mut self, index: usize, node: NodeId, call: Option<O::Call>) {
-        let completed = self.completed();
-        let operation = &mut self.operations[index];
-        if operation.attempts == 0 {
-            operation.before = completed;
+        if self.operations[index].attempts == 0 {
+            match &mut self.judge {
+                HistoryJudge::Short(_) => self.operations[index].before = self.completed(),
+                HistoryJudge::Long(order) => order.invoked[index] = order.next_event(),
+            }
         }
+
+        let operation = &mut self.operations[index];
         operation.attempts += 1;
         if !matches!(operation.stage, Stage::Ok(_)) {
             operation.owing |= node_bit(node);
@@ -160,8 +230,8 @@ impl<R: Clone, O: Specification> History<R, O> {
                     pending: 1,
                     doubtful: false,
                 };
-                if let Some(call) = call {
-                    self.judge.invoke(index, call);
+                if let (Some(judge), Some(call)) = (self.incremental(), call) {
+                    judge.invoke(index, call);
                 }
             }
             Stage::Open { pending, .. } => *pending += 1,
@@ -179,7 +249,6 @@ impl<R: Clone, O: Specification> History<R, O> {
         outcome: Outcome<R>,
         returned: impl FnOnce(&R) -> O::Return,
     ) -> bool {
-        let is_judged = self.judge.knows(index);
         let operation = &mut self.operations[index];
         let Stage::Open { pending, doubtful } = &mut operation.stage else {
             return false;
@@ -187,8 +256,12 @@ impl<R: Clone, O: Specification> History<R, O> {
         operation.owing &= !node_bit(node);
         match outcome {
             Outcome::Ok(result) => {
-                if is_judged {
-                    self.judge.complete(index, returned(&result));
+                match &mut self.judge {
+                    HistoryJudge::Short(judge) if judge.knows(index) => {
+                        judge.complete(index, returned(&result));
+                    }
+                    HistoryJudge::Short(_) => {}
+                    HistoryJudge::Long(order) => order.completed[index] = order.next_event(),
                 }
                 operation.stage = Stage::Ok(result);
                 operation.owing = 0;
@@ -203,8 +276,8 @@ impl<R: Clone, O: Specification> History<R, O> {
                     return false;
                 }
                 operation.stage = Stage::Failed;
-                if is_judged {
-                    self.judge.fail(index);
+                if let Some(judge) = self.incremental().filter(|judge| judge.knows(index)) {
+                    judge.fail(index);
                 }
             }
         }

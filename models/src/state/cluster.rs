@@ -18,7 +18,7 @@ use crate::erased::opaque::AnyValue;
 use crate::state::clients::{OpProgress, Stage};
 use crate::state::labels::{AnyEnvelope, AnyHistory, AnyNode};
 use crate::state::network::{Envelope, Network};
-use crate::state::read_tracking;
+use crate::state::read_tracking::{Parts, record_read};
 use crate::state::shared::Shared;
 
 /// The nodes, the network, the clients' history and the remaining budgets.
@@ -56,12 +56,13 @@ impl AnyCluster {
 
     /// A node's clock.
     pub fn clock(&self, node: NodeId) -> Clock {
+        record_read(Parts::CLOCKS);
         self.node(node).clock
     }
 
     /// The remaining amount of a budget.
     pub fn left(&self, limit: Limit) -> u8 {
-        read_tracking::record_read();
+        record_read(Parts::BEYOND_CORE);
         self.budget.left(limit)
     }
 
@@ -72,6 +73,7 @@ impl AnyCluster {
 
     /// Whether every operation was invoked and every request answered, even if with `Unknown`.
     pub fn is_everything_answered(&self) -> bool {
+        record_read(Parts::CLIENTS);
         let waits = |each: &OpProgress<()>| {
             matches!(
                 each.stage,
@@ -84,6 +86,7 @@ impl AnyCluster {
     /// Whether a client waits for an answer that a node still owes it. A crashed node owes none,
     /// and `Unknown` counts as an answer.
     pub fn is_awaited(&self) -> bool {
+        record_read(Parts::CLIENTS);
         self.ops().iter().any(|each| each.owing != 0)
     }
 
@@ -109,6 +112,10 @@ impl AnyCluster {
 
     pub(crate) fn node(&self, node: NodeId) -> &Shared<AnyNode> {
         &self.nodes[usize::from(node.0) - 1]
+    }
+
+    pub(crate) fn node_mut(&mut self, node: NodeId) -> &mut AnyNode {
+        self.nodes[usize::from(node.0) - 1].make_mut()
     }
 
     /// Whether a node may learn the state of a session. Sessions with a stopped peer never come up.
@@ -204,27 +211,32 @@ impl<S: ModelSystem> Cluster<S> {
 
     /// A node's machine, unless some of its outputs are still waiting.
     pub fn shown(&self, node: NodeId) -> Option<&S::Machine> {
+        record_read(Parts::MACHINES);
         self.node(node).typed().shown()
     }
 
     /// A node's machine, even if its conclusions have not left it. Use it to ask what may still
     /// happen, never to judge.
     pub fn believed(&self, node: NodeId) -> &S::Machine {
+        record_read(Parts::MACHINES);
         self.node(node).typed().machine()
     }
 
     /// The durable state of a node, without outstanding persists.
     pub fn durable(&self, node: NodeId) -> &<S::Machine as Machine>::Durable {
+        record_read(Parts::DISKS);
         self.node(node).typed::<S::Machine>().durable()
     }
 
     /// The system's memory of the past.
     pub fn ghost(&self) -> &S::Ghost {
+        record_read(Parts::GHOST);
         self.ghost.get()
     }
 
     /// The progress of each planned operation.
     pub fn operations(&self) -> &[OpProgress<Response<S>>] {
+        record_read(Parts::CLIENTS);
         self.history.typed::<S>().operations()
     }
 
@@ -235,7 +247,7 @@ impl<S: ModelSystem> Cluster<S> {
 
     /// Every message in flight.
     pub fn messages(&self) -> impl Iterator<Item = &Envelope<S::Machine>> + '_ {
-        read_tracking::record_read();
+        record_read(Parts::BEYOND_CORE);
         self.network.messages().map(AnyEnvelope::typed)
     }
 }

@@ -71,20 +71,6 @@ impl NetworkDelta {
         }
     }
 
-    pub(crate) fn sessions(&mut self) -> Option<&mut Network> {
-        match self {
-            NetworkDelta::Replaced(network) if !network.is_bag() => Some(network),
-            _ => None,
-        }
-    }
-
-    pub(crate) fn take(&mut self, slot: u16) {
-        match self {
-            NetworkDelta::Removed(gone) => *gone |= 1 << slot,
-            NetworkDelta::Replaced(network) => network.take(slot),
-        }
-    }
-
     /// Removes every copy of the messages for which `dead` is true.
     pub(crate) fn remove_if(&mut self, before: &Network, dead: impl Fn(&AnyEnvelope) -> bool) {
         match self {

@@ -41,14 +41,34 @@ impl TimerName {
     }
 }
 
+impl NodeLabel {
+    /// Describes the node again after a step. Returns whether anything is different.
+    pub(crate) fn update<S: ModelSystem>(&mut self, system: &S, node: &Node<S::Machine>) -> bool {
+        let names = node.timers().iter().map(TimerName::of);
+        let has_other_timers = !names.eq(self.timers.iter().map(|timer| timer.name));
+        if has_other_timers {
+            self.timers = set_timers(system, node);
+        }
+
+        let before = (self.clock, self.outstanding, self.held);
+        let now = (node.clock(), node.outstanding() as u8, node.held());
+        (self.clock, self.outstanding, self.held) = now;
+        has_other_timers || now != before
+    }
+}
+
+fn set_timers<S: ModelSystem>(system: &S, node: &Node<S::Machine>) -> Box<[SetTimer]> {
+    let timers = node.timers().iter().map(|timer| SetTimer {
+        name: TimerName::of(timer),
+        limit: system.timer_limit(*timer),
+    });
+    timers.collect()
+}
+
 impl AnyNode {
     pub(crate) fn of<S: ModelSystem>(system: &S, node: Node<S::Machine>) -> Self {
-        let timers = node.timers().iter().map(|timer| SetTimer {
-            name: TimerName::of(timer),
-            limit: system.timer_limit(*timer),
-        });
         let label = NodeLabel {
-            timers: timers.collect(),
+            timers: set_timers(system, &node),
             clock: node.clock(),
             outstanding: node.outstanding() as u8,
             held: node.held(),
@@ -150,6 +170,20 @@ impl AnyHistory {
 
     pub(crate) fn typed<S: ModelSystem>(&self) -> &HistoryOf<S> {
         self.value().get()
+    }
+
+    pub(crate) fn change<S: ModelSystem, T>(
+        &mut self,
+        change: impl FnOnce(&mut HistoryOf<S>) -> T,
+    ) -> T {
+        let (label, value) = self.parts_mut();
+        let history = value.make_mut::<HistoryOf<S>>();
+        let result = change(history);
+
+        for (known, progress) in label.operations.iter_mut().zip(history.operations()) {
+            *known = progress.without_result();
+        }
+        result
     }
 }
 

@@ -68,6 +68,14 @@ pub struct Lane {
     pub queue: SmallVec<[Shared<AnyEnvelope>; 2]>,
 }
 
+impl Lane {
+    /// The message that can be delivered next.
+    fn head(&self) -> Option<&Shared<AnyEnvelope>> {
+        let arrives = matches!(self.state, LaneState::Up | LaneState::Broken);
+        self.queue.first().filter(|it| arrives && it.from != it.to)
+    }
+}
+
 /// A receiver's view of a session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum LaneState {
@@ -132,15 +140,36 @@ impl Network {
     }
 
     pub(crate) fn deliverable(&self) -> impl Iterator<Item = (u16, &Shared<AnyEnvelope>)> + '_ {
-        let heads = self.lanes().iter().enumerate().filter_map(|(slot, lane)| {
-            let arrives = matches!(lane.state, LaneState::Up | LaneState::Broken);
-            let head = lane
-                .queue
-                .first()
-                .filter(|it| arrives && it.from != it.to)?;
-            Some((slot as u16, head))
-        });
+        let lanes = self.lanes().iter().enumerate();
+        let heads = lanes.filter_map(|(slot, lane)| Some((slot as u16, lane.head()?)));
         self.distinct().chain(heads)
+    }
+
+    /// The slot of this message or of an equal one, if it can be delivered.
+    pub(crate) fn slot_of(&self, envelope: &Shared<AnyEnvelope>) -> Option<u16> {
+        let Network::Bag(bag) = self else {
+            let (slot, head) = self.head(envelope.from, envelope.to)?;
+            return (head == envelope).then_some(slot);
+        };
+
+        // Addresses are cheaper to compare, and most messages are in flight only once.
+        let same = bag.iter().position(|other| other.same(envelope));
+        let slot = same.or_else(|| bag.iter().position(|other| other == envelope));
+        slot.map(|slot| slot as u16)
+    }
+
+    /// The message that a lane can deliver next, with its slot.
+    pub(crate) fn head(&self, from: NodeId, to: NodeId) -> Option<(u16, &Shared<AnyEnvelope>)> {
+        let Network::Lanes { nodes, lanes } = self else {
+            return None;
+        };
+        let slot = lane_slot(*nodes, from, to);
+        Some((slot as u16, lanes[slot].head()?))
+    }
+
+    /// Whether a lane has messages, even if it cannot deliver them yet.
+    pub(crate) fn has_queued(&self, from: NodeId, to: NodeId) -> bool {
+        from != to && !self.lane(from, to).queue.is_empty()
     }
 
     pub(crate) fn bag(&self) -> &[Shared<AnyEnvelope>] {
@@ -171,19 +200,37 @@ impl Network {
 
     /// The next possible session reports: the node, its peer, and whether the session is up.
     pub(crate) fn link_events(&self) -> impl Iterator<Item = (NodeId, NodeId, bool)> + '_ {
-        self.pairs()
-            .filter_map(|(from, to)| match self.lane(from, to).state {
-                LaneState::Rising => Some((to, from, true)),
-                LaneState::Broken => Some((to, from, false)),
-                LaneState::Up | LaneState::Down => None,
-            })
+        let lanes = self.lanes().iter().enumerate();
+        lanes.filter_map(|(slot, lane)| {
+            let up = match lane.state {
+                LaneState::Rising => true,
+                LaneState::Broken => false,
+                LaneState::Up | LaneState::Down => return None,
+            };
+            let nodes = self.lanes().len().isqrt();
+            let [from, to] = [slot / nodes, slot % nodes].map(|index| NodeId(index as u8 + 1));
+            (from != to).then_some((to, from, up))
+        })
+    }
+
+    /// Whether this is among [`Network::link_events`].
+    pub(crate) fn has_link_event(&self, node: NodeId, peer: NodeId, up: bool) -> bool {
+        let expected = if up {
+            LaneState::Rising
+        } else {
+            LaneState::Broken
+        };
+        !self.is_bag() && node != peer && self.lane(peer, node).state == expected
     }
 
     pub(crate) fn breakable(&self) -> impl Iterator<Item = (NodeId, NodeId)> + '_ {
+        self.pairs().filter(|(a, b)| self.can_break(*a, *b))
+    }
+
+    /// Whether two nodes have a session, and `a` is the lower one.
+    pub(crate) fn can_break(&self, a: NodeId, b: NodeId) -> bool {
         let alive = |state| matches!(state, LaneState::Rising | LaneState::Up);
-        self.pairs().filter(move |(a, b)| {
-            a < b && alive(self.lane(*a, *b).state) && alive(self.lane(*b, *a).state)
-        })
+        !self.is_bag() && a < b && alive(self.lane(a, b).state) && alive(self.lane(b, a).state)
     }
 
     pub(crate) fn at(&self, slot: u16) -> &Shared<AnyEnvelope> {

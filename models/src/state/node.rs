@@ -120,6 +120,36 @@ pub struct Reaction<M: Machine> {
     pub timers: Vec<TimerRequest<M>>,
 }
 
+/// What a node does when it reacts in place: a [`Reaction`] without the node. Its lists can be
+/// emptied and used again.
+pub(crate) struct NodeEffects<M: Machine> {
+    /// Whether the durable state is new.
+    pub(crate) wrote: bool,
+    pub(crate) passed: Vec<Shared<M::Durable>>,
+    pub(crate) left: Vec<Departure<M>>,
+    pub(crate) timers: Vec<TimerRequest<M>>,
+}
+
+impl<M: Machine> NodeEffects<M> {
+    pub(crate) fn none() -> Self {
+        NodeEffects {
+            wrote: false,
+            passed: Vec::new(),
+            left: Vec::new(),
+            timers: Vec::new(),
+        }
+    }
+
+    fn into_reaction(self, node: Node<M>) -> Reaction<M> {
+        Reaction {
+            node,
+            passed: self.passed,
+            left: self.left,
+            timers: self.timers,
+        }
+    }
+}
+
 /// Everything besides the node that its reactions depend on.
 #[derive(Debug)]
 pub struct Host<'a, M: Machine> {
@@ -142,7 +172,9 @@ impl<M: Machine> Copy for Host<'_, M> {}
 impl<M: Machine> Node<M> {
     /// Starts a node for the first time.
     pub fn start(clock: Clock, host: Host<'_, M>) -> Reaction<M> {
-        Self::recovered(M::Durable::default().into(), clock, false, host)
+        let mut effects = NodeEffects::none();
+        let node = Self::recovered(M::Durable::default().into(), clock, host, &mut effects);
+        effects.into_reaction(node)
     }
 
     /// The machine, unless outputs are still waiting.
@@ -188,62 +220,66 @@ impl<M: Machine> Node<M> {
 
     /// Reacts to an event.
     pub fn react(&self, stimulus: &Stimulus<M>, host: Host<'_, M>) -> Reaction<M> {
+        let (mut node, mut effects) = (self.clone(), NodeEffects::none());
+        node.react_in_place(stimulus.clone(), host, &mut effects);
+        effects.into_reaction(node)
+    }
+
+    /// Reacts to an event, and adds to `effects`, which must be empty.
+    pub(crate) fn react_in_place(
+        &mut self,
+        stimulus: Stimulus<M>,
+        host: Host<'_, M>,
+        effects: &mut NodeEffects<M>,
+    ) {
         match stimulus {
             Stimulus::Input(input) => {
-                let mut stepper = NodeStepper::new(self.clone(), host);
-                match input {
-                    Input::Timer(timer) => {
-                        stepper.node.timers.remove(timer);
-                    }
+                match &input {
+                    Input::Timer(timer) => _ = self.timers.remove(timer),
                     // Messages of that session do not leave in a later one.
-                    Input::Link { peer, up: false } => stepper.node.forget_held(*peer),
+                    Input::Link { peer, up: false } => self.forget_held(*peer),
                     _ => {}
                 }
-                stepper.step(input.clone());
-                stepper.finish()
+                NodeStepper::new(self, host, effects).step(input);
             }
-            Stimulus::Complete(count) => {
-                let mut stepper = NodeStepper::new(self.clone(), host);
-                stepper.complete(*count);
-                stepper.finish()
-            }
-            Stimulus::Crash(kept) => self.crash(*kept, false, host),
-            Stimulus::Damage(kept) => self.crash(*kept, true, host),
-            Stimulus::Tick => {
-                let mut stepper = NodeStepper::new(self.clone(), host);
-                stepper.node.clock.0 += 1;
-                stepper.finish()
-            }
+            Stimulus::Complete(count) => NodeStepper::new(self, host, effects).complete(count),
+            Stimulus::Crash(kept) => self.crash(kept, false, host, effects),
+            Stimulus::Damage(kept) => self.crash(kept, true, host, effects),
+            Stimulus::Tick => self.clock.0 += 1,
         }
     }
 
-    fn crash(&self, kept: usize, damages: bool, host: Host<'_, M>) -> Reaction<M> {
-        let mut durable = self.durable.clone();
-        let mut passed = apply_persists::<M>(&mut durable, &self.outstanding[..kept]);
+    fn crash(
+        &mut self,
+        kept: usize,
+        damages: bool,
+        host: Host<'_, M>,
+        effects: &mut NodeEffects<M>,
+    ) {
+        let (mut durable, mut passed) = (self.durable.clone(), Vec::new());
+        apply_persists::<M>(&mut durable, &self.outstanding[..kept], &mut passed);
         if damages {
-            let mut damaged = (*durable).clone();
-            if !M::damage(&mut damaged) {
-                return NodeStepper::new(self.clone(), host).finish();
+            passed.extend((kept > 0).then(|| durable.clone()));
+            if !M::damage(durable.make_mut()) {
+                return;
             }
-            let before = std::mem::replace(&mut durable, damaged.into());
-            passed.extend((kept > 0).then_some(before));
         }
-        let mut recovered = Self::recovered(durable, self.clock, kept > 0 || damages, host);
-        recovered.passed.splice(..0, passed);
-        recovered
+
+        effects.wrote = kept > 0 || damages;
+        effects.passed.append(&mut passed);
+        *self = Self::recovered(durable, self.clock, host, effects);
     }
 
-    /// Recovers a node from `durable`; `wrote` says whether this state is new to others.
     fn recovered(
         durable: Shared<M::Durable>,
         clock: Clock,
-        wrote: bool,
         host: Host<'_, M>,
-    ) -> Reaction<M> {
+        effects: &mut NodeEffects<M>,
+    ) -> Self {
         let mut outputs = Outputs::new();
         let config = host.config;
         let machine = M::recover(Context { config, clock }, &durable, &mut outputs);
-        let node = Node {
+        let mut node = Node {
             machine,
             durable,
             outstanding: Vec::new(),
@@ -251,58 +287,40 @@ impl<M: Machine> Node<M> {
             timers: Set::default(),
             clock,
         };
-        let mut stepper = NodeStepper::new(node, host);
-        stepper.wrote = wrote;
-        stepper.handle_outputs(outputs.take());
-        stepper.finish()
+        NodeStepper::new(&mut node, host, effects).handle_outputs(outputs.take());
+        node
     }
 }
 
+/// Applies persists, and adds the states between them to `passed`.
 fn apply_persists<M: Machine>(
     durable: &mut Shared<M::Durable>,
     persists: &[Vec<M::Record>],
-) -> Vec<Shared<M::Durable>> {
-    let mut passed = Vec::new();
+    passed: &mut Vec<Shared<M::Durable>>,
+) {
     for (place, records) in persists.iter().enumerate() {
-        let mut next = (**durable).clone();
-        for record in records {
-            M::apply(&mut next, record);
-        }
-        let before = std::mem::replace(durable, next.into());
         if place > 0 {
-            passed.push(before);
+            passed.push(durable.clone());
+        }
+        let next = durable.make_mut();
+        for record in records {
+            M::apply(next, record);
         }
     }
-    passed
 }
 
 struct NodeStepper<'a, M: Machine> {
-    node: Node<M>,
-    wrote: bool,
-    passed: Vec<Shared<M::Durable>>,
-    left: Vec<Departure<M>>,
-    timers: Vec<TimerRequest<M>>,
+    node: &'a mut Node<M>,
     host: Host<'a, M>,
+    effects: &'a mut NodeEffects<M>,
 }
 
 impl<'a, M: Machine> NodeStepper<'a, M> {
-    fn new(node: Node<M>, host: Host<'a, M>) -> Self {
+    fn new(node: &'a mut Node<M>, host: Host<'a, M>, effects: &'a mut NodeEffects<M>) -> Self {
         NodeStepper {
             node,
-            wrote: false,
-            passed: Vec::new(),
-            left: Vec::new(),
-            timers: Vec::new(),
             host,
-        }
-    }
-
-    fn finish(self) -> Reaction<M> {
-        Reaction {
-            node: self.node,
-            passed: self.passed,
-            left: self.left,
-            timers: self.timers,
+            effects,
         }
     }
 
@@ -341,11 +359,11 @@ impl<'a, M: Machine> NodeStepper<'a, M> {
                 self.send_or_hold(gate, Departure::Answer { id, outcome });
             }
             Output::SetTimer { timer, span } => {
-                self.timers.push((timer, Some(span)));
+                self.effects.timers.push((timer, Some(span)));
                 self.node.timers.insert(timer);
             }
             Output::CancelTimer(timer) => {
-                self.timers.push((timer, None));
+                self.effects.timers.push((timer, None));
                 self.node.timers.remove(&timer);
             }
         }
@@ -357,7 +375,7 @@ impl<'a, M: Machine> NodeStepper<'a, M> {
             Gate::Now => 0,
         };
         if behind == 0 && self.node.held.is_empty() {
-            self.left.push(departure);
+            self.effects.left.push(departure);
         } else {
             self.node.held.push(GatedOutput { behind, departure });
         }
@@ -365,19 +383,21 @@ impl<'a, M: Machine> NodeStepper<'a, M> {
 
     /// Completes the oldest `count` persists. Outputs behind them leave before the machine is told.
     fn complete(&mut self, count: usize) {
-        let done: Vec<_> = self.node.outstanding.drain(..count).collect();
-        if std::mem::replace(&mut self.wrote, true) {
-            self.passed.push(self.node.durable.clone());
+        let NodeEffects { wrote, passed, .. } = self.effects;
+        if std::mem::replace(wrote, true) {
+            passed.push(self.node.durable.clone());
         }
-        let passed = apply_persists::<M>(&mut self.node.durable, &done);
-        self.passed.extend(passed);
+        let done = &self.node.outstanding[..count];
+        apply_persists::<M>(&mut self.node.durable, done, passed);
+        self.node.outstanding.drain(..count);
+
         for held in &mut self.node.held {
             held.behind = held.behind.saturating_sub(count);
         }
         let free = self.node.held.iter().take_while(|held| held.behind == 0);
         let free = free.count();
         let leaving = self.node.held.drain(..free);
-        self.left.extend(leaving.map(|held| held.departure));
+        self.effects.left.extend(leaving.map(|held| held.departure));
         self.step(Input::Persisted(count));
     }
 
@@ -405,11 +425,15 @@ impl<'a, M: Machine> NodeStepper<'a, M> {
 
     fn only_forgets(&self) -> bool {
         let mut stepped = self.node.machine.clone();
-        let mut forgot = self.node.machine.clone();
         let mut outputs = Outputs::new();
         stepped.step(self.context(), Input::Persisted(1), &mut outputs);
+        if !outputs.is_empty() {
+            return false;
+        }
+
+        let mut forgot = self.node.machine.clone();
         forgot.forget_outstanding(1);
-        outputs.is_empty() && stepped == forgot
+        stepped == forgot
     }
 }
 

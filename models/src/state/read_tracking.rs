@@ -1,22 +1,70 @@
-//! Notices when a judgement reads more than the core of a state.
+//! Notices which parts of a state a judgement reads.
 //!
-//! A judgement that reads only nodes, the ghost and client histories is the same in all states with
-//! the same core ([`crate::delta`]) and need not be repeated. Systems do not declare what they
-//! read, so accessors to everything else call [`record_read`].
+//! A judgement need not be repeated while the parts that it has read stay the same. Systems do not
+//! declare what they read, so the accessors of a state call [`record_read`].
+//!
+//! - A search repeats no judgement for states with the same core ([`crate::state::delta`]), unless
+//!   it has read [`Parts::BEYOND_CORE`].
+//! - A simulation repeats a judgement after the steps that change one of its parts.
 
 use std::cell::Cell;
+use std::ops::{BitOr, BitOrAssign};
+
+/// A set of parts of a state.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Parts(u8);
+
+impl Parts {
+    pub(crate) const NONE: Parts = Parts(0);
+    /// The machine of any node, and whether it is shown.
+    pub(crate) const MACHINES: Parts = Parts(1);
+    pub(crate) const DISKS: Parts = Parts(1 << 1);
+    pub(crate) const CLOCKS: Parts = Parts(1 << 2);
+    pub(crate) const GHOST: Parts = Parts(1 << 3);
+    /// The clients' history.
+    pub(crate) const CLIENTS: Parts = Parts(1 << 4);
+    /// The network and the budgets.
+    pub(crate) const BEYOND_CORE: Parts = Parts(1 << 5);
+    /// Which nodes have stopped, and whether there was a fault. They change seldom, so every
+    /// judgement counts as one that reads them.
+    pub(crate) const FAULTS: Parts = Parts(1 << 6);
+    pub(crate) const ALL: Parts = Parts(u8::MAX);
+
+    pub(crate) fn overlaps(self, other: Parts) -> bool {
+        self.0 & other.0 != 0
+    }
+
+    /// These parts, or none.
+    pub(crate) fn only_if(self, condition: bool) -> Parts {
+        if condition { self } else { Parts::NONE }
+    }
+}
+
+impl BitOr for Parts {
+    type Output = Parts;
+    fn bitor(self, other: Parts) -> Parts {
+        Parts(self.0 | other.0)
+    }
+}
+
+impl BitOrAssign for Parts {
+    fn bitor_assign(&mut self, other: Parts) {
+        self.0 |= other.0;
+    }
+}
 
 thread_local! {
-    static HAS_READ: Cell<bool> = const { Cell::new(false) };
+    static READ: Cell<Parts> = const { Cell::new(Parts::NONE) };
 }
 
-pub(crate) fn record_read() {
-    HAS_READ.set(true);
+#[inline]
+pub(crate) fn record_read(part: Parts) {
+    READ.set(Parts(READ.get().0 | part.0));
 }
 
-/// Does some work and reports whether it read more than the core.
-pub(crate) fn track_reads<T>(work: impl FnOnce() -> T) -> (T, bool) {
-    HAS_READ.set(false);
+/// Does some work, and reports the parts that it has read.
+pub(crate) fn track_reads<T>(work: impl FnOnce() -> T) -> (T, Parts) {
+    READ.set(Parts::FAULTS);
     let done = work();
-    (done, HAS_READ.get())
+    (done, READ.get())
 }

@@ -15,9 +15,11 @@
 use std::fmt;
 use std::hash::{Hash, Hasher};
 use std::marker::PhantomData;
+use std::mem::ManuallyDrop;
 use std::ops::Deref;
 use std::ptr::NonNull;
 use std::sync::Arc;
+use std::sync::atomic::{Ordering, fence};
 
 /// A handle to a value. It takes one word, even in an `Option`, because millions of states consist
 /// of handles.
@@ -94,6 +96,30 @@ impl<T> Shared<T> {
 
     pub(crate) fn content_hash(&self) -> Option<u64> {
         (!self.is_owned()).then(|| self.as_entry().hash)
+    }
+}
+
+impl<T: Clone> Shared<T> {
+    /// The value, to change it. It is copied first, unless this is its only handle.
+    pub(crate) fn make_mut(&mut self) -> &mut T {
+        if !self.is_only_handle() {
+            *self = Shared::from(T::clone(self));
+        }
+        // SAFETY: the entry is owned and has no other handle, and this one is borrowed exclusively.
+        unsafe { &mut (*self.as_ptr().cast_mut()).value }
+    }
+
+    fn is_only_handle(&self) -> bool {
+        if !self.is_owned() {
+            return false;
+        }
+        // SAFETY: this handle owns one count of the `Arc`, and keeps it: the `Arc` is not dropped.
+        let entry = ManuallyDrop::new(unsafe { Arc::from_raw(self.as_ptr()) });
+        let count = Arc::strong_count(&entry);
+
+        // Another thread may have read the value just before it dropped its handle.
+        fence(Ordering::Acquire);
+        count == 1
     }
 }
 
@@ -251,6 +277,18 @@ mod tests {
         let hash = |value: &Shared<_>| content_hash(0, value);
         assert_eq!(hash(&one), hash(&other));
         assert_eq!(hash(&one), content_hash(0, &vec![1, 2, 3]));
+    }
+
+    #[test]
+    fn a_change_is_seen_by_no_other_handle() {
+        let mut one = Shared::from(vec![1]);
+        let address = one.address;
+        one.make_mut().push(2);
+        assert_eq!(one.address, address, "its only handle needs no copy");
+
+        let other = one.clone();
+        one.make_mut().push(3);
+        assert_eq!((&one[..], &other[..]), (&[1, 2, 3][..], &[1, 2][..]));
     }
 
     #[test]

@@ -11,6 +11,7 @@ use crate::results::coverage::ActionKind;
 use crate::state::cluster::AnyCluster;
 use crate::state::labels::{AnyEnvelope, AnyNode, TimerName};
 use crate::state::memo::AnyReaction;
+use crate::state::network::Network;
 use crate::state::shared::Shared;
 
 #[derive(Clone)]
@@ -116,10 +117,18 @@ impl ModelStep {
     #[inline]
     pub(crate) fn node_input<'a>(&self, state: &'a AnyCluster) -> Option<(NodeId, AnyInput<'a>)> {
         let id = self.node()?;
-        let input = match *self {
-            Self::Deliver { slot, .. } => AnyInput::Message(state.network.at(slot)),
-            Self::Expire { timer, .. } => {
-                AnyInput::Expire(state.node(id).timer_index(timer)? as u8)
+        match *self {
+            Self::Deliver { slot, .. } => Some((id, AnyInput::Message(state.network.at(slot)))),
+            _ => Some((id, self.local_input(state)?)),
+        }
+    }
+
+    /// The event that a node sees, unless it is a message.
+    #[inline]
+    pub(crate) fn local_input(&self, state: &AnyCluster) -> Option<AnyInput<'static>> {
+        Some(match *self {
+            Self::Expire { node, timer, .. } => {
+                AnyInput::Expire(state.node(node).timer_index(timer)? as u8)
             }
             Self::Persist { count, .. } => AnyInput::Persist(count),
             Self::Crash { kept, damaged, .. } if damaged => AnyInput::Damage(kept),
@@ -130,11 +139,61 @@ impl ModelStep {
             Self::Administer { place, .. } => AnyInput::Administer(place),
             Self::Tell { peer, up, .. } => AnyInput::Link(peer, up),
             Self::Tick { .. } => AnyInput::Tick,
-            Self::Lose { .. } | Self::Break { .. } | Self::Halt { .. } | Self::Stuck => {
-                return None;
-            }
+            Self::Deliver { .. }
+            | Self::Lose { .. }
+            | Self::Break { .. }
+            | Self::Halt { .. }
+            | Self::Stuck => return None,
+        })
+    }
+
+    pub(crate) fn kind(&self, answer_lost: bool) -> ActionKind {
+        match self {
+            _ if answer_lost => ActionKind::LoseAnswer,
+            Self::Deliver { copy: false, .. } => ActionKind::Deliver,
+            Self::Deliver { copy: true, .. } => ActionKind::Duplicate,
+            Self::Lose { .. } => ActionKind::Lose,
+            Self::Expire { .. } => ActionKind::Expire,
+            Self::Persist { .. } => ActionKind::Persist,
+            Self::Crash { damaged: false, .. } => ActionKind::Crash,
+            Self::Crash { damaged: true, .. } => ActionKind::Damage,
+            Self::Request { again: false, .. } => ActionKind::Invoke,
+            Self::Request { again: true, .. } => ActionKind::Retry,
+            Self::Administer { .. } => ActionKind::Administer,
+            Self::Tell { .. } => ActionKind::Tell,
+            Self::Break { .. } => ActionKind::Break,
+            Self::Tick { .. } => ActionKind::Tick,
+            Self::Halt { .. } => ActionKind::Halt,
+            Self::Stuck => ActionKind::Stuck,
+        }
+    }
+
+    /// Whether it is a request with only these outputs, which tell its client nothing: a refusal,
+    /// or an answer that the client no longer needs.
+    pub(crate) fn is_told_nothing(&self, state: &AnyCluster, outputs: &[AnyOutput]) -> bool {
+        let Self::Request { operation, .. } = *self else {
+            return false;
         };
-        Some((id, input))
+        let is_late = state.ops()[usize::from(operation)].stage.result().is_some();
+        let is_futile =
+            |output: &AnyOutput| output.answer().is_some_and(|it| is_late || it.refuses);
+        outputs.iter().all(is_futile)
+    }
+
+    /// Takes messages from the network, or changes its sessions. What a node sends is left out.
+    pub(crate) fn apply_to(&self, network: &mut Network) {
+        match *self {
+            Self::Deliver { copy: true, .. } => {}
+            Self::Deliver { slot, .. } | Self::Lose { slot } => network.take(slot),
+            Self::Crash { node, .. } => network.crash(node),
+            Self::Tell { node, peer, up } => network.notify(node, peer, up),
+            Self::Break { a, b } => network.cut(a, b),
+            Self::Halt { node } => {
+                network.crash(node);
+                network.remove_if(|envelope| envelope.to == node);
+            }
+            _ => {}
+        }
     }
 
     pub(crate) fn spent_limit(&self) -> Option<Limit> {
@@ -179,24 +238,7 @@ impl Action {
     }
 
     pub fn kind(&self) -> ActionKind {
-        match self.step {
-            _ if self.answer_lost => ActionKind::LoseAnswer,
-            ModelStep::Deliver { copy: false, .. } => ActionKind::Deliver,
-            ModelStep::Deliver { copy: true, .. } => ActionKind::Duplicate,
-            ModelStep::Lose { .. } => ActionKind::Lose,
-            ModelStep::Expire { .. } => ActionKind::Expire,
-            ModelStep::Persist { .. } => ActionKind::Persist,
-            ModelStep::Crash { damaged: false, .. } => ActionKind::Crash,
-            ModelStep::Crash { damaged: true, .. } => ActionKind::Damage,
-            ModelStep::Request { again: false, .. } => ActionKind::Invoke,
-            ModelStep::Request { again: true, .. } => ActionKind::Retry,
-            ModelStep::Administer { .. } => ActionKind::Administer,
-            ModelStep::Tell { .. } => ActionKind::Tell,
-            ModelStep::Break { .. } => ActionKind::Break,
-            ModelStep::Tick { .. } => ActionKind::Tick,
-            ModelStep::Halt { .. } => ActionKind::Halt,
-            ModelStep::Stuck => ActionKind::Stuck,
-        }
+        self.step.kind(self.answer_lost)
     }
 
     pub(crate) fn node(&self) -> Option<NodeId> {
@@ -243,18 +285,11 @@ impl Action {
     /// Whether the action is a request that changes nothing: the node refuses it immediately, or
     /// repeats an answer that the client no longer needs.
     pub(crate) fn is_futile_request(&self, state: &AnyCluster) -> bool {
-        let ModelStep::Request { operation, .. } = self.step else {
-            return false;
-        };
-        let is_late = state.ops()[usize::from(operation)].stage.result().is_some();
-        let is_futile =
-            |output: &_| matches!(output, AnyOutput::Answer(it) if is_late || it.refuses);
-        match self.reaction.as_deref() {
-            Some(AnyReaction::Effect { changed, left, .. }) => {
-                !changed && left.iter().all(is_futile)
-            }
+        let is_unchanged = match self.reaction.as_deref() {
+            Some(AnyReaction::Effect { changed, .. }) => !changed,
             _ => self.is_no_op(),
-        }
+        };
+        is_unchanged && self.step.is_told_nothing(state, self.outputs())
     }
 
     pub(crate) fn replay_step(&self, state: &AnyCluster) -> (ReplayStep, bool) {

@@ -226,7 +226,7 @@ impl AnyModel {
         let is_done = |it: usize| matches!(state.ops()[it].stage, Stage::Ok(_) | Stage::Failed);
         let mut earlier = (0..index).filter(|other| self.plan[*other].client == planned.client);
         let invoked = |other: usize| state.ops()[other].attempts > 0;
-        earlier.all(is_done) && planned.follows.is_none_or(invoked)
+        (planned.is_first_of_client || earlier.all(is_done)) && planned.follows.is_none_or(invoked)
     }
 
     /// Whether the client may retry a refused operation, even if it may not retry an open one.
@@ -387,7 +387,8 @@ impl AnyModel {
             offers.full = true;
             return;
         }
-        if state.budget.left(Limit::Retries) > 0 && self.is_worth_losing(state, &action) {
+        let may_lose = state.budget.left(Limit::Retries) > 0 && action.has_answers();
+        if may_lose && self.is_worth_losing(state, action.outputs()) {
             let lost = Action {
                 answer_lost: true,
                 ..action.clone()
@@ -408,13 +409,13 @@ impl AnyModel {
         sent == 0 || state.network.len() - usize::from(is_taken) + sent <= room
     }
 
-    /// Whether a client would retry without the answers of this action.
-    pub(crate) fn is_worth_losing(&self, state: &AnyCluster, action: &Action) -> bool {
+    /// Whether a client would retry without the answers among these outputs.
+    pub(crate) fn is_worth_losing(&self, state: &AnyCluster, outputs: &[AnyOutput]) -> bool {
         let would_retry = |index: usize| {
             self.plan[index].may_retry && state.ops()[index].stage.result().is_none()
         };
         let is_missed = |out: &_| matches!(out, AnyOutput::Answer(it) if would_retry(it.operation));
-        action.has_answers() && action.outputs().iter().any(is_missed)
+        outputs.iter().any(is_missed)
     }
 
     fn may_spend(&self, state: &AnyCluster, limit: Limit) -> bool {

@@ -63,9 +63,13 @@ impl AnyModel {
         let message = state.network.at(slot);
         let is_checked = !self.settings.reductions.dead && !action.is_no_op();
         if is_checked && self.system.is_dead(message, state.node(to)) {
-            let why = format!("{} has an effect", self.system.describe_message(message));
-            self.break_property(effect, Violation::new(DEAD_MESSAGES, why));
+            self.break_property(effect, self.dead_message_violation(message));
         }
+    }
+
+    pub(crate) fn dead_message_violation(&self, message: &AnyEnvelope) -> Violation {
+        let why = format!("{} has an effect", self.system.describe_message(message));
+        Violation::new(DEAD_MESSAGES, why)
     }
 
     /// The sent messages that may still have an effect, unless all may. Nodes that stopped for good
@@ -96,14 +100,14 @@ impl AnyModel {
         effect: &CoreDelta,
     ) -> NetworkDelta {
         let mut traffic = NetworkDelta::unchanged(&state.network);
-        match (action.step, traffic.sessions()) {
-            (ModelStep::Deliver { copy: true, .. }, _) => {}
-            (ModelStep::Deliver { slot, .. } | ModelStep::Lose { slot }, _) => traffic.take(slot),
-            (ModelStep::Crash { node, .. }, Some(sessions)) => sessions.crash(node),
-            (ModelStep::Tell { node, peer, up }, Some(sessions)) => sessions.notify(node, peer, up),
-            (ModelStep::Break { a, b }, Some(sessions)) => sessions.cut(a, b),
-            (ModelStep::Halt { node }, Some(sessions)) => sessions.crash(node),
-            (ModelStep::Halt { node }, None) => {
+        match (&mut traffic, action.step) {
+            (NetworkDelta::Replaced(network), step) => step.apply_to(network),
+            (_, ModelStep::Deliver { copy: true, .. }) => {}
+            (
+                NetworkDelta::Removed(gone),
+                ModelStep::Deliver { slot, .. } | ModelStep::Lose { slot },
+            ) => *gone |= 1 << slot,
+            (_, ModelStep::Halt { node }) => {
                 traffic.remove_if(&state.network, |envelope| envelope.to == node);
             }
             _ => {}

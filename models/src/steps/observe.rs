@@ -1,6 +1,6 @@
 //! Updates the ghost and the clients' history after an action.
 
-use crate::erased::dyn_system::{ClientEvents, FirstViolation};
+use crate::erased::dyn_system::{AnyOutput, ClientEvents, FirstViolation};
 use crate::erased::opaque::AnyValue;
 use crate::state::cluster::AnyCluster;
 use crate::state::delta::CoreDelta;
@@ -19,13 +19,9 @@ impl AnyModel {
             effect.history = Some(next.now);
             next.broken
         });
-        // Report the earliest violation; for the same event, the ghost's.
-        let first = match (of_ghost, of_history) {
-            (Some(ghost), Some(history)) if history.0 < ghost.0 => Some(history),
-            (ghost, history) => ghost.or(history),
-        };
+        let first = earlier_violation(of_ghost.map(|it| *it), of_history.map(|it| *it));
         if let (Some(first), None) = (first, &effect.broken) {
-            effect.broken = Some(first.1);
+            effect.broken = Some(first);
         }
     }
 
@@ -52,29 +48,11 @@ impl AnyModel {
     }
 
     fn next_history(&self, state: &AnyCluster, action: &Action) -> Option<NextValue<AnyHistory>> {
-        let request = match action.step {
-            ModelStep::Request { operation, .. } => Some(operation),
-            _ => None,
-        };
-        let node = action.node()?;
-        let is_down = matches!(
-            action.step,
-            ModelStep::Crash { .. } | ModelStep::Halt { .. }
-        );
-        let forgot = is_down && state.ops().iter().any(|each| each.is_owed_by(node));
-        if request.is_none() && !action.has_answers() && !forgot {
-            return None;
-        }
+        let events = client_events(state, action.step, action.outputs(), action.answer_lost)?;
+        let request = events.request.map(|operation| operation as u8);
         let compute = || {
-            let events = ClientEvents {
-                node,
-                forgot,
-                request: request.map(usize::from),
-                outputs: action.outputs(),
-                answer_lost: action.answer_lost,
-            };
-            let (system, before) = (&self.system, &state.history);
-            let (history, broken) = system.update_history(before, &events, self.only);
+            let mut history = AnyHistory::clone(&state.history);
+            let broken = self.system.update_history(&mut history, &events, self.only);
             NextValue {
                 now: self.intern(|it| &it.histories, history),
                 broken: box_violation(broken),
@@ -91,6 +69,44 @@ impl AnyModel {
             }
             _ => compute(),
         })
+    }
+}
+
+/// What clients see of a step with these outputs, if anything.
+#[inline]
+pub(crate) fn client_events<'a>(
+    state: &AnyCluster,
+    step: ModelStep,
+    outputs: &'a [AnyOutput],
+    answer_lost: bool,
+) -> Option<ClientEvents<'a>> {
+    let node = step.node()?;
+    let request = match step {
+        ModelStep::Request { operation, .. } => Some(operation.into()),
+        _ => None,
+    };
+    let is_down = matches!(step, ModelStep::Crash { .. } | ModelStep::Halt { .. });
+    let forgot = is_down && state.ops().iter().any(|each| each.is_owed_by(node));
+    let has_answers = outputs.iter().any(|output| output.answer().is_some());
+
+    (request.is_some() || has_answers || forgot).then_some(ClientEvents {
+        node,
+        forgot,
+        request,
+        outputs,
+        answer_lost,
+        defers_long_history: false,
+    })
+}
+
+/// The violation of the earlier event; for the same event, the ghost's.
+pub(crate) fn earlier_violation<V>(
+    of_ghost: Option<(usize, V)>,
+    of_history: Option<(usize, V)>,
+) -> Option<V> {
+    match (of_ghost, of_history) {
+        (Some(ghost), Some(history)) if history.0 < ghost.0 => Some(history.1),
+        (ghost, history) => ghost.or(history).map(|(_, violation)| violation),
     }
 }
 

@@ -146,7 +146,11 @@ pub fn faults_without_result<'a>(
 /// Whether clients can hope for an answer while this fault lasts. Otherwise it tests only what
 /// comes after it, as the kill of a single node does.
 fn can_serve_under(campaign: &Campaign, fault: &FaultReport) -> bool {
-    let is_promised = || campaign.info.serves_without(campaign.nodes, &nodes_hit(fault));
+    let is_promised = || {
+        campaign
+            .info
+            .serves_without(campaign.nodes, &nodes_hit(fault))
+    };
     leaves_majority(campaign, fault) && (!fault.fault.ends_processes() || is_promised())
 }
 

@@ -41,6 +41,8 @@ pub struct SearchPlan<'a> {
     pub folder: Option<&'a Path>,
     /// Whether a search that grows far beyond its usual size is given up.
     pub may_give_up: bool,
+    /// The states of all searches together, if the seeds before them have settled the verdict.
+    pub states_max: Option<u64>,
     pub began: Instant,
 }
 
@@ -120,7 +122,7 @@ impl Searches<'_> {
 
             // Ctrl-C after the last state of a search interrupts the next one.
             let is_interrupted = report.is_cut_short && self.interrupt.is_set();
-            let is_last = is_interrupted || self.is_refuted(&report);
+            let is_last = is_interrupted || self.is_refuted(&report) || self.states_left() == 0;
             let harm = listed_property(system, &report)
                 .filter(|_| has_violation(&report) && options.property.is_none());
             self.reports.push((profile.name, report));
@@ -169,11 +171,12 @@ impl Searches<'_> {
 
     /// Runs the search with this index, and shows its progress.
     fn search(&mut self, index: usize, options: &CheckOptions) -> Result<Report, CheckError> {
-        let states_max = self.states_allowed(index);
+        let (states_max, states_left) = (self.states_allowed(index), self.states_left());
         let system = self.plan.system;
         let mut report = system.check(options, &mut |progress| {
             self.show_progress(index, &progress);
-            if progress.states_unique > states_max && progress.phase == Phase::Exploring {
+            let is_spent = progress.states_unique > states_max.min(states_left);
+            if is_spent && progress.phase == Phase::Exploring {
                 return ControlFlow::Break(());
             }
             self.interrupt.flow()
@@ -189,8 +192,15 @@ impl Searches<'_> {
             self.eta.record(command, report.states_unique, report.time);
         } else if report.states_unique > states_max {
             self.give_up(index, &mut report);
+        } else if report.states_unique > states_left {
+            report.verdict = Verdict::Unknown("ended early, after the first seeds".to_owned());
         }
         Ok(report)
+    }
+
+    fn states_left(&self) -> u64 {
+        let all = self.plan.states_max.unwrap_or(u64::MAX);
+        all.saturating_sub(self.states)
     }
 
     fn states_allowed(&self, index: usize) -> u64 {
@@ -236,7 +246,7 @@ impl Searches<'_> {
                 ),
             };
             text += &progress_text(progress, self.states + states, plan.began.elapsed(), left);
-            if plan.may_give_up && plan.system.simulates() {
+            if plan.may_give_up && plan.system.simulates() && plan.states_max.is_none() {
                 text += "; seeds follow";
             }
             text

@@ -1,13 +1,11 @@
 //! The results of a part of a check, for `merge`.
 
-use std::time::Duration;
-
 use tribunal_search::Report;
 use tribunal_search::report::PropertyResult;
 
 use super::CheckArgs;
+use super::seeds::CheckSeeds;
 use super::show::to_conclusion;
-use crate::commands::simulate::SeedRun;
 use crate::program;
 use crate::report::shard::ShardResult;
 use crate::report::summary::{FailureGroup, ResultRow, Summary, system_label};
@@ -29,10 +27,10 @@ pub fn begin(args: &CheckArgs, shard: (usize, usize), searches: &[String]) -> Sh
 pub fn finish(
     part: ShardResult,
     args: &CheckArgs,
-    (report, seeds): (&Report, Option<&SeedRun>),
+    (report, seeds): (&Report, &CheckSeeds<'_>),
     missed: Vec<&'static str>,
 ) -> ShardResult {
-    let time = report.time + seeds.map_or(Duration::ZERO, |seeds| seeds.report.time);
+    let time = report.time + seeds.time();
     let began_unix_ms = part.began_unix_ms;
     let mut summary = Summary::default();
     let mut enter = |verdict, why: &str, row| {
@@ -57,7 +55,7 @@ pub fn finish(
         let why = search.why.as_deref().unwrap_or_default();
         enter(to_conclusion(&search.verdict), why, row);
     }
-    if let Some(seeds) = seeds.filter(|seeds| seeds.objection().is_some()) {
+    if let Some(seeds) = seeds.main_run().filter(|run| run.objection().is_some()) {
         let mut properties = seeds.report.properties.iter();
         let broken = properties.find(|it| it.result == PropertyResult::Violated);
         let row = ResultRow {

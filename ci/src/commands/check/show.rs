@@ -12,6 +12,7 @@ use tribunal_search::report::{
 use tribunal_search::{Granularity, Limit, Report};
 
 use super::generated::GeneratedRun;
+use super::seeds::CheckSeeds;
 use crate::commands::simulate::show::SimulateJson;
 use crate::commands::simulate::{SeedRun, show as simulate};
 use crate::program;
@@ -41,7 +42,9 @@ pub struct CheckJson {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     notes: Vec<String>,
     repeat: String,
-    /// The seeds with which a whole check ends.
+    /// The number of all seeds of the check.
+    seeds_run: u64,
+    /// The seeds that refuted the system, or else the largest run of them.
     #[serde(skip_serializing_if = "Option::is_none")]
     simulated: Option<CliOutput<SimulateJson>>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -53,15 +56,15 @@ pub struct CheckJson {
 
 /// What a check found: its searches, and the seeds and the generated searches with which it may
 /// have ended.
-type Results<'a> = (&'a Report, Option<&'a SeedRun>, Option<&'a GeneratedRun>);
+type Results<'a> = (&'a Report, &'a CheckSeeds<'a>, Option<&'a GeneratedRun>);
 
 /// What a simulation refutes counts like the rest.
 pub fn to_json(
-    (report, seen, generated): Results<'_>,
+    (report, seeds, generated): Results<'_>,
     repeat: &str,
     go_on: Option<&str>,
 ) -> CliOutput<CheckJson> {
-    let objects = seen.and_then(SeedRun::objection);
+    let (seen, objects) = (seeds.main_run(), seeds.objection());
     let refutes = seen.filter(|_| objects == Some(&Verdict::Invalid));
     let broken = refutes.iter().flat_map(|seen| &seen.report.properties);
     let broken = broken.filter(|property| property.result == PropertyResult::Violated);
@@ -92,11 +95,12 @@ pub fn to_json(
         profiles: report.profiles.iter().map(profile_json).collect(),
         notes: notes(report),
         repeat: refutes.map_or(repeat, |seen| &seen.repeat).to_owned(),
+        seeds_run: seeds.count(),
         simulated: seen.map(|seen| simulate::to_json(&seen.report, &seen.repeat)),
         generated: generated.cloned(),
         go_on: go_on.map(str::to_owned),
     };
-    let time = report.time + seen.map_or(Duration::ZERO, |seen| seen.report.time);
+    let time = report.time + seeds.time();
     with_verdict("check", objects.unwrap_or(&report.verdict), time, own)
 }
 
@@ -180,14 +184,14 @@ pub(crate) fn property_json(property: &PropertyReport) -> Value {
 }
 
 /// The text for the terminal. With `picture`, it also says how to draw a violation.
-pub fn to_text((report, seen, generated): Results<'_>, repeat: &str, picture: bool) -> String {
+pub fn to_text((report, seeds, generated): Results<'_>, repeat: &str, picture: bool) -> String {
     let mut text = format!("{}\n\n", title(report));
     if report.profiles.len() > 1 {
         text += &table(profile_rows(report));
     }
-    let objects = seen.and_then(SeedRun::objection);
+    let (seen, objects) = (seeds.main_run(), seeds.objection());
     if let (Some(Verdict::Invalid), Some(SeedRun { report, repeat, .. })) = (objects, seen) {
-        text += "No search refuted it, but a simulation of larger clusters did.\n\n";
+        text += "No search that ran refuted it, but a simulation of larger clusters did.\n\n";
         return text + &simulate::to_text(report, repeat, picture);
     }
     // The table of actions below counts these.
@@ -209,9 +213,11 @@ pub fn to_text((report, seen, generated): Results<'_>, repeat: &str, picture: bo
         text += &format!("note: {note}\n");
     }
     let (verdict, properties) = (objects.unwrap_or(&report.verdict), &report.properties);
-    let seeds = seen.map(|seen| simulate::coverage_text(&seen.report));
-    let seeds = seeds.map(|seeds| format!(", and {seeds} of larger clusters"));
-    let covered = coverage_text(report) + &seeds.unwrap_or_default();
+    let mut covered = coverage_text(report);
+    if seeds.count() > 0 {
+        let count = with_commas(seeds.count());
+        covered += &format!(", and {count} seeds of larger clusters");
+    }
     text += &footer(verdict, properties, &covered, repeat, picture);
     if let Some(generated) = generated {
         text += &format!("\ngenerated: {generated}");
@@ -470,10 +476,12 @@ pub(crate) fn footer(
 #[cfg(test)]
 mod tests {
     use std::ops::ControlFlow::Continue;
+    use std::time::Instant;
 
-    use tribunal_search::{CheckOptions, Seeds, SimulateOptions};
+    use tribunal_search::CheckOptions;
 
     use super::*;
+    use crate::commands::check::CheckArgs;
 
     #[test]
     fn what_a_simulation_refutes_is_refuted_and_shown_by_its_seed() {
@@ -483,18 +491,14 @@ mod tests {
         let report = system.check(&CheckOptions::new(bounds), &mut |_| Continue(()));
         let mut report = report.unwrap();
         report.verdict = Verdict::Valid;
-        let options = SimulateOptions {
-            bug: Some("vote-not-persisted".to_owned()),
-            seeds: Seeds { first: 1, last: 50 },
-            timeout: None,
-            threads: 1,
-        };
-        let seen = SeedRun {
-            report: system.simulate(&options, &mut |_| Continue(())).unwrap(),
-            repeat: "tribunal simulate raft --seeds 7".to_owned(),
-            limit: Duration::from_secs(5),
-        };
-        let answer = to_json((&report, Some(&seen), None), "tribunal check raft", None);
+
+        let mut args = CheckArgs::plain("raft");
+        args.bug = Some("vote-not-persisted".to_owned());
+        let mut seeds = CheckSeeds::new(&args, Instant::now());
+        seeds.run_first().unwrap();
+        let seen = seeds.main_run().unwrap();
+
+        let answer = to_json((&report, &seeds, None), "tribunal check raft", None);
         let answer = serde_json::to_value(answer).unwrap();
         assert_eq!(
             (&answer["verdict"], &answer["repeat"]),
@@ -509,10 +513,8 @@ mod tests {
                 .count()
                 == 1
         );
-        let text = to_text((&report, Some(&seen), None), "tribunal check raft", false);
-        assert!(
-            text.ends_with("again:   tribunal simulate raft --seeds 7"),
-            "{text}"
-        );
+        let text = to_text((&report, &seeds, None), "tribunal check raft", false);
+        let again = "again:   tribunal simulate raft --bug vote-not-persisted --seeds ";
+        assert!(text.lines().last().unwrap().starts_with(again), "{text}");
     }
 }

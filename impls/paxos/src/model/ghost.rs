@@ -3,10 +3,10 @@
 
 use crate::{Ballot, Command, Durable, Message, Paxos, Slot, Snapshot};
 use tribunal_machine::machine::{Clock, NodeId, Outcome};
-use tribunal_machine::object::{Answer, Store};
+use tribunal_machine::object::Answer;
 
 use super::PaxosSystem;
-use tribunal_search::system::{Draft, ModelSystem as _, NodeEvent, Violation};
+use tribunal_search::system::{Draft, NodeEvent, Violation};
 use tribunal_search::votes::{Ledger, Votes, Voting};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -36,6 +36,10 @@ pub(super) fn observe(
     seen: NodeEvent<'_, Paxos>,
     broken: &mut Vec<Violation>,
 ) {
+    if seen.shows_nothing_new() {
+        return;
+    }
+
     let ledger = Ledger {
         ghost,
         quorums: &system.quorums,
@@ -54,7 +58,7 @@ pub(super) fn observe(
                 recorder.check_monotonic(node, before, after);
                 recorder.check_lease(node, before, after, clock);
             }
-            recorder.record_decisions(node, after);
+            recorder.record_decisions(node, before, after);
             if before.is_none_or(|before| before.snapshot() != after.snapshot()) {
                 recorder.check_snapshot(node, after);
             }
@@ -114,8 +118,12 @@ impl PaxosRecorder<'_, '_> {
     /// A durable value on a node counts as its vote, because a leader sends itself no message.
     fn on_persisted(&mut self, node: NodeId, durable: &Durable) {
         for (slot, accepted) in durable.log.from(0) {
-            self.record_proposal(slot, accepted.ballot, &accepted.command);
-            self.ledger.vote(slot, accepted.ballot, node);
+            let (ballot, command) = (accepted.ballot, &accepted.command);
+            let votes = &self.ledger.ghost.votes;
+            if !votes.has_voted_for(slot, ballot, command, node) {
+                self.record_proposal(slot, ballot, command);
+                self.ledger.vote(slot, ballot, node);
+            }
         }
     }
 
@@ -136,15 +144,22 @@ impl PaxosRecorder<'_, '_> {
 
     /// A Lease Is Kept: before it ends, no other node leads, and its holder does not step down.
     fn check_lease(&mut self, node: NodeId, before: &Paxos, after: &Paxos, clock: Clock) {
-        let config = self.system.config(node);
-        if before.holds_lease(&config, clock) && after.role() == "follower" {
+        let config = self.system.config_of(node);
+        if before.holds_lease(config, clock) && after.role() == "follower" {
             let why = format!("{node} holds a lease, but gave up its role");
             self.report("A Lease Is Kept", why);
         }
     }
 
-    fn record_decisions(&mut self, node: NodeId, after: &Paxos) {
-        for slot in 1..=after.decided() {
+    fn record_decisions(&mut self, node: NodeId, before: Option<&Paxos>, after: &Paxos) {
+        // Of compacted slots, only the missing ones are recorded. With the same log, so are all
+        // earlier decisions.
+        let compacted = self.ledger.ghost.votes.learned_without_gap();
+        let compacted = compacted.min(after.log().base());
+        let unchanged = before.filter(|before| before.log() == after.log());
+        let recorded = compacted.max(unchanged.map_or(0, Paxos::decided));
+
+        for slot in recorded + 1..=after.decided() {
             match after.log().get(slot) {
                 Some(accepted) => {
                     let command = &accepted.command;
@@ -178,8 +193,8 @@ impl PaxosRecorder<'_, '_> {
 
     /// Whether the decisions up to the snapshot's end have another result.
     fn snapshot_differs(&self, node: NodeId, snapshot: &Snapshot) -> bool {
-        let config = self.system.config(node);
-        let mut store = Store::new(config.sessions_founding);
+        let config = self.system.config_of(node);
+        let mut store = self.system.first_store.clone();
         for slot in 1..=snapshot.head {
             match self.ledger.ghost.votes.learned().get(&slot) {
                 Some(Command::Call(call)) => {

@@ -8,8 +8,8 @@ mod properties;
 
 use crate::{BUGS, Command, Config, Durable, Message, Paxos, Request, Timer, Wrong, margin};
 use tribunal_machine::bugs::Bug;
-use tribunal_machine::machine::{Clock, Outcome};
-use tribunal_machine::object::Operation;
+use tribunal_machine::machine::{Clock, Outcome, View};
+use tribunal_machine::object::{Operation, Store};
 use tribunal_machine::quorum::{Phase, QuorumError, Quorums, Rule};
 use tribunal_machine::{Machine, NodeId};
 
@@ -29,6 +29,10 @@ pub struct PaxosSystem {
     bounds: Bounds,
     bug: Option<Wrong>,
     quorums: Quorums,
+    /// The configuration of each node.
+    configs: Vec<Config>,
+    /// The store before the first decision.
+    first_store: Store,
     /// The operations that clients may request.
     requested: Vec<Command>,
 }
@@ -64,6 +68,31 @@ impl PaxosSystem {
     fn setting(&self, setting: &Setting) -> u8 {
         self.bounds.setting(SETTINGS, setting.name)
     }
+
+    fn config_of(&self, node: NodeId) -> &Config {
+        &self.configs[usize::from(node.0) - 1]
+    }
+}
+
+fn new_config(bounds: &Bounds, bug: Option<Wrong>, quorums: &Quorums, node: NodeId) -> Config {
+    let set = |setting: &Setting| bounds.setting(SETTINGS, setting.name);
+    let given = |setting| Some(u64::from(set(setting))).filter(|given| *given > 0);
+    let shorter = match node {
+        NodeId(1) => 0,
+        _ => u64::from(set(&SHORTER)),
+    };
+    Config {
+        window: u64::from(set(&WINDOW)),
+        batch_max: 2,
+        chunk_max: usize::from(set(&CHUNK)),
+        check_quorum: set(&CHECK_QUORUM) > 0,
+        lease: given(&LEASE).map(|length| length - shorter),
+        compact_after: given(&COMPACT_AFTER),
+        compact_keep: u64::from(set(&KEEP)),
+        sessions_founding: register::sessions_used(bounds),
+        bug,
+        ..Config::new(node, quorums.clone())
+    }
 }
 
 fn plan_of(bounds: &Bounds) -> Vec<ClientOp<Operation>> {
@@ -95,6 +124,7 @@ impl ModelSystem for PaxosSystem {
 
     const NAME: &'static str = Paxos::NAME;
     const ABOUT: &'static str = Paxos::ABOUT;
+    const HAS_LONG_SEEDS: bool = true;
 
     fn default_bounds() -> Bounds {
         Bounds::of(3)
@@ -148,32 +178,21 @@ impl ModelSystem for PaxosSystem {
     fn new(bounds: &Bounds, bug: Option<&'static str>) -> Self {
         let plan = plan_of(bounds).into_iter().enumerate();
         let calls = plan.map(|(index, it)| register::logged_call(bounds, index, &it.operation));
+        let bug = bug.and_then(Wrong::named);
+        let quorums = quorums(bounds).expect("bounds that are not refused");
+        let config = |id| new_config(bounds, bug, &quorums, NodeId(id));
         PaxosSystem {
             bounds: *bounds,
-            bug: bug.and_then(Wrong::named),
-            quorums: quorums(bounds).expect("bounds that are not refused"),
+            bug,
+            configs: (1..=bounds.nodes).map(config).collect(),
+            quorums,
+            first_store: Store::new(register::sessions_used(bounds)),
             requested: calls.map(Command::Call).collect(),
         }
     }
 
     fn config(&self, node: NodeId) -> Config {
-        let given = |setting| Some(u64::from(self.setting(setting))).filter(|given| *given > 0);
-        let shorter = match node {
-            NodeId(1) => 0,
-            _ => u64::from(self.setting(&SHORTER)),
-        };
-        Config {
-            window: u64::from(self.setting(&WINDOW)),
-            batch_max: 2,
-            chunk_max: usize::from(self.setting(&CHUNK)),
-            check_quorum: self.setting(&CHECK_QUORUM) > 0,
-            lease: given(&LEASE).map(|length| length - shorter),
-            compact_after: given(&COMPACT_AFTER),
-            compact_keep: u64::from(self.setting(&KEEP)),
-            sessions_founding: register::sessions_used(&self.bounds),
-            bug: self.bug,
-            ..Config::new(node, self.quorums.clone())
-        }
+        self.config_of(node).clone()
     }
 
     fn clock_at_start(&self, node: NodeId) -> Clock {
@@ -227,12 +246,20 @@ impl ModelSystem for PaxosSystem {
         ghost::observe(self, ghost, seen, broken);
     }
 
+    fn brief_view(&self, node: NodeId, machine: &Paxos) -> View {
+        machine.view(self.config_of(node))
+    }
+
     fn properties(&self) -> Vec<Property<Self>> {
         properties::properties()
     }
 
+    fn is_lasting(property: &str) -> bool {
+        property == register::REPLICA_AGREEMENT
+    }
+
     fn weaknesses(&self) -> Vec<Property<Self>> {
-        vec![properties::left_behind()]
+        vec![properties::left_behind(), properties::goes_on()]
     }
 
     fn goals(&self) -> Vec<Goal<Self>> {
@@ -249,7 +276,7 @@ impl ModelSystem for PaxosSystem {
                 *ballot < durable.promised && self.bug != Some(Wrong::StaleAcceptedCounted)
             }
             Message::Following { ballot, lease } => {
-                let is_counted = self.setting(&CHECK_QUORUM) > 0 || lease.is_some();
+                let is_counted = self.configs[0].check_quorum || lease.is_some();
                 !is_counted || *ballot < durable.promised
             }
             Message::Refused { promised } => *promised <= durable.promised,

@@ -2,7 +2,7 @@
 
 use super::{CAS, LEASE, PHASE_1, PaxosSystem, SHORTER, SKEW, WINDOW};
 use tribunal_search::bounds::{Bounds, Limit, Profile, Setting, WHOLE};
-use tribunal_search::system::ModelSystem as _;
+use tribunal_search::system::{GOES_ON, ModelSystem as _};
 
 pub(super) fn profiles() -> Vec<Profile> {
     let three = |elections, operations| {
@@ -76,6 +76,10 @@ pub(super) fn profiles() -> Vec<Profile> {
         Profile::new("lease-reads", set(leased(read(1), 3, 6), &SKEW, 4))
             .behind("leased")
             .finds("a leader answers a read after its lease has expired"),
+        Profile::new("stopped", three(1, 1).with(Limit::Halts, 1))
+            .behind("elected")
+            .judging(GOES_ON)
+            .finds("a quorum waits forever for a node that has stopped"),
         Profile::new("restarts", crash(2))
             .behind("elected")
             .finds("a restarted node forgets a promise or an accepted value"),

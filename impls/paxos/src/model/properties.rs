@@ -1,8 +1,6 @@
 //! The properties of a Paxos cluster, named as in Lamport's papers, and the goals.
 
-use std::collections::BTreeSet;
-
-use crate::{Command, Paxos};
+use crate::{Accepted, Command, Paxos};
 use tribunal_machine::NodeId;
 use tribunal_machine::quorum::Phase;
 
@@ -10,7 +8,9 @@ use super::{LEASE, PaxosSystem, WINDOW};
 use tribunal_search::bounds::{Bounds, Limit};
 use tribunal_search::cluster::Cluster;
 use tribunal_search::register;
-use tribunal_search::system::{Check, Goal, Judgement, ModelSystem as _, Property, Recovery};
+use tribunal_search::system::{
+    Check, GOES_ON, Goal, Judgement, ModelSystem as _, Property, Recovery,
+};
 
 /// A goal that some quorums make impossible.
 const GAP: &str = "a gap is filled";
@@ -79,8 +79,7 @@ pub(super) fn properties() -> Vec<Property<PaxosSystem>> {
                 from: checks_progress,
                 to: |_, cluster| leader(cluster).is_some_and(has_decided),
                 goal: "a leader that has decided all that it proposed",
-                // The first ballot reveals the highest one, and the next wins.
-                grant: |bounds| bounds.with(Limit::Elections, 3).with(Limit::Timers, 2),
+                grant: ballot_bounds,
                 repairs: true,
                 exists: true,
             }),
@@ -104,6 +103,34 @@ pub(super) fn properties() -> Vec<Property<PaxosSystem>> {
 
 pub(super) fn left_behind() -> Property<PaxosSystem> {
     Property::left_behind(must_catch_up, heartbeat_bounds)
+}
+
+pub(super) fn goes_on() -> Property<PaxosSystem> {
+    Property {
+        name: GOES_ON,
+        about: "while some nodes are stopped, a quorum of both phases can have a leader, and decide \
+                all that it proposes",
+        check: Check::Recoverable(Recovery {
+            from: |system, cluster| {
+                let core: Vec<_> = cluster.running().collect();
+                core.len() < cluster.size() && system.must_progress(cluster, &core)
+            },
+            to: |_, cluster| {
+                let running = || cluster.running().filter_map(|node| cluster.shown(node));
+                let highest = running().map(Paxos::promised).max();
+                running().any(|it| it.leads() && Some(it.promised()) == highest && has_decided(it))
+            },
+            goal: "a running leader that has decided all that it proposed",
+            grant: ballot_bounds,
+            repairs: false,
+            exists: true,
+        }),
+    }
+}
+
+/// The first ballot reveals the highest one, and the next wins.
+fn ballot_bounds(bounds: Bounds) -> Bounds {
+    bounds.with(Limit::Elections, 3).with(Limit::Timers, 2)
 }
 
 fn must_catch_up(system: &PaxosSystem, cluster: &Cluster<PaxosSystem>) -> bool {
@@ -218,11 +245,13 @@ fn promises_kept(_: &PaxosSystem, cluster: &Cluster<PaxosSystem>, node: NodeId) 
         let found = durable.promised;
         return Err(format!("{node} sent {promised}, but its disk has {found}"));
     }
-    for (slot, ballot) in votes.votes_of(node) {
-        let accepted = durable.log.get(slot);
-        let is_there = slot <= durable.log.base()
-            || accepted.is_some_and(|accepted| accepted.ballot >= ballot);
-        if !is_there {
+
+    // Both are in the order of their slots.
+    let mut on_disk = durable.log.from(0).peekable();
+    for (slot, ballot) in votes.votes_after(durable.log.base(), node) {
+        while on_disk.next_if(|(other, _)| *other < slot).is_some() {}
+        let accepted = on_disk.peek().filter(|(other, _)| *other == slot);
+        if accepted.is_none_or(|(_, accepted)| accepted.ballot < ballot) {
             return Err(format!(
                 "{node} has accepted a value in slot {slot} and {ballot}, but its disk does not \
                  have it"
@@ -238,11 +267,14 @@ fn one_lease(
     one: NodeId,
     other: NodeId,
 ) -> Judgement {
+    if system.config_of(one).lease.is_none() {
+        return Ok(());
+    }
     for (holder, rival) in [(one, other), (other, one)] {
         let (Some(held), Some(led)) = (cluster.shown(holder), cluster.shown(rival)) else {
             continue;
         };
-        let is_trusted = held.holds_lease(&system.config(holder), cluster.clock(holder));
+        let is_trusted = held.holds_lease(system.config_of(holder), cluster.clock(holder));
         if is_trusted && led.leads() && held.promised() < led.promised() {
             let ballot = led.promised();
             return Err(format!(
@@ -255,21 +287,25 @@ fn one_lease(
 
 fn durability(system: &PaxosSystem, cluster: &Cluster<PaxosSystem>) -> Judgement {
     let ghost = cluster.ghost();
-    for slot in 1..=ghost.acknowledged {
+    let disks: Vec<_> = cluster.nodes().map(|node| cluster.durable(node)).collect();
+    let in_all = disks.iter().map(|disk| disk.snapshot.head).min();
+
+    for slot in in_all.unwrap_or(0) + 1..=ghost.acknowledged {
         let Some(command) = ghost.votes.decision(slot, &system.quorums) else {
             continue;
         };
-        let holds = |node: &NodeId| {
-            let durable = cluster.durable(*node);
-            let accepted = durable.log.get(slot);
-            durable.snapshot.head >= slot
-                || accepted.is_some_and(|accepted| accepted.command == *command)
+        let holds = |node: NodeId| {
+            let durable = disks[usize::from(node.0) - 1];
+            let has_it = |accepted: &Accepted| accepted.command == *command;
+            durable.snapshot.head >= slot || durable.log.get(slot).is_some_and(has_it)
         };
-        let holders: BTreeSet<NodeId> = cluster.nodes().filter(holds).collect();
-        if !system.quorums.meets_every(Phase::One, &holders) {
+        if system
+            .quorums
+            .is_quorum_where(Phase::One, |node| !holds(node))
+        {
             return Err(format!(
                 "a client received the answer for slot {slot}, but only {} of {} disks have it",
-                holders.len(),
+                cluster.nodes().filter(|node| holds(*node)).count(),
                 cluster.size()
             ));
         }

@@ -1,12 +1,11 @@
 //! The history of a Raft cluster that its current state does not show.
 
-use crate::{Command, Config, Entry, Head, Membership, Message, Position, Raft, Snapshot};
+use crate::{Command, Entry, Head, Membership, Message, Position, Raft, Snapshot};
 use tribunal_machine::machine::{NodeId, Outcome};
-use tribunal_machine::object::Store;
 
 use super::{RaftModel, Scope, steps};
 use tribunal_machine::sorted::{Map, Set};
-use tribunal_search::system::{Draft, Judgement, ModelSystem as _, NodeEvent, Violation};
+use tribunal_search::system::{Draft, Judgement, NodeEvent, Violation};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Ghost {
@@ -39,8 +38,8 @@ impl Ghost {
 
     /// The object after all commits up to an index, if every entry is known. One that is committed
     /// and compacted in a single step may be unknown.
-    fn expected_snapshot(&self, last: u64, config: &Config) -> Option<Snapshot> {
-        let mut store = Store::new(config.sessions_founding);
+    fn expected_snapshot<A: Scope>(&self, last: u64, system: &RaftModel<A>) -> Option<Snapshot> {
+        let (config, mut store) = (&system.config, system.first_store.clone());
         let mut head = Head {
             membership: Membership::of_voters(&config.voters),
             ..Head::default()
@@ -92,9 +91,15 @@ pub(super) fn observe<A: Scope>(
     seen: NodeEvent<'_, Raft>,
     broken: &mut Vec<Violation>,
 ) {
+    if seen.shows_nothing_new() {
+        return;
+    }
+
     let judges_votes = A::JUDGES_VOTES || system.is_election_only;
     let mut judge = |property, judgement: Judgement| {
-        broken.extend(judgement.err().map(|why| Violation::new(property, why)));
+        if let Err(why) = judgement {
+            broken.push(Violation::new(property, why));
+        }
     };
     match seen {
         NodeEvent::Shown {
@@ -107,12 +112,12 @@ pub(super) fn observe<A: Scope>(
             if let Some(before) = before {
                 for (name, _, check) in steps::active_rules(judges_votes) {
                     let judgement = check(before, after);
-                    judge(name, judgement.map_err(|why| format!("{node} {why}")));
+                    judge(*name, judgement.map_err(|why| format!("{node} {why}")));
                 }
             }
             let commits = record_commits(ghost, node, before, after);
             judge("State Machine Safety", commits);
-            let snapshot = check_snapshot(system, ghost, node, after);
+            let snapshot = check_snapshot(system, ghost, node, before, after);
             judge("Snapshot Integrity", snapshot);
         }
         // A failed cas or a read also reveals what was committed.
@@ -202,6 +207,23 @@ fn record_commits(
     // Entries that were committed and compacted in one step are in the previous log.
     let dropped = before.map(Raft::log).filter(|log| log.holds(base));
     let first = dropped.map_or(base.index, |log| log.base().index) + 1;
+    // With the same log, earlier commits are recorded.
+    let unchanged = before.filter(|before| before.log() == after.log());
+    let first = first.max(unchanged.map_or(0, |before| before.commit() + 1));
+
+    // Mostly they are known, and going through two lists is faster than looking each of them up.
+    let known = ghost.committed.range(first..=after.commit());
+    let own = after
+        .log()
+        .indexed()
+        .skip_while(|(index, _)| *index < first);
+    let pairs = known.zip(own);
+    let same = pairs.take_while(|((index, known), own)| (**index, &known.entry) == *own);
+    let same = same
+        .zip(first..)
+        .take_while(|((_, (index, _)), next)| index == next);
+    let first = first + same.count() as u64;
+
     for index in first..=after.commit() {
         let entry = match dropped {
             Some(log) if index <= base.index => log.get(index),
@@ -235,13 +257,15 @@ fn check_snapshot<A: Scope>(
     system: &RaftModel<A>,
     ghost: &Ghost,
     node: NodeId,
+    before: Option<&Raft>,
     after: &Raft,
 ) -> Judgement {
     let (snapshot, base) = (after.snapshot(), after.log().base());
     let last = snapshot.head.last;
     let differs = || {
-        let made = ghost.expected_snapshot(last.index, &system.config(node));
-        last.index > 0 && made.is_some_and(|made| made != *snapshot)
+        let is_known = before.is_some_and(|before| before.snapshot() == snapshot);
+        let made = || ghost.expected_snapshot(last.index, system);
+        last.index > 0 && !is_known && made().is_some_and(|made| made != *snapshot)
     };
     let wrong = if base.index > last.index {
         "its log begins later"
@@ -267,6 +291,7 @@ mod tests {
     use super::super::RaftSystem;
     use super::*;
     use tribunal_search::bounds::Bounds;
+    use tribunal_search::system::ModelSystem as _;
 
     /// The terms whose leader has fallen, once n1, which led term 1, crashes.
     fn fallen_after(committed: Map<u64, CommittedEntry>) -> Set<u64> {

@@ -15,8 +15,9 @@ use crate::{
     Change, Command, Config, Durable, Entry, Membership, Message, Raft, Request, Timer, Wrong,
 };
 use tribunal_machine::bugs::Bug;
-use tribunal_machine::machine::{NodeId, Outcome};
-use tribunal_machine::object::Operation;
+use tribunal_machine::machine::{NodeId, Outcome, View};
+use tribunal_machine::object::{Operation, Store};
+use tribunal_machine::quorum::majority;
 
 use self::ghost::Ghost;
 pub use self::scope::{Elections, Scope, Whole};
@@ -34,6 +35,10 @@ use tribunal_search::system::{
 pub struct RaftModel<A: Scope> {
     bounds: Bounds,
     bug: Option<Wrong>,
+    /// The configuration of n1. Those of the others differ only in the name.
+    config: Config,
+    /// The store before the first entry.
+    first_store: Store,
     /// Whether only elections are checked, whatever the aspect.
     is_election_only: bool,
     scope: PhantomData<A>,
@@ -48,6 +53,7 @@ impl From<RaftElectionSystem> for RaftSystem {
     fn from(elections: RaftElectionSystem) -> Self {
         RaftModel {
             bug: elections.bug,
+            config: elections.config,
             is_election_only: true,
             ..Self::new(&elections.bounds, None)
         }
@@ -85,10 +91,24 @@ impl<A: Scope> RaftModel<A> {
     }
 
     /// The voters of the first membership.
-    fn first_voters(&self) -> BTreeSet<NodeId> {
-        let spares = self.setting(&SPARES).min(self.bounds.nodes - 1);
-        let count = self.bounds.nodes - spares;
-        self.nodes().take(usize::from(count)).collect()
+    fn first_voters(&self) -> &BTreeSet<NodeId> {
+        &self.config.voters
+    }
+}
+
+fn first_config(bounds: &Bounds, bug: Option<Wrong>) -> Config {
+    let set = |setting: &Setting| bounds.setting(SETTINGS, setting.name);
+    let spares = set(&SPARES).min(bounds.nodes - 1);
+    Config {
+        pre_vote: set(&PRE_VOTE) > 0,
+        check_quorum: set(&CHECK_QUORUM) > 0,
+        batch_max: set(&BATCH) as usize,
+        chunk_max: set(&CHUNK) as usize,
+        compact_after: Some(set(&COMPACT_AFTER).into()).filter(|after| *after > 0),
+        compact_keep: set(&KEEP).into(),
+        sessions_founding: register::sessions_used(bounds) + u64::from(set(&SESSIONS)),
+        bug,
+        ..Config::new(NodeId(1), (1..=bounds.nodes - spares).map(NodeId))
     }
 }
 
@@ -109,6 +129,7 @@ impl<A: Scope> ModelSystem for RaftModel<A> {
     const NAME: &'static str = A::NAME;
     const ABOUT: &'static str = A::ABOUT;
     const PART_OF: Option<&'static str> = A::PART_OF;
+    const HAS_LONG_SEEDS: bool = A::PART_OF.is_none();
 
     fn default_bounds() -> Bounds {
         A::default_bounds()
@@ -128,6 +149,15 @@ impl<A: Scope> ModelSystem for RaftModel<A> {
             "One Change at a Time" => &[(Limit::Changes, 1)],
             _ => &[],
         }
+    }
+
+    fn is_lasting(property: &str) -> bool {
+        [
+            "Log Matching",
+            "Leader Completeness",
+            register::REPLICA_AGREEMENT,
+        ]
+        .contains(&property)
     }
 
     fn weaknesses(&self) -> Vec<Property<Self>> {
@@ -153,9 +183,13 @@ impl<A: Scope> ModelSystem for RaftModel<A> {
     }
 
     fn new(bounds: &Bounds, bug: Option<&'static str>) -> Self {
+        let bug = bug.and_then(Wrong::named);
+        let config = first_config(bounds, bug);
         RaftModel {
             bounds: *bounds,
-            bug: bug.and_then(Wrong::named),
+            bug,
+            first_store: Store::new(config.sessions_founding),
+            config,
             is_election_only: false,
             scope: PhantomData,
         }
@@ -163,16 +197,8 @@ impl<A: Scope> ModelSystem for RaftModel<A> {
 
     fn config(&self, node: NodeId) -> Config {
         Config {
-            pre_vote: self.setting(&PRE_VOTE) > 0,
-            check_quorum: self.setting(&CHECK_QUORUM) > 0,
-            batch_max: self.setting(&BATCH) as usize,
-            chunk_max: self.setting(&CHUNK) as usize,
-            compact_after: Some(self.setting(&COMPACT_AFTER).into()).filter(|after| *after > 0),
-            compact_keep: self.setting(&KEEP).into(),
-            sessions_founding: register::sessions_used(&self.bounds)
-                + u64::from(self.setting(&SESSIONS)),
-            bug: self.bug,
-            ..Config::new(node, self.first_voters())
+            id: node,
+            ..self.config.clone()
         }
     }
 
@@ -230,6 +256,10 @@ impl<A: Scope> ModelSystem for RaftModel<A> {
         broken: &mut Vec<Violation>,
     ) {
         ghost::observe(self, ghost, seen, broken);
+    }
+
+    fn brief_view(&self, _: NodeId, machine: &Raft) -> View {
+        machine.view_without_members()
     }
 
     fn properties(&self) -> Vec<Property<Self>> {
@@ -298,9 +328,11 @@ impl<A: Scope> ModelSystem for RaftModel<A> {
     /// uncommitted entry may be committed or lost.
     fn must_progress(&self, cluster: &Cluster<Self>, core: &[NodeId]) -> bool {
         // A missing snapshot contains no members.
-        let suffices = |membership: &Membership| {
-            membership.voters.is_empty() || membership.is_majority(core.iter().copied())
+        let are_enough = |voters: &BTreeSet<NodeId>| {
+            let healed = core.iter().filter(|node| voters.contains(node));
+            voters.is_empty() || healed.count() >= majority(voters.len())
         };
+        let suffices = |membership: &Membership| are_enough(&membership.voters);
         let configured = |log: &[Entry]| log.iter().filter_map(membership_in).all(suffices);
         let knows = |node: NodeId| {
             let (machine, durable) = (cluster.believed(node), cluster.durable(node));
@@ -314,13 +346,13 @@ impl<A: Scope> ModelSystem for RaftModel<A> {
             Message::Install { chunk, .. } => suffices(&chunk.head.membership),
             _ => true,
         };
-        suffices(&Membership::of_voters(&self.first_voters()))
+        are_enough(self.first_voters())
             && cluster.nodes().all(knows)
             && cluster.messages().all(|envelope| tells(&envelope.message))
     }
 
     fn left_behind(&self, cluster: &Cluster<Self>, core: &[NodeId]) -> Judgement {
-        register::left_behind(self, cluster, core, self.setting(&CHECK_QUORUM) > 0)
+        register::left_behind(self, cluster, core, self.config.check_quorum)
     }
 
     fn prefixes() -> Vec<Prefix<Self>> {
@@ -328,7 +360,7 @@ impl<A: Scope> ModelSystem for RaftModel<A> {
     }
 
     fn describe(&self, _: NodeId, machine: &Raft, durable: &Durable) -> String {
-        describe::node(&self.first_voters(), machine, durable)
+        describe::node(self.first_voters(), machine, durable)
     }
 
     fn describe_message(&self, message: &Message) -> String {

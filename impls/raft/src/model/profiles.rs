@@ -1,11 +1,10 @@
 //! The searches that make a check of Raft. All are small except for the last one.
 
-use super::properties::GOES_ON;
 use super::{
     BATCH, CHECK_QUORUM, CHUNK, PRE_VOTE, RaftElectionSystem, RaftSystem, SESSIONS, SPARES,
 };
 use tribunal_search::bounds::{Bounds, Limit, Profile, Setting, WHOLE};
-use tribunal_search::system::{CATCHES_UP, IS_ANSWERED, LEFT_BEHIND, ModelSystem as _};
+use tribunal_search::system::{CATCHES_UP, GOES_ON, IS_ANSWERED, LEFT_BEHIND, ModelSystem as _};
 
 fn nodes(nodes: u8) -> Bounds {
     Bounds::of(nodes).with(Limit::Elections, 1)

@@ -2,7 +2,7 @@
 
 use std::cmp::Ordering;
 
-use crate::{Entry, Raft};
+use crate::{Durable, Entry, Raft};
 use tribunal_machine::NodeId;
 use tribunal_machine::quorum::majority;
 
@@ -12,7 +12,7 @@ use tribunal_search::bounds::{Bounds, Limit};
 use tribunal_search::cluster::Cluster;
 use tribunal_search::register;
 use tribunal_search::system::{
-    CATCHES_UP, Check, Goal, IS_ANSWERED, Judgement, ModelSystem as _, Property, Recovery,
+    CATCHES_UP, Check, GOES_ON, Goal, IS_ANSWERED, Judgement, ModelSystem as _, Property, Recovery,
 };
 
 pub(super) fn properties() -> Vec<Property<RaftSystem>> {
@@ -87,9 +87,6 @@ fn heartbeat_bounds(bounds: Bounds) -> Bounds {
     let bounds = bounds.with(Limit::Elections, 0);
     bounds.with(Limit::Timers, 2 * bounds.nodes)
 }
-
-/// A majority continues without the stopped nodes.
-pub(super) const GOES_ON: &str = "A Majority Goes On";
 
 pub(super) fn goes_on<A: Scope>() -> Property<RaftModel<A>> {
     Property {
@@ -228,8 +225,8 @@ fn log_matching(
         return Ok(());
     };
     // At the first index, only one of them knows the term.
-    let same = |index: u64| left.get(index) == right.get(index);
-    if (first + 1..=agreed).all(same) && agree_at(&first) {
+    let count = (agreed - first) as usize;
+    if left.slice(first + 1, count) == right.slice(first + 1, count) && agree_at(&first) {
         return Ok(());
     }
     Err(format!(
@@ -244,7 +241,7 @@ fn leader_completeness<A: Scope>(_: &RaftModel<A>, cluster: &Cluster<RaftModel<A
         let Some(leader) = cluster.shown(node).filter(|machine| machine.leads()) else {
             continue;
         };
-        for (index, each) in committed.iter() {
+        for (index, each) in committed.range(leader.snapshot().head.last.index..) {
             if each.term < leader.term() && !has_entry(leader, *index, &each.entry) {
                 let (own, term) = (leader.term(), each.term);
                 return Err(format!(
@@ -270,21 +267,27 @@ fn has_entry(node: &Raft, index: u64, entry: &Entry) -> bool {
 /// majority of the other overlaps with the nodes that have the entry.
 fn durability(system: &RaftSystem, cluster: &Cluster<RaftSystem>) -> Judgement {
     let ghost = cluster.ghost();
+    if ghost.acknowledged == 0 {
+        return Ok(());
+    }
+
     let founding = system.first_voters();
     let membership = ghost.membership();
-    let voters = membership.map_or(&founding, |membership| &membership.voters);
+    let voters = membership.map_or(founding, |membership| &membership.voters);
     let majority = majority(voters.len());
     let needed = match system.bounds.get(Limit::Changes) {
         0 => majority,
         _ => voters.len() - majority + 1,
     };
-    for (index, each) in ghost.committed.range(..=ghost.acknowledged) {
-        let holds = |node: &&NodeId| {
-            let durable = cluster.durable(**node);
-            let shown = durable.snapshot.head.last.index >= *index;
-            shown || durable.log.get(*index) == Some(&each.entry)
+
+    let disks: Vec<&Durable> = voters.iter().map(|node| cluster.durable(*node)).collect();
+    let compacted = |disk: &Durable| disk.snapshot.head.last.index;
+    let in_all = disks.iter().map(|disk| compacted(disk)).min().unwrap_or(0);
+    for (index, each) in ghost.committed.range(in_all + 1..=ghost.acknowledged) {
+        let holds = |disk: &&&Durable| {
+            compacted(disk) >= *index || disk.log.get(*index) == Some(&each.entry)
         };
-        let holders = voters.iter().filter(holds).count();
+        let holders = disks.iter().filter(holds).take(needed).count();
         if holders < needed {
             return Err(format!(
                 "a client received the answer for index {index}, but only {holders} of {} disks have the entry",

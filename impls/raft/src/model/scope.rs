@@ -175,7 +175,7 @@ pub(super) fn has_founding_membership<A: Scope>(
 ) -> bool {
     let founding = system.first_voters();
     let mut nodes = cluster.nodes();
-    nodes.all(|node| cluster.believed(node).membership().voters == founding)
+    nodes.all(|node| cluster.believed(node).membership().voters == *founding)
 }
 
 /// Whether a majority, with the leader, is in the leader's term and knows the leader.

@@ -1,5 +1,7 @@
 //! The properties of a single step. They reveal a mistake long before it does harm.
 
+use std::ptr;
+
 use crate::{Command, Log, Raft};
 
 use super::{RaftModel, Scope};
@@ -10,7 +12,7 @@ type StepRule = (&'static str, &'static str, fn(&Raft, &Raft) -> Judgement);
 
 const VOTE_STAYS: &str = "A Vote Stays";
 
-const RULES: [StepRule; 8] = [
+static RULES: [StepRule; 8] = [
     (
         "Terms and Commits Never Go Back",
         "the term and the commit index of a running node never decrease (§5.1, Figure 2)",
@@ -58,9 +60,9 @@ const RULES: [StepRule; 8] = [
 ];
 
 /// Checks of elections include only the rule about votes.
-pub(super) fn active_rules(only_votes: bool) -> impl Iterator<Item = StepRule> {
+pub(super) fn active_rules(only_votes: bool) -> impl Iterator<Item = &'static StepRule> {
     let is_active = move |name| !only_votes || name == VOTE_STAYS;
-    RULES.into_iter().filter(move |(name, ..)| is_active(*name))
+    RULES.iter().filter(move |(name, ..)| is_active(*name))
 }
 
 pub(super) fn properties<A: Scope>(
@@ -106,7 +108,7 @@ fn leader_appends_only(before: &Raft, after: &Raft) -> Judgement {
 fn keeps_entries(before: &Log, after: &Log) -> bool {
     let dropped = after.base().index;
     let mut held = before.indexed().filter(|(index, _)| *index > dropped);
-    held.all(|(index, entry)| after.get(index) == Some(entry))
+    before == after || held.all(|(index, entry)| after.get(index) == Some(entry))
 }
 
 fn only_voters_stand(before: &Raft, after: &Raft) -> Judgement {
@@ -124,7 +126,8 @@ fn latest_in_force(_: &Raft, after: &Raft) -> Judgement {
     let newest_first = after.log().indexed().rev();
     let mut open = newest_first.take_while(|(index, _)| *index > after.commit());
     let latest = open.find_map(|(_, entry)| super::membership_in(entry));
-    match after.membership() == latest.unwrap_or(after.committed_membership()) {
+    let expected = latest.unwrap_or(after.committed_membership());
+    match ptr::eq(after.membership(), expected) || after.membership() == expected {
         true => Ok(()),
         false => Err("uses a membership that is not the latest in its log".to_owned()),
     }

@@ -3,13 +3,14 @@
 use std::collections::BTreeSet;
 
 use crate::machine::NodeId;
+use crate::sorted::Set;
 
 /// The peers that were heard since the last call. A machine calls it whenever one of its timers
 /// expires, and suspects all peers that are missing. So it always suspects stopped nodes in the
 /// end, and other nodes by mistake while messages take longer than this timer.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct ActivityTracker {
-    heard: BTreeSet<NodeId>,
+    heard: Set<NodeId>,
 }
 
 impl ActivityTracker {
@@ -20,7 +21,7 @@ impl ActivityTracker {
 
     /// Returns the peers that were heard since the last call, and starts again.
     pub fn call(&mut self) -> BTreeSet<NodeId> {
-        std::mem::take(&mut self.heard)
+        std::mem::take(&mut self.heard).iter().copied().collect()
     }
 }
 

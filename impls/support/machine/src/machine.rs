@@ -381,7 +381,10 @@ impl<M: Machine> Outputs<M> {
 
     /// Adds all outputs of another collection after the others.
     pub fn append(&mut self, mut other: Self) {
-        self.list.append(&mut other.list);
+        match self.list.is_empty() {
+            true => self.list = other.list,
+            false => self.list.append(&mut other.list),
+        }
     }
 
     /// Requests to make `records` durable, all or none. Does nothing if there are none.

@@ -9,6 +9,7 @@
 //! (Ongaro's dissertation, §6.3).
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
@@ -141,8 +142,10 @@ impl Part {
 /// The store: values by key, and the sessions that wrote them.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Store {
-    values: BTreeMap<Key, Value>,
-    sessions: BTreeMap<SessionId, Session>,
+    /// Models copy and compare a node at most of its steps, and few of these change its store. So
+    /// copies share both maps.
+    values: Arc<BTreeMap<Key, Value>>,
+    sessions: Arc<BTreeMap<SessionId, Session>>,
     sessions_founding: u64,
     /// The sum of the digests of all values and sessions.
     digest: u64,
@@ -161,8 +164,8 @@ impl Store {
     /// The store that consists of these parts.
     pub fn from_parts(sessions_founding: u64, parts: &[Part]) -> Self {
         let mut store = Store {
-            values: BTreeMap::new(),
-            sessions: BTreeMap::new(),
+            values: Arc::default(),
+            sessions: Arc::default(),
             sessions_founding,
             digest: 0,
         };
@@ -265,7 +268,7 @@ impl Store {
     }
 
     fn put(&mut self, key: Key, value: Value) {
-        if let Some(old) = self.values.insert(key, value) {
+        if let Some(old) = Arc::make_mut(&mut self.values).insert(key, value) {
             self.digest = self.digest.wrapping_sub(digest_of_value(key, old));
         }
         self.digest = self.digest.wrapping_add(digest_of_value(key, value));
@@ -273,13 +276,14 @@ impl Store {
 
     fn put_session(&mut self, id: SessionId, latest: Option<(Serial, Answer)>, used: u64) {
         let session = Session { latest, used };
-        self.remove_session(id);
         self.digest = self.digest.wrapping_add(digest_of_session(id, &session));
-        self.sessions.insert(id, session);
+        if let Some(old) = Arc::make_mut(&mut self.sessions).insert(id, session) {
+            self.digest = self.digest.wrapping_sub(digest_of_session(id, &old));
+        }
     }
 
     fn remove_session(&mut self, id: SessionId) {
-        if let Some(old) = self.sessions.remove(&id) {
+        if let Some(old) = Arc::make_mut(&mut self.sessions).remove(&id) {
             self.digest = self.digest.wrapping_sub(digest_of_session(id, &old));
         }
     }

@@ -130,7 +130,13 @@ impl Quorums {
 
     /// Whether `nodes` are a quorum. Only members count.
     pub fn is_quorum(&self, phase: Phase, nodes: &BTreeSet<NodeId>) -> bool {
-        let count = || self.members.intersection(nodes).count();
+        self.is_quorum_where(phase, |node| nodes.contains(&node))
+    }
+
+    /// Whether the members for which `counts` holds are a quorum.
+    pub fn is_quorum_where(&self, phase: Phase, counts: impl Fn(NodeId) -> bool) -> bool {
+        let counted = || self.members.iter().filter(|node| counts(**node));
+        let count = || counted().count();
         let of_phase = |one, two| match phase {
             Phase::One => one,
             Phase::Two => two,
@@ -138,22 +144,25 @@ impl Quorums {
         match &self.rule {
             Rule::Majority => count() >= majority(self.members.len()),
             Rule::Counts { one, two } => count() as u64 >= of_phase(*one as u64, *two as u64),
-            Rule::Grid { columns } => self.has_whole_line(phase, *columns, nodes),
+            Rule::Grid { columns } => self.has_whole_line(phase, *columns, &counts),
             Rule::Weights { weights, one, two } => {
                 let weight = |node| u128::from(weights.get(node).copied().unwrap_or(0));
-                let counted = self.members.intersection(nodes).map(weight);
-                counted.sum::<u128>() >= of_phase(*one, *two).into()
+                counted().map(weight).sum::<u128>() >= of_phase(*one, *two).into()
             }
         }
     }
 
     /// Whether every quorum of a phase contains one of `nodes`.
     pub fn meets_every(&self, phase: Phase, nodes: &BTreeSet<NodeId>) -> bool {
-        let others = self.members.difference(nodes).copied().collect();
-        !self.is_quorum(phase, &others)
+        !self.is_quorum_where(phase, |node| !nodes.contains(&node))
     }
 
-    fn has_whole_line(&self, phase: Phase, columns: usize, nodes: &BTreeSet<NodeId>) -> bool {
+    fn has_whole_line(
+        &self,
+        phase: Phase,
+        columns: usize,
+        counts: &dyn Fn(NodeId) -> bool,
+    ) -> bool {
         let places = || self.members.iter().enumerate();
         let line = |place: usize| match phase {
             Phase::One => place / columns,
@@ -162,7 +171,7 @@ impl Quorums {
         let lines: BTreeSet<usize> = places().map(|(place, _)| line(place)).collect();
         let whole = |wanted: &usize| {
             let mut members = places().filter(|(place, _)| line(*place) == *wanted);
-            members.all(|(_, member)| nodes.contains(member))
+            members.all(|(_, member)| counts(*member))
         };
         lines.iter().any(whole)
     }

@@ -78,6 +78,12 @@ impl<K: Ord, V> Map<K, V> {
 }
 
 impl<K, V> Map<K, V> {
+    /// All entries but the first ones, for whose keys `is_before` holds.
+    pub fn after(&self, is_before: impl Fn(&K) -> bool) -> impl Iterator<Item = (&K, &V)> {
+        let first = self.0.partition_point(|(key, _)| is_before(key));
+        self.0[first..].iter().map(|(key, value)| (key, value))
+    }
+
     /// All entries.
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = (&K, &V)> + ExactSizeIterator {
         self.0.iter().map(|(key, value)| (key, value))

@@ -33,7 +33,7 @@ impl<'a, P: Protocol> Host<'a, P> {
 
     /// All nodes, including this one, in order.
     pub fn nodes(&self) -> impl Iterator<Item = NodeId> + use<P> {
-        self.setup.nodes.clone().into_iter()
+        Vec::from_iter(self.setup.nodes.iter().copied()).into_iter()
     }
 
     /// All other nodes.

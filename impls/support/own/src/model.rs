@@ -5,7 +5,7 @@ use std::marker::PhantomData;
 use std::sync::{Mutex, PoisonError};
 
 use tribunal_machine::bugs::Bug;
-use tribunal_machine::machine::NodeId;
+use tribunal_machine::machine::{Machine, NodeId, View};
 use tribunal_search::bounds::{Bounds, Limit, Profile, SETTINGS_MAX, Setting, settings};
 use tribunal_search::object;
 use tribunal_search::system::{
@@ -51,7 +51,8 @@ pub(crate) const fn padded<const N: usize>(settings: &[Setting], filler: Setting
 #[derive(Clone, Debug)]
 pub struct Model<P> {
     bounds: Bounds,
-    bug: Option<&'static str>,
+    /// The configuration of each node.
+    setups: Vec<Setup>,
     steps: Vec<(&'static str, StepCheck<P>)>,
     protocol: PhantomData<fn() -> P>,
 }
@@ -178,17 +179,19 @@ impl<P: Protocol> Model<P> {
 
     /// The configuration of a node.
     pub fn setup(&self, id: NodeId) -> Setup {
-        let chosen = |setting: &Setting| {
-            let value = self.bounds.setting(P::SETTINGS, setting.name);
-            (setting.name, value)
-        };
         Setup {
             id,
-            nodes: (1..=self.bounds.nodes).map(NodeId).collect::<BTreeSet<_>>(),
-            bug: self.bug,
-            settings: P::SETTINGS.iter().map(chosen).collect(),
-            is_process: false,
+            ..self.setups[0].clone()
         }
+    }
+
+    /// The same without a copy, for properties that need it at every step.
+    ///
+    /// # Panics
+    ///
+    /// If the cluster has no such node.
+    pub fn setup_of(&self, id: NodeId) -> &Setup {
+        &self.setups[usize::from(id.0) - 1]
     }
 }
 
@@ -255,9 +258,18 @@ impl<P: Protocol> ModelSystem for Model<P> {
 
     fn new(bounds: &Bounds, bug: Option<&'static str>) -> Self {
         let step_check = |property: &Property<P>| Some((property.name, property.steps?));
+        let chosen = |setting: &Setting| (setting.name, bounds.setting(P::SETTINGS, setting.name));
+        let nodes: BTreeSet<NodeId> = (1..=bounds.nodes).map(NodeId).collect();
+        let setup = |id| Setup {
+            id: NodeId(id),
+            nodes: nodes.clone(),
+            bug,
+            settings: P::SETTINGS.iter().map(chosen).collect(),
+            is_process: false,
+        };
         Model {
             bounds: *bounds,
-            bug,
+            setups: (1..=bounds.nodes.max(1)).map(setup).collect(),
             steps: P::properties().iter().filter_map(step_check).collect(),
             protocol: PhantomData,
         }
@@ -331,6 +343,10 @@ impl<P: Protocol> ModelSystem for Model<P> {
                 broken.push(Violation::new(name, why));
             }
         }
+    }
+
+    fn brief_view(&self, node: NodeId, machine: &Node<P>) -> View {
+        machine.view(self.setup_of(node))
     }
 
     fn properties(&self) -> Vec<system::Property<Self>> {

@@ -2,6 +2,7 @@
 //! deliveries.
 
 use std::ops::Bound::{Excluded, Included};
+use std::ptr;
 
 use crate::{Epoch, History, Message, Reply, Snapshot, Txn, Zab, Zxid};
 use tribunal_machine::machine::{NodeId, Outcome};
@@ -46,6 +47,10 @@ pub(super) fn observe<A: Scope>(
     seen: NodeEvent<'_, Zab>,
     broken: &mut Vec<Violation>,
 ) {
+    if seen.shows_nothing_new() {
+        return;
+    }
+
     let mut recorder = ZabRecorder {
         system,
         ghost,
@@ -69,13 +74,10 @@ pub(super) fn observe<A: Scope>(
             if after.is_established() {
                 recorder.record_leader(node, after);
             }
-            recorder.record_proposals(node, after.history());
-            recorder.record_deliveries(node, before.map(Zab::history), after);
-            let has_changed = before.is_none_or(|before| {
-                before.committed() != after.committed() || before.snapshot() != after.snapshot()
-            });
-            if has_changed {
-                recorder.check_store(node, after);
+            if before.is_none_or(|before| !has_same_data(before, after)) {
+                recorder.record_proposals(node, after.history());
+                recorder.record_deliveries(node, before.map(Zab::history), after);
+                recorder.check_store(node, before, after);
             }
         }
         NodeEvent::Sent {
@@ -88,6 +90,19 @@ pub(super) fn observe<A: Scope>(
         } => recorder.check_read(operation, reply),
         NodeEvent::Sent { .. } | NodeEvent::Answered { .. } | NodeEvent::Crashed { .. } => {}
     }
+}
+
+/// Whether a step has left all that the ghost records, or checks.
+fn has_same_data(before: &Zab, after: &Zab) -> bool {
+    let progress = |zab: &Zab| (zab.committed(), zab.is_established());
+    progress(before) == progress(after)
+        && before.history() == after.history()
+        && before.store() == after.store()
+        && has_same_snapshot(before, after)
+}
+
+fn has_same_snapshot(before: &Zab, after: &Zab) -> bool {
+    ptr::eq(before.snapshot(), after.snapshot()) || before.snapshot() == after.snapshot()
 }
 
 struct ZabRecorder<'a, 'g, A: Scope> {
@@ -135,10 +150,12 @@ impl<A: Scope> ZabRecorder<'_, '_, A> {
     /// The transactions of a leader's own epoch are its proposals. A leader without followers sends
     /// none, so they are taken from its history.
     fn record_proposals(&mut self, node: NodeId, history: &History) {
-        for txn in history.txns() {
-            let primary = self.ghost.primaries.get(&txn.zxid.epoch);
-            if primary.is_some_and(|primary| primary.node == node) {
-                self.record_proposal(txn);
+        let is_same_epoch = |one: &Txn, next: &Txn| one.zxid.epoch == next.zxid.epoch;
+        for txns in history.txns().chunk_by(is_same_epoch) {
+            let primary = self.ghost.primaries.get(&txns[0].zxid.epoch);
+            let is_own = primary.is_some_and(|primary| primary.node == node);
+            if is_own && !begins_with(&self.ghost.broadcast, txns) {
+                txns.iter().for_each(|txn| self.record_proposal(txn));
             }
         }
     }
@@ -170,16 +187,27 @@ impl<A: Scope> ZabRecorder<'_, '_, A> {
             self.record_compacted(node, before, base);
         }
         let range = (Excluded(base), Included(committed.max(base)));
+        let known = self.ghost.delivered.range(range);
+        if known.eq(mine.iter().map(|txn| (&txn.zxid, &txn.call))) && has_no_gap(base, mine) {
+            return;
+        }
+
         let others = self.ghost.delivered.range(range).map(|(zxid, _)| *zxid);
         let skipped: Vec<Zxid> = others
             .filter(|zxid| !mine.iter().any(|txn| txn.zxid == *zxid))
             .collect();
         for zxid in skipped {
-            let why = format!("{node} has delivered up to {committed} without {zxid}");
+            let why = match zxid == committed {
+                true => format!("{node} counts {zxid} as delivered, but it is not in its history"),
+                false => format!("{node} has delivered up to {committed} without {zxid}"),
+            };
             self.report("Total Order", why);
         }
+        let may_skip = !has_no_gap(base, mine);
         for txn in mine {
-            self.check_leader_order(node, txn.zxid, base, mine);
+            if may_skip {
+                self.check_leader_order(node, txn.zxid, base, mine);
+            }
             self.record_delivery(node, txn);
         }
     }
@@ -263,23 +291,29 @@ impl<A: Scope> ZabRecorder<'_, '_, A> {
     }
 
     /// Prefix Consistency: object and snapshot are the result of the common prefix.
-    fn check_store(&mut self, node: NodeId, after: &Zab) {
+    fn check_store(&mut self, node: NodeId, before: Option<&Zab>, after: &Zab) {
         if self.ghost.unseen > Zxid::default() {
             return;
         }
         let committed = after.committed();
-        if self.expected_store(committed).parts() != after.store().parts() {
+        let expected = match before.filter(|before| before.committed() <= committed) {
+            // That store was checked when it was shown.
+            Some(before) => self.advance(before.store().clone(), before.committed(), committed),
+            None => self.expected_store(committed),
+        };
+        if expected != *after.store() {
             let why = format!("{node} has other data at {committed} than its deliveries lead to");
             self.report("Prefix Consistency", why);
         }
         let Snapshot { head, parts } = after.snapshot();
+        let is_new = before.is_none_or(|before| !has_same_snapshot(before, after));
         let wrong = if *head == Zxid::default() {
             return;
         } else if after.history().base() > *head {
             "its history begins later"
         } else if *head > committed {
             "it has delivered less"
-        } else if self.expected_store(*head).parts() != *parts {
+        } else if is_new && self.expected_store(*head).parts() != *parts {
             "the delivered transactions lead to other data"
         } else {
             return;
@@ -312,13 +346,33 @@ impl<A: Scope> ZabRecorder<'_, '_, A> {
     }
 
     fn expected_store(&self, last: Zxid) -> Store {
-        let config = self.system.config(NodeId(1));
-        let mut store = Store::new(config.sessions_founding);
-        for (zxid, call) in self.ghost.delivered.range(..=last) {
-            store.call(call, zxid.number(), config.sessions_max);
+        self.advance(self.system.first_store.clone(), Zxid::default(), last)
+    }
+
+    /// Applies the deliveries after `known`, up to `last`.
+    fn advance(&self, mut store: Store, known: Zxid, last: Zxid) -> Store {
+        let range = (Excluded(known), Included(last));
+        for (zxid, call) in self.ghost.delivered.range(range) {
+            store.call(call, zxid.number(), self.system.config.sessions_max);
         }
         store
     }
+}
+
+/// Whether a map has these transactions, one after the other.
+fn begins_with(known: &Map<Zxid, Call>, txns: &[Txn]) -> bool {
+    let known = known.range(txns[0].zxid..).take(txns.len());
+    known.eq(txns.iter().map(|txn| (&txn.zxid, &txn.call)))
+}
+
+/// Whether each transaction is the next one of its leader, or the first.
+fn has_no_gap(base: Zxid, txns: &[Txn]) -> bool {
+    let zxids = || txns.iter().map(|txn| txn.zxid);
+    let mut pairs = [base].into_iter().chain(zxids()).zip(zxids());
+    pairs.all(|(last, next)| match last.epoch == next.epoch {
+        true => last.counter.checked_add(1) == Some(next.counter),
+        false => next.counter == 1,
+    })
 }
 
 fn value_text(value: Option<i64>) -> String {

@@ -8,13 +8,12 @@ mod properties;
 mod scope;
 mod steps;
 
-use std::collections::BTreeSet;
 use std::marker::PhantomData;
 
 use crate::{Config, Durable, Message, Request, Timer, Wrong, Zab, Zxid};
 use tribunal_machine::bugs::Bug;
-use tribunal_machine::machine::{NodeId, Outcome};
-use tribunal_machine::object::{Call, Operation};
+use tribunal_machine::machine::{Machine, NodeId, Outcome, View};
+use tribunal_machine::object::{Call, Operation, Store};
 use tribunal_machine::quorum::majority;
 
 use self::ghost::Ghost;
@@ -33,7 +32,10 @@ use tribunal_search::system::{
 #[derive(Clone, Debug)]
 pub struct ZabModel<A: Scope> {
     bounds: Bounds,
-    bug: Option<Wrong>,
+    /// The configuration of n1. Those of the others differ only in the name.
+    config: Config,
+    /// The store before the first transaction.
+    first_store: Store,
     /// The operations that clients may request.
     requested: Vec<Call>,
     /// Whether only elections are checked, whatever the aspect.
@@ -49,7 +51,7 @@ pub type ZabElectionSystem = ZabModel<Elections>;
 impl From<ZabElectionSystem> for ZabSystem {
     fn from(elections: ZabElectionSystem) -> Self {
         ZabModel {
-            bug: elections.bug,
+            config: elections.config,
             is_election_only: true,
             ..Self::new(&elections.bounds, None)
         }
@@ -105,17 +107,29 @@ impl<A: Scope> ZabModel<A> {
         }
     }
 
-    /// The voters and the observers.
-    fn members(&self) -> (BTreeSet<NodeId>, BTreeSet<NodeId>) {
-        let voters = self.bounds.nodes - self.setting(&OBSERVERS);
-        let nodes = (1..=self.bounds.nodes).map(NodeId);
-        nodes.partition(|node| node.0 <= voters)
-    }
-
     fn is_quorum(&self, nodes: impl IntoIterator<Item = NodeId>) -> bool {
-        let (voters, _) = self.members();
+        let voters = &self.config.voters;
         let count = nodes.into_iter().filter(|node| voters.contains(node));
         count.count() >= majority(voters.len())
+    }
+}
+
+fn first_config(bounds: &Bounds, bug: Option<Wrong>) -> Config {
+    let set = |setting: &Setting| bounds.setting(SETTINGS, setting.name);
+    let given = |setting| Some(set(setting)).filter(|given| *given > 0);
+    let voters = bounds.nodes - set(&OBSERVERS);
+    Config {
+        observers: (voters + 1..=bounds.nodes).map(NodeId).collect(),
+        settles_late: set(&SETTLE_LATE) > 0,
+        check_quorum: set(&CHECK_QUORUM) > 0,
+        counter_max: given(&COUNTER_MAX).map_or(u32::MAX, u32::from),
+        batch_max: set(&BATCH).into(),
+        chunk_max: set(&CHUNK).into(),
+        compact_after: given(&COMPACT_AFTER).map(u64::from),
+        compact_keep: set(&KEEP).into(),
+        sessions_founding: register::sessions_used(bounds),
+        bug,
+        ..Config::new(NodeId(1), (1..=voters).map(NodeId))
     }
 }
 
@@ -128,6 +142,7 @@ impl<A: Scope> ModelSystem for ZabModel<A> {
     const NAME: &'static str = A::NAME;
     const ABOUT: &'static str = A::ABOUT;
     const PART_OF: Option<&'static str> = A::PART_OF;
+    const HAS_LONG_SEEDS: bool = A::PART_OF.is_none();
 
     fn default_bounds() -> Bounds {
         A::default_bounds()
@@ -150,12 +165,17 @@ impl<A: Scope> ModelSystem for ZabModel<A> {
         }
     }
 
+    fn is_lasting(property: &str) -> bool {
+        property == register::REPLICA_AGREEMENT
+    }
+
     fn weaknesses(&self) -> Vec<Property<Self>> {
         let left_behind = Property::left_behind(|_, _| true, scope::election_bounds);
         vec![
             properties::catches_up(),
             properties::answers_clients(),
             left_behind,
+            properties::goes_on(),
         ]
     }
 
@@ -188,26 +208,16 @@ impl<A: Scope> ModelSystem for ZabModel<A> {
             is_election_only: false,
             scope: PhantomData,
             bounds: *bounds,
-            bug: bug.and_then(Wrong::named),
+            config: first_config(bounds, bug.and_then(Wrong::named)),
+            first_store: Store::new(register::sessions_used(bounds)),
             requested: wanted.collect(),
         }
     }
 
     fn config(&self, node: NodeId) -> Config {
-        let given = |setting| Some(self.setting(setting)).filter(|given| *given > 0);
-        let (voters, observers) = self.members();
         Config {
-            observers,
-            settles_late: self.setting(&SETTLE_LATE) > 0,
-            check_quorum: self.setting(&CHECK_QUORUM) > 0,
-            counter_max: given(&COUNTER_MAX).map_or(u32::MAX, u32::from),
-            batch_max: self.setting(&BATCH).into(),
-            chunk_max: self.setting(&CHUNK).into(),
-            compact_after: given(&COMPACT_AFTER).map(u64::from),
-            compact_keep: self.setting(&KEEP).into(),
-            sessions_founding: register::sessions_used(&self.bounds),
-            bug: self.bug,
-            ..Config::new(node, voters)
+            id: node,
+            ..self.config.clone()
         }
     }
 
@@ -262,6 +272,11 @@ impl<A: Scope> ModelSystem for ZabModel<A> {
         ghost::observe(self, ghost, seen, broken);
     }
 
+    /// A view does not depend on the name in the configuration.
+    fn brief_view(&self, _: NodeId, machine: &Zab) -> View {
+        machine.view(&self.config)
+    }
+
     fn properties(&self) -> Vec<Property<Self>> {
         match self.is_election_only {
             true => scope::election_properties(),
@@ -282,7 +297,7 @@ impl<A: Scope> ModelSystem for ZabModel<A> {
     }
 
     fn left_behind(&self, cluster: &Cluster<Self>, core: &[NodeId]) -> Judgement {
-        register::left_behind(self, cluster, core, self.setting(&CHECK_QUORUM) > 0)
+        register::left_behind(self, cluster, core, self.config.check_quorum)
     }
 
     fn prefixes() -> Vec<Prefix<Self>> {
@@ -318,7 +333,7 @@ impl<A: Scope> ModelSystem for ZabModel<A> {
 
     /// A leader that does not check its quorum waits forever for nodes that stop silently.
     fn must_progress(&self, cluster: &Cluster<Self>, core: &[NodeId]) -> bool {
-        let asks = self.setting(&CHECK_QUORUM) > 0;
+        let asks = self.config.check_quorum;
         (asks || core.len() == cluster.size()) && self.is_quorum(core.iter().copied())
     }
 

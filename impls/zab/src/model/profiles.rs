@@ -5,7 +5,7 @@ use super::{
     ZabSystem,
 };
 use tribunal_search::bounds::{Bounds, Limit, Profile, START, Setting, WHOLE};
-use tribunal_search::system::{CATCHES_UP, IS_ANSWERED, ModelSystem as _};
+use tribunal_search::system::{CATCHES_UP, GOES_ON, IS_ANSWERED, ModelSystem as _};
 
 fn writes(count: u8) -> Bounds {
     Bounds::of(3).with(Limit::Operations, count)
@@ -78,6 +78,9 @@ pub(super) fn whole() -> Vec<Profile> {
         Profile::new("catching-up", writes(1).with(Limit::Breaks, 1))
             .judging(CATCHES_UP)
             .finds("a node that missed messages never catches up"),
+        Profile::new("stopped", writes(1).with(Limit::Halts, 1))
+            .judging(GOES_ON)
+            .finds("a quorum waits forever for a node that has stopped"),
         Profile::new(WHOLE, ZabSystem::default_bounds()).finds("crashes between any two steps"),
     ]
 }

@@ -1,7 +1,7 @@
 //! The properties of a Zab cluster, named as in the paper and ZooKeeper's specification.
 
-use crate::Zab;
-use tribunal_machine::NodeId;
+use crate::{Durable, Zab};
+use tribunal_machine::quorum::majority;
 
 use super::scope::{election_bounds, has_leader};
 use super::{Scope, ZabModel, ZabSystem, steps};
@@ -9,7 +9,7 @@ use tribunal_search::bounds::Limit;
 use tribunal_search::cluster::Cluster;
 use tribunal_search::register;
 use tribunal_search::system::{
-    CATCHES_UP, Check, Goal, IS_ANSWERED, Judgement, Property, Recovery,
+    CATCHES_UP, Check, GOES_ON, Goal, IS_ANSWERED, Judgement, Property, Recovery,
 };
 
 pub(super) fn properties() -> Vec<Property<ZabSystem>> {
@@ -108,6 +108,37 @@ pub(super) fn answers_clients<A: Scope>() -> Property<ZabModel<A>> {
     }
 }
 
+pub(super) fn goes_on<A: Scope>() -> Property<ZabModel<A>> {
+    Property {
+        name: GOES_ON,
+        about: "while some nodes are stopped, a quorum can establish a leader, and deliver its \
+                whole history",
+        check: Check::Recoverable(Recovery {
+            from: |system, cluster| {
+                cluster.running().count() < cluster.size() && system.is_quorum(cluster.running())
+            },
+            to: is_quorum_level,
+            goal: "a running quorum that has delivered the whole history of its leader",
+            grant: election_bounds,
+            repairs: false,
+            exists: true,
+        }),
+    }
+}
+
+/// Whether a quorum of running nodes has delivered the whole history of a running leader.
+fn is_quorum_level<A: Scope>(system: &ZabModel<A>, cluster: &Cluster<ZabModel<A>>) -> bool {
+    let shown = cluster.running().filter_map(|node| cluster.shown(node));
+    shown.filter(|node| node.is_established()).any(|leader| {
+        let end = (leader.current(), leader.history().last());
+        let is_level = |zab: &Zab| (zab.current(), zab.committed()) == end;
+        let level = cluster
+            .running()
+            .filter(|node| cluster.shown(*node).is_some_and(is_level));
+        system.is_quorum(level)
+    })
+}
+
 /// Whether all nodes have delivered the whole history of an established leader.
 fn all_caught_up<A: Scope>(_: &ZabModel<A>, cluster: &Cluster<ZabModel<A>>) -> bool {
     let shown = || cluster.nodes().filter_map(|node| cluster.shown(node));
@@ -170,13 +201,21 @@ pub(super) fn second_epoch<A: Scope>() -> Goal<ZabModel<A>> {
 }
 
 fn durability(system: &ZabSystem, cluster: &Cluster<ZabSystem>) -> Judgement {
-    for zxid in cluster.ghost().delivered.keys() {
-        let holds = |node: &NodeId| {
-            let durable = cluster.durable(*node);
-            let mut kept = durable.history.txns().iter();
-            durable.snapshot.head >= *zxid || kept.any(|txn| txn.zxid == *zxid)
+    let voters = &system.config.voters;
+    let disks: Vec<_> = voters.iter().map(|node| cluster.durable(*node)).collect();
+    let in_all = disks.iter().map(|disk| disk.snapshot.head).min();
+
+    let delivered = &cluster.ghost().delivered;
+    for (zxid, _) in delivered.after(|zxid| Some(*zxid) <= in_all) {
+        let holds = |durable: &&&Durable| {
+            let kept = durable.history.txns();
+            // The history of a wrong version may be out of order.
+            durable.snapshot.head >= *zxid
+                || kept.binary_search_by_key(zxid, |txn| txn.zxid).is_ok()
+                || kept.iter().any(|txn| txn.zxid == *zxid)
         };
-        if !system.is_quorum(cluster.nodes().filter(holds)) {
+        let mut holders = disks.iter().filter(holds);
+        if holders.nth(majority(voters.len()) - 1).is_none() {
             return Err(format!(
                 "{zxid} was delivered, but no quorum has it on disk"
             ));

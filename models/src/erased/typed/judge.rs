@@ -18,6 +18,7 @@ impl<S: ModelSystem> DynJudge for TypedSystem<S> {
             about: property.about,
             check: check_kind(&property.check),
             is_optional: index >= self.required_count,
+            is_lasting: S::is_lasting(property.name),
         });
         properties.collect()
     }

@@ -3,21 +3,29 @@
 use std::sync::atomic::Ordering;
 
 use tribunal_checker::specification::{Effect, Specification};
-use tribunal_checker::{TimedCall, is_linearizable_small};
-use tribunal_machine::NodeId;
+use tribunal_checker::{Limits, Order, TimedCall, check_calls, is_linearizable_small};
+use tribunal_machine::{Machine, NodeId};
 
 use super::TypedSystem;
 use crate::checking::judge::HistoryMode;
 use crate::definition::object::{HistoryOf, Object, ReturnOf};
 use crate::definition::system::{Check, Draft, ModelSystem, NodeEvent, Response, Violation};
 use crate::erased::dyn_system::{
-    AnyOutput, ClientEvents, DynObserver, FirstViolation, GhostUpdate, OnlyProperty,
+    AnyOutput, ClientEvents, DynObserver, FirstViolation, GhostUpdate, HistoryVerdict, OnlyProperty,
 };
 use crate::erased::opaque::AnyValue;
-use crate::state::clients::{History, OpProgress, Stage};
+use crate::state::clients::{History, Stage};
 use crate::state::labels::{AnyHistory, AnyNode};
 use crate::state::node::Node;
+use crate::state::shared::Shared;
 use crate::steps::action::NodeOutcome;
+
+/// A limit on time would not give the same verdict everywhere.
+const LONG_HISTORY_LIMITS: Limits = Limits {
+    time: None,
+    memory: Some(16 << 20),
+    threads: 1,
+};
 
 impl<S: ModelSystem> DynObserver for TypedSystem<S> {
     fn is_initial(&self, ghost: &AnyValue) -> bool {
@@ -29,8 +37,8 @@ impl<S: ModelSystem> DynObserver for TypedSystem<S> {
     }
 
     fn observe_start(&self, nodes: &[AnyNode], left: &[AnyOutput]) -> (AnyValue, FirstViolation) {
-        let first = AnyValue::new(S::Ghost::default());
-        let mut observer = GhostObserver::new(&self.system, &first, None);
+        let mut ghost = S::Ghost::default();
+        let mut observer = GhostObserver::new(&self.system, Draft::in_place(&mut ghost), None);
         let nodes = || (1..).map(NodeId).zip(nodes.iter().map(|node| node.typed()));
         for (id, node) in nodes() {
             let durable = node.durable();
@@ -40,8 +48,8 @@ impl<S: ModelSystem> DynObserver for TypedSystem<S> {
         for (id, node) in nodes() {
             observer.observe_node(id, None, node);
         }
-        let (ghost, broken) = observer.finish();
-        (ghost.unwrap_or(first), broken)
+        let broken = observer.first;
+        (AnyValue::new(ghost), broken)
     }
 
     fn observe(
@@ -51,32 +59,56 @@ impl<S: ModelSystem> DynObserver for TypedSystem<S> {
         outcome: &NodeOutcome<'_>,
         only: OnlyProperty,
     ) -> GhostUpdate {
-        let mut observer = GhostObserver::new(&self.system, ghost, only);
-        let (id, after) = (outcome.id, outcome.node.typed::<S::Machine>());
-        let passed = outcome.left.iter().filter_map(|left| match left {
-            AnyOutput::Durable(durable) => Some(durable.get()),
-            _ => None,
-        });
-        for durable in passed.chain(outcome.wrote.then(|| after.durable())) {
-            observer.observe(0, NodeEvent::Persisted { node: id, durable });
-        }
-        let before = before.map(|before| before.typed());
-        if before.is_none() {
-            let durable = after.durable();
-            observer.observe(0, NodeEvent::Crashed { node: id, durable });
-        }
-        observer.observe_node(id, before, after);
-        observer.observe_outputs(outcome.left);
-        observer.finish()
+        let step = SeenStep {
+            id: outcome.id,
+            before: before.and_then(|before| before.typed().shown()),
+            after: outcome.node.typed(),
+            is_crash: before.is_none(),
+            wrote: outcome.wrote,
+            left: outcome.left,
+        };
+        let ghost = ghost.get();
+        let mut observer = GhostObserver::new(&self.system, Draft::new(ghost), only);
+        observer.observe_step(&step);
+
+        let other = observer.draft.written().filter(|written| written != ghost);
+        (other.map(AnyValue::new), observer.first)
     }
 
     fn update_history(
         &self,
-        history: &AnyHistory,
+        history: &mut AnyHistory,
         events: &ClientEvents<'_>,
         only: OnlyProperty,
-    ) -> (AnyHistory, FirstViolation) {
-        let mut history = history.typed::<S>().clone();
+    ) -> FirstViolation {
+        history.change::<S, _>(|history| self.record_events(history, events, only))
+    }
+
+    fn answer_flags(&self) -> [bool; 2] {
+        [&self.has_result, &self.refused].map(|flag| flag.load(Ordering::Relaxed))
+    }
+
+    fn restore_flags(&self, [has_result, refused]: [bool; 2]) {
+        self.has_result.fetch_or(has_result, Ordering::Relaxed);
+        self.refused.fetch_or(refused, Ordering::Relaxed);
+    }
+
+    fn is_consistent(&self, history: &AnyHistory, mode: HistoryMode, only: OnlyProperty) -> bool {
+        self.check_history(history.typed::<S>(), mode, only) != Some(false)
+    }
+
+    fn judge_whole_history(&self, history: &AnyHistory) -> HistoryVerdict {
+        self.judge_history(history.typed::<S>(), None)
+    }
+}
+
+impl<S: ModelSystem> TypedSystem<S> {
+    fn record_events(
+        &self,
+        history: &mut HistoryOf<S>,
+        events: &ClientEvents<'_>,
+        only: OnlyProperty,
+    ) -> FirstViolation {
         let mut first = None;
         if events.forgot {
             history.forget_requests(events.node);
@@ -106,29 +138,15 @@ impl<S: ModelSystem> DynObserver for TypedSystem<S> {
             if matches!(stage, Stage::Failed | Stage::Open { doubtful: true, .. }) {
                 self.refused.store(true, Ordering::Relaxed);
             }
-            if is_new {
-                let broken = self.judge_history(&history, only);
+            let is_deferred = events.defers_long_history && history.is_long();
+            if is_new && !is_deferred {
+                let broken = self.judge_history(history, only).and_then(Result::err);
                 take_first(&mut first, index + 1, broken, only);
             }
         }
-        (AnyHistory::of::<S>(history), first)
+        first
     }
 
-    fn answer_flags(&self) -> [bool; 2] {
-        [&self.has_result, &self.refused].map(|flag| flag.load(Ordering::Relaxed))
-    }
-
-    fn restore_flags(&self, [has_result, refused]: [bool; 2]) {
-        self.has_result.fetch_or(has_result, Ordering::Relaxed);
-        self.refused.fetch_or(refused, Ordering::Relaxed);
-    }
-
-    fn is_consistent(&self, history: &AnyHistory, mode: HistoryMode, only: OnlyProperty) -> bool {
-        self.check_history(history.typed::<S>(), mode, only)
-    }
-}
-
-impl<S: ModelSystem> TypedSystem<S> {
     /// Notes whether a result could be wrong: one that fits every state of the object could not.
     fn record_result(&self, operation: usize, returned: &ReturnOf<S>) {
         let Some(call) = S::Object::call(&self.system, &self.plan[operation].operation) else {
@@ -140,15 +158,20 @@ impl<S: ModelSystem> TypedSystem<S> {
         }
     }
 
-    fn judge_history(&self, history: &HistoryOf<S>, only: OnlyProperty) -> Option<Violation> {
-        debug_assert_eq!(
-            history.is_linearizable(),
-            self.check_history(history, HistoryMode::Strict, only),
-            "{history:?}"
-        );
-        if history.is_linearizable() {
-            return None;
-        }
+    fn judge_history(&self, history: &HistoryOf<S>, only: OnlyProperty) -> HistoryVerdict {
+        let whole = || self.check_history(history, HistoryMode::Strict, only);
+        let is_linearizable = match history.is_long() {
+            true => whole()?,
+            false => history.is_linearizable(),
+        };
+        debug_assert_eq!(Some(is_linearizable), whole(), "{history:?}");
+
+        let violation = (!is_linearizable).then(|| self.name_violation(history, only));
+        Some(violation.flatten().map_or(Ok(()), Err))
+    }
+
+    /// The weakest judged property that a history breaks, if it is not linearizable.
+    fn name_violation(&self, history: &HistoryOf<S>, only: OnlyProperty) -> Option<Violation> {
         let named = |check: fn(&Check<S>) -> bool| {
             let found = self.judged_properties(only).find(|it| check(&it.check));
             found.map(|property| property.name)
@@ -156,14 +179,14 @@ impl<S: ModelSystem> TypedSystem<S> {
         let judged = |name: &&'static str| may_break(name, only);
         let fail_means_never = named(|check| matches!(check, Check::FailMeansNever));
         if let Some(property) = fail_means_never.filter(judged)
-            && self.check_history(history, HistoryMode::FailedAreOpen, only)
+            && self.check_history(history, HistoryMode::FailedAreOpen, only) == Some(true)
         {
             let why = "an operation that was reported as failed took effect";
             return Some(Violation::new(property, why));
         }
         let serializable = named(|check| matches!(check, Check::Serializable));
         if let Some(property) = serializable.filter(judged)
-            && !self.check_history(history, HistoryMode::Timeless, only)
+            && self.check_history(history, HistoryMode::Timeless, only) == Some(false)
         {
             let why = "no serial order of the operations explains their results";
             return Some(Violation::new(property, why));
@@ -173,12 +196,14 @@ impl<S: ModelSystem> TypedSystem<S> {
         linearizable.map(|property| Violation::new(property, why))
     }
 
-    fn check_history(&self, history: &HistoryOf<S>, mode: HistoryMode, only: OnlyProperty) -> bool {
+    /// `None` if the search for an order of a long history gave up.
+    fn check_history(
+        &self,
+        history: &HistoryOf<S>,
+        mode: HistoryMode,
+        only: OnlyProperty,
+    ) -> Option<bool> {
         let operations = history.operations();
-        let invoked = |before: u32| match mode {
-            HistoryMode::Timeless => 0,
-            _ => 2 * before.count_ones(),
-        };
         let mut timed = Vec::with_capacity(operations.len());
         for (index, progress) in operations.iter().enumerate() {
             let result = match &progress.stage {
@@ -190,61 +215,89 @@ impl<S: ModelSystem> TypedSystem<S> {
             let Some(call) = self.call(index, only) else {
                 continue;
             };
-            // Completions have an order, so the operations completed before one invocation are a
-            // subset of those before a later one. This operation completed just before the first
-            // invocation that knows of it.
-            let knows = |other: &&OpProgress<_>| other.before & (1 << index) != 0;
-            let later = operations.iter().filter(knows);
-            let first = later.map(|other| invoked(other.before)).min();
-            let known = first.filter(|_| mode != HistoryMode::Timeless);
-            let completed = known.map_or(u32::MAX, |first| first - 1);
+            let (invoked, completed) = match mode {
+                HistoryMode::Timeless => (0, u32::MAX),
+                _ => history.times_of(index),
+            };
             timed.push(TimedCall {
                 call,
-                invoked: invoked(progress.before),
+                invoked,
                 completed: result.map(|returned| (completed, returned)),
             });
         }
-        is_linearizable_small(&S::Object::specification(), &timed)
+
+        let object = S::Object::specification();
+        if !history.is_long() {
+            return Some(is_linearizable_small(&object, &timed));
+        }
+        match check_calls(&object, &timed, &LONG_HISTORY_LIMITS) {
+            Order::Found(_) => Some(true),
+            Order::None(_) => Some(false),
+            Order::Unknown(_) => None,
+        }
     }
 }
 
-struct GhostObserver<'a, S: ModelSystem> {
+/// A step of a node, as far as observers see it.
+pub(super) struct SeenStep<'a, M: Machine> {
+    pub(super) id: NodeId,
+    /// The machine before the step, if it was shown and has not crashed.
+    pub(super) before: Option<&'a M>,
+    pub(super) after: &'a Node<M>,
+    pub(super) is_crash: bool,
+    pub(super) wrote: bool,
+    pub(super) left: &'a [AnyOutput],
+}
+
+pub(super) struct GhostObserver<'a, S: ModelSystem> {
     system: &'a S,
-    ghost: &'a S::Ghost,
-    draft: Draft<'a, S::Ghost>,
-    first: FirstViolation,
+    pub(super) draft: Draft<'a, S::Ghost>,
+    pub(super) first: FirstViolation,
     only: OnlyProperty,
 }
 
 impl<'a, S: ModelSystem> GhostObserver<'a, S> {
-    fn new(system: &'a S, ghost: &'a AnyValue, only: OnlyProperty) -> Self {
-        let ghost = ghost.get();
+    pub(super) fn new(system: &'a S, draft: Draft<'a, S::Ghost>, only: OnlyProperty) -> Self {
         GhostObserver {
             system,
-            ghost,
-            draft: Draft::new(ghost),
+            draft,
             first: None,
             only,
         }
     }
 
+    pub(super) fn observe_step(&mut self, step: &SeenStep<'_, S::Machine>) {
+        let (node, last) = (step.id, step.after.durable());
+        let passed = step.left.iter().filter_map(|left| match left {
+            AnyOutput::Durable(durable) => Some(&**durable.get::<Shared<_>>()),
+            _ => None,
+        });
+        for durable in passed.chain(step.wrote.then_some(last)) {
+            self.observe(0, NodeEvent::Persisted { node, durable });
+        }
+        if step.is_crash {
+            let durable = last;
+            self.observe(0, NodeEvent::Crashed { node, durable });
+        }
+
+        self.observe_node(node, step.before, step.after);
+        self.observe_outputs(step.left);
+    }
+
     fn observe(&mut self, index: usize, event: NodeEvent<'_, S::Machine>) {
         let mut broken = Vec::new();
         self.system.observe(&mut self.draft, event, &mut broken);
-        take_first(&mut self.first, index, broken, self.only);
+        if !broken.is_empty() {
+            take_first(&mut self.first, index, broken, self.only);
+        }
     }
 
     /// Shows a node unless some of its outputs are still waiting.
-    fn observe_node(
-        &mut self,
-        id: NodeId,
-        before: Option<&Node<S::Machine>>,
-        node: &Node<S::Machine>,
-    ) {
+    fn observe_node(&mut self, id: NodeId, before: Option<&S::Machine>, node: &Node<S::Machine>) {
         if let Some(after) = node.shown() {
             let event = NodeEvent::Shown {
                 node: id,
-                before: before.and_then(|before| before.shown()),
+                before,
                 after,
                 clock: node.clock(),
             };
@@ -267,12 +320,6 @@ impl<'a, S: ModelSystem> GhostObserver<'a, S> {
                 }
             }
         }
-    }
-
-    fn finish(self) -> GhostUpdate {
-        let written = self.draft.written();
-        let other = written.filter(|written| written != self.ghost);
-        (other.map(AnyValue::new), self.first)
     }
 }
 

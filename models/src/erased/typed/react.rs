@@ -1,13 +1,18 @@
 //! The reactions of a system's nodes.
 
+use std::sync::Arc;
+
 use tribunal_machine::fingerprint::{answer_to, hash_of, message_to};
+use tribunal_machine::sorted::Set;
 use tribunal_machine::{Clock, Input, Machine, NodeId, RequestId};
 
 use super::TypedSystem;
+use super::stepper::TypedStepper;
 use crate::checking::panics::catch_panic;
 use crate::definition::system::{ModelSystem, Synchrony};
 use crate::erased::dyn_system::{
-    AnyAdminOp, AnyClientOp, AnyInput, AnyOutput, DynHandler, NodeRef, RawReaction,
+    AnyAdminOp, AnyClientOp, AnyInput, AnyOutput, DynHandler, DynStepper, NodeRef, RawReaction,
+    TimerChange,
 };
 use crate::erased::opaque::AnyValue;
 use crate::results::nondeterminism;
@@ -15,7 +20,7 @@ use crate::results::script::{Event, Transition};
 use crate::state::cluster::{AnyCluster, Cluster};
 use crate::state::labels::{AnyAnswer, AnyEnvelope, AnyNode, TimerName};
 use crate::state::network::Envelope;
-use crate::state::node::{Departure, Host, Node, Reaction, Stimulus};
+use crate::state::node::{Departure, Host, Node, NodeEffects, Reaction, Stimulus};
 use crate::steps::model::Settings;
 use crate::steps::react::ATTEMPTS_MAX;
 
@@ -24,8 +29,10 @@ const ADMIN_IDS: u64 = 1 << 32;
 
 impl<S: ModelSystem> DynHandler for TypedSystem<S> {
     fn plan(&self) -> Vec<AnyClientOp> {
+        let mut clients = Set::default();
         let plan = self.plan.iter().map(|planned| AnyClientOp {
             client: planned.client,
+            is_first_of_client: clients.insert(planned.client),
             read: planned.read,
             follows: planned.follows,
             may_retry: self.system.may_retry(&planned.operation),
@@ -55,21 +62,30 @@ impl<S: ModelSystem> DynHandler for TypedSystem<S> {
     }
 
     fn clock_at_start(&self, id: NodeId) -> Clock {
-        self.system.clock_at_start(id)
+        self.clocks_at_start[usize::from(id.0) - 1]
     }
 
     fn start(&self, id: NodeId, settings: &Settings) -> RawReaction {
         let clock = self.system.clock_at_start(id);
-        self.erase_reaction(id, None, Node::start(clock, self.host(id, settings)))
+        let started = Node::start(clock, self.host(id, settings));
+        let effects = NodeEffects {
+            wrote: false,
+            passed: started.passed,
+            left: started.left,
+            timers: started.timers,
+        };
+        self.erase_reaction(id, None, started.node, effects)
     }
 
     fn react(&self, at: NodeRef<'_>, input: AnyInput<'_>, settings: &Settings) -> RawReaction {
-        let (id, node) = (at.0, at.1.typed());
-        let stimulus = self.stimulus(node, input);
-        let host = self.host(id, settings);
-        let reaction = node.react(&stimulus, host);
-        nondeterminism::check_reaction(S::NAME, (id, node), &stimulus, host, &reaction);
-        self.erase_reaction(id, Some(node), reaction)
+        let (id, before) = (at.0, at.1.typed::<S::Machine>());
+        let (mut node, mut effects) = (before.clone(), NodeEffects::none());
+        self.react_in_place(id, &mut node, input, settings, &mut effects);
+        self.erase_reaction(id, Some(before), node, effects)
+    }
+
+    fn stepper(self: Arc<Self>) -> Box<dyn DynStepper> {
+        Box::new(TypedStepper::new(self))
     }
 
     fn starts(&self, settings: &Settings, has_sessions: bool) -> Vec<Transition> {
@@ -113,7 +129,7 @@ impl<S: ModelSystem> DynHandler for TypedSystem<S> {
 
     fn leads(&self, id: NodeId, node: &AnyNode) -> bool {
         let machine: &S::Machine = node.typed().machine();
-        machine.view(self.config(id)).leads
+        self.system.brief_view(id, machine).leads
     }
 
     fn is_dead(&self, envelope: &AnyEnvelope, node: &AnyNode) -> bool {
@@ -136,6 +152,24 @@ impl<S: ModelSystem> TypedSystem<S> {
             granularity: settings.granularity,
             reductions: settings.reductions,
         }
+    }
+
+    pub(super) fn react_in_place(
+        &self,
+        id: NodeId,
+        node: &mut Node<S::Machine>,
+        input: AnyInput<'_>,
+        settings: &Settings,
+        effects: &mut NodeEffects<S::Machine>,
+    ) {
+        let (stimulus, host) = (self.stimulus(node, input), self.host(id, settings));
+        if !nondeterminism::is_repeat_due() {
+            return node.react_in_place(stimulus, host, effects);
+        }
+
+        let before = node.clone();
+        node.react_in_place(stimulus.clone(), host, effects);
+        nondeterminism::repeat_reaction(S::NAME, (id, &before), &stimulus, host, (node, effects));
     }
 
     fn stimulus(&self, node: &Node<S::Machine>, input: AnyInput<'_>) -> Stimulus<S::Machine> {
@@ -173,21 +207,39 @@ impl<S: ModelSystem> TypedSystem<S> {
         &self,
         id: NodeId,
         before: Option<&Node<S::Machine>>,
-        reaction: Reaction<S::Machine>,
+        node: Node<S::Machine>,
+        mut effects: NodeEffects<S::Machine>,
     ) -> RawReaction {
-        let (node, passed, timers) = (reaction.node, reaction.passed, reaction.timers);
-        let clock = node.clock();
-        let wrote = before.is_some_and(|before| before.durable() != node.durable());
+        let has_other_disk = before.is_some_and(|before| before.durable() != node.durable());
+        let wrote = has_other_disk || !effects.passed.is_empty();
+        let (mut outputs, mut timers) = (Vec::new(), Vec::new());
+        self.erase_effects(id, node.clock(), &mut effects, (&mut outputs, &mut timers));
+
         let is_other = before.is_none_or(|before| *before != node);
-        let states = passed.iter().map(|it| AnyValue::new((**it).clone()));
-        let left = reaction.left.into_iter();
-        let left = left.filter_map(|departure| self.erase_output(id, clock, departure));
-        let timers = timers.iter().map(|(it, span)| (TimerName::of(it), *span));
         RawReaction {
-            outputs: states.map(AnyOutput::Durable).chain(left).collect(),
-            wrote: wrote || !passed.is_empty(),
-            timers: timers.collect(),
             node: is_other.then(|| AnyNode::of(&self.system, node)),
+            wrote,
+            outputs,
+            timers,
+        }
+    }
+
+    /// Empties the lists of `effects` into those without types.
+    pub(super) fn erase_effects(
+        &self,
+        id: NodeId,
+        clock: Clock,
+        effects: &mut NodeEffects<S::Machine>,
+        (outputs, timers): (&mut Vec<AnyOutput>, &mut Vec<TimerChange>),
+    ) {
+        for durable in effects.passed.drain(..) {
+            outputs.push(AnyOutput::Durable(AnyValue::new(durable)));
+        }
+        for departure in effects.left.drain(..) {
+            outputs.extend(self.erase_output(id, clock, departure));
+        }
+        for (timer, span) in effects.timers.drain(..) {
+            timers.push((TimerName::of(&timer), span));
         }
     }
 

@@ -288,8 +288,9 @@ where
 /// Raft does not know the object, so the copy is compacted here, not by Raft.
 fn raft_config(setup: &Setup) -> raft::Config {
     raft::Config {
+        voters: setup.nodes.clone(),
         compact_after: None,
-        ..raft::Config::new(setup.id, setup.nodes.iter().copied())
+        ..raft::Config::new(setup.id, [])
     }
 }
 

@@ -8,6 +8,7 @@ use crate::models::catalogue::named;
 use crate::models::example_systems::{Commitment, Decree, Leased};
 use tribunal_machine::bugs::Bug;
 use tribunal_machine::machine::*;
+use tribunal_paxos::model::PaxosSystem;
 use tribunal_raft::model::RaftSystem;
 use tribunal_search::coverage::ActionKind;
 use tribunal_search::object::NoObject;
@@ -25,6 +26,14 @@ fn options(bug: Option<&str>, last: u64) -> SimulateOptions {
         timeout: None,
         threads: 2,
     }
+}
+
+const LONG_SEED: u64 = 200;
+
+fn only_seed(bug: Option<&str>, seed: u64) -> SimulateOptions {
+    let mut options = options(bug, seed);
+    options.seeds.first = seed;
+    options
 }
 
 fn simulated<S: ModelSystem>(options: &SimulateOptions) -> Report {
@@ -541,6 +550,34 @@ mod sweeps {
 
     #[test]
     #[ignore = "a sweep: run by .ci/run"]
+    fn steps_in_place_have_the_states_and_the_verdicts_of_a_search() {
+        fn refuted<S: ModelSystem>() -> usize {
+            let bugs = S::bugs().iter().map(|bug| Some(bug.name));
+            let seeds = |bug| (1..=4).map(move |seed| audit::compare_with_search::<S>(seed, bug));
+            bugs.chain([None]).flat_map(seeds).flatten().count()
+        }
+        let counts = [
+            refuted::<RaftSystem>(),
+            refuted::<PaxosSystem>(),
+            refuted::<ZabSystem>(),
+            refuted::<TwoPhaseSystem>(),
+        ];
+        assert!(counts.iter().all(|count| *count >= 3), "{counts:?}");
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_stale_read_in_a_long_seed_gets_a_short_path() {
+        let bug = Some("local-read-at-follower");
+        let report = shipped("raft", &only_seed(bug, LONG_SEED));
+        let property = violated(&report);
+        assert_eq!(property.name, "Linearizability");
+        assert!(report.failing.as_ref().unwrap().drawn > 500);
+        assert!(property.path.len() < 60, "{}", property.path.len());
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
     fn a_node_crashes_when_only_some_of_what_it_said_has_left() {
         let cut_short = audit::cut_short::<RaftSystem>();
         assert!(cut_short > 20, "{cut_short}");
@@ -581,6 +618,18 @@ mod sweeps {
 #[test]
 fn seeds_in_a_row_have_every_pair_of_features_for_certain() {
     assert_eq!(audit::pairs_of_features::<RaftSystem>(), 55);
+}
+
+#[test]
+fn a_long_seed_answers_more_than_a_hundred_operations() {
+    for name in ["raft", "paxos", "zab"] {
+        let report = shipped(name, &only_seed(None, LONG_SEED));
+        assert_eq!(report.verdict, Verdict::Valid, "{name}");
+        let counts = report.counts;
+        assert!(counts.operations[0] > 100, "{name}: {counts:?}");
+        assert_eq!(counts.goals["a long history is judged"].runs, 1, "{name}");
+        assert_eq!(counts.goals["a snapshot is made"].runs, 1, "{name}");
+    }
 }
 
 #[test]

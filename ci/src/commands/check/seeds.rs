@@ -1,0 +1,107 @@
+//! The simulated seeds of a whole check: some before its searches, and more after them.
+//!
+//! Seeds find most mistakes within a second, and a search may take a minute to get there. Their
+//! numbers are fixed, so that all machines give the same verdict.
+
+use std::time::{Duration, Instant};
+
+use tribunal_search::Seeds;
+use tribunal_search::report::Verdict;
+
+use super::{CheckArgs, time_left};
+use crate::commands::simulate::{self, SeedRun};
+
+/// The seeds with which a check ends, unless the user asks for another number.
+pub const LAST_SEEDS: u64 = 10_000;
+
+/// A check begins with a fifth as many seeds as it ends with, which take about two seconds.
+const FIRST_DIVISOR: u64 = 5;
+
+/// The first seeds leave nine tenths of a time limit to the searches.
+const FIRST_TIME_DIVISOR: u32 = 10;
+
+/// The seeds that a check has run so far.
+pub struct CheckSeeds<'a> {
+    args: &'a CheckArgs,
+    began: Instant,
+    /// The lowest seed that is not given out yet, to this part or to another.
+    next: u64,
+    runs: Vec<SeedRun>,
+}
+
+impl<'a> CheckSeeds<'a> {
+    pub fn new(args: &'a CheckArgs, began: Instant) -> Self {
+        CheckSeeds {
+            args,
+            began,
+            next: 1,
+            runs: Vec::new(),
+        }
+    }
+
+    pub fn run_first(&mut self) -> anyhow::Result<()> {
+        let limit = self.args.timeout.map(|all| all.0 / FIRST_TIME_DIVISOR);
+        self.run(self.args.seeds / FIRST_DIVISOR, limit)
+    }
+
+    pub fn run_last(&mut self) -> anyhow::Result<()> {
+        let limit = self.args.timeout.map(|all| time_left(all.0, self.began));
+        self.run(self.args.seeds, limit)
+    }
+
+    /// Goes on until all seeds of the check have taken this long, but for `left` at most.
+    pub fn run_until(&mut self, share: Duration, left: Duration) -> anyhow::Result<()> {
+        let limit = share.saturating_sub(self.time()).min(left);
+        if limit.is_zero() || self.args.seeds == 0 {
+            return Ok(());
+        }
+        // More than a machine runs in a year.
+        self.run(1 << 48, Some(limit))
+    }
+
+    /// Runs this part's share of the next seeds.
+    fn run(&mut self, count: u64, limit: Option<Duration>) -> anyhow::Result<()> {
+        let (part, parts) = self.args.shard.unwrap_or((1, 1));
+        let before = |part: usize| (u128::from(count) * part as u128 / parts as u128) as u64;
+        let (first, end) = (self.next + before(part - 1), self.next + before(part));
+        self.next += count;
+
+        if first < end && self.objecting().is_none() {
+            let seeds = Seeds {
+                first,
+                last: end - 1,
+            };
+            self.runs
+                .push(simulate::for_check(self.args, seeds, limit)?);
+        }
+        Ok(())
+    }
+
+    /// The run in which a seed failed, or that Ctrl-C has ended.
+    fn objecting(&self) -> Option<&SeedRun> {
+        self.runs.iter().find(|run| run.objection().is_some())
+    }
+
+    pub fn objection(&self) -> Option<&Verdict> {
+        self.objecting()?.objection()
+    }
+
+    /// The run that the report shows: one that objects, or else the one with the most seeds.
+    pub fn main_run(&self) -> Option<&SeedRun> {
+        let largest = || self.runs.iter().max_by_key(|run| run.report.seeds_run);
+        self.objecting().or_else(largest)
+    }
+
+    pub fn count(&self) -> u64 {
+        self.runs.iter().map(|run| run.report.seeds_run).sum()
+    }
+
+    pub fn time(&self) -> Duration {
+        self.runs.iter().map(|run| run.report.time).sum()
+    }
+
+    /// Leaves the violation to a search, which has a shorter path to one.
+    pub fn withdraw_objection(&mut self) {
+        self.runs.retain(|run| run.objection().is_none());
+    }
+}

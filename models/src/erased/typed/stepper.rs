@@ -1,0 +1,127 @@
+//! Steps of a system's nodes that change the state in place.
+
+use std::sync::Arc;
+
+use tribunal_machine::NodeId;
+
+use super::TypedSystem;
+use super::observe::{GhostObserver, SeenStep};
+use crate::definition::system::{Draft, ModelSystem};
+use crate::erased::dyn_system::{AnyInput, DynStepper, FirstViolation, StepEffects};
+use crate::erased::opaque::AnyValue;
+use crate::state::labels::AnyNode;
+use crate::state::node::{Node, NodeEffects};
+use crate::steps::model::Settings;
+
+pub(super) struct TypedStepper<S: ModelSystem> {
+    system: Arc<TypedSystem<S>>,
+    /// For each node, its machine before its last step: observers compare the two.
+    copies: Vec<MachineCopy<S::Machine>>,
+    /// Whether observers may see the machine before the last step.
+    was_shown: bool,
+    /// Whether the last step has changed its machine.
+    has_changed: bool,
+    is_crash: bool,
+    effects: NodeEffects<S::Machine>,
+}
+
+/// About half of all steps change nothing, so that the next one needs no new copy.
+#[derive(Clone)]
+struct MachineCopy<M> {
+    machine: Option<M>,
+    is_current: bool,
+}
+
+impl<S: ModelSystem> TypedStepper<S> {
+    pub(super) fn new(system: Arc<TypedSystem<S>>) -> Self {
+        let none = MachineCopy {
+            machine: None,
+            is_current: false,
+        };
+        TypedStepper {
+            copies: vec![none; system.configs.len()],
+            system,
+            has_changed: false,
+            was_shown: false,
+            is_crash: false,
+            effects: NodeEffects::none(),
+        }
+    }
+
+    /// Returns whether the machine has changed.
+    fn react_and_compare(
+        &mut self,
+        (id, node): (NodeId, &mut Node<S::Machine>),
+        input: AnyInput<'_>,
+        settings: &Settings,
+    ) -> bool {
+        // A machine does not notice that its clock advances.
+        let may_change = !matches!(input, AnyInput::Tick);
+        let copy = &mut self.copies[usize::from(id.0) - 1];
+        if may_change && !copy.is_current {
+            copy.machine = Some(node.machine().clone());
+        }
+
+        self.system
+            .react_in_place(id, node, input, settings, &mut self.effects);
+        if may_change {
+            copy.is_current = copy.machine.as_ref() == Some(node.machine());
+        }
+        may_change && !copy.is_current
+    }
+}
+
+impl<S: ModelSystem> DynStepper for TypedStepper<S> {
+    fn react(
+        &mut self,
+        (id, node): (NodeId, &mut AnyNode),
+        input: AnyInput<'_>,
+        settings: &Settings,
+        effects: &mut StepEffects,
+    ) {
+        let (label, value) = node.parts_mut();
+        let node = value.make_mut::<Node<S::Machine>>();
+        self.was_shown = node.shown().is_some();
+        self.is_crash = matches!(input, AnyInput::Crash(_) | AnyInput::Damage(_));
+
+        self.has_changed = self.react_and_compare((id, node), input, settings);
+        let is_other_host = label.update(&self.system.system, node);
+
+        effects.wrote = std::mem::take(&mut self.effects.wrote);
+        effects.changed = self.has_changed || is_other_host || effects.wrote;
+        effects.shows_other = self.has_changed || self.was_shown != node.shown().is_some();
+        let lists = (&mut effects.outputs, &mut effects.timers);
+        self.system
+            .erase_effects(id, node.clock(), &mut self.effects, lists);
+    }
+
+    fn observe(
+        &self,
+        ghost: &mut AnyValue,
+        (id, node): (NodeId, &AnyNode),
+        effects: &StepEffects,
+    ) -> (bool, FirstViolation) {
+        let after = node.typed::<S::Machine>();
+        let before = match &self.copies[usize::from(id.0) - 1].machine {
+            Some(copy) if self.has_changed => copy,
+            _ => after.machine(),
+        };
+        let step = SeenStep {
+            id,
+            before: (self.was_shown && !self.is_crash).then_some(before),
+            after,
+            is_crash: self.is_crash,
+            wrote: effects.wrote,
+            left: &effects.outputs,
+        };
+
+        let draft = Draft::in_place(ghost.make_mut());
+        let mut observer = GhostObserver::new(&self.system.system, draft, None);
+        observer.observe_step(&step);
+        (observer.draft.is_written(), observer.first)
+    }
+
+    fn fresh(&self) -> Box<dyn DynStepper> {
+        Box::new(TypedStepper::new(Arc::clone(&self.system)))
+    }
+}

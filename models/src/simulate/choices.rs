@@ -1,0 +1,103 @@
+//! The steps that a seed chooses: whether one is possible, and the path that they make.
+//!
+//! A simulation does not compute all actions of a state to draw one. Budgets are refilled before
+//! every step, since the drawn conditions already bound a run.
+
+use crate::definition::bounds::Limit;
+use crate::results::path::StatePath;
+use crate::state::clients::Stage;
+use crate::state::cluster::{ALL_TOUCHED, AnyCluster};
+use crate::steps::action::{Action, ModelStep, ReplayStep};
+use crate::steps::model::AnyModel;
+
+/// A step, and whether its answers are lost.
+pub(super) type SimChoice = (ReplayStep, bool);
+
+impl AnyModel {
+    /// The step that a choice means in this state, if it is possible.
+    pub(super) fn resolve(&self, state: &AnyCluster, choice: &ReplayStep) -> Option<ModelStep> {
+        let step = match *choice {
+            ReplayStep::Deliver(ref envelope, copy) => {
+                let (slot, to) = (state.network.slot_of(envelope)?, envelope.to);
+                ModelStep::Deliver { slot, to, copy }
+            }
+            ReplayStep::Lose(ref envelope) => ModelStep::Lose {
+                slot: state.network.slot_of(envelope)?,
+            },
+            ReplayStep::Step(step) => step,
+        };
+        self.is_enabled(state, step).then_some(step)
+    }
+
+    fn is_enabled(&self, state: &AnyCluster, step: ModelStep) -> bool {
+        use ModelStep::*;
+        match step {
+            _ if step.node().is_some_and(|node| state.is_halted(node)) => false,
+            Deliver { copy: true, .. } | Lose { .. } => state.network.is_bag(),
+            Expire { node, timer, .. } => {
+                state.node(node).timer_index(timer).is_some() && self.may_expire(state, node, timer)
+            }
+            Persist { node, count } => (1..=state.node(node).outstanding).contains(&count),
+            Crash { node, kept, .. } if kept > state.node(node).outstanding => false,
+            Crash { damaged, .. } => !damaged || self.may_damage(state),
+            Request {
+                operation, again, ..
+            } => {
+                let index = operation.into();
+                self.may_ask(state, index, again) || !again && self.may_renew(state, index)
+            }
+            Tell { node, peer, up } => {
+                state.network.has_link_event(node, peer, up) && state.may_notify(node, peer, up)
+            }
+            Break { a, b } => {
+                let both_run = !state.is_halted(a) && !state.is_halted(b);
+                both_run && state.network.can_break(a, b)
+            }
+            Administer { limit, .. } => self.settings.bounds.get(limit) > 0,
+            Tick { node } => self.may_tick(state, node),
+            Deliver { .. } | Halt { .. } => true,
+            Stuck => false,
+        }
+    }
+
+    pub(super) fn has_retries(&self) -> bool {
+        self.settings.bounds.get(Limit::Retries) > 0
+    }
+
+    /// Whether the operation can be requested. A retry is possible even after an answer.
+    pub(super) fn may_ask(&self, state: &AnyCluster, index: usize, again: bool) -> bool {
+        let is_retry = state.ops()[index].stage != Stage::Planned;
+        again == is_retry && (!again || self.has_retries()) && self.may_request(state, index)
+    }
+
+    /// The action of a choice as a search computes it, which leaves the state as it is.
+    pub(super) fn chosen_action(&self, state: &AnyCluster, choice: &SimChoice) -> Option<Action> {
+        let mut action = self.action(state, self.resolve(state, &choice.0)?);
+        action.answer_lost = choice.1;
+        Some(action)
+    }
+
+    /// Takes choices that a simulation has taken, with the steps of a search. Records every state,
+    /// and judges the last one completely.
+    pub(super) fn path_of(&self, choices: &[SimChoice]) -> Option<StatePath> {
+        let mut state = self.start.clone();
+        let mut steps = Vec::new();
+        for choice in choices {
+            // A simulation judges a long history only at its end.
+            if state.broken.is_some() {
+                break;
+            }
+            let action = self.chosen_action(&state, choice)?;
+            state.reset_budget(&self.settings.bounds);
+            let next = self.successor(&state, &action);
+            steps.push((std::mem::replace(&mut state, next), action));
+        }
+
+        state.touched = ALL_TOUCHED;
+        Some(StatePath {
+            steps,
+            broken: self.judge(&state),
+            end: state,
+        })
+    }
+}
