@@ -491,11 +491,13 @@ impl CheckArgs {
     }
 
     /// A wrong version that the searches are known to find needs no seeds before them: it is there to
-    /// show its listed property, on the shortest path.
+    /// show its listed property, on the shortest path. That is known only of built-in systems.
     fn begins_with_seeds(&self, system: &dyn System) -> bool {
         let mut bugs = system.bugs().iter();
         let bug = bugs.find(|bug| Some(bug.name) == self.bug.as_deref());
-        self.is_unrestricted() && system.simulates() && !bug.is_some_and(is_found_by_usual_searches)
+        let is_known =
+            bug.is_some_and(is_found_by_usual_searches) && !program::is_own(system.name());
+        self.is_unrestricted() && system.simulates() && !is_known
     }
 
     /// Whether this is the default check of the correct system.

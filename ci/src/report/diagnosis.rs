@@ -149,7 +149,8 @@ fn answered_by<'a>(history: &'a History, witness: &Witness) -> Option<&'a str> {
     let completed = witness.refuted.as_ref()?.completed?;
     let events = &history.events;
     let at = events.partition_point(|event| event.index < completed);
-    events.get(at)?.node.as_deref()
+    let event = events.get(at).filter(|event| event.index == completed)?;
+    event.node.as_deref()
 }
 
 /// Explains a single object without a valid order, if the anomaly is certain.

@@ -1,8 +1,8 @@
 //! Simulation: a cluster in virtual time, driven by a seed.
 //!
 //! Actions come from the model, but a run draws one after the other instead of trying all. So it
-//! can be much longer than the paths of a search, with more nodes, clients and faults. Every
-//! property is judged after every action.
+//! can be much longer than the paths of a search, with more nodes, clients and faults.
+//! `step_judge.rs` says when each property is judged.
 //!
 //! | file | content |
 //! |---|---|
