@@ -193,14 +193,10 @@ mod sweeps {
     #[test]
     #[ignore = "a sweep: run by .ci/run"]
     fn a_fault_is_added_if_no_execution_under_the_others_had_a_result() {
-        // The plan of the run tells whether a fault was added.
-        let command = "grep -qs kill {run}/history.jsonl || exit 0; \
-                       [ $(grep -c kill {run}/schedule.json) -gt $(cat {run}/planned) ] || exit 75";
-        let count = "grep -c kill {run}/schedule.json >{run}/planned";
-        let tables = format!(
-            "[cluster]\nsetup = ['sh', '-c', '{count}']\n\
-             [test]\ncommand = ['sh', '-c', '{command}']\nno-result = [75]"
-        );
+        // The trial passes. After it, nothing has a result until the seed's two kills are over.
+        let command =
+            "mkdir {run}/tried || [ $(grep -c edge.:.end {run}/history.jsonl) -ge 2 ] || exit 75";
+        let tables = format!("[test]\ncommand = ['sh', '-c', '{command}']\nno-result = [75]");
         let system = Scripted::new("", &tables);
 
         let (folder, out) = (system.path(""), system.path("runs"));

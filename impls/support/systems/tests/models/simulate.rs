@@ -28,7 +28,7 @@ fn options(bug: Option<&str>, last: u64) -> SimulateOptions {
     }
 }
 
-const LONG_SEED: u64 = 200;
+const LONG_SEED: u64 = 100;
 
 fn only_seed(bug: Option<&str>, seed: u64) -> SimulateOptions {
     let mut options = options(bug, seed);
