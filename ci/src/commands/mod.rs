@@ -46,7 +46,7 @@ use tribunal_adapter::did_you_mean::did_you_mean;
 
 use crate::terminal::exit::{self, Conclusion};
 use crate::terminal::log;
-use crate::terminal::output::{self, OutputFormat};
+use crate::terminal::output::{self, Detail, OutputFormat};
 
 /// Tests distributed systems: checks every reachable state of a small cluster, runs the same code
 /// as real processes under faults, and judges what the clients saw.
@@ -72,6 +72,9 @@ pub struct Cli {
         value_name = "FORMAT"
     )]
     pub format: OutputFormat,
+    /// Print all tables of run, replay, shrink and check
+    #[arg(long, short, global = true)]
+    pub verbose: bool,
     #[command(subcommand)]
     command: CliCommand,
 }
@@ -184,11 +187,11 @@ pub fn main(words: &[OsString]) -> u8 {
     }
 }
 
-/// The position of the command, which may come after `--format`.
+/// The position of the command, which may come after `--format` and `--verbose`.
 fn command_index(words: &[OsString]) -> usize {
     let mut index = 1;
     while let Some(word) = words.get(index).and_then(|word| word.to_str())
-        && word.starts_with("--format")
+        && (word.starts_with("--format") || word == "--verbose" || word == "-v")
     {
         index += if word == "--format" { 2 } else { 1 };
     }
@@ -249,18 +252,23 @@ impl Cli {
     }
 
     fn run(self) -> anyhow::Result<Conclusion> {
+        let detail = if self.verbose {
+            Detail::Full
+        } else {
+            Detail::Summary
+        };
         match self.command {
             CliCommand::List(args) => list::run(&args, self.format),
             CliCommand::Check(args) => check::run(*args, self.format),
             CliCommand::Simulate(args) => simulate::run(&args, self.format),
             CliCommand::Explore(args) => explore::run(&args, self.format),
-            CliCommand::Run(args) => campaigns::run(*args, self.format),
+            CliCommand::Run(args) => campaigns::run(*args, self.format, detail),
             CliCommand::Crashes(args) => campaigns::crashes(&args, self.format),
             CliCommand::Soak(args) => campaigns::soak(&args, self.format),
             CliCommand::Verify(args) => verify::run(*args, self.format),
             CliCommand::Convert(args) => convert::run(args, self.format),
-            CliCommand::Replay(args) => campaigns::replay(args, self.format),
-            CliCommand::Shrink(args) => campaigns::shrink(&args, self.format),
+            CliCommand::Replay(args) => campaigns::replay(args, self.format, detail),
+            CliCommand::Shrink(args) => campaigns::shrink(&args, self.format, detail),
             CliCommand::Adapter(args) => adapter::run(args, self.format),
             CliCommand::Protocol(args) => protocol::run(args, self.format),
             CliCommand::Files(args) => files::run(args, self.format),

@@ -12,7 +12,7 @@ use tribunal_nemesis::{Cut, Outcome};
 
 use super::counts::{Latencies, OUTAGE, OpCounts};
 use super::run::{CheckTable, RunNote, RunReport, ThinNote};
-use crate::terminal::output::{self, Screen, joined};
+use crate::terminal::output::{self, Detail, Screen, joined};
 use crate::terminal::units::HumanTime;
 
 /// The width of the fault table without the column for evidence.
@@ -21,7 +21,7 @@ const BEFORE_EVIDENCE: usize = 86;
 /// The page of the run has all of them.
 const ASSERTIONS_SHOWN: usize = 40;
 
-pub fn show(report: &RunReport) -> String {
+pub fn show(report: &RunReport, _: Detail) -> String {
     let mut text = String::new();
     let mut parts = Vec::new();
     if !report.has_only_tests() {

@@ -29,6 +29,15 @@ pub enum OutputFormat {
     Json,
 }
 
+/// The length of a report for the terminal. JSON always has everything.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Detail {
+    /// One screen, and the evidence of a failure.
+    Summary,
+    /// All tables, for `--verbose`.
+    Full,
+}
+
 /// The JSON of a command with a verdict: common fields, then its own.
 #[derive(Debug, Serialize)]
 pub struct CliOutput<T> {

@@ -15,16 +15,16 @@ use crate::report::run_text;
 use crate::report::saved::SavedReport;
 use crate::terminal::exit::Conclusion;
 use crate::terminal::interrupt::Interrupt;
-use crate::terminal::output::{self, OutputFormat};
+use crate::terminal::output::{self, Detail, OutputFormat};
 
-pub fn run(args: RunArgs, format: OutputFormat) -> anyhow::Result<Conclusion> {
+pub fn run(args: RunArgs, format: OutputFormat, detail: Detail) -> anyhow::Result<Conclusion> {
     let began = Instant::now();
     let mut campaign = args.common.campaign()?;
     fd_limit::raise(&campaign)?;
     net::enter_namespace(&mut campaign, args.leave_running)?;
     let out = &args.common.out;
     if args.test_count == 1 {
-        return run_and_show(&campaign, out, args.leave_running, format, began);
+        return run_and_show(&campaign, out, args.leave_running, format, detail, began);
     }
     if args.leave_running {
         refuse!("--leave-running works with a single run, not with --test-count");
@@ -48,7 +48,11 @@ pub fn soak(args: &SoakArgs, format: OutputFormat) -> anyhow::Result<Conclusion>
     Ok(verdict)
 }
 
-pub fn replay(args: ReplayArgs, format: OutputFormat) -> anyhow::Result<Conclusion> {
+pub fn replay(
+    args: ReplayArgs,
+    format: OutputFormat,
+    detail: Detail,
+) -> anyhow::Result<Conclusion> {
     let began = Instant::now();
     if args.run.is_file() || args.run.join(PATH).is_file() {
         if args.times > 1 {
@@ -70,7 +74,7 @@ pub fn replay(args: ReplayArgs, format: OutputFormat) -> anyhow::Result<Conclusi
     net::enter_namespace(&mut campaign, false)?;
     let out = folder::out_for(args.out.clone(), &args.run);
     let verdict = match args.times {
-        1 => run_and_show(&campaign, &out, false, format, began)?,
+        1 => run_and_show(&campaign, &out, false, format, detail, began)?,
         times => run_series(&campaign, &out, (times, 0), format)?,
     };
     let before = SavedReport::of_run(&args.run).and_then(|report| report.verdict);
@@ -90,6 +94,7 @@ fn run_and_show(
     out: &Path,
     leave_running: bool,
     format: OutputFormat,
+    detail: Detail,
     began: Instant,
 ) -> anyhow::Result<Conclusion> {
     block_on(async {
@@ -98,7 +103,7 @@ fn run_and_show(
         let stop = interrupt.clone();
         let run = single::run(campaign, None, out, leave_running, stop, progress);
         let (report, running) = run.await?;
-        output::emit(format, &report, || run_text::show(&report))?;
+        output::emit(format, &report, || run_text::show(&report, detail))?;
         if report.verdict == Conclusion::Valid {
             campaign.print_bug_hint()?;
         }

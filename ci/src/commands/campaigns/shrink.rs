@@ -28,14 +28,14 @@ use crate::report::run::{ASSERTIONS, LINEARIZABILITY, LIVENESS, LOG, RunReport, 
 use crate::report::saved::SavedReport;
 use crate::terminal::exit::{Conclusion, UsageError, usage};
 use crate::terminal::interrupt::Interrupt;
-use crate::terminal::output::{self, CliOutput, OutputFormat, shell_path, shell_word};
+use crate::terminal::output::{self, CliOutput, Detail, OutputFormat, shell_path, shell_word};
 use crate::terminal::units::{HumanTime, Time};
 use crate::workload::Judge;
 
 /// The estimated time of a run besides its load, until one was measured.
 const RUN_OVERHEAD: Duration = Duration::from_secs(2);
 
-pub fn run(args: &ShrinkArgs, format: OutputFormat) -> anyhow::Result<Conclusion> {
+pub fn run(args: &ShrinkArgs, format: OutputFormat, detail: Detail) -> anyhow::Result<Conclusion> {
     let began = Instant::now();
     let mut whole = read_campaign(&args.run, "shrink")?;
     let (checker, load) = failed_check(&args.run, &whole.system)?;
@@ -89,7 +89,7 @@ pub fn run(args: &ShrinkArgs, format: OutputFormat) -> anyhow::Result<Conclusion
     let tally = match search::find_smallest(&mut runs, before.clone(), args.tries) {
         Ok(found) => {
             let shrunk = runs.finish(from, before, found)?;
-            output::emit(format, &shrunk, || shrunk.show())?;
+            output::emit(format, &shrunk, || shrunk.show(detail))?;
             return Ok(Conclusion::Invalid);
         }
         Err(tally) => tally,

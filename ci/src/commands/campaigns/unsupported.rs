@@ -2,11 +2,16 @@
 
 use crate::campaign::check_platform;
 use crate::terminal::exit::Conclusion;
-use crate::terminal::output::OutputFormat;
+use crate::terminal::output::{Detail, OutputFormat};
 
 /// Stands for every command that starts nodes, whatever its arguments are.
-pub fn run<A>(_: A, _: OutputFormat) -> anyhow::Result<Conclusion> {
+pub fn soak<A>(_: A, _: OutputFormat) -> anyhow::Result<Conclusion> {
     check_platform().map(|()| Conclusion::Unknown)
 }
 
-pub use self::{run as check_adapter, run as crashes, run as replay, run as shrink, run as soak};
+/// Stands for those that also take `--verbose`.
+pub fn run<A>(args: A, format: OutputFormat, _: Detail) -> anyhow::Result<Conclusion> {
+    soak(args, format)
+}
+
+pub use self::{run as replay, run as shrink, soak as check_adapter, soak as crashes};

@@ -11,7 +11,7 @@ use crate::commands::campaigns::ShrinkArgs;
 use crate::program;
 use crate::report::run::RunReport;
 use crate::report::run_text;
-use crate::terminal::output::shell_path;
+use crate::terminal::output::{Detail, shell_path};
 use crate::terminal::units::{Time, plural};
 
 /// The smallest failing run, and what was reduced.
@@ -44,10 +44,10 @@ pub struct OtherFinding {
 }
 
 impl ShrinkReport {
-    pub fn show(&self) -> String {
+    pub fn show(&self, detail: Detail) -> String {
         let it = &self.shrunk;
         let (tally, before, after, again) = (it.tally, &it.before, &it.after, &it.again);
-        let mut text = run_text::show(&self.report);
+        let mut text = run_text::show(&self.report, detail);
         let _ = write!(text, "\n\nbefore:  {before}\nafter:   {after}");
         for OtherFinding { checker, run } in &it.others {
             let run = run.display();
