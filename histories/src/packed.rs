@@ -135,8 +135,8 @@ pub(crate) struct Packer {
     pub(crate) packed: PackedHistory,
     pairing: Pairing,
     key_places: FxHashMap<Value, u32>,
-    /// For keys, and for values.
-    numbers: [NumberForms; 2],
+    key_forms: NumberForms,
+    value_forms: NumberForms,
     /// The lengths of the lines whose keys or values are listed.
     listed_bytes: usize,
 }
@@ -150,6 +150,10 @@ struct NumberForms {
 }
 
 impl NumberForms {
+    fn are_mixed(&self) -> bool {
+        self.has_number && self.has_text
+    }
+
     fn note(&mut self, value: &Value) {
         match value {
             Value::Int(_) => self.has_number = true,
@@ -177,7 +181,8 @@ impl Packer {
             },
             pairing: Pairing::default(),
             key_places: FxHashMap::default(),
-            numbers: Default::default(),
+            key_forms: NumberForms::default(),
+            value_forms: NumberForms::default(),
             listed_bytes: 0,
         }
     }
@@ -218,10 +223,11 @@ impl Packer {
     }
 
     fn pack(&mut self, process: u64, event: Event) -> Option<PackedEvent> {
-        let [of_keys, of_values] = &mut self.numbers;
-        event.key.iter().for_each(|key| of_keys.note(key));
-        of_values.note(&event.value);
-        if self.numbers.iter().any(|it| it.has_number && it.has_text) {
+        if let Some(key) = &event.key {
+            self.key_forms.note(key);
+        }
+        self.value_forms.note(&event.value);
+        if self.key_forms.are_mixed() || self.value_forms.are_mixed() {
             return None;
         }
 
@@ -273,7 +279,8 @@ impl Packer {
     }
 }
 
-/// The approximate memory for each byte of a line whose key or value is listed.
+/// The approximate memory for each byte of a line whose key or value is listed. Most of a line is
+/// field names, which are not kept, but a value in memory is several times as large as its text.
 const LISTED_PER_BYTE: usize = 2;
 
 impl PackedEvent {

@@ -246,10 +246,8 @@ impl FileReport {
 struct InputFile {
     file: PathBuf,
     history: History,
-    /// Its operations, where they were read without a history: it has no events then.
-    transactions: Option<Transactions>,
-    /// The same for operations on registers. The history then has only the events of the nemesis.
-    packed: Option<PackedHistory>,
+    /// Its operations, where they were read without a whole history.
+    streamed: Option<Streamed>,
     /// How it is written.
     format: Format,
     judge: Judge,
@@ -259,13 +257,20 @@ struct InputFile {
     page: Option<PathBuf>,
 }
 
+/// Operations in the small form in which they are kept while a file is read.
+enum Streamed {
+    /// The history has no events then.
+    Transactions(Transactions),
+    /// The history has only the events of the nemesis then.
+    Registers(Box<PackedHistory>),
+}
+
 impl InputFile {
     fn new(file: &Path, history: History, format: Format, judge: Judge) -> InputFile {
         InputFile {
             file: file.to_owned(),
             history,
-            transactions: None,
-            packed: None,
+            streamed: None,
             format,
             judge,
             programs: None,
@@ -275,13 +280,13 @@ impl InputFile {
 
     /// The history with all its events. Reads the file again if only its operations were kept.
     fn full_history(&self, args: &VerifyArgs) -> anyhow::Result<Cow<'_, History>> {
-        if self.transactions.is_none() && self.packed.is_none() {
+        if self.streamed.is_none() {
             return Ok(Cow::Borrowed(&self.history));
         }
         let path = input::history_path(&self.file, "verify")?;
         let again = show::command(&self.file);
         let (mut history, _) = input::read(&path, args.from, args.read_options(), &again)?;
-        if self.packed.is_some() {
+        if let Some(Streamed::Registers(_)) = self.streamed {
             // Flags may have changed it.
             history.header = self.history.header.clone();
         }
@@ -291,9 +296,12 @@ impl InputFile {
     /// The events that name an anomaly. Without them, as when they do not fit into the memory, it is
     /// only said that no order explains the evidence.
     fn events_to_diagnose(&self, args: &VerifyArgs) -> Cow<'_, History> {
-        let packed = self.packed.as_ref();
-        let fitting = packed.filter(|it| it.fits_whole_into(args.memory()));
-        let whole = fitting.and_then(|_| self.full_history(args).ok());
+        let whole = match &self.streamed {
+            Some(Streamed::Registers(packed)) if packed.fits_whole_into(args.memory()) => {
+                self.full_history(args).ok()
+            }
+            _ => None,
+        };
         whole.unwrap_or(Cow::Borrowed(&self.history))
     }
 }
@@ -764,11 +772,13 @@ fn judge_history(
         limits: limits.clone(),
     };
     let names = ClientNames::of(&case.history);
-    let mut judged = if let (Some(all), Checker::Level(level)) = (&case.transactions, checker)
+    let mut judged = if let (Some(Streamed::Transactions(all)), Checker::Level(level)) =
+        (&case.streamed, checker)
         && let Ok(judged) = of_transactions_with_names(all, level, nil, &limits, names)
     {
         judged
-    } else if let (Some(packed), Checker::Order(spec)) = (&case.packed, checker)
+    } else if let (Some(Streamed::Registers(packed)), Checker::Order(spec)) =
+        (&case.streamed, checker)
         && let Some(judged) = of_packed(packed, &order_options(spec))
     {
         judged

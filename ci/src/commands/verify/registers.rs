@@ -4,7 +4,7 @@ use tribunal_checker::Spec;
 use tribunal_checker::checkers::Checker;
 use tribunal_histories::{Format, Header, Order, PackedHistory};
 
-use super::{FilePrompt, InputFile, judge_for};
+use super::{FilePrompt, InputFile, Streamed, judge_for};
 use crate::commands::input;
 use crate::terminal::exit::read_error;
 use crate::workload::{self, Judge};
@@ -43,11 +43,13 @@ pub fn read(prompt: &FilePrompt) -> anyhow::Result<Option<InputFile>> {
     }
     let outline = packed.outline.clone();
     Ok(Some(InputFile {
-        packed: Some(packed),
+        streamed: Some(Streamed::Registers(Box::new(packed))),
         ..InputFile::new(file, outline, Format::Jsonl, judge)
     }))
 }
 
+/// The checker that a header names. It only tells whether packing is worth trying: [`judge_for`]
+/// decides.
 fn usual_checker(name: &str) -> Option<Checker> {
     match workload::named(name).map(|workload| workload.judge) {
         Some(Judge::History(checker)) => Some(checker),

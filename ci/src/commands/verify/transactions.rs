@@ -9,7 +9,7 @@ use tribunal_checker::transactions::{Analysis, Level, Levels};
 use tribunal_histories::transactions::{self, TXN, Transactions};
 use tribunal_histories::{Format, History, Order, Value};
 
-use super::{FilePrompt, InputFile, VerifyArgs, judge_for};
+use super::{FilePrompt, InputFile, Streamed, VerifyArgs, judge_for};
 use crate::terminal::exit::{Conclusion, read_error};
 use crate::terminal::output;
 use crate::workload::Judge;
@@ -36,7 +36,7 @@ pub fn read(prompt: &FilePrompt) -> anyhow::Result<Option<InputFile>> {
     let judge = judge_for(&mut history, prompt)?;
     let is_level = matches!(judge, Judge::History(Checker::Level(_)));
     Ok(is_level.then(|| InputFile {
-        transactions: Some(read.transactions),
+        streamed: Some(Streamed::Transactions(read.transactions)),
         ..InputFile::new(file, history, read.format, judge)
     }))
 }
@@ -50,7 +50,7 @@ pub fn put_reads_first(case: &mut InputFile) {
             micros.sort_by_key(|micro| !reads(micro));
         }
     }
-    if let Some(all) = &mut case.transactions {
+    if let Some(Streamed::Transactions(all)) = &mut case.streamed {
         all.put_reads_first();
     }
 }
@@ -120,9 +120,9 @@ pub fn write_certificate(
         eprintln!("no certificate: only a valid history has one");
         return Ok(());
     }
-    let all = match &case.transactions {
-        Some(all) => Cow::Borrowed(all),
-        None => Cow::Owned(Transactions::of(&case.history).map_err(read_error)?),
+    let all = match &case.streamed {
+        Some(Streamed::Transactions(all)) => Cow::Borrowed(all),
+        _ => Cow::Owned(Transactions::of(&case.history).map_err(read_error)?),
     };
     let nil = args.nil().unwrap_or(all.nil);
     let known = Analysis::of(&all, Some(nil)).ok();
