@@ -365,6 +365,7 @@ impl Protocol for Balancer {
     }
 
     const ANSWERS_AFTER: Option<u8> = Some(2);
+    const HAS_LONG_SEEDS: bool = true;
     const HAS_LEADERS: bool = true;
 
     fn leads(&self) -> bool {

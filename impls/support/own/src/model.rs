@@ -224,6 +224,7 @@ impl<P: Protocol> ModelSystem for Model<P> {
     const NAME: &'static str = P::NAME;
     const ABOUT: &'static str = P::ABOUT;
     const BOUNDS_ARE_FOR_ALL: bool = true;
+    const HAS_LONG_SEEDS: bool = P::HAS_LONG_SEEDS;
 
     fn default_bounds() -> Bounds {
         let profiles = P::profiles();

@@ -174,6 +174,10 @@ pub trait Protocol: Clone + Eq + Hash + Debug + Send + Sync + Sized + 'static {
         None
     }
 
+    /// Whether every hundredth seed has about 200 operations. If the state of the object is large,
+    /// judging such a history can take seconds.
+    const HAS_LONG_SEEDS: bool = false;
+
     /// Whether there are leaders, which faults can target.
     const HAS_LEADERS: bool = false;
 
