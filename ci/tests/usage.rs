@@ -401,3 +401,26 @@ fn everything_is_listed_by_the_names_that_flags_take() {
         assert!(names("levels").contains(&level.to_owned()), "{level}");
     }
 }
+
+#[test]
+fn a_valid_check_fits_on_one_screen_and_its_tables_are_behind_verbose() {
+    let words = ["check", "raft", "--elections", "1", "--crashes", "1"];
+    let summary = tribunal(&words).stdout;
+    let full = tribunal(&[&words[..], &["--verbose"]].concat()).stdout;
+
+    assert!(summary.lines().count() <= 24, "{summary}");
+    assert!(
+        summary.lines().all(|line| line.chars().count() <= 80),
+        "{summary}"
+    );
+    for part in [
+        "3,145",
+        " hold, 4 not tested",
+        "verdict: valid in",
+        "never happened: ",
+    ] {
+        assert!(summary.contains(part), "no `{part}` in\n{summary}");
+    }
+    assert!(!summary.contains("Election Safety"), "{summary}");
+    assert!(full.contains("Election Safety"), "{full}");
+}

@@ -135,7 +135,8 @@ pub trait System: Send + Sync {
         }
     }
 
-    /// Like [`System::simulate_under`], with all options that a simulation has.
+    /// Like [`System::simulate_under`], with all options that a simulation has. The default ignores
+    /// those that change no verdict: the time for shortening, and the early notice of a violation.
     fn simulate_with_extras(
         &self,
         options: &SimulateOptions,

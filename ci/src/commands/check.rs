@@ -6,6 +6,8 @@ mod searches;
 mod seeds;
 mod shard;
 pub(crate) mod show;
+mod stages;
+mod summary;
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -17,18 +19,19 @@ use tribunal_machine::bugs::Bug;
 use tribunal_search::bounds::{Profile, START};
 use tribunal_search::engine::Engine;
 use tribunal_search::registry::{AboutProperty, System};
-use tribunal_search::report::{PropertyKind, Verdict};
+use tribunal_search::report::PropertyKind;
 use tribunal_search::{Bounds, CheckError, CheckOptions, Granularity, Limit};
 
 use self::eta::EtaCache;
-use self::searches::{SearchPlan, SearchResults, checkpoint_path};
-use self::seeds::{CheckSeeds, LAST_SEEDS};
+use self::searches::checkpoint_path;
+use self::seeds::LAST_SEEDS;
+use self::stages::{CheckPlan, CheckResults};
 use crate::pages::path_page;
 use crate::report::shard::select_shard;
 use crate::systems::lookup;
 use crate::systems::lookup::NameKind;
 use crate::terminal::exit::{Conclusion, usage};
-use crate::terminal::output::{self, OutputFormat, shell_flag, shell_path};
+use crate::terminal::output::{self, Detail, OutputFormat, shell_flag, shell_path};
 use crate::terminal::units::{Size, Time, in_range, one_of, parse_shard};
 use crate::{program, systems};
 
@@ -63,7 +66,8 @@ pub struct CheckArgs {
     /// Spend up to this time on a shorter path to a seed's violation [default: a few seconds' work]
     #[arg(long, value_name = "TIME")]
     pub shorten: Option<Time>,
-    /// Go on until this time is up: half of it with seeds, the rest with generated searches
+    /// After the usual searches, go on until this time is up: with seeds for up to half of it, then
+    /// with generated searches
     #[arg(long = "for", value_name = "TIME", conflicts_with_all = ["timeout", "explore", "profile", "from", "property"])]
     pub goes_on: Option<Time>,
     /// Run only the K-th of N parts of the searches; `merge` joins the results
@@ -180,7 +184,7 @@ impl FromArgMatches for LimitArgs {
     }
 }
 
-pub fn run(args: CheckArgs, format: OutputFormat) -> anyhow::Result<Conclusion> {
+pub fn run(args: CheckArgs, format: OutputFormat, detail: Detail) -> anyhow::Result<Conclusion> {
     if args.explore.is_some() {
         return crate::commands::explore::serve_check(args, format);
     }
@@ -188,101 +192,63 @@ pub fn run(args: CheckArgs, format: OutputFormat) -> anyhow::Result<Conclusion> 
     let model = systems::model(&args.system)?;
     let system = model.as_ref();
     let options = args.options(system)?;
-    path_page::check_target(args.html.as_deref())?;
-    args.spill.as_deref().map(create_folder).transpose()?;
-    if args.goes_on.is_some() && !args.is_unrestricted() {
-        refuse!("--for goes on after the usual searches, with bounds of its own; leave out yours");
-    }
-    if args.seeds != LAST_SEEDS && !args.is_unrestricted() {
-        refuse!("a check within your own bounds has no seeds; leave out --seeds, or the bounds");
-    }
+    args.validate()?;
 
     let mut profiles = args.profiles(system, options.bounds)?;
-    let command = |profile: &Profile| args.command_line(profile.name);
-    let of_all: Vec<String> = profiles.iter().map(command).collect();
     let mut part = None;
     if let Some(shard) = args.shard {
+        let begun = shard::begin(&args, shard, &args.command_lines(&profiles));
         profiles = args.shard_of(profiles, shard)?;
-        let begun = shard::begin(&args, shard, &of_all);
         begun.save(&args.out)?;
         part = Some(begun);
     }
 
-    let folder = args.checkpoint_folder(&profiles)?;
-    let commands: Vec<String> = profiles.iter().map(command).collect();
-    let mut seeds = CheckSeeds::new(&args, began);
-    if args.begins_with_seeds(system) {
-        seeds.run_first()?;
-    }
-
-    let SearchResults {
-        mut report,
-        refuting,
-        has_overgrown,
-    } = searches::run(SearchPlan {
+    let plan = CheckPlan {
+        args: &args,
         system,
-        profiles: &profiles,
-        commands: &commands,
         options: &options,
-        folder,
-        may_give_up: args.is_unrestricted() && folder.is_none(),
-        states_max: seeds.objection().map(|verdict| match verdict {
-            Verdict::Invalid => STATES_AFTER_SEED,
-            Verdict::Valid | Verdict::Unknown(_) => 0,
-        }),
+        profiles: &profiles,
+        folder: args.checkpoint_folder(&profiles)?,
         began,
-    })?;
-    if report.violated().next().is_some() {
-        seeds.withdraw_objection();
-    }
-    let missed = args.shard.map(|_| report.defer_goals());
-
-    // Seeds may still find what a search that was given up could not.
-    let is_whole = match report.verdict {
-        Verdict::Valid => args.is_unrestricted(),
-        Verdict::Unknown(_) => has_overgrown,
-        Verdict::Invalid => false,
     };
-    if is_whole && system.simulates() {
-        seeds.run_last()?;
-        if let Some(Time(all)) = args.goes_on {
-            seeds.run_until(all / 2, all.saturating_sub(began.elapsed()))?;
-        }
-    }
-    let repeat = args.command_line(refuting);
-    if let (Some(part), Some(missed)) = (part, missed) {
-        let part = shard::finish(part, &args, (&report, &seeds), missed);
+    let mut results = plan.search_and_simulate()?;
+    if let Some(part) = part {
+        let part = shard::finish(part, &args, &results);
         part.save(&args.out)?;
         let ((number, count), program) = (part.shard, program::name());
         let out = shell_path(&args.out);
         eprintln!("part {number} of {count}: join them with {program} merge {out} …");
     }
+    plan.generate_searches(&mut results)?;
 
-    let is_refuted = seeds.objection().is_some();
-    let time = args.generation_time(system, began);
-    let time = time.filter(|_| is_whole && !is_refuted);
-    let searched = time.map(|time| generated::search(system, &args, time));
-    let (generated, refuted) = searched.transpose()?.unzip();
-    let (report, seeds, repeat) = match refuted.flatten() {
-        Some((report, repeat)) => (report, CheckSeeds::new(&args, began), repeat),
-        None => (report, seeds, repeat),
-    };
+    print_results(&plan, &results, format, detail)
+}
 
-    let results = (&report, &seeds, generated.as_ref());
-    let is_open = ![Some(&report.verdict), seeds.objection()].contains(&Some(&Verdict::Invalid));
-    let go_on = folder.filter(|_| report.is_cut_short && is_open);
+fn print_results(
+    plan: &CheckPlan<'_>,
+    results: &CheckResults<'_>,
+    format: OutputFormat,
+    detail: Detail,
+) -> anyhow::Result<Conclusion> {
+    let CheckPlan { args, system, .. } = *plan;
+    let saved_in = plan.folder.filter(|_| results.can_resume());
     let go_on =
-        go_on.map(|folder| format!("{} --resume {}", args.command_line(""), shell_path(folder)));
-    let picture = args.html.is_none();
-    let answer = show::to_json(results, &repeat, go_on.as_deref());
-    let known = args.is_default().then(|| known_mistakes(system));
+        saved_in.map(|folder| format!("{} --resume {}", args.command_line(""), shell_path(folder)));
+    let answer = show::to_json(results, go_on.as_deref());
+
     output::emit(format, &answer, || {
-        let known = known.filter(|_| answer.verdict == Conclusion::Valid);
-        let go_on = go_on.map(|command| format!("\ngo on:   {command}"));
-        let rest = [known.flatten(), go_on].into_iter().flatten();
-        show::to_text(results, &repeat, picture) + &rest.collect::<String>()
+        let mut text = show::to_text(results, args.html.is_none(), detail);
+        if args.is_default() && answer.verdict == Conclusion::Valid {
+            text.extend(known_mistakes(system));
+        }
+        text.extend(go_on.map(|command| format!("\ngo on:   {command}")));
+        match detail {
+            Detail::Summary if answer.verdict == Conclusion::Valid => summary::wrapped(&text),
+            Detail::Summary | Detail::Full => text,
+        }
     })?;
     path_page::write_if_asked(args.html.as_deref(), &answer)?;
+
     if let (Conclusion::Valid, Some(name)) = (answer.verdict, &args.bug) {
         let bug = lookup::bug(system.name(), system.bugs(), name)?;
         let host = args.host.name();
@@ -308,13 +274,6 @@ fn create_folder(folder: &Path) -> anyhow::Result<()> {
     let (name, created) = (shell_path(folder), fs::create_dir_all(folder));
     created.map_err(|error| usage(format!("cannot create the folder {name}: {error}")))
 }
-
-/// After one of the first seeds has failed, the searches get this many states, a few seconds' work.
-/// If they find a violation too, its path is shorter.
-const STATES_AFTER_SEED: u64 = 300_000;
-
-/// The time for generated searches of a user's own protocol, if the user gives none.
-const OWN_TIME: Duration = Duration::from_secs(10);
 
 /// The known mistakes of a built-in system that its default searches find.
 fn known_mistakes(system: &dyn System) -> Option<String> {
@@ -479,25 +438,21 @@ impl CheckArgs {
         Ok(select_shard(all, known, shard))
     }
 
-    /// The time for generated searches. Protocols without a written list get a little in any case.
-    fn generation_time(&self, system: &dyn System, began: Instant) -> Option<Duration> {
-        match self.goes_on {
-            Some(time) => Some(time.0.saturating_sub(began.elapsed())),
-            None => {
-                let is_short = self.timeout.is_some() || self.shard.is_some();
-                (!is_short && program::is_own(system.name())).then_some(OWN_TIME)
-            }
+    /// Refuses flags that contradict each other, and places that cannot be written.
+    fn validate(&self) -> anyhow::Result<()> {
+        path_page::check_target(self.html.as_deref())?;
+        self.spill.as_deref().map(create_folder).transpose()?;
+        if self.goes_on.is_some() && !self.is_unrestricted() {
+            refuse!(
+                "--for goes on after the usual searches, with bounds of its own; leave out yours"
+            );
         }
-    }
-
-    /// A wrong version that the searches are known to find needs no seeds before them: it is there to
-    /// show its listed property, on the shortest path. That is known only of built-in systems.
-    fn begins_with_seeds(&self, system: &dyn System) -> bool {
-        let mut bugs = system.bugs().iter();
-        let bug = bugs.find(|bug| Some(bug.name) == self.bug.as_deref());
-        let is_known =
-            bug.is_some_and(is_found_by_usual_searches) && !program::is_own(system.name());
-        self.is_unrestricted() && system.simulates() && !is_known
+        if self.seeds != LAST_SEEDS && !self.is_unrestricted() {
+            refuse!(
+                "a check within your own bounds has no seeds; leave out --seeds, or the bounds"
+            );
+        }
+        Ok(())
     }
 
     /// Whether this is the default check of the correct system.
@@ -527,9 +482,19 @@ impl CheckArgs {
         words
     }
 
+    /// The command that runs each of these searches alone.
+    fn command_lines(&self, profiles: &[Profile]) -> Vec<String> {
+        let command = |profile: &Profile| self.command_line(profile.name);
+        profiles.iter().map(command).collect()
+    }
+
+    /// The command that runs one search, or the whole check if `search` is empty.
     pub(crate) fn command_line(&self, search: &str) -> String {
         let mut words = vec![program::name(), "check".to_owned(), self.system.clone()];
         words.extend(self.model_flags(search));
+        if search.is_empty() && self.seeds != LAST_SEEDS {
+            words.push(format!("--seeds {}", self.seeds));
+        }
         if self.engine() != Engine::default() {
             words.push(format!("--engine {}", self.engine().name()));
         }
@@ -707,6 +672,9 @@ mod tests {
     }
 
     mod sweeps {
+        use tribunal_search::report::Verdict;
+
+        use super::super::searches::{SearchPlan, SearchResults};
         use super::*;
 
         #[test]
@@ -783,6 +751,16 @@ mod tests {
             "tribunal check raft --host atomic --nodes 4 --crashes 3 --set batch=2 --salt 7"
         );
         assert_eq!(bounds(&first), bounds(&again));
+    }
+
+    #[test]
+    fn the_number_of_seeds_is_repeated_for_the_check_but_not_for_a_search() {
+        let args = parsed("raft --seeds 50");
+        assert_eq!(args.command_line(""), "tribunal check raft --seeds 50");
+        assert_eq!(
+            args.command_line("reads"),
+            "tribunal check raft --profile reads"
+        );
     }
 
     #[test]

@@ -259,7 +259,7 @@ impl Cli {
         };
         match self.command {
             CliCommand::List(args) => list::run(&args, self.format),
-            CliCommand::Check(args) => check::run(*args, self.format),
+            CliCommand::Check(args) => check::run(*args, self.format, detail),
             CliCommand::Simulate(args) => simulate::run(&args, self.format),
             CliCommand::Explore(args) => explore::run(&args, self.format),
             CliCommand::Run(args) => campaigns::run(*args, self.format, detail),

@@ -22,7 +22,7 @@ use crate::systems::lookup;
 use crate::systems::lookup::NameKind;
 use crate::terminal::exit::{Conclusion, write_error};
 use crate::terminal::interrupt::Interrupt;
-use crate::terminal::output::{self, OutputFormat, shell_flag};
+use crate::terminal::output::{self, Detail, OutputFormat, shell_flag};
 use crate::terminal::progress::ProgressLine;
 use crate::terminal::units::{Time, in_range, with_commas};
 use crate::workload::{self, WorkloadInfo};
@@ -93,7 +93,9 @@ pub fn run(args: &SimulateArgs, format: OutputFormat) -> anyhow::Result<Conclusi
     let repeat = args.command_line(&report);
     let answer = show::to_json(&report, &repeat);
     let picture = args.html.is_none();
-    output::emit(format, &answer, || show::to_text(&report, &repeat, picture))?;
+    output::emit(format, &answer, || {
+        show::to_text(&report, &repeat, picture, Detail::Full)
+    })?;
     path_page::write_if_asked(args.html.as_deref(), &answer)?;
     Ok(answer.verdict)
 }

@@ -26,7 +26,8 @@ impl Dependencies {
     }
 }
 
-/// The number of steps after which a light run judges what it has put off.
+/// The number of steps after which a light run judges what it has put off. With this many, those
+/// properties take about a twentieth of the time of a run, so a larger number would gain little.
 const PUT_OFF_STEPS: u32 = 24;
 
 /// The properties of states, by their places in the model.

@@ -13,6 +13,7 @@ use tribunal_search::{CheckError, CheckOptions, Report};
 use super::eta::EtaCache;
 use super::{check_error, profile_options, time_and_left, time_left};
 use crate::terminal::interrupt::Interrupt;
+use crate::terminal::output::joined;
 use crate::terminal::progress::ProgressLine;
 use crate::terminal::units::with_commas;
 
@@ -125,6 +126,9 @@ impl Searches<'_> {
             let is_last = is_interrupted || self.is_refuted(&report) || self.states_left() == 0;
             let harm = listed_property(system, &report)
                 .filter(|_| has_violation(&report) && options.property.is_none());
+            if let Some(property) = harm {
+                self.announce_violation(&report, property);
+            }
             self.reports.push((profile.name, report));
 
             if let Some(property) = harm {
@@ -143,6 +147,13 @@ impl Searches<'_> {
             |goal: &PropertyReport| goal.result == PropertyResult::NotReached && goal.everywhere;
         let is_correct_version = self.plan.options.bug.is_none();
         has_violation(report) || is_correct_version && report.properties.iter().any(is_missed)
+    }
+
+    /// Names a violation at once, because the search for its harm may take a while.
+    fn announce_violation(&mut self, report: &Report, harm: &str) {
+        self.line.finish();
+        let violated = joined(report.violated().map(|property| property.name), ", ");
+        eprintln!("found a violation of {violated}; looking for one of {harm} too");
     }
 
     /// Looks for a violation of one property, in the searches from `first` on.

@@ -20,6 +20,9 @@ const FIRST_DIVISOR: u64 = 5;
 /// The first seeds leave nine tenths of a time limit to the searches.
 const FIRST_TIME_DIVISOR: u32 = 10;
 
+/// More seeds than a machine runs in a year, so that only a time limit ends them.
+const ENDLESS_SEEDS: u64 = 1 << 48;
+
 /// The seeds that a check has run so far.
 pub struct CheckSeeds<'a> {
     args: &'a CheckArgs,
@@ -55,8 +58,7 @@ impl<'a> CheckSeeds<'a> {
         if limit.is_zero() || self.args.seeds == 0 {
             return Ok(());
         }
-        // More than a machine runs in a year.
-        self.run(1 << 48, Some(limit))
+        self.run(ENDLESS_SEEDS, Some(limit))
     }
 
     /// Runs this part's share of the next seeds.

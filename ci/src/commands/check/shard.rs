@@ -1,11 +1,10 @@
 //! The results of a part of a check, for `merge`.
 
-use tribunal_search::Report;
 use tribunal_search::report::PropertyResult;
 
 use super::CheckArgs;
-use super::seeds::CheckSeeds;
 use super::show::to_conclusion;
+use super::stages::CheckResults;
 use crate::program;
 use crate::report::shard::ShardResult;
 use crate::report::summary::{FailureGroup, ResultRow, Summary, system_label};
@@ -23,13 +22,9 @@ pub fn begin(args: &CheckArgs, shard: (usize, usize), searches: &[String]) -> Sh
     }
 }
 
-/// The same part when it has ended. `missed` are the goals that none of its searches reached.
-pub fn finish(
-    part: ShardResult,
-    args: &CheckArgs,
-    (report, seeds): (&Report, &CheckSeeds<'_>),
-    missed: Vec<&'static str>,
-) -> ShardResult {
+/// The same part when it has ended.
+pub fn finish(part: ShardResult, args: &CheckArgs, results: &CheckResults<'_>) -> ShardResult {
+    let CheckResults { report, seeds, .. } = results;
     let time = report.time + seeds.time();
     let began_unix_ms = part.began_unix_ms;
     let mut summary = Summary::default();
@@ -77,7 +72,11 @@ pub fn finish(
         // A search that refutes the system is the last one.
         pieces: if is_whole { part.pieces } else { 0 },
         states: report.states_unique,
-        missed: missed.into_iter().map(str::to_owned).collect(),
+        missed: results
+            .missed_goals
+            .iter()
+            .map(ToString::to_string)
+            .collect(),
         valid: summary.valid.clone(),
         summary,
         ..part

@@ -12,12 +12,13 @@ use tribunal_search::report::{
 use tribunal_search::{Granularity, Limit, Report};
 
 use super::generated::GeneratedRun;
-use super::seeds::CheckSeeds;
+use super::stages::CheckResults;
+use super::summary;
+use crate::commands::simulate::show as simulate;
 use crate::commands::simulate::show::SimulateJson;
-use crate::commands::simulate::{SeedRun, show as simulate};
 use crate::program;
 use crate::terminal::exit::Conclusion;
-use crate::terminal::output::{self, CliOutput, joined, object};
+use crate::terminal::output::{self, CliOutput, Detail, joined, object};
 use crate::terminal::units::{HumanTime, times, with_commas};
 
 /// The fields that only `check` has in its JSON.
@@ -54,16 +55,14 @@ pub struct CheckJson {
     go_on: Option<String>,
 }
 
-/// What a check found: its searches, and the seeds and the generated searches with which it may
-/// have ended.
-type Results<'a> = (&'a Report, &'a CheckSeeds<'a>, Option<&'a GeneratedRun>);
-
 /// What a simulation refutes counts like the rest.
-pub fn to_json(
-    (report, seeds, generated): Results<'_>,
-    repeat: &str,
-    go_on: Option<&str>,
-) -> CliOutput<CheckJson> {
+pub fn to_json(results: &CheckResults<'_>, go_on: Option<&str>) -> CliOutput<CheckJson> {
+    let CheckResults {
+        report,
+        seeds,
+        repeat,
+        ..
+    } = results;
     let (seen, objects) = (seeds.main_run(), seeds.objection());
     let refutes = seen.filter(|_| objects == Some(&Verdict::Invalid));
     let broken = refutes.iter().flat_map(|seen| &seen.report.properties);
@@ -97,11 +96,11 @@ pub fn to_json(
         repeat: refutes.map_or(repeat, |seen| &seen.repeat).to_owned(),
         seeds_run: seeds.count(),
         simulated: seen.map(|seen| simulate::to_json(&seen.report, &seen.repeat)),
-        generated: generated.cloned(),
+        generated: results.generated.clone(),
         go_on: go_on.map(str::to_owned),
     };
     let time = report.time + seeds.time();
-    with_verdict("check", objects.unwrap_or(&report.verdict), time, own)
+    with_verdict("check", results.verdict(), time, own)
 }
 
 fn profile_json(profile: &ProfileReport) -> Value {
@@ -184,48 +183,65 @@ pub(crate) fn property_json(property: &PropertyReport) -> Value {
 }
 
 /// The text for the terminal. With `picture`, it also says how to draw a violation.
-pub fn to_text((report, seeds, generated): Results<'_>, repeat: &str, picture: bool) -> String {
+pub fn to_text(results: &CheckResults<'_>, picture: bool, detail: Detail) -> String {
+    let CheckResults {
+        report,
+        seeds,
+        repeat,
+        ..
+    } = results;
     let mut text = format!("{}\n\n", title(report));
-    if report.profiles.len() > 1 {
+    if detail == Detail::Full && report.profiles.len() > 1 {
         text += &table(profile_rows(report));
     }
-    let (seen, objects) = (seeds.main_run(), seeds.objection());
-    if let (Some(Verdict::Invalid), Some(SeedRun { report, repeat, .. })) = (objects, seen) {
+    if let (Some(Verdict::Invalid), Some(run)) = (seeds.objection(), seeds.main_run()) {
         text += "No search that ran refuted it, but a simulation of larger clusters did.\n\n";
-        return text + &simulate::to_text(report, repeat, picture);
+        return text + &simulate::to_text(&run.report, &run.repeat, picture, detail);
     }
-    // The table of actions below counts these.
-    let is_repeated =
-        |it: &PropertyReport| it.action.is_some() && it.result == PropertyResult::Reached;
-    let shown = report.properties.iter().filter(|it| !is_repeated(it));
-    text += &table(property_rows(
-        &Vec::from_iter(shown.cloned()),
-        CountedIn::States,
-    ));
-    text += &table(figure_rows(report));
-    let mut rows = Builder::new();
-    add_actions(&mut rows, actions(report));
-    text += &table(rows);
+
+    text += &match detail {
+        Detail::Summary => summary::to_text(results),
+        Detail::Full => all_tables(report),
+    };
     for property in report.violated() {
         text += &path_text(property);
     }
     for note in notes(report) {
         text += &format!("note: {note}\n");
     }
-    let (verdict, properties) = (objects.unwrap_or(&report.verdict), &report.properties);
+
     let mut covered = coverage_text(report);
     if seeds.count() > 0 {
         let count = with_commas(seeds.count());
         covered += &format!(", and {count} seeds of larger clusters");
     }
-    text += &footer(verdict, properties, &covered, repeat, picture);
-    if let Some(generated) = generated {
+    text += &footer(
+        results.verdict(),
+        &report.properties,
+        &covered,
+        repeat,
+        picture,
+    );
+    if let Some(generated) = &results.generated {
         text += &format!("\ngenerated: {generated}");
     }
-    if *verdict == Verdict::Valid {
+    if *results.verdict() == Verdict::Valid {
         text += &not_covered(report);
     }
     text
+}
+
+/// The tables of properties, figures and actions.
+fn all_tables(report: &Report) -> String {
+    // The table of actions counts these.
+    let is_repeated =
+        |it: &PropertyReport| it.action.is_some() && it.result == PropertyResult::Reached;
+    let shown = report.properties.iter().filter(|it| !is_repeated(it));
+    let properties = property_rows(&Vec::from_iter(shown.cloned()), CountedIn::States);
+
+    let mut action_rows = Builder::new();
+    add_actions(&mut action_rows, actions(report));
+    table(properties) + &table(figure_rows(report)) + &table(action_rows)
 }
 
 fn coverage_text(report: &Report) -> String {
@@ -482,6 +498,7 @@ mod tests {
 
     use super::*;
     use crate::commands::check::CheckArgs;
+    use crate::commands::check::seeds::CheckSeeds;
 
     #[test]
     fn what_a_simulation_refutes_is_refuted_and_shown_by_its_seed() {
@@ -496,9 +513,17 @@ mod tests {
         args.bug = Some("vote-not-persisted".to_owned());
         let mut seeds = CheckSeeds::new(&args, Instant::now());
         seeds.run_first().unwrap();
-        let seen = seeds.main_run().unwrap();
+        let results = CheckResults {
+            report,
+            seeds,
+            generated: None,
+            repeat: "tribunal check raft".to_owned(),
+            missed_goals: Vec::new(),
+            goes_on: false,
+        };
+        let seen = results.seeds.main_run().unwrap();
 
-        let answer = to_json((&report, &seeds, None), "tribunal check raft", None);
+        let answer = to_json(&results, None);
         let answer = serde_json::to_value(answer).unwrap();
         assert_eq!(
             (&answer["verdict"], &answer["repeat"]),
@@ -513,7 +538,7 @@ mod tests {
                 .count()
                 == 1
         );
-        let text = to_text((&report, &seeds, None), "tribunal check raft", false);
+        let text = to_text(&results, false, Detail::Summary);
         let again = "again:   tribunal simulate raft --bug vote-not-persisted --seeds ";
         assert!(text.lines().last().unwrap().starts_with(again), "{text}");
     }

@@ -13,7 +13,7 @@ use crate::commands::check::show::{
     CountedIn, add_actions, coverage, footer, path_text, property_json, property_rows, table,
     with_verdict,
 };
-use crate::terminal::output::{CliOutput, joined, object};
+use crate::terminal::output::{CliOutput, Detail, joined, object};
 use crate::terminal::units::{HumanTime, with_commas};
 
 /// The fields that only a simulation has in its JSON. Those that depend on the speed of the machine
@@ -93,12 +93,17 @@ fn failing_json(failing: &FailingSeed) -> Value {
     json!({ "seed": failing.seed, "steps": failing.drawn, "conditions": conditions })
 }
 
-/// The text for the terminal. With `picture`, it also says how to draw a violation.
-pub fn to_text(report: &Report, repeat: &str, picture: bool) -> String {
-    let mut text = format!("{}\n\n", title(report));
-    text += &table(property_rows(&report.properties, CountedIn::Seeds));
-    text += &table(figure_rows(report));
-    text += &table(event_rows(report));
+/// The text for the terminal. With `picture`, it also says how to draw a violation. A summary is
+/// for the report of a check, and has only the failing run and the verdict.
+pub fn to_text(report: &Report, repeat: &str, picture: bool, detail: Detail) -> String {
+    let mut text = String::new();
+    if detail == Detail::Full {
+        text += &format!("{}\n\n", title(report));
+        text += &table(property_rows(&report.properties, CountedIn::Seeds));
+        text += &table(figure_rows(report));
+        text += &table(event_rows(report));
+    }
+
     let mut properties = report.properties.iter();
     let violated = properties.find(|property| property.result == PropertyResult::Violated);
     if let (Some(failing), Some(property)) = (&report.failing, violated) {

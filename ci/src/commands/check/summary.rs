@@ -1,0 +1,102 @@
+//! The results of a check in a few lines, in place of its tables.
+
+use tribunal_search::Report;
+use tribunal_search::report::{PropertyKind, PropertyResult, Verdict};
+
+use super::stages::CheckResults;
+use crate::terminal::output::{joined, wrap_line};
+use crate::terminal::units::{HumanTime, with_commas};
+
+/// The narrowest usual terminal. A summary fits into it also when it is written to a file.
+const WIDTH: usize = 80;
+
+/// The searches without a verdict that are named. After a time limit, all later ones are such.
+const UNKNOWN_SEARCHES_MAX: usize = 3;
+
+pub fn to_text(results: &CheckResults<'_>) -> String {
+    let CheckResults { report, seeds, .. } = results;
+    let mut rows = vec![("states", states_text(report))];
+    if report.profiles.len() > 1 {
+        rows.push(("searches", searches_text(report)));
+        rows.extend(failed_searches(report).into_iter().map(|text| ("", text)));
+    }
+    if seeds.count() > 0 {
+        let (count, time) = (with_commas(seeds.count()), HumanTime(seeds.time()));
+        rows.push(("seeds", format!("{count} in {time}")));
+    }
+    rows.extend(properties_text(report, PropertyKind::Always).map(|text| ("properties", text)));
+    rows.extend(properties_text(report, PropertyKind::Sometimes).map(|text| ("goals", text)));
+    rows.push(("details", "--verbose lists each of these".to_owned()));
+
+    let lines = rows
+        .iter()
+        .map(|(name, text)| format!(" {name:<10}  {text}"));
+    joined(lines, "\n") + "\n\n"
+}
+
+/// Breaks long lines between their words.
+pub fn wrapped(text: &str) -> String {
+    joined(text.lines().flat_map(|line| wrap_line(line, WIDTH)), "\n")
+}
+
+fn states_text(report: &Report) -> String {
+    let states = with_commas(report.states_unique);
+    format!("{states} in {}", HumanTime(report.time))
+}
+
+fn searches_text(report: &Report) -> String {
+    let (mut valid, mut invalid, mut unknown) = (0, 0, 0);
+    for search in &report.profiles {
+        match search.verdict {
+            Verdict::Valid => valid += 1,
+            Verdict::Invalid => invalid += 1,
+            Verdict::Unknown(_) => unknown += 1,
+        }
+    }
+    counts_text(&[(valid, "valid"), (invalid, "invalid"), (unknown, "unknown")])
+}
+
+/// The reasons of the searches that are not valid.
+fn failed_searches(report: &Report) -> Vec<String> {
+    let mut lines = Vec::new();
+    let mut unknown = 0;
+    for search in &report.profiles {
+        let is_unknown = matches!(search.verdict, Verdict::Unknown(_));
+        unknown += usize::from(is_unknown);
+        if is_unknown && unknown > UNKNOWN_SEARCHES_MAX {
+            continue;
+        }
+        lines.extend(
+            search
+                .why
+                .iter()
+                .map(|why| format!("{}: {why}", search.name)),
+        );
+    }
+    lines
+}
+
+/// The number of properties or goals with each result. `None` if there are none.
+fn properties_text(report: &Report, kind: PropertyKind) -> Option<String> {
+    let count = |result| {
+        let properties = report.properties.iter();
+        properties
+            .filter(|it| it.kind == kind && it.result == result)
+            .count()
+    };
+    let holding = count(PropertyResult::Holds);
+    let text = counts_text(&[
+        (count(PropertyResult::Violated), "violated"),
+        (holding, if holding == 1 { "holds" } else { "hold" }),
+        (count(PropertyResult::NotTested), "not tested"),
+        (count(PropertyResult::Reached), "reached"),
+        (count(PropertyResult::NotReached), "not reached"),
+        (count(PropertyResult::Unknown), "unknown"),
+    ]);
+    Some(text).filter(|text| !text.is_empty())
+}
+
+fn counts_text(counts: &[(usize, &str)]) -> String {
+    let present = counts.iter().filter(|(count, _)| *count > 0);
+    joined(present.map(|(count, word)| format!("{count} {word}")), ", ")
+}
