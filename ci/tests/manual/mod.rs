@@ -1,9 +1,11 @@
 //! The manual in `docs/`: its tables say what the catalogue says, its links lead somewhere,
 //! and its commands do what it says.
 
+mod blocks;
 mod commands;
 mod links;
 mod tables;
+mod tutorial;
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -17,9 +17,6 @@ pub const END: &str = "<!-- end -->";
 /// What every model of a machine is checked for; `docs/systems.md` has it once.
 const COMMON: [&str; 2] = ["No Panic", "No Stuck State"];
 
-/// Parts a wrong version that is only described from the reason.
-const NOT_SHOWN: &str = "; not shown: ";
-
 /// `UPDATE_EXPECT=1 cargo test -p tribunal --test main manual` writes them.
 #[test]
 fn the_tables_say_what_the_catalogue_says() {
@@ -130,13 +127,10 @@ impl Catalogue {
             "found" => self.found(),
             "systems" => self.index(pages),
             "common-properties" => self.common(),
-            "properties" => self.of_kind("always", "property", "holds if", systems),
-            "goals" => self.of_kind("sometimes", "goal", "is reached when", systems),
+            "properties" => self.properties(systems),
             "settings" => self.settings(systems),
             "bounds" => bounds(systems, &self.settings),
             "wrong-versions" => self.wrong_versions(systems),
-            "commands" => self.commands(systems),
-            "only-described" => self.only_described(systems),
             _ => panic!("no table is called {kind}"),
         }
     }
@@ -184,7 +178,7 @@ impl Catalogue {
                 .into_iter()
                 .filter(|can| system[can] == true)
                 .collect();
-            let bugs = self.bugs(&[name], true);
+            let bugs = self.bugs(&[name]);
             let is_run = |bug: &&&Value| words(bug, "hosts").contains(&"run");
             vec![
                 format!("[`{name}`]({})", page(name)),
@@ -216,11 +210,10 @@ impl Catalogue {
         table(&["property", "holds if"], rows)
     }
 
-    /// Properties or goals. What is not every one's of these systems says whose it is.
-    fn of_kind(&self, kind: &str, head: &str, means: &str, systems: &[&str]) -> String {
+    /// A property that only some of these systems have names them.
+    fn properties(&self, systems: &[&str]) -> String {
         let is_asked = |item: &&Value| {
-            let is_kind = (word(item, "kind") == "sometimes") == (kind == "sometimes");
-            is_kind && !COMMON.contains(&word(item, "name"))
+            word(item, "kind") != "sometimes" && !COMMON.contains(&word(item, "name"))
         };
         let items = self.properties.iter().filter(is_asked);
         let rows = merged(items, systems).into_iter().map(|(item, of)| {
@@ -233,7 +226,7 @@ impl Catalogue {
                 word(item, "about").to_owned(),
             ]
         });
-        table(&[head, means], rows)
+        table(&["property", "holds if"], rows)
     }
 
     /// Those of `check` with their values in the usual bounds, then those of `run`.
@@ -282,10 +275,10 @@ impl Catalogue {
         tables.join("\nServers have settings of their own:\n\n")
     }
 
-    /// Those that are built, or those that are only described.
-    fn bugs(&self, systems: &[&str], built: bool) -> Vec<&Value> {
+    /// Those that are built, not only described.
+    fn bugs(&self, systems: &[&str]) -> Vec<&Value> {
         let is_asked = |bug: &&Value, system: &str| {
-            word(bug, "system") == system && words(bug, "hosts").is_empty() != built
+            word(bug, "system") == system && !words(bug, "hosts").is_empty()
         };
         let of = |system: &&str| {
             let bugs = self.bugs.iter();
@@ -295,7 +288,7 @@ impl Catalogue {
     }
 
     fn wrong_versions(&self, systems: &[&str]) -> String {
-        let rows = self.bugs(systems, true).into_iter().map(|bug| {
+        let rows = self.bugs(systems).into_iter().map(|bug| {
             let name = format!("`{}`", word(bug, "name"));
             let wrong = with_source(word(bug, "about"), bug);
             let hosts = words(bug, "hosts");
@@ -310,44 +303,6 @@ impl Catalogue {
         });
         let wrong = "what is wrong, and its source";
         table(&["`--bug`", wrong, "breaks", "processes"], rows)
-    }
-
-    /// A line for each, those of `check` first.
-    fn commands(&self, systems: &[&str]) -> String {
-        let of = |command: &str, host: &str, more: &str| {
-            let bugs = self.bugs(systems, true).into_iter();
-            let bugs = bugs.filter(|bug| words(bug, "hosts").contains(&host));
-            let lines = bugs.map(|bug| {
-                let (system, name) = (word(bug, "system"), word(bug, "name"));
-                let mut line = format!("tribunal {command} {system} --bug {name}");
-                for word in words(bug, more) {
-                    let quote = if word.contains(' ') { "'" } else { "" };
-                    let _ = write!(line, " {quote}{word}{quote}");
-                }
-                let only_staged = command == "check" && !words(bug, "hosts").contains(&"atomic");
-                line + if only_staged { "  # staged\n" } else { "\n" }
-            });
-            lines.collect::<String>()
-        };
-        let check = of("check", "staged", "check_args");
-        let run = of("run", "run", "run_args");
-        let between = if run.is_empty() { "" } else { "\n" };
-        format!("```sh\n{check}{between}{run}```\n")
-    }
-
-    fn only_described(&self, systems: &[&str]) -> String {
-        let rows = self.bugs(systems, false).into_iter().map(|bug| {
-            let about = word(bug, "about").split_once(NOT_SHOWN);
-            let (about, why) = about.unwrap_or_else(|| panic!("{bug} says no reason"));
-            let name = format!("`{}`", word(bug, "name"));
-            vec![name, with_source(about, bug), why.to_owned()]
-        });
-        let head = [
-            "name",
-            "what is wrong, and its source",
-            "why it is not shown",
-        ];
-        table(&head, rows)
     }
 }
 

@@ -234,6 +234,12 @@ wrong_versions! {
             property: "State Machine Safety",
             check_args: "--profile gaps",
         }
+        WaitsForAll = "waits-for-all" {
+            about: "a leader decides a value only when every node has accepted it, so a single missing node stops all decisions",
+            source: "own: a quorum is enough to choose a value",
+            property: "A Majority Goes On",
+            check_args: "--profile stopped",
+        }
     ];
 }
 

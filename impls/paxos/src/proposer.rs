@@ -355,6 +355,9 @@ impl Paxos {
         if config.breaks(Wrong::LearnFromOneIsEnough) && slot <= leadership.recovered {
             is_chosen |= !open.accepted_by.is_empty();
         }
+        if config.breaks(Wrong::WaitsForAll) {
+            is_chosen = accepted_by.len() == config.quorums.members().len();
+        }
         is_chosen
     }
 
