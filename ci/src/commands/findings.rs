@@ -107,8 +107,7 @@ pub fn run(args: &FindingsArgs, format: OutputFormat) -> anyhow::Result<Conclusi
         true => Conclusion::Valid,
         false => overall_verdict(&items),
     };
-    // It is told only where the verdict is unknown.
-    let reason = Some("some findings have no verdict".to_owned());
+    let reason = Some(explain_unknown(&items));
     let (time, items) = (began.elapsed(), ItemList { items });
     let answer = CliOutput::new("findings", verdict, reason, time, items);
     answer.print(format, |all| show(&all.items))
@@ -123,6 +122,17 @@ fn overall_verdict(items: &[FindingResult]) -> Conclusion {
         Observed::Verdict(_) => Conclusion::Invalid,
     };
     items.iter().map(one).max().unwrap_or(Conclusion::Valid)
+}
+
+/// A line for each finding without a verdict. A suite shows only this, and not the items.
+fn explain_unknown(items: &[FindingResult]) -> String {
+    let unknown = Observed::Verdict(Conclusion::Unknown);
+    let items = items.iter().filter(|item| item.observed == unknown);
+    let lines = items.map(|item| {
+        let why = item.reason.as_deref().unwrap_or("its run gave no reason");
+        format!("{} has no verdict: {why}", item.name)
+    });
+    output::joined(lines, "\n")
 }
 
 impl Finding {
@@ -205,5 +215,20 @@ mod tests {
         assert_eq!(of([invalid, Observed::NotInstalled]), Conclusion::Valid);
         assert_eq!(of([invalid, unknown]), Conclusion::Unknown);
         assert_eq!(of([unknown, valid]), Conclusion::Invalid);
+    }
+
+    #[test]
+    fn a_finding_without_a_verdict_says_why() {
+        let failed = FindingResult {
+            reason: Some("the disk is full".to_owned()),
+            ..FINDINGS[0].result(Observed::Verdict(Conclusion::Unknown))
+        };
+        let missing = FindingResult {
+            reason: Some("install it".to_owned()),
+            ..FINDINGS[1].result(Observed::NotInstalled)
+        };
+
+        let expected = format!("{} has no verdict: the disk is full", failed.name);
+        assert_eq!(explain_unknown(&[failed, missing]), expected);
     }
 }
