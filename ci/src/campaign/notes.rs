@@ -1,6 +1,7 @@
 //! The notes next to the verdict of a run: things that a reader must know to trust it.
 
 use std::path::Path;
+use std::thread;
 
 use tribunal_histories::Value;
 use tribunal_nemesis::report::LATE;
@@ -19,6 +20,9 @@ use crate::report::counts::ByOperation;
 use crate::report::run::{PhaseReport, RunNote, ThinKind, ThinNote};
 use crate::terminal::output::joined;
 use crate::terminal::units::HumanTime;
+
+/// More clients than this for each core mostly wait for the processor, and for each other.
+const CLIENTS_PER_CORE: f64 = 64.0;
 
 pub fn collect(
     campaign: &Campaign,
@@ -75,7 +79,10 @@ fn thin_notes(
     }
     let mut notes = Vec::new();
 
-    let low_rate = load.and_then(|load| rate_note(campaign, load, &run.meter().by_operation()));
+    let cores = thread::available_parallelism().map_or(1, usize::from) as f64;
+    let busy = (record.cpu.harness + record.cpu.nodes) / run.progress.began.elapsed().as_secs_f64();
+    let (by_f, most) = (run.meter().by_operation(), useful_clients(cores, busy));
+    let low_rate = load.and_then(|load| rate_note(campaign, load, &by_f, most));
     notes.extend(low_rate.map(|text| ThinKind::LowRate.note(text)));
     notes.extend(record.uptime.and_then(LoadUptime::note));
     notes.extend(run.exposure().notes(&record.faults));
@@ -142,7 +149,12 @@ fn late_fault_note(fault: &FaultReport) -> Option<String> {
 
 /// Reports that clients were much slower than the requested `--rate` because they waited for
 /// answers. The median ignores the few answers that are late because of faults.
-fn rate_note(campaign: &Campaign, load: &PhaseReport, by_f: &[ByOperation]) -> Option<String> {
+fn rate_note(
+    campaign: &Campaign,
+    load: &PhaseReport,
+    by_f: &[ByOperation],
+    useful_clients: f64,
+) -> Option<String> {
     let reached = load.counts.total() as f64 / load.seconds;
     let most = by_f.iter().max_by_key(|it| it.counts.ok)?;
     let wait = most.latency_ms?.p50 / 1e3;
@@ -154,15 +166,29 @@ fn rate_note(campaign: &Campaign, load: &PhaseReport, by_f: &[ByOperation]) -> O
     } else {
         DEFAULT_RATE / 10.0
     };
-    (reached.max(clients / wait) < least).then(|| {
-        let enough = (rate * wait).ceil().min(CONCURRENCY_MAX.into());
-        format!(
-            "asked for {rate} operations/s, clients reached {reached:.0}/s: each of the {clients} clients \
-             waits {} for an answer. Try --concurrency {enough}; if that changes little, the nodes or this \
-             machine can do no more",
-            HumanTime::secs(wait)
-        )
-    })
+    if reached.max(clients / wait) >= least {
+        return None;
+    }
+
+    let mut note = format!(
+        "asked for {rate} operations/s, clients reached {reached:.0}/s: each of the {clients} clients \
+         waits {} for an answer",
+        HumanTime::secs(wait)
+    );
+    let needed = (rate * wait).ceil();
+    if needed <= useful_clients {
+        note += &format!("; try --concurrency {needed}");
+    }
+    Some(note)
+}
+
+/// The most clients that are worth suggesting, if the run kept `busy` of the `cores` busy.
+fn useful_clients(cores: f64, busy: f64) -> f64 {
+    // The note is about less than half of the rate, so the work would at least double.
+    if 2.0 * busy > cores {
+        return 0.0;
+    }
+    (cores * CLIENTS_PER_CORE).min(CONCURRENCY_MAX.into())
 }
 
 /// Faults that did not take effect, and why.
@@ -181,4 +207,16 @@ fn ineffective_faults(faults: &[FaultReport]) -> Vec<String> {
     // A load that ended early leaves many with the same reason.
     let alike = without.chunk_by(|one, next| why(one) == why(next));
     alike.map(note).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn more_clients_are_suggested_only_if_the_machine_has_room() {
+        assert!((100.0..918.0).contains(&useful_clients(2.0, 0.2)));
+        assert!(useful_clients(2.0, 1.5) < 1.0);
+        assert!(useful_clients(64.0, 1.5) >= 918.0);
+    }
 }

@@ -18,10 +18,13 @@ use crate::campaign::conduct::RunRecord;
 use crate::campaign::own_tests::TestRecord;
 use crate::report::failure::{Failure, FailureKind};
 use crate::report::run::{ThinKind, ThinNote};
-use crate::terminal::units::{HumanTime, plural};
+use crate::terminal::units::{HumanTime, Time, plural};
 
 /// A load in which the cluster serves this long is never too thin. It is half of a default load.
 const SERVED_ENOUGH: Duration = Duration::from_secs(10);
+
+/// Most systems elect a leader and serve again within this time.
+const RECOVERY_SUGGESTED: Duration = Duration::from_secs(5);
 
 /// The length of a load, and the part of it in which faults kept the cluster from serving.
 #[derive(Clone, Copy, Debug)]
@@ -30,6 +33,8 @@ pub struct LoadUptime {
     down: Duration,
     /// The least time in which the cluster must serve.
     needed: Duration,
+    /// The `--recovery` that would help. `None` if a schedule sets the times of the faults.
+    better_recovery: Option<Time>,
 }
 
 impl LoadUptime {
@@ -46,6 +51,7 @@ impl LoadUptime {
                 load,
                 down: Duration::ZERO,
                 needed: Duration::ZERO,
+                better_recovery: None,
             };
         }
 
@@ -59,6 +65,7 @@ impl LoadUptime {
                 .downtime(faults, now.saturating_sub(load), now)
                 .min(load),
             needed: SERVED_ENOUGH.min(campaign.time.0 / divisor),
+            better_recovery: better_recovery(campaign),
         }
     }
 
@@ -76,11 +83,24 @@ impl LoadUptime {
 
     fn describe(self) -> String {
         let (down, load) = (HumanTime(self.down), HumanTime(self.load));
+        let how = match self.better_recovery {
+            Some(recovery) => format!(", as `--recovery {recovery}` does"),
+            None => " in the schedule".to_owned(),
+        };
         format!(
             "the cluster served nothing for {down} of a load of {load}; leave more time \
-             between faults, as `--recovery 5s` does"
+             between faults{how}"
         )
     }
+}
+
+/// A time to recover that is longer than the campaign's.
+fn better_recovery(campaign: &Campaign) -> Option<Time> {
+    if campaign.schedule.is_some() {
+        return None;
+    }
+    let current = campaign.draw.recovery.unwrap_or_default().0;
+    Some(Time(RECOVERY_SUGGESTED.max(2 * current)))
 }
 
 /// The reasons why a run that is over has tested too little.
@@ -298,12 +318,14 @@ mod tests {
             load: Duration::from_secs(load),
             down: Duration::from_secs(down),
             needed: SERVED_ENOUGH,
+            better_recovery: None,
         };
         assert!(!uptime(20, 12).is_enough());
         assert!(uptime(22, 12).is_enough());
 
         let note = uptime(22, 12).note().unwrap().text;
         assert!(note.contains("for 12.0 s of a load of 22.0 s"), "{note}");
+        assert!(note.ends_with("between faults in the schedule"), "{note}");
         assert_eq!(uptime(20, 10).note(), None);
     }
 }
