@@ -54,6 +54,8 @@ pub enum Anomaly {
     EventOrder,
     MissedEvent,
     DuplicateEvent,
+    WrongEcho,
+    WrongLocalRead,
 
     /// The user's model does not allow the answer of the operation with this name.
     WrongAnswer(String),
@@ -97,6 +99,8 @@ impl Anomaly {
             "event-order" => Anomaly::EventOrder,
             "missed-event" => Anomaly::MissedEvent,
             "duplicate-event" => Anomaly::DuplicateEvent,
+            "other-echo" => Anomaly::WrongEcho,
+            "Local Reads" => Anomaly::WrongLocalRead,
             _ => return None,
         })
     }
@@ -149,6 +153,8 @@ impl Anomaly {
             Anomaly::EventOrder => "Events out of order",
             Anomaly::MissedEvent => "A missed event",
             Anomaly::DuplicateEvent => "A duplicate event",
+            Anomaly::WrongEcho => "A wrong echo",
+            Anomaly::WrongLocalRead => "A wrong local read",
             Anomaly::WrongAnswer(f) => return format!("A wrong answer to `{f}`"),
             Anomaly::Lacks(property) => return format!("Not {property}"),
             Anomaly::NoOrder(name) => name.as_deref().unwrap_or("no order"),

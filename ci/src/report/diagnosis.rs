@@ -666,6 +666,8 @@ mod tests {
         assert_eq!(explained(&aborted), "An aborted read (G1a): T1 read 2.");
         let lost = json!({ "property": "lost", "key": 4, "why": "2 is gone" });
         assert_eq!(explained(&lost), "Lost data (key 4): 2 is gone.");
+        let echo = json!({ "property": "other-echo", "why": "2 came back" });
+        assert_eq!(explained(&echo), "A wrong echo: 2 came back.");
         let weaker = json!({ "property": "causal", "pattern": "ThinAirRead", "why": "O1" });
         assert_eq!(explained(&weaker), "Not causal (ThinAirRead): O1.");
     }
