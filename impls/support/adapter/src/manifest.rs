@@ -6,7 +6,7 @@ use std::fmt::Display;
 use std::path::{Path, PathBuf};
 
 use crate::manifest_schema::{Command, ManifestSchema};
-use crate::settings::{Settings, apply_settings};
+use crate::settings::{Settings, apply_settings, check_chosen};
 use crate::shipped::{self, SYSTEMS};
 use crate::system::{Capability, CommandLine, NodePlan};
 use crate::template::{Template, TemplateContext};
@@ -53,7 +53,7 @@ impl Manifest {
         };
         let unreadable = |error| format!("{}: {error}", file.display());
         let text = std::fs::read_to_string(&file).map_err(unreadable)?;
-        let says = read(&text, chosen).map_err(|mistake| mistake.in_file(&file, &text))?;
+        let says = read_named(&file, &text, chosen)?;
         let path = file.canonicalize().map_err(unreadable)?;
         let here = path.parent().unwrap_or(Path::new("/")).to_owned();
         Ok(Manifest { path, here, says })
@@ -68,7 +68,7 @@ impl Manifest {
     pub fn shipped_with(name: &str, chosen: &Settings) -> Option<Result<Manifest, String>> {
         let (name, text) = SYSTEMS.iter().find(|(known, _)| *known == name)?;
         let path = PathBuf::from(name);
-        let says = read(text, chosen).map_err(|mistake| mistake.in_file(&path, text));
+        let says = read_named(&path, text, chosen);
         let has_files = !shipped::files_of(name).is_empty();
         let here = PathBuf::from(if has_files { SHIPPED_FOLDER } else { "/" });
         Some(says.map(|says| Manifest { path, here, says }))
@@ -117,7 +117,7 @@ impl Manifest {
         let mut chosen = self.says.settings.clone();
         chosen.extend(changed.clone());
         let text = &self.says.text;
-        let says = read(text, &chosen).map_err(|mistake| mistake.in_file(&self.path, text))?;
+        let says = read_named(&self.path, text, &chosen)?;
         Ok(Manifest {
             says,
             ..self.clone()
@@ -201,6 +201,12 @@ impl Manifest {
             format!("{file}: the program `{name}` was not found; {hint}")
         })
     }
+}
+
+/// Like [`read`], with errors that name the file.
+fn read_named(file: &Path, text: &str, chosen: &Settings) -> Result<ManifestSchema, String> {
+    check_chosen(file, text, chosen)?;
+    read(text, chosen).map_err(|mistake| mistake.in_file(file, text))
 }
 
 /// Parses a manifest, and checks that its parts fit together.

@@ -2,17 +2,45 @@
 //! values, and `{set:NAME}` inserts a value.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 
 use serde::de::Error as _;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
-use crate::toml_fields::TomlError;
+use crate::did_you_mean::did_you_mean;
+use crate::toml_fields::{self, TomlError};
 
 /// The values of settings, by name.
 pub type Settings = BTreeMap<String, String>;
 
 const PREFIX: &str = "{set:";
+
+/// Refuses a chosen setting that the manifest with this name does not declare. The mistake is in
+/// the user's choice, so it has no position in the file.
+pub(crate) fn check_chosen(manifest: &Path, text: &str, chosen: &Settings) -> Result<(), String> {
+    // Mistakes in the file are reported when it is read.
+    let Ok(fields) = toml_fields::parse(text) else {
+        return Ok(());
+    };
+    let known: Vec<&str> = match fields.get("settings").map(Spanned::get_ref) {
+        Some(DeValue::Table(declared)) => declared.keys().map(|name| &**name.get_ref()).collect(),
+        _ => Vec::new(),
+    };
+    let Some(name) = chosen.keys().find(|name| !known.contains(&name.as_str())) else {
+        return Ok(());
+    };
+
+    let remedy = match did_you_mean(name, &known) {
+        Some(near) => format!("did you mean `{near}`?"),
+        None if known.is_empty() => "declare it under [settings]".to_owned(),
+        None => format!("known: {}", known.join(", ")),
+    };
+    let manifest = manifest.display();
+    Err(format!(
+        "--set: {manifest} has no setting `{name}`; {remedy}"
+    ))
+}
 
 /// Adds the chosen values to `[settings]`, and inserts all settings where they are used.
 pub(crate) fn apply_settings(fields: &mut DeTable<'_>, chosen: &Settings) -> Result<(), TomlError> {
@@ -28,9 +56,6 @@ pub(crate) fn apply_settings(fields: &mut DeTable<'_>, chosen: &Settings) -> Res
                 settings.insert(name.to_string(), value.to_string());
             }
         }
-    }
-    if let Some(stranger) = chosen.keys().find(|name| !settings.contains_key(*name)) {
-        return Err(unknown_setting(stranger, &settings));
     }
     let mut fields = fields.iter_mut();
     fields.try_for_each(|(_, value)| fill_value(value, &settings))
@@ -79,7 +104,22 @@ fn unknown_setting(name: &str, settings: &Settings) -> TomlError {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::toml_fields::{self, parse};
+    use crate::toml_fields::parse;
+
+    #[test]
+    fn a_misspelt_choice_is_not_blamed_on_the_file() {
+        let declares = "[settings]\nsync = \"no\"";
+        for (text, name, remedy) in [
+            (declares, "snyc", "did you mean `sync`?"),
+            (declares, "colour", "known: sync"),
+            ("version = 1", "sync", "declare it under [settings]"),
+        ] {
+            let chosen = Settings::from([(name.to_owned(), "yes".to_owned())]);
+            let expected = format!("--set: system.toml has no setting `{name}`; {remedy}");
+            let checked = check_chosen(Path::new("system.toml"), text, &chosen);
+            assert_eq!(checked, Err(expected));
+        }
+    }
 
     #[test]
     fn a_value_that_was_chosen_takes_every_place_of_the_usual_one() {
@@ -103,9 +143,9 @@ mod tests {
         assert_eq!(settled(text, &[("sync", "yes")]), Ok(with("yes")));
         for (text, chosen, at, says) in [
             (
-                text,
-                &[("snyc", "yes")][..],
-                None,
+                "a = \"{set:snyc}\"\n[settings]\nsync = \"no\"",
+                &[("sync", "yes")][..],
+                Some(4),
                 "no setting `snyc`; known: sync",
             ),
             (
