@@ -25,6 +25,7 @@ mod specifications;
 mod suite;
 mod suites;
 mod support;
+mod terminal;
 mod thin_runs;
 mod usage;
 mod user_histories;

@@ -20,6 +20,7 @@ use crate::report::files::{CAMPAIGN, HISTORY, LATEST, OUT, PATH, SCHEDULE, VERDI
 use crate::report::run::{RunNote, RunReport};
 use crate::report::saved::or_default;
 use crate::terminal::exit::usage;
+use crate::terminal::missing_path;
 use crate::terminal::output::{pretty, shell_path, write_atomic};
 
 /// The ends of the names of runs.
@@ -302,6 +303,19 @@ pub fn no_run_error(folder: &Path, file: &str, command: &str) -> anyhow::Error {
     };
     usage(format!(
         "{expected}; try `{program} {command} {newest}`\nruns here: {listed}{more}"
+    ))
+}
+
+/// The error for a run that does not exist, with the one that the user may have meant.
+pub fn missing_run_error(run: &Path) -> anyhow::Error {
+    let mut hint = missing_path::hint(run);
+    let latest = Path::new(OUT).join(LATEST);
+    if hint.is_empty() && latest.exists() {
+        hint = format!("; the latest run is `{}`", shell_path(&latest));
+    }
+    let shown = run.display();
+    usage(format!(
+        "{shown}: expected the folder of a run, but it does not exist{hint}"
     ))
 }
 

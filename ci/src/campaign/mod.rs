@@ -69,7 +69,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use tribunal_search::System;
 use tribunal_search::script::Script;
 
-use self::folder::no_run_error;
+use self::folder::{missing_run_error, no_run_error};
 pub use self::options::types::{List, NetKind, SettingArg};
 pub use self::options::{Campaign, UserOptions};
 pub use self::platform::{check_platform, follow_scripts, lacking_addresses, lacking_user};
@@ -81,10 +81,12 @@ const THREADS: usize = 2;
 
 /// The campaign in a run's folder, for `command`.
 pub fn read_campaign(run: &Path, command: &str) -> anyhow::Result<Campaign> {
+    if !run.exists() {
+        return Err(missing_run_error(run));
+    }
     if !run.is_dir() {
-        let is_there = if run.exists() { "a file" } else { "nothing" };
         let run = run.display();
-        refuse!("{run}: expected the folder of a run, and there is {is_there}");
+        refuse!("{run}: expected the folder of a run, and there is a file");
     }
     let file = run.join(CAMPAIGN);
     if !file.exists() {

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use super::lock;
 use crate::report::counts::OpCounts;
 use crate::report::phase::Phase;
-use crate::terminal::output::joined;
+use crate::terminal::output::{joined, summary_width, wrap_line};
 use crate::terminal::progress::{period, redraw};
 
 const SPINNER: &[char] = &['⠋', '⠙', '⠹', '⠸', '⠼', '⠴', '⠦', '⠧', '⠇', '⠏'];
@@ -104,7 +104,8 @@ impl RunProgress {
         let line = state.line(counts, self.began.elapsed());
         match (self.is_terminal, &self.prefix) {
             (true, _) => self.redraw(&mut state, &line),
-            (false, None) => eprintln!("{line}"),
+            // A log is as narrow as the report that follows.
+            (false, None) => eprintln!("{}", wrap_line(&line, summary_width()).join("\n")),
             (false, Some(_)) => {}
         }
     }

@@ -100,8 +100,8 @@ impl ExploreArgs {
         (args.host, args.bounds) = (self.host, self.bounds.clone());
         args.from = self.from.clone();
         let file = Path::new(&self.system);
-        if file.extension().is_none() && !file.exists() || systems::names().contains(&&*self.system)
-        {
+        let is_name = file.extension().is_none() && !file.exists();
+        if is_name || systems::names().contains(&&*self.system) || systems::is_manifest(file) {
             args.property = self.property.clone();
             return ExploredPath::new(args, None);
         }

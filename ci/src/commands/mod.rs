@@ -11,6 +11,7 @@
 //! |---|---|
 //! | [`campaigns`] | all commands that start nodes |
 //! | [`child`] | this program as its own child process |
+//! | [`help`] | the layout of `--help` and `run -h` |
 //! | [`input`] | history files in all formats |
 //! | [`maelstrom`] | the flags of Maelstrom, in terms of `run` |
 //! | [`shell`] | completions and manual pages |
@@ -24,6 +25,7 @@ mod doctor;
 mod explore;
 mod files;
 mod findings;
+mod help;
 mod input;
 mod list;
 mod maelstrom;
@@ -58,8 +60,7 @@ use crate::terminal::output::{self, Detail, OutputFormat};
     name = "tribunal",
     version,
     args_override_self = true,
-    max_term_width = 100,
-    help_template = HELP
+    max_term_width = 100
 )]
 #[command(infer_long_args = false)]
 pub struct Cli {
@@ -79,30 +80,19 @@ pub struct Cli {
     command: CliCommand,
 }
 
-const HELP: &str = "\
-{about-with-newline}
-Start with:
-  tribunal run raft         five real nodes, 20 s of faults, and a verdict
-  tribunal check raft       every state of small clusters; takes a minute
-  tribunal list             the systems, and all other names
-
-{usage-heading} {usage}
-
-{all-args}{after-help}";
-
 #[derive(Subcommand, Debug)]
 enum CliCommand {
-    /// Run a system as real processes under faults, and judge what its clients saw
+    /// Run real processes under faults, and judge what their clients saw
     Run(Box<campaigns::RunArgs>),
     /// Check every reachable state of a small cluster
     Check(Box<check::CheckArgs>),
-    /// Run seeds of a larger cluster in virtual time, under random faults
+    /// Run seeds of a larger cluster in virtual time, under faults
     Simulate(simulate::SimulateArgs),
     /// Step through a protocol in the browser
     Explore(Box<explore::ExploreArgs>),
-    /// Restart a node on every disk that a power failure or a kill can leave
+    /// Restart a node on every disk that a power loss or kill can leave
     Crashes(Box<campaigns::CrashArgs>),
-    /// List systems, wrong versions, faults, workloads and all other names
+    /// List systems, wrong versions, faults, workloads and other names
     List(list::ListArgs),
     /// Judge recorded histories: files, or the folders of runs
     Verify(Box<verify::VerifyArgs>),
@@ -110,19 +100,19 @@ enum CliCommand {
     Replay(campaigns::ReplayArgs),
     /// Find the smallest run that still fails: fewer faults, less time
     Shrink(campaigns::ShrinkArgs),
-    /// Run seed after seed until the time is up, and summarize the failures
+    /// Run seed after seed until the time is up, and group the failures
     Soak(Box<campaigns::SoakArgs>),
     /// Write the page of a run again
     Report(report::ReportArgs),
     /// Show a folder of runs in the browser
     Serve(serve::ServeArgs),
-    /// Test a system of your own: create an example that works, or check yours
+    /// Describe your own system: create an example, or check yours
     Adapter(adapter::AdapterArgs),
     /// Write a protocol of your own: create an example that works
     Protocol(protocol::ProtocolArgs),
     /// Run a list of commands and compare their verdicts, for CI
     Suite(suite::SuiteArgs),
-    /// Join the results of several machines into one table, one page and one JUnit file
+    /// Join the results of several machines: table, page and JUnit file
     Merge(merge::MergeArgs),
     /// Convert a recorded history to another format
     Convert(convert::ConvertArgs),
@@ -231,7 +221,7 @@ impl Cli {
             let name = arg.get_value_names().and_then(|names| names.first());
             name.is_some_and(|name| QUANTITIES.contains(&name.as_str()))
         };
-        let command = Cli::command().mut_subcommands(|command| {
+        let command = help::lay_out(Cli::command(), &words).mut_subcommands(|command| {
             command.mut_args(|arg| {
                 let takes_any = arg.is_allow_hyphen_values_set() || is_quantity(&arg) && negative;
                 arg.allow_hyphen_values(takes_any)
@@ -312,7 +302,7 @@ fn with_suggestion(mut error: clap::Error, command: Option<&OsString>) -> clap::
         let typed = typed.to_string();
         let is_alike = |it: &&str| it.starts_with("--") == typed.starts_with("--");
         let known: Vec<&str> = known.iter().map(String::as_str).filter(is_alike).collect();
-        did_you_mean(&typed, &known)
+        time_flag_for(&typed, &known).or_else(|| did_you_mean(&typed, &known))
     });
     for kind in [proposed, ContextKind::Suggested, ContextKind::Usage] {
         error.remove(kind);
@@ -321,6 +311,16 @@ fn with_suggestion(mut error: clap::Error, command: Option<&OsString>) -> clap::
         error.insert(proposed, ContextValue::String(near.to_owned()));
     }
     error
+}
+
+/// The command's flag for its length, if the user typed what other tools call that.
+fn time_flag_for(typed: &str, known: &[&str]) -> Option<&'static str> {
+    if !["--duration", "--time-limit"].contains(&typed) {
+        return None;
+    }
+    // `--for` comes first: `soak` also has `--time`, for each of its runs.
+    let flags = ["--for", "--time", "--time-limit", "--timeout"];
+    flags.into_iter().find(|flag| known.contains(flag))
 }
 
 fn is_negative(word: &OsStr) -> bool {

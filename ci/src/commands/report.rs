@@ -13,6 +13,7 @@ use crate::pages::run_page::RunPage;
 use crate::program;
 use crate::report::files::{CAMPAIGN, HISTORY, REPORT, VERDICT};
 use crate::terminal::exit::Conclusion;
+use crate::terminal::missing_path;
 use crate::terminal::output::{self, CliOutput, OutputFormat, shell_path};
 
 /// `tribunal report`.
@@ -35,7 +36,8 @@ struct ReportJson {
 pub fn run(args: &ReportArgs, format: OutputFormat) -> anyhow::Result<Conclusion> {
     let began = Instant::now();
     if !args.run.exists() {
-        refuse!("{}: no such file or folder", args.run.display());
+        let hint = missing_path::hint(&args.run);
+        refuse!("{}: no such file or folder{hint}", args.run.display());
     }
     let is_history = args.run.is_file();
     let has = |file: &str| is_history || args.run.join(file).is_file();

@@ -2,7 +2,7 @@
 //!
 //! | module | holds |
 //! |---|---|
-//! | [`run`], [`run_text`] | the report of a run, as data and for the terminal |
+//! | [`run`], [`run_screen`], [`run_text`] | the report of a run: as data, on one screen, and with all tables |
 //! | [`counts`], [`phase`], [`tested_program`], [`assertions`] | its parts |
 //! | [`failure`], [`anomaly`] | the kinds of failure, by which results are grouped |
 //! | [`diagnosis`], `wrong_answer` | the anomaly in a refuted history, and a sentence about it |
@@ -21,6 +21,7 @@ pub mod files;
 pub mod junit;
 pub mod phase;
 pub mod run;
+pub mod run_screen;
 pub mod run_text;
 pub mod saved;
 pub mod saved_path;

@@ -1,4 +1,4 @@
-//! The report of a run for the terminal, which ends with the command that repeats the run.
+//! The report of a run with all its tables, for `--verbose`, and the parts that the short one shares.
 
 use std::fmt::Write;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use tribunal_nemesis::{Cut, Outcome};
 
 use super::counts::{Latencies, OUTAGE, OpCounts};
 use super::run::{CheckTable, RunNote, RunReport, ThinNote};
-use crate::terminal::output::{self, Detail, Screen, joined};
+use crate::terminal::output::{self, Screen, joined};
 use crate::terminal::units::HumanTime;
 
 /// The width of the fault table without the column for evidence.
@@ -21,7 +21,17 @@ const BEFORE_EVIDENCE: usize = 86;
 /// The page of the run has all of them.
 const ASSERTIONS_SHOWN: usize = 40;
 
-pub fn show(report: &RunReport, _: Detail) -> String {
+/// A sentence below the verdict, which a reader must know to trust it.
+pub struct Warning {
+    pub label: &'static str,
+    pub text: String,
+    /// Whether it only says that the run tested less than it was meant to.
+    pub is_about_coverage: bool,
+}
+
+const NOTE: &str = "note:    ";
+
+pub fn show(report: &RunReport) -> String {
     let mut text = String::new();
     let mut parts = Vec::new();
     if !report.has_only_tests() {
@@ -47,12 +57,8 @@ pub fn show(report: &RunReport, _: Detail) -> String {
     for part in parts.iter().filter(|part| !part.is_empty()) {
         let _ = writeln!(text, "{part}\n");
     }
-    for check in &report.checks {
-        if let Some(shown) = &check.shown {
-            let says = check.says.iter().map(|says| format!("{says}\n"));
-            let shown = says.collect::<String>() + shown.trim_end();
-            let _ = writeln!(text, "{}: {}\n{shown}\n", check.checker, check.verdict);
-        }
+    for shown in evidence(report) {
+        let _ = writeln!(text, "{shown}\n");
     }
     if let Some(lines) = &report.lines {
         let _ = writeln!(text, "\n{lines}\n");
@@ -76,34 +82,78 @@ fn footer(report: &RunReport) -> String {
         let service = format!("{rate:.0} ok/s; served after {served}; longest outage {outage}; ");
         lines[0].insert_str(0, &service);
     }
-    let says = report.checks.iter().find_map(|check| check.says.as_ref());
-    lines.push(match report.reason.as_ref().or(says) {
-        Some(reason) => format!("verdict: {}: {reason}", report.verdict),
-        None => format!("verdict: {}", report.verdict),
-    });
-    if !report.untested.is_empty() {
-        let about = report.untested.iter().map(|it| &it.about);
-        lines.push(format!("untested: {}", joined(about, "; ")));
-    }
-    for note in &report.notes {
-        if let RunNote::Telling(note) | RunNote::Thin(ThinNote { text: note, .. }) = note {
-            lines.push(format!("note:    {note}"));
-        }
-    }
-    if !report.beyond_contract.is_empty() {
-        let (name, faults) = (&report.system, joined(&report.beyond_contract, ","));
-        lines.push(format!(
-            "note:    {name} does not claim to survive these faults ({faults}): this run proves nothing \
-             against it"
-        ));
+    lines.push(format!("verdict: {}", verdict_with_reason(report)));
+    for Warning { label, text, .. } in warnings(report) {
+        lines.push(format!("{label}{text}"));
     }
     lines.push(format!("program: {}", report.program));
     lines.push(format!("run:     {}", report.run.display()));
+    lines.extend(next_steps(report));
+    lines.join("\n")
+}
+
+/// The witness of each checker that has one, below a heading.
+pub fn evidence(report: &RunReport) -> impl Iterator<Item = String> {
+    report.checks.iter().filter_map(|check| {
+        let shown = check.shown.as_ref()?.trim_end();
+        let says = check.says.as_ref().map(|says| format!("{says}\n"));
+        let says = says.unwrap_or_default();
+        Some(format!(
+            "{}: {}\n{says}{shown}",
+            check.checker, check.verdict
+        ))
+    })
+}
+
+pub fn verdict_with_reason(report: &RunReport) -> String {
+    let says = report.checks.iter().find_map(|check| check.says.as_ref());
+    match report.reason.as_ref().or(says) {
+        Some(reason) => format!("{}: {reason}", report.verdict),
+        None => report.verdict.to_string(),
+    }
+}
+
+pub fn warnings(report: &RunReport) -> Vec<Warning> {
+    let mut warnings = Vec::new();
+    if !report.untested.is_empty() {
+        warnings.push(Warning {
+            label: "untested: ",
+            text: joined(report.untested.iter().map(|gap| &gap.about), "; "),
+            is_about_coverage: true,
+        });
+    }
+
+    for note in &report.notes {
+        if let RunNote::Telling(text) | RunNote::Thin(ThinNote { text, .. }) = note {
+            warnings.push(Warning {
+                label: NOTE,
+                text: text.clone(),
+                is_about_coverage: matches!(note, RunNote::Thin(_)),
+            });
+        }
+    }
+
+    if !report.beyond_contract.is_empty() {
+        let (name, faults) = (&report.system, joined(&report.beyond_contract, ","));
+        warnings.push(Warning {
+            label: NOTE,
+            text: format!(
+                "{name} does not claim to survive these faults ({faults}): this run proves nothing \
+                 against it"
+            ),
+            is_about_coverage: false,
+        });
+    }
+    warnings
+}
+
+/// The pages to open, and the command that repeats the run.
+pub fn next_steps(report: &RunReport) -> Vec<String> {
     let drawn = report.checks.iter().filter_map(|check| check.page.as_ref());
     let pages = report.page.iter().chain(drawn);
-    lines.extend(pages.map(|page| format!("page:    {}", page.display())));
+    let mut lines = Vec::from_iter(pages.map(|page| format!("page:    {}", page.display())));
     lines.push(format!("again:   {}", report.replay));
-    lines.join("\n")
+    lines
 }
 
 fn operation_table(report: &RunReport) -> String {

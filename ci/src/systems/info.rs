@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
+use std::fs;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -18,10 +19,10 @@ use tribunal_runtime::systems::{BuiltIn, LocalSystem, Tuning};
 
 use super::conventions::Conventions;
 use super::lookup::{self, faults_named};
-use super::{find_entry, find_server, maelstrom, model};
+use super::{find_entry, find_server, is_manifest, maelstrom, model};
 use crate::program;
 use crate::terminal::exit::usage;
-use crate::terminal::output::joined;
+use crate::terminal::output::{joined, shell_path};
 use crate::workload::{self, TESTS_ONLY, WORKLOADS, WorkloadInfo};
 
 /// What a campaign knows of a system before it starts.
@@ -67,7 +68,11 @@ pub fn find_with(system: &str, chosen: &Settings) -> anyhow::Result<SystemInfo> 
     // A folder without a manifest is read too, for an error that names the missing file.
     let is_place = path.join(manifest::FILE).is_file() || path.is_dir() && shipped.is_none();
     if Manifest::is_file(system) || !is_ours && is_place {
-        return from_manifest(Manifest::read_with(path, chosen).map_err(usage)?, chosen);
+        return match Manifest::read_with(path, chosen) {
+            Ok(manifest) => from_manifest(manifest, chosen),
+            Err(_) if is_other_file(path) => Err(no_manifest_error(path)),
+            Err(mistake) => Err(usage(mistake)),
+        };
     }
     if system == maelstrom::NAME && !chosen.contains_key("program") {
         refuse!("expected your node, as in {system} --program ./node");
@@ -75,7 +80,34 @@ pub fn find_with(system: &str, chosen: &Settings) -> anyhow::Result<SystemInfo> 
     if let Some(manifest) = shipped {
         return from_manifest(manifest.map_err(usage)?, chosen);
     }
+    if find_entry(system).is_none() && is_other_file(path) {
+        return Err(no_manifest_error(path));
+    }
     find_server(system).map(SystemInfo::built_in)
+}
+
+/// Whether this file is not even a manifest with mistakes. Most likely it is the user's server.
+fn is_other_file(path: &Path) -> bool {
+    // A manifest may have any name, but it describes its nodes.
+    let has_node_table = || fs::read_to_string(path).is_ok_and(|text| text.contains("\n[node]"));
+    path.is_file() && !is_manifest(path) && !has_node_table()
+}
+
+fn no_manifest_error(file: &Path) -> anyhow::Error {
+    let (program, word) = (program::name(), shell_path(file));
+    let neighbour = file.with_file_name(manifest::FILE);
+    let remedy = if neighbour.is_file() {
+        format!("name the one next to it: {}", shell_path(&neighbour))
+    } else {
+        format!(
+            "`{program} adapter new NAME` creates one; put your command under [node]\n\
+             a node for Maelstrom needs none: {program} run maelstrom --program {word}"
+        )
+    };
+    usage(format!(
+        "{}: expected a system.toml or its folder; that file says how to start your server\n{remedy}",
+        file.display()
+    ))
 }
 
 fn from_manifest(manifest: Manifest, chosen: &Settings) -> anyhow::Result<SystemInfo> {

@@ -52,12 +52,17 @@ pub fn names() -> Vec<&'static str> {
         .collect()
 }
 
+/// Whether this is the path of a manifest, or of a folder that has one.
+pub fn is_manifest(path: &Path) -> bool {
+    path.extension().is_some_and(|it| it == "toml") || path.join(manifest::FILE).is_file()
+}
+
 /// The model of a system, or a usage error that lists what else the system supports.
 pub fn model(name: &str) -> anyhow::Result<Box<dyn registry::System>> {
     if let Some(entry) = find_entry(name) {
         return Ok(entry.model);
     }
-    let is_file = Manifest::is_file(name) || Path::new(name).join(manifest::FILE).is_file();
+    let is_file = Manifest::is_file(name) || is_manifest(Path::new(name));
     Err(usage(match is_file || names().contains(&name) {
         true => format!(
             "{name} is a third-party system without a model, and can only be run: {} run {}",
@@ -72,7 +77,11 @@ pub fn model(name: &str) -> anyhow::Result<Box<dyn registry::System>> {
 fn find_server(name: &str) -> anyhow::Result<&'static BuiltIn> {
     let Some(entry) = find_entry(name) else {
         let unknown = lookup::unknown_name(NameKind::System, name, &names());
-        refuse!("{unknown}\nfor a system of your own, name the folder with its system.toml");
+        let program = program::name();
+        refuse!(
+            "{unknown}\nfor a system of your own, name the folder with its system.toml; \
+             `{program} adapter new NAME` creates one"
+        );
     };
     if let Some(server) = entry.server {
         return Ok(server);

@@ -8,6 +8,7 @@ use tribunal_histories::HistoryError;
 
 pub use tribunal_checker::Conclusion;
 
+use super::missing_path;
 use super::output::joined;
 
 pub fn code(conclusion: Conclusion) -> u8 {
@@ -64,7 +65,8 @@ pub fn usage(sentence: impl Into<String>) -> anyhow::Error {
 pub fn read_error(error: HistoryError) -> anyhow::Error {
     match &error {
         HistoryError::Io { path, source } => {
-            usage(format!("cannot read {}: {source}", path.display()))
+            let hint = missing_path::hint(path);
+            usage(format!("cannot read {}: {source}{hint}", path.display()))
         }
         // Reaching a limit is not a mistake in the file.
         HistoryError::Ended { .. } => error.into(),

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | [`output`] | text and JSON on stdout |
 //! | [`exit`] | exit codes and error messages |
+//! | [`missing_path`] | the suggestion for a misspelt path |
 //! | [`progress`], [`log`] | progress lines and log messages on stderr |
 //! | [`interrupt`] | Ctrl-C |
 //! | [`oom`] | the verdict when memory runs out |
@@ -12,6 +13,7 @@
 pub mod exit;
 pub mod interrupt;
 pub mod log;
+pub mod missing_path;
 pub mod oom;
 pub mod output;
 pub mod progress;

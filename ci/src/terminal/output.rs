@@ -15,7 +15,9 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 pub use self::pretty::pretty;
-pub use self::screen::{Screen, fit_table, table, width, wrap_line};
+pub use self::screen::{
+    SUMMARY_HEIGHT, Screen, fit_table, summary_width, table, width, wrap_beside, wrap_line,
+};
 use super::exit::Conclusion;
 pub use tribunal_histories::escape::{plain, shell_flag, shell_path, shell_word, shell_words};
 

@@ -11,7 +11,7 @@ use crate::campaign::progress::RunProgress;
 use crate::campaign::{Campaign, block_on, folder, read_campaign};
 use crate::program;
 use crate::report::files::{OUT, PATH};
-use crate::report::run_text;
+use crate::report::run::RunReport;
 use crate::report::saved::SavedReport;
 use crate::terminal::exit::Conclusion;
 use crate::terminal::interrupt::Interrupt;
@@ -103,7 +103,7 @@ fn run_and_show(
         let stop = interrupt.clone();
         let run = single::run(campaign, None, out, leave_running, stop, progress);
         let (report, running) = run.await?;
-        output::emit(format, &report, || run_text::show(&report, detail))?;
+        output::emit(format, &report, || show(&report, detail))?;
         if report.verdict == Conclusion::Valid {
             campaign.print_bug_hint()?;
         }
@@ -112,6 +112,15 @@ fn run_and_show(
         }
         Ok(report.verdict)
     })?
+}
+
+fn show(report: &RunReport, detail: Detail) -> String {
+    let mut text = single::show(report, detail);
+    if report.verdict == Conclusion::Invalid {
+        let (program, run) = (program::name(), output::shell_path(&report.run));
+        text += &format!("\nnext:    {program} shrink {run}");
+    }
+    text
 }
 
 fn run_series(

@@ -14,7 +14,9 @@ use crate::pages::history_page::{self, HistoryPage};
 use crate::pages::run_page::RunPage;
 use crate::report::files::{PAGE, REPORT};
 use crate::report::run::RunReport;
+use crate::report::{run_screen, run_text};
 use crate::terminal::interrupt::Interrupt;
+use crate::terminal::output::Detail;
 
 /// Conducts a run with these faults, or else with those of its campaign. Returns the cluster too if
 /// it keeps running.
@@ -52,6 +54,14 @@ pub async fn run(
     Ok((report, running))
 }
 
+/// The report of a run for the terminal.
+pub fn show(report: &RunReport, detail: Detail) -> String {
+    match detail {
+        Detail::Summary => run_screen::show(report),
+        Detail::Full => run_text::show(report),
+    }
+}
+
 fn add_history_page(
     report: &mut RunReport,
     refutation: Refutation,
@@ -81,5 +91,5 @@ fn add_history_page(
 fn write_run_page(folder: &Path) -> anyhow::Result<String> {
     let page = RunPage::read(folder)?;
     page.write(folder, &folder.join(REPORT))?;
-    Ok(page.chart())
+    Ok(page.short_chart())
 }

@@ -98,6 +98,10 @@ impl RunPage {
         terminal::chart(&self.plots, output::width())
     }
 
+    pub fn short_chart(&self) -> String {
+        terminal::short_chart(&self.plots, output::summary_width())
+    }
+
     pub fn write(&self, run: &Path, page: &Path) -> anyhow::Result<()> {
         let text = self.render(run);
         output::write_atomic(page, &text).with_context(|| format!("write {}", page.display()))

@@ -1,18 +1,37 @@
 //! A run as a few lines for the terminal: rate, latency and faults over time.
 
+use std::collections::BTreeSet;
 use std::iter;
 
-use super::data::{PlotData, TimeBucket};
+use super::data::{PlotData, PlotFault, TimeBucket};
 
 /// The width reserved for the highest value next to a chart.
 const LABEL_WIDTH: usize = 20;
 
 const BLOCKS: [char; 8] = ['▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
 
+/// The rows of faults for which one screen has room: as many as a default run has kinds.
+const FAULT_ROWS_MAX: usize = 3;
+
+/// Draws a row for each kind of fault.
 pub fn chart(data: &PlotData, widest: usize) -> String {
+    draw(data, widest, |fault| &fault.kind)
+}
+
+/// Draws all faults in one row if there are many kinds.
+pub fn short_chart(data: &PlotData, widest: usize) -> String {
+    let effective = data.faults.iter().filter(|fault| fault.effective);
+    let kinds: BTreeSet<&String> = effective.map(|fault| &fault.kind).collect();
+    if kinds.len() > FAULT_ROWS_MAX {
+        return draw(data, widest, |_| "faults");
+    }
+    chart(data, widest)
+}
+
+fn draw(data: &PlotData, widest: usize, row_of: fn(&PlotFault) -> &str) -> String {
     let effective = || data.faults.iter().filter(|fault| fault.effective);
     let leader = (!data.leaders.is_empty()).then_some("leader");
-    let kinds = effective().map(|fault| &*fault.kind);
+    let kinds = effective().map(row_of);
     let names = kinds.chain(leader).chain(["ok/s"]);
     let beside = names.map(str::len).max().unwrap_or(0);
     let width = widest.saturating_sub(beside + LABEL_WIDTH).clamp(10, 72);
@@ -40,7 +59,7 @@ pub fn chart(data: &PlotData, widest: usize) -> String {
     }
     let mut faults: Vec<(&str, String)> = Vec::new();
     for fault in effective() {
-        let name = &*fault.kind;
+        let name = row_of(fault);
         let (from, until) = columns(fault.from_ms, fault.until_ms);
         let known = faults.iter().position(|(known, _)| *known == name);
         let line = known.unwrap_or_else(|| {
@@ -82,7 +101,6 @@ pub fn sparkline(values: &[f64]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::super::data::PlotFault;
     use super::*;
 
     #[test]

@@ -17,6 +17,10 @@ use crate::program;
 /// The width of a drawing in a file.
 const DEFAULT_WIDTH: usize = 120;
 
+/// The size of a report without `--verbose`: that of a new terminal window.
+const SUMMARY_WIDTH: usize = 80;
+pub const SUMMARY_HEIGHT: usize = 24;
+
 #[derive(Clone, Copy, Debug)]
 pub struct Screen {
     pub width: usize,
@@ -74,6 +78,11 @@ fn is_lane(line: &str) -> bool {
 /// The width for drawings on stdout.
 pub fn width() -> usize {
     Screen::of_stdout().map_or(DEFAULT_WIDTH, |screen| screen.width)
+}
+
+/// The width of a report without `--verbose`, also in a file.
+pub fn summary_width() -> usize {
+    width().min(SUMMARY_WIDTH)
 }
 
 /// Formats rows as a table without lines.
@@ -168,6 +177,22 @@ pub fn wrap_line(line: &str, width: usize) -> Vec<String> {
     lines
 }
 
+/// Wraps a text in a column to the right of its label.
+pub fn wrap_beside(label: &str, text: &str, width: usize) -> Vec<String> {
+    let indent = label.chars().count();
+    let room = width.saturating_sub(indent);
+
+    let mut lines = Vec::new();
+    // Escapes are longer than the characters that they replace.
+    for line in plain(text).split('\n') {
+        for part in wrap_line(line, room) {
+            let left = if lines.is_empty() { label } else { "" };
+            lines.push(format!("{left:indent$}{part}"));
+        }
+    }
+    lines
+}
+
 /// The indent of the following lines: the last column, as after `note:    `, or the first word.
 fn hanging_indent(line: &str, width: usize) -> usize {
     let head: String = line.chars().take(width / 2).collect();
@@ -185,7 +210,8 @@ fn is_command(line: &str) -> bool {
     LABELS.iter().any(|label| begins(label)) || begins(&format!("{} ", program::name()))
 }
 
-/// The words of a line, each with the spaces after it. Code between backticks is one word.
+/// The words of a line, each with the spaces after it. Code between backticks is one word, and
+/// so is a time with its unit.
 fn words(line: &str) -> impl Iterator<Item = &str> {
     let mut rest = line;
     std::iter::from_fn(move || {
@@ -193,13 +219,18 @@ fn words(line: &str) -> impl Iterator<Item = &str> {
         let mut is_over = false;
         let end = rest.char_indices().find_map(|(at, letter)| {
             is_code ^= letter == '`';
-            is_over |= letter == ' ' && !is_code && at > 0;
+            is_over |= letter == ' ' && !is_code && at > 0 && !begins_with_unit(&rest[at + 1..]);
             (is_over && letter != ' ').then_some(at)
         });
         let (word, left) = rest.split_at(end.unwrap_or(rest.len()));
         rest = left;
         (!word.is_empty()).then_some(word)
     })
+}
+
+fn begins_with_unit(text: &str) -> bool {
+    let word = text.split([' ', ',', ';']).next();
+    matches!(word, Some("s" | "ms" | "µs"))
 }
 
 /// Splits lanes of operations into panels that fit, one below the other. Omits empty lanes.
@@ -300,6 +331,7 @@ mod tests {
             ("  one two three", "  one two\n  three"),
             ("n:  a b c d", "n:  a b c\n    d"),
             ("or `one two three` too", "or\n`one two three`\ntoo"),
+            ("after 529 ms", "after\n529 ms"),
             ("again:   one two three", "again:   one two three"),
             ("tribunal verify a b", "tribunal verify a b"),
         ] {

@@ -7,10 +7,9 @@ use serde::Serialize;
 
 use crate::campaign::shrink::plan::ShrinkPlan;
 use crate::campaign::shrink::search::FailRate;
-use crate::commands::campaigns::ShrinkArgs;
+use crate::commands::campaigns::{ShrinkArgs, single};
 use crate::program;
 use crate::report::run::RunReport;
-use crate::report::run_text;
 use crate::terminal::output::{Detail, shell_path};
 use crate::terminal::units::{Time, plural};
 
@@ -47,7 +46,7 @@ impl ShrinkReport {
     pub fn show(&self, detail: Detail) -> String {
         let it = &self.shrunk;
         let (tally, before, after, again) = (it.tally, &it.before, &it.after, &it.again);
-        let mut text = run_text::show(&self.report, detail);
+        let mut text = single::show(&self.report, detail);
         let _ = write!(text, "\n\nbefore:  {before}\nafter:   {after}");
         for OtherFinding { checker, run } in &it.others {
             let run = run.display();

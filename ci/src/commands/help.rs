@@ -1,0 +1,125 @@
+//! The help that clap cannot lay out by itself: the commands in groups, and `run -h` on one screen.
+
+use std::ffi::OsString;
+
+use clap::Command;
+
+const START: &str = "\
+Start with:
+  tribunal run raft          five real nodes, 20 s of faults, and a verdict
+  tribunal adapter new mine  an example to turn into a test of your own system
+  tribunal run mine          the same run for it; see docs/tutorial.md
+  tribunal check raft        every state of small clusters; takes a minute";
+
+/// The commands by what the user wants to do, in the order in which they are needed.
+const GROUPS: [(&str, &[&str]); 5] = [
+    (
+        "Test your system",
+        &[
+            "adapter", "run", "replay", "shrink", "crashes", "report", "serve",
+        ],
+    ),
+    (
+        "Check a protocol",
+        &["protocol", "check", "simulate", "explore"],
+    ),
+    ("Judge a history", &["verify", "convert"]),
+    ("Run it in CI", &["suite", "soak", "merge"]),
+    (
+        "Other commands",
+        &["list", "doctor", "findings", "files", "completions", "man"],
+    ),
+];
+
+const SHORT_RUN_HELP: &str = "\
+{about-with-newline}
+{usage-heading} {usage}
+
+  SYSTEM   A name from `tribunal list systems`, or a folder with a system.toml
+  COMMAND  Your own test, which runs again and again under faults
+
+  -n, --nodes <N>         Number of nodes in the cluster
+  -t, --time <TIME>       Time under load and faults, such as 60s
+  -w, --workload <NAME>   Operations of the clients (`tribunal list workloads`)
+  -f, --faults <LIST>     Faults to inject (`tribunal list faults`), all or none
+  -c, --concurrency <N>   Number of clients that work at the same time
+      --rate <R>          Operations per second that all clients aim for
+      --set <NAME=VALUE>  Change a setting (`tribunal list settings`)
+      --bug <NAME>        Run a wrong version (`tribunal list bugs`)
+  -s, --seed <S>          Seed of the operations and faults
+      --test-count <N>    Run N times, each time with the next seed
+  -o, --out <DIR>         Folder for the results of runs
+  -v, --verbose           Print all tables
+      --format json       Print one JSON object
+
+`tribunal run --help` lists all options, with their defaults.";
+
+/// Adds our layouts to the command line that is about to parse `words`.
+pub fn lay_out(cli: Command, words: &[OsString]) -> Command {
+    let template = main_template(&cli);
+    let cli = cli.help_template(template);
+
+    // A template serves `-h` and `--help` alike, so the short one is set only for `-h`.
+    let asked = words.iter().find(|word| *word == "-h" || *word == "--help");
+    if asked.is_some_and(|word| word == "-h") {
+        return cli.mut_subcommand("run", |run| run.help_template(SHORT_RUN_HELP));
+    }
+    cli
+}
+
+fn main_template(cli: &Command) -> String {
+    let names = GROUPS.iter().flat_map(|(_, names)| *names);
+    let width = names.map(|name| name.len()).max().unwrap_or(0);
+
+    let mut groups = String::new();
+    for (title, names) in GROUPS {
+        groups += &format!("{title}:\n");
+        for name in names {
+            let about = cli.find_subcommand(name).and_then(Command::get_about);
+            let about = about.map(ToString::to_string).unwrap_or_default();
+            groups += &format!("  {name:width$}  {about}\n");
+        }
+        groups += "\n";
+    }
+
+    format!(
+        "{{about-with-newline}}\n{START}\n\n{{usage-heading}} {{usage}}\n\n{groups}Options:\n{{options}}"
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::CommandFactory;
+
+    use super::*;
+    use crate::commands::Cli;
+
+    #[test]
+    fn every_command_is_in_exactly_one_group() {
+        let cli = Cli::command();
+        let shown = cli.get_subcommands().filter(|it| !it.is_hide_set());
+        let mut commands: Vec<&str> = shown.map(Command::get_name).collect();
+        let mut grouped = GROUPS.map(|(_, names)| names).concat();
+
+        commands.sort_unstable();
+        grouped.sort_unstable();
+        assert_eq!(grouped, commands);
+    }
+
+    #[test]
+    fn the_short_help_of_run_names_only_its_flags() {
+        let mut cli = Cli::command();
+        cli.build();
+        let run = cli.find_subcommand("run").unwrap();
+
+        let lines = SHORT_RUN_HELP.lines().map(str::trim_start);
+        for line in lines.filter(|line| line.starts_with('-')) {
+            let is_named = |flag: &clap::Arg| {
+                let short = flag.get_short().map(|short| format!("-{short}, "));
+                let long = flag.get_long().unwrap_or_default();
+                line.starts_with(&format!("{}--{long} ", short.unwrap_or_default()))
+            };
+            assert!(run.get_arguments().any(is_named), "{line}");
+        }
+    }
+}

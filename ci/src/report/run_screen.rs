@@ -1,0 +1,171 @@
+//! The report of a run on one screen: the chart, the checkers, the verdict, and what to type next.
+//!
+//! Only a valid run is shortened to fit. Any other shows its evidence and its reasons in full.
+
+use super::run::{Check, RunReport};
+use super::run_text::{self, Warning};
+use crate::terminal::exit::Conclusion;
+use crate::terminal::output::{self, SUMMARY_HEIGHT, wrap_beside};
+use crate::terminal::units::HumanTime;
+
+/// The parts of a report in their order, as lines that fit the width.
+struct RunScreen {
+    /// The chart, the checkers and the evidence, if there is any.
+    blocks: Vec<Vec<String>>,
+    verdict: Vec<String>,
+    warnings: Vec<Vec<String>>,
+    next_steps: Vec<String>,
+}
+
+pub fn show(report: &RunReport) -> String {
+    let width = output::summary_width();
+    let screen = RunScreen::new(report, width);
+    let lines = match report.verdict {
+        Conclusion::Valid => screen.fit(width),
+        Conclusion::Invalid | Conclusion::Unknown => screen.lines(),
+    };
+    lines.join("\n")
+}
+
+impl RunScreen {
+    fn new(report: &RunReport, width: usize) -> RunScreen {
+        let mut blocks = Vec::new();
+        if let Some(chart) = &report.lines
+            && report.operations.total() > 0
+        {
+            blocks.push(split_lines(chart));
+        }
+        blocks.push(checker_lines(report, width));
+        blocks.extend(run_text::evidence(report).map(|shown| split_lines(&shown)));
+
+        let mut verdict = output::wrap_line(&figures(report), width);
+        let sentence = run_text::verdict_with_reason(report);
+        verdict.extend(wrap_beside("verdict: ", &sentence, width));
+
+        // A violation is proven, however little the run has tested.
+        let is_proven = report.verdict == Conclusion::Invalid;
+        let mut warnings = run_text::warnings(report);
+        warnings.retain(|warning| !(is_proven && warning.is_about_coverage));
+        let wrap = |warning: &Warning| wrap_beside(warning.label, &warning.text, width);
+
+        RunScreen {
+            blocks,
+            verdict,
+            warnings: warnings.iter().map(wrap).collect(),
+            next_steps: run_text::next_steps(report),
+        }
+    }
+
+    fn lines(&self) -> Vec<String> {
+        let mut lines = Vec::new();
+        for block in &self.blocks {
+            lines.extend_from_slice(block);
+            lines.push(String::new());
+        }
+        lines.extend_from_slice(&self.verdict);
+        lines.extend(self.warnings.concat());
+        lines.extend_from_slice(&self.next_steps);
+        lines
+    }
+
+    /// Cuts warnings to one line, and then removes blank lines, until the report fits. No warning
+    /// is left out, even if the report stays too long: the verdict would look better than it is.
+    fn fit(mut self, width: usize) -> Vec<String> {
+        for index in (0..self.warnings.len()).rev() {
+            if self.lines().len() > SUMMARY_HEIGHT {
+                cut_to_one_line(&mut self.warnings[index], width);
+            }
+        }
+
+        let mut lines = self.lines();
+        if lines.len() > SUMMARY_HEIGHT {
+            lines.retain(|line| !line.is_empty());
+        }
+        lines
+    }
+}
+
+fn split_lines(text: &str) -> Vec<String> {
+    text.lines().map(str::to_owned).collect()
+}
+
+/// Keeps the first line of a wrapped text, and marks that there was more.
+fn cut_to_one_line(lines: &mut Vec<String>, width: usize) {
+    if lines.len() > 1 {
+        let kept: String = lines[0].chars().take(width - 1).collect();
+        *lines = vec![kept + "…"];
+    }
+}
+
+fn checker_lines(report: &RunReport, width: usize) -> Vec<String> {
+    let widest = |cell: fn(&Check) -> &str| {
+        let lengths = report.checks.iter().map(|check| cell(check).len());
+        lengths.max().unwrap_or(0)
+    };
+    let name_width = widest(|check| check.checker);
+    let verdict_width = widest(|check| check.verdict.word());
+
+    let mut lines = Vec::new();
+    for check in &report.checks {
+        let (name, verdict) = (check.checker, check.verdict.word());
+        let label = format!("{name:name_width$}  {verdict:verdict_width$}  ");
+        let text = match &check.reason {
+            // An unknown verdict of the run has the reasons of its checkers.
+            Some(reason) if report.reason.is_none() => format!("{}: {reason}", check.about),
+            _ => check.about.clone(),
+        };
+        lines.extend(wrap_beside(&label, &text, width));
+    }
+    lines
+}
+
+fn figures(report: &RunReport) -> String {
+    let mut figures = Vec::new();
+    if report.ok_per_second > 0.0 && !report.has_only_tests() {
+        let outage = HumanTime::secs(report.seconds_without_ok_max.max(0.0));
+        figures.push(format!("{:.0} ok/s", report.ok_per_second));
+        figures.push(format!("longest outage {outage}"));
+    }
+    figures.push(format!("{} in all", HumanTime::secs(report.seconds)));
+    figures.push("--verbose prints the tables".to_owned());
+    figures.join("; ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// As many lines as a run of Raft has, with warnings of two lines each.
+    fn fit_with_warnings(count: usize) -> Vec<String> {
+        let lines = |count| vec!["x".to_owned(); count];
+        let warning = |number| {
+            let text = format!("warning {number} {}", "word ".repeat(20));
+            wrap_beside("note:    ", text.trim_end(), 80)
+        };
+        let screen = RunScreen {
+            blocks: vec![lines(7), lines(6)],
+            verdict: lines(2),
+            warnings: (0..count).map(warning).collect(),
+            next_steps: lines(2),
+        };
+        screen.fit(80)
+    }
+
+    #[test]
+    fn warnings_are_cut_only_as_far_as_the_screen_demands() {
+        for (count, cut) in [(0, 0), (2, 0), (3, 1), (5, 5), (7, 7)] {
+            let lines = fit_with_warnings(count);
+            assert!(lines.len() <= SUMMARY_HEIGHT, "{lines:#?}");
+            assert!(lines.iter().all(|line| line.chars().count() <= 80));
+            let shortened = lines.iter().filter(|line| line.ends_with('…'));
+            assert_eq!(shortened.count(), cut, "{lines:#?}");
+        }
+    }
+
+    #[test]
+    fn no_warning_is_left_out() {
+        let lines = fit_with_warnings(12);
+        let shown = lines.iter().filter(|line| line.starts_with("note:"));
+        assert_eq!(shown.count(), 12);
+    }
+}

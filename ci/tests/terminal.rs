@@ -1,0 +1,206 @@
+//! The first things that a new user reads: reports and help on one screen, and errors for slips.
+
+use std::fs;
+
+use tempfile::TempDir;
+
+use crate::support::{Done, command, done};
+
+/// An empty folder to type commands in.
+struct Workplace(TempDir);
+
+impl Workplace {
+    fn new() -> Workplace {
+        Workplace(tempfile::tempdir().unwrap())
+    }
+
+    /// Has the example of `adapter new` in the folder `mine`.
+    fn with_system() -> Workplace {
+        let place = Workplace::new();
+        assert_eq!(place.run("adapter new mine").code, 0);
+        place
+    }
+
+    fn run(&self, line: &str) -> Done {
+        let words: Vec<&str> = line.split(' ').collect();
+        done(&command(&words).current_dir(&self.0).output().unwrap())
+    }
+
+    /// Repeats a run with a longer time while it is unknown: a busy machine does little in seconds.
+    fn run_until_judged(&self, line: &str) -> Done {
+        let within = |seconds: u32| self.run(&format!("{line} --time {seconds}s"));
+        let judged = [2, 8].into_iter().map(within).find(|run| run.code != 2);
+        judged.unwrap_or_else(|| within(32))
+    }
+
+    fn edit(&self, file: &str, from: &str, to: &str) {
+        let file = self.0.path().join(file);
+        let text = fs::read_to_string(&file).unwrap();
+        assert!(text.contains(from), "{text}");
+        fs::write(file, text.replacen(from, to, 1)).unwrap();
+    }
+
+    #[track_caller]
+    fn assert_refused(&self, line: &str, parts: &[&str]) {
+        let refused = self.run(line);
+        assert_eq!(refused.code, 254, "{line}: {}", refused.stdout);
+        assert_contains(&refused.stderr, parts);
+    }
+}
+
+#[track_caller]
+fn assert_contains(text: &str, parts: &[&str]) {
+    for part in parts {
+        assert!(text.contains(part), "no {part:?} in:\n{text}");
+    }
+}
+
+#[track_caller]
+fn assert_one_screen(text: &str) {
+    assert!(text.lines().count() <= 24, "{text}");
+    let is_narrow = text.lines().all(|line| line.chars().count() <= 80);
+    assert!(is_narrow, "{text}");
+}
+
+#[track_caller]
+fn assert_valid_on_one_screen(run: &Done) {
+    assert_eq!(run.code, 0, "{}{}", run.stderr, run.stdout);
+    assert_one_screen(&run.stdout);
+    let parts = [
+        "ok/s ",
+        "\nlinearizability  valid  ",
+        "\nverdict: valid\n",
+        "\npage:    tribunal-runs/",
+        "\nagain:   tribunal replay tribunal-runs/",
+    ];
+    assert_contains(&run.stdout, &parts);
+}
+
+#[test]
+fn a_valid_run_ends_with_one_screen() {
+    let run = Workplace::new().run_until_judged("run raft --seed 1");
+    assert_valid_on_one_screen(&run);
+}
+
+#[test]
+fn a_system_of_ones_own_gets_one_screen_and_its_tables_on_request() {
+    let place = Workplace::with_system();
+    assert_valid_on_one_screen(&place.run_until_judged("run mine --faults none"));
+
+    let full = place.run("-v replay tribunal-runs/latest").stdout;
+    assert_contains(&full, &["p99 ms", " phase ", "\nprogram: ", "\nrun:     "]);
+}
+
+#[test]
+fn an_invalid_run_shows_its_evidence_and_how_to_shrink_it() {
+    let bug = "run raft --bug local-read-at-follower";
+    let run = Workplace::new().run(&format!(
+        "{bug} --time 60s --faults none --seed 7 --stop-on-invalid"
+    ));
+
+    assert_eq!(run.code, 1, "{}", run.stderr);
+    let parts = [
+        "\nlinearizability: invalid\n",
+        "\n  process ",
+        "\nverdict: invalid: ",
+        "\nnext:    tribunal shrink tribunal-runs/raft-0001-seed7\n",
+    ];
+    assert_contains(&run.stdout, &parts);
+    assert!(!run.stdout.contains("p99 ms"), "{}", run.stdout);
+}
+
+#[test]
+fn help_is_grouped_and_the_short_one_of_run_fits_on_a_screen() {
+    let place = Workplace::new();
+    let parts = [
+        "\n  tribunal adapter new ",
+        "\nTest your system:\n  adapter ",
+        "\nCheck a protocol:\n",
+        "\nJudge a history:\n  verify       Judge ",
+        "\nRun it in CI:\n",
+    ];
+    assert_contains(&place.run("--help").stdout, &parts);
+
+    assert_one_screen(&place.run("run -h").stdout);
+    assert_one_screen(&place.run("run raft -h").stdout);
+    assert_contains(&place.run("run --help").stdout, &["--fault-interval"]);
+}
+
+#[test]
+fn a_system_without_a_model_cannot_be_explored() {
+    let place = Workplace::with_system();
+    for system in ["mine", "mine/system.toml", "etcd"] {
+        let remedy = format!("tribunal run {system}");
+        place.assert_refused(&format!("explore {system}"), &["without a model", &remedy]);
+    }
+}
+
+#[test]
+fn a_server_is_not_read_as_its_description() {
+    let place = Workplace::with_system();
+    let parts = ["mine/server.py: expected a system.toml", "mine/system.toml"];
+    place.assert_refused("run mine/server.py", &parts);
+
+    fs::write(place.0.path().join("server.py"), "port = 7000\n").unwrap();
+    let parts = ["server.py: expected a system.toml", "tribunal adapter new"];
+    place.assert_refused("run server.py", &parts);
+    place.assert_refused("run ./server.py", &parts);
+}
+
+#[test]
+fn duration_leads_to_the_flag_that_limits_the_command() {
+    let place = Workplace::new();
+    place.assert_refused("run raft --duration 5s", &["'--duration'", "'--time'"]);
+    place.assert_refused("soak raft --duration=5h", &["'--for'"]);
+    place.assert_refused("check raft --duration 5m", &["'--for'"]);
+}
+
+#[test]
+fn a_misspelt_setting_is_blamed_on_the_flag() {
+    let place = Workplace::with_system();
+    let settings = "[settings]\nfsync = \"yes\"\n[client]";
+    place.edit("mine/system.toml", "[client]", settings);
+
+    let error = "error: --set: mine/system.toml has no setting `fsinc`; did you mean `fsync`?";
+    place.assert_refused("run mine --set fsinc=no", &[error]);
+    let error = "error: --set: redis has no setting `colour`; known: appendfsync";
+    place.assert_refused("run redis --set colour=red", &[error]);
+}
+
+#[test]
+fn a_misspelt_run_is_answered_with_the_nearest() {
+    let place = Workplace::new();
+    fs::create_dir_all(place.0.path().join("tribunal-runs/latest")).unwrap();
+
+    let parts = [
+        "tribunal-runs/lastest: ",
+        "did you mean `tribunal-runs/latest`?",
+    ];
+    for name in ["replay", "shrink", "report", "verify"] {
+        place.assert_refused(&format!("{name} tribunal-runs/lastest"), &parts);
+    }
+    place.assert_refused("replay tribunal-run/latest", &parts[1..]);
+    place.assert_refused("replay last", &["the latest run is `tribunal-runs/latest`"]);
+}
+
+#[test]
+fn a_perform_that_returns_no_pair_is_named_with_its_line() {
+    let place = Workplace::with_system();
+    place.edit("mine/driver.py", "return \"ok\", answer", "return answer");
+
+    let parts = [
+        "mine/driver.py\", line ",
+        "perform returned None for read; return a pair: (\"ok\", value)",
+    ];
+    place.assert_refused("run mine", &parts);
+}
+
+mod sweeps {
+    use super::*;
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn the_first_run_of_the_manual_ends_with_one_screen() {
+        assert_valid_on_one_screen(&Workplace::new().run("run raft"));
+    }
+}
