@@ -91,10 +91,16 @@ fn split_lines(text: &str) -> Vec<String> {
 
 /// Keeps the first line of a wrapped text, and marks that there was more.
 fn cut_to_one_line(lines: &mut Vec<String>, width: usize) {
-    if lines.len() > 1 {
-        let kept: String = lines[0].chars().take(width - 1).collect();
-        *lines = vec![kept + "…"];
+    if lines.len() == 1 {
+        return;
     }
+
+    let mut kept = lines[0].as_str();
+    // In a full line, the mark takes the place of the last word.
+    if kept.chars().count() >= width {
+        kept = kept.rsplit_once(' ').map_or(kept, |(start, _)| start);
+    }
+    *lines = vec![format!("{kept}…")];
 }
 
 fn checker_lines(report: &RunReport, width: usize) -> Vec<String> {
