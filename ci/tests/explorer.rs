@@ -121,6 +121,79 @@ fn clicks_lead_to_two_leaders_and_the_commands_repeat_them() {
     assert!(replayed.stdout.contains("violates Election Safety"));
 }
 
+/// For each cell in the log of a node, whether it is durable, and whether it is committed.
+fn log_of(view: &Value, node: usize) -> Vec<(bool, bool)> {
+    let cells = items(&view["cards"][node]["log"]).iter();
+    cells
+        .map(|cell| (cell["is_durable"] == true, cell["is_committed"] == true))
+        .collect()
+}
+
+#[test]
+fn an_entry_of_a_leader_becomes_durable_and_then_committed() {
+    for (system, goal) in [
+        ("raft", "a leader is elected"),
+        ("paxos", "a leader is elected"),
+        ("zab", "a leader is established"),
+    ] {
+        let explorer = Explorer::start(&format!("explore {system} --address"));
+        let found = explorer.search(goal, text(&explorer.setup()["path"]));
+        let mut view = explorer.view(&found["path"]);
+        let mut cards = items(&view["cards"]).iter();
+        let leader = cards.position(|card| card["is_leader"] == true).unwrap();
+
+        // One write, and then persists before messages, until its entry is committed.
+        let mut stages = Vec::new();
+        let mut wanted = &["asks"][..];
+        while stages.last() != Some(&(true, true)) {
+            let useful = items(&view["next"])
+                .iter()
+                .filter(|it| it[1]["is_ignored"] == false);
+            let useful =
+                Vec::from_iter(useful.filter(|it| !text(&it[1]["action"]).contains("lost")));
+            let with = |word| {
+                useful
+                    .iter()
+                    .find(|it| text(&it[1]["action"]).contains(word))
+            };
+            let next = wanted.iter().find_map(with);
+            let next = next.unwrap_or_else(|| panic!("{system} after {stages:?}: {view:#}"));
+            view = explorer.view(&format!("{}.{}", text(&view["path"]), next[0]).into());
+            wanted = &["persist completes", " -> "];
+            stages.extend(log_of(&view, leader).last());
+        }
+
+        stages.dedup();
+        assert_eq!(
+            stages,
+            [(false, false), (true, false), (true, true)],
+            "{system}"
+        );
+    }
+}
+
+#[test]
+fn a_protocol_without_code_for_it_gets_a_table() {
+    let explorer = Explorer::start("explore mvcc --address");
+    let view = explorer.click(&[]);
+    let fields = items(&view["cards"][0]["fields"]).iter();
+    let names = Vec::from_iter(fields.map(|field| text(&field["name"])));
+    assert_eq!([names[0], names[names.len() - 1]], ["store", "on disk"]);
+}
+
+#[test]
+fn the_page_names_the_mistake_and_the_flags_that_find_it() {
+    let mistake = |flags: &str| {
+        let command = format!("explore raft --bug vote-not-persisted {flags}--address");
+        Explorer::start(&command).setup()["mistake"].clone()
+    };
+    let plain = mistake("");
+    assert!(text(&plain["about"]).contains("kept only in memory"));
+    assert_eq!(plain["property"], "Election Safety");
+    assert_eq!(plain["flags"], "--profile contested");
+    assert_eq!(mistake("--profile contested ")["flags"], Value::Null);
+}
+
 #[test]
 fn a_path_without_a_violation_is_valid_on_real_processes() {
     let folder = tempfile::tempdir().unwrap();

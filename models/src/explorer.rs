@@ -12,6 +12,7 @@ use serde::Serialize;
 pub(crate) use self::cluster::explore_cluster;
 use crate::checking::search::SearchModel;
 use crate::definition::bounds::{Bounds, Limit};
+use crate::definition::card::NodeCard;
 use crate::definition::system::Violation;
 use crate::registry::AboutProperty;
 use crate::results::report::PathStep;
@@ -48,6 +49,11 @@ pub trait ExploredState: Send + Sync {
 
     /// One line for each node: its name, a colon and its state.
     fn nodes(&self) -> Vec<String>;
+
+    /// The picture of each of [`ExploredState::nodes`]. Empty if the model only has those lines.
+    fn cards(&self) -> Vec<NodeCard> {
+        Vec::new()
+    }
 
     /// Describes and judges the rest of the state.
     fn describe(&self) -> StateView;

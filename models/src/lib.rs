@@ -36,7 +36,7 @@ mod steps;
 
 // The folders only arrange the source. Users find each module at the top.
 pub use checking::{check, judge, limits, search};
-pub use definition::{bounds, object, prefix, register, system, votes};
+pub use definition::{bounds, card, object, prefix, register, system, votes};
 pub use results::{coverage, report, script};
 pub use state::{clients, cluster, network, node, shared};
 pub use steps::model;

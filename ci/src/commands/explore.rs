@@ -4,10 +4,12 @@
 //! |---|---|
 //! | `explore.rs` | the flags, and the model that they describe |
 //! | `explore/explored_path.rs` | a path, its states, and what the page shows of them |
+//! | `explore/intro.rs` | what the wrong version does, and where to look for its violation |
 //! | `explore/saved.rs` | the model and the path in a file |
 //! | `explore/site.rs` | the answers to the page's requests |
 
 mod explored_path;
+mod intro;
 mod saved;
 mod site;
 

@@ -3,6 +3,7 @@
 //! | module | holds |
 //! |---|---|
 //! | [`bounds`] | bounds, granularities, reductions |
+//! | [`card`] | a node as `explore` draws it |
 //! | [`object`] | the object that clients use, which judges their history |
 //! | [`prefix`] | scripted paths to interesting starting states |
 //! | [`register`] | shared parts of systems that replicate the store |
@@ -10,6 +11,7 @@
 //! | [`votes`] | shared parts of systems based on Paxos |
 
 pub mod bounds;
+pub mod card;
 pub mod object;
 pub mod prefix;
 pub mod register;

@@ -5,7 +5,7 @@
 
 use tribunal_checker::specification::{Register, RegisterCall, RegisterReturn};
 use tribunal_histories::Value;
-use tribunal_machine::object::{Answer, Call, Operation, SessionId, Ticket};
+use tribunal_machine::object::{Answer, Call, Operation, SessionId, Store, Ticket};
 use tribunal_machine::{Machine, NodeId, Outcome};
 
 use crate::definition::bounds::{Bounds, Limit};
@@ -137,6 +137,28 @@ pub fn call(bounds: &Bounds, index: usize, operation: &Operation) -> Call {
         ticket,
         operation: operation.clone(),
     }
+}
+
+/// A command of the log in a few words.
+pub fn describe_call(call: &Call) -> String {
+    match call {
+        Call::Register => "register".to_owned(),
+        Call::Other(_) => "something else".to_owned(),
+        Call::Execute { operation, .. } => match operation {
+            Operation::Read { .. } => "read".to_owned(),
+            Operation::Write { value, .. } => format!("write {value}"),
+            Operation::Cas { from, to, .. } => {
+                let from = from.map_or("nothing".to_owned(), |from| from.to_string());
+                format!("cas {from} to {to}")
+            }
+        },
+    }
+}
+
+/// The value of the register in a node's store, or `nil`.
+pub fn describe_value(store: &Store) -> String {
+    let value = store.read(KEY);
+    value.map_or("nil".to_owned(), |value| value.to_string())
 }
 
 /// The call of an operation that is never retried.

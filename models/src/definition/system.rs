@@ -26,6 +26,7 @@
 //! last action touched. A simulation repeats a check only if the action has changed something of
 //! the kind that the check has read: a machine, a disk, a clock or the ghost.
 
+use std::any::type_name;
 use std::fmt::Debug;
 use std::hash::Hash;
 use std::ops::{Deref, DerefMut};
@@ -37,6 +38,7 @@ use tribunal_machine::quorum::majority;
 use tribunal_machine::{Clock, Machine, NodeId, Outcome, View};
 
 use crate::definition::bounds::{Bounds, Limit, Profile, Setting};
+use crate::definition::card::NodeCard;
 use crate::definition::object::Object;
 use crate::state::clients::Stage;
 use crate::state::cluster::Cluster;
@@ -293,6 +295,23 @@ pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
     ) -> String {
         let _ = (node, durable);
         format!("{machine:?}")
+    }
+
+    /// The picture of a node in `explore`. By default, its table has the fields of
+    /// [`ModelSystem::describe`], and the content of the disk.
+    fn card(
+        &self,
+        node: NodeId,
+        machine: &Self::Machine,
+        durable: &<Self::Machine as Machine>::Durable,
+    ) -> NodeCard {
+        let text = self.describe(node, machine, durable);
+        let is_leader = self.brief_view(node, machine).leads;
+        let mut card = NodeCard::from_description(&text, type_name::<Self::Machine>(), is_leader);
+        if size_of_val(durable) > 0 {
+            card.add_field("on disk", format!("{durable:?}"));
+        }
+        card
     }
 
     /// Describes a message in one line, for paths.

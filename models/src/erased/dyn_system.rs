@@ -12,6 +12,7 @@ use tribunal_machine::{Channel, Clock, ClockUse, Machine, NodeId, Span};
 
 use crate::checking::judge::HistoryMode;
 use crate::definition::bounds::{Bounds, Limit, Profile, START, Setting, WHOLE};
+use crate::definition::card::NodeCard;
 use crate::definition::system::{
     Judgement, ModelSystem, SeedParams, Synchrony, Violation, WorkloadOp,
 };
@@ -457,6 +458,8 @@ pub(crate) struct AnyGoal {
 
 pub(crate) trait DynFormatter: Send + Sync {
     fn describe(&self, id: NodeId, node: &AnyNode) -> String;
+
+    fn card(&self, id: NodeId, node: &AnyNode) -> NodeCard;
 
     fn describe_message(&self, envelope: &AnyEnvelope) -> String;
 

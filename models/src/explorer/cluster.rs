@@ -15,6 +15,7 @@ use crate::checking::check::{CheckOptions, CheckResult, ClusterCheck};
 use crate::checking::judge::{ABOUT_DEAD_MESSAGES, BUILT_IN, NO_PANIC, NO_STUCK_STATE};
 use crate::checking::recovery::PathVerdict;
 use crate::definition::bounds::{Bounds, Limit, Reductions};
+use crate::definition::card::NodeCard;
 use crate::definition::prefix::unlimited;
 use crate::definition::system::WorkloadOp;
 use crate::erased::dyn_system::SystemSpec;
@@ -181,6 +182,20 @@ impl ExploredState for ClusterState {
             false => format!("{id}: {}", model.describe_node(state, id)),
         };
         state.nodes().map(node).collect()
+    }
+
+    fn cards(&self) -> Vec<NodeCard> {
+        let (model, state) = (&self.models.by_hand, &self.state);
+        let mut cards = Vec::new();
+        for id in state.nodes() {
+            let node = state.node(id);
+            let mut card = model.system.card(id, node);
+            card.pending_persists = node.outstanding.into();
+            card.is_halted = state.is_halted(id);
+            card.is_leader &= !card.is_halted;
+            cards.push(card);
+        }
+        cards
     }
 
     fn describe(&self) -> StateView {

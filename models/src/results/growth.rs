@@ -89,8 +89,13 @@ pub(crate) fn truncate(text: &str, most: usize) -> String {
 pub(crate) fn debug_fields(text: &str) -> Option<Vec<(&str, &str)>> {
     let (inner, _) = text.split_once('{')?.1.rsplit_once('}')?;
     let (mut parts, mut depth, mut from) = (Vec::new(), 0_i32, 0);
+    let (mut is_quoted, mut is_escaped) = (false, false);
     for (at, letter) in inner.char_indices() {
         match letter {
+            _ if is_escaped => is_escaped = false,
+            '\\' => is_escaped = true,
+            '"' => is_quoted = !is_quoted,
+            _ if is_quoted => {}
             '{' | '(' | '[' => depth += 1,
             '}' | ')' | ']' => depth -= 1,
             ',' if depth == 0 => {

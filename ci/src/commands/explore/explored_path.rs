@@ -47,6 +47,8 @@ struct TakenStep {
     after: Arc<dyn ExploredState>,
     /// The state after it, if that was judged when the step was taken. Judging can take seconds.
     view: Option<Arc<StateView>>,
+    /// The positions of the nodes that lead after it.
+    leaders: Vec<usize>,
 }
 
 impl ExploredPath {
@@ -119,11 +121,15 @@ impl ExploredPath {
             self.was_undecided = !view.undecided.is_empty();
             step.broken = view.broken.clone();
         }
+
+        let cards = after.cards();
+        let leaders = (0..cards.len()).filter(|node| cards[*node].is_leader);
         self.steps.push(TakenStep {
             index,
             step,
             after,
             view,
+            leaders: leaders.collect(),
         });
     }
 
@@ -282,6 +288,7 @@ impl ExploredPath {
         let planned = [Limit::Operations, Limit::Reads].into_iter();
         exhausted.extend(planned.filter(is_known).map(Limit::name));
         let before = self.steps.iter().rev().nth(1);
+        let before = before.map_or(&self.exploration.start, |it| &it.after);
         let explore = format!("{} --path={}", self.command(), self.path());
         let has_server = crate::campaign::server_of(&*self.system).is_ok();
         let program = program::name();
@@ -290,8 +297,11 @@ impl ExploredPath {
             "path": self.path(),
             "steps": self.all_steps(),
             "prefix": self.steps.len() - self.counted_steps().count(),
-            "before": before.map_or(&self.exploration.start, |it| &it.after).nodes(),
+            "leaders": Vec::from_iter(self.steps.iter().map(|it| &it.leaders)),
+            "before": before.nodes(),
             "nodes": end.nodes(),
+            "cards_before": before.cards(),
+            "cards": end.cards(),
             "state": *self.end_view(),
             "next": next,
             "exhausted": exhausted,

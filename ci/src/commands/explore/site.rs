@@ -12,6 +12,7 @@ use serde_json::{Value as Json, json};
 use tribunal_search::explorer::{PathSearch, STATES_MAX, SearchControl};
 
 use super::explored_path::ExploredPath;
+use super::intro;
 use crate::campaign::{ScriptFollower, follow_scripts, lock};
 use crate::commands::serve;
 use crate::pages::explorer_page;
@@ -57,6 +58,8 @@ fn render(walk: &ExploredPath, title: &str) -> String {
     let data = json!({
         "title": title,
         "command": walk.command(),
+        "mistake": intro::mistake(walk),
+        "list_bugs": intro::list_bugs_command(walk),
         "bounds": walk.describe_bounds(&walk.budget()),
         "path": walk.path(),
         "note": walk.seed.as_ref().map(|seed| &seed.note),

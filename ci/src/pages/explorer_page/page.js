@@ -36,8 +36,14 @@ function checksum(steps) {
 // The flags of the command, without the program, whose path differs between machines.
 const flags = setup.command.slice(setup.command.indexOf(' explore ') + ' explore '.length);
 
-// `arrival` describes the address that led here, if one did.
-async function go(path, arrival) {
+// Whether one of two paths is the other with one more step.
+function isOneStepApart(one, other) {
+  const [shorter, longer] = one.length < other.length ? [one, other] : [other, one];
+  return longer.length === shorter.length + 1 && shorter.every((step, place) => step === longer[place]);
+}
+
+// `arrival` describes the address that led here, and `slot` holds the button that did, if any.
+async function go(path, arrival, slot) {
   stopSearch();
   wanted = path;
   const slow = setTimeout(() => notify('Working…'), 400);
@@ -50,12 +56,17 @@ async function go(path, arrival) {
     else if (path.join('.') !== setup.path) await go(split(setup.path), {});
     return notify(isForeign ? `This address needs the version of Tribunal that made it, started with: explore ${arrival.of}` : answer.message, true);
   }
+  if (view && !isOneStepApart(split(view.path), path)) clearCluster();
   view = answer;
-  if (!path.every((step, place) => step === longest.path[place])) longest = { path, steps: view.steps };
+  if (!path.every((step, place) => step === longest.path[place])) longest = { path, steps: stepsWithLeaders() };
   const address = `#${new URLSearchParams({ of: flags, path: view.path, sum: checksum(view.steps) })}`;
   if (address !== location.hash) history[arrival ? 'replaceState' : 'pushState'](null, '', address);
   notify('');
-  show();
+  holdStill(slot, show);
+}
+
+function stepsWithLeaders() {
+  return view.steps.map((step, place) => ({ ...step, leaders: view.leaders[place].map(node => nameOf(view.nodes[node])) }));
 }
 
 function openAddress() {
@@ -73,40 +84,6 @@ function violations() {
   return found;
 }
 
-function stepButton([index, step], label, violated) {
-  const breaks = step.broken.filter(({ property }) => !violated.has(property));
-  const note = breaks.length ? ` (breaks ${breaks.map(it => it.property).join(', ')})` : step.is_ignored ? ' (ignored)' : '';
-  const isFault = /^(lose|copy|crashes|stops|the session)|the answer is lost$/.test(label);
-  const button = element('button', isolated(label + note), `${breaks.length ? 'breaks' : ''} ${isFault ? 'fault' : ''}`);
-  button.title = [step.action, ...step.changes].join('\n');
-  button.setAttribute('aria-label', step.action + note);
-  const path = [...split(view.path), `${index}`];
-  button.onclick = () => go(path);
-  return button;
-}
-
-function messageRow(text, place, violated) {
-  const label = ({ action }) => action.slice(text.length).replace(/^ is lost/, 'lose').replace(/^, and a copy stays in flight/, 'copy').replace(/^(?=;|$)/, 'deliver');
-  const steps = view.next.filter(([, step]) => step.message === place).sort(([, one], [, other]) => 'dlc'.indexOf(label(one)[0]) - 'dlc'.indexOf(label(other)[0]));
-  const buttons = steps.map(it => stepButton(it, label(it[1]), violated));
-  const { from, words } = meaning(text);
-  const choices = element('div', buttons.length ? buttons : 'waits', buttons.length ? 'choices' : 'muted');
-  return element('div', [element('span', [`from ${from}: `, theirs(words)]), choices], 'letter');
-}
-
-function nodeCard(line, place, violated) {
-  const name = nameOf(line);
-  const known = new Map([[name, (view.before[place] ?? line).slice(name.length + 2)]]);
-  const shown = state(known, line);
-  if (shown.className === 'state') shown.firstChild.replaceWith(element('b', name), ' ');
-  const process = view.processes?.ids[name];
-  if (process) shown.append(element('span', ` · process ${process}`, 'muted'));
-  const label = ({ action }) => action.replace(new RegExp(`^${name}:? | ${name}(?=( again)?:)`), '');
-  const own = view.next.filter(([, step]) => step.node === place).map(it => stepButton(it, label(it[1]), violated));
-  const inbox = view.state.messages.flatMap((text, index) => (meaning(text).at === name ? [messageRow(text, index, violated)] : []));
-  return element('div', [shown, element('div', own, 'choices'), ...inbox], 'node');
-}
-
 function showPath() {
   const here = view.steps.length;
   const kept = [...drawn, null].findIndex((step, place) => step !== longest.path[place]);
@@ -122,20 +99,31 @@ function showPath() {
     number.setAttribute('aria-label', `Go to the state after step ${place + 1}`);
     row.querySelector('.number').replaceWith(number);
   });
-  if (!rows.length) way.append(element('div', [element('div'), element('div', 'No step yet. Choose one of the buttons.', 'said muted')], 'step'));
+  if (!rows.length) way.append(element('div', [element('div'), element('div', element('div', 'No step yet.', 'action'), 'said muted')], 'step'));
+  // The cards may be scrolled out of view.
+  const leaders = longest.steps[here - 1]?.leaders ?? [];
+  for (const lane of way.firstChild.children) if (leaders.includes(lane.textContent)) lane.prepend(element('i', [], 'crown'));
   if (!way.isConnected) byId('diagram').append(way);
   (redraw = draw)();
-  if (here) way.scrollTop = rows[here - 1].offsetTop + rows[here - 1].offsetHeight - way.clientHeight + 60;
+  if (here) way.scrollTop = rows[here - 1].offsetTop + rows[here - 1].offsetHeight - way.clientHeight + 12;
 }
 
 function showProperties(violated) {
-  const item = ({ name, about, kind }) => {
-    const [mark, className] = violated.has(name) ? ['✗ violated: ', 'invalid']
-      : view.state.undecided.includes(name) ? ['? undecided: ', '']
-      : kind === 'always' || view.state.reached.includes(name) ? ['✓ ', ''] : ['○ ', 'muted'];
-    return Object.assign(element('li', [mark, isolated(name)], className), { title: about });
-  };
-  for (const kind of ['always', 'sometimes']) byId(kind).replaceChildren(...setup.properties.filter(it => it.kind === kind).map(item));
+  const item = ({ name, about }, mark, className = '') => Object.assign(element('li', [mark, isolated(name)], className), { title: about });
+  const [invariants, goals] = ['always', 'sometimes'].map(kind => setup.properties.filter(it => it.kind === kind));
+
+  const failing = invariants.filter(({ name }) => violated.has(name) || view.state.undecided.includes(name));
+  const holding = invariants.filter(it => !failing.includes(it));
+  byId('failing').replaceChildren(...failing.map(it => (violated.has(it.name) ? item(it, '✗ violated: ', 'invalid') : item(it, '? undecided: '))));
+  byId('always-summary').textContent = `✓ ${holding.length} ${holding.length === 1 ? 'property holds' : 'properties hold'}`;
+  byId('always').replaceChildren(...holding.map(it => item(it, '✓ ')));
+
+  const isReached = goal => view.state.reached.includes(goal.name);
+  byId('sometimes-summary').textContent = `Goals reached: ${goals.filter(isReached).length} of ${goals.length}`;
+  byId('sometimes').replaceChildren(...goals.map(goal => (isReached(goal) ? item(goal, '✓ ') : item(goal, '○ ', 'muted'))));
+}
+
+function showVerdict(violated) {
   const lines = [...violated].map(([name, { why, step }]) => element('span', [element('b', `${name} is violated in step ${step}: `), ...quoting(why), '. ']));
   const last = view.steps.at(-1);
   const reached = view.state.reached.length ? ` Reached: ${view.state.reached.join(', ')}.` : '';
@@ -145,12 +133,10 @@ function showProperties(violated) {
 
 function show() {
   const focused = document.activeElement;
-  const card = [...byId('nodes').children].findIndex(node => node.contains(focused));
+  const surroundings = ['.slot', '.node', '#messages'].map(part => focused.closest(part));
   const wasInDiagram = byId('diagram').contains(focused);
   const violated = violations();
-  byId('nodes').replaceChildren(...view.nodes.map((line, place) => nodeCard(line, place, violated)));
-  const general = view.next.filter(([, step]) => step.node === null && step.message === null);
-  byId('general').replaceChildren(...general.map(it => stepButton(it, it[1].action, violated)));
+  showCluster(violated);
   const more = view.exhausted.map(limit => `--${limit}`).join(', ').replace(/, ([^,]*)$/, ' or $1');
   byId('exhausted').textContent = (view.next.length ? '' : 'Nothing more can happen. ') + (more && !setup.is_simulated ? `For more steps, start ${setup.command} with a higher ${more}.` : '');
   if (view.processes) {
@@ -160,6 +146,7 @@ function show() {
   }
   showPath();
   showProperties(violated);
+  showVerdict(violated);
   const { explore, replay, check } = view.commands;
   const commands = [['open this path', explore], ['repeat it on real processes', replay], [setup.is_simulated ? 'simulate the seed that it comes from' : 'search within bounds that include it', check]];
   byId('commands').textContent = commands.filter(([, command]) => command).map(([about, command]) => `# ${about}\n${command}\n`).join('');
@@ -167,7 +154,8 @@ function show() {
   byId('forward').setAttribute('aria-disabled', view.steps.length === longest.path.length);
   // The button that had the focus is gone. The keyboard goes on nearby.
   if (focused.isConnected) return;
-  const near = wasInDiagram ? byId('diagram').querySelector('.current button') : byId('nodes').children[card]?.querySelector('button');
+  const nearby = surroundings.map(part => part?.querySelector('button')).find(Boolean);
+  const near = wasInDiagram ? byId('diagram').querySelector('.current button') : nearby;
   (near ?? byId('now').querySelector('button') ?? byId('back')).focus({ preventScroll: true });
 }
 
@@ -218,6 +206,7 @@ for (const [kind, label] of [['sometimes', 'goals'], ['always', 'violations']]) 
   const options = setup.properties.flatMap((it, index) => (it.kind === kind ? [new Option(kind === 'always' ? `a violation of ${it.name}` : it.name, index)] : []));
   if (options.length) byId('target').append(Object.assign(element('optgroup', options), { label }));
 }
+showIntro();
 byId('search').onclick = toggleSearch;
 byId('start').onclick = () => go([]);
 byId('back').onclick = () => go(wanted.slice(0, -1));
@@ -240,6 +229,13 @@ addEventListener('keydown', event => {
   byId(button).click();
 });
 addEventListener('popstate', openAddress);
-addEventListener('resize', () => redraw());
+// The room that a text needs depends on the width. Phones also resize while they scroll.
+let shownWidth = innerWidth;
+addEventListener('resize', () => {
+  if (!view || innerWidth === shownWidth) return redraw();
+  shownWidth = innerWidth;
+  clearCluster();
+  show();
+});
 addEventListener('pagehide', () => search && fetch('/stop', { method: 'PUT', keepalive: true }));
 openAddress();

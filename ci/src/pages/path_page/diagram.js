@@ -94,6 +94,10 @@ function drawLanes(way, lanes, steps, rows) {
   for (const name of lanes) {
     draw('line', { x1: x(name), x2: x(name), y1: 28, y2: height - 8, class: 'life' });
   }
+  // A lane is gold while its node leads, if the steps say so.
+  steps.forEach(({ leaders = [] }, place) => {
+    for (const name of leaders) draw('line', { x1: x(name), x2: x(name), y1: ys[place], y2: ys[place + 1] ?? Math.min(ys[place] + 30, height - 5), class: 'reign' });
+  });
   // Messages that were sent, until they arrive.
   const sent = [];
   steps.forEach((step, place) => {

@@ -1,9 +1,8 @@
 //! Nodes and messages in words, for paths.
 
 use crate::{Accepted, Command, Durable, Lease, Log, Message, Paxos, Slot};
-use tribunal_machine::object::{Call, Operation};
 
-use tribunal_search::register::KEY;
+use tribunal_search::register::{KEY, describe_call};
 
 pub(super) fn node(machine: &Paxos, durable: &Durable) -> String {
     let role = match machine.role() {
@@ -39,19 +38,10 @@ fn slots<'a>(base: Slot, accepted: impl Iterator<Item = (Slot, &'a Accepted)>) -
     }
 }
 
-fn command(command: &Command) -> String {
+pub(super) fn command(command: &Command) -> String {
     match command {
         Command::Noop => "nothing".to_owned(),
-        Command::Call(Call::Register) => "register".to_owned(),
-        Command::Call(Call::Other(_)) => "something else".to_owned(),
-        Command::Call(Call::Execute { operation, .. }) => match operation {
-            Operation::Read { .. } => "read".to_owned(),
-            Operation::Write { value, .. } => format!("write {value}"),
-            Operation::Cas { from, to, .. } => {
-                let from = from.map_or("nothing".to_owned(), |from| from.to_string());
-                format!("cas {from} to {to}")
-            }
-        },
+        Command::Call(call) => describe_call(call),
     }
 }
 

@@ -1,5 +1,6 @@
 //! Multi-Paxos as a system to check.
 
+mod card;
 mod describe;
 mod ghost;
 mod prefixes;
@@ -15,6 +16,7 @@ use tribunal_machine::{Machine, NodeId};
 
 use self::ghost::Ghost;
 use tribunal_search::bounds::{Bounds, Limit, Profile, Setting, settings};
+use tribunal_search::card::NodeCard;
 use tribunal_search::cluster::Cluster;
 use tribunal_search::register;
 use tribunal_search::registry::{System, erased};
@@ -316,6 +318,10 @@ impl ModelSystem for PaxosSystem {
 
     fn describe(&self, _: NodeId, machine: &Paxos, durable: &Durable) -> String {
         describe::node(machine, durable)
+    }
+
+    fn card(&self, _: NodeId, machine: &Paxos, durable: &Durable) -> NodeCard {
+        card::node(machine, durable)
     }
 
     fn describe_message(&self, message: &Message) -> String {

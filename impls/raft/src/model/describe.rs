@@ -106,7 +106,7 @@ fn terms(entries: &[Entry]) -> String {
     format!("[{}]", terms.join(" "))
 }
 
-fn names(nodes: &BTreeSet<NodeId>) -> String {
+pub(super) fn names(nodes: &BTreeSet<NodeId>) -> String {
     let names: Vec<String> = nodes.iter().map(NodeId::to_string).collect();
     names.join(" ")
 }

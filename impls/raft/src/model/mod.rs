@@ -1,5 +1,6 @@
 //! Raft as a system to check.
 
+mod card;
 mod describe;
 mod ghost;
 mod prefixes;
@@ -22,6 +23,7 @@ use tribunal_machine::quorum::majority;
 use self::ghost::Ghost;
 pub use self::scope::{Elections, Scope, Whole};
 use tribunal_search::bounds::{Bounds, Limit, Profile, Setting, settings};
+use tribunal_search::card::NodeCard;
 use tribunal_search::cluster::Cluster;
 use tribunal_search::register;
 use tribunal_search::registry::{System, erased, erased_as};
@@ -361,6 +363,10 @@ impl<A: Scope> ModelSystem for RaftModel<A> {
 
     fn describe(&self, _: NodeId, machine: &Raft, durable: &Durable) -> String {
         describe::node(self.first_voters(), machine, durable)
+    }
+
+    fn card(&self, _: NodeId, machine: &Raft, durable: &Durable) -> NodeCard {
+        card::node(self.first_voters(), machine, durable)
     }
 
     fn describe_message(&self, message: &Message) -> String {

@@ -1,11 +1,26 @@
 //! Nodes and messages in words, for paths.
 
+use tribunal_search::card::NodeCard;
+
 use crate::{
     CoordinatorState, Durable, Message, OpResult, Operation, ParticipantState, TwoPhase, Value,
     Vote,
 };
 
 pub(super) fn node(machine: &TwoPhase, durable: &Durable) -> String {
+    facts(machine, durable).join("; ")
+}
+
+/// Transactions come and go, so the rows have no fixed names.
+pub(super) fn card(machine: &TwoPhase, durable: &Durable) -> NodeCard {
+    let mut card = NodeCard::default();
+    for fact in facts(machine, durable) {
+        card.add_field("", fact);
+    }
+    card
+}
+
+fn facts(machine: &TwoPhase, durable: &Durable) -> Vec<String> {
     let mut parts = vec![format!("life {}", machine.incarnation())];
     for (txn, coordinated) in machine.coordinated() {
         parts.push(match coordinated {
@@ -36,7 +51,7 @@ pub(super) fn node(machine: &TwoPhase, durable: &Durable) -> String {
     if !durable.prepared.is_empty() {
         parts.push(format!("on disk prepared {:?}", durable.prepared.keys()));
     }
-    parts.join("; ")
+    parts
 }
 
 fn value_text(value: Option<&Value>) -> String {

@@ -18,6 +18,7 @@ use tribunal_runtime::service::{Body, Service};
 use self::ghost::Ghost;
 use self::specification::StoreSpec;
 use tribunal_search::bounds::{Bounds, Limit, Profile, Setting, settings};
+use tribunal_search::card::NodeCard;
 use tribunal_search::cluster::Cluster;
 use tribunal_search::registry::{System, erased};
 use tribunal_search::shared::content_hash;
@@ -313,6 +314,10 @@ impl ModelSystem for TwoPhaseSystem {
 
     fn describe(&self, _: NodeId, machine: &TwoPhase, durable: &Durable) -> String {
         describe::node(machine, durable)
+    }
+
+    fn card(&self, _: NodeId, machine: &TwoPhase, durable: &Durable) -> NodeCard {
+        describe::card(machine, durable)
     }
 
     fn describe_message(&self, message: &Message) -> String {

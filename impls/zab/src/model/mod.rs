@@ -1,5 +1,6 @@
 //! Zab as a system to check.
 
+mod card;
 mod describe;
 mod ghost;
 mod prefixes;
@@ -19,6 +20,7 @@ use tribunal_machine::quorum::majority;
 use self::ghost::Ghost;
 pub use self::scope::{Elections, Scope, Whole};
 use tribunal_search::bounds::{Bounds, Limit, Profile, Setting, settings};
+use tribunal_search::card::NodeCard;
 use tribunal_search::cluster::Cluster;
 use tribunal_search::object::{CallOf, Object, ReturnOf};
 use tribunal_search::register::{self, OneKey};
@@ -339,6 +341,10 @@ impl<A: Scope> ModelSystem for ZabModel<A> {
 
     fn describe(&self, _: NodeId, machine: &Zab, durable: &Durable) -> String {
         describe::node(machine, durable)
+    }
+
+    fn card(&self, _: NodeId, machine: &Zab, durable: &Durable) -> NodeCard {
+        card::node(machine, durable)
     }
 
     fn describe_message(&self, message: &Message) -> String {

@@ -4,6 +4,7 @@ use tribunal_machine::{Machine, NodeId};
 
 use super::TypedSystem;
 use crate::checking::panics::{catch_panic, try_format};
+use crate::definition::card::NodeCard;
 use crate::definition::system::{ModelSystem, PrefixStep};
 use crate::erased::dyn_system::{
     AnyPrefix, AnyPrefixStep, DynFormatter, MessageFilter, StepPattern,
@@ -15,6 +16,16 @@ use crate::steps::action::ModelStep;
 impl<S: ModelSystem> DynFormatter for TypedSystem<S> {
     fn describe(&self, id: NodeId, node: &AnyNode) -> String {
         try_format(|| self.format_node(id, node))
+    }
+
+    fn card(&self, id: NodeId, node: &AnyNode) -> NodeCard {
+        let node = node.typed();
+        let card = catch_panic(|| self.system.card(id, node.machine(), node.durable()));
+        card.unwrap_or_else(|panic| {
+            let mut card = NodeCard::default();
+            card.add_field("", format!("(formatting it panics: {panic})"));
+            card
+        })
     }
 
     fn describe_message(&self, envelope: &AnyEnvelope) -> String {

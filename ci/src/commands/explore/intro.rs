@@ -1,0 +1,79 @@
+//! What the wrong version does, and where to look for its violation.
+
+use serde::Serialize;
+use tribunal_histories::escape::shell_word;
+use tribunal_machine::bugs::{Bug, RUN};
+use tribunal_search::Granularity;
+
+use super::explored_path::ExploredPath;
+use crate::program;
+use crate::terminal::output::joined;
+
+/// The wrong version that is explored.
+#[derive(Serialize)]
+pub struct Mistake {
+    about: &'static str,
+    /// The property that it breaks.
+    property: &'static str,
+    /// The flags with which a search is known to find the violation, unless they were given.
+    flags: Option<String>,
+    /// The campaign that finds the violation, if no model does.
+    run: Option<String>,
+}
+
+pub fn mistake(walk: &ExploredPath) -> Option<Mistake> {
+    let name = walk.args.bug.as_deref()?;
+    let bug = walk.system.bugs().iter().find(|bug| bug.name == name)?;
+    Some(Mistake {
+        about: bug.about,
+        property: bug.property,
+        flags: missing_flags(walk, bug),
+        run: run_command(walk, bug),
+    })
+}
+
+/// The command that lists the wrong versions, if the system has any.
+pub fn list_bugs_command(walk: &ExploredPath) -> Option<String> {
+    if walk.system.bugs().is_empty() {
+        return None;
+    }
+    Some(format!(
+        "{} list bugs {}",
+        program::name(),
+        walk.args.system
+    ))
+}
+
+fn missing_flags(walk: &ExploredPath, bug: &Bug) -> Option<String> {
+    // The bounds of a simulated path cannot be changed.
+    if walk.seed.is_some() {
+        return None;
+    }
+
+    // Judging a single property only saves time.
+    let needed = bug.check_args.chunks(2);
+    let needed = needed.filter(|flag| flag[0] != "--property");
+    let mut needed: Vec<String> = needed.map(shell_line).collect();
+
+    let given = walk.args.model_flags("");
+    let is_staged_only = !bug.hosts.contains(&"atomic") && walk.args.host == Granularity::Atomic;
+    if is_staged_only {
+        needed.push("--host staged".to_owned());
+    }
+    if needed.iter().all(|flag| given.contains(flag)) {
+        return None;
+    }
+    Some(needed.join(" "))
+}
+
+fn run_command(walk: &ExploredPath, bug: &Bug) -> Option<String> {
+    if bug.hosts != RUN {
+        return None;
+    }
+    let words = [&["run", &walk.args.system, "--bug", bug.name], bug.run_args].concat();
+    Some(format!("{} {}", program::name(), shell_line(&words)))
+}
+
+fn shell_line(words: &[&str]) -> String {
+    joined(words.iter().map(shell_word), " ")
+}

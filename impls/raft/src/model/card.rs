@@ -1,0 +1,72 @@
+//! A node as `explore` draws it.
+
+use std::collections::BTreeSet;
+
+use tribunal_machine::NodeId;
+use tribunal_search::card::{LogCell, NodeCard};
+use tribunal_search::register::{describe_call, describe_value};
+
+use super::describe::names;
+use crate::{Command, Durable, Raft};
+
+pub(super) fn node(founding: &BTreeSet<NodeId>, machine: &Raft, durable: &Durable) -> NodeCard {
+    let mut card = NodeCard::new(machine.role(), machine.leads());
+    card.add_durable_field("term", machine.term(), durable.term);
+    card.add_durable_field("vote", vote(machine.vote()), vote(durable.vote));
+    card.add_field("commit", machine.commit());
+    card.add_field("value", describe_value(machine.store()));
+
+    let membership = machine.membership();
+    if membership.voters != *founding {
+        card.add_field("voters", names(&membership.voters));
+    }
+    if !membership.learners.is_empty() {
+        card.add_field("learners", names(&membership.learners));
+    }
+
+    // A crash would bring back the entries whose truncation is not durable yet.
+    let log = machine.log();
+    let on_disk = durable.log.indexed();
+    let truncated = on_disk
+        .filter(|(index, entry)| *index > log.base().index && log.get(*index) != Some(entry))
+        .count();
+    if truncated > 0 {
+        card.add_field("entries only on disk", truncated);
+    }
+
+    card.log = Some(log_cells(machine, durable));
+    card
+}
+
+fn log_cells(machine: &Raft, durable: &Durable) -> Vec<LogCell> {
+    let mut cells = Vec::new();
+    let (base, saved) = (machine.log().base(), durable.snapshot.head.last.index);
+    if base.index > 0 {
+        let is_durable = base.index <= saved || durable.log.holds(base);
+        cells.push(LogCell::snapshot(base.index, is_durable));
+    }
+
+    for (index, entry) in machine.log().indexed() {
+        let content = command(&entry.command);
+        cells.push(LogCell {
+            label: entry.term.to_string(),
+            about: format!("index {index} of term {}: {content}", entry.term),
+            epoch: entry.term,
+            is_durable: index <= saved || durable.log.get(index) == Some(entry),
+            is_committed: index <= machine.commit(),
+        });
+    }
+    cells
+}
+
+fn command(command: &Command) -> String {
+    match command {
+        Command::Noop => "no-op".to_owned(),
+        Command::Configure(membership) => format!("voters {}", names(&membership.voters)),
+        Command::Call(call) => describe_call(call),
+    }
+}
+
+fn vote(vote: Option<NodeId>) -> String {
+    vote.map_or("nil".to_owned(), |node| node.to_string())
+}
