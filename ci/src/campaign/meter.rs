@@ -9,13 +9,11 @@ use tribunal_nemesis::FaultReport;
 use tribunal_runtime::adapter::{Completion, NodeNumber};
 
 use crate::report::counts::{Availability, ByOperation, Latencies, OUTAGE, OpCounts};
+use crate::report::outages::{OUTAGE_MIN, OutageLog};
 use crate::report::phase::Phase;
 
 /// Slower operations count as this slow.
 const SLOWEST_US: u64 = 600_000_000;
-
-/// Shorter gaps between successful operations are no outages.
-const OUTAGE_MIN: Duration = Duration::from_millis(100);
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct PhaseCounts {
@@ -63,14 +61,7 @@ pub struct LoadMeter {
     by_condition: BTreeMap<String, PhaseCounts>,
     pub all: OpCounts,
     pub first_ok: Option<Duration>,
-    last_ok: Option<Duration>,
-    /// The earliest invocation of the operations that ended since the last success.
-    asked_since: Option<Duration>,
-    longest_without_ok: Duration,
-    /// From when to when no operation took effect although clients tried.
-    outages: Vec<(Duration, Duration)>,
-    /// When the last operation failed, if none took effect since.
-    last_failure: Option<Duration>,
+    outages: OutageLog,
 }
 
 pub struct OpSample<'a> {
@@ -102,43 +93,27 @@ impl LoadMeter {
         });
         operations.counts.add(sample.completion);
         let asked = sample.at.saturating_sub(sample.latency);
-        self.asked_since = Some(self.asked_since.map_or(asked, |since| since.min(asked)));
         if let Completion::Ok(_) = sample.completion {
             let us = u64::try_from(sample.latency.as_micros()).unwrap_or(SLOWEST_US);
             operations.ok_latency_us.saturating_record(us);
-            self.record_ok(sample.at);
-        } else if !sample.refusable {
-            self.last_failure = self.last_failure.max(Some(sample.at));
+            self.first_ok.get_or_insert(sample.at);
+            self.outages.record_ok(asked, sample.at);
+        } else if sample.refusable {
+            self.outages.record_request(asked);
+        } else {
+            self.outages.record_failure(asked, sample.at);
         }
-    }
-
-    fn record_ok(&mut self, at: Duration) {
-        self.first_ok.get_or_insert(at);
-        // A time without requests is no outage.
-        if let (Some(last), Some(asked)) = (self.last_ok, self.asked_since.take()) {
-            let since = last.max(asked);
-            let without = at.saturating_sub(since);
-            self.longest_without_ok = self.longest_without_ok.max(without);
-            if without >= OUTAGE_MIN {
-                self.outages.push((since, at));
-            }
-        }
-        self.last_ok = self.last_ok.max(Some(at));
-        self.last_failure = None;
     }
 
     /// The longest outage, including one that has not ended.
     pub fn longest_without_ok(&self) -> Duration {
-        let since = self.asked_since.max(self.last_ok);
-        let still = self.last_failure.zip(since);
-        let still = still.map_or(Duration::ZERO, |(until, since)| until.saturating_sub(since));
-        self.longest_without_ok.max(still)
+        self.outages.longest()
     }
 
     pub fn add_outages_to(&self, reports: &mut [FaultReport]) {
         for report in reports.iter_mut().filter(|report| report.effective) {
             let (from, until) = fault_window(report);
-            let outage = self.longest_outage(from, until);
+            let outage = self.outages.longest_during(from, until);
             let outage = Value::Int(outage.as_millis() as i64);
             report.evidence.facts.insert(OUTAGE.to_owned(), outage);
         }
@@ -151,12 +126,12 @@ impl LoadMeter {
         let windows: Vec<(Duration, Duration)> = effective.map(fault_window).collect();
 
         let before_first = (began, self.first_ok.unwrap_or(now));
-        let after_last = (self.last_ok.unwrap_or(now), now);
+        let after_last = (self.outages.last_ok().unwrap_or(now), now);
         let ends = [before_first, after_last].into_iter();
         let ends = ends.filter(|(since, until)| *since + OUTAGE_MIN <= *until);
 
         let mut total = Duration::ZERO;
-        for (since, until) in self.outages.iter().copied().chain(ends) {
+        for (since, until) in self.outages.ended().iter().copied().chain(ends) {
             if windows
                 .iter()
                 .any(|(from, to)| since <= *to && *from < until)
@@ -181,14 +156,6 @@ impl LoadMeter {
 
     pub fn by_node(&self) -> &BTreeMap<NodeNumber, NodeOutcomes> {
         &self.by_node
-    }
-
-    /// The longest outage that overlaps this time.
-    fn longest_outage(&self, from: Duration, until: Duration) -> Duration {
-        let met = |(since, at): &&(Duration, Duration)| *since <= until && from < *at;
-        let met = self.outages.iter().filter(met);
-        let longest = met.map(|(since, at)| *at - *since).max();
-        longest.unwrap_or_default()
     }
 
     pub fn by_operation(&self) -> Vec<ByOperation> {
@@ -310,7 +277,7 @@ mod tests {
             (6300, 9000, 0),
         ] {
             let [from, until, outage] = [from, until, outage].map(Duration::from_millis);
-            assert_eq!(meter.longest_outage(from, until), outage);
+            assert_eq!(meter.outages.longest_during(from, until), outage);
         }
         let latency = meter.by_operation()[0].latency_ms.unwrap();
         assert!((3.9..4.1).contains(&latency.p50));

@@ -14,6 +14,9 @@ pub const HISTORY: &str = "history.jsonl";
 
 pub const VERDICT: &str = "verdict.json";
 
+/// The report of `crashes`, which writes no other verdict.
+pub const CRASHES: &str = "crashes.json";
+
 /// The page of the whole run.
 pub const REPORT: &str = "report.html";
 

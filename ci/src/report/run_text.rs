@@ -236,6 +236,7 @@ fn fault_table(report: &RunReport) -> String {
             lasted.map_or("–".to_owned(), |lasted| format!("{lasted:.2} s")),
             match fault.evidence.facts.get(OUTAGE) {
                 Some(Value::Int(0)) | None => String::new(),
+                Some(Value::Int(ms @ 1_000..)) => format!("{:.2} s", *ms as f64 / 1e3),
                 Some(ms) => format!("{ms} ms"),
             },
             outcome,

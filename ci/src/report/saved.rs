@@ -4,16 +4,19 @@
 //! A report may come from any command, and from an earlier version. So every field is optional, and
 //! one that has another shape counts as missing.
 
+use std::collections::BTreeMap;
 use std::fs;
+use std::ops::RangeBounds;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer};
 use serde_json::Value as Json;
 use tribunal_nemesis::Outcome;
 
-use super::counts::OpCounts;
-use super::files::VERDICT;
+use super::counts::{OUTAGE, OpCounts};
+use super::files::{CRASHES, VERDICT};
 use super::phase::Phase;
 use super::run::Leadership;
 use super::saved_path::SavedProperty;
@@ -41,6 +44,8 @@ pub struct SavedReport {
     pub seed: Option<u64>,
     #[serde(deserialize_with = "or_default")]
     pub nodes: Option<u64>,
+    #[serde(deserialize_with = "or_default")]
+    pub workload: String,
     pub began_unix_ms: Option<u64>,
     #[serde(deserialize_with = "or_default")]
     pub operations: Option<OpCounts>,
@@ -66,6 +71,12 @@ pub struct SavedReport {
     // `crashes`. The cases that count come first.
     #[serde(deserialize_with = "or_default")]
     cases: Vec<SavedCheck>,
+    #[serde(deserialize_with = "or_default")]
+    pub disk: String,
+    #[serde(deserialize_with = "or_default")]
+    pub disks: u64,
+    #[serde(deserialize_with = "or_default")]
+    pub set: Vec<String>,
 
     // `shrink`.
     #[serde(deserialize_with = "or_default")]
@@ -114,6 +125,15 @@ pub struct SavedFault {
 #[serde(default)]
 pub struct SavedEvidence {
     pub says: String,
+    #[serde(deserialize_with = "or_default")]
+    facts: BTreeMap<String, Json>,
+}
+
+impl SavedEvidence {
+    /// The outage of the fault, if the run recorded it.
+    pub fn outage(&self) -> Option<Duration> {
+        self.facts.get(OUTAGE)?.as_u64().map(Duration::from_millis)
+    }
 }
 
 #[derive(Clone, Debug, Deserialize)]
@@ -122,6 +142,12 @@ pub struct SavedPhase {
     phase: Option<Phase>,
     pub seconds: f64,
     pub availability: Option<f64>,
+    #[serde(default)]
+    ok: usize,
+    #[serde(default)]
+    fail: usize,
+    #[serde(default)]
+    info: usize,
 }
 
 #[derive(Clone, Copy, Debug, Deserialize)]
@@ -161,8 +187,23 @@ fn witness_fields<'de, D: Deserializer<'de>>(field: D) -> Result<WitnessFields, 
 impl SavedReport {
     /// Reads the verdict in the folder of a run. Returns `None` if there is no readable one.
     pub fn of_run(folder: &Path) -> Option<SavedReport> {
-        let text = fs::read_to_string(folder.join(VERDICT)).ok()?;
-        serde_json::from_str(&text).ok()
+        SavedReport::read(&folder.join(VERDICT))
+    }
+
+    /// The same for a run of `crashes`.
+    pub fn of_crashes(folder: &Path) -> Option<SavedReport> {
+        SavedReport::read(&folder.join(CRASHES))
+    }
+
+    fn read(file: &Path) -> Option<SavedReport> {
+        serde_json::from_str(&fs::read_to_string(file).ok()?).ok()
+    }
+
+    /// The number of operations in these phases.
+    pub fn operations_in(&self, phases: impl RangeBounds<Phase>) -> usize {
+        let is_inside = |it: &&SavedPhase| it.phase.is_some_and(|phase| phases.contains(&phase));
+        let inside = self.phases.iter().filter(is_inside);
+        inside.map(|it| it.ok + it.fail + it.info).sum()
     }
 
     pub fn load_phase(&self) -> Option<&SavedPhase> {
@@ -208,7 +249,8 @@ impl SavedReport {
         }
     }
 
-    fn first_case(&self) -> Option<&SavedCheck> {
+    /// The smallest violation that `crashes` found.
+    pub fn first_case(&self) -> Option<&SavedCheck> {
         if self.verdict != Some(Conclusion::Invalid) {
             return None;
         }

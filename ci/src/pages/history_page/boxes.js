@@ -1,7 +1,7 @@
 // Operations that cannot all be right: a box for each, and for a cycle an arrow from each to
 // the next, with the reason on it.
 
-const { witness, operations, facts, next, explanation } = readData();
+const { witness, operations, faults, facts, next, explanation } = readData();
 
 const byId = id => document.getElementById(id);
 
@@ -27,6 +27,8 @@ function single({ f, value, seen }, key) {
   return parts;
 }
 
+const boxName = place => `${witness.transactions ? 'T' : 'O'}${place + 1}`;
+
 const boxes = operations.map((operation, place) => {
   const seconds = ns => `${(ns / 1e9).toFixed(6)} s`;
   const { process, node, invoked, invoked_ns: from, completed_ns: until, ending } = operation;
@@ -38,7 +40,7 @@ const boxes = operations.map((operation, place) => {
   const used = at => links.some(({ from, to, micros }) =>
     (from === place + 1 && micros?.[0] === at) || (to === place + 1 && micros?.[1] === at));
   const list = lines.map((line, at) => html('li', { className: used(at) ? 'used' : '' }, ...line));
-  const name = html('h2', {}, `${witness.transactions ? 'T' : 'O'}${place + 1}`, html('span', { className: 'muted' }, theirs(about)));
+  const name = html('h2', {}, boxName(place), html('span', { className: 'muted' }, theirs(about)));
   return html('article', { className: 'box' }, name, html('ol', {}, ...list));
 });
 

@@ -9,7 +9,7 @@ use tribunal_checker::linearizability::witness::Witness;
 use tribunal_checker::model::ModelSpec;
 use tribunal_histories::{FailedCas, History, HistoryError, Operation, Outcome};
 
-use super::faults::{FaultBar, faults};
+use super::faults::{FaultBar, faults, faults_between};
 use super::labels::{full_text, label, returned, truncate};
 use crate::report::witness::WitnessFields;
 
@@ -126,6 +126,7 @@ impl HistoryPage {
                     Some(OperationBar::new(&all[place], history, u64::MAX))
                 });
                 page.operations.extend(operations);
+                page.faults = faults_among(&page.operations, history);
                 page.witness = witness.clone();
                 return Ok(page);
             }
@@ -151,6 +152,18 @@ impl HistoryPage {
         page.text = Some(witness.drawn().to_string());
         page.witness = json!(witness);
         Ok(page)
+    }
+}
+
+/// The faults from the first of these operations to the last.
+fn faults_among(operations: &[OperationBar], history: &History) -> Vec<FaultBar> {
+    let from = operations.iter().map(|it| it.invoked).min();
+    let ends = operations
+        .iter()
+        .map(|it| it.completed.unwrap_or(it.invoked));
+    match from.zip(ends.max()) {
+        Some((from, until)) => faults_between(history, from, until),
+        None => Vec::new(),
     }
 }
 

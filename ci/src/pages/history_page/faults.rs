@@ -2,6 +2,7 @@
 
 use serde::Serialize;
 use tribunal_histories::{FaultSpan, History, Value};
+use tribunal_nemesis::FaultKind;
 
 use super::labels::{brief, truncate};
 
@@ -17,6 +18,8 @@ pub struct FaultBar {
     last_ns: Option<u64>,
     /// Set for a single event without a known end.
     moment: bool,
+    /// Whether it ended processes, which were restarted at its end.
+    is_restart: bool,
     /// The nemesis' comment on it.
     says: Option<String>,
 }
@@ -25,6 +28,16 @@ pub struct FaultBar {
 pub fn faults(history: &History, until: u64) -> Vec<FaultBar> {
     let faults = tribunal_histories::faults::faults(history, until);
     faults.iter().map(FaultBar::new).collect()
+}
+
+/// The faults that were active at some time between the events `from` and `until`.
+pub fn faults_between(history: &History, from: u64, until: u64) -> Vec<FaultBar> {
+    let mut between = faults(history, until);
+    between.retain(|fault| match fault.last {
+        Some(last) => last > from,
+        None => !fault.moment || fault.first > from,
+    });
+    between
 }
 
 impl FaultBar {
@@ -41,6 +54,7 @@ impl FaultBar {
             _ => None,
         };
         let says = says.or_else(|| first.error.clone().filter(|_| is_moment));
+        let ends_processes = span.name().parse().is_ok_and(FaultKind::ends_processes);
         FaultBar {
             label: truncate(&label.join(" ")),
             first: first.index,
@@ -48,6 +62,7 @@ impl FaultBar {
             first_ns: first.time,
             last_ns: last.map(|event| event.time),
             moment: is_moment,
+            is_restart: ends_processes && last.is_some(),
             says: says.map(|says| truncate(&says)),
         }
     }

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | [`data`], [`faults`], [`labels`] | the data: operations, faults as spans, short texts |
 //! | `boxes.*` | transactions, and the cycle that they form |
+//! | `sequence.js` | the same in the order of time, with the faults between them |
 //! | `page.*` | a register or another object without a valid order |
 //! | `model.js` | the joined data: ranks of events, positions of steps |
 //! | `view.js` | the visible part, and its layout |
@@ -60,7 +61,12 @@ const TIMELINE: PageAssets = PageAssets {
 const BOXES: PageAssets = PageAssets {
     body: include_str!("boxes.html"),
     style: include_str!("boxes.css"),
-    scripts: &[FOREIGN_TEXT, include_str!("boxes.js"), FRAMED],
+    scripts: &[
+        FOREIGN_TEXT,
+        include_str!("boxes.js"),
+        include_str!("sequence.js"),
+        FRAMED,
+    ],
 };
 
 pub fn render(page: &HistoryPage) -> String {

@@ -101,7 +101,7 @@ function arrange(withSilent) {
     operation.until = isDefinite(operation) ? rankOf(operation.completed) : drawing.end;
   }
   drawing.lanes = lanesOf(operations);
-  drawing.faults = page.faults.map(fault => ({ ...fault, from: rankBetween(fault.first), until: endOf(fault) }));
+  drawing.faults = page.faults.map(fault => ({ ...fault, label: faultLabel(fault), from: rankBetween(fault.first), until: endOf(fault) }));
   drawing.pointed = { from: rankBetween(page.window.first), until: rankBetween(page.window.last) };
   orders.forEach(placeSteps);
 }
@@ -124,6 +124,8 @@ function rankBetween(index) {
   const rank = rankOf(index);
   return drawing.events[rank]?.index === index ? rank : rank - 0.5;
 }
+
+const faultLabel = ({ label, last, is_restart: isRestart }) => (isRestart && last <= page.prefix.last ? `${label}, then restart` : label);
 
 // What is not healed in the prefix goes on beyond everything that is drawn.
 function endOf({ moment, first, last }) {

@@ -7,14 +7,17 @@ use std::collections::{BTreeMap, HashMap};
 use std::fs::File;
 use std::io::{BufRead, BufReader};
 use std::path::Path;
+use std::time::Duration;
 
 use anyhow::Context;
 use serde::Serialize;
 use tribunal_histories::{Event, Kind, Process};
 use tribunal_nemesis::Outcome;
 
+use crate::report::outages::OutageLog;
+use crate::report::phase::Phase;
 use crate::report::run::Leadership;
-use crate::report::saved::SavedReport;
+use crate::report::saved::{SavedFault, SavedReport};
 use crate::terminal::output::joined;
 
 const OPERATIONS_MAX: usize = 100_000;
@@ -52,6 +55,10 @@ pub struct PlotData {
     pub leaders: Vec<Leadership>,
     /// Outages while no fault was active.
     pub outages: Vec<PlotOutage>,
+    /// When the first race of clients ended, and when the final reads began, in milliseconds. No
+    /// rate limits those two, so a chart of the rate takes its scale from the time between them.
+    pub pressure_end_ms: Option<f64>,
+    pub final_reads_ms: Option<f64>,
     /// When the violation was complete, in milliseconds.
     pub refuted: Option<f64>,
 }
@@ -170,10 +177,12 @@ pub fn from_events(
         });
     }
     let served = ok_times(&operations);
-    let faults = faults(report, &served, last);
+    let faults = faults(report, &outage_log(&operations));
     let outages = outages(&operations, served, &faults);
     let parts = time_buckets(&operations, last);
     operations.sort_by_key(|operation| operation.begin);
+    let final_reads = final_reads_begin(&operations, report);
+    let pressure_end = pressure_end(&operations, report);
     let (kept, left_out) = sample_operations(operations, &faults, refuted_ns);
     let mut data = PlotData {
         length_ms: ms(last),
@@ -185,6 +194,8 @@ pub fn from_events(
         faults,
         outages,
         leaders: report.leaders.clone(),
+        pressure_end_ms: pressure_end.map(ms),
+        final_reads_ms: final_reads.map(ms),
         refuted: refuted_ns.map(ms),
         ..PlotData::default()
     };
@@ -242,7 +253,37 @@ fn ok_times(operations: &[PlotOp]) -> Vec<u64> {
     served
 }
 
-fn faults(report: &SavedReport, served: &[u64], last: u64) -> Vec<PlotFault> {
+/// The invocation of the first final read. The phases of a report have another clock than its
+/// history, so this counts operations. They must be sorted by their invocation.
+fn final_reads_begin(operations: &[PlotOp], report: &SavedReport) -> Option<u64> {
+    let count = report.operations_in(Phase::FinalReads..);
+    let first = operations.len().checked_sub(count)?;
+    operations.get(first).map(|operation| operation.begin)
+}
+
+/// The first invocation after the phase `pressure`, found in the same way.
+fn pressure_end(operations: &[PlotOp], report: &SavedReport) -> Option<u64> {
+    if report.operations_in(Phase::Pressure..=Phase::Pressure) == 0 {
+        return None;
+    }
+    let first_after = operations.get(report.operations_in(..=Phase::Pressure));
+    first_after.map(|operation| operation.begin)
+}
+
+/// The outages of operations that are in the order of their completion.
+fn outage_log(operations: &[PlotOp]) -> OutageLog {
+    let mut log = OutageLog::default();
+    for operation in operations {
+        let [invoked, completed] = [operation.begin, operation.end].map(Duration::from_nanos);
+        match operation.outcome {
+            0 => log.record_ok(invoked, completed),
+            _ => log.record_failure(invoked, completed),
+        }
+    }
+    log
+}
+
+fn faults(report: &SavedReport, outages: &OutageLog) -> Vec<PlotFault> {
     let all = report.faults.iter();
     let installed = all.filter(|fault| fault.outcome != Some(Outcome::Skipped));
     let faults = installed.map(|fault| {
@@ -257,20 +298,24 @@ fn faults(report: &SavedReport, served: &[u64], last: u64) -> Vec<PlotFault> {
             until_ms: until.map(ms),
             effective: fault.effective,
             evidence: joined(evidence.filter(|text| !text.is_empty()), "; "),
-            silence_ms: ms(longest_outage(served, from, until.unwrap_or(last))),
+            silence_ms: outage_of(fault, outages).as_millis() as f64,
         }
     });
     faults.collect()
 }
 
-/// The longest time without a successful operation, from a fault's beginning until the service was
-/// back.
-fn longest_outage(served: &[u64], from: u64, until: u64) -> u64 {
-    let first = served.partition_point(|at| *at < from).saturating_sub(1);
-    let after = served.partition_point(|at| *at <= until);
-    let during = &served[first.min(served.len())..(after + 1).min(served.len())];
-    let gaps = during.windows(2).map(|pair| pair[1] - pair[0].max(from));
-    gaps.max().unwrap_or(0)
+/// The outage that the run reported for a fault. Without a verdict there is none, so it is found in
+/// the history by the same rule.
+fn outage_of(fault: &SavedFault, outages: &OutageLog) -> Duration {
+    if let Some(reported) = fault.evidence.outage() {
+        return reported;
+    }
+    if !fault.effective {
+        return Duration::ZERO;
+    }
+
+    let until = fault.healed_ns.map_or(Duration::MAX, Duration::from_nanos);
+    outages.longest_during(Duration::from_nanos(fault.began_ns), until)
 }
 
 /// Outages that began while no fault was active.
@@ -339,6 +384,8 @@ fn sample_operations(
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     fn operation(begin: u64, took: u64) -> PlotOp {
@@ -365,13 +412,59 @@ mod tests {
         assert!(kept.iter().any(|operation| operation.begin == begin));
     }
 
+    /// The plots of one client whose reads succeed between these milliseconds.
+    fn plots(reads: &[(u64, u64)], report: serde_json::Value) -> PlotData {
+        let edges = reads
+            .iter()
+            .flat_map(|(from, to)| [("invoke", from), ("ok", to)]);
+        let events = edges.enumerate().map(|(index, (kind, at))| {
+            let event = json!({
+                "index": index, "time": at * 1_000_000, "process": 0, "type": kind, "f": "read",
+                "value": null,
+            });
+            Ok(serde_json::from_value(event)?)
+        });
+        from_events(events, &serde_json::from_value(report).unwrap()).unwrap()
+    }
+
     #[test]
-    fn the_longest_silence_is_that_which_a_fault_overlaps() {
-        let served = [0, 10, 20, 90, 100, 200];
-        assert_eq!(longest_outage(&served, 15, 50), 70);
-        assert_eq!(longest_outage(&served, 30, 50), 60);
-        assert_eq!(longest_outage(&served, 90, 95), 10);
-        assert_eq!(longest_outage(&[], 0, 10), 0);
+    fn a_fault_has_the_outage_that_the_run_reported_or_would_report() {
+        let kill = |from: u64, until: u64, facts| {
+            json!({
+                "fault": "kill", "effective": true, "evidence": { "facts": facts },
+                "began_ns": from * 1_000_000, "healed_ns": until * 1_000_000,
+            })
+        };
+        let faults = [
+            kill(1_000, 1_500, json!({ "longest_without_ok_ms": 2_561 })),
+            // It begins in the middle of an outage.
+            kill(1_000, 1_500, json!({})),
+            // No client asks.
+            kill(3_000, 4_000, json!({})),
+        ];
+        let reads = [(0, 10), (10, 2_570), (5_000, 5_010)];
+        let data = plots(&reads, json!({ "faults": faults }));
+
+        let outages = Vec::from_iter(data.faults.iter().map(|fault| fault.silence_ms));
+        assert_eq!(outages, [2_561.0, 2_560.0, 0.0]);
+    }
+
+    #[test]
+    fn pressure_is_the_first_operations_and_the_final_reads_are_the_last() {
+        let reads = [(0, 10), (20, 30), (40, 41), (41, 42)];
+        let phase = |name, ok| json!({ "phase": name, "seconds": 1.0, "ok": ok });
+        let phases = [
+            phase("pressure", 1),
+            phase("load", 1),
+            phase("final reads", 2),
+        ];
+
+        let data = plots(&reads, json!({ "phases": phases }));
+        assert_eq!(data.final_reads_ms, Some(40.0));
+        assert_eq!(data.pressure_end_ms, Some(20.0));
+
+        let without = plots(&reads, json!({ "phases": [phase("load", 4)] }));
+        assert_eq!([without.pressure_end_ms, without.final_reads_ms], [None; 2]);
     }
 
     #[test]

@@ -225,11 +225,34 @@ function sums() {
   return all;
 }
 
+const total = counts => counts[0] + counts[1] + counts[2];
+
+const highest = bars => Math.max(0, ...bars.map(({ counts }) => total(counts)));
+const isPressure = bar => bar.from < (gathered.pressure_end_ms ?? -Infinity);
+const isFinal = bar => bar.from + bar.length > (gathered.final_reads_ms ?? Infinity);
+
+// The first race of clients and the final reads run as fast as they can, and would flatten all
+// other bars. They set the scale only if nothing else is in view.
+function fullBar(all) {
+  const inView = all.filter(({ from, length }) => from + length > view.from && from < view.until);
+  return highest(inView.filter(bar => !isPressure(bar) && !isFinal(bar))) || highest(inView) || 1;
+}
+
+// Names the phases whose bars are cut off, with their rates.
+function labelCutBars(all, most) {
+  const labels = [];
+  for (const [name, isInPhase] of [['pressure', isPressure], ['final reads', isFinal]]) {
+    const peak = highest(all.filter(isInPhase));
+    if (peak > most) labels.push(`${name} ${(peak / (all[0].length / 1000)).toFixed(0)}/s`);
+  }
+  if (labels.length > 0) text(`cut off: ${labels.join(', ')}`, width() - 8, PANELS[1].from - (width() < 500 ? 16 : 4), colours.muted, 'right');
+}
+
 function drawSums() {
   const all = sums();
   const [, rate, share] = PANELS;
-  const total = counts => counts[0] + counts[1] + counts[2];
-  const most = Math.max(1, ...all.map(({ counts }) => total(counts)));
+  const most = fullBar(all);
+  canvas.dataset.fullBar = most;
   const perSecond = most / (all[0].length / 1000);
   text(perSecond.toFixed(0), LEFT - 6, rate.from + 8, colours.muted, 'right');
   text('0', LEFT - 6, rate.from + rate.height, colours.muted, 'right');
@@ -241,7 +264,7 @@ function drawSums() {
     const wide = Math.max(right - begin - 0.5, 0.5);
     let y = rate.from + rate.height;
     counts.forEach((ended, outcome) => {
-      const height = ended / most * rate.height;
+      const height = ended / Math.max(most, total(counts)) * rate.height;
       y -= height;
       paint.fillStyle = colours[OUTCOMES[outcome]];
       paint.fillRect(begin, y, wide, height);
@@ -252,6 +275,7 @@ function drawSums() {
       paint.fillRect(begin, share.from + share.height - height, wide, height);
     }
   }
+  labelCutBars(all, most);
 }
 
 function drawTimes() {

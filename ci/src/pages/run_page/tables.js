@@ -120,7 +120,7 @@ table(byId('faults'), 'Faults', ['fault', 'from', 'lasted', 'took effect', 'outa
       fault.until_ms === null ? 'not healed' : lengthOf(until - fault.from_ms),
       // A run that was cut off has no evidence of what was open then.
       fault.evidence === '' ? 'not known' : fault.effective ? 'yes' : 'no',
-      hasOnlyTests ? '–' : lengthOf(fault.silence_ms),
+      hasOnlyTests || fault.silence_ms === 0 ? '–' : lengthOf(fault.silence_ms),
       fault.evidence,
     ],
   };

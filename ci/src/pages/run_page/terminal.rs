@@ -36,7 +36,7 @@ fn draw(data: &PlotData, widest: usize, row_of: fn(&PlotFault) -> &str) -> Strin
     let beside = names.map(str::len).max().unwrap_or(0);
     let width = widest.saturating_sub(beside + LABEL_WIDTH).clamp(10, 72);
     let parts = merge_buckets(&data.parts, width);
-    let served: Vec<f64> = parts.iter().map(|part| f64::from(part.ok)).collect();
+    let served = paced_rates(data, &parts);
     // Latencies differ by orders of magnitude.
     let slow = parts.iter().map(|part| (part.p95 as f64 + 1.0).log10());
     let slow: Vec<f64> = slow.collect();
@@ -78,6 +78,23 @@ fn draw(data: &PlotData, widest: usize, row_of: fn(&PlotFault) -> &str) -> Strin
     rows.into_iter().map(row).collect::<Vec<_>>().join("\n")
 }
 
+/// The successful operations in each part. The first race of clients and the final reads are cut
+/// off at the highest part between them, which they would flatten.
+fn paced_rates(data: &PlotData, parts: &[TimeBucket]) -> Vec<f64> {
+    let place = |ms: f64| ms / data.length_ms * parts.len() as f64;
+    let from = data
+        .pressure_end_ms
+        .map_or(0, |ms| place(ms).ceil() as usize);
+    let until = data
+        .final_reads_ms
+        .map_or(parts.len(), |ms| place(ms) as usize);
+    let paced = parts.iter().take(until).skip(from);
+
+    let highest = paced.map(|part| part.ok).max().filter(|ok| *ok > 0);
+    let cut = |part: &TimeBucket| f64::from(part.ok.min(highest.unwrap_or(u32::MAX)));
+    parts.iter().map(cut).collect()
+}
+
 /// Combines the intervals of a run until they fit the width.
 fn merge_buckets(parts: &[TimeBucket], width: usize) -> Vec<TimeBucket> {
     let mut joined = vec![TimeBucket::default(); width];
@@ -102,6 +119,24 @@ pub fn sparkline(values: &[f64]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn pressure_and_final_reads_do_not_flatten_the_rate() {
+        let part = |place| TimeBucket {
+            ok: if (12..228).contains(&place) { 10 } else { 900 },
+            ..TimeBucket::default()
+        };
+        let data = PlotData {
+            length_ms: 2_400.0,
+            parts: (0..240).map(part).collect(),
+            pressure_end_ms: Some(120.0),
+            final_reads_ms: Some(2_280.0),
+            ..PlotData::default()
+        };
+        let chart = chart(&data, 100);
+        let rate = chart.lines().next().unwrap();
+        assert!(!rate.contains('▁'), "{chart}");
+    }
 
     #[test]
     fn faults_stand_under_what_they_did() {

@@ -1,0 +1,75 @@
+//! The outages of a run: the times in which clients tried, and no operation took effect.
+
+use std::time::Duration;
+
+/// Shorter gaps between successful operations are no outages.
+pub const OUTAGE_MIN: Duration = Duration::from_millis(100);
+
+/// Finds the outages in operations that are recorded in the order of their completion. All times
+/// count from the beginning of the history.
+#[derive(Default)]
+pub struct OutageLog {
+    last_ok: Option<Duration>,
+    /// The earliest invocation of the operations that ended since the last success.
+    asked_since: Option<Duration>,
+    longest_without_ok: Duration,
+    /// The beginning and the end of each outage that has ended.
+    ended: Vec<(Duration, Duration)>,
+    /// When the last operation failed, if none took effect since.
+    last_failure: Option<Duration>,
+}
+
+impl OutageLog {
+    /// Records an operation that took effect.
+    pub fn record_ok(&mut self, invoked: Duration, completed: Duration) {
+        self.record_request(invoked);
+
+        // A time without requests is no outage.
+        if let (Some(last), Some(asked)) = (self.last_ok, self.asked_since.take()) {
+            let since = last.max(asked);
+            let without = completed.saturating_sub(since);
+            self.longest_without_ok = self.longest_without_ok.max(without);
+            if without >= OUTAGE_MIN {
+                self.ended.push((since, completed));
+            }
+        }
+
+        self.last_ok = self.last_ok.max(Some(completed));
+        self.last_failure = None;
+    }
+
+    /// Records an operation that a healthy system would have carried out.
+    pub fn record_failure(&mut self, invoked: Duration, completed: Duration) {
+        self.record_request(invoked);
+        self.last_failure = self.last_failure.max(Some(completed));
+    }
+
+    /// Records only that a client tried, for an operation that a healthy system may refuse.
+    pub fn record_request(&mut self, invoked: Duration) {
+        self.asked_since = Some(self.asked_since.map_or(invoked, |since| since.min(invoked)));
+    }
+
+    pub fn last_ok(&self) -> Option<Duration> {
+        self.last_ok
+    }
+
+    pub fn ended(&self) -> &[(Duration, Duration)] {
+        &self.ended
+    }
+
+    /// The longest outage, including one that has not ended.
+    pub fn longest(&self) -> Duration {
+        let since = self.asked_since.max(self.last_ok);
+        let still = self.last_failure.zip(since);
+        let still = still.map_or(Duration::ZERO, |(until, since)| until.saturating_sub(since));
+        self.longest_without_ok.max(still)
+    }
+
+    /// The whole length of the longest outage that overlaps this time.
+    pub fn longest_during(&self, from: Duration, until: Duration) -> Duration {
+        let met = |(since, at): &&(Duration, Duration)| *since <= until && from < *at;
+        let met = self.ended.iter().filter(met);
+        let longest = met.map(|(since, at)| *at - *since).max();
+        longest.unwrap_or_default()
+    }
+}
