@@ -19,7 +19,8 @@ pub fn runs(folder: &Path) -> Killed {
     fs::write(judged.join("verdict.json"), verdict).unwrap();
     let cut = folder.join("runs/raft-0002-seed6");
     fs::create_dir_all(&cut).unwrap();
-    fs::write(cut.join("campaign.toml"), "system = \"raft\"\nseed = 6\n").unwrap();
+    let campaign = "system = 'raft'\nseed = 6\nworkload = 'local-reads'\nset = ['batch=<b>']\n";
+    fs::write(cut.join("campaign.toml"), campaign).unwrap();
     let event =
         r#"{"index":0,"time":5000000000,"process":1,"type":"ok","f":"read","key":1,"value":2}"#;
     // The last line is not whole.
@@ -45,6 +46,8 @@ fn runs_are_served_and_nothing_outside_of_their_folder() {
         field("why"),
         ["1 ok, 0 fail, 0 info", "linearizability: nothing fits"]
     );
+    assert_eq!(rows[0]["workload"], "local-reads");
+    assert_eq!(rows[0]["settings"], serde_json::json!(["batch=<b>"]));
     let (head, verdict) = fetch(&address, "/run/raft-0001-seed5/verdict.json", "");
     assert!(head.contains(" 200 ") && verdict.contains("nothing fits"));
     for outside in [
@@ -66,6 +69,41 @@ fn runs_are_served_and_nothing_outside_of_their_folder() {
     // A page of another name that leads here.
     let (head, _) = fetch(&address, "/runs.json", "Host: runs.example\r\n");
     assert!(head.contains(" 403 "), "{head}");
+}
+
+#[test]
+fn the_runs_of_crashes_are_listed_too() {
+    let folder = tempfile::tempdir().unwrap();
+    let [ended, running, abandoned] = ["0001", "0002", "0003"].map(|number| {
+        let run = folder.path().join(format!("my-store-{number}-crashes"));
+        fs::create_dir(&run).unwrap();
+        run
+    });
+    let report = r#"{"command":"crashes","verdict":"invalid","system":"my-store","seed":5,"disk":"ext4",
+        "seconds":60,"workload":"set","set":["sync=0"],"cases":[{"says":"A lost write."}]}"#;
+    fs::write(ended.join("crashes.json"), report).unwrap();
+    let lock = fs::File::open(running).unwrap();
+    lock.lock().unwrap();
+
+    let mut served = Killed(spawn(&[
+        "serve",
+        folder.path().to_str().unwrap(),
+        "--address",
+        "0",
+    ]));
+    let mut stderr = BufReader::new(served.0.stderr.take().expect("a pipe"));
+    let (_, text) = fetch(&address(&mut stderr), "/runs.json", "");
+    let rows: Vec<Value> = serde_json::from_str(&text).unwrap();
+
+    assert_eq!(rows.len(), 2, "{} has no row: {text}", abandoned.display());
+    assert_eq!(
+        [&rows[0]["state"], &rows[0]["system"]],
+        ["running", "my-store"]
+    );
+    let fields = ["state", "workload", "why"].map(|name| &rows[1][name]);
+    assert_eq!(fields, ["invalid", "set", "A lost write."]);
+    assert_eq!(rows[1]["settings"][0], "sync=0");
+    assert_eq!(rows[1]["faults"][0], "crashes (ext4)");
 }
 
 #[test]

@@ -40,7 +40,7 @@ use self::trial::{
 };
 use super::cluster::run_state::RunState;
 use super::cluster::{LiveCluster, fd_limit};
-use super::folder::RunFolder;
+use super::folder::{BY_CRASHES, RunFolder};
 use super::options::fault_flags::FaultsArg;
 use super::progress::RunProgress;
 use super::{Campaign, THREADS, UserOptions, tested_program};
@@ -77,7 +77,7 @@ pub fn run(
     let rights = PrivateMachine::obtain_rights();
     let campaign = resolve(options)?;
 
-    let folder = RunFolder::create_named(out, &campaign.info.name, "crashes")?;
+    let folder = RunFolder::create_named(out, &campaign.info.name, BY_CRASHES)?;
     let setup = CrashSetup {
         campaign,
         folder,
@@ -179,7 +179,7 @@ pub fn replay(kept_in: &Path, out: Option<&Path>, times: u32) -> anyhow::Result<
     let out = out.unwrap_or(Path::new(OUT));
     let folder = match is_in_place {
         true => RunFolder::open(&kept.run)?,
-        false => RunFolder::create_named(out, &campaign.info.name, "crashes")?,
+        false => RunFolder::create_named(out, &campaign.info.name, BY_CRASHES)?,
     };
     let _ = fs::remove_dir_all(folder.absolute().join("nodes"));
 

@@ -25,6 +25,7 @@ use crate::terminal::output::{pretty, shell_path, write_atomic};
 
 /// The ends of the names of runs.
 pub const BY_PATH: &str = "path";
+pub const BY_CRASHES: &str = "crashes";
 const SEED: &str = "seed";
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -224,6 +225,11 @@ pub struct CampaignOutline {
     pub nodes: Option<u64>,
     #[serde(deserialize_with = "or_default")]
     pub faults: Vec<String>,
+    #[serde(deserialize_with = "or_default")]
+    pub workload: String,
+    /// The settings of the system, as `NAME=VALUE`.
+    #[serde(deserialize_with = "or_default")]
+    pub set: Vec<String>,
     level: Option<String>,
 }
 

@@ -12,6 +12,7 @@ use super::case::CrashCase;
 use crate::campaign::Campaign;
 use crate::campaign::folder::{RunFolder, write};
 use crate::campaign::options::contract::beyond_contract_reason;
+use crate::report::files::CRASHES;
 use crate::report::tested_program::TestedProgram;
 use crate::terminal::exit::Conclusion;
 use crate::terminal::output::{CliOutput, OutputFormat};
@@ -23,7 +24,13 @@ const CASES_MAX: usize = 5;
 #[derive(Default, Serialize)]
 pub struct CrashReport {
     system: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    bug: Option<String>,
     pub program: Option<TestedProgram>,
+    nodes: u64,
+    workload: String,
+    /// The settings of the system, as `NAME=VALUE`.
+    set: Vec<String>,
     seed: u64,
     run: PathBuf,
     /// `kill`, `ext4` or `posix`.
@@ -60,6 +67,10 @@ impl CrashReport {
         CrashReport {
             beyond_contract: excess.map(|(fault, _)| fault.to_string()),
             system: campaign.info.name.clone(),
+            bug: campaign.bug.clone(),
+            nodes: campaign.nodes.into(),
+            workload: campaign.workload.clone(),
+            set: campaign.set.iter().map(ToString::to_string).collect(),
             seed: campaign.seed,
             jobs: 1,
             run: folder.shown().to_owned(),
@@ -156,7 +167,7 @@ impl CrashReport {
         // A replay leaves the report of its run alone.
         if output.own.writes > 0 {
             let json = serde_json::to_string_pretty(&output)?;
-            write(&output.own.run.join("crashes.json"), &json)?;
+            write(&output.own.run.join(CRASHES), &json)?;
         }
         output.print(format, |_| text)
     }

@@ -8,11 +8,12 @@ use std::time::SystemTime;
 use serde::Serialize;
 
 use super::live::LiveProgress;
-use crate::campaign::folder::CampaignOutline;
-use crate::report::files::{CAMPAIGN, HISTORY, PAGE, REPORT, VERDICT};
+use crate::campaign::folder::{BY_CRASHES, CampaignOutline};
+use crate::report::files::{CAMPAIGN, CRASHES, HISTORY, PAGE, REPORT, VERDICT};
 use crate::report::saved::{SavedCheck, SavedReport};
 use crate::terminal::exit::Conclusion;
 use crate::terminal::output::joined;
+use crate::terminal::units::plural;
 
 #[derive(Default)]
 pub struct RunIndex {
@@ -27,6 +28,9 @@ pub struct RunRow {
     /// The verdict, `running` or `no verdict`.
     state: String,
     system: String,
+    workload: String,
+    /// The settings of the system, as `NAME=VALUE`.
+    settings: Vec<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     seed: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -40,6 +44,9 @@ pub struct RunRow {
     ok: Option<u64>,
     why: String,
     pages: Vec<&'static str>,
+    /// The file with its verdict, once it has one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    report: Option<&'static str>,
     #[serde(skip_serializing_if = "Option::is_none")]
     live: Option<LiveProgress>,
     /// The last minute of a running campaign.
@@ -55,9 +62,12 @@ impl RunIndex {
         let folders = entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
         let mut rows = Vec::new();
         for entry in folders {
-            let (path, name) = (entry.path(), entry.file_name());
+            let path = entry.path();
+            let name = entry.file_name().to_string_lossy().into_owned();
             if path.join(CAMPAIGN).is_file() || path.join(VERDICT).is_file() {
-                rows.push(self.row(&path, name.to_string_lossy().into_owned()));
+                rows.push(self.row(&path, name));
+            } else {
+                rows.extend(crashes_row(&path, &name));
             }
         }
         rows.sort_by(|one, other| {
@@ -82,9 +92,7 @@ impl RunIndex {
             return run;
         }
         let mut run = unfinished_row(path, &name);
-        let made = written(CAMPAIGN).ok();
-        let made = made.and_then(|time| time.duration_since(SystemTime::UNIX_EPOCH).ok());
-        run.began_unix_ms = made.map(|time| time.as_millis() as u64);
+        run.began_unix_ms = modified_unix_ms(&path.join(CAMPAIGN));
         let is_running = is_locked(path);
         let state = if is_running { "running" } else { "no verdict" };
         run.state = state.to_owned();
@@ -97,6 +105,12 @@ impl RunIndex {
         run.live = Some(live.clone());
         run
     }
+}
+
+fn modified_unix_ms(path: &Path) -> Option<u64> {
+    let modified = fs::metadata(path).ok()?.modified().ok()?;
+    let since_epoch = modified.duration_since(SystemTime::UNIX_EPOCH).ok()?;
+    Some(since_epoch.as_millis() as u64)
 }
 
 /// Whether a process still works on the run, which locks its folder.
@@ -128,6 +142,9 @@ fn finished_row(path: &Path, name: &str, report: &SavedReport) -> RunRow {
         name: name.to_owned(),
         state: report.verdict.map_or("", Conclusion::word).to_owned(),
         system,
+        workload: report.workload.clone(),
+        settings: CampaignOutline::of_run(path).set,
+        report: Some(VERDICT),
         seed: report.seed,
         nodes: report.nodes,
         faults,
@@ -138,6 +155,46 @@ fn finished_row(path: &Path, name: &str, report: &SavedReport) -> RunRow {
         pages: pages.filter(|page| path.join(page).is_file()).collect(),
         ..RunRow::default()
     }
+}
+
+/// The row of a run of `crashes`, if the folder has one. Such a run has no campaign file, and writes
+/// its report at the end.
+fn crashes_row(path: &Path, name: &str) -> Option<RunRow> {
+    let Some(report) = SavedReport::of_crashes(path) else {
+        return running_crashes_row(path, name);
+    };
+
+    let mut row = finished_row(path, name, &report);
+    row.report = Some(CRASHES);
+    row.faults = vec![format!("crashes ({})", report.disk)];
+    row.settings.clone_from(&report.set);
+    if let Some(case) = report.first_case() {
+        row.why = describe_violation(case);
+    } else if row.why.is_empty() {
+        row.why = format!("restarted on {}", plural(report.disks, "different disk"));
+    }
+
+    let lasted_ms = (report.seconds.unwrap_or(0.0) * 1e3) as u64;
+    let ended = modified_unix_ms(&path.join(CRASHES));
+    row.began_unix_ms = ended.map(|ended| ended.saturating_sub(lasted_ms));
+    Some(row)
+}
+
+fn running_crashes_row(path: &Path, name: &str) -> Option<RunRow> {
+    let numbered = name.strip_suffix(BY_CRASHES)?.strip_suffix('-')?;
+    let (system, _number) = numbered.rsplit_once('-')?;
+    if !is_locked(path) {
+        return None;
+    }
+
+    Some(RunRow {
+        name: name.to_owned(),
+        state: "running".to_owned(),
+        system: system.to_owned(),
+        faults: vec!["crashes".to_owned()],
+        began_unix_ms: modified_unix_ms(path),
+        ..RunRow::default()
+    })
 }
 
 fn describe_violation(check: &SavedCheck) -> String {
@@ -154,6 +211,8 @@ fn unfinished_row(path: &Path, name: &str) -> RunRow {
     RunRow {
         name: name.to_owned(),
         system: campaign.system,
+        workload: campaign.workload,
+        settings: campaign.set,
         seed: campaign.seed,
         nodes: campaign.nodes,
         faults: campaign.faults,

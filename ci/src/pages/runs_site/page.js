@@ -28,6 +28,8 @@ const COLUMNS = [
   ['verdict', run => run.state, run => element('span', run.state, { className: `state ${run.state}` })],
   ['run', run => run.name, run => link(run.name, address(run, run.pages[0] ?? ''))],
   ['system', run => run.system],
+  ['workload', run => run.workload],
+  ['settings', run => run.settings.join(' ')],
   ['faults', run => run.faults.join(', ')],
   ['seed', run => run.seed],
   ['started', run => run.began_unix_ms, run => since(run.began_unix_ms)],
@@ -40,11 +42,11 @@ const COLUMNS = [
 const below = run => [run.why, run.drawing ? element('pre', run.drawing) : ''];
 
 let runs = [];
-let order = { by: 5, down: true };
+let order = { by: COLUMNS.findIndex(([name]) => name === 'started'), down: true };
 let chosen = new Set();
 let verdict = '';
 
-const texts = run => [run.state, run.name, run.system, ...run.faults, `seed ${run.seed}`, run.why].join(' ').toLowerCase();
+const texts = run => [run.state, run.name, run.system, run.workload, ...run.settings, ...run.faults, `seed ${run.seed}`, run.why].join(' ').toLowerCase();
 
 function seen() {
   const words = byId('search').value.toLowerCase().split(/\s+/).filter(Boolean);
@@ -108,12 +110,14 @@ function show() {
 const FACTS = [
   ['verdict', it => it.verdict],
   ['system', it => [it.system, it.bug].filter(Boolean).join(' with ')],
+  ['workload', it => it.workload],
+  ['settings', it => it.row.settings.join(' ')],
   ['nodes', it => it.nodes],
   ['seed', it => it.seed],
-  ['faults', it => it.faults.map(({ fault, shape, targets, effective }) => [fault, shape, ...(targets ?? []), effective ? '' : '(no effect)'].filter(Boolean).join(' ')).join(', ')],
-  ['ok', it => number(it.operations.ok)],
-  ['failed', it => number(it.operations.fail)],
-  ['unknown outcome', it => number(it.operations.info)],
+  ['faults', it => it.faults?.map(({ fault, shape, targets, effective }) => [fault, shape, ...(targets ?? []), effective ? '' : '(no effect)'].filter(Boolean).join(' ')).join(', ') ?? it.row.faults.join(', ')],
+  ['ok', it => number(it.operations?.ok)],
+  ['failed', it => number(it.operations?.fail)],
+  ['unknown outcome', it => number(it.operations?.info)],
   ['ok per second', it => it.ok_per_second?.toFixed(0)],
   ['longest outage', it => lasted(it.seconds_without_ok_max)],
   ['recovered after', it => lasted(it.seconds_to_recover)],
@@ -127,9 +131,11 @@ async function compare() {
   location.hash = names.map(encodeURIComponent).join('&');
   try {
     const both = await Promise.all(names.map(async name => {
-      const answer = await fetch(address({ name }, 'verdict.json'));
-      if (!answer.ok) throw new Error(`${name} has no verdict yet`);
-      return answer.json();
+      const row = runs.find(run => run.name === name);
+      const answer = row?.report && await fetch(address(row, row.report));
+      if (!answer?.ok) throw new Error(`${name} has no verdict yet`);
+      // A run of `crashes` has no checks.
+      return { checks: [], ...await answer.json(), row };
     }));
     const facts = [...FACTS];
     for (const f of new Set(both.flatMap(it => (it.by_operation ?? []).map(({ f }) => f)))) {
@@ -149,7 +155,7 @@ async function compare() {
       const className = values[0] === values[1] ? '' : 'other';
       return element('tr', [element('td', name), ...values.map(value => element('td', value, { className }))]);
     });
-    const head = element('tr', [element('th'), ...names.map(name => element('th', link(name, address({ name }, 'report.html'))))]);
+    const head = element('tr', [element('th'), ...both.map(({ row }) => element('th', link(row.name, address(row, row.pages[0] ?? ''))))]);
     place.replaceChildren(element('div', element('table', [head, ...rows]), { className: 'scroll' }));
   } catch (error) {
     place.replaceChildren(element('p', error.message));
@@ -171,5 +177,4 @@ async function refresh() {
 byId('search').addEventListener('input', show);
 byId('compare').addEventListener('click', compare);
 chosen = new Set(location.hash.slice(1).split('&').filter(Boolean).map(decodeURIComponent));
-if (chosen.size === 2) compare();
-refresh();
+refresh().then(() => chosen.size === 2 && compare());
