@@ -8,7 +8,10 @@ mod needs_browser {
     use std::process::Command;
 
     use crate::explorer::{Explorer, TWO_LEADERS};
+    use crate::support::tab::{Tab, browser};
     use crate::support::{address, json};
+
+    const HEADER: &str = r#"{"format":"tribunal-history","version":1,"workload":"register"}"#;
 
     /// The address of a file.
     fn at(page: &Path) -> String {
@@ -17,10 +20,7 @@ mod needs_browser {
 
     /// The page's document once its scripts have run, and what they complained of.
     fn opened(page: &str, width: u32) -> (String, Vec<String>) {
-        let browsers = ["chromium", "google-chrome", "chromium-browser"];
-        let runs = |browser: &&&str| Command::new(browser).arg("--version").output().is_ok();
-        let browser = browsers.iter().find(runs);
-        let done = Command::new(browser.expect("a browser is installed: apt install chromium"))
+        let done = Command::new(browser())
             .args(["--headless", "--no-sandbox", "--disable-gpu", "--dump-dom"])
             .args(["--enable-logging=stderr", "--virtual-time-budget=3000"])
             .arg(format!("--window-size={width},900"))
@@ -43,6 +43,9 @@ mod needs_browser {
         let (document, complaints) = opened(&format!("http://{address}/"), 1280);
         assert_eq!(complaints, [""; 0]);
         assert!(document.contains("2 of 2 runs") && document.contains("&lt;b&gt;raft"));
+        assert!(
+            document.contains(">local-reads</td>") && document.contains(">batch=&lt;b&gt;</td>")
+        );
         let chosen = "raft-0001-seed5&raft-0002-seed6";
         let (document, _) = opened(&format!("http://{address}/#{chosen}"), 500);
         assert!(document.contains("raft-0002-seed6 has no verdict yet"));
@@ -64,6 +67,203 @@ mod needs_browser {
         assert!(!before.contains(violation) && after.contains(violation));
         let (foreign, _) = open("of=<b id=x>zab&path=0&sum=0");
         assert!(foreign.contains("started with: explore &lt;b id=x&gt;zab"));
+    }
+
+    /// Clicks the button of a step. Returns the buttons that are still there but have moved, among
+    /// those of the same node, or of the messages.
+    const CLICK: &str = "
+        const places = part => new Map([...part.querySelectorAll('button')].map(button => {
+            const { x, y } = button.getBoundingClientRect();
+            return [button.ariaLabel.split(' (')[0], [x, y]];
+        }));
+        const click = async action => {
+            const find = () => all('#now button').find(it => it.ariaLabel.split(' (')[0] === action);
+            await until(find);
+            const part = find().closest('.node, #messages');
+            const [before, address] = [places(part), location.hash];
+            find().click();
+            await until(() => location.hash !== address);
+            const hasMoved = ([name, now]) => before.get(name)?.some((was, axis) => Math.abs(was - now[axis]) > 1);
+            return [...places(part)].filter(hasMoved).map(([name]) => name);
+        };";
+
+    #[test]
+    #[ignore = "needs a browser: run by .ci/run"]
+    fn two_leaders_are_seen_and_no_button_moves_on_the_way() {
+        let explorer = Explorer::start("explore raft --bug vote-not-persisted --address");
+        let mut tab = Tab::start();
+        for (width, scheme) in [
+            (1280, "light"),
+            (1280, "dark"),
+            (400, "light"),
+            (400, "dark"),
+        ] {
+            tab.open(&format!("http://{}/", explorer.address), width, scheme);
+            for step in TWO_LEADERS {
+                let moved = tab.run(&format!("{CLICK} return click({step:?});"));
+                assert_eq!(moved, serde_json::json!([]), "{step} at {width} pixels");
+            }
+
+            let seen = tab.run(
+                "const isSeen = part => {
+                    const { x, y, width, height } = part.getBoundingClientRect();
+                    return part.contains(document.elementFromPoint(x + width / 2, y + height / 2));
+                };
+                const colours = all('.node h3').map(it => getComputedStyle(it).backgroundColor);
+                return {
+                    crowned: all('.node .crown').filter(isSeen).map(it => it.nextSibling.textContent),
+                    like_n1: colours.map(colour => colour === colours[0]),
+                    gold_lanes: new Set(all('.reign').map(it => it.getAttribute('x1'))).size,
+                    is_last_step_seen: isSeen(all('.step.current .action')[0]),
+                    cells: all('.log .cell').map(it => it.className),
+                    is_too_wide: document.documentElement.scrollWidth > innerWidth,
+                    listed: all('#rest li').filter(it => it.checkVisibility()).map(it => it.textContent),
+                };",
+            );
+            let expected = serde_json::json!({
+                "crowned": ["n1", "n3"],
+                "like_n1": [true, false, true],
+                "gold_lanes": 2,
+                "is_last_step_seen": true,
+                "cells": ["cell", "cell"],
+                "is_too_wide": false,
+                "listed": ["✗ violated: Election Safety"],
+            });
+            assert_eq!(seen, expected, "{width} pixels, {scheme}");
+        }
+
+        let header = tab.run("return all('header')[0].textContent;");
+        let header = header.as_str().unwrap();
+        assert!(
+            header.contains("a node forgets them when it restarts"),
+            "{header}"
+        );
+        assert!(
+            header.contains("Try to violate Election Safety"),
+            "{header}"
+        );
+    }
+
+    #[test]
+    #[ignore = "needs a browser: run by .ci/run"]
+    fn the_state_of_a_node_stays_text() {
+        let explorer = Explorer::start("explore raft --address");
+        let mut tab = Tab::start();
+        tab.open(&format!("http://{}/", explorer.address), 1280, "light");
+        let shown = tab.run(
+            "const markup = '<u>x</u>';
+            await until(() => all('.node button').length);
+            const view = await (await fetch('/state/0', { method: 'PUT' })).json();
+            Object.assign(view.cards[0], {
+                role: markup,
+                fields: [{ name: markup, value: markup, on_disk: markup }],
+                log: [{ label: markup, about: markup, epoch: 1 }],
+            });
+            window.fetch = async () => Response.json(view);
+            all('.node button')[0].click();
+            await until(() => all('.log .cell').length);
+            return [all('u').length, all('.node')[0].textContent.split(markup).length - 1];",
+        );
+        assert_eq!(shown, serde_json::json!([0, 5]));
+    }
+
+    #[test]
+    #[ignore = "needs a browser: run by .ci/run"]
+    fn the_final_reads_do_not_set_the_scale_of_the_rate() {
+        let run = tempfile::tempdir().unwrap();
+        // One read in each of 10 seconds, and then 50 at once.
+        let paced = (0..10).map(|second| second * 1_000_000_000_u64);
+        let times = paced.chain((0..50).map(|read| 10_000_000_000 + read * 10));
+        let mut lines = vec![HEADER.to_owned()];
+        for time in times {
+            for kind in ["invoke", "ok"] {
+                let index = lines.len() - 1;
+                lines.push(format!(
+                    r#"{{"index":{index},"time":{time},"process":1,"type":"{kind}","f":"read","value":null}}"#
+                ));
+            }
+        }
+        // The last event ends the chart, and leaves the reads inside of it.
+        lines.push(r#"{"index":120,"time":11000000000,"process":1,"type":"invoke","f":"read","value":null}"#.to_owned());
+        fs::write(run.path().join("history.jsonl"), lines.join("\n")).unwrap();
+
+        for (final_reads, full_bar) in [(50, 1.0), (0, 50.0)] {
+            let verdict = serde_json::json!({
+                "system": "raft", "seed": 1, "verdict": "valid",
+                "phases": [{ "phase": "final reads", "seconds": 0.1, "ok": final_reads }],
+            });
+            fs::write(run.path().join("verdict.json"), verdict.to_string()).unwrap();
+            let (_, told, _) = json(&["report", run.path().to_str().unwrap()]);
+            let (document, complaints) =
+                opened(&at(Path::new(told["page"].as_str().unwrap())), 1280);
+            assert_eq!(complaints, [""; 0]);
+            assert_eq!(said(&document, "data-full-bar"), full_bar);
+        }
+    }
+
+    /// The page of a history with a pause, a write, a restart, and a read that misses the write.
+    /// Each operation is given as the fields of its invocation and of its completion.
+    fn page_of_lost_write(folder: &Path, write: &str, [read, answer]: [&str; 2]) -> String {
+        let nemesis = r#""process":"nemesis","type":"info""#;
+        let events = [
+            format!(r#"{nemesis},"f":"pause","value":"n2""#),
+            format!(r#"{nemesis},"f":"resume","value":"n2""#),
+            format!(r#""process":1,"type":"invoke",{write}"#),
+            format!(r#""process":1,"type":"ok",{write}"#),
+            format!(r#"{nemesis},"f":"kill","value":"<u>n1</u>""#),
+            format!(r#"{nemesis},"f":"start","value":null"#),
+            format!(r#""process":2,"type":"invoke",{read}"#),
+            format!(r#""process":2,"type":"ok",{answer}"#),
+        ];
+        let mut lines = String::new();
+        for (second, event) in (0_u64..).zip(events) {
+            lines += &format!("{{\"time\":{},{event}}}\n", second * 1_000_000_000);
+        }
+
+        let [history, page] = ["h.jsonl", "h.html"].map(|name| folder.join(name));
+        fs::write(&history, lines).unwrap();
+        let (code, _, stderr) = json(&[
+            "verify",
+            history.to_str().unwrap(),
+            "--html",
+            page.to_str().unwrap(),
+        ]);
+        assert_eq!(code, 1, "{stderr}");
+        at(&page)
+    }
+
+    #[test]
+    #[ignore = "needs a browser: run by .ci/run"]
+    fn a_witness_shows_the_restart_between_its_operations() {
+        let [of_set, of_lists] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        let mut tab = Tab::start();
+
+        let read = [r#""f":"read","value":null"#, r#""f":"read","value":[]"#];
+        let timeline = page_of_lost_write(of_set.path(), r#""f":"add","value":7"#, read);
+        tab.open(&timeline, 1280, "light");
+        let label = tab.run(
+            "await until(() => all('#ruler .fault text').length);
+            return all('#ruler .fault text').at(-1).textContent;",
+        );
+        assert_eq!(label, "kill <u>n1</u>, then restart");
+
+        let append = r#""f":"txn","value":[["append",1,7]]"#;
+        let read = [
+            r#""f":"txn","value":[["r",1,null]]"#,
+            r#""f":"txn","value":[["r",1,[]]]"#,
+        ];
+        tab.open(
+            &page_of_lost_write(of_lists.path(), append, read),
+            1280,
+            "light",
+        );
+        let sequence =
+            tab.run("return all('#sequence li').map(it => it.textContent.replace(/^T./, 'T'));");
+        let restart = "kill <u>n1</u> at 4.00 s, restart at 5.00 s";
+        assert_eq!(
+            sequence,
+            serde_json::json!(["T at 2.00 s", restart, "T at 6.00 s"])
+        );
     }
 
     /// What an attribute of the document's body says.

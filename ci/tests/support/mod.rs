@@ -1,5 +1,7 @@
 //! Runs the binary as a user would.
 
+pub mod tab;
+
 use std::env;
 use std::ffi::OsString;
 use std::fs;
