@@ -4,11 +4,8 @@ use tribunal_search::Report;
 use tribunal_search::report::{PropertyKind, PropertyResult, Verdict};
 
 use super::stages::CheckResults;
-use crate::terminal::output::{joined, wrap_line};
+use crate::terminal::output::{joined, summary_width, wrap_line};
 use crate::terminal::units::{HumanTime, with_commas};
-
-/// The narrowest usual terminal. A summary fits into it also when it is written to a file.
-const WIDTH: usize = 80;
 
 /// The searches without a verdict that are named. After a time limit, all later ones are such.
 const UNKNOWN_SEARCHES_MAX: usize = 3;
@@ -34,9 +31,13 @@ pub fn to_text(results: &CheckResults<'_>) -> String {
     joined(lines, "\n") + "\n\n"
 }
 
-/// Breaks long lines between their words.
+/// Breaks long lines between their words, also for a file.
 pub fn wrapped(text: &str) -> String {
-    joined(text.lines().flat_map(|line| wrap_line(line, WIDTH)), "\n")
+    joined(
+        text.lines()
+            .flat_map(|line| wrap_line(line, summary_width())),
+        "\n",
+    )
 }
 
 fn states_text(report: &Report) -> String {
