@@ -5,7 +5,7 @@
 //! ```
 //!
 //! `OLD_TRIBUNAL` is an absolute path to a release build of commit e272c995. The two programs take
-//! turns, and the median of the rounds counts. The benchmark fails if `simulate` takes fewer than five
+//! turns at simulating, and the median of the rounds counts. The benchmark fails if `simulate` takes fewer than five
 //! times as many steps in a second of processor time or, with `check`, if a plain check takes more than
 //! a fifth longer. That part takes about a quarter of an hour. With `bugs`, it fails if the seeds with
 //! which a check begins find fewer than four of five wrong versions, or if 10,000 seeds miss one that
@@ -31,7 +31,7 @@ mod comparison {
 
     use anyhow::Context;
 
-    use crate::programs::{NEW, measure};
+    use crate::programs::{NEW, finish, measure, start};
 
     const SYSTEMS: [&str; 3] = ["raft", "paxos", "zab"];
     /// They are written like a protocol of one's own. Their own code takes much of the time, so their
@@ -126,8 +126,11 @@ mod comparison {
     }
 
     fn compare_checks(old: &str, system: &str) -> anyhow::Result<f64> {
-        let (_, before) = measure(old, &["check", system])?;
-        let (_, now) = measure(NEW, &["check", system])?;
+        // They take too long for several rounds. Side by side, a busy machine slows them alike.
+        let words = ["check", system];
+        let (old_check, new_check) = (start(old, &words)?, start(NEW, &words)?);
+        let (_, before) = finish(old_check)?;
+        let (_, now) = finish(new_check)?;
 
         let ratio = now / before;
         println!("check    {system:<8}  {before:7.1} -> {now:7.1} s        ratio {ratio:.2}");

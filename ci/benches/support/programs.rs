@@ -1,6 +1,6 @@
 //! Runs this version of the program or an earlier one, and measures its processor time.
 
-use std::process::{Command, Stdio};
+use std::process::{Child, Command, Stdio};
 
 use anyhow::{Context, ensure};
 use nix::sys::resource::{UsageWho, getrusage};
@@ -11,14 +11,24 @@ pub const NEW: &str = env!("CARGO_BIN_EXE_tribunal");
 
 /// The report of a command that must be valid, and its processor time.
 pub fn measure(program: &str, words: &[&str]) -> anyhow::Result<(Value, f64)> {
-    let before = seconds_of_children()?;
+    finish(start(program, words)?)
+}
+
+pub fn start(program: &str, words: &[&str]) -> anyhow::Result<Child> {
     let mut command = Command::new(program);
     command.args(words).arg("--format=json");
-    let done = command.stderr(Stdio::null()).output();
-    let done = done.with_context(|| format!("cannot run {program}"))?;
-    ensure!(done.status.success(), "{command:?}: {}", done.status);
+    command.stdout(Stdio::piped()).stderr(Stdio::null());
+    command
+        .spawn()
+        .with_context(|| format!("cannot run {program}"))
+}
 
-    let report = serde_json::from_slice(&done.stdout)?;
+/// The time of a child counts when it is waited for, so others may run next to it.
+pub fn finish(child: Child) -> anyhow::Result<(Value, f64)> {
+    let before = seconds_of_children()?;
+    let done = child.wait_with_output()?;
+    let report: Value = serde_json::from_slice(&done.stdout)?;
+    ensure!(done.status.success(), "{}: {report}", done.status);
     Ok((report, seconds_of_children()? - before))
 }
 
