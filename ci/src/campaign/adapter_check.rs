@@ -307,8 +307,9 @@ async fn check_answers(campaign: &Campaign, folder: &RunFolder) -> anyhow::Resul
         refuse!(
             "the model and the system disagree without any fault, and with one client at a time, so \
              look at the model and the driver first:\n  {}\n\
-             The driver must return exactly what the model's method returns. If any node may answer a \
-             read from an older copy, mark it with @read(stale=True). All operations are in {}",
+             The driver must return exactly what the model's method returns, and use a separate object \
+             for each key. If any node may answer a read from an older copy, mark it with \
+             @read(stale=True). All operations are in {}",
             check.says.unwrap_or_default(),
             folder.history().display()
         );

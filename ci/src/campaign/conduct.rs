@@ -191,7 +191,7 @@ pub async fn conduct(
 fn pace_notice(campaign: &Campaign, start: Duration) -> String {
     let enough = campaign.schedule_options().time_for_turns();
     let time = match campaign.time.0 < enough {
-        true => format!("that needs --time {}", Time(enough)),
+        true => format!("with --time {}, each kind gets its turn", Time(enough)),
         false => format!("the load lasts {} (--time changes that)", campaign.time),
     };
     let why = match campaign.nodes {
@@ -741,7 +741,12 @@ async fn why_not_ready(cluster: &LiveCluster, last: &str) -> String {
         return "every node is ready, and `setup` has not ended".to_owned();
     }
     if is_described {
-        return format!("every node is ready, and an operation failed: {last}");
+        let why = format!("every node is ready, and an operation failed: {last}");
+        if cluster.run.system.is_elsewhere() {
+            return why;
+        }
+        // A server that fails on every request usually logs why.
+        return cluster.with_log_tail(1, &why);
     }
     match cluster.leader().await {
         None => "every node is ready, but none reports that it is the leader".to_owned(),

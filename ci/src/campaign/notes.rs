@@ -106,7 +106,11 @@ fn thin_notes(
     let has_final_reads = !run.workload().final_reads().is_empty();
     if !has_final_reads && run.meter().all.ok > 0 {
         let name = &campaign.workload;
-        let note = format!("the workload {name} has no read, so nothing was read back in the end");
+        let mut note =
+            format!("the workload {name} has no read, so nothing was read back in the end");
+        if run.entry.has_own_operations() {
+            note += "; mark a method of its model with @read, or lost writes can go unnoticed";
+        }
         notes.push(ThinKind::NoFinalReads.note(note));
     }
     notes

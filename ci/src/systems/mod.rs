@@ -65,7 +65,7 @@ pub fn model(name: &str) -> anyhow::Result<Box<dyn registry::System>> {
     let is_file = Manifest::is_file(name) || is_manifest(Path::new(name));
     Err(usage(match is_file || names().contains(&name) {
         true => format!(
-            "{name} is a third-party system without a model, and can only be run: {} run {}",
+            "{name} is a third-party system without a model of its protocol, and can only be run: {} run {}",
             program::name(),
             shell_word(name)
         ),

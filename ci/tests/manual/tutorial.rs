@@ -30,7 +30,7 @@ mod sweeps {
         for promised in [
             "but the model says",
             "after:",
-            "a deposit survives a kill (invalid, expected valid)",
+            "2 entries: 0 passed, 1 failed",
             "2 entries: 2 passed",
         ] {
             assert!(printed.contains(promised), "no `{promised}` in\n{printed}");

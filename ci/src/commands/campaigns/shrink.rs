@@ -85,6 +85,7 @@ pub fn run(args: &ShrinkArgs, format: OutputFormat, detail: Detail) -> anyhow::R
         kept: Vec::new(),
         others: Vec::new(),
         refused: None,
+        is_time_up: false,
     };
     let tally = match search::find_smallest(&mut runs, before.clone(), args.tries) {
         Ok(found) => {
@@ -163,6 +164,8 @@ struct ShrinkRunner {
     /// A run for each other checker that reported a violation.
     others: Vec<RunReport>,
     refused: Option<anyhow::Error>,
+    /// Whether a plan was left out because of the time limit.
+    is_time_up: bool,
 }
 
 impl PlanRunner for ShrinkRunner {
@@ -172,6 +175,7 @@ impl PlanRunner for ShrinkRunner {
         let needed = whole + each.saturating_mul(spare);
         let left = self.limit.saturating_sub(self.began.elapsed());
         if self.interrupt.is_set() || needed > left {
+            self.is_time_up |= needed > left;
             return PlanOutcome::TimeUp;
         }
         let report = match self.execute(plan) {
@@ -292,6 +296,7 @@ impl ShrinkRunner {
                 others: others.collect(),
             },
             report,
+            ended_by: self.is_time_up.then_some(Time(self.limit)),
         })
     }
 }

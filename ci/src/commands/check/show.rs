@@ -347,8 +347,7 @@ fn profile_rows(report: &Report) -> Builder {
         let bounds = bounds_text(&profile.bounds, report.settings) + &from.unwrap_or_default();
         let verdict = to_conclusion(&profile.verdict).to_string();
         let (verdict, about) = match &profile.why {
-            // Next to a violation, a missed goal is a side effect, not the finding.
-            Some(why) if profile.missed_goal.is_some() && report.violated().next().is_some() => {
+            Some(why) if has_only_missed_a_goal(report, profile) => {
                 ("no violation".to_owned(), format!("{bounds} ({why})"))
             }
             Some(why) => (verdict, format!("{why}; {bounds}")),
@@ -357,6 +356,11 @@ fn profile_rows(report: &Report) -> Builder {
         rows.push_record([profile.name, &verdict, &states, &about]);
     }
     rows
+}
+
+/// Next to a violation, a missed goal is a side effect, not the finding.
+pub(super) fn has_only_missed_a_goal(report: &Report, search: &ProfileReport) -> bool {
+    search.missed_goal.is_some() && report.violated().next().is_some()
 }
 
 /// The things in which a goal is counted.

@@ -3,6 +3,7 @@
 use tribunal_search::Report;
 use tribunal_search::report::{PropertyKind, PropertyResult, Verdict};
 
+use super::show::has_only_missed_a_goal;
 use super::stages::CheckResults;
 use crate::terminal::output::{joined, summary_width, wrap_line};
 use crate::terminal::units::{HumanTime, with_commas};
@@ -46,15 +47,21 @@ fn states_text(report: &Report) -> String {
 }
 
 fn searches_text(report: &Report) -> String {
-    let (mut valid, mut invalid, mut unknown) = (0, 0, 0);
+    let (mut valid, mut invalid, mut unknown, mut unviolated) = (0, 0, 0, 0);
     for search in &report.profiles {
         match search.verdict {
             Verdict::Valid => valid += 1,
+            Verdict::Invalid if has_only_missed_a_goal(report, search) => unviolated += 1,
             Verdict::Invalid => invalid += 1,
             Verdict::Unknown(_) => unknown += 1,
         }
     }
-    counts_text(&[(valid, "valid"), (invalid, "invalid"), (unknown, "unknown")])
+    counts_text(&[
+        (valid, "valid"),
+        (unviolated, "without a violation"),
+        (invalid, "invalid"),
+        (unknown, "unknown"),
+    ])
 }
 
 /// The reasons of the searches that are not valid.
@@ -64,14 +71,15 @@ fn failed_searches(report: &Report) -> Vec<String> {
     for search in &report.profiles {
         let is_unknown = matches!(search.verdict, Verdict::Unknown(_));
         unknown += usize::from(is_unknown);
-        if is_unknown && unknown > UNKNOWN_SEARCHES_MAX {
+        let is_one_too_many = is_unknown && unknown > UNKNOWN_SEARCHES_MAX;
+        if is_one_too_many || has_only_missed_a_goal(report, search) {
             continue;
         }
         lines.extend(
             search
                 .why
                 .iter()
-                .map(|why| format!("{}: {why}", search.name)),
+                .map(|why| format!("`{}`: {why}", search.name)),
         );
     }
     lines

@@ -19,6 +19,9 @@ pub struct ShrinkReport {
     #[serde(flatten)]
     pub report: RunReport,
     pub shrunk: ShrinkSummary,
+    /// The time limit, if it ended the search.
+    #[serde(skip)]
+    pub ended_by: Option<Time>,
 }
 
 #[derive(Serialize)]
@@ -51,6 +54,13 @@ impl ShrinkReport {
         for OtherFinding { checker, run } in &it.others {
             let run = run.display();
             let _ = write!(text, "\nother:   the check {checker} failed in {run}");
+        }
+        if let Some(limit) = self.ended_by {
+            let more = Time(4 * limit.0);
+            let _ = write!(
+                text,
+                "\nnote:    the time was up; --time-limit {more} may find a smaller run"
+            );
         }
         let _ = write!(text, "\nfailed:  in {tally} of\n         {again}");
         text
