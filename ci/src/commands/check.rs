@@ -35,6 +35,9 @@ use crate::terminal::output::{self, Detail, OutputFormat, shell_flag, shell_path
 use crate::terminal::units::{Size, Time, in_range, one_of, parse_shard};
 use crate::{program, systems};
 
+/// It visits the same states as stateright, in about half the time.
+const DEFAULT_ENGINE: Engine = Engine::Compact;
+
 /// `tribunal check`.
 #[derive(Args, Clone, Debug)]
 pub struct CheckArgs {
@@ -101,7 +104,7 @@ pub struct CheckArgs {
     /// `--memory`, or half of the machine's memory
     #[arg(long, value_name = "DIR", conflicts_with = "explore")]
     pub spill: Option<PathBuf>,
-    /// The search engine [default: stateright; compact for --checkpoint, --resume and --spill]
+    /// The search engine [default: compact]
     #[arg(long, value_name = "ENGINE", value_parser = one_of([
         ("stateright", Engine::Stateright, "The model checker stateright"),
         ("compact", Engine::Compact, "Tribunal's own search, faster for millions of states"),
@@ -376,14 +379,8 @@ impl CheckArgs {
         Ok(self.resume.as_deref().or(self.checkpoint.as_deref()))
     }
 
-    /// The requested engine, or one that supports the other flags.
     fn engine(&self) -> Engine {
-        let only_compact = [&self.checkpoint, &self.resume, &self.spill];
-        match self.engine {
-            Some(engine) => engine,
-            None if only_compact.iter().any(|flag| flag.is_some()) => Engine::Compact,
-            None => Engine::default(),
-        }
+        self.engine.unwrap_or(DEFAULT_ENGINE)
     }
 
     pub fn options(&self, system: &dyn System) -> anyhow::Result<CheckOptions> {
@@ -442,6 +439,11 @@ impl CheckArgs {
     fn validate(&self) -> anyhow::Result<()> {
         path_page::check_target(self.html.as_deref())?;
         self.spill.as_deref().map(create_folder).transpose()?;
+        // The first search would say so too, but only after the first seeds.
+        let uses_files = self.checkpoint.is_some() || self.resume.is_some() || self.spill.is_some();
+        if uses_files && self.engine() != Engine::Compact {
+            return Err(check_error(CheckError::NeedsCompact));
+        }
         if self.goes_on.is_some() && !self.is_unrestricted() {
             refuse!(
                 "--for goes on after the usual searches, with bounds of its own; leave out yours"
@@ -495,7 +497,7 @@ impl CheckArgs {
         if search.is_empty() && self.seeds != LAST_SEEDS {
             words.push(format!("--seeds {}", self.seeds));
         }
-        if self.engine() != Engine::default() {
+        if self.engine() != DEFAULT_ENGINE {
             words.push(format!("--engine {}", self.engine().name()));
         }
         if let Some(folder) = &self.spill {

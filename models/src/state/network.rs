@@ -22,8 +22,9 @@
 
 use std::cmp::Ordering;
 use std::fmt;
+use std::hash::{Hash, Hasher};
 
-use smallvec::SmallVec;
+use smallvec::{SmallVec, smallvec};
 use tribunal_machine::{Channel, Clock, Machine, NodeId};
 
 use crate::state::labels::AnyEnvelope;
@@ -60,12 +61,41 @@ pub enum Network {
 type EnvelopeBag = SmallVec<[Shared<AnyEnvelope>; 8]>;
 
 /// One direction of a session.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Debug, PartialEq, Eq)]
 pub struct Lane {
     /// The receiver's view of the session.
     pub state: LaneState,
     /// The messages, the next to arrive first.
     pub queue: SmallVec<[Shared<AnyEnvelope>; 2]>,
+}
+
+/// A search copies and hashes every lane of every state, and nearly all hold at most two messages.
+/// The derived code took a fifth of its time.
+impl Clone for Lane {
+    #[inline(always)]
+    fn clone(&self) -> Self {
+        let queue = match &self.queue[..] {
+            [] => SmallVec::new(),
+            [only] => smallvec![only.clone()],
+            [first, second] => SmallVec::from_buf([first.clone(), second.clone()]),
+            _ => self.queue.clone(),
+        };
+        Lane {
+            state: self.state,
+            queue,
+        }
+    }
+}
+
+impl Hash for Lane {
+    #[inline]
+    fn hash<H: Hasher>(&self, hasher: &mut H) {
+        // One word holds both the length and the state.
+        hasher.write_u64((self.queue.len() as u64) << 8 | self.state as u64);
+        for envelope in &self.queue {
+            envelope.hash(hasher);
+        }
+    }
 }
 
 impl Lane {
