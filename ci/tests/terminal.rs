@@ -201,6 +201,6 @@ mod sweeps {
     #[test]
     #[ignore = "a sweep: run by .ci/run"]
     fn the_first_run_of_the_manual_ends_with_one_screen() {
-        assert_valid_on_one_screen(&Workplace::new().run("run raft"));
+        assert_valid_on_one_screen(&Workplace::new().run("run raft --seed 1"));
     }
 }

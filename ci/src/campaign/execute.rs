@@ -229,6 +229,7 @@ fn summarize(
         untested: Vec::new(),
         page: None,
         lines: None,
+        short_chart: None,
         phases,
         by_operation: meter.by_operation(),
         by_fault: meter.by_fault(),

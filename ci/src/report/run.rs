@@ -84,6 +84,9 @@ pub struct RunReport {
     pub page: Option<PathBuf>,
     #[serde(skip)]
     pub lines: Option<String>,
+    /// The same chart for one screen.
+    #[serde(skip)]
+    pub short_chart: Option<String>,
 }
 
 /// A time during which a node reported that it was the leader, in milliseconds since the run began.
@@ -175,6 +178,11 @@ pub enum ThinKind {
 }
 
 impl ThinKind {
+    /// Whether the note tells of the system's behaviour, not only of the run's.
+    pub fn may_explain_violation(&self) -> bool {
+        matches!(self, ThinKind::LongDowntime | ThinKind::RefusedFinalReads)
+    }
+
     pub fn note(self, text: impl Into<String>) -> ThinNote {
         ThinNote {
             kind: self,

@@ -30,19 +30,20 @@ pub fn show(report: &RunReport) -> String {
 impl RunScreen {
     fn new(report: &RunReport, width: usize) -> RunScreen {
         let mut blocks = Vec::new();
-        if let Some(chart) = &report.lines
+        if let Some(chart) = &report.short_chart
             && report.operations.total() > 0
         {
             blocks.push(split_lines(chart));
         }
         blocks.push(checker_lines(report, width));
+        blocks.extend(run_text::figure_tables(report).map(|table| split_lines(&table)));
         blocks.extend(run_text::evidence(report).map(|shown| split_lines(&shown)));
 
         let mut verdict = output::wrap_line(&figures(report), width);
         let sentence = run_text::verdict_with_reason(report);
         verdict.extend(wrap_beside("verdict: ", &sentence, width));
 
-        // A violation is proven, however little the run has tested.
+        // A violation is proven, whichever faults the run has left out.
         let is_proven = report.verdict == Conclusion::Invalid;
         let mut warnings = run_text::warnings(report);
         warnings.retain(|warning| !(is_proven && warning.is_about_coverage));
@@ -133,7 +134,7 @@ fn figures(report: &RunReport) -> String {
         figures.push(format!("longest outage {outage}"));
     }
     figures.push(format!("{} in all", HumanTime::secs(report.seconds)));
-    figures.push("--verbose prints the tables".to_owned());
+    figures.push("the page has the tables".to_owned());
     figures.join("; ")
 }
 

@@ -49,11 +49,7 @@ pub fn show(report: &RunReport) -> String {
         assertion_table(report),
         check_table(report),
     ]);
-    let measured = report.checks.iter().filter_map(|it| it.figures.as_ref());
-    for CheckTable { title, rows, .. } in measured.filter(|it| it.rows.len() > 1) {
-        let table = output::table(Builder::from_iter(rows));
-        parts.push(format!("{title}\n{table}"));
-    }
+    parts.extend(figure_tables(report));
     for part in parts.iter().filter(|part| !part.is_empty()) {
         let _ = writeln!(text, "{part}\n");
     }
@@ -92,6 +88,17 @@ fn footer(report: &RunReport) -> String {
     lines.join("\n")
 }
 
+/// What checkers have measured, which is the result of their workloads. The page lacks it.
+pub fn figure_tables(report: &RunReport) -> impl Iterator<Item = String> {
+    let measured = report.checks.iter().filter_map(|it| it.figures.as_ref());
+    measured
+        .filter(|it| it.rows.len() > 1)
+        .map(|CheckTable { title, rows, .. }| {
+            let table = output::table(Builder::from_iter(rows));
+            format!("{title}\n{table}")
+        })
+}
+
 /// The witness of each checker that has one, below a heading.
 pub fn evidence(report: &RunReport) -> impl Iterator<Item = String> {
     report.checks.iter().filter_map(|check| {
@@ -128,7 +135,7 @@ pub fn warnings(report: &RunReport) -> Vec<Warning> {
             warnings.push(Warning {
                 label: NOTE,
                 text: text.clone(),
-                is_about_coverage: matches!(note, RunNote::Thin(_)),
+                is_about_coverage: matches!(note, RunNote::Thin(thin) if !thin.kind.may_explain_violation()),
             });
         }
     }

@@ -44,7 +44,10 @@ pub async fn run(
     report.page = Some(folder.shown().join(REPORT));
     folder.save_verdict(&mut report);
     match write_run_page(folder.absolute()) {
-        Ok(chart) => report.lines = Some(chart),
+        Ok(page) => {
+            report.lines = Some(page.chart());
+            report.short_chart = Some(page.short_chart());
+        }
         Err(error) => {
             tracing::warn!("no page of the run was written: {error:#}");
             report.page = None;
@@ -87,9 +90,8 @@ fn add_history_page(
     }
 }
 
-/// Writes the page, and returns its chart for the terminal.
-fn write_run_page(folder: &Path) -> anyhow::Result<String> {
+fn write_run_page(folder: &Path) -> anyhow::Result<RunPage> {
     let page = RunPage::read(folder)?;
     page.write(folder, &folder.join(REPORT))?;
-    Ok(page.short_chart())
+    Ok(page)
 }

@@ -421,16 +421,21 @@ fn figure_rows(report: &Report) -> Builder {
     let chance = report.collision_probability();
     let chance = format!("probability below {chance:.1e} that a state was skipped");
     row("collisions", chance);
+    if let Some(names) = bounds_reached(report) {
+        row("bounds reached", names);
+    }
+    rows
+}
+
+/// The bounds that have kept a search from further states, if any.
+pub(super) fn bounds_reached(report: &Report) -> Option<String> {
     // A bound of 0 is always reached, which says nothing.
     let hit = report.limits_hit.iter().filter(|limit| {
         !report.never.contains(limit)
             && (report.profiles.len() > 1 || !report.bounds.contains(&(limit.name(), 0)))
     });
-    let hit = joined(hit.map(|limit| limit.name()), ", ").replace('_', "-");
-    if !hit.is_empty() {
-        row("bounds reached", hit);
-    }
-    rows
+    let names = joined(hit.map(|limit| limit.name()), ", ").replace('_', "-");
+    Some(names).filter(|names| !names.is_empty())
 }
 
 pub(crate) fn add_actions(rows: &mut Builder, actions: impl Iterator<Item = (&'static str, u64)>) {

@@ -3,7 +3,7 @@
 use tribunal_search::Report;
 use tribunal_search::report::{PropertyKind, PropertyResult, Verdict};
 
-use super::show::has_only_missed_a_goal;
+use super::show::{bounds_reached, has_only_missed_a_goal};
 use super::stages::CheckResults;
 use crate::terminal::output::{joined, summary_width, wrap_line};
 use crate::terminal::units::{HumanTime, with_commas};
@@ -24,6 +24,10 @@ pub fn to_text(results: &CheckResults<'_>) -> String {
     }
     rows.extend(properties_text(report, PropertyKind::Always).map(|text| ("properties", text)));
     rows.extend(properties_text(report, PropertyKind::Sometimes).map(|text| ("goals", text)));
+    // With several searches, nearly every bound is reached in one of them.
+    if report.profiles.len() <= 1 {
+        rows.extend(bounds_reached(report).map(|names| ("bounds", format!("reached: {names}"))));
+    }
     rows.push(("details", "--verbose lists each of these".to_owned()));
 
     let lines = rows
@@ -81,6 +85,10 @@ fn failed_searches(report: &Report) -> Vec<String> {
                 .iter()
                 .map(|why| format!("`{}`: {why}", search.name)),
         );
+    }
+
+    if unknown > UNKNOWN_SEARCHES_MAX {
+        lines.push(format!("and {} more", unknown - UNKNOWN_SEARCHES_MAX));
     }
     lines
 }

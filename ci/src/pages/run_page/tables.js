@@ -138,6 +138,15 @@ if (idle.length > 0) {
   })));
 }
 
+table(byId('faults'), 'Untested', ['fault', 'what this run did not reach'], (verdict.untested ?? []).map(gap => ({
+  cells: [gap.fault, gap.about],
+})));
+
+if (verdict.beyond_contract?.length > 0) {
+  const faults = verdict.beyond_contract.join(', ');
+  byId('faults').append(element('p', `The system does not claim to survive these faults (${faults}), so this run proves nothing against it.`));
+}
+
 table(byId('checks'), 'Checks', ['checker', 'verdict', 'what was checked'], checks.map(check => ({
   kind: check.verdict,
   cells: [check.checker, check.verdict, [check.about, check.reason].filter(Boolean).join('; ')],
@@ -165,6 +174,15 @@ table(byId('figures'), 'Operations', ['operation', 'ok', 'fail', 'info', 'p50 ms
 }));
 table(byId('figures'), 'Availability', ['during', 'ok', 'fail', 'info', 'available'], (verdict.by_fault ?? []).map(one => ({
   cells: [one.during, one.ok, one.fail, one.info, percent(one.availability)],
+})));
+
+// JSON keeps two older names.
+const PHASE_NAMES = { 'without some': 'minority down', quiet: 'recovery' };
+table(byId('figures'), 'Phases', ['phase', 'lasted', 'ok', 'fail', 'info', 'available'], (hasOnlyTests ? [] : verdict.phases ?? []).map(one => ({
+  cells: [PHASE_NAMES[one.phase] ?? one.phase, lengthOf(one.seconds * 1000), one.ok, one.fail, one.info, percent(one.availability)],
+})));
+table(byId('figures'), 'Maintenance', ['command', 'ok', 'failed', 'before a crash'], (verdict.maintenance ?? []).map(one => ({
+  cells: [one.name, one.ok, one.failed, one.before_crashes],
 })));
 
 if (logs.length > 0) {

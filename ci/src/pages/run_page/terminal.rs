@@ -43,7 +43,12 @@ fn draw(data: &PlotData, widest: usize, row_of: fn(&PlotFault) -> &str) -> Strin
     let seconds = data.length_ms / 1_000.0;
     let most = served.iter().copied().fold(0.0, f64::max) * width as f64 / seconds.max(0.001);
     let slowest = parts.iter().map(|part| part.p95).max().unwrap_or(0) as f64 / 1_000.0;
-    let rate = format!("{}  up to {most:.0}", sparkline(&served));
+    let is_cut = parts
+        .iter()
+        .zip(&served)
+        .any(|(part, shown)| f64::from(part.ok) > *shown);
+    let scale = if is_cut { "cut at" } else { "up to" };
+    let rate = format!("{}  {scale} {most:.0}", sparkline(&served));
     let latency = format!("{}  up to {slowest:.1} ms", sparkline(&slow));
     let place = |ms: f64| (ms / data.length_ms.max(0.001) * width as f64) as usize;
     let columns = |from: f64, until: Option<f64>| {
@@ -135,7 +140,7 @@ mod tests {
         };
         let chart = chart(&data, 100);
         let rate = chart.lines().next().unwrap();
-        assert!(!rate.contains('▁'), "{chart}");
+        assert!(!rate.contains('▁') && rate.contains(" cut at "), "{chart}");
     }
 
     #[test]
