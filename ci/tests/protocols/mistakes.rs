@@ -24,13 +24,14 @@ pub enum Message {
     Thanks,
 }
 
-const NAMES: [&str; 6] = [
+const NAMES: [&str; 7] = [
     "unordered",
     "endless",
     "unheeded",
     "forgotten",
     "hasty",
     "untested",
+    "stranger",
 ];
 
 impl Protocol for Ring {
@@ -75,6 +76,9 @@ impl Protocol for Ring {
             all.iter()
                 .for_each(|node| write!(self.said, "{node}").unwrap());
         }
+        if host.is("stranger") {
+            host.send(NodeId(9), Message::Thanks);
+        }
         if host.is("endless") {
             self.pass(host);
         }
@@ -110,7 +114,7 @@ impl Protocol for Ring {
 
 impl Ring {
     fn pass(&mut self, host: &mut Host<'_, Self>) {
-        let next = NodeId(host.id().0 % 3 + 1);
+        let next = host.peers().next().unwrap_or(host.id());
         let token = Message::Token {
             count: self.count.0,
             rounds: self.rounds,

@@ -144,10 +144,15 @@ mod sweeps {
             ("forgotten", 1),
             ("hasty", 1),
             ("untested", 1),
+            ("stranger", 1),
             ("unheeded", 0),
         ] {
             let words = format!("check ring --bug {bug} --seeds 500 --timeout 20s");
             assert_eq!(tribunal::typed(systems(), &words), code, "{bug}");
         }
+        assert_eq!(
+            tribunal::typed(systems(), "simulate ring --bug stranger"),
+            1
+        );
     }
 }

@@ -251,6 +251,13 @@ impl<S: ModelSystem> TypedSystem<S> {
     ) -> Option<AnyOutput> {
         match departure {
             Departure::Send { to, message } => {
+                // This is the machine's mistake, so it is reported like one of its own panics.
+                let size = self.configs.len();
+                assert!(
+                    (1..=size).contains(&usize::from(to.0)),
+                    "{from} sends a message to {to}, but the last node of this cluster is n{size}"
+                );
+
                 let sent = self.system.synchrony().map_or(Clock(0), |_| clock);
                 let envelope = Envelope::<S::Machine> {
                     from,
