@@ -95,11 +95,11 @@ mod sweeps {
         for (folders, problem) in [
             (
                 &[one, three][..],
-                "part 2/3 of check single-decree is missing: ",
+                "part 2/3 of check single-decree --seeds 300 is missing: ",
             ),
             (
                 &[one, two, three, &again],
-                "part 2/3 of check single-decree is there more than once",
+                "part 2/3 of check single-decree --seeds 300 is there more than once",
             ),
         ] {
             let (code, answer) = merged(folders, root.path());
