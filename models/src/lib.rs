@@ -14,7 +14,7 @@
 //! | `steps` | the steps from one state to the next | [`model`] |
 //! | `checking` | searches within limits, and the judgement of states | [`mod@check`], [`search`], [`limits`], [`judge`] |
 //! | `results` | reports, and paths to a violation | [`report`], [`coverage`], [`script`] |
-//! | `engine` | Tribunal's own search loop, besides stateright's | [`engine`] |
+//! | `engine` | the model as stateright gets it, and a second search loop of our own | [`engine`] |
 //! | `simulate` | long random runs of larger clusters | [`mod@simulate`] |
 //! | `explorer` | stepping through a model by hand | [`explorer`] |
 //!

@@ -17,7 +17,7 @@ use stateright::Checker;
 use crate::checking::check::{CheckError, CheckResult};
 use crate::checking::limits::{LimitMonitor, Limits, Stop};
 use crate::checking::panics::catch_panic;
-use crate::engine::{Checkpoint, CompactSearch, Engine, SpillConfig, StateHash};
+use crate::engine::{Checkpoint, CompactSearch, Engine, HashedModel, SpillConfig, StateHash};
 use crate::results::coverage::{Coverage, SearchStats};
 
 /// The order in which states are expanded.
@@ -34,7 +34,7 @@ pub(crate) struct SearchConfig {
     pub(crate) engine: Engine,
     pub(crate) order: Order,
     pub(crate) threads: usize,
-    /// The longest path. Only sound for [`Order::BreadthFirst`] with one thread.
+    /// The longest path of [`Order::BreadthFirst`]. Only sound with one thread.
     pub(crate) actions_max: Option<usize>,
     pub(crate) limits: Limits,
     /// A longer path means that the state space is infinite.
@@ -64,10 +64,10 @@ pub(crate) trait SearchModel:
     type Step;
 
     /// The cache of a thread.
-    type Cache: Default;
+    type Cache: Default + Send;
 
     /// The effect of an action, if possible without building the successor.
-    type Change;
+    type Change: Clone + Send + Sync;
 
     /// Observations to save with the search, besides the counters.
     type Facts: Serialize + DeserializeOwned;
@@ -128,6 +128,9 @@ pub(crate) trait RunningSearch<M: SearchModel> {
 
     fn check_memory(&self) {}
 
+    /// Called once, after all threads have ended.
+    fn finish(&self) {}
+
     fn time_before(&self) -> Duration {
         Duration::ZERO
     }
@@ -144,9 +147,10 @@ pub(crate) struct StateCounts {
     pub(crate) depth: u64,
 }
 
-struct Stateright<C>(C);
+/// A breadth-first search by stateright, which gets the model as it is.
+struct BreadthFirstSearch<C>(C);
 
-impl<M: SearchModel, C: Checker<M>> RunningSearch<M> for Stateright<C> {
+impl<M: SearchModel, C: Checker<M>> RunningSearch<M> for BreadthFirstSearch<C> {
     fn threads(&mut self) -> Vec<JoinHandle<()>> {
         self.0.handles()
     }
@@ -216,21 +220,24 @@ pub(crate) fn search<M: SearchModel>(
     progress: OnProgress<'_>,
 ) -> SearchOutput<M> {
     let stats = Arc::clone(model.stats());
-    let is_compact = config.engine == Engine::Compact;
-    if is_compact && config.order == Order::DepthFirst && config.actions_max.is_none() {
-        let search = CompactSearch::spawn(model, &config)?;
-        return supervise(search, &config, &stats, progress);
-    }
-    let mut builder = model.checker().threads(config.threads);
-    if let Some(actions) = config.actions_max {
-        // stateright drops states at this depth before it judges them, and the first state has
-        // depth 1.
-        builder = builder.target_max_depth(actions + 2);
-    }
-    match config.order {
-        Order::DepthFirst => supervise(Stateright(builder.spawn_dfs()), &config, &stats, progress),
-        Order::BreadthFirst => {
-            supervise(Stateright(builder.spawn_bfs()), &config, &stats, progress)
+    match (config.order, config.engine) {
+        (Order::DepthFirst, Engine::Stateright) => {
+            let search = HashedModel::spawn(model, config.threads);
+            supervise(search, &config, &stats, progress)
+        }
+        (Order::DepthFirst, Engine::Compact) => {
+            let search = CompactSearch::spawn(model, &config)?;
+            supervise(search, &config, &stats, progress)
+        }
+        (Order::BreadthFirst, _) => {
+            let mut builder = model.checker().threads(config.threads);
+            if let Some(actions) = config.actions_max {
+                // stateright drops states at this depth before it judges them, and the first state
+                // has depth 1.
+                builder = builder.target_max_depth(actions + 2);
+            }
+            let search = BreadthFirstSearch(builder.spawn_bfs());
+            supervise(search, &config, &stats, progress)
         }
     }
 }
@@ -273,6 +280,7 @@ fn supervise<M: SearchModel>(
         let joined = thread.join();
         joined.map_err(|_| CheckError::Search("a search thread panicked".into()))?;
     }
+    search.finish();
     monitor.check();
     if let Some(why) = search.save_error() {
         return Err(CheckError::Search(why));

@@ -1,4 +1,5 @@
-//! A depth-first search loop for large state spaces.
+//! The two engines of a depth-first search. The default is stateright, which gets the model through
+//! `hashed_model.rs`. The other, `compact`, is a loop of our own that can use the disk:
 //!
 //! ```text
 //!   frontier --latest--> judge --> actions --> changes --new ones--> build --> frontier
@@ -8,23 +9,25 @@
 //!
 //! | file | content |
 //! |---|---|
+//! | `hashed_model.rs` | the model as stateright gets it |
 //! | `visited.rs` | the fingerprints of all visited states, in one table |
 //! | `spill.rs` | fingerprints that do not fit in memory, in files |
 //! | `frontier.rs` | the waiting states of each thread, and how threads share them |
 //! | `worker.rs` | the work of one thread |
 //! | `checkpoint.rs` | the saved search |
-//! | `cluster.rs`, `thread_cache.rs` | the cluster model's side of the loop, and each thread's cache |
+//! | `cluster.rs`, `thread_cache.rs` | the cluster model's side of both engines, and each thread's cache |
 //! | `pages.rs` | memory for the tables |
 //! | `fingerprint.rs` | incremental fingerprints |
 //!
-//! It visits the same states as stateright, with one thread even in the same order, but at a lower
-//! cost. The fingerprint of a successor is known before it is built ([`crate::state::delta`]), and states
-//! carry no paths: a path is recomputed from its fingerprints.
+//! Both visit the same states, with one thread even in the same order, and both know the fingerprint
+//! of a successor before it is built ([`crate::state::delta`]). In `compact`, states carry no paths: a
+//! path is recomputed from its fingerprints.
 
 mod checkpoint;
 mod cluster;
 mod fingerprint;
 mod frontier;
+mod hashed_model;
 mod pages;
 mod spill;
 mod thread_cache;
@@ -42,6 +45,7 @@ use self::checkpoint::SavedSearch;
 pub(crate) use self::cluster::ThreadCache;
 pub(crate) use self::fingerprint::StateHash;
 use self::frontier::{Frontier, HashPath, WorkStack};
+pub(crate) use self::hashed_model::HashedModel;
 pub(crate) use self::spill::SpillConfig;
 pub(crate) use self::thread_cache::DirectCache;
 use self::visited::VisitedSet;
@@ -62,10 +66,11 @@ named_enum! {
     /// The engine that explores a model.
     #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
     pub enum Engine {
-        /// stateright, the reference for the other engine.
+        /// The model checker stateright.
         #[default]
         Stateright = "stateright",
-        /// Tribunal's own loop, for large state spaces. Breadth-first searches use stateright anyway.
+        /// Tribunal's own loop, which can save a search and spill it to disk. Breadth-first searches
+        /// use stateright anyway.
         Compact = "compact",
     }
 }

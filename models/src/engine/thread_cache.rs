@@ -59,6 +59,22 @@ impl<V> DirectCache<V> {
     }
 }
 
+/// The latest fingerprints. A depth-first search soon meets most states again, and this table is so
+/// small that it answers faster than the table of all fingerprints.
+pub(super) struct RecentHashes(Box<[u64]>);
+
+impl RecentHashes {
+    pub(super) fn new() -> Self {
+        // No slot begins with a fingerprint that belongs there.
+        RecentHashes((1..=1 << 13).collect())
+    }
+
+    pub(super) fn test_and_set(&mut self, hash: u64) -> bool {
+        let slot = hash as usize & (self.0.len() - 1);
+        std::mem::replace(&mut self.0[slot], hash) == hash
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -4,6 +4,7 @@ use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use super::frontier::{Frontier, WorkStack};
+use super::thread_cache::RecentHashes;
 use super::visited::VisitedGuard;
 use super::{SearchShared, StateHash};
 use crate::checking::search::SearchModel;
@@ -115,22 +116,6 @@ struct WorkerState<M: SearchModel> {
     actions: Vec<M::Action>,
     changes: Vec<(StateHash, M::Change, bool)>,
     latest: RecentHashes,
-}
-
-/// The latest fingerprints. A depth-first search soon meets most states again, and this table is so
-/// small that it answers faster than the table of all fingerprints.
-struct RecentHashes(Box<[u64]>);
-
-impl RecentHashes {
-    fn new() -> Self {
-        // No slot begins with a fingerprint that belongs there.
-        RecentHashes((1..=1 << 13).collect())
-    }
-
-    fn test_and_set(&mut self, hash: u64) -> bool {
-        let slot = hash as usize & (self.0.len() - 1);
-        std::mem::replace(&mut self.0[slot], hash) == hash
-    }
 }
 
 struct LeaveGuard<'a, S>(&'a Frontier<S>);

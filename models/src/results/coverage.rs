@@ -164,6 +164,11 @@ impl SearchStats {
         self.sum(|slot| &slot.judged)
     }
 
+    pub(crate) fn action_count(&self) -> u64 {
+        let kinds = 0..ActionKind::ALL.len();
+        kinds.map(|kind| self.sum(|slot| &slot.actions[kind])).sum()
+    }
+
     pub(crate) fn coverage(&self) -> Coverage {
         let (counts, _) = self.save();
         Coverage {

@@ -30,6 +30,7 @@ pub(crate) struct CoreDelta {
     pub(crate) sent: Option<Box<[Shared<AnyEnvelope>]>>,
 }
 
+#[derive(Clone)]
 pub(crate) enum NetworkDelta {
     /// A bit set of slots in a bag whose messages are gone. Sent messages are added afterwards.
     Removed(u64),

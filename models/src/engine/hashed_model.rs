@@ -1,0 +1,236 @@
+//! The model as stateright's depth-first search gets it.
+//!
+//! stateright keeps the visited states and the waiting ones, shares them among its threads, asks for
+//! the judgement of each state, and finds the path to a violation. It asks for every successor and
+//! hashes it, although it has seen most of them before. This wrapper makes those questions cheap:
+//!
+//! - A state carries its fingerprint, which follows from that of its predecessor
+//!   ([`super::fingerprint`]). stateright hashes one word.
+//! - A thread does not build a successor that it has handed over a moment ago.
+//! - Each thread counts for itself, and adds its counts to the search's from time to time.
+//!
+//! A breadth-first search gets the model without this wrapper, and tests compare the two.
+
+use std::fmt;
+use std::hash::{Hash, Hasher};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, MutexGuard};
+use std::thread::JoinHandle;
+
+use stateright::{Checker, Model, Property};
+use thread_local::ThreadLocal;
+
+use super::StateHash;
+use super::thread_cache::RecentHashes;
+use crate::checking::search::{RunningSearch, SearchModel, StateCounts};
+use crate::state::intern_table::lock;
+
+/// A thread adds its counts to those of the search after this many states. That is often enough for
+/// a progress line, and too seldom to show in a profile.
+const FLUSH_INTERVAL: u32 = 256;
+
+/// stateright hashes the name of a property for every state, so it is short.
+const PROPERTY: &str = "valid";
+
+pub(crate) struct HashedModel<M: SearchModel> {
+    model: M,
+    /// Only the owner locks its entry while the search runs.
+    threads: ThreadLocal<Mutex<ThreadState<M>>>,
+    /// Set once the search is over. stateright then takes the steps of a path again.
+    is_over: AtomicBool,
+}
+
+struct ThreadState<M: SearchModel> {
+    cache: M::Cache,
+    /// The actions of one state. Empty between states.
+    actions: Vec<M::Action>,
+    changes: Vec<(StateHash, M::Change)>,
+    handed_over: RecentHashes,
+    unflushed: u32,
+}
+
+/// A state with its fingerprint.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct StateWithHash<S> {
+    state: S,
+    hash: StateHash,
+}
+
+/// An action, with all that is known about its successor before that is built.
+pub(crate) struct Transition<M: SearchModel> {
+    action: M::Action,
+    change: M::Change,
+    hash: StateHash,
+    /// Whether stateright already has the successor.
+    is_known: bool,
+}
+
+struct DepthFirstSearch<C>(C);
+
+impl<M: SearchModel> HashedModel<M> {
+    /// Starts stateright's depth-first search.
+    pub(crate) fn spawn(model: M, threads: usize) -> impl RunningSearch<M> {
+        let hashed = HashedModel {
+            model,
+            threads: ThreadLocal::new(),
+            is_over: AtomicBool::new(false),
+        };
+        DepthFirstSearch(hashed.checker().threads(threads).spawn_dfs())
+    }
+
+    fn thread_state(&self) -> MutexGuard<'_, ThreadState<M>> {
+        lock(self.threads.get_or(|| {
+            Mutex::new(ThreadState {
+                cache: M::Cache::default(),
+                actions: Vec::new(),
+                changes: Vec::new(),
+                handed_over: RecentHashes::new(),
+                unflushed: 0,
+            })
+        }))
+    }
+
+    /// Judges and counts a state. Returns whether it is valid.
+    fn visit(&self, hashed: &StateWithHash<M::State>) -> bool {
+        if self.model.stats().is_stopped() {
+            return true;
+        }
+
+        let own = &mut *self.thread_state();
+        let verdict = self.model.judge(&mut own.cache, &hashed.state, hashed.hash);
+        self.model.count(&mut own.cache, verdict);
+
+        own.unflushed += 1;
+        if own.unflushed == FLUSH_INTERVAL {
+            own.unflushed = 0;
+            self.model.flush_counts(&mut own.cache);
+        }
+        verdict.is_valid
+    }
+}
+
+impl<M: SearchModel> Model for HashedModel<M> {
+    type State = StateWithHash<M::State>;
+    type Action = Transition<M>;
+
+    fn init_states(&self) -> Vec<Self::State> {
+        let with_hash = |state| StateWithHash {
+            hash: self.model.fingerprint(&state),
+            state,
+        };
+        let states = self.model.init_states();
+        states.into_iter().map(with_hash).collect()
+    }
+
+    fn actions(&self, from: &Self::State, transitions: &mut Vec<Transition<M>>) {
+        let ThreadState {
+            cache,
+            actions,
+            changes,
+            handed_over,
+            ..
+        } = &mut *self.thread_state();
+        let StateWithHash { state, hash } = from;
+
+        self.model.list_actions(cache, state, *hash, actions);
+        let keep = |next, change| changes.push((next, change));
+        self.model.changes(cache, state, *hash, actions, keep);
+
+        // A path is a list of positions among the actions, so known successors keep theirs.
+        let is_searching = !self.is_over.load(Ordering::Relaxed);
+        for (action, (hash, change)) in actions.drain(..).zip(changes.drain(..)) {
+            transitions.push(Transition {
+                action,
+                change,
+                hash,
+                is_known: is_searching && handed_over.test_and_set(hash.all),
+            });
+        }
+    }
+
+    fn next_state(&self, from: &Self::State, transition: Transition<M>) -> Option<Self::State> {
+        if transition.is_known {
+            return None;
+        }
+
+        let Transition {
+            action,
+            change,
+            hash,
+            ..
+        } = transition;
+        let cache = &mut self.thread_state().cache;
+        let state = self
+            .model
+            .build(cache, &from.state, from.hash, &action, change);
+        debug_assert_eq!(hash, self.model.fingerprint(&state), "{from:?} {action:?}");
+        Some(StateWithHash { state, hash })
+    }
+
+    fn properties(&self) -> Vec<Property<Self>> {
+        vec![Property::always(PROPERTY, Self::visit)]
+    }
+}
+
+impl<M: SearchModel, C: Checker<HashedModel<M>>> RunningSearch<M> for DepthFirstSearch<C> {
+    fn threads(&mut self) -> Vec<JoinHandle<()>> {
+        self.0.handles()
+    }
+
+    fn counts(&self) -> StateCounts {
+        StateCounts {
+            // stateright's count lacks the successors that were not built again.
+            generated: 1 + self.0.model().model.stats().action_count(),
+            unique: self.0.unique_state_count() as u64,
+            depth: self.0.max_depth() as u64,
+        }
+    }
+
+    fn finish(&self) {
+        let hashed = self.0.model();
+        hashed.is_over.store(true, Ordering::Relaxed);
+        for own in &hashed.threads {
+            hashed.model.flush_counts(&mut lock(own).cache);
+        }
+    }
+
+    fn path(&self) -> Option<Vec<M::Step>> {
+        let path = self.0.discoveries().into_values().next()?;
+        let steps = path
+            .into_vec()
+            .into_iter()
+            .filter_map(|(from, transition)| {
+                Some(M::replay_step(&from.state, &transition?.action))
+            });
+        Some(steps.collect())
+    }
+}
+
+impl<S> Hash for StateWithHash<S> {
+    fn hash<H: Hasher>(&self, hasher: &mut H) {
+        hasher.write_u64(self.hash.all);
+    }
+}
+
+impl<M: SearchModel> Clone for Transition<M> {
+    fn clone(&self) -> Self {
+        Transition {
+            action: self.action.clone(),
+            change: self.change.clone(),
+            ..*self
+        }
+    }
+}
+
+/// The action determines the rest.
+impl<M: SearchModel> PartialEq for Transition<M> {
+    fn eq(&self, other: &Self) -> bool {
+        self.action == other.action
+    }
+}
+
+impl<M: SearchModel> fmt::Debug for Transition<M> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.action.fmt(f)
+    }
+}
