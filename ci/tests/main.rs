@@ -5,6 +5,7 @@ mod adapters;
 mod browser;
 mod campaign;
 mod crashes;
+mod engines;
 mod environment;
 mod explorer;
 mod files;

@@ -31,12 +31,10 @@ use crate::report::shard::select_shard;
 use crate::systems::lookup;
 use crate::systems::lookup::NameKind;
 use crate::terminal::exit::{Conclusion, usage};
+use crate::terminal::oom;
 use crate::terminal::output::{self, Detail, OutputFormat, shell_flag, shell_path};
 use crate::terminal::units::{Size, Time, in_range, one_of, parse_shard};
 use crate::{program, systems};
-
-/// It visits the same states as stateright, in about half the time.
-const DEFAULT_ENGINE: Engine = Engine::Compact;
 
 /// `tribunal check`.
 #[derive(Args, Clone, Debug)]
@@ -88,7 +86,8 @@ pub struct CheckArgs {
     /// Stop after this time, as in 90s or 10m
     #[arg(long, value_name = "TIME")]
     pub timeout: Option<Time>,
-    /// Stop when the process uses more memory than this, as in 512MiB
+    /// Stop when the process uses more memory than this, as in 512MiB [default: 80 % of the
+    /// machine's]
     #[arg(long, value_name = "SIZE")]
     pub memory: Option<Size>,
     /// Number of threads [default: one for each core]
@@ -104,10 +103,10 @@ pub struct CheckArgs {
     /// `--memory`, or half of the machine's memory
     #[arg(long, value_name = "DIR", conflicts_with = "explore")]
     pub spill: Option<PathBuf>,
-    /// The search engine [default: compact]
+    /// The search engine [default: stateright; compact for --checkpoint, --resume and --spill]
     #[arg(long, value_name = "ENGINE", value_parser = one_of([
         ("stateright", Engine::Stateright, "The model checker stateright"),
-        ("compact", Engine::Compact, "Tribunal's own search, faster for millions of states"),
+        ("compact", Engine::Compact, "Tribunal's own search: a second opinion, which can use the disk"),
     ]))]
     pub engine: Option<Engine>,
     /// Use other fingerprints: states that collide with one salt differ with another
@@ -191,6 +190,7 @@ pub fn run(args: CheckArgs, format: OutputFormat, detail: Detail) -> anyhow::Res
     if args.explore.is_some() {
         return crate::commands::explore::serve_check(args, format);
     }
+    oom::report_check_as_unknown(format);
     let began = Instant::now();
     let model = systems::model(&args.system)?;
     let system = model.as_ref();
@@ -380,7 +380,19 @@ impl CheckArgs {
     }
 
     fn engine(&self) -> Engine {
-        self.engine.unwrap_or(DEFAULT_ENGINE)
+        self.engine.unwrap_or(self.implied_engine())
+    }
+
+    /// The engine without `--engine`. Only `compact` can keep a search in files.
+    fn implied_engine(&self) -> Engine {
+        if self.uses_files() {
+            return Engine::Compact;
+        }
+        Engine::default()
+    }
+
+    fn uses_files(&self) -> bool {
+        self.checkpoint.is_some() || self.resume.is_some() || self.spill.is_some()
     }
 
     pub fn options(&self, system: &dyn System) -> anyhow::Result<CheckOptions> {
@@ -440,8 +452,7 @@ impl CheckArgs {
         path_page::check_target(self.html.as_deref())?;
         self.spill.as_deref().map(create_folder).transpose()?;
         // The first search would say so too, but only after the first seeds.
-        let uses_files = self.checkpoint.is_some() || self.resume.is_some() || self.spill.is_some();
-        if uses_files && self.engine() != Engine::Compact {
+        if self.uses_files() && self.engine() != Engine::Compact {
             return Err(check_error(CheckError::NeedsCompact));
         }
         if self.goes_on.is_some() && !self.is_unrestricted() {
@@ -497,7 +508,10 @@ impl CheckArgs {
         if search.is_empty() && self.seeds != LAST_SEEDS {
             words.push(format!("--seeds {}", self.seeds));
         }
-        if self.engine() != DEFAULT_ENGINE {
+        if self
+            .engine
+            .is_some_and(|engine| engine != Engine::default())
+        {
             words.push(format!("--engine {}", self.engine().name()));
         }
         if let Some(folder) = &self.spill {

@@ -11,11 +11,34 @@ use super::output::OutputFormat;
 /// An allocator that reports a failure before the program ends.
 pub struct OomAllocator;
 
-static OOM_FORMAT: OnceLock<OutputFormat> = OnceLock::new();
+/// The output of a command that has run out of memory.
+struct OomReport {
+    verdict: &'static str,
+    json: &'static str,
+}
 
-/// Prints an unknown verdict from now on if memory runs out.
+const VERIFY: OomReport = OomReport {
+    verdict: "verdict: unknown: out of memory",
+    json: "{\"command\":\"verify\",\"verdict\":\"unknown\",\
+           \"reason\":\"out of memory\",\"files\":[]}\n",
+};
+
+const CHECK: OomReport = OomReport {
+    verdict: "verdict: unknown: out of memory; `--spill DIR --memory SIZE` moves states to a disk",
+    json: "{\"command\":\"check\",\"verdict\":\"unknown\",\
+           \"reason\":\"out of memory; `--spill DIR --memory SIZE` moves states to a disk\"}\n",
+};
+
+static OOM_REPORT: OnceLock<(OomReport, OutputFormat)> = OnceLock::new();
+
+/// Prints an unknown verdict of `verify` from now on if memory runs out.
 pub fn report_as_unknown(format: OutputFormat) {
-    OOM_FORMAT.get_or_init(|| format);
+    OOM_REPORT.get_or_init(|| (VERIFY, format));
+}
+
+/// The same for `check`.
+pub fn report_check_as_unknown(format: OutputFormat) {
+    OOM_REPORT.get_or_init(|| (CHECK, format));
 }
 
 // SAFETY: all calls go to the system's allocator, or the program ends.
@@ -48,22 +71,19 @@ unsafe impl GlobalAlloc for OomAllocator {
 #[inline]
 fn check_alloc(memory: *mut u8) -> *mut u8 {
     if memory.is_null()
-        && let Some(format) = OOM_FORMAT.get()
+        && let Some((report, format)) = OOM_REPORT.get()
     {
-        report_oom(*format);
+        report_oom(report, *format);
     }
     memory
 }
 
-const OOM_JSON: &str = "{\"command\":\"verify\",\"verdict\":\"unknown\",\
-    \"reason\":\"out of memory\",\"files\":[]}\n";
-
 #[cold]
-fn report_oom(format: OutputFormat) -> ! {
-    let _ = writeln!(io::stderr(), "verdict: unknown: out of memory");
+fn report_oom(report: &OomReport, format: OutputFormat) -> ! {
+    let _ = writeln!(io::stderr(), "{}", report.verdict);
     leave(match format {
         OutputFormat::Human => "",
-        OutputFormat::Json => OOM_JSON,
+        OutputFormat::Json => report.json,
     })
 }
 

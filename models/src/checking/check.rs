@@ -51,7 +51,7 @@ pub struct CheckOptions {
     pub property: Option<String>,
     /// The time limit.
     pub timeout: Option<Duration>,
-    /// The memory limit for the process, in bytes.
+    /// The memory limit for the process, in bytes. `None` means most of the machine's memory.
     pub memory: Option<u64>,
     /// The number of threads.
     pub threads: usize,

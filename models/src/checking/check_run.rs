@@ -23,6 +23,10 @@ const SHORTENING_STATES_MIN: u64 = 50_000;
 const SHORTENING_DEADLINE: Duration = Duration::from_secs(15);
 const SHORTENING_MEMORY_MAX: u64 = 2 << 30;
 
+/// Without a limit of the user's, a search may take this many percent of the machine's memory. The
+/// rest is for a table that doubles its size; the kernel would end the process without a word.
+const MEMORY_PERCENT: u64 = 80;
+
 pub(crate) struct CheckRun<'a> {
     options: &'a CheckOptions,
     system: &'static str,
@@ -147,8 +151,25 @@ impl<'a> CheckRun<'a> {
         let timeout = self.options.timeout;
         Limits {
             deadline: timeout.and_then(|timeout| self.begin.checked_add(timeout)),
-            memory: self.options.memory,
+            memory: self.memory_limit(),
         }
+    }
+
+    fn memory_limit(&self) -> Option<u64> {
+        let of_machine = || Some(installed_memory()? / 100 * MEMORY_PERCENT);
+        self.options.memory.or_else(of_machine)
+    }
+
+    /// Says that the memory limit ended the search, and what helps.
+    fn out_of_memory(&self) -> String {
+        let mebibytes = self.memory_limit().unwrap_or_default() >> 20;
+        let can_spill = self.options.spill.is_none() && self.options.order == Order::DepthFirst;
+        let remedy = if can_spill {
+            "; `--spill DIR` moves states to a disk"
+        } else {
+            ""
+        };
+        format!("the memory limit of {mebibytes} MiB ended the search{remedy}")
     }
 
     /// The report of a search, without what only a cluster has.
@@ -160,7 +181,10 @@ impl<'a> CheckRun<'a> {
             bounds: self.options.bounds.named(self.settings),
             settings: self.settings,
             from: None,
-            engine: self.options.engine,
+            engine: match self.options.order {
+                Order::DepthFirst => self.options.engine,
+                Order::BreadthFirst => Engine::Stateright,
+            },
             salt: self.options.salt,
             verdict: self.verdict(end, &properties),
             states_generated: end.counts.generated,
@@ -183,7 +207,6 @@ impl<'a> CheckRun<'a> {
         if properties.iter().any(PropertyReport::is_refuted) {
             return Verdict::Invalid;
         }
-        let mebibytes = self.options.memory.unwrap_or_default() >> 20;
         let why = match end.stop {
             None if end.counts.unique < 2 => "nothing can happen within these bounds",
             None => return Verdict::Valid,
@@ -192,7 +215,7 @@ impl<'a> CheckRun<'a> {
                 "the paths get longer and longer, as if there were infinitely many states"
             }
             Some(Stop::Asked) => "the search was interrupted",
-            Some(Stop::Memory) => &format!("the memory limit of {mebibytes} MiB ended the search"),
+            Some(Stop::Memory) => &self.out_of_memory(),
         };
         Verdict::Unknown(why.to_owned())
     }

@@ -406,6 +406,7 @@ fn figure_rows(report: &Report) -> Builder {
     let rate = report.states_unique as f64 / report.time.as_secs_f64().max(1e-9);
     let [rate, unique, all] =
         [rate as u64, report.states_unique, report.states_generated].map(with_commas);
+    row("engine", report.engine.name().to_owned());
     row("states", format!("{unique} different, {all} generated"));
     if report.states_on_ways > 0 {
         row("states on paths", with_commas(report.states_on_ways));

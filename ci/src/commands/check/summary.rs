@@ -47,7 +47,8 @@ pub fn wrapped(text: &str) -> String {
 
 fn states_text(report: &Report) -> String {
     let states = with_commas(report.states_unique);
-    format!("{states} in {}", HumanTime(report.time))
+    let (time, engine) = (HumanTime(report.time), report.engine.name());
+    format!("{states} in {time}, with {engine}")
 }
 
 fn searches_text(report: &Report) -> String {

@@ -42,12 +42,24 @@ pub fn resident() -> Option<u64> {
     (known != 0).then_some(counters.WorkingSetSize as u64)
 }
 
+/// The memory of the machine in bytes, or that of the container if it has less.
 #[cfg(any(target_os = "linux", target_os = "macos"))]
 pub(crate) fn installed_memory() -> Option<u64> {
     let asked = [libc::_SC_PHYS_PAGES, libc::_SC_PAGESIZE];
     // SAFETY: the call only reads a constant.
     let [pages, size] = asked.map(|name| u64::try_from(unsafe { libc::sysconf(name) }).ok());
-    Some(pages? * size?)
+    let physical = pages? * size?;
+    Some(container_limit().map_or(physical, |limit| limit.min(physical)))
+}
+
+/// The limit of a container, which sees its own control group as the root, in version 2 or 1.
+#[cfg(any(target_os = "linux", target_os = "macos"))]
+fn container_limit() -> Option<u64> {
+    let files = ["memory.max", "memory/memory.limit_in_bytes"];
+    files.into_iter().find_map(|file| {
+        let text = std::fs::read_to_string(format!("/sys/fs/cgroup/{file}")).ok()?;
+        text.trim().parse().ok()
+    })
 }
 
 #[cfg(windows)]
