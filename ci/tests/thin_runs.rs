@@ -150,6 +150,15 @@ fn a_load_goes_on_if_the_cluster_was_down_for_most_of_it() {
 }
 
 #[test]
+fn an_outage_that_no_fault_explains_is_unknown_and_is_the_longest_outage() {
+    let (code, report, stderr) = ThinSystem::new().run("--time 3s --faults none --set flaw=stalls");
+
+    assert_eq!(code, 2, "{stderr}");
+    assert_contains(&report["reason"], "no fault explains");
+    assert!(report["seconds_without_ok_max"].as_f64() > Some(2.9));
+}
+
+#[test]
 fn a_scheduled_fault_that_has_to_wait_is_reported() {
     let system = ThinSystem::new();
     let pause = r#"{"at":"0s","for":"3s","fault":"pause","targets":["n1"]}"#;
@@ -162,7 +171,16 @@ fn a_scheduled_fault_that_has_to_wait_is_reported() {
 
 /// These wait for the time limit of the final reads.
 mod sweeps {
+    use std::os::unix::process::CommandExt;
+    use std::process::Stdio;
+    use std::thread;
+    use std::time::Duration;
+
+    use nix::sys::signal::{Signal, killpg};
+    use nix::unistd::Pid;
+
     use super::*;
+    use crate::support::{command, done, object};
 
     #[test]
     #[ignore = "a sweep: run by .ci/run"]
@@ -191,6 +209,43 @@ mod sweeps {
             &report["reason"],
             "n3 had served, and then refused its final reads",
         );
+        assert!(!report.to_string().contains("standbys"), "{report}");
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn the_verdict_has_the_error_that_all_reads_got() {
+        let (code, report, stderr) =
+            ThinSystem::new().run("--time 1s --faults none --set flaw=unreadable");
+
+        assert_ne!(code, 0, "{stderr}");
+        let activity = report["checks"].as_array().unwrap().last().unwrap();
+        assert_contains(&activity["reason"], "ended with `no table for key");
+    }
+
+    /// A node answers no read for 30 s, and the harness stands still for a part of that time.
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_deadline_that_is_missed_for_lack_of_time_is_unknown() {
+        let system = ThinSystem::new();
+        // For a switch, the harness would start again in a process group of its own.
+        let flags = "--time 2s --faults none --set flaw=hangs --net proxy --format json";
+        let mut run = command(&system.arguments(flags));
+        let run = run.process_group(0).stdout(Stdio::piped());
+        let mut run = run.stderr(Stdio::null()).spawn().unwrap();
+
+        // A machine that gives it two thirds of the time.
+        let harness = Pid::from_raw(run.id() as i32);
+        while run.try_wait().unwrap().is_none() {
+            for (signal, millis) in [(Signal::SIGSTOP, 500), (Signal::SIGCONT, 1000)] {
+                killpg(harness, signal).unwrap();
+                thread::sleep(Duration::from_millis(millis));
+            }
+        }
+
+        let report = object(&done(&run.wait_with_output().unwrap()).stdout);
+        assert_eq!(report["verdict"], "unknown", "{report}");
+        assert_contains(&report["reason"], "but the harness itself was stalled for");
     }
 
     #[test]

@@ -5,6 +5,8 @@ pub mod assertions;
 #[cfg(unix)]
 mod circumstances;
 pub mod coverage;
+#[cfg(unix)]
+pub mod deadlines;
 pub mod detection;
 #[cfg(unix)]
 pub mod digests;
@@ -25,3 +27,5 @@ pub mod own_tests;
 #[cfg(unix)]
 pub mod thin;
 pub mod traces;
+#[cfg(unix)]
+pub mod uptime;

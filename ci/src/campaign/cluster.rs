@@ -9,6 +9,7 @@ pub mod fd_limit;
 pub mod final_reads;
 pub mod leaders;
 pub mod load;
+pub mod machine;
 pub mod maintenance;
 mod members;
 pub mod net;

@@ -9,7 +9,6 @@
 //! An error from here is a harness failure. Dropping [`ActiveRun`] ends all processes and links.
 
 use std::any::Any;
-use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -33,9 +32,10 @@ use super::checks::digests::{self, Digests};
 use super::checks::in_doubt::{self, BlockedTxns, DoubtTracker, Termination};
 use super::checks::minority_loss::{self, MinorityLoss, POLL_INTERVAL};
 use super::checks::online::LiveResult;
-use super::checks::thin::LoadUptime;
+use super::checks::uptime::LoadUptime;
 use super::checks::{detection, flood, history};
 use super::cluster::final_reads::{self, MissedReads};
+use super::cluster::machine::{MachineLog, MachineWatch};
 use super::cluster::net::{self, RunNetwork};
 use super::cluster::restarts::Restarts;
 use super::cluster::run_state::RunState;
@@ -96,8 +96,10 @@ pub struct RunRecord {
     pub recovered: Option<Duration>,
     /// Set if it did not.
     pub stuck: Option<NoRecovery>,
-    /// Nodes that left final reads unanswered, and how long the harness itself was stalled.
-    pub unanswered: Option<(Vec<MissedReads>, Duration)>,
+    /// Nodes that left final reads unanswered.
+    pub unanswered: Option<Vec<MissedReads>>,
+    /// Set if final reads that may be stale were still behind when their time was up.
+    pub has_stale_reads: bool,
     pub digests: Digests,
     pub blocked: Option<BlockedTxns>,
     /// Whether all transactions were decided in the end.
@@ -112,12 +114,12 @@ pub struct RunRecord {
     pub stopped: bool,
     pub interrupted: bool,
     pub cpu: CpuUsage,
+    /// Whether the machine gave the run its time.
+    pub machine: MachineLog,
 }
 
 pub struct NoRecovery {
     pub time: Duration,
-    /// How long the harness itself was stalled.
-    pub stalled: Duration,
     pub why: String,
 }
 
@@ -145,6 +147,7 @@ pub async fn conduct(
 ) -> anyhow::Result<ActiveRun> {
     progress.set_phase(Phase::Start);
     let began = Instant::now();
+    let machine = MachineWatch::start();
     let mut running =
         ActiveRun::start(system, campaign, schedule, folder, progress, &mut interrupt).await?;
     let _ticker = spawn_ticker(&running.cluster.run);
@@ -179,6 +182,8 @@ pub async fn conduct(
             flood = flood::await_flood(campaign, folder) => running.record.flood = Some(flood),
         }
     }
+    running.record.machine = machine.finish();
+
     // Stopping the nodes one after the other can cause elections, which do not count.
     if let Some(watch) = running.leaders.take() {
         let mut leaders = watch.state().clone();
@@ -506,11 +511,11 @@ impl ActiveRun {
         run.enter_phase(Phase::Recovery);
         let began = Instant::now();
         let deadline = began + limit(RECOVERY_LIMIT.max(run.system.patience().restart));
-        match measure_stall(await_all_ready(cluster, deadline)).await {
-            (Ok(()), _) => record.recovered = Some(began.elapsed()),
-            (Err(last), stalled) => {
+        match await_all_ready(cluster, deadline).await {
+            Ok(()) => record.recovered = Some(began.elapsed()),
+            Err(last) => {
                 let (time, why) = (began.elapsed(), why_not_ready(cluster, &last).await);
-                record.stuck = Some(NoRecovery { time, stalled, why });
+                record.stuck = Some(NoRecovery { time, why });
             }
         }
         if self.in_doubt.is_some() {
@@ -522,11 +527,12 @@ impl ActiveRun {
         let detects = run.system.detects(campaign.nodes);
         let settles = detects.map_or(Duration::ZERO, |it| detection::settle_time(it.within));
         let unanswered = final_reads::read_everything(run, limit(READS_LIMIT), settles);
-        let (unanswered, stalled) = measure_stall(unanswered).await;
-        let mut unanswered = unanswered?;
+        let mut unanswered = unanswered.await?;
         let limits = history::limits(campaign);
-        final_reads::await_current(run, &folder.history(), limits, &mut unanswered).await?;
-        record.unanswered = Some((unanswered, stalled));
+        let history = folder.history();
+        let is_current = final_reads::await_current(run, &history, limits, &mut unanswered);
+        record.has_stale_reads = !is_current.await?;
+        record.unanswered = Some(unanswered);
         if let Some(tests) = &self.tests
             && record.recovered.is_some()
             && record.is_healed()
@@ -706,19 +712,6 @@ async fn await_nodes(cluster: &LiveCluster, deadline: Instant) -> Result<(), Str
         sleep(POLL_INTERVAL).await;
     }
     Ok(())
-}
-
-/// Waits for a future, and returns how long this process was stalled meanwhile.
-async fn measure_stall<T>(work: impl Future<Output = T>) -> (T, Duration) {
-    let mut stalled = Duration::ZERO;
-    let mut work = pin!(work);
-    loop {
-        let began = Instant::now();
-        tokio::select! {
-            done = &mut work => return (done, stalled),
-            () = sleep(POLL_INTERVAL) => stalled += began.elapsed().saturating_sub(2 * POLL_INTERVAL),
-        }
-    }
 }
 
 async fn why_not_ready(cluster: &LiveCluster, last: &str) -> String {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use tribunal_nemesis::schedule::Schedule;
 
 use super::checks::history::{self, Refutation};
-use super::checks::{assertions, coverage, judge, own_check, own_tests, traces};
+use super::checks::{assertions, coverage, deadlines, judge, own_check, own_tests, traces};
 use super::cluster::fd_limit;
 use super::cluster::leaders::describe_node;
 use super::cluster::run_state::RunState;
@@ -16,7 +16,7 @@ use super::progress::RunProgress;
 use super::{Campaign, notes, tested_program};
 use crate::program;
 use crate::report::phase::Phase;
-use crate::report::run::{Check, RunReport, overall_verdict};
+use crate::report::run::{Check, RunNote, RunReport, overall_verdict};
 use crate::report::tested_program::TestedProgram;
 use crate::terminal::exit::{is_usage, usage};
 use crate::terminal::interrupt::Interrupt;
@@ -85,6 +85,7 @@ pub async fn run(
     let checks = run_checks(&campaign, &schedule, &folder, &run, &record).await;
     progress.finish();
     let (mut checks, refutation) = checks?;
+    deadlines::excuse_missed(&mut checks, &run, &record);
     let unpromised = judge::unpromised_kinds(&campaign, &schedule, &record.faults);
     judge::excuse_violations(&mut checks, &campaign.info.name, &unpromised);
 
@@ -188,7 +189,8 @@ fn summarize(
     let phases = run.phases();
     let load = phases.iter().find(|phase| phase.phase == Phase::Load);
     let ok_per_second = load.map_or(0.0, |load| load.counts.ok as f64 / load.seconds);
-    let notes = notes::collect(campaign, folder.absolute(), (run, record), load);
+    let mut notes = notes::collect(campaign, folder.absolute(), (run, record), load);
+    notes.extend(deadlines::shortage_note(&checks, run, record).map(RunNote::Telling));
     let meter = run.meter();
     let mut faults = record.faults.clone();
     run.exposure().add_to(&mut faults);

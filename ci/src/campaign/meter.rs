@@ -1,6 +1,7 @@
 //! Counts completed operations during a run, for progress lines and the final table.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::time::Duration;
 
 use hdrhistogram::Histogram;
@@ -8,6 +9,7 @@ use tribunal_histories::Value;
 use tribunal_nemesis::FaultReport;
 use tribunal_runtime::adapter::{Completion, NodeNumber};
 
+use super::error_tally::{CommonError, ErrorTally};
 use crate::report::counts::{Availability, ByOperation, Latencies, OUTAGE, OpCounts};
 use crate::report::outages::{OUTAGE_MIN, OutageLog};
 use crate::report::phase::Phase;
@@ -40,6 +42,7 @@ impl PhaseCounts {
 struct OpStats {
     counts: OpCounts,
     ok_latency_us: Histogram<u32>,
+    errors: ErrorTally,
 }
 
 /// The answers to the operations that were sent to a node.
@@ -90,19 +93,44 @@ impl LoadMeter {
             counts: OpCounts::default(),
             ok_latency_us: Histogram::new_with_bounds(1, SLOWEST_US, 3)
                 .expect("the bounds are in order"),
+            errors: ErrorTally::default(),
         });
         operations.counts.add(sample.completion);
+        match sample.completion {
+            Completion::Ok(_) => {
+                let us = u64::try_from(sample.latency.as_micros()).unwrap_or(SLOWEST_US);
+                operations.ok_latency_us.saturating_record(us);
+            }
+            Completion::Fail(why) | Completion::Refused(why) | Completion::Info(why) => {
+                operations.errors.add(why);
+            }
+        }
+        self.record_service(sample);
+    }
+
+    fn record_service(&mut self, sample: &OpSample<'_>) {
         let asked = sample.at.saturating_sub(sample.latency);
         if let Completion::Ok(_) = sample.completion {
-            let us = u64::try_from(sample.latency.as_micros()).unwrap_or(SLOWEST_US);
-            operations.ok_latency_us.saturating_record(us);
             self.first_ok.get_or_insert(sample.at);
             self.outages.record_ok(asked, sample.at);
-        } else if sample.refusable {
+        } else if sample.refusable && sample.phase != Phase::Load {
+            // The final reads of a queue end with refusals, and no outage begins there.
             self.outages.record_request(asked);
         } else {
             self.outages.record_failure(asked, sample.at);
         }
+    }
+
+    /// The most frequent error of the operations with this name.
+    pub fn common_error(&self, f: &str) -> Option<CommonError> {
+        self.by_f.get(f)?.errors.most_frequent().cloned()
+    }
+
+    /// The median latency of the slowest kind of operation.
+    pub fn usual_latency(&self) -> Duration {
+        let latencies = self.by_f.values().map(|stats| &stats.ok_latency_us);
+        let medians = latencies.map(|all| all.value_at_quantile(0.5));
+        Duration::from_micros(medians.max().unwrap_or(0))
     }
 
     /// The longest outage, including one that has not ended.
@@ -112,34 +140,23 @@ impl LoadMeter {
 
     pub fn add_outages_to(&self, reports: &mut [FaultReport]) {
         for report in reports.iter_mut().filter(|report| report.effective) {
-            let (from, until) = fault_window(report);
-            let outage = self.outages.longest_during(from, until);
+            let window = fault_window(report);
+            let outage = self.outages.longest_during(window.start, window.end);
             let outage = Value::Int(outage.as_millis() as i64);
             report.evidence.facts.insert(OUTAGE.to_owned(), outage);
         }
     }
 
-    /// The total time of the outages that overlap one of these faults, in a load from `began` until
-    /// `now`.
-    pub fn downtime(&self, faults: &[FaultReport], began: Duration, now: Duration) -> Duration {
-        let effective = faults.iter().filter(|fault| fault.effective);
-        let windows: Vec<(Duration, Duration)> = effective.map(fault_window).collect();
+    /// The outages of a load that lasts until now, as far as they are within it.
+    pub fn outages_in(&self, load: Range<Duration>) -> Vec<Range<Duration>> {
+        let ended = self.outages.ended().iter().copied();
+        let open = (self.outages.open_since().unwrap_or(load.start), load.end);
 
-        let before_first = (began, self.first_ok.unwrap_or(now));
-        let after_last = (self.outages.last_ok().unwrap_or(now), now);
-        let ends = [before_first, after_last].into_iter();
-        let ends = ends.filter(|(since, until)| *since + OUTAGE_MIN <= *until);
-
-        let mut total = Duration::ZERO;
-        for (since, until) in self.outages.ended().iter().copied().chain(ends) {
-            if windows
-                .iter()
-                .any(|(from, to)| since <= *to && *from < until)
-            {
-                total += until - since;
-            }
-        }
-        total
+        let all = ended.chain([open]);
+        let within = all.map(|(since, until)| since.max(load.start)..until.min(load.end));
+        within
+            .filter(|outage| outage.start + OUTAGE_MIN <= outage.end)
+            .collect()
     }
 
     /// Counts the outcome of an operation that was sent to a node. `is_answer` is also true for a
@@ -223,10 +240,10 @@ impl LoadMeter {
 }
 
 /// The time from the beginning of a fault until its heal, if it had one.
-fn fault_window(report: &FaultReport) -> (Duration, Duration) {
+pub fn fault_window(report: &FaultReport) -> Range<Duration> {
     let healed = report.times.healed_ns;
     let until = healed.map_or(Duration::MAX, Duration::from_nanos);
-    (Duration::from_nanos(report.times.began_ns), until)
+    Duration::from_nanos(report.times.began_ns)..until
 }
 
 #[cfg(test)]
@@ -309,27 +326,26 @@ mod tests {
     }
 
     #[test]
-    fn downtime_is_the_sum_of_the_outages_around_faults() {
+    fn the_outages_of_a_load_include_the_first_and_the_open_one() {
         let mut meter = LoadMeter::default();
-        count(&mut meter, 10, Completion::Ok(Value::Null));
         for (failed_ms, served_ms) in [(1004, 3000), (5004, 5500)] {
             count(&mut meter, failed_ms, Completion::Fail("down".to_owned()));
             count(&mut meter, served_ms, Completion::Ok(Value::Null));
         }
-        let downtime_ms = |healed_ns: Option<u64>, now_ms: u64| {
-            let report = serde_json::json!({
-                "id": 0, "fault": "kill", "shape": null, "targets": ["n1"], "outcome": "installed",
-                "effective": true, "healed": true, "evidence": {"says": "", "facts": {}},
-                "began_ns": 900_000_000, "healed_ns": healed_ns,
-            });
-            let faults = [serde_json::from_value(report).unwrap()];
-            let now = Duration::from_millis(now_ms);
-            meter.downtime(&faults, Duration::ZERO, now).as_millis()
+        let outages_ms = |from_ms, until_ms| -> Vec<(u128, u128)> {
+            let load = Duration::from_millis(from_ms)..Duration::from_millis(until_ms);
+            let outages = meter.outages_in(load).into_iter();
+            outages
+                .map(|it| (it.start.as_millis(), it.end.as_millis()))
+                .collect()
         };
 
-        assert_eq!(downtime_ms(Some(1_200_000_000), 9000), 2000);
-        assert_eq!(downtime_ms(None, 5510), 2500);
-        // The last outage has not ended.
-        assert_eq!(downtime_ms(None, 9000), 6000);
+        assert_eq!(outages_ms(0, 5510), [(1000, 3000), (5000, 5500)]);
+        assert_eq!(
+            outages_ms(2000, 9000),
+            [(2000, 3000), (5000, 5500), (5500, 9000)]
+        );
+        // No operation had taken effect before the longest one.
+        assert_eq!(meter.longest_without_ok(), Duration::from_millis(2000));
     }
 }

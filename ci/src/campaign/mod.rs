@@ -12,7 +12,7 @@
 //! | [`notes`] | the notes next to the verdict |
 //! | [`tested_program`] | the program of the nodes, and its version |
 //! | [`folder`], [`messages`] | a run's folder; the messages between its nodes |
-//! | [`meter`], [`progress`] | figures, during the run and after it |
+//! | [`meter`], [`error_tally`], [`progress`] | figures, during the run and after it |
 //! | [`shrink`] | the search for a smaller reproduction |
 //! | [`scripted_cluster`], [`scripted_model`] | processes that follow a path of the model checker |
 //! | [`adapter_check`] | a short run that checks the description of a system |
@@ -41,6 +41,8 @@ pub mod cluster;
 pub mod conduct;
 #[cfg(unix)]
 pub mod crashes;
+#[cfg(unix)]
+mod error_tally;
 #[cfg(unix)]
 pub mod execute;
 #[cfg(unix)]

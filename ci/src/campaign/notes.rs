@@ -9,8 +9,8 @@ use tribunal_nemesis::{FaultReport, node_name};
 
 use super::checks::digests::Digests;
 use super::checks::online::LiveResult;
-use super::checks::thin::{self, LoadUptime};
-use super::checks::{assertions, own_tests};
+use super::checks::uptime::LoadUptime;
+use super::checks::{assertions, own_tests, thin};
 use super::cluster::run_state::RunState;
 use super::conduct::RunRecord;
 use super::options::CONCURRENCY_MAX;
@@ -85,7 +85,7 @@ fn thin_notes(
     let (by_f, most) = (run.meter().by_operation(), useful_clients(cores, busy));
     let low_rate = load.and_then(|load| rate_note(campaign, load, &by_f, most));
     notes.extend(low_rate.map(|text| ThinKind::LowRate.note(text)));
-    notes.extend(record.uptime.and_then(LoadUptime::note));
+    notes.extend(record.uptime.as_ref().and_then(LoadUptime::note));
     notes.extend(run.exposure().notes(&record.faults));
 
     if !thin::untested_faults(campaign, &run.exposure(), &record.faults).is_empty() {
@@ -94,7 +94,7 @@ fn thin_notes(
         notes.push(ThinKind::NoSuccessUnderAnyFault.note(note));
     }
 
-    let missed = record.unanswered.iter().flat_map(|(nodes, _)| nodes);
+    let missed = record.unanswered.iter().flatten();
     for node in missed.filter(|node| node.refused) {
         let (name, why) = (
             node_name(node.node),

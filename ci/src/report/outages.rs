@@ -25,8 +25,8 @@ impl OutageLog {
         self.record_request(invoked);
 
         // A time without requests is no outage.
-        if let (Some(last), Some(asked)) = (self.last_ok, self.asked_since.take()) {
-            let since = last.max(asked);
+        if let Some(asked) = self.asked_since.take() {
+            let since = self.last_ok.unwrap_or_default().max(asked);
             let without = completed.saturating_sub(since);
             self.longest_without_ok = self.longest_without_ok.max(without);
             if without >= OUTAGE_MIN {
@@ -49,8 +49,10 @@ impl OutageLog {
         self.asked_since = Some(self.asked_since.map_or(invoked, |since| since.min(invoked)));
     }
 
-    pub fn last_ok(&self) -> Option<Duration> {
-        self.last_ok
+    /// The beginning of the outage that has not ended. Operations that are still open are not known
+    /// here, so without a later request it is the time of the last success.
+    pub fn open_since(&self) -> Option<Duration> {
+        self.asked_since.max(self.last_ok)
     }
 
     pub fn ended(&self) -> &[(Duration, Duration)] {
@@ -59,8 +61,7 @@ impl OutageLog {
 
     /// The longest outage, including one that has not ended.
     pub fn longest(&self) -> Duration {
-        let since = self.asked_since.max(self.last_ok);
-        let still = self.last_failure.zip(since);
+        let still = self.last_failure.zip(self.open_since());
         let still = still.map_or(Duration::ZERO, |(until, since)| until.saturating_sub(since));
         self.longest_without_ok.max(still)
     }

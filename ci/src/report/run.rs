@@ -17,6 +17,7 @@ use crate::terminal::output::joined;
 /// The names of the checkers that other code asks for.
 pub const LINEARIZABILITY: &str = "linearizability";
 pub const LIVENESS: &str = "liveness";
+pub const DIGEST: &str = "digest";
 pub const OWN_CHECK: &str = "own-check";
 pub const TESTS: &str = "tests";
 pub const ASSERTIONS: &str = "assertions";

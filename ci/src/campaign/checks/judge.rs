@@ -13,10 +13,12 @@
 //! | `log-lines`, `assertions` | a log has a forbidden line; an assertion of an SDK fails | – |
 //! | `digest` | replicas differ at the same position, or one does not catch up | positions never met |
 //! | `trace` | a node did not do what its state machine requested | a node took no step |
-//! | `liveness` | after the heal, the cluster or one of its nodes did not serve; or the other nodes did not serve while a few stayed broken | a fault was not healed, or the harness was stalled |
+//! | `liveness` | after the heal, the cluster or one of its nodes did not serve; or the other nodes did not serve while a few stayed broken | a fault was not healed |
 //! | `availability` | fewer operations succeeded than the user asked for | – |
 //! | `crash` | a node exited or panicked by itself | another process killed a node |
-//! | `activity` | – | too little happened |
+//! | `activity` | – | too little happened, or no fault explains a long outage |
+//!
+//! A missed deadline on an overloaded machine is unknown ([`super::deadlines`]).
 
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -44,16 +46,13 @@ use crate::campaign::options::contract::beyond_contract_reason;
 use crate::campaign::options::types::List;
 use crate::report::counts::OpCounts;
 use crate::report::failure::{Failure, FailureKind};
-use crate::report::run::{Check, LINEARIZABILITY, LIVENESS};
+use crate::report::run::{Check, DIGEST, LINEARIZABILITY, LIVENESS};
 use crate::terminal::exit::Conclusion;
 use crate::terminal::output::joined;
 use crate::terminal::units::{HumanTime, plural};
 
 /// Rust's panic message. A crash in other languages shows in the exit code.
 const PANIC: &str = "panicked at";
-
-/// An outage proves nothing if the harness was stalled for more than one part in ten of it.
-const STALL_DIVISOR: u32 = 10;
 
 const PANIC_LINES: usize = 12;
 
@@ -211,16 +210,16 @@ pub fn check_digests(record: &RunRecord) -> Option<Check> {
         Digests::Equal(replicas) => {
             let (count, applied) = (replicas.len(), replicas[0].applied);
             let about = format!("{count} replicas are equal at position {applied}");
-            Check::valid("digest", about)
+            Check::valid(DIGEST, about)
         }
-        Digests::Agree(nodes) => Check::valid("digest", format!("{nodes} nodes hold the same")),
-        Digests::Disagree(why) => Check::invalid("digest", why, json!({ "why": why }), why.clone()),
+        Digests::Agree(nodes) => Check::valid(DIGEST, format!("{nodes} nodes hold the same")),
+        Digests::Disagree(why) => Check::invalid(DIGEST, why, json!({ "why": why }), why.clone()),
         Digests::Different(one, other) => {
             let shown = format!(
                 "replicas differ at position {}: {} has digest {:016x}, and {} has {:016x}",
                 one.applied, one.node, one.digest, other.node, other.digest
             );
-            Check::invalid("digest", shown.clone(), json!([one, other]), shown)
+            Check::invalid(DIGEST, shown.clone(), json!([one, other]), shown)
         }
         Digests::Behind(lag) => {
             let (stays, ahead) = (&lag.stays, &lag.ahead);
@@ -231,9 +230,9 @@ pub fn check_digests(record: &RunRecord) -> Option<Check> {
             );
             // A node may be waiting for one that is gone, or for a leader.
             match record.is_healed() && record.recovered.is_some() {
-                true => Check::invalid("digest", shown.clone(), json!(lag), shown),
+                true => Check::invalid(DIGEST, shown.clone(), json!(lag), shown),
                 false => Check::unknown(
-                    "digest",
+                    DIGEST,
                     "replicas compared",
                     FailureKind::ReplicasApart.because(shown),
                 ),
@@ -246,7 +245,7 @@ pub fn check_digests(record: &RunRecord) -> Option<Check> {
             let places = joined(places.chain(silent), ", ");
             let why = "the replicas did not reach the same position after the load";
             let reason = FailureKind::ReplicasApart.because(format!("{why}: {places}"));
-            Check::unknown("digest", "replicas compared", reason)
+            Check::unknown(DIGEST, "replicas compared", reason)
         }
     })
 }
@@ -269,7 +268,7 @@ pub fn check_liveness(record: &RunRecord, nodes: u8) -> Option<Check> {
     let found = [
         check_recovery(record),
         survivors.and_then(|it| check_minority(it, record.is_healed())),
-        reads.and_then(|(missed, stalled)| check_final_reads(missed, nodes.into(), *stalled)),
+        reads.and_then(|missed| check_final_reads(missed, nodes.into())),
     ];
     let found = found.into_iter().flatten();
     found.max_by_key(|check| check.verdict)
@@ -288,12 +287,11 @@ fn check_recovery(record: &RunRecord) -> Option<Check> {
         }
         return Some(Check::valid(LIVENESS, about));
     }
-    let NoRecovery { time, stalled, why } = record.stuck.as_ref()?;
+    let NoRecovery { time, why } = record.stuck.as_ref()?;
     let about = format!("served nothing for {} {since}", HumanTime(*time));
     let says = FailureKind::NoRecovery.because(format!("The cluster {about}{healed}."));
-    let stalled = Some(*stalled).filter(|stalled| *stalled > *time / STALL_DIVISOR);
     let outage = Check::invalid(LIVENESS, about, json!({ "why": why }), why.clone()).saying(says);
-    Some(excuse_outage(outage, record.is_healed(), stalled))
+    Some(excuse_outage(outage, record.is_healed()))
 }
 
 /// Checks that the other nodes serve while a few stay broken. `None` if they did.
@@ -307,11 +305,11 @@ fn check_minority(survivors: &MinorityLoss, is_healed: bool) -> Option<Check> {
     let says = FailureKind::MinorityOutage.because(format!("{}.", FailureKind::MinorityOutage));
     let witness = json!({ "away": survivors.last, "why": survivors.missing });
     let outage = Check::invalid(LIVENESS, about, witness, shown).saying(says);
-    Some(excuse_outage(outage, is_healed, survivors.stalled))
+    Some(excuse_outage(outage, is_healed))
 }
 
 /// Checks that every node that ever served clients does so after the heal. Others may be standbys.
-fn check_final_reads(unanswered: &[MissedReads], nodes: usize, stalled: Duration) -> Option<Check> {
+fn check_final_reads(unanswered: &[MissedReads], nodes: usize) -> Option<Check> {
     let others_did = does_any_serve(unanswered, nodes);
     let is_silent = |node: &&MissedReads| {
         let is_answer = node.why.is_none() || node.refused && others_did;
@@ -329,11 +327,11 @@ fn check_final_reads(unanswered: &[MissedReads], nodes: usize, stalled: Duration
             "{node} stopped answering after the heal: it answered {answered}, and then not {open} for {time}"
         )
     };
-    let says = FailureKind::SilentNode.because(format!("{about}."));
-    let stalled = Some(stalled).filter(|stalled| *stalled > silent.time / STALL_DIVISOR);
     let why = silent.why.clone().unwrap_or_default();
+    let error = why.lines().next().unwrap_or_default();
+    let says = FailureKind::SilentNode.because(format!("{about}. The last error was `{error}`."));
     let outage = Check::invalid(LIVENESS, about, json!({ "node": node, "why": why }), why);
-    Some(excuse_outage(outage.saying(says), true, stalled))
+    Some(outage.saying(says))
 }
 
 fn does_any_serve(unanswered: &[MissedReads], nodes: usize) -> bool {
@@ -341,19 +339,12 @@ fn does_any_serve(unanswered: &[MissedReads], nodes: usize) -> bool {
     in_vain.count() < nodes
 }
 
-/// Excuses an outage if something is still broken, or the harness was stalled for too long.
-fn excuse_outage(outage: Check, is_healed: bool, stalled: Option<Duration>) -> Check {
-    let excuse = match stalled {
-        _ if !is_healed => {
-            FailureKind::NotHealed.because("a node crashed, or a fault was not healed")
-        }
-        Some(stalled) => {
-            let stalled = HumanTime(stalled);
-            let why = format!("the harness itself was stalled for {stalled} of that time");
-            FailureKind::HarnessStalled.because(why)
-        }
-        None => return outage,
-    };
+/// Excuses an outage if something is still broken.
+fn excuse_outage(outage: Check, is_healed: bool) -> Check {
+    if is_healed {
+        return outage;
+    }
+    let excuse = FailureKind::NotHealed.because("a node crashed, or a fault was not healed");
     Check::unknown(LIVENESS, outage.about, excuse)
 }
 
@@ -391,8 +382,10 @@ pub fn check_activity(
 ) -> Check {
     let mut missing = Vec::new();
     for operation in operations_without_effect(run, campaign) {
+        let error = run.meter().common_error(&operation);
+        let error = error.map_or_else(String::new, |error| format!(" ({error})"));
         let kind = FailureKind::OperationWithoutEffect(operation);
-        missing.push(kind.clone().because(kind.to_string()));
+        missing.push(kind.clone().because(format!("{kind}{error}")));
     }
 
     let faults = &record.faults;
@@ -467,7 +460,7 @@ fn why_unsettled(record: &RunRecord, nodes: u8) -> Option<Failure> {
         let why = "the cluster did not serve again in time after the heal";
         return Some(FailureKind::NoRecovery.because(why));
     }
-    let (unanswered, _) = record.unanswered.as_ref()?;
+    let unanswered = record.unanswered.as_ref()?;
     let others_did = does_any_serve(unanswered, nodes.into());
     let silent = unanswered.iter();
     let refuses = |node: &MissedReads| node.refused && !(node.slow && node.served);
@@ -475,10 +468,10 @@ fn why_unsettled(record: &RunRecord, nodes: u8) -> Option<Failure> {
     let silent = silent.map(|node| {
         let name = node_name(node.node);
         let (reads, first) = (node.reads, &node.first);
-        if node.why.is_none() {
+        let Some(error) = &node.why else {
             return format!("the final read {first} at {name} did not come to an end in time");
-        }
-        format!("{reads} final reads of {name} had no answer in time")
+        };
+        format!("{reads} final reads of {name} had no answer in time (last: {error})")
     });
     let silent: Vec<String> = silent.collect();
     if silent.is_empty() {
@@ -545,10 +538,10 @@ mod tests {
     }
 
     #[test]
-    fn whoever_is_left_must_serve_unless_the_harness_stood_still() {
+    fn whoever_is_left_must_serve_unless_a_fault_remains() {
         let seconds = Duration::from_secs;
         let last = r#"{"fault":"pause","targets":["n1","n4"]}"#;
-        let judged = |serve: bool, stalled, is_healed| {
+        let judged = |serve: bool, is_healed| {
             let missing = if serve {
                 vec![]
             } else {
@@ -558,7 +551,6 @@ mod tests {
                 last: serde_json::from_str(last).unwrap(),
                 nodes: 5,
                 time: seconds(30),
-                stalled,
                 missing,
             };
             let check = check_minority(&survivors, is_healed)?;
@@ -566,13 +558,9 @@ mod tests {
         };
         let about = "3 of 5 nodes after n1 and n4 were paused".to_owned();
         let unknown = Some((Conclusion::Unknown, about.clone()));
-        assert_eq!(judged(true, None, true), None);
-        assert_eq!(
-            judged(false, None, true),
-            Some((Conclusion::Invalid, about))
-        );
-        assert_eq!(judged(false, Some(seconds(31)), true), unknown);
-        assert_eq!(judged(false, None, false), unknown);
+        assert_eq!(judged(true, true), None);
+        assert_eq!(judged(false, true), Some((Conclusion::Invalid, about)));
+        assert_eq!(judged(false, false), unknown);
     }
 
     #[test]
@@ -589,35 +577,31 @@ mod tests {
             served: true,
         };
         let silent = [reads(None), reads(Some("no leader"))];
-        let check = check_final_reads(&silent, 5, Duration::ZERO).unwrap();
+        let check = check_final_reads(&silent, 5).unwrap();
         let about = "n3 answered no read for 30.0 s after the heal, while others did";
         assert_eq!(
             (check.about.as_str(), check.verdict),
             (about, Conclusion::Invalid)
         );
-        assert!(check_final_reads(&silent[..1], 5, Duration::ZERO).is_none());
-        let stalled = check_final_reads(&silent, 5, Duration::from_secs(5)).unwrap();
-        assert_eq!(stalled.verdict, Conclusion::Unknown);
+        assert!(check_final_reads(&silent[..1], 5).is_none());
         let spare = [MissedReads {
             served: false,
             ..reads(Some("no leader"))
         }];
-        assert!(check_final_reads(&spare, 5, Duration::ZERO).is_none());
+        assert!(check_final_reads(&spare, 5).is_none());
         let standby = [MissedReads {
             refused: true,
             ..reads(Some("a standby"))
         }];
-        assert!(check_final_reads(&standby, 2, Duration::ZERO).is_none());
-        let about = check_final_reads(&standby, 1, Duration::ZERO)
-            .unwrap()
-            .about;
+        assert!(check_final_reads(&standby, 2).is_none());
+        let about = check_final_reads(&standby, 1).unwrap().about;
         assert_eq!(about, "n3 answered no read for 30.0 s after the heal");
 
         let stuck = [MissedReads {
             answers: 223,
             ..reads(Some("no leader"))
         }];
-        let about = check_final_reads(&stuck, 3, Duration::ZERO).unwrap().about;
+        let about = check_final_reads(&stuck, 3).unwrap().about;
         let expected = "it answered 223 final reads, and then not `poll 20` of key 4 for 30.0 s";
         assert!(about.ends_with(expected), "{about}");
     }

@@ -35,8 +35,6 @@ pub struct MinorityLoss {
     pub nodes: usize,
     /// The time until all of them had answered, or until the limit.
     pub time: Duration,
-    /// How long the harness was stalled, if that left them too little time.
-    pub stalled: Option<Duration>,
     /// What did not work until the end; empty if they serve.
     pub missing: Vec<String>,
 }
@@ -106,7 +104,6 @@ pub async fn run(
         last: last.clone(),
         nodes: run.plans.len(),
         time,
-        stalled: (awake < limit).then(|| time.saturating_sub(awake)),
         missing,
     });
     Ok((survivors, healing))

@@ -5,103 +5,19 @@
 //! verdict is unknown.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use tribunal_nemesis::{FaultKind, FaultReport, FaultScope, node_name, parse_node};
 
 use super::circumstances::faults_during;
 use super::own_tests::has_result_under_fault;
+use super::uptime::LoadUptime;
 use crate::campaign::Campaign;
 use crate::campaign::cluster::fault_exposure::FaultExposure;
 use crate::campaign::cluster::run_state::RunState;
 use crate::campaign::conduct::RunRecord;
 use crate::campaign::own_tests::TestRecord;
 use crate::report::failure::{Failure, FailureKind};
-use crate::report::run::{ThinKind, ThinNote};
-use crate::terminal::units::{HumanTime, Time, plural};
-
-/// A load in which the cluster serves this long is never too thin. It is half of a default load.
-const SERVED_ENOUGH: Duration = Duration::from_secs(10);
-
-/// Most systems elect a leader and serve again within this time.
-const RECOVERY_SUGGESTED: Duration = Duration::from_secs(5);
-
-/// The length of a load, and the part of it in which faults kept the cluster from serving.
-#[derive(Clone, Copy, Debug)]
-pub struct LoadUptime {
-    load: Duration,
-    down: Duration,
-    /// The least time in which the cluster must serve.
-    needed: Duration,
-    /// The `--recovery` that would help. `None` if a schedule sets the times of the faults.
-    better_recovery: Option<Time>,
-}
-
-impl LoadUptime {
-    /// Measures a load that has lasted for `load` until now.
-    pub fn measure(
-        campaign: &Campaign,
-        run: &RunState,
-        faults: &[FaultReport],
-        load: Duration,
-    ) -> LoadUptime {
-        // A test takes its time, and may have its only result after the heal.
-        if run.entry.has_only_tests() {
-            return LoadUptime {
-                load,
-                down: Duration::ZERO,
-                needed: Duration::ZERO,
-                better_recovery: None,
-            };
-        }
-
-        // Whoever sets the time may want a short run with many faults.
-        let divisor = if campaign.may_take_longer { 2 } else { 4 };
-        let now = run.recorder.started().elapsed();
-        LoadUptime {
-            load,
-            down: run
-                .meter()
-                .downtime(faults, now.saturating_sub(load), now)
-                .min(load),
-            needed: SERVED_ENOUGH.min(campaign.time.0 / divisor),
-            better_recovery: better_recovery(campaign),
-        }
-    }
-
-    pub fn is_enough(self) -> bool {
-        self.load - self.down >= self.needed
-    }
-
-    /// Describes a load in which the cluster was down for longer than it served.
-    pub fn note(self) -> Option<ThinNote> {
-        if self.down <= self.load / 2 {
-            return None;
-        }
-        Some(ThinKind::LongDowntime.note(self.describe()))
-    }
-
-    fn describe(self) -> String {
-        let (down, load) = (HumanTime(self.down), HumanTime(self.load));
-        let how = match self.better_recovery {
-            Some(recovery) => format!(", as `--recovery {recovery}` does"),
-            None => " in the schedule".to_owned(),
-        };
-        format!(
-            "the cluster served nothing for {down} of a load of {load}; leave more time \
-             between faults{how}"
-        )
-    }
-}
-
-/// A time to recover that is longer than the campaign's.
-fn better_recovery(campaign: &Campaign) -> Option<Time> {
-    if campaign.schedule.is_some() {
-        return None;
-    }
-    let current = campaign.draw.recovery.unwrap_or_default().0;
-    Some(Time(RECOVERY_SUGGESTED.max(2 * current)))
-}
+use crate::terminal::units::plural;
 
 /// The reasons why a run that is over has tested too little.
 pub fn find_reasons(campaign: &Campaign, run: &RunState, record: &RunRecord) -> Vec<Failure> {
@@ -116,15 +32,13 @@ pub fn find_reasons(campaign: &Campaign, run: &RunState, record: &RunRecord) -> 
         reasons.push(FailureKind::NoSuccessUnderFaults.because(why));
     }
 
-    if let Some(uptime) = record.uptime.filter(|uptime| !uptime.is_enough()) {
-        reasons.push(FailureKind::LongDowntime.because(uptime.describe()));
-    }
+    reasons.extend(record.uptime.as_ref().and_then(LoadUptime::failure));
 
     if record.unanswered.is_some() && !has_only_one_primary(campaign, record) {
         let failing = failing_nodes(campaign, run).into_iter();
         reasons.extend(failing.map(|why| FailureKind::NodeOnlyFails.because(why)));
+        reasons.extend(nodes_that_stopped_serving(campaign, run, record));
     }
-    reasons.extend(nodes_that_stopped_serving(campaign, run, record));
     reasons
 }
 
@@ -197,7 +111,7 @@ pub fn failing_nodes(campaign: &Campaign, run: &RunState) -> Vec<String> {
     if !must_every_node_serve(campaign) {
         return Vec::new();
     }
-    let hint = standby_hint(campaign);
+    let hint = standby_hint(campaign, run);
 
     let mut failing = Vec::new();
     for (node, answers) in run.meter().by_node() {
@@ -212,19 +126,19 @@ pub fn failing_nodes(campaign: &Campaign, run: &RunState) -> Vec<String> {
     failing
 }
 
-/// Describes the nodes that had successes, and then refused their final reads. In a system with a
-/// leader, such a node may be one that led before.
+/// Describes the nodes that had successes, and then refused their final reads. These are probably
+/// broken, and `standbys = true` would hide that.
 fn nodes_that_stopped_serving(
     campaign: &Campaign,
     run: &RunState,
     record: &RunRecord,
 ) -> Vec<Failure> {
-    if !must_every_node_serve(campaign) || has_leader(campaign) {
+    if !must_every_node_serve(campaign) {
         return Vec::new();
     }
 
     let mut failures = Vec::new();
-    for missed in record.unanswered.iter().flat_map(|(nodes, _)| nodes) {
+    for missed in record.unanswered.iter().flatten() {
         let successes = run
             .meter()
             .by_node()
@@ -235,9 +149,9 @@ fn nodes_that_stopped_serving(
                 node_name(missed.node),
                 missed.why.as_deref().unwrap_or_default(),
             );
-            let hint = standby_hint(campaign);
-            let why =
-                format!("{node} had served, and then refused its final reads ({error}){hint}");
+            let why = format!(
+                "{node} had served, and then refused its final reads ({error}); see its log"
+            );
             failures.push(FailureKind::NodeOnlyFails.because(why));
         }
     }
@@ -255,11 +169,14 @@ fn must_every_node_serve(campaign: &Campaign) -> bool {
         && !with_standbys.contains(&campaign.workload.as_str())
 }
 
-fn standby_hint(campaign: &Campaign) -> &'static str {
-    match campaign.info.file() {
-        Some(_) => "; if it is a standby, set `standbys = true` under [node]",
-        None => "",
+/// The advice for a node that never served. A standby needs a primary, and a manifest that can be
+/// edited.
+fn standby_hint(campaign: &Campaign, run: &RunState) -> &'static str {
+    let has_primary = run.meter().by_node().values().any(|it| it.successes > 0);
+    if has_primary && campaign.info.file().is_some() {
+        return "; if it is a standby, set `standbys = true` under [node]";
     }
+    ""
 }
 
 fn has_leader(campaign: &Campaign) -> bool {
@@ -270,7 +187,7 @@ fn has_leader(campaign: &Campaign) -> bool {
 /// Whether the system has a leader, and all nodes but one refused the final reads. These are
 /// standbys, even if the description does not say so.
 fn has_only_one_primary(campaign: &Campaign, record: &RunRecord) -> bool {
-    let missed = record.unanswered.iter().flat_map(|(nodes, _)| nodes);
+    let missed = record.unanswered.iter().flatten();
     let refusing = missed.filter(|node| node.refused).count();
     has_leader(campaign) && refusing + 1 == usize::from(campaign.nodes)
 }
@@ -310,22 +227,5 @@ mod tests {
                 "{system}: {fault} {targets:?}"
             );
         }
-    }
-
-    #[test]
-    fn a_load_needs_time_in_which_the_cluster_serves() {
-        let uptime = |load: u64, down: u64| LoadUptime {
-            load: Duration::from_secs(load),
-            down: Duration::from_secs(down),
-            needed: SERVED_ENOUGH,
-            better_recovery: None,
-        };
-        assert!(!uptime(20, 12).is_enough());
-        assert!(uptime(22, 12).is_enough());
-
-        let note = uptime(22, 12).note().unwrap().text;
-        assert!(note.contains("for 12.0 s of a load of 22.0 s"), "{note}");
-        assert!(note.ends_with("between faults in the schedule"), "{note}");
-        assert_eq!(uptime(20, 10).note(), None);
     }
 }

@@ -96,14 +96,15 @@ pub async fn read_everything(
 
 /// Repeats the final reads that the user's model finds to be behind, until they are current or
 /// their time is up. Nodes that have `missed` reads are left out, and others may join them.
+/// Returns whether they became current in time.
 pub async fn await_current(
     run: &Arc<RunState>,
     history: &Path,
     limits: Limits,
     missed: &mut Vec<MissedReads>,
-) -> anyhow::Result<()> {
+) -> anyhow::Result<bool> {
     let Some(model) = run.entry.own.and_then(|own| own.model_with_stale_reads()) else {
-        return Ok(());
+        return Ok(true);
     };
 
     let deadline = Instant::now() + STALE_TIMEOUT;
@@ -112,7 +113,7 @@ pub async fn await_current(
         let find = move || model.lagging_keys(&History::open(&path)?, limits);
         let keys = tokio::task::spawn_blocking(find).await??;
         if keys.is_empty() {
-            return Ok(());
+            return Ok(true);
         }
 
         sleep(STALE_POLL_INTERVAL).await;
@@ -127,7 +128,7 @@ pub async fn await_current(
         run.progress.set_total(reads.len() * nodes.len());
         missed.extend(read_through(run, &reads, &nodes, STALE_TIMEOUT, Duration::ZERO).await?);
         if is_last {
-            return Ok(());
+            return Ok(false);
         }
     }
 }
