@@ -40,6 +40,8 @@ pub(crate) struct HashedModel<M: SearchModel> {
     is_over: AtomicBool,
 }
 
+/// The states of two threads are neighbours in memory, and must not share a cache line.
+#[repr(align(128))]
 struct ThreadState<M: SearchModel> {
     cache: M::Cache,
     /// The actions of one state. Empty between states.
