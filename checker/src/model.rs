@@ -20,6 +20,7 @@
 //! | `steps` | the states and steps of one key |
 //! | `guesses` | the answers that an operation with unknown outcome may have had |
 //! | `numbered` | ids such as `job-17`, whose form a guess must keep |
+//! | `numbers` | arithmetic on numbers of any size, for guesses |
 //! | `describe` | calls, states and refutations in words |
 
 pub(crate) mod describe;
@@ -28,6 +29,7 @@ mod interface;
 pub(crate) mod keys;
 mod memo;
 mod numbered;
+mod numbers;
 mod steps;
 
 #[cfg(test)]

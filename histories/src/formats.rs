@@ -50,6 +50,7 @@ pub mod jepsen_edn;
 pub mod jepsen_log;
 pub mod json;
 pub mod jsonl;
+mod lifetime;
 pub mod limo;
 mod lines;
 mod merge_records;
@@ -295,7 +296,10 @@ fn read_with(
     let history = match format {
         Format::Jsonl => jsonl::read(BufReader::new(source)),
         Format::Edn | Format::Knossos => jepsen_edn::read(source, words),
-        Format::Json => import::read(json::JsonReader::new(ByteReader::new(source)), words),
+        Format::Json => {
+            let json = json::JsonReader::new(ByteReader::new(source));
+            import::read(json.keep_numbers(words.meanings.keeps_numbers), words)
+        }
         Format::Csv => {
             table::TableReader::new(source, &words).and_then(|table| import::read(table, words))
         }

@@ -12,6 +12,7 @@
 //! | [`recorder`] | records a history while it happens |
 //! | [`transactions`] | transactions in flat arrays, for histories with millions of them |
 //! | [`packed`] | other events in a few bytes each, for the same purpose |
+//! | [`numbers`] | fractions and large numbers in values |
 //! | [`escape`] | makes untrusted text safe for terminals and shells |
 //! | [`formats`] | file formats: Tribunal's own, and those of other tools |
 //! | `decompress` | decompresses and decodes files |
@@ -31,6 +32,7 @@ pub mod generate;
 pub mod history;
 pub mod limits;
 mod named;
+pub mod numbers;
 pub mod objects;
 pub mod operation;
 pub mod packed;

@@ -4,12 +4,14 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use serde::de::value::{MapAccessDeserializer, SeqAccessDeserializer};
-use serde::de::{Error, MapAccess, SeqAccess, Visitor};
-use serde::{Deserialize, Deserializer, Serialize};
+use serde::de::{MapAccess, SeqAccess, Visitor};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde_json::value::RawValue;
 
-/// A value in a history: JSON without floating-point numbers.
-#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
-#[serde(untagged)]
+use crate::numbers;
+
+/// A value in a history: anything that JSON can hold.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Value {
     /// Nil: never written, or unknown.
     #[default]
@@ -18,7 +20,7 @@ pub enum Value {
     Bool(bool),
     /// A whole number.
     Int(i64),
-    /// A text.
+    /// A text, or [a number that `Int` cannot hold](crate::numbers).
     Text(String),
     /// A list.
     List(Vec<Value>),
@@ -27,9 +29,10 @@ pub enum Value {
 }
 
 impl Value {
+    /// A text, or the digits of a wide number.
     pub(crate) fn as_text(&self) -> Option<&str> {
         match self {
-            Value::Text(text) => Some(text),
+            Value::Text(text) => Some(numbers::digits_in(text).unwrap_or(text)),
             _ => None,
         }
     }
@@ -69,8 +72,32 @@ impl Value {
 
 impl fmt::Display for Value {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&serde_json::to_string(self).map_err(|_| fmt::Error)?)
+        let json = serde_json::to_string(self).map_err(|_| fmt::Error)?;
+        f.write_str(&numbers::unquote_wide_numbers(json))
     }
+}
+
+impl Serialize for Value {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match self {
+            Value::Null => serializer.serialize_unit(),
+            Value::Bool(value) => serializer.serialize_bool(*value),
+            Value::Int(number) => serializer.serialize_i64(*number),
+            Value::Text(text) => serialize_text(text, serializer),
+            Value::List(all) => all.serialize(serializer),
+            Value::Map(fields) => fields.serialize(serializer),
+        }
+    }
+}
+
+fn serialize_text<S: Serializer>(text: &str, serializer: S) -> Result<S::Ok, S::Error> {
+    if let Some(digits) = numbers::digits_in(text)
+        && numbers::fits_json(digits)
+        && let Ok(number) = serde_json::from_str::<&RawValue>(digits)
+    {
+        return number.serialize(serializer);
+    }
+    serializer.serialize_str(text)
 }
 
 impl From<i64> for Value {
@@ -105,7 +132,7 @@ impl<'de> Visitor<'de> for ValueVisitor {
     type Value = Value;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a value without floating-point numbers")
+        f.write_str("a JSON value")
     }
 
     fn visit_unit<E>(self) -> Result<Value, E> {
@@ -120,14 +147,19 @@ impl<'de> Visitor<'de> for ValueVisitor {
         Ok(Value::Int(value))
     }
 
-    fn visit_u64<E: Error>(self, value: u64) -> Result<Value, E> {
-        i64::try_from(value)
-            .map(Value::Int)
-            .map_err(|_| E::custom(format!("{value} is above {}", i64::MAX)))
+    fn visit_u64<E>(self, value: u64) -> Result<Value, E> {
+        let as_wide = |_| numbers::from_digits(&value.to_string());
+        Ok(i64::try_from(value).map_or_else(as_wide, Value::Int))
+    }
+
+    // The parser may have rounded it. `numbers::from_json` prevents that.
+    fn visit_f64<E>(self, value: f64) -> Result<Value, E> {
+        Ok(Value::from_float(value))
     }
 
     fn visit_str<E>(self, value: &str) -> Result<Value, E> {
-        Ok(Value::Text(value.to_owned()))
+        let number = numbers::digits_in(value).and_then(Value::number);
+        Ok(number.unwrap_or_else(|| value.into()))
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, values: A) -> Result<Value, A::Error> {

@@ -88,7 +88,7 @@ pub(super) fn states_value(states: &[Arc<ModelState>]) -> Value {
     }
 }
 
-/// A state with fractions is no value, and becomes a text.
+/// A state that is nested too deeply for a value becomes a text.
 fn state_value(state: &ModelState) -> Value {
     serde_json::from_str(state.text()).unwrap_or_else(|_| Value::from(state.text()))
 }

@@ -9,16 +9,16 @@
 //! those up to the point of the refutation.
 
 use std::collections::BTreeSet;
-use std::mem::discriminant;
+use std::mem::{Discriminant, discriminant};
 use std::sync::{Arc, Mutex};
 
 use rustc_hash::FxHashMap;
 use tribunal_histories::{History, Kind, Value};
 
 use super::memo::lock;
-use super::numbered;
 use super::steps::{Answer, ClassKey};
 use super::{ModelSpec, ModelState};
+use super::{numbered, numbers};
 
 /// The number of different answers that show which types an operation returns.
 const SAMPLES_MAX: usize = 64;
@@ -72,7 +72,7 @@ impl Form {
     /// One of many different values of this form that are far above `value`.
     fn far_above(self, value: &Value, count: i64) -> Option<Value> {
         match (self, value) {
-            (Form::Number, Value::Int(number)) => number.checked_add(FAR + count).map(Value::Int),
+            (Form::Number, number) => numbers::add(number, FAR + count),
             (Form::Text, Value::Text(text)) => Some(Value::Text(format!("{text}~{count}~"))),
             (Form::NumberedText, Value::Text(text)) => {
                 numbered::add(text, FAR + count).map(Value::Text)
@@ -166,8 +166,8 @@ impl KeyValues {
         }
         let is_type_known = parts.iter().any(|part| **part != Value::Null);
         let has_type_of = |value: &Value| {
-            let mut types = parts.iter().map(|part| discriminant(*part));
-            !is_type_known || types.any(|it| it == discriminant(value))
+            let mut types = parts.iter().map(|part| type_of(part));
+            !is_type_known || types.any(|it| it == type_of(value))
         };
 
         let answers = self.change_answers.iter();
@@ -185,8 +185,7 @@ impl KeyValues {
         seen.retain(has_type_of);
 
         let mut gaps = vec![(Form::Number, self.number_gaps())];
-        let is_numbered =
-            |part: &Value| matches!(part, Value::Text(it) if numbered::is_numbered(it));
+        let is_numbered = |part: &Value| as_text(part).is_some_and(numbered::is_numbered);
         let numbered = parts.iter().copied().find(|part| is_numbered(part));
         let are_all_numbered = numbered.is_some() && parts.iter().all(|part| is_numbered(part));
         if let Some(example) = numbered {
@@ -211,14 +210,18 @@ impl KeyValues {
 
     /// 0, and the numbers that come right after it or after one of the history.
     fn number_gaps(&self) -> Vec<Value> {
-        let mut gaps = BTreeSet::from([Value::Int(0)]);
+        let has_fractions = self.all.iter().any(numbers::is_fraction);
+        let mut gaps = vec![Value::Int(0)];
         for value in self.all.iter().chain([&Value::Int(0)]) {
-            if let Value::Int(number) = value {
-                let above = (1..=GAP_WIDTH).filter_map(|step| number.checked_add(step));
-                gaps.extend(above.map(Value::Int));
+            gaps.extend((1..=GAP_WIDTH).filter_map(|step| numbers::add(value, step)));
+            if has_fractions {
+                gaps.extend(numbers::fractions_above(value).take(GAP_WIDTH as usize));
             }
         }
-        gaps.into_iter().collect()
+
+        gaps.sort_by(numbers::compare);
+        gaps.dedup();
+        gaps
     }
 
     /// The texts with the form of `example` that are next to the smallest such text, or to one that
@@ -242,11 +245,26 @@ impl KeyValues {
     fn text_gaps(&self) -> Vec<Value> {
         let mut gaps = BTreeSet::new();
         for value in self.from_server.iter().chain([&Value::from("")]) {
-            if let Value::Text(text) = value {
+            if let Some(text) = as_text(value) {
                 gaps.extend((1..=GAP_WIDTH).map(|step| Value::Text(format!("{text} {step}"))));
             }
         }
         gaps.into_iter().collect()
+    }
+}
+
+/// All numbers have the same type.
+fn type_of(value: &Value) -> Discriminant<Value> {
+    match value.as_wide_number() {
+        Some(_) => discriminant(&Value::Int(0)),
+        None => discriminant(value),
+    }
+}
+
+fn as_text(value: &Value) -> Option<&str> {
+    match value {
+        Value::Text(text) if value.as_wide_number().is_none() => Some(text),
+        _ => None,
     }
 }
 

@@ -63,7 +63,9 @@ pub fn run(args: ConvertArgs, format: OutputFormat) -> anyhow::Result<Conclusion
     let typed = from.unwrap_or_default() + &args.meanings.to_flags();
     let (program, file) = (program::name(), shell_path(&args.file));
     let again = format!("{program} convert {file} --to {to}{typed}");
-    let (history, from) = input::read(&path, args.from, args.meanings.read_options(), &again)?;
+    let mut reading = args.meanings.read_options();
+    reading.meanings.keep_numbers();
+    let (history, from) = input::read(&path, args.from, reading, &again)?;
     input::print_notes(&history, &path);
     if !history.left_out.is_empty() {
         let names = history.left_out.join("`, `");

@@ -628,11 +628,16 @@ impl VerifyArgs {
     }
 
     fn read_options(&self) -> ReadOptions {
-        ReadOptions {
+        let mut options = ReadOptions {
             time: Some(self.time()),
             memory: Some(self.memory()),
             ..self.meanings.read_options()
+        };
+        // The user's checker may compute with values, also next to a built-in one.
+        if self.check.is_some() {
+            options.meanings.keep_numbers();
         }
+        options
     }
 
     /// The command that gives a file more of the resource that ran out, or of both if that is unknown.
@@ -719,6 +724,9 @@ fn judge_file(case: &InputFile, args: &VerifyArgs) -> anyhow::Result<FileReport>
         Judge::Tests => own::judge_executions(case, args, report)?,
     };
     own::add_check(case, args, &mut report)?;
+    if case.judge == Judge::OwnCheck {
+        own::doubt_lost_fields(case, args, &mut report);
+    }
     report.seconds = begun.elapsed().as_secs_f64();
     Ok(report)
 }

@@ -262,8 +262,10 @@ pub(super) struct RecordSet {
     pub(super) is_jepsens: bool,
     /// Whether keys are numbers of rows.
     pub(super) has_rows: bool,
-    /// Whether some are there for a time only.
-    pub(super) expire: bool,
+    /// The shortest time to live in seconds, if keys expire.
+    pub(super) lifetime: Option<f64>,
+    /// Whether NaN stands for an empty cell, as in the export of a data frame.
+    pub(super) has_nan_for_nil: bool,
     /// Which kind of object it is, if a field is called so.
     pub(super) named: Option<&'static str>,
     /// The field with the ids of requests, and the one with the answers.
@@ -339,6 +341,11 @@ fn fill_extras(record: &mut OpRecord, fields: &mut RowFields) {
         extras.transaction = transaction;
         (extras.statuses, extras.request) = (statuses, request);
     }
+}
+
+/// Whether NaN in a field can be a number. Only the user's own operations take or return it.
+fn may_hold_nan(role: Field, meanings: &Meanings) -> bool {
+    meanings.own_operations.is_some() && matches!(role, Field::Value | Field::Result)
 }
 
 /// The error for a row that does not name its operation.
@@ -425,6 +432,11 @@ impl RecordSet {
         for mut field in raw.fields {
             let name = &*names[field.name];
             let role = self.kinds[field.name];
+            if field.value.is_nan() && !may_hold_nan(role, meanings) {
+                self.has_nan_for_nil = true;
+                field.value = Value::Null;
+            }
+
             if is_jepsens_completion
                 && jepsen::is_suites_own(name, role)
                 && meanings.field(name).is_none()
@@ -509,7 +521,9 @@ impl RecordSet {
         let op_field = row.fields.get(Field::Op);
         let has_op_field = op_field.is_some_and(|field| field.value != Value::Null);
         let f = self.operation_name(&mut row.fields, &mut row.typed, row.place);
-        self.expire |= row.fields.take_some(Field::Expiry).is_some();
+        if let Some(seconds) = row.fields.take_lifetime() {
+            self.lifetime = Some(seconds.min(self.lifetime.unwrap_or(seconds)));
+        }
         if f.as_deref() == Some("none") {
             return Ok(());
         }
@@ -530,7 +544,10 @@ impl RecordSet {
             ..OpRecord::default()
         };
         match &self.words.meanings.own_operations {
-            Some(own) if !row.is_nemesis() => own_values::fill(&mut record, &mut row.fields, own),
+            Some(own) if !row.is_nemesis() => {
+                own_values::fill(&mut record, &mut row.fields, own);
+                self.has_nan_for_nil |= own_values::has_nan_for_nil(&record, own);
+            }
             _ => self.fill_values(&mut record, &mut row.fields),
         }
 
@@ -579,7 +596,8 @@ impl RecordSet {
         value: Value,
         field: &str,
     ) -> ParseResult<Option<Process>> {
-        Ok(match value {
+        let digits = value.as_wide_number().map(Value::from);
+        Ok(match digits.unwrap_or(value) {
             Value::Int(number) if number >= 0 => Some(Process::Client(number as u64)),
             // Those of ours are above what values hold.
             Value::Text(name) => Some(match name.parse() {
@@ -651,6 +669,10 @@ impl RecordSet {
 
     /// Fills in what was asked and answered of which object.
     fn fill_values(&mut self, record: &mut OpRecord, fields: &mut RowFields) {
+        if record.part == Whole && fields.take_create_only(&record.f) {
+            record.f = "setnx".to_owned();
+        }
+
         let f = &record.f;
         self.named = self.named.or(fields.named);
         fields.retain_statuses(f);

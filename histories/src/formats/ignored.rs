@@ -2,13 +2,15 @@
 //!
 //! A field is harmless if its values show that it only describes an operation: it is the same for
 //! each operation, client or key, it is an id, or it follows a clock. Any other field leads to
-//! [`questions`].
+//! [`questions`], and so does one that is named like one of the [`options`].
 
+mod options;
 mod questions;
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::hash::Hash;
 
+pub(super) use self::options::expiry_question;
 pub(super) use self::questions::add_questions;
 use super::ambiguity::abbreviate;
 use super::fields::RecordPart::{Begin, End};

@@ -60,7 +60,9 @@ pub(super) fn build_history(mut parsed: RecordSet) -> ParseResult<History> {
     if !meanings.is_literal && !has_own_operations {
         outcome::decode_answers(&mut pairs.records, parsed.is_jepsens, &mut history);
     }
-    if parsed.expire {
+    if parsed.lifetime.is_some() {
+        let question = ignored::expiry_question(&pairs, &parsed);
+        history.questions.extend(question);
         let is_miss = |it: &&mut OpRecord| is_query(&it.f) && it.result() == Some(&Value::Null);
         let misses = pairs.records.iter_mut().filter(is_miss);
         misses.for_each(|it| it.kind = Some(Kind::Fail));

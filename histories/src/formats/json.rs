@@ -1,6 +1,7 @@
 //! Jepsen's operations as JSON objects, one after the other or in an array. The array can be a
 //! field, as in `{"seed":9,"ops":[…]}`, and each client can have its own:
-//! `{"alice":[…],"bob":[…]}`. Fractions, and numbers that do not fit 64 bits, become texts.
+//! `{"alice":[…],"bob":[…]}`. Fractions, and numbers that do not fit 64 bits, become texts
+//! unless the reader keeps numbers.
 //!
 //! The text is read byte by byte like [EDN](super::edn), because a parser for a whole array would
 //! keep it in memory next to the events.
@@ -25,6 +26,7 @@ pub(super) struct JsonReader<R> {
     first: Option<(Position, BTreeMap<String, Value>)>,
     /// The current client, if each client has its own list.
     client: Option<String>,
+    keeps_numbers: bool,
 }
 
 /// The fields that belong to an operation itself.
@@ -52,7 +54,14 @@ impl<R: Read> JsonReader<R> {
             outer: Unknown,
             first: None,
             client: None,
+            keeps_numbers: false,
         }
+    }
+
+    /// Chooses whether [wide numbers](crate::numbers) stay numbers.
+    pub(super) fn keep_numbers(mut self, keeps_numbers: bool) -> Self {
+        self.keeps_numbers = keeps_numbers;
+        self
     }
 
     pub(super) fn has_ended(&mut self) -> ParseResult<bool> {
@@ -186,6 +195,7 @@ impl<R: Read> JsonReader<R> {
             }
             Some(b'[') => self.read_array(),
             Some(b'{') => self.read_object(),
+            Some(b'-' | b'0'..=b'9' | b'I' | b'N') if self.keeps_numbers => self.read_exact(place),
             Some(b'-' | b'0'..=b'9') => self.read_number(place),
             Some(b'a'..=b'z' | b'N') => {
                 self.read_token(|byte| byte.is_ascii_alphanumeric())?;
@@ -205,6 +215,12 @@ impl<R: Read> JsonReader<R> {
         self.token.clear();
         self.source
             .take_while(&mut self.token, TOKEN_MAX, "a number", is_part)
+    }
+
+    fn read_exact(&mut self, place: Position) -> ParseResult<Value> {
+        self.read_token(|byte| byte.is_ascii_alphanumeric() || b"+-.".contains(&byte))?;
+        let number = utf8(&self.token, place)?;
+        Value::number(number).ok_or_else(|| place.expected(format!("a number, found {number}")))
     }
 
     fn read_number(&mut self, place: Position) -> ParseResult<Value> {

@@ -12,7 +12,7 @@ use serde::de::DeserializeOwned;
 use super::lines::LineReader;
 use super::source::ParseResult;
 use crate::event::FinalRead;
-use crate::{Event, Header, History, Kind, Truncated};
+use crate::{Event, Header, History, Kind, Truncated, Value, numbers};
 
 /// After this many events, mistakes in them are reported before the rest is read.
 pub(super) const EARLY_CHECK: usize = 1 << 12;
@@ -61,7 +61,7 @@ pub(super) fn read_event(
     if !lines.next()? {
         return Ok(None);
     }
-    match parse(&lines.line) {
+    match parse_event(&lines.line) {
         Ok(event) => Ok(Some(event)),
         Err(_) if !lines.line.ends_with(b"\n") => {
             *truncated = Some(Truncated {
@@ -94,6 +94,18 @@ fn is_final(line: &[u8]) -> bool {
         is_final: bool,
     }
     parse::<Mark>(line).is_ok_and(|mark| mark.is_final)
+}
+
+/// Few events have a wide number, so only those take the slower, exact way.
+fn parse_event(line: &[u8]) -> Result<Event, (usize, String)> {
+    let is_exact = |event: &Event| {
+        !event.value.has_wide_number() && !event.key.as_ref().is_some_and(Value::has_wide_number)
+    };
+    match parse(line) {
+        Ok(event) if is_exact(&event) => Ok(event),
+        // The columns of errors are right only in the line as it is.
+        inexact => numbers::from_json(line).or(inexact),
+    }
 }
 
 fn parse<T: DeserializeOwned>(line: &[u8]) -> Result<T, (usize, String)> {

@@ -45,6 +45,8 @@ pub struct Meanings {
     operations: BTreeMap<String, String>,
     /// Set if the operations are the user's own.
     pub(super) own_operations: Option<OwnOperations>,
+    /// Whether fractions and large numbers are numbers, and not texts.
+    pub(super) keeps_numbers: bool,
     /// Whether answers are compared as they are, and never decoded.
     pub is_literal: bool,
     /// Whether a line that repeats another is left out; by default it counts, and is a question.
@@ -81,6 +83,13 @@ impl Meanings {
     /// answers stay as they are written.
     pub fn keep_operations(&mut self) {
         self.own_operations.get_or_insert_default();
+        self.keep_numbers();
+    }
+
+    /// Fractions and large numbers [stay numbers](crate::numbers). By default they become texts, which
+    /// is enough for a checker that only compares values.
+    pub fn keep_numbers(&mut self) {
+        self.keeps_numbers = true;
     }
 
     /// Like [`Meanings::keep_operations`], and names the parameters of one operation. A record may
@@ -88,6 +97,7 @@ impl Meanings {
     pub fn define_operation(&mut self, name: &str, parameters: &[String]) {
         let operations = self.own_operations.get_or_insert_default();
         operations.insert(name.to_owned(), parameters.to_vec());
+        self.keep_numbers();
     }
 
     /// The user's word for the meaning of a field.
@@ -141,7 +151,11 @@ pub(super) fn resolve_outcomes(
 ) -> ParseResult<()> {
     parsed.words.meanings.apply_marks(pairs);
     if let Some(operations) = parsed.words.meanings.own_operations.clone() {
+        if parsed.has_nan_for_nil {
+            own_operations::replace_nans(pairs);
+        }
         own_operations::resolve_outcomes(pairs, &operations, &mut parsed.words)?;
+        history.notes.extend(own_operations::answer_note(pairs));
         history.notes.extend(parsed.words.summary());
         return Ok(());
     }

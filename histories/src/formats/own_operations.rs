@@ -4,14 +4,15 @@
 //! knowledge. A model may mean anything by these names. So they are masked while a file is read, and
 //! arguments and answers stay as they are written.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::fields::OpRecord;
 use super::fields::RecordPart::{Begin, Whole};
 use super::outcome::{Meaning, Vocabulary};
 use super::pairs::PairedRecords;
 use super::source::ParseResult;
-use crate::{Header, History, Kind, Process, Value};
+use crate::escape::{in_line, shell_flag};
+use crate::{Header, History, Kind, Process, Value, synonyms};
 
 /// No table of names has a word that begins like this.
 const MASK: &str = "own:";
@@ -24,6 +25,11 @@ pub(super) type OwnOperations = BTreeMap<String, Vec<String>>;
 
 pub(super) fn mask(name: &str) -> String {
     format!("{MASK}{name}")
+}
+
+/// The name of an operation as the file has it.
+pub(super) fn unmasked(name: &str) -> &str {
+    name.strip_prefix(MASK).unwrap_or(name)
 }
 
 /// The parameters of an operation with a masked name; `None` if the model does not have it.
@@ -98,12 +104,37 @@ fn outcome(record: &OpRecord, words: &mut Vocabulary) -> ParseResult<Kind> {
     Ok(match (stated, answer) {
         (Meaning::Outcome(kind @ (Kind::Fail | Kind::Info)), _) => kind,
         (_, Some(answer)) if let Some(kind) = words.user_outcome(&answer.to_text()) => kind,
-        // A word such as `timeout` may be an answer, but taking it for none accuses nobody.
-        (Meaning::Nothing, Some(Value::Text(word)))
-            if words.classify(word) == Meaning::Outcome(Kind::Info) =>
-        {
-            Kind::Info
-        }
         _ => Kind::Ok,
     })
+}
+
+/// Names the flag for an answer such as `timeout`, which the writer of the file may have meant as
+/// an outcome.
+pub(super) fn answer_note(pairs: &PairedRecords) -> Option<String> {
+    let mut answers = BTreeSet::new();
+    for record in &pairs.records {
+        let has_no_status = record.part == Whole && record.extras().statuses.is_empty();
+        if has_no_status && record.kind == Some(Kind::Ok) {
+            answers.extend(record.answer.as_ref().and_then(Value::as_text));
+        }
+    }
+
+    let is_outcome = |word: &&str| synonyms::matches("outcome", "info", word);
+    let word = answers.into_iter().find(is_outcome)?;
+    let flag = shell_flag("--outcome", format!("{word}=info"));
+    Some(format!(
+        "`{}` is read as an answer; if it means that there was none, pass {flag}",
+        in_line(word)
+    ))
+}
+
+/// Replaces NaN by nil, in a file that has it for empty cells.
+pub(super) fn replace_nans(pairs: &mut PairedRecords) {
+    for record in &mut pairs.records {
+        for value in record.value.iter_mut().chain(&mut record.answer) {
+            if value.is_nan() {
+                *value = Value::Null;
+            }
+        }
+    }
 }

@@ -27,6 +27,7 @@ pub(super) struct TableReader<'a> {
     above: usize,
     /// The first unusual word that was read as nil.
     nothing: Option<String>,
+    keeps_numbers: bool,
 }
 
 /// Refuses long lines, because the CSV reader would hold them in memory.
@@ -116,6 +117,7 @@ impl<'a> TableReader<'a> {
             row: csv::StringRecord::new(),
             above: at + 1,
             nothing: None,
+            keeps_numbers: words.meanings.keeps_numbers,
         })
     }
 
@@ -144,7 +146,11 @@ fn csv_error(error: csv::Error, above: usize) -> ParseError {
     Position::of_line(above + line).expected(format!("a row of a table ({error})"))
 }
 
-fn parse_cell(cell: &str, place: Position) -> (Value, Option<(Position, String)>) {
+fn parse_cell(
+    cell: &str,
+    place: Position,
+    keeps_numbers: bool,
+) -> (Value, Option<(Position, String)>) {
     // Spreadsheets and data frames write 1 as `1.0` if the column has empty cells.
     if let Ok(number) = cell.strip_suffix(".0").unwrap_or(cell).parse() {
         return (Value::Int(number), None);
@@ -152,12 +158,17 @@ fn parse_cell(cell: &str, place: Position) -> (Value, Option<(Position, String)>
     match cell {
         "True" | "TRUE" | "WAHR" => return (Value::Bool(true), None),
         "False" | "FALSE" | "FALSCH" => return (Value::Bool(false), None),
+        "inf" | "Inf" | "Infinity" if keeps_numbers => {
+            return (Value::from_float(f64::INFINITY), None);
+        }
+        "-inf" | "-Inf" if keeps_numbers => return (Value::from_float(f64::NEG_INFINITY), None),
         _ if is_nothing(cell) => return (Value::Null, None),
         _ => {}
     }
     let begins = cell.as_bytes()[0];
     if b"[{\"-0123456789tf".contains(&begins) {
-        let mut json = JsonReader::new(ByteReader::of_line(cell.as_bytes(), place));
+        let json = JsonReader::new(ByteReader::of_line(cell.as_bytes(), place));
+        let mut json = json.keep_numbers(keeps_numbers);
         if let (Ok(value), Ok(true)) = (json.next_value(), json.has_ended()) {
             return (value, json.invalid);
         }
@@ -185,7 +196,7 @@ impl RecordReader for TableReader<'_> {
                 continue;
             }
             let place = Position { line, column };
-            let (value, invalid) = parse_cell(cell, place);
+            let (value, invalid) = parse_cell(cell, place, self.keeps_numbers);
             if value == Value::Null && !matches!(cell, "nil" | "null" | "None" | "NULL") {
                 self.nothing.get_or_insert_with(|| cell.to_owned());
             }

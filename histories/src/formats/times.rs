@@ -46,9 +46,9 @@ pub(super) fn is_time_field(name: &str) -> bool {
 pub(super) fn parse_time(value: &Value) -> Option<RawTime> {
     match value {
         Value::Int(number) => Some(RawTime::from(*number) * MILLION),
-        Value::Text(text) => {
+        Value::Text(_) => {
             // As PowerShell writes dates.
-            let text = text.trim().trim_start_matches("/Date(");
+            let text = value.as_text()?.trim().trim_start_matches("/Date(");
             let text = text.trim_end_matches(")/");
             if let Ok(whole) = text.parse() {
                 return parse_time(&Value::Int(whole));
@@ -76,6 +76,17 @@ pub(super) fn parse_time(value: &Value) -> Option<RawTime> {
         }
         _ => None,
     }
+}
+
+/// A time or a duration as it is written, or a date in seconds since 1970.
+pub(super) fn parse_number(value: &Value) -> Option<f64> {
+    parse_time(value).map(|time| time as f64 / MILLION as f64)
+}
+
+/// The number of units in a second, if the number is a time since 1970 between 2001 and 2128.
+pub(super) fn epoch_ticks_per_second(time: f64) -> Option<f64> {
+    let is_recent = |ticks: &f64| (1e9..5e9).contains(&(time / ticks));
+    [1.0, 1e3, 1e6, 1e9].into_iter().find(is_recent)
 }
 
 /// Splits a date or a time of day from its zone, which may be empty.
@@ -112,6 +123,11 @@ pub(super) struct Clock {
 }
 
 impl Clock {
+    /// Whether [`Clock::normalize`] takes the times for seconds, and converts them to nanoseconds.
+    pub(super) fn has_fractions(&self) -> bool {
+        self.has_fractions
+    }
+
     /// Parses a time. Refuses one that cannot be compared with the earlier ones.
     pub(super) fn read(&mut self, value: &Value, place: Position) -> ParseResult<Option<RawTime>> {
         let Some(time) = parse_time(value) else {

@@ -27,7 +27,14 @@ impl FromStr for InitialArg {
             return Ok(InitialArg::Unknown);
         }
         let expected = r#"expected JSON such as 0, null, "x" or {"key":3}, or unknown"#;
-        let value = serde_json::from_str(text).map_err(|error| format!("{expected}: {error}"))?;
+        let value: Value =
+            serde_json::from_str(text).map_err(|error| format!("{expected}: {error}"))?;
+        // Built-in checkers get such numbers as texts from most formats.
+        if value.has_wide_number() {
+            return Err(format!(
+                "{expected}: put a fraction or a number beyond 64 bits in quotes"
+            ));
+        }
         Ok(InitialArg::Value(value))
     }
 }

@@ -220,6 +220,28 @@ fn warn_of_skipped_programs(case: &InputFile, report: &mut FileReport) {
     }
 }
 
+/// Makes the verdict unknown if the checker did not get a field that changes what an operation does.
+pub fn doubt_lost_fields(case: &InputFile, args: &VerifyArgs, report: &mut FileReport) {
+    if report.verdict == Conclusion::Unknown {
+        return;
+    }
+
+    let is_valid = report.verdict == Conclusion::Valid;
+    for question in &case.history.questions {
+        if question.is_open_ended
+            && question.if_valid == Some(is_valid)
+            && let Some(flags) = question.answers.first()
+        {
+            let (topic, again) = (&question.topic, args.to_command(&case.file));
+            report.reason = Some(format!("it depends on {topic}:\n  {again} {flags}"));
+            report.verdict = Conclusion::Unknown;
+            (report.kind, report.says) = (None, None);
+            (report.witness, report.shown) = (None, None);
+            return;
+        }
+    }
+}
+
 /// Runs the user's checker, whose verdict counts if it is worse than the one in the report.
 pub fn add_check(
     case: &InputFile,

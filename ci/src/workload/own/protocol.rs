@@ -6,7 +6,7 @@ use serde_json::value::RawValue;
 use tribunal_checker::model::{
     AnswerPart, ModelError, ModelOperation, ModelOutcome, ModelState, StepReply, StepRequest,
 };
-use tribunal_histories::Value;
+use tribunal_histories::{Value, numbers};
 
 pub const VERSION: u32 = 1;
 
@@ -54,7 +54,10 @@ impl<'a> Request<'a> {
     }
 
     pub fn to_line(&self) -> String {
-        serde_json::to_string(self).expect("a request has no map with other keys than texts")
+        let line = serde_json::to_string(self);
+        numbers::unquote_wide_numbers(
+            line.expect("a request has no map with other keys than texts"),
+        )
     }
 }
 

@@ -25,6 +25,14 @@ pub(super) fn fill(record: &mut OpRecord, fields: &mut RowFields, operations: &O
     fill_extras(record, fields);
 }
 
+/// Whether the record has NaN as the argument of an operation that takes none.
+pub(super) fn has_nan_for_nil(record: &OpRecord, operations: &OwnOperations) -> bool {
+    let is_argument = record.part == RecordPart::Begin || record.answer.is_some();
+    is_argument
+        && record.value.as_ref().is_some_and(Value::is_nan)
+        && own_operations::parameters(operations, &record.f).is_none_or(<[String]>::is_empty)
+}
+
 impl RowFields<'_> {
     /// Takes the argument, or what the end of an operation has in its place.
     fn take_own_value(&mut self, parameters: &[String], part: RecordPart) -> Option<Value> {

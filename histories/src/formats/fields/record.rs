@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use super::{Field, IgnoredFields, OpRecord, RecordPart, has_role};
 use crate::Value;
 use crate::formats::outcome::{self, Meanings, StatusField, StatusKind};
-use crate::formats::times;
+use crate::formats::{lifetime, times};
 use crate::objects::ArgumentChange::{IfAbsent, Same, Times};
 use crate::objects::{self, is_known};
 use crate::synonyms;
@@ -182,18 +182,48 @@ impl<'a> RowFields<'a> {
     /// Redis' `SET` change what it does.
     fn add_call(&mut self, mut name: &str, mut all: Vec<Value>) -> Value {
         let has_options = name.eq_ignore_ascii_case("set") && all.len() > 2;
-        for option in all.split_off(if has_options { 2 } else { all.len() }) {
+        let options = all.split_off(if has_options { 2 } else { all.len() });
+        for (at, option) in options.iter().enumerate() {
             match &*option.to_text().to_ascii_lowercase() {
                 "nx" => name = "setnx",
                 "xx" => name = "setxx",
                 "get" => name = "getset",
-                "ex" | "px" | "exat" | "pxat" => self.add(Field::Expiry, "expiry", option),
+                unit @ ("ex" | "px" | "exat" | "pxat") => {
+                    let limit = options.get(at + 1).unwrap_or(option);
+                    self.add(Field::Expiry, unit.to_owned(), limit.clone());
+                }
                 word if word == "keepttl" || word.parse::<u64>().is_ok() => {}
                 word => self.add(Field::Unknown, word.to_owned(), Value::Bool(true)),
             }
         }
         self.add(Field::Args, "args", Value::List(all));
         name.into()
+    }
+
+    /// Takes the time to live, and returns the shortest time in seconds that it may stand for.
+    pub(super) fn take_lifetime(&mut self) -> Option<f64> {
+        let name = self.get(Field::Expiry)?.name.clone();
+        let limit = self.take_some(Field::Expiry)?;
+        Some(lifetime::shortest_seconds(&name, &limit))
+    }
+
+    /// Takes `If-None-Match: *` from a write, which then succeeds only if the key has no value.
+    pub(super) fn take_create_only(&mut self, f: &str) -> bool {
+        let is_condition = |field: &RowField| {
+            field.role == Field::Unknown
+                && field.value.as_text() == Some("*")
+                && synonyms::normalize(&field.name).ends_with("ifnonematch")
+                && self.meanings.is_none_or(|it| !it.explains(&field.name))
+        };
+        let Some(at) = self.fields.iter().position(is_condition) else {
+            return false;
+        };
+
+        let is_write = micro_name(f) == Some("w");
+        if is_write {
+            self.fields.remove(at);
+        }
+        is_write
     }
 
     /// What names the object: its key, with that in which it is one of many.

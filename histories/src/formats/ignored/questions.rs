@@ -7,6 +7,7 @@
 use std::collections::{BTreeSet, HashSet};
 
 use super::FieldPattern::{self, Descriptive, Label, Unexplained};
+use super::options::{OptionContext, OptionField};
 use super::{Column, CompletedOp, FieldProfile, columns, completed_ops, count_by_name, gather};
 use crate::escape::shell_flag;
 use crate::formats::ambiguity::{field_flag, field_flags};
@@ -20,7 +21,7 @@ use crate::{History, OpenQuestion, Value};
 /// The most fields that are described or joined to a key, and the most values of a field that are
 /// tried one by one.
 const FIELDS_MAX: usize = 16;
-const VALUES_MAX: usize = 8;
+pub(super) const VALUES_MAX: usize = 8;
 
 /// A command line names this many harmless fields; with more, it would not fit on a line.
 const NAMED_MAX: usize = 2;
@@ -271,18 +272,47 @@ pub fn add_questions(pairs: &PairedRecords, parsed: &RecordSet, history: &mut Hi
     };
     let profiles = fields.iter().map(|it| FieldProfile::new(it, &ops, &counts));
     let profiles: Vec<FieldProfile> = profiles.collect();
+    let context = OptionContext::new(&ops, parsed);
+    let recognize = |column| OptionField::recognize(column, &context);
+    let options: Vec<OptionField> = fields.iter().filter_map(recognize).collect();
+
     for is_valid in [true, false] {
         let open = profiles
             .iter()
             .filter_map(|it| it.meanings(is_valid, &file));
-        let open: Vec<OpenField> = open.collect();
+        let mut open: Vec<OpenField> = open.collect();
+        let about_options = ask_about_options(&options, is_valid, &context, &mut open);
         if !open.is_empty() {
             history.questions.push(ask_about(&open, is_valid, history));
         }
+        history.questions.extend(about_options);
         if !file.has_keys {
             history.may_be_keys = key_fields(&open).map(str::to_owned).collect();
         }
     }
+}
+
+/// The questions about options. Each takes its field out of `open`, with the meanings that are tried
+/// for it.
+fn ask_about_options(
+    options: &[OptionField],
+    is_valid: bool,
+    context: &OptionContext,
+    open: &mut Vec<OpenField>,
+) -> Vec<OpenQuestion> {
+    let mut questions = Vec::new();
+    for option in options {
+        let Some(mut question) = option.question(is_valid, context) else {
+            continue;
+        };
+        for field in open.extract_if(.., |it| it.column.name == option.column.name) {
+            let new = field.flags.into_iter();
+            let new: Vec<String> = new.filter(|it| !question.answers.contains(it)).collect();
+            question.answers.extend(new);
+        }
+        questions.push(question);
+    }
+    questions
 }
 
 /// The fields that may say something about an operation. In Jepsen's terms, a key that comes only with
