@@ -9,7 +9,7 @@ use crate::support::{Done, command, done};
 const IMPORTS: &str = "from tribunal_model import *\n";
 
 /// Runs `verify` on a file with this name and text, next to `model.py` with this source.
-fn verify_file(source: &str, (name, text): (&str, &str), flags: &[&str]) -> Done {
+pub(super) fn verify_file(source: &str, (name, text): (&str, &str), flags: &[&str]) -> Done {
     let folder = tempfile::tempdir().unwrap();
     fs::write(folder.path().join("model.py"), format!("{IMPORTS}{source}")).unwrap();
     fs::write(folder.path().join(name), text).unwrap();
@@ -26,7 +26,7 @@ fn verify_file(source: &str, (name, text): (&str, &str), flags: &[&str]) -> Done
 
 /// Checks `[f, value, answer]` of one client after the other against the class `Model`. Without an
 /// answer, the outcome is unknown.
-fn verify(class: &str, operations: Value) -> Done {
+pub(super) fn verify(class: &str, operations: Value) -> Done {
     let mut text = String::new();
     for (operation, place) in operations.as_array().unwrap().iter().zip(0..) {
         let status = operation.get(2).map_or("timeout", |_| "ok");
@@ -41,7 +41,7 @@ fn verify(class: &str, operations: Value) -> Done {
 }
 
 #[track_caller]
-fn assert_ends(done: &Done, code: i32, words: &[&str]) {
+pub(super) fn assert_ends(done: &Done, code: i32, words: &[&str]) {
     let output = format!("{}{}", done.stdout, done.stderr);
     assert_eq!(done.code, code, "{output}");
     for word in words {
@@ -255,7 +255,7 @@ class Model:
         return self.jobs['c']
     def draws(self): return random.getrandbits(40)
     def first(self): return next(iter(self.jobs))
-    def halves(self): return 0.5
+    def encodes(self): return b'a'
     def exits(self): raise SystemExit(7)
     @read
     def peeks(self): self.jobs.clear()
@@ -273,7 +273,7 @@ class Model:
             ["model.py:7: `draws()`", "differently the second time"],
         ),
         ("first", ["model.py:8: `first()`", "OrderedDict"]),
-        ("halves", ["model.py:9: `halves()`", "cannot hold 0.5"]),
+        ("encodes", ["model.py:9: `encodes()`", "cannot hold b'a'"]),
         ("exits", ["model.py:10: `exits()`", "exit status 7"]),
         (
             "peeks",

@@ -10,7 +10,8 @@
 //!
 //! One driver serves all clients, and answers in any order. If it exits or breaks the protocol, its
 //! open operations end with `info`, and it is restarted. Such a failure says nothing about the
-//! system.
+//! system. But an answer that is lost in this way may have been a wrong one, so
+//! [`Driver::unreadable_answer`] reports it.
 
 use std::collections::{BTreeMap, HashMap};
 use std::fs::File;
@@ -27,8 +28,8 @@ use tokio::process::{Child, ChildStdin, ChildStdout};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout};
-use tribunal_histories::Value;
 use tribunal_histories::objects::{AnswerKind, signature};
+use tribunal_histories::{Value, numbers};
 
 use crate::antithesis;
 use crate::command::describe_status;
@@ -47,6 +48,10 @@ const RESTART_AFTER: Duration = Duration::from_millis(250);
 const EXITS_MAX: usize = 4;
 
 const LINE_BYTES_MAX: u64 = 64 << 20;
+
+/// `tribunal_driver.py` logs this before it exits over an answer that it cannot send. Users have
+/// copies of all its versions, so there is no other sign.
+const UNSENDABLE_ANSWER: &str = "perform returned ";
 
 /// All drivers of a run.
 #[derive(Debug)]
@@ -75,6 +80,27 @@ struct ExitLog {
     has_served: bool,
     count: usize,
     first: String,
+    /// The first reason that cost an answer.
+    unreadable: Option<String>,
+}
+
+/// The reason why a driver gives no more answers.
+struct DriverEnd {
+    /// Completes a sentence that begins with `the driver`.
+    why: String,
+    has_lost_answer: bool,
+}
+
+impl ExitLog {
+    fn add(&mut self, end: &DriverEnd) {
+        self.count += 1;
+        if self.count == 1 {
+            self.first.clone_from(&end.why);
+        }
+        if end.has_lost_answer {
+            self.unreadable.get_or_insert_with(|| end.why.clone());
+        }
+    }
 }
 
 #[derive(Serialize)]
@@ -196,6 +222,12 @@ impl Driver {
         }
     }
 
+    /// Describes the first answer that is missing from the history because it could not be read.
+    pub fn unreadable_answer(&self) -> Option<String> {
+        let why = lock(&self.exits).unreadable.clone()?;
+        Some(format!("an answer could not be read: the driver {why}"))
+    }
+
     /// Like [`Driver::troubles`], if the driver keeps failing and never performed an operation.
     pub fn gives_up(&self) -> Option<String> {
         let is_hopeless = |troubles: &ExitLog| !troubles.has_served && troubles.count >= EXITS_MAX;
@@ -249,17 +281,12 @@ impl Driver {
         let (shared, troubles) = (Arc::clone(&waiting), Arc::clone(&self.exits));
         let log = self.log.clone();
         let reading: BoxFuture<'static, ()> = Box::pin(async move {
-            let why = match read_replies(output, &shared).await {
+            let end = match read_replies(output, &shared).await {
                 Some(wrong) => wrong,
                 None => describe_exit(child, &log, from).await,
             };
-            let mut troubles = lock(&troubles);
-            troubles.count += 1;
-            if troubles.count == 1 {
-                troubles.first.clone_from(&why);
-            }
-            drop(troubles);
-            let (mut waiting, why) = (lock(&shared), format!("the driver {why}"));
+            lock(&troubles).add(&end);
+            let (mut waiting, why) = (lock(&shared), format!("the driver {}", end.why));
             for (_, sender) in waiting.senders.drain() {
                 let _ = sender.send(Err(why.clone()));
             }
@@ -283,9 +310,8 @@ async fn write_lines(mut input: ChildStdin, mut lines: mpsc::UnboundedReceiver<S
     }
 }
 
-/// Delivers answers until the driver exits or breaks the protocol. Returns the reason as the end of
-/// a sentence that begins with `the driver`.
-async fn read_replies(output: ChildStdout, waiting: &Mutex<OpenRequests>) -> Option<String> {
+/// Delivers answers until the driver exits or breaks the protocol. Returns `None` if it exited.
+async fn read_replies(output: ChildStdout, waiting: &Mutex<OpenRequests>) -> Option<DriverEnd> {
     let mut output = BufReader::new(output);
     let mut line = Vec::new();
     loop {
@@ -296,15 +322,28 @@ async fn read_replies(output: ChildStdout, waiting: &Mutex<OpenRequests>) -> Opt
             return None;
         }
         if line.last() != Some(&b'\n') && line.len() as u64 == LINE_BYTES_MAX {
-            return Some(format!("wrote a line of more than {LINE_BYTES_MAX} bytes"));
+            return Some(DriverEnd {
+                why: format!("wrote a line of more than {LINE_BYTES_MAX} bytes"),
+                has_lost_answer: true,
+            });
         }
         if line.trim_ascii().is_empty() || line.starts_with(antithesis::GREETING.as_bytes()) {
             continue;
         }
-        if let Err(wrong) = handle_reply(&line, waiting) {
-            return Some(wrong);
+        if let Err(why) = handle_reply(&line, waiting) {
+            return Some(DriverEnd {
+                why,
+                has_lost_answer: may_be_success(&line),
+            });
         }
     }
+}
+
+/// Whether a line that breaks the protocol may have the answer of an operation. One without its end
+/// only shows that the driver was killed.
+fn may_be_success(line: &[u8]) -> bool {
+    let text = String::from_utf8_lossy(line).to_lowercase();
+    text.ends_with('\n') && (text.contains("\"ok\"") || text.contains("\"value\""))
 }
 
 fn handle_reply(line: &[u8], waiting: &Mutex<OpenRequests>) -> Result<(), String> {
@@ -312,7 +351,7 @@ fn handle_reply(line: &[u8], waiting: &Mutex<OpenRequests>) -> Result<(), String
         let text = String::from_utf8_lossy(line.trim_ascii());
         format!("wrote `{text:.200}`, {problem}")
     };
-    let answer: DriverReply = serde_json::from_slice(line).map_err(|error| {
+    let answer: DriverReply = numbers::from_json(line).map_err(|error| {
         wrote(&format!(
             "which is not an answer in JSON ({error}); write log messages to stderr"
         ))
@@ -360,7 +399,7 @@ fn handle_reply(line: &[u8], waiting: &Mutex<OpenRequests>) -> Result<(), String
 }
 
 /// How a driver ended, and why according to its log.
-async fn describe_exit(mut child: Child, log: &Path, from: u64) -> String {
+async fn describe_exit(mut child: Child, log: &Path, from: u64) -> DriverEnd {
     // A driver that closed its output is useless even if it is still running.
     let _ = child.start_kill();
     let how = match child.wait().await {
@@ -368,9 +407,19 @@ async fn describe_exit(mut child: Child, log: &Path, from: u64) -> String {
         Err(error) => format!("ended: {error}"),
     };
     let lines = lines_from(log, from);
-    match cause_in(&lines).or_else(|| log_tail(lines, 1).pop()) {
+    let unsendable = lines.iter().find(|it| it.starts_with(UNSENDABLE_ANSWER));
+    let has_lost_answer = unsendable.is_some();
+
+    // Other threads may have logged something later.
+    let cause = cause_in(&lines).filter(|it| !has_lost_answer || it.contains(UNSENDABLE_ANSWER));
+    let cause = cause.or_else(|| unsendable.cloned());
+    let why = match cause.or_else(|| log_tail(lines, 1).pop()) {
         Some(why) => format!("{how}: {why} (its log is {})", log.display()),
         None => format!("{how} and wrote nothing to its log {}", log.display()),
+    };
+    DriverEnd {
+        why,
+        has_lost_answer,
     }
 }
 
@@ -392,7 +441,7 @@ impl DriverProcess {
     fn send(&self, request: &DriverRequest<'_>) {
         let line = serde_json::to_string(request).unwrap_or_default();
         // If the driver has exited, the reader reports it.
-        let _ = self.lines.send(line + "\n");
+        let _ = self.lines.send(numbers::unquote_wide_numbers(line) + "\n");
     }
 }
 

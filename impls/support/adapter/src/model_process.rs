@@ -13,6 +13,7 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use serde::de::DeserializeOwned;
+use tribunal_histories::numbers;
 
 use crate::command::{blocking_command, describe_status};
 use crate::driver::lock;
@@ -130,7 +131,7 @@ impl ModelProcess {
     }
 
     fn parse_reply<R: DeserializeOwned>(&self) -> Result<R, String> {
-        serde_json::from_slice(&self.line).map_err(|error| {
+        numbers::from_json(&self.line).map_err(|error| {
             let text = String::from_utf8_lossy(self.line.trim_ascii());
             format!(
                 "wrote `{text:.200}`, which is not a reply ({error}); write log messages to stderr"

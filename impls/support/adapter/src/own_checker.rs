@@ -1,11 +1,11 @@
 //! Runs a checker of the user's: a command that reads a history, prints an explanation, and exits
 //! with 0, 1 or 2.
 //!
-//! An interpreter also exits with 1 after an exception, and with 2 if it finds no script. Neither
-//! may pass for a verdict.
+//! An interpreter also exits with 1 after an exception, and with 2 if it finds no script. It exits
+//! with 0 after an exception in a thread. None of these may pass for a verdict.
 
 use std::fs::File;
-use std::io::{self, Read, Seek};
+use std::io::{self, BufRead, BufReader, Read, Seek};
 use std::path::Path;
 use std::process::{ExitStatus, Stdio};
 use std::thread::sleep;
@@ -19,6 +19,18 @@ use crate::system::CommandLine;
 
 /// An explanation goes into a report, so only its beginning is kept.
 const OUTPUT_BYTES_MAX: u64 = 64 << 10;
+
+/// The beginnings of the lines with which Python, Java and Ruby report an exception that did not end
+/// the program.
+const EXCEPTION_REPORTS: [&str; 4] = [
+    "Traceback (most recent call last):",
+    "Exception in thread ",
+    "Exception ignored ",
+    "#<Thread:",
+];
+
+/// The number of lines that are kept of such a report, which is enough for a stack trace.
+const REPORT_LINES: usize = 100;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
@@ -54,10 +66,19 @@ struct CheckerOutput {
     status: ExitStatus,
     stdout: String,
     stderr: String,
+    /// The first exception on standard error, if it exited with 0.
+    exception: Option<String>,
 }
 
 impl CheckerOutput {
     fn into_answer(self) -> Result<CheckerAnswer, String> {
+        if let Some(exception) = self.exception {
+            return Err(format!(
+                "exited with 0, but a part of it failed: {exception}\nexpected no stack trace on \
+                 standard error"
+            ));
+        }
+
         let errors: Vec<String> = self.stderr.lines().map(str::to_owned).collect();
         let crash = cause_in(&errors);
         let is_explained = crash.is_none() && !self.stdout.is_empty();
@@ -96,11 +117,16 @@ fn spawn_and_wait(
     let began = Instant::now();
     while !must_stop(began.elapsed()) {
         if let Some(status) = child.try_wait()? {
+            let mut exception = None;
+            if status.success() {
+                exception = first_exception(&stderr)?;
+            }
             let (stdout, stderr) = (beginning_of(stdout)?, end_of(stderr)?);
             return Ok(Some(CheckerOutput {
                 status,
                 stdout,
                 stderr,
+                exception,
             }));
         }
         sleep(POLL_INTERVAL);
@@ -109,6 +135,27 @@ fn spawn_and_wait(
     kill_group(&mut child);
     child.wait()?;
     Ok(None)
+}
+
+/// Searches the whole file, since the other threads may have written much more.
+fn first_exception(mut file: &File) -> io::Result<Option<String>> {
+    file.rewind()?;
+    let mut report = Vec::new();
+    for line in BufReader::new(file).split(b'\n') {
+        let line = String::from_utf8_lossy(&line?).into_owned();
+        if !report.is_empty() || begins_exception(&line) {
+            report.push(line);
+        }
+        if report.len() == REPORT_LINES {
+            break;
+        }
+    }
+    Ok(cause_in(&report).or_else(|| report.into_iter().next()))
+}
+
+fn begins_exception(line: &str) -> bool {
+    let is_panic = line.starts_with("thread '") && line.contains("panicked at");
+    is_panic || EXCEPTION_REPORTS.iter().any(|it| line.starts_with(it))
 }
 
 fn beginning_of(file: File) -> io::Result<String> {
@@ -168,6 +215,34 @@ mod tests {
         assert!(answer("sys.exit('No module named typo')").is_err());
         assert!(answer("sys.exit(2)").is_err());
         assert!(answer("print('why'); sys.exit(3)").is_err());
+    }
+
+    #[test]
+    fn a_checker_of_which_a_part_fails_has_no_verdict() {
+        let thread = "import threading; t = threading.Thread(target=fail); t.start(); t.join()";
+        let pool = "from concurrent.futures import ThreadPoolExecutor as Pool";
+        for script in [
+            thread.to_owned(),
+            format!("sys.stderr = sys.stdout; {thread}"),
+            format!("fail = lambda: sys.exit('typo'); {thread}"),
+            format!("{pool}; kept = Pool().submit(fail)"),
+            format!("{pool}; Pool().submit(fail)"),
+            "class C: __del__ = fail\nC()".to_owned(),
+            "import atexit; atexit.register(fail)".to_owned(),
+            "import multiprocessing as m; p = m.get_context('fork').Process(target=fail); \
+             p.start(); p.join(); print('more\\n' * 20000, file=sys.stderr)"
+                .to_owned(),
+        ] {
+            let answer = answer(&format!("def fail(*_): typo\n{script}"));
+            assert!(
+                matches!(&answer, Err(why) if why.contains("typo")),
+                "{script}: {answer:?}"
+            );
+        }
+
+        let handled =
+            format!("{pool}; print(Pool().submit(int, 'x').exception(), file=sys.stderr)");
+        assert_eq!(answer(&handled), Ok(CheckerAnswer::Valid(String::new())));
     }
 
     #[test]

@@ -8,6 +8,12 @@ use crate::system::CommandLine;
 pub(crate) const DRIVER: &str = include_str!("../templates/tribunal_driver.py");
 const MODEL: &str = include_str!("../templates/tribunal_model.py");
 
+/// Python runs a module with this name at its start, also for a script that imports nothing of ours.
+const STARTUP: (&str, &str) = (
+    "sitecustomize.py",
+    include_str!("../templates/sitecustomize.py"),
+);
+
 const SEARCH_PATH: &str = "PYTHONPATH";
 
 /// Writes the modules into `folder`, and puts that at the end of the command's search path. So a
@@ -32,6 +38,8 @@ pub(crate) fn supply_briefly(command: &mut CommandLine) -> io::Result<tempfile::
         .prefix("tribunal-python-")
         .tempdir()?;
     supply(command, folder.path())?;
+    let (name, source) = STARTUP;
+    std::fs::write(folder.path().join(name), source)?;
 
     // The order of a set of strings would differ in each process, and with it what a seed draws.
     let fixed = [("PYTHONHASHSEED", "0"), ("PYTHONDONTWRITEBYTECODE", "1")];

@@ -135,3 +135,20 @@ async fn what_it_must_not_write_is_shown() {
         assert!(error.contains(expected), "{error}");
     }
 }
+
+#[tokio::test]
+async fn only_a_line_that_may_hold_an_answer_counts_as_unreadable() {
+    for (line, is_unreadable) in [
+        (r#"{"type":"ok","id":1,"value":nan}"#, true),
+        (r#"{"type":"ok","value":1}"#, true),
+        ("connecting", false),
+    ] {
+        let folder = tempfile::tempdir().unwrap();
+        let script = format!("{HELLO}{OPEN}read -r l; echo '{line}'; read -r l");
+        let driver = driver(folder.path(), &script);
+        assert!(matches!(asked(&driver, 1).await[..], [Completion::Info(_)]));
+
+        let why = driver.unreadable_answer();
+        assert_eq!(why.is_some_and(|it| it.contains(line)), is_unreadable);
+    }
+}

@@ -278,7 +278,7 @@ fn no_answer(error: &io::Error) -> String {
 fn parse_stored(bytes: impl AsRef<[u8]>) -> Value {
     let bytes = bytes.as_ref();
     let as_text = |_| Value::Text(String::from_utf8_lossy(bytes).into_owned());
-    serde_json::from_slice(bytes).unwrap_or_else(as_text)
+    tribunal_histories::numbers::from_json(bytes).unwrap_or_else(as_text)
 }
 
 #[doc(hidden)] // former names

@@ -59,20 +59,20 @@ fn perform(access: &Access, at: &HostPort, token: &str, op: &DriverOp) -> Result
                 _ => Ok(Value::Null),
             },
         },
-        "increment" => call_int(&mut server, &["INCR", &key]).map(Value::Int),
-        "generate" => call_int(&mut server, &["INCR", IDS]).map(Value::Int),
+        "increment" => call_number(&mut server, &["INCR", &key]),
+        "generate" => call_number(&mut server, &["INCR", IDS]),
         "acquire" => {
             let reply = call(&mut server, &["SET", &key, token, "NX"])?;
             Ok(Value::Bool(matches!(reply[..], [Some(_)])))
         }
         "release" => {
-            let freed = call_int(&mut server, &["EVAL", RELEASE, "1", &key, token])?;
-            Ok(Value::Bool(freed == 1))
+            let freed = call_number(&mut server, &["EVAL", RELEASE, "1", &key, token])?;
+            Ok(Value::Bool(freed == Value::Int(1)))
         }
-        "send" => {
-            let length = call_int(&mut server, &["RPUSH", &key, &value])?;
-            Ok(Value::Int(length - 1))
-        }
+        "send" => match call_number(&mut server, &["RPUSH", &key, &value])? {
+            Value::Int(length) => Ok(Value::Int(length.saturating_sub(1))),
+            other => Ok(other),
+        },
         "poll" => {
             let Value::Int(from) = op.value else {
                 return Err(OpError::Failed("a poll needs an offset".to_owned()));
@@ -88,11 +88,11 @@ fn perform(access: &Access, at: &HostPort, token: &str, op: &DriverOp) -> Result
     }
 }
 
-fn call_int(stream: &mut TcpStream, words: &[&str]) -> Result<i64, OpError> {
+/// Sends a command that answers with a number. Any other answer is kept, so that the checker sees it.
+fn call_number(stream: &mut TcpStream, words: &[&str]) -> Result<Value, OpError> {
     let reply = call(stream, words)?;
     let text = reply.first().and_then(Option::as_deref);
-    text.and_then(|text| text.parse().ok())
-        .ok_or_else(|| OpError::Unknown(format!("{} did not answer with a number", words[0])))
+    Ok(parse_stored(text.unwrap_or("no number")))
 }
 
 /// A connection to the node, or to whom it takes for the leader if it is a Sentinel.
