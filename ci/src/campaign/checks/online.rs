@@ -1,15 +1,17 @@
 //! Checks the history of a run while it is recorded, if its operations need a valid order. A
 //! violation can end the run early, but the verdict comes from the whole history after the run.
 
-use std::sync::mpsc::RecvTimeoutError;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use tokio::sync::watch;
 use tribunal_checker::Online;
-use tribunal_histories::{Header, Recorder};
+use tribunal_histories::{Event, Header, Recorder};
 
+use super::history::{checker_panic, panic_message};
 use crate::campaign::lock;
 use crate::report::run::RunNote;
 use crate::terminal::units::HumanTime;
@@ -37,9 +39,19 @@ pub struct LiveResult {
     pub ended: Option<String>,
     /// The key of the first violation, and the event that showed it.
     pub violation: Option<(String, u64)>,
+    /// The message, if the checker has panicked.
+    pub panic: Option<String>,
 }
 
 impl LiveResult {
+    /// Fails as the harness if the checker has panicked. `evidence` names the history.
+    pub fn require_no_panic(&self, evidence: &str) -> anyhow::Result<()> {
+        match &self.panic {
+            Some(message) => Err(checker_panic(message, evidence)),
+            None => Ok(()),
+        }
+    }
+
     pub fn note(&self) -> RunNote {
         let seen = match &self.violation {
             // The verdict may name an earlier one, on a key that was given up here.
@@ -77,49 +89,12 @@ impl LiveChecker {
         let result = Arc::new(Mutex::new(LiveResult::default()));
         let shared = Arc::clone(&result);
         let events = recorder.watch();
-        let mut online = Online::new(header, spec).in_batches();
+        let online = Online::new(header, spec).in_batches();
         // The thread ends with the recorder.
         thread::spawn(move || {
-            let (mut next_flush, mut index, mut is_over) = (Instant::now(), 0, false);
-            while !is_over {
-                let received = match next_flush.checked_duration_since(Instant::now()) {
-                    Some(pause) => events.recv_timeout(pause),
-                    None => Err(RecvTimeoutError::Timeout),
-                };
-                let result = match received {
-                    Ok(event) => {
-                        index = event.index;
-                        online.event(&event)
-                    }
-                    Err(error) => {
-                        is_over = error == RecvTimeoutError::Disconnected;
-                        let began = Instant::now();
-                        let result = online.flush();
-                        let pause = FLUSH_INTERVAL.max(FLUSH_BACKOFF * began.elapsed());
-                        next_flush = Instant::now() + pause;
-                        result
-                    }
-                };
-                let violation = match result {
-                    Ok(violation) => violation,
-                    // The check after the run reports this too.
-                    Err(expected) => {
-                        tracing::warn!(expected, index, "not judged online");
-                        lock(&shared).ended = Some(format!("{expected}, by event {index}"));
-                        return;
-                    }
-                };
-                let mut seen = lock(&shared);
-                seen.lag = Duration::from_nanos(online.judged().lag);
-                seen.given_up = online.given_up();
-                if let Some(violation) = violation {
-                    let key = violation.key.map(|key| key.to_string());
-                    let place = (key.unwrap_or_default(), violation.event);
-                    // Violations may be found in another order.
-                    let all = seen.violation.take().into_iter().chain([place]);
-                    seen.violation = all.min_by_key(|(_, event)| *event);
-                    sender.send_replace(true);
-                }
+            let check = || check_events(online, &events, &shared, &sender);
+            if let Err(panic) = catch_unwind(AssertUnwindSafe(check)) {
+                lock(&shared).panic = Some(panic_message(&*panic));
             }
         });
         Some(LiveChecker { result, violated })
@@ -138,9 +113,112 @@ impl LiveChecker {
     }
 }
 
+/// Checks events until the recorder closes. `violated` is set at the first violation.
+fn check_events(
+    mut online: Online,
+    events: &Receiver<Event>,
+    shared: &Mutex<LiveResult>,
+    violated: &watch::Sender<bool>,
+) {
+    let (mut next_flush, mut index, mut is_over) = (Instant::now(), 0, false);
+    while !is_over {
+        let received = match next_flush.checked_duration_since(Instant::now()) {
+            Some(pause) => events.recv_timeout(pause),
+            None => Err(RecvTimeoutError::Timeout),
+        };
+        let result = match received {
+            Ok(event) => {
+                index = event.index;
+                online.event(&event)
+            }
+            Err(error) => {
+                is_over = error == RecvTimeoutError::Disconnected;
+                let began = Instant::now();
+                let result = online.flush();
+                let pause = FLUSH_INTERVAL.max(FLUSH_BACKOFF * began.elapsed());
+                next_flush = Instant::now() + pause;
+                result
+            }
+        };
+        let violation = match result {
+            Ok(violation) => violation,
+            // The check after the run reports this too.
+            Err(expected) => {
+                tracing::warn!(expected, index, "not judged online");
+                lock(shared).ended = Some(format!("{expected}, by event {index}"));
+                return;
+            }
+        };
+        let mut seen = lock(shared);
+        seen.lag = Duration::from_nanos(online.judged().lag);
+        seen.given_up = online.given_up();
+        if let Some(violation) = violation {
+            let key = violation.key.map(|key| key.to_string());
+            let place = (key.unwrap_or_default(), violation.event);
+            // Violations may be found in another order.
+            let all = seen.violation.take().into_iter().chain([place]);
+            seen.violation = all.min_by_key(|(_, event)| *event);
+            violated.send_replace(true);
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
+    use tribunal_checker::model::{
+        Model, ModelInterface, ModelSpec, ModelState, StepReply, StepRequest,
+    };
+    use tribunal_checker::{Limits, Spec};
+    use tribunal_histories::{History, Kind, Value};
+
     use super::*;
+    use crate::terminal::exit::is_usage;
+
+    struct PanickingModel(ModelInterface);
+
+    impl Model for PanickingModel {
+        fn interface(&self) -> Result<&ModelInterface, String> {
+            Ok(&self.0)
+        }
+
+        fn step(&self, _: &StepRequest<'_>) -> Result<StepReply, String> {
+            panic!("on purpose")
+        }
+    }
+
+    fn panicking_spec() -> Spec {
+        let interface = ModelInterface {
+            operations: serde_json::from_str(r#"[{"name":"put"}]"#).unwrap(),
+            initial: ModelState::new(&serde_json::Value::Null, None),
+        };
+        ModelSpec::new("panics", Box::new(PanickingModel(interface))).spec()
+    }
+
+    #[tokio::test]
+    async fn a_panic_of_a_checker_is_a_harness_failure_during_a_run_and_after_it() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("history.jsonl");
+        let header = Header::new("own:panics");
+        let recorder = Recorder::create(&path, &header).unwrap();
+        let checker = Checker::Order(panicking_spec());
+        let mut live = LiveChecker::spawn(Judge::History(checker), &header, &recorder).unwrap();
+
+        let put = recorder.invoke(0, "put", None, &Value::Null, None).unwrap();
+        let answer = Value::Int(1);
+        recorder
+            .complete(put, Kind::Ok, &answer, None, None)
+            .unwrap();
+        drop(recorder);
+
+        // The channel closes when the thread ends.
+        assert!(live.violated.changed().await.is_err());
+        let error = live.result().require_no_panic("the history").unwrap_err();
+        assert!(!is_usage(&error) && error.to_string().contains("on purpose"));
+
+        let history = History::open(&path).unwrap();
+        let judge = || checker.judge(&history, None, None, Limits::default());
+        assert!(catch_unwind(AssertUnwindSafe(judge)).is_err());
+    }
 
     #[test]
     fn people_are_told_what_was_not_as_usual() {

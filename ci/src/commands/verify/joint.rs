@@ -10,6 +10,7 @@ use anyhow::anyhow;
 use serde::Serialize;
 use serde_json::{Map, to_value};
 
+use crate::campaign::checks::history::{checker_panic, panic_message};
 use crate::terminal::exit::{Conclusion, is_usage, usage};
 use crate::terminal::output::{self, CliOutput};
 
@@ -43,7 +44,7 @@ impl FileErrors {
         let error = match panic::catch_unwind(AssertUnwindSafe(judge)) {
             Ok(Ok(judged)) => return Some(judged),
             Ok(Err(error)) => error,
-            Err(_) => anyhow!("the checker crashed"),
+            Err(panic) => checker_panic(&panic_message(&*panic), "this file"),
         };
         let is_ours = !is_usage(&error);
         self.0.push(FileError {
@@ -124,5 +125,6 @@ mod tests {
         assert_eq!(judge("right", || Ok(7)), Some(7));
         let is_ours: Vec<bool> = set_aside.0.iter().map(|it| it.is_ours).collect();
         assert_eq!(is_ours, [true, false]);
+        assert!(set_aside.0[0].error.contains("panicked: on purpose"));
     }
 }
