@@ -113,7 +113,12 @@ async fn run_checks(
     let checked = check_history(campaign, folder, run, record).await;
     let (mut checks, refutation) =
         checked.map_err(|error| with_kept_history(error, campaign, folder))?;
+    if let Some(online) = &record.online {
+        online.require_no_panic(&history::kept_history(folder))?;
+    }
     judge::cross_check(record, &mut checks);
+    let unreadable = run.system.unreadable_answer();
+    checks.extend(unreadable.map(judge::check_unreadable_answer));
 
     checks.extend(own_tests::check(record));
     checks.extend(assertions::check(record, run.recorder.started()));

@@ -40,6 +40,7 @@ pub enum FailureKind {
     // Reasons for an unknown verdict.
     CheckerGaveUp,
     CheckerContradiction,
+    UnreadableAnswer,
     BeyondContract,
     KilledFromOutside,
     ReplicasApart,
@@ -80,6 +81,7 @@ impl fmt::Display for FailureKind {
         f.write_str(match self {
             Anomaly(anomaly) => return f.write_str(&anomaly.title()),
             NodeEnded(how) => return write!(f, "a node {how}"),
+            UnreadableAnswer => "an answer could not be read",
             NodePanicked => "a node panicked",
             NoRecovery => "the cluster did not serve again",
             MinorityOutage => "The remaining nodes do not serve while a few others are gone",

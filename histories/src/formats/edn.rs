@@ -2,7 +2,7 @@
 //! whole text, nest without a limit (clojure-reader, edn-format), or read only one form (edn-rs).
 //!
 //! A keyword becomes a text with its name, and a set becomes a sorted list. Fractions and large
-//! numbers are kept as texts. The keys of a map are texts, keywords and whole numbers. Characters,
+//! numbers become texts by default. The keys of a map are texts, keywords and whole numbers. Characters,
 //! symbols and tagged literals are not values. The first of them is kept in `invalid`, and the reader
 //! of the field refuses or ignores it.
 
@@ -20,6 +20,7 @@ pub(super) struct EdnReader<R> {
     depth: usize,
     invalid: Option<(Position, String)>,
     outer: EdnContainer,
+    keeps_numbers: bool,
 }
 
 /// What surrounds the operations: nothing in a `Row`, or a list `Until` its closing byte.
@@ -39,7 +40,14 @@ impl<R: Read> EdnReader<R> {
             depth: 0,
             invalid: None,
             outer: Unknown,
+            keeps_numbers: false,
         }
+    }
+
+    /// Chooses whether [wide numbers](crate::numbers) stay numbers.
+    pub(super) fn keep_numbers(mut self, keeps_numbers: bool) -> Self {
+        self.keeps_numbers = keeps_numbers;
+        self
     }
 
     pub(super) fn first_comment(&mut self) -> ParseResult<Option<String>> {
@@ -163,6 +171,13 @@ impl<R: Read> EdnReader<R> {
             return Ok(Value::Int(number));
         }
         let digits = digits.to_owned();
+        // Clojure marks decimals with an M.
+        let bare = digits.trim_start_matches('+').trim_end_matches('M');
+        if self.keeps_numbers
+            && let Some(number) = Value::number(bare)
+        {
+            return Ok(number);
+        }
         let is_plain = |byte: u8| byte.is_ascii_digit() || b"+-.".contains(&byte);
         if !is_whole && (!digits.contains('.') || !digits.bytes().all(is_plain)) {
             self.set_invalid(place, || format!("the number {digits}"));
@@ -242,6 +257,11 @@ impl<R: Read> EdnReader<R> {
         }
         let tag = self.read_token(place)?.to_owned();
         if let Some(name) = tag.strip_prefix('#') {
+            if self.keeps_numbers
+                && let Some(number) = Value::number(&name.replace("Inf", "Infinity"))
+            {
+                return Ok(number);
+            }
             self.set_invalid(place, || format!("##{name}"));
             return Ok(name.into());
         }
@@ -340,7 +360,13 @@ pub(super) fn to_edn(value: &Value) -> String {
         Value::Null => "nil".to_owned(),
         Value::Bool(value) => value.to_string(),
         Value::Int(value) => value.to_string(),
-        Value::Text(text) => quote(text),
+        Value::Text(text) => match value.as_wide_number() {
+            Some(name @ ("NaN" | "Infinity" | "-Infinity")) => {
+                format!("##{}", name.replace("Infinity", "Inf"))
+            }
+            Some(digits) => digits.to_owned(),
+            None => quote(text),
+        },
         Value::List(values) => to_vector(values.iter().map(to_edn)),
         Value::Map(map) => format!("{{{}}}", Vec::from_iter(map.iter().map(entry)).join(", ")),
     }

@@ -27,9 +27,9 @@ pub(super) fn read(source: impl Read, words: Vocabulary) -> ParseResult<History>
     let mut edn = EdnReader::new(ByteReader::new(source));
     match edn.first_comment()? {
         Some(comment) if comment.starts_with("{\"format\"") => {
-            read_native(&comment, RowReader::new(edn))
+            read_native(&comment, RowReader::new(edn.keep_numbers(true)))
         }
-        _ => import::read(edn, words),
+        _ => import::read(edn.keep_numbers(words.meanings.keeps_numbers), words),
     }
 }
 

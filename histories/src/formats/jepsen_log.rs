@@ -71,6 +71,7 @@ pub(super) fn read(source: impl BufRead, words: Vocabulary) -> ParseResult<Histo
         let line = lines.text()?;
         let place = lines.place(at + 1);
         let edn = EdnReader::new(ByteReader::of_line(&line.as_bytes()[at..], place));
+        let edn = edn.keep_numbers(parsed.words.meanings.keeps_numbers);
         parsed.add_row(parse_row(edn, place)?, &names)?;
     }
     // A test that breaks off before its first operation leaves an empty `history.txt`.

@@ -8,6 +8,7 @@
 //! | `termination` | a transaction stayed open after the heal | a node did not answer |
 //! | `detection` | a failed node is not suspected, or a healthy one is suspected forever | a node did not answer |
 //! | `local-reads` | a read does not match its position | – |
+//! | `answers` | – | a driver's answer could not be read |
 //! | `own-check` | the workload's own command exits with 1 | it exits with 2, or is out of time |
 //! | `tests` | a test of the user's fails | no execution that met a fault has a result |
 //! | `log-lines`, `assertions` | a log has a forbidden line; an assertion of an SDK fails | – |
@@ -167,6 +168,12 @@ pub fn cross_check(record: &RunRecord, checks: &mut [Check]) {
             *check = Check::unknown(LINEARIZABILITY, check.about.clone(), reason);
         }
     }
+}
+
+/// The check of a run that lost an answer, which may have been a wrong one.
+pub fn check_unreadable_answer(why: String) -> Check {
+    let reason = FailureKind::UnreadableAnswer.because(why);
+    Check::unknown("answers", "an answer is missing from the history", reason)
 }
 
 /// The faults of a run that the system does not claim to survive.

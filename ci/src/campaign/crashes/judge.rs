@@ -208,8 +208,9 @@ impl CrashReport {
         let Some(checker) = checker(campaign) else {
             return Ok(None);
         };
-        let judged = checker.judge(all, None, None, history::limits(campaign))?;
+        let judged = checker.judge(all, None, None, history::limits(campaign));
         campaign.check_own_programs()?;
+        let judged = judged.map_err(|error| history::misfit_error(&error, all))?;
 
         let (kind, says) = match diagnosis::diagnose(all, &judged, ClientNames::NONE) {
             Some(mistake) => (Some(mistake.kind), mistake.text),

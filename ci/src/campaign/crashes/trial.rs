@@ -373,6 +373,9 @@ impl TrialCluster {
             *waiting = format!("no `{}` is answered", request.f);
             loop {
                 let done = run.perform(process, client.as_mut(), &request).await?;
+                if let Some(why) = run.system.unreadable_answer() {
+                    refuse!("{why}");
+                }
                 let is_left =
                     place > 0 && run.workload().drains() && !run.workload().is_at_rest(&done);
                 // It may take effect, so it cannot be repeated.

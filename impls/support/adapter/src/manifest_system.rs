@@ -450,6 +450,10 @@ impl System for ManifestSystem {
         driver.into_iter().chain(leaderless).collect()
     }
 
+    fn unreadable_answer(&self) -> Option<String> {
+        self.running.get()?.unreadable_answer()
+    }
+
     fn gives_up(&self) -> Option<String> {
         self.running.get()?.gives_up()
     }

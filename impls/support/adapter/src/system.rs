@@ -439,6 +439,12 @@ pub trait System: Send + Sync {
         Vec::new()
     }
 
+    /// Describes the first answer that was received but could not be read, if there was one. Its
+    /// operation has an unknown outcome, so the run cannot be valid.
+    fn unreadable_answer(&self) -> Option<String> {
+        None
+    }
+
     /// Why the run cannot continue because the client side is broken, if it is.
     fn gives_up(&self) -> Option<String> {
         None

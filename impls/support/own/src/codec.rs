@@ -73,7 +73,6 @@ pub(crate) fn to_json<T: Serialize>(value: &T) -> Json {
     serde_json::to_value(value).expect("what clients ask and hear can be written as JSON")
 }
 
-/// Fractions become texts, because histories have only integers.
 fn to_value(json: Json) -> Value {
     let text = json.to_string();
     serde_json::from_value(json).unwrap_or(Value::Text(text))

@@ -39,7 +39,7 @@ impl<P: Protocol> Service for Node<P> {
         let field = |name: &str| {
             let json = body.get(name).cloned().unwrap_or(Json::Null);
             let value: Result<Value, _> = serde_json::from_value(json);
-            value.map_err(|_| Refusal::malformed("a value without floating-point numbers", name))
+            value.map_err(|_| Refusal::malformed("a JSON value", name))
         };
         let encoded = EncodedCall {
             f: kind.to_owned(),
