@@ -20,27 +20,36 @@ pub fn explain(history: &History, witness: &Witness) -> Option<Failure> {
     Some(FailureKind::Anomaly(anomaly).because(sentence))
 }
 
-/// The last fault between the refuted operation and the one before it in the proof. One that ends
-/// a process comes first, since it is the likeliest to lose something.
+/// The fault that best explains the proof. One that ends a process comes first, since it is the
+/// likeliest to lose something. The loss may only show several operations later, so that fault may
+/// lie anywhere in the proof. Any other must come right before the refuted operation.
 fn fault_in_between<'a>(
     history: &'a History,
     witness: &Witness,
     refuted: &WitnessOp,
 ) -> Option<FaultSpan<'a>> {
-    let needed = witness
-        .needed
-        .iter()
-        .filter(|it| it.invoked < refuted.invoked);
-    let last_placed = witness.steps.last().map(|step| &step.operation);
-    let from = needed.max_by_key(|it| it.invoked).or(last_placed)?.invoked;
+    let needed = witness.needed.iter().map(|it| it.invoked);
+    let earlier = needed.clone().filter(|invoked| *invoked < refuted.invoked);
+    let last_placed = witness.steps.last().map(|step| step.operation.invoked);
+    let previous = earlier.max().or(last_placed).unwrap_or(refuted.invoked);
+    // A proof that is too large to list covers its whole window.
+    let first = needed.min().unwrap_or(witness.window.first).min(previous);
 
-    let mut between = faults(history, witness.prefix.last);
-    between.retain(|fault| match fault.last {
-        Some(end) => end.index > from,
-        None => !fault.is_moment || fault.first.index > from,
-    });
+    let all = faults(history, witness.prefix.last);
     let ends_process = |fault: &FaultSpan<'_>| kind_of(fault).is_some_and(|it| it.ends_processes());
-    between.into_iter().max_by_key(ends_process)
+    let crash = all
+        .iter()
+        .rfind(|fault| ends_process(fault) && lasts_beyond(fault, first));
+    let other = || all.iter().rfind(|fault| lasts_beyond(fault, previous));
+    crash.or_else(other).cloned()
+}
+
+/// Whether a fault was in place at some time after the event with this index.
+fn lasts_beyond(fault: &FaultSpan<'_>, index: u64) -> bool {
+    match fault.last {
+        Some(end) => end.index > index,
+        None => !fault.is_moment || fault.first.index > index,
+    }
 }
 
 fn kind_of(fault: &FaultSpan<'_>) -> Option<FaultKind> {
