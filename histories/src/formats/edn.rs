@@ -2,9 +2,12 @@
 //! whole text, nest without a limit (clojure-reader, edn-format), or read only one form (edn-rs).
 //!
 //! A keyword becomes a text with its name, and a set becomes a sorted list. Fractions and large
-//! numbers become texts by default. The keys of a map are texts, keywords and whole numbers. Characters,
-//! symbols and tagged literals are not values. The first of them is kept in `invalid`, and the reader
-//! of the field refuses or ignores it.
+//! numbers become texts by default. The keys of a map are texts, keywords and whole numbers. A tagged value
+//! stands for what follows its tag; [`dispatch`] has the exceptions. Characters, symbols and objects
+//! that print no content are not values. The first of them is kept in `invalid`, and the reader of
+//! the field refuses or ignores it.
+
+mod dispatch;
 
 use std::collections::BTreeMap;
 use std::io::Read;
@@ -21,6 +24,8 @@ pub(super) struct EdnReader<R> {
     invalid: Option<(Position, String)>,
     outer: EdnContainer,
     keeps_numbers: bool,
+    /// Whether an invocation was read, so that rows of other types are completions.
+    has_invocations: bool,
 }
 
 /// What surrounds the operations: nothing in a `Row`, or a list `Until` its closing byte.
@@ -41,6 +46,7 @@ impl<R: Read> EdnReader<R> {
             invalid: None,
             outer: Unknown,
             keeps_numbers: false,
+            has_invocations: false,
         }
     }
 
@@ -119,6 +125,12 @@ impl<R: Read> EdnReader<R> {
             Some(sign @ (b'"' | b':' | b'[' | b'(' | b'{' | b'#' | b'\\')) => {
                 self.source.advance();
                 self.read_after(sign, place)
+            }
+            // With `*print-meta*`, metadata comes before its value.
+            Some(b'^') => {
+                self.source.advance();
+                self.nested(Self::discard)?;
+                self.nested(Self::next_value)
             }
             Some(_) => self.read_symbol(place),
         }
@@ -247,28 +259,6 @@ impl<R: Read> EdnReader<R> {
         Ok(Value::Map(map))
     }
 
-    /// Reads what follows a `#`: a set, a symbolic value or a tagged literal.
-    fn read_dispatch(&mut self, place: Position) -> ParseResult<Value> {
-        if self.source.eat(b'{')? {
-            let mut values = self.nested(|it| it.read_list(b'}', place))?;
-            // Clojure prints a set in any order.
-            values.sort_unstable();
-            return Ok(Value::List(values));
-        }
-        let tag = self.read_token(place)?.to_owned();
-        if let Some(name) = tag.strip_prefix('#') {
-            if self.keeps_numbers
-                && let Some(number) = Value::number(&name.replace("Inf", "Infinity"))
-            {
-                return Ok(number);
-            }
-            self.set_invalid(place, || format!("##{name}"));
-            return Ok(name.into());
-        }
-        self.set_invalid(place, || format!("the tagged literal #{tag}"));
-        self.nested(Self::next_value)
-    }
-
     fn discard(&mut self) -> ParseResult<()> {
         let odd = self.invalid.take();
         self.next_value()?;
@@ -285,6 +275,25 @@ impl<R: Read> EdnReader<R> {
             value: self.next_value()?,
             invalid: self.invalid.take(),
         })
+    }
+
+    /// The value of an `:info` or a `:fail` is no answer, so it may be anything, such as an
+    /// exception. The invocation has the argument.
+    fn drop_odd_answer(&mut self, fields: &mut [RawField], names: &[String]) {
+        let kind = fields.iter().find(|field| names[field.name] == "type");
+        match kind.and_then(|field| field.value.as_text()) {
+            Some("invoke") => self.has_invocations = true,
+            Some("info" | "fail") if self.has_invocations => {
+                let is_nemesis = fields
+                    .iter()
+                    .any(|it| it.value.as_text() == Some("nemesis"));
+                let value = fields.iter_mut().find(|field| names[field.name] == "value");
+                if let Some(value) = value.filter(|it| it.invalid.is_some() && !is_nemesis) {
+                    (value.value, value.invalid) = (Value::Null, None);
+                }
+            }
+            _ => {}
+        }
     }
 
     /// Skips the brackets around the operations. Returns whether an operation follows.
@@ -330,7 +339,10 @@ impl<R: Read> RecordReader for EdnReader<R> {
                 None => return Err(self.source.expected("the } of an operation")),
                 _ if self.source.eat(b':')? => self.read_token(place)?.as_bytes(),
                 _ if self.source.eat(b'"')? => self.read_string(self.source.place())?,
-                _ if self.source.eat(b'}')? => return Ok(Some(RawRow { place, fields })),
+                _ if self.source.eat(b'}')? => {
+                    self.drop_odd_answer(&mut fields, names);
+                    return Ok(Some(RawRow { place, fields }));
+                }
                 // No known field has such a name, so it is read as empty.
                 _ => self.discard().map(|()| b"")?,
             };
@@ -450,6 +462,27 @@ mod tests {
     }
 
     #[test]
+    fn all_that_follows_a_hash_is_read() {
+        is(r#"#inst "2020""#, r#""2020""#);
+        is(r#"[#uuid "0-1" 2]"#, r#"["0-1",2]"#);
+        is("#my.Record{:a 1}", r#"{"a":1}"#);
+        is(
+            "#:db{:id 1, :a/b 2, :_/c 3}",
+            r#"{"db/id":1,"a/b":2,"c":3}"#,
+        );
+        is(r##"#"\d\"+""##, r##""#\"\\d\\\"+\"""##);
+        is("[#'user/f 1]", r##"["#'user/f",1]"##);
+        is("^{:line 1} [1]", "[1]");
+        // The address differs between equal objects.
+        is(
+            r#"#object[java.net.URI 0x1a "a:b"]"#,
+            r##""#object[java.net.URI a:b]""##,
+        );
+        let error = "#error {:cause \"gone\"\n :via [{:type a.B$C :at [a.B run \"B.java\" -1]}]}";
+        is(error, r##""#error gone""##);
+    }
+
+    #[test]
     fn what_is_no_value_is_named_with_its_column() {
         let odd = |text: &str| read(text).expect("it can be read").1.expect("it is odd");
         for (text, found) in [
@@ -458,7 +491,15 @@ mod tests {
             ("007", "1: the number 007"),
             ("[\\a \\) \\newline]", "2: a character"),
             ("[foo]", "2: the symbol foo"),
-            ("[#inst \"2020\"]", "2: the tagged literal #inst"),
+            (
+                r#"[#object["[B" 0x1a "[B@1a"]]"#,
+                "2: an object that prints no content",
+            ),
+            (
+                "#object[clojure.lang.Atom 0x1a {:val 1}]",
+                "1: an object that prints no content",
+            ),
+            ("#<Atom@1a: 1>", "1: an object that prints no content"),
             ("##Inf", "1: ##Inf"),
             ("{[1] 2}", "2: [1] as a key"),
             ("{:a 1 \"a\" 2}", "7: the key a twice"),

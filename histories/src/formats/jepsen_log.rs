@@ -9,8 +9,8 @@
 //!
 //! Process, type, operation and value are in EDN, separated by spaces or tabs. Everything after
 //! them, such as an error, is ignored, and so are the lines of other loggers. After `:info` and
-//! `:fail`, the value can be the reason, such as `:timed-out`. There are no times; the order is
-//! that of the lines.
+//! `:fail`, the value can be the reason, such as `:timed-out` or an exception, which may take
+//! several lines. There are no times; the order is that of the lines.
 //!
 //! Porcupine includes such logs of Jepsen's etcd test (`test_data/jepsen` and `test_data/etcd`). In
 //! its model, a failed cas has observed a different value. Use `--failed-cas observed` for that. By
@@ -72,7 +72,7 @@ pub(super) fn read(source: impl BufRead, words: Vocabulary) -> ParseResult<Histo
         let place = lines.place(at + 1);
         let edn = EdnReader::new(ByteReader::of_line(&line.as_bytes()[at..], place));
         let edn = edn.keep_numbers(parsed.words.meanings.keeps_numbers);
-        parsed.add_row(parse_row(edn, place)?, &names)?;
+        parsed.add_row(parse_row(edn, place, line.contains(ERROR_TAG))?, &names)?;
     }
     // A test that breaks off before its first operation leaves an empty `history.txt`.
     if parsed.records.is_empty() && !is_empty {
@@ -84,22 +84,39 @@ pub(super) fn read(source: impl BufRead, words: Vocabulary) -> ParseResult<Histo
 
 const COLUMNS: [&str; 5] = ["process", "type", "f", "value", "error"];
 
-fn parse_row(mut edn: EdnReader<std::io::Empty>, place: Position) -> ParseResult<RawRow> {
+/// Clojure prints an exception with this tag, and over several lines.
+const ERROR_TAG: &str = "#error {";
+
+fn parse_row(
+    mut edn: EdnReader<std::io::Empty>,
+    place: Position,
+    has_exception: bool,
+) -> ParseResult<RawRow> {
     let mut fields: Vec<RawField> = Vec::new();
     while fields.len() < 4 && !edn.has_ended()? {
-        let field = edn.read_field(fields.len())?;
+        let field = match edn.read_field(fields.len()) {
+            // The rest of the exception is on lines that are no operations.
+            Err(_) if has_exception && fields.len() == 3 && is_unanswered(&fields) => break,
+            field => field?,
+        };
         if field.name == 2 && (field.invalid.is_some() || field.value.as_text().is_none()) {
             return Err(field.place.expected("an operation such as :read"));
         }
         fields.push(field);
     }
-    if let [process, kind, _, last] = &mut fields[..]
-        && matches!(kind.value.as_text(), Some("fail" | "info"))
+
+    if is_unanswered(&fields)
+        && let [process, _, _, last] = &mut fields[..]
         && process.value.as_text() != Some("nemesis")
-        && last.value.as_text().is_some()
+        && (last.value.as_text().is_some() || last.invalid.is_some())
     {
         // It is the error, and not the value.
         last.name = 4;
     }
     Ok(RawRow { place, fields })
+}
+
+fn is_unanswered(fields: &[RawField]) -> bool {
+    let kind = fields.get(1).and_then(|kind| kind.value.as_text());
+    matches!(kind, Some("fail" | "info"))
 }
