@@ -2,13 +2,16 @@
 //! them.
 
 use std::str::FromStr;
+use std::sync::LazyLock;
 
+use tribunal_histories::formats::etcd_robustness;
 use tribunal_histories::objects;
 
 use crate::custom_spec::CustomSpec;
 use crate::model::{Access, ModelSpec};
 use crate::named_enum::named_enum;
 use crate::specification::Recorded;
+use crate::specification::etcd::Etcd;
 use crate::verdict::parse_name;
 
 named_enum! {
@@ -48,6 +51,12 @@ named_enum! {
         Own(CustomSpec);
     }
 }
+
+/// Only the files of etcd's robustness tests have these operations, so no flag selects it.
+static ETCD: LazyLock<Spec> = LazyLock::new(|| {
+    let about = "etcd's store, with revisions, conditions, leases and compaction";
+    Spec::own::<Etcd>(etcd_robustness::WORKLOAD, about, Etcd::FUNCTIONS)
+});
 
 /// Calls a generic function with the type behind a specification, unless it is
 /// one of registers, or a program added it.
@@ -118,6 +127,7 @@ impl Spec {
         match workload {
             // The workload register does cas as well.
             "register" | "cas-register" | "lin-kv" => Some(Spec::CasRegister),
+            etcd_robustness::WORKLOAD => Some(*ETCD),
             name => name.parse().ok(),
         }
     }

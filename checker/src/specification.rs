@@ -9,6 +9,7 @@
 //! | [`versioned_register`] | a register that counts its writes, as etcd does |
 //! | [`rmw_register`] | a register with read-modify-write operations |
 //! | [`multi_register`] | several registers, read and written by transactions |
+//! | `etcd` | etcd's whole store, for the files of its robustness tests |
 //! | [`log`] | a list that only grows |
 //! | [`set`], [`multiset`] | elements without an order; `elements` has what they share |
 //! | [`counter`] | add, read |
@@ -36,6 +37,7 @@
 pub mod counter;
 pub mod deque;
 pub mod elements;
+pub(crate) mod etcd;
 pub mod fenced_lock;
 pub mod key_value;
 pub mod kv;

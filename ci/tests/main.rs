@@ -7,6 +7,7 @@ mod campaign;
 mod crashes;
 mod engines;
 mod environment;
+mod etcd_files;
 mod explorer;
 mod files;
 mod findings;

@@ -316,16 +316,18 @@ fn operations_of_etcd() {
         "operations.json",
         Format::EtcdRobustness,
         &expect![[r#"
-        kv, null at first, nil Initial, failed cas Fail
-        0 @10 0 invoke put ["lamp"] "on"
-        1 @20 0 ok put ["lamp"] "on"
-        2 @30 0 invoke put ["door"] "open"
-        3 @30 1 invoke put ["lamp"] "off"
-        4 @40 0 info put ["door"] "open" error "etcdserver: request timed out"
-        5 @40 1 info put ["lamp"] "off" error "etcdserver: request timed out"
-        6 @50 2 invoke get ["lamp"] null
-        7 @60 2 ok get ["lamp"] "on"
-    "#]],
+            etcd-robustness, null at first, nil Initial, failed cas Fail
+            0 @10 0 invoke transact {"then":[{"put":{"key":"lamp","value":"on"}}]}
+            1 @20 0 ok transact {"results":[{}],"revision":2,"succeeded":true}
+            2 @30 0 invoke transact {"may-make":[],"then":[{"put":{"key":"lamp","value":"(a value that nobody read)"}},{"put":{"key":"door","value":"(a value that nobody read)"}}]}
+            3 @40 0 info transact {"may-make":[],"then":[{"put":{"key":"lamp","value":"(a value that nobody read)"}},{"put":{"key":"door","value":"(a value that nobody read)"}}]} error "etcdserver: request timed out"
+            4 @50 1 invoke range {"key":"lamp"}
+            5 @60 1 ok range {"found":[{"key":"lamp","modified":2,"value":"on"}],"revision":2}
+            6 @70 1 invoke range {"end":"b","key":"a"}
+            7 @80 1 ok range {"revision":2}
+            8 @90 1 invoke transact {"then":[{"put":{"key":"rent","value":"due"}}]}
+            9 @95 1 ok transact {"results":[{}],"revision":3,"succeeded":true}
+        "#]],
     );
 }
 

@@ -9,6 +9,7 @@ use serde_json::Value as Json;
 use tribunal_checker::checkers::{CheckerReport, Proof};
 use tribunal_checker::linearizability::witness::Witness;
 use tribunal_checker::{ClientNames, Spec, brief};
+use tribunal_histories::formats::etcd_robustness;
 use tribunal_histories::{History, Operation, Outcome, Value};
 
 use super::anomaly::Anomaly;
@@ -18,6 +19,9 @@ use super::wrong_answer;
 
 /// The beginning of a sentence if the anomaly is uncertain.
 const NO_ORDER: &str = "No order explains";
+
+/// Enough for a transaction of etcd's tests, or for a store with ten short keys.
+const ETCD_VALUE_MAX: usize = 500;
 
 /// Returns the anomaly in a history that a checker has refuted, with a sentence about it.
 pub fn diagnose(
@@ -39,6 +43,7 @@ pub fn explain_proof(history: &History, proof: Proof<'_>, names: ClientNames<'_>
 
     let certain = match witness.spec.model() {
         Some(_) => wrong_answer::explain(history, witness),
+        None if witness.spec.name() == etcd_robustness::WORKLOAD => explain_etcd(witness),
         None => explain_order(history, witness, names),
     };
     let mut failure = certain.unwrap_or_else(|| {
@@ -151,6 +156,28 @@ fn answered_by<'a>(history: &'a History, witness: &Witness) -> Option<&'a str> {
     let at = events.partition_point(|event| event.index < completed);
     let event = events.get(at).filter(|event| event.index == completed)?;
     event.node.as_deref()
+}
+
+/// Spells out the refuted request of etcd's robustness tests. A witness shortens long values, and
+/// so hides its conditions and revisions.
+fn explain_etcd(witness: &Witness) -> Option<Failure> {
+    let refuted = witness.refuted.as_ref()?;
+    let request = format!("{} {}", refuted.f, clip(&refuted.value));
+    let answer = clip(&refuted.seen.as_ref()?.0);
+
+    let mut sentence = format!("{NO_ORDER} that {request} returned {answer}");
+    if let Some(store) = witness.states.first() {
+        sentence += &format!("; the longest partial order ends with {}", clip(store));
+    }
+    Some(with_sentence(Anomaly::NoOrder(None), sentence + "."))
+}
+
+fn clip(value: &Value) -> String {
+    let text = value.to_string();
+    match text.char_indices().nth(ETCD_VALUE_MAX) {
+        Some((end, _)) => format!("{}…", &text[..end]),
+        None => text,
+    }
 }
 
 /// Explains a single object without a valid order, if the anomaly is certain.

@@ -1,0 +1,389 @@
+//! Translates etcd's requests and responses. A field of a response that the file lacks is left out,
+//! because older versions did not record it.
+
+use std::collections::BTreeMap;
+
+use crate::formats::fields::OpRecord;
+use crate::formats::source::Position;
+use crate::{Kind, Value};
+
+/// etcd's tests record only a hash of a value with this many bytes or more.
+const HASHED_LENGTH: usize = 20;
+
+/// The error describes what was expected.
+type Parsed<T> = Result<T, String>;
+
+pub(super) type Fields = BTreeMap<String, Value>;
+
+/// A request and its response, in the terms of the specification.
+pub(super) struct EtcdOperation {
+    pub(super) place: Position,
+    pub(super) f: &'static str,
+    pub(super) argument: Fields,
+    /// `None` if the client got an error.
+    pub(super) answer: Option<Fields>,
+    pub(super) error: Option<String>,
+    pub(super) call: u64,
+    pub(super) end: u64,
+}
+
+impl EtcdOperation {
+    /// `None` for a request that neither changes nor shows anything.
+    pub(super) fn parse(fields: &Value, place: Position) -> Parsed<Option<EtcdOperation>> {
+        let time = |name: &str| fields.field(name)?.as_u64();
+        let (Some(input), Some(output), Some(call), Some(end)) = (
+            fields.field("Input"),
+            fields.field("Output"),
+            time("Call"),
+            time("Return"),
+        ) else {
+            return Err("an operation with ClientId, Input, Call, Output and Return".to_owned());
+        };
+        if end < call {
+            return Err("a Return that is not before its Call".to_owned());
+        }
+
+        let Some((f, argument)) = parse_request(input)? else {
+            return Ok(None);
+        };
+        let error = parse_error(output);
+        if error.is_some() && f == "range" {
+            return Ok(None);
+        }
+
+        let answer = match error {
+            Some(_) => None,
+            None => Some(parse_response(f, output)?),
+        };
+        Ok(Some(EtcdOperation {
+            place,
+            f,
+            argument,
+            answer,
+            error,
+            call,
+            end,
+        }))
+    }
+
+    pub(super) fn into_record(self) -> OpRecord {
+        let argument = Value::Map(self.argument);
+        let (kind, answer) = match self.answer {
+            Some(answer) => (Kind::Ok, Value::Map(answer)),
+            None => (Kind::Info, argument.clone()),
+        };
+        let mut record = OpRecord {
+            place: self.place,
+            kind: Some(kind),
+            f: self.f.to_owned(),
+            value: Some(argument),
+            answer: Some(answer),
+            begin: Some(self.call.into()),
+            end: Some(self.end.into()),
+            ..OpRecord::default()
+        };
+        if self.error.is_some() {
+            record.extras_mut().error = self.error;
+        }
+        record
+    }
+}
+
+fn parse_request(input: &Value) -> Parsed<Option<(&'static str, Fields)>> {
+    let part = |name: &str| {
+        let part = input.field(name).filter(|part| **part != Value::Null);
+        part.ok_or_else(|| format!("a request with `{name}`"))
+    };
+    Ok(Some(match text_field(input, "Type") {
+        "range" => ("range", parse_range(part("Range")?)?),
+        "txn" => ("transact", parse_txn(part("Txn")?)?),
+        "leaseGrant" => ("grant", parse_lease(part("LeaseGrant")?)?),
+        "leaseRevoke" => ("revoke", parse_lease(part("LeaseRevoke")?)?),
+        "compact" => {
+            let compact = with_only(part("Compact")?, &["Revision"])?;
+            (
+                "compact",
+                fields([("at", int_field(compact, "Revision").into())]),
+            )
+        }
+        "defragment" => return Ok(None),
+        other => {
+            let known = "range, txn, leaseGrant, leaseRevoke, compact or defragment";
+            return Err(format!("a request of the type {known}, found `{other}`"));
+        }
+    }))
+}
+
+fn parse_lease(lease: &Value) -> Parsed<Fields> {
+    let lease = with_only(lease, &["LeaseID"])?;
+    Ok(fields([("lease", int_field(lease, "LeaseID").into())]))
+}
+
+/// Older files have `Key` and `WithPrefix`, and newer ones `Start` and `End`.
+fn parse_range(range: &Value) -> Parsed<Fields> {
+    let known = [
+        "Type",
+        "Start",
+        "Key",
+        "End",
+        "WithPrefix",
+        "Limit",
+        "KeysOnly",
+        "Revision",
+    ];
+    let range = with_only(range, &known)?;
+    let key = field(range, "Start").or(field(range, "Key"));
+
+    let mut parsed = fields([("key", key.and_then(Value::as_text).unwrap_or("").into())]);
+    let options = [
+        ("End", "end"),
+        ("WithPrefix", "prefix"),
+        ("Limit", "limit"),
+        ("KeysOnly", "keys-only"),
+        ("Revision", "at"),
+    ];
+    for (theirs, ours) in options {
+        if let Some(value) = field(range, theirs) {
+            parsed.insert(ours.to_owned(), value.clone());
+        }
+    }
+    Ok(parsed)
+}
+
+fn parse_txn(txn: &Value) -> Parsed<Fields> {
+    let txn = with_only(
+        txn,
+        &["Conditions", "OperationsOnSuccess", "OperationsOnFailure"],
+    )?;
+    let parts = [
+        ("if", parse_each(txn, "Conditions", parse_condition)?),
+        ("then", parse_each(txn, "OperationsOnSuccess", parse_step)?),
+        ("else", parse_each(txn, "OperationsOnFailure", parse_step)?),
+    ];
+    let used = parts.into_iter().filter(|(_, part)| !is_zero(part));
+    Ok(fields(used))
+}
+
+/// A condition is on the version if it expects one, and otherwise on the revision. Revision 0 asks
+/// for a missing key.
+fn parse_condition(condition: &Value) -> Parsed<Fields> {
+    let condition = with_only(condition, &["Key", "ExpectedRevision", "ExpectedVersion"])?;
+    let expected = match int_field(condition, "ExpectedVersion") {
+        version @ 1.. => ("version", version.into()),
+        _ => ("modified", int_field(condition, "ExpectedRevision").into()),
+    };
+    Ok(fields([
+        ("key", text_field(condition, "Key").into()),
+        expected,
+    ]))
+}
+
+fn parse_step(step: &Value) -> Parsed<Fields> {
+    // Older files have the options next to the type.
+    let options = |name| step.field(name).unwrap_or(step);
+    let (name, parsed) = match text_field(step, "Type") {
+        "range-operation" | "range" => ("range", parse_range(options("Range"))?),
+        "put-operation" | "put" => ("put", parse_put(options("Put"))?),
+        "delete-operation" | "delete" => {
+            let delete = with_only(options("Delete"), &["Type", "Key"])?;
+            (
+                "delete",
+                fields([("key", text_field(delete, "Key").into())]),
+            )
+        }
+        other => {
+            return Err(format!(
+                "a range, a put or a delete in a txn, found `{other}`"
+            ));
+        }
+    };
+    if parsed.contains_key("at") {
+        return Err("a range without a revision in a txn".to_owned());
+    }
+    Ok(fields([(name, Value::Map(parsed))]))
+}
+
+fn parse_put(put: &Value) -> Parsed<Fields> {
+    let put = with_only(put, &["Type", "Key", "Value", "LeaseID"])?;
+    let mut parsed = fields([
+        ("key", text_field(put, "Key").into()),
+        ("value", content(put)),
+    ]);
+    parsed.extend(field(put, "LeaseID").map(|lease| ("lease".to_owned(), lease.clone())));
+    Ok(parsed)
+}
+
+fn parse_error(output: &Value) -> Option<String> {
+    // Older files have Go's error, which is an object without fields.
+    let old = output.field("Err").filter(|error| **error != Value::Null);
+    let error = field(output, "Error").or(old)?;
+    Some(error.to_text().to_string())
+}
+
+fn parse_response(f: &str, output: &Value) -> Parsed<Fields> {
+    if let Some(error) = field(output, "ClientError") {
+        return parse_refusal(&error.to_text());
+    }
+
+    let mut answer = Fields::new();
+    let is_persisted = field(output, "Persisted").is_some();
+    let revision = int_field(
+        output,
+        if is_persisted {
+            "PersistedRevision"
+        } else {
+            "Revision"
+        },
+    );
+    // The revision of a compaction is that of any member, however far behind.
+    if revision > 0 && f != "compact" {
+        answer.insert("revision".to_owned(), revision.into());
+    }
+    let is_partial = ["PartialResponse", "ResultUnknown"]
+        .iter()
+        .any(|it| field(output, it).is_some());
+    if is_persisted || is_partial {
+        return Ok(answer);
+    }
+
+    let part = |name: &str| {
+        let part = output.field(name).filter(|part| **part != Value::Null);
+        part.ok_or_else(|| format!("a response with `{name}`, or an error"))
+    };
+    match f {
+        "range" => answer.extend(parse_found(part("Range")?)?),
+        "transact" => {
+            let txn = part("Txn")?;
+            answer.insert(
+                "succeeded".to_owned(),
+                Value::Bool(field(txn, "Failure").is_none()),
+            );
+            answer.insert(
+                "results".to_owned(),
+                parse_each(txn, "Results", parse_found)?,
+            );
+        }
+        _ => {}
+    }
+    Ok(answer)
+}
+
+/// The errors that etcd's tests record as certain are those of its package `mvcc`.
+fn parse_refusal(error: &str) -> Parsed<Fields> {
+    let reason = match error {
+        _ if error.ends_with("has been compacted") => "compacted",
+        _ if error.ends_with("is a future revision") => "future",
+        _ => {
+            return Err(format!(
+                "a ClientError about a compacted or a future revision, found `{error}`"
+            ));
+        }
+    };
+    Ok(fields([("refused", reason.into())]))
+}
+
+/// The result of a range, a put or a delete.
+fn parse_found(result: &Value) -> Parsed<Fields> {
+    let entries = parse_each(result, "KVs", |entry| Ok(parse_entry(entry)))?;
+    let mut found = Fields::new();
+
+    // Usually the count is that of the entries.
+    let listed = entries.as_list().map_or(0, <[_]>::len) as i64;
+    if let Some(count) = result
+        .field("Count")
+        .filter(|it| **it != Value::Int(listed))
+    {
+        found.insert("count".to_owned(), count.clone());
+    }
+    found.extend(field(result, "Deleted").map(|count| ("deleted".to_owned(), count.clone())));
+    if listed > 0 {
+        found.insert("found".to_owned(), entries);
+    }
+    Ok(found)
+}
+
+fn parse_entry(entry: &Value) -> Fields {
+    let mut parsed = fields([
+        ("key", text_field(entry, "Key").into()),
+        ("value", content(entry)),
+    ]);
+    for (theirs, ours) in [("ModRevision", "modified"), ("Version", "version")] {
+        parsed.extend(field(entry, theirs).map(|number| (ours.to_owned(), number.clone())));
+    }
+    parsed
+}
+
+/// The value of a put or an entry. A transaction records a long value in full, and a read only its
+/// hash.
+fn content(holder: &Value) -> Value {
+    let value = holder.field("Value").unwrap_or(&Value::Null);
+    let text = value
+        .as_text()
+        .unwrap_or_else(|| text_field(value, "Value"));
+    match int_field(value, "Hash") {
+        0 if text.len() < HASHED_LENGTH => text.into(),
+        0 => Value::Text(format!("hash {}", fnv_1a(text))),
+        hash => Value::Text(format!("hash {hash}")),
+    }
+}
+
+/// The 32-bit FNV-1a hash.
+fn fnv_1a(text: &str) -> u32 {
+    let step = |hash: u32, byte| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193);
+    text.bytes().fold(0x811c_9dc5, step)
+}
+
+fn parse_each(holder: &Value, name: &str, parse: fn(&Value) -> Parsed<Fields>) -> Parsed<Value> {
+    let items = match field(holder, name) {
+        Some(items) => items
+            .as_list()
+            .ok_or_else(|| format!("a list in `{name}`"))?,
+        None => &[],
+    };
+    let parsed = items.iter().map(|item| parse(item).map(Value::Map));
+    Ok(Value::List(parsed.collect::<Parsed<_>>()?))
+}
+
+/// Refuses a part of a request that sets another option than these. It may change the answer.
+fn with_only<'a>(options: &'a Value, known: &[&str]) -> Parsed<&'a Value> {
+    let mut all = options.as_map().into_iter().flatten();
+    match all.find(|(name, value)| !known.contains(&name.as_str()) && !is_zero(value)) {
+        Some((name, _)) => Err(format!(
+            "only options that etcd's model has, found `{name}`"
+        )),
+        None => Ok(options),
+    }
+}
+
+fn fields<'a>(all: impl IntoIterator<Item = (&'a str, Value)>) -> Fields {
+    all.into_iter()
+        .map(|(name, value)| (name.to_owned(), value))
+        .collect()
+}
+
+/// Whether Go writes this value for a field that was not set.
+fn is_zero(value: &Value) -> bool {
+    match value {
+        Value::Null | Value::Bool(false) | Value::Int(0) => true,
+        Value::Text(text) => text.is_empty(),
+        Value::List(items) => items.is_empty(),
+        Value::Map(fields) => fields.values().all(is_zero),
+        Value::Bool(true) | Value::Int(_) => false,
+    }
+}
+
+/// A field that is set.
+fn field<'a>(value: &'a Value, name: &str) -> Option<&'a Value> {
+    value.field(name).filter(|value| !is_zero(value))
+}
+
+fn text_field<'a>(value: &'a Value, name: &str) -> &'a str {
+    field(value, name).and_then(Value::as_text).unwrap_or("")
+}
+
+fn int_field(value: &Value, name: &str) -> i64 {
+    match field(value, name) {
+        Some(Value::Int(number)) => *number,
+        _ => 0,
+    }
+}
