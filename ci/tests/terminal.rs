@@ -1,10 +1,25 @@
 //! The first things that a new user reads: reports and help on one screen, and errors for slips.
 
 use std::fs;
+use std::process::Command;
 
 use tempfile::TempDir;
 
 use crate::support::{Done, command, done};
+
+/// Runs its arguments with a terminal as standard output, and prints what that terminal gets.
+const ON_TERMINAL: &str = r#"
+import os, subprocess, sys
+ours, theirs = os.openpty()
+child = subprocess.Popen(["tribunal"] + sys.argv[2:], executable=sys.argv[1], stdout=theirs)
+os.close(theirs)
+try:
+    while shown := os.read(ours, 4096):
+        sys.stdout.buffer.write(shown.replace(b"\r", b""))
+except OSError:
+    pass  # Linux reports the end of a terminal as an error.
+sys.exit(child.wait())
+"#;
 
 /// An empty folder to type commands in.
 struct Workplace(TempDir);
@@ -26,9 +41,17 @@ impl Workplace {
         done(&command(&words).current_dir(&self.0).output().unwrap())
     }
 
-    /// Repeats a run with a longer time while it is unknown: a busy machine does little in seconds.
+    fn run_on_terminal(&self, line: &str) -> Done {
+        let mut python = Command::new("python3");
+        python.args(["-c", ON_TERMINAL, env!("CARGO_BIN_EXE_tribunal")]);
+        python.args(line.split(' ')).env("NO_COLOR", "1");
+        done(&python.current_dir(&self.0).output().unwrap())
+    }
+
+    /// Repeats a run on a terminal with a longer time while it is unknown: a busy machine does little
+    /// in seconds.
     fn run_until_judged(&self, line: &str) -> Done {
-        let within = |seconds: u32| self.run(&format!("{line} --time {seconds}s"));
+        let within = |seconds: u32| self.run_on_terminal(&format!("{line} --time {seconds}s"));
         let judged = [2, 8].into_iter().map(within).find(|run| run.code != 2);
         judged.unwrap_or_else(|| within(32))
     }
@@ -213,6 +236,6 @@ mod sweeps {
     #[test]
     #[ignore = "a sweep: run by .ci/run"]
     fn the_first_run_of_the_manual_ends_with_one_screen() {
-        assert_valid_on_one_screen(&Workplace::new().run("run raft --seed 1"));
+        assert_valid_on_one_screen(&Workplace::new().run_on_terminal("run raft --seed 1"));
     }
 }

@@ -17,6 +17,7 @@ use super::options::CONCURRENCY_MAX;
 use super::options::resolve::DEFAULT_RATE;
 use super::{Campaign, messages};
 use crate::report::counts::ByOperation;
+use crate::report::note::NoteText;
 use crate::report::run::{PhaseReport, RunNote, ThinKind, ThinNote};
 use crate::terminal::output::joined;
 use crate::terminal::units::HumanTime;
@@ -34,10 +35,11 @@ pub fn collect(
     let mut note = |text: &str| notes.push(text.to_owned());
     let has_replicas = campaign.nodes > 1 && !run.entry.has_only_tests();
     if record.interrupted {
-        note(
-            "interrupted: the checks cover only what was recorded, without final reads or a comparison \
-             of replicas",
-        );
+        note(&format!(
+            "{}: the checks cover only what was recorded, without final reads or a comparison of \
+             replicas",
+            record.interruption()
+        ));
     } else if record.digests == Digests::NothingToCompare && has_replicas {
         note("replicas were not compared: the nodes report no digests");
     }
@@ -63,7 +65,7 @@ pub fn collect(
     let mut notes: Vec<RunNote> = thin.map(RunNote::Thin).chain(telling).collect();
     notes.extend(record.online.as_ref().map(LiveResult::note));
     let without_effect = ineffective_faults(&record.faults).into_iter();
-    notes.extend(without_effect.map(RunNote::Telling));
+    notes.extend(without_effect.map(NoteText::finding).map(RunNote::InParts));
     notes
 }
 
@@ -86,12 +88,15 @@ fn thin_notes(
     let low_rate = load.and_then(|load| rate_note(campaign, load, &by_f, most));
     notes.extend(low_rate.map(|text| ThinKind::LowRate.note(text)));
     notes.extend(record.uptime.as_ref().and_then(LoadUptime::note));
-    notes.extend(run.exposure().notes(&record.faults));
+    for unmet in run.exposure().notes(&record.faults) {
+        // These give no advice.
+        notes.push(unmet.kind.note(NoteText::finding(unmet.text.to_string())));
+    }
 
     if !thin::untested_faults(campaign, &run.exposure(), &record.faults).is_empty() {
         let note = "no operation took effect while a fault was in place: this run says little about \
                     the system under faults";
-        notes.push(ThinKind::NoSuccessUnderAnyFault.note(note));
+        notes.push(ThinKind::NoSuccessUnderAnyFault.note(NoteText::finding(note)));
     }
 
     let missed = record.unanswered.iter().flatten();
@@ -101,17 +106,20 @@ fn thin_notes(
             node.why.as_deref().unwrap_or_default(),
         );
         let note = format!("{name} refused its final reads: {why}");
-        notes.push(ThinKind::RefusedFinalReads.note(note));
+        notes.push(ThinKind::RefusedFinalReads.note(NoteText::finding(note)));
     }
 
     let has_final_reads = !run.workload().final_reads().is_empty();
     if !has_final_reads && run.meter().all.ok > 0 {
         let name = &campaign.workload;
-        let mut note =
+        let finding =
             format!("the workload {name} has no read, so nothing was read back in the end");
-        if run.entry.has_own_operations() {
-            note += "; mark a method of its model with @read, or lost writes can go unnoticed";
-        }
+        let note = if run.entry.has_own_operations() {
+            let advice = "mark a method of its model with @read, or lost writes can go unnoticed";
+            NoteText::with_advice(finding, advice)
+        } else {
+            NoteText::finding(finding)
+        };
         notes.push(ThinKind::NoFinalReads.note(note));
     }
     notes
@@ -159,7 +167,7 @@ fn rate_note(
     load: &PhaseReport,
     by_f: &[ByOperation],
     useful_clients: f64,
-) -> Option<String> {
+) -> Option<NoteText> {
     let reached = load.counts.total() as f64 / load.seconds;
     let most = by_f.iter().max_by_key(|it| it.counts.ok)?;
     let wait = most.latency_ms?.p50 / 1e3;
@@ -175,16 +183,19 @@ fn rate_note(
         return None;
     }
 
-    let mut note = format!(
+    let finding = format!(
         "asked for {rate} operations/s, clients reached {reached:.0}/s: each of the {clients} clients \
          waits {} for an answer",
         HumanTime::secs(wait)
     );
     let needed = (rate * wait).ceil();
-    if needed <= useful_clients {
-        note += &format!("; try --concurrency {needed}");
+    if needed > useful_clients {
+        return Some(NoteText::finding(finding));
     }
-    Some(note)
+    Some(NoteText::with_advice(
+        finding,
+        format!("try --concurrency {needed}"),
+    ))
 }
 
 /// The most clients that are worth suggesting, if the run kept `busy` of the `cores` busy.

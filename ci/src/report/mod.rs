@@ -3,7 +3,7 @@
 //! | module | holds |
 //! |---|---|
 //! | [`run`], [`run_screen`], [`run_text`] | the report of a run: as data, on one screen, and with all tables |
-//! | [`counts`], [`outages`], [`phase`], [`tested_program`], [`assertions`] | its parts |
+//! | [`counts`], [`note`], [`outages`], [`phase`], [`tested_program`], [`assertions`] | its parts |
 //! | [`failure`], [`anomaly`] | the kinds of failure, by which results are grouped |
 //! | [`diagnosis`], `wrong_answer` | the anomaly in a refuted history, and a sentence about it |
 //! | [`summary`], [`shard`], [`junit`] | the results of many runs, of one machine, and for CI services |
@@ -19,6 +19,7 @@ pub mod diagnosis;
 pub mod failure;
 pub mod files;
 pub mod junit;
+pub mod note;
 pub mod outages;
 pub mod phase;
 pub mod run;

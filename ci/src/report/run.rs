@@ -9,6 +9,7 @@ use tribunal_nemesis::{FaultKind, FaultReport};
 use super::assertions::AssertionReport;
 use super::counts::{Availability, ByOperation, OpCounts};
 use super::failure::{Failure, FailureKind};
+use super::note::NoteText;
 use super::phase::Phase;
 use super::tested_program::TestedProgram;
 use crate::terminal::exit::Conclusion;
@@ -147,7 +148,10 @@ pub struct CoverageGap {
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(untagged)]
 pub enum RunNote {
+    /// Always shown in full.
     Telling(String),
+    /// Like `Telling`, but a full terminal may shorten its finding.
+    InParts(NoteText),
     /// The summary of a series keeps these.
     Thin(ThinNote),
     /// Confirms that all was as usual.
@@ -160,7 +164,7 @@ pub enum RunNote {
 pub struct ThinNote {
     #[serde(skip)]
     pub kind: ThinKind,
-    pub text: String,
+    pub text: NoteText,
 }
 
 /// The subject of a [`ThinNote`]. A series counts the notes of one kind together.
@@ -184,7 +188,7 @@ impl ThinKind {
         matches!(self, ThinKind::LongDowntime | ThinKind::RefusedFinalReads)
     }
 
-    pub fn note(self, text: impl Into<String>) -> ThinNote {
+    pub fn note(self, text: impl Into<NoteText>) -> ThinNote {
         ThinNote {
             kind: self,
             text: text.into(),

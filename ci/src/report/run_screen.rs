@@ -1,11 +1,13 @@
 //! The report of a run on one screen: the chart, the checkers, the verdict, and what to type next.
 //!
-//! Only a valid run is shortened to fit. Any other shows its evidence and its reasons in full.
+//! Only a valid run is shortened to fit. Any other shows its evidence and its reasons in full. Words
+//! are cut only on a terminal, and never from advice.
 
+use super::note::NoteText;
 use super::run::{Check, RunReport};
 use super::run_text::{self, Warning};
 use crate::terminal::exit::Conclusion;
-use crate::terminal::output::{self, SUMMARY_HEIGHT, wrap_beside};
+use crate::terminal::output::{self, SUMMARY_HEIGHT, Screen, wrap_beside};
 use crate::terminal::units::HumanTime;
 
 /// The parts of a report in their order, as lines that fit the width.
@@ -13,15 +15,21 @@ struct RunScreen {
     /// The chart, the checkers and the evidence, if there is any.
     blocks: Vec<Vec<String>>,
     verdict: Vec<String>,
-    warnings: Vec<Vec<String>>,
+    warnings: Vec<WrappedWarning>,
     next_steps: Vec<String>,
+}
+
+struct WrappedWarning {
+    lines: Vec<String>,
+    /// The lines for a full terminal, if cutting saves any.
+    shortened: Option<Vec<String>>,
 }
 
 pub fn show(report: &RunReport) -> String {
     let width = output::summary_width();
     let screen = RunScreen::new(report, width);
     let lines = match report.verdict {
-        Conclusion::Valid => screen.fit(width),
+        Conclusion::Valid => screen.fit(Screen::of_stdout().is_some()),
         Conclusion::Invalid | Conclusion::Unknown => screen.lines(),
     };
     lines.join("\n")
@@ -47,7 +55,7 @@ impl RunScreen {
         let is_proven = report.verdict == Conclusion::Invalid;
         let mut warnings = run_text::warnings(report);
         warnings.retain(|warning| !(is_proven && warning.is_about_coverage));
-        let wrap = |warning: &Warning| wrap_beside(warning.label, &warning.text, width);
+        let wrap = |warning| WrappedWarning::new(warning, width);
 
         RunScreen {
             blocks,
@@ -64,17 +72,23 @@ impl RunScreen {
             lines.push(String::new());
         }
         lines.extend_from_slice(&self.verdict);
-        lines.extend(self.warnings.concat());
+        for warning in &self.warnings {
+            lines.extend_from_slice(&warning.lines);
+        }
         lines.extend_from_slice(&self.next_steps);
         lines
     }
 
-    /// Cuts warnings to one line, and then removes blank lines, until the report fits. No warning
-    /// is left out, even if the report stays too long: the verdict would look better than it is.
-    fn fit(mut self, width: usize) -> Vec<String> {
+    /// Shortens warnings on a terminal, and then removes blank lines, until the report fits. No
+    /// warning is left out, even if the report stays too long: the verdict would look better than it
+    /// is.
+    fn fit(mut self, is_terminal: bool) -> Vec<String> {
         for index in (0..self.warnings.len()).rev() {
-            if self.lines().len() > SUMMARY_HEIGHT {
-                cut_to_one_line(&mut self.warnings[index], width);
+            if is_terminal
+                && self.lines().len() > SUMMARY_HEIGHT
+                && let Some(shortened) = self.warnings[index].shortened.take()
+            {
+                self.warnings[index].lines = shortened;
             }
         }
 
@@ -84,6 +98,29 @@ impl RunScreen {
         }
         lines
     }
+}
+
+impl WrappedWarning {
+    fn new(warning: &Warning, width: usize) -> WrappedWarning {
+        let lines = wrap_beside(warning.label, &warning.text.to_string(), width);
+        let shortened = shorten(warning, width).filter(|it| it.len() < lines.len());
+        WrappedWarning { lines, shortened }
+    }
+}
+
+/// Returns the first line of the finding, with all of the advice below it.
+fn shorten(warning: &Warning, width: usize) -> Option<Vec<String>> {
+    let NoteText::Parts { finding, advice } = &warning.text else {
+        return None;
+    };
+
+    let mut lines = wrap_beside(warning.label, finding, width);
+    cut_to_one_line(&mut lines, width);
+    if let Some(advice) = advice {
+        let indent = " ".repeat(warning.label.len());
+        lines.extend(wrap_beside(&indent, advice, width));
+    }
+    Some(lines)
 }
 
 fn split_lines(text: &str) -> Vec<String> {
@@ -142,20 +179,50 @@ fn figures(report: &RunReport) -> String {
 mod tests {
     use super::*;
 
-    /// As many lines as a run of Raft has, with warnings of two lines each.
-    fn fit_with_warnings(count: usize) -> Vec<String> {
+    /// Fits as many lines as a run of Raft has, and `count` notes with this text.
+    fn fit_with(text: &NoteText, count: usize, is_terminal: bool) -> Vec<String> {
         let lines = |count| vec!["x".to_owned(); count];
-        let warning = |number| {
-            let text = format!("warning {number} {}", "word ".repeat(20));
-            wrap_beside("note:    ", text.trim_end(), 80)
+        let warning = Warning {
+            label: "note:    ",
+            text: text.clone(),
+            is_about_coverage: false,
         };
         let screen = RunScreen {
             blocks: vec![lines(7), lines(6)],
             verdict: lines(2),
-            warnings: (0..count).map(warning).collect(),
+            warnings: (0..count)
+                .map(|_| WrappedWarning::new(&warning, 80))
+                .collect(),
             next_steps: lines(2),
         };
-        screen.fit(80)
+        screen.fit(is_terminal)
+    }
+
+    fn words(count: usize) -> String {
+        vec!["word"; count].join(" ")
+    }
+
+    /// The same on a terminal, with warnings of two lines each.
+    fn fit_with_warnings(count: usize) -> Vec<String> {
+        fit_with(&NoteText::finding(words(22)), count, true)
+    }
+
+    #[test]
+    fn a_file_gets_every_word() {
+        let text = fit_with(&NoteText::finding(words(22)), 7, false).join("\n");
+        assert_eq!(text.matches("word").count(), 7 * 22, "{text}");
+    }
+
+    #[test]
+    fn a_full_terminal_keeps_the_advice() {
+        let advice = "try --concurrency 9";
+        let text = fit_with(&NoteText::with_advice(words(40), advice), 7, true).join("\n");
+        assert_eq!(text.matches('…').count(), 7, "{text}");
+        assert_eq!(text.matches(advice).count(), 7, "{text}");
+
+        let whole = NoteText::Whole(format!("{}; {advice}", words(28)));
+        let text = fit_with(&whole, 7, true).join("\n");
+        assert_eq!(text.matches(advice).count(), 7, "{text}");
     }
 
     #[test]

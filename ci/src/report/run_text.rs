@@ -11,7 +11,8 @@ use tribunal_histories::Value;
 use tribunal_nemesis::{Cut, Outcome};
 
 use super::counts::{Latencies, OUTAGE, OpCounts};
-use super::run::{CheckTable, RunNote, RunReport, ThinNote};
+use super::note::NoteText;
+use super::run::{CheckTable, RunNote, RunReport};
 use crate::terminal::output::{self, Screen, joined};
 use crate::terminal::units::HumanTime;
 
@@ -24,7 +25,7 @@ const ASSERTIONS_SHOWN: usize = 40;
 /// A sentence below the verdict, which a reader must know to trust it.
 pub struct Warning {
     pub label: &'static str,
-    pub text: String,
+    pub text: NoteText,
     /// Whether it only says that the run tested less than it was meant to.
     pub is_about_coverage: bool,
 }
@@ -125,29 +126,33 @@ pub fn warnings(report: &RunReport) -> Vec<Warning> {
     if !report.untested.is_empty() {
         warnings.push(Warning {
             label: "untested: ",
-            text: joined(report.untested.iter().map(|gap| &gap.about), "; "),
+            text: NoteText::finding(joined(report.untested.iter().map(|gap| &gap.about), "; ")),
             is_about_coverage: true,
         });
     }
 
     for note in &report.notes {
-        if let RunNote::Telling(text) | RunNote::Thin(ThinNote { text, .. }) = note {
-            warnings.push(Warning {
-                label: NOTE,
-                text: text.clone(),
-                is_about_coverage: matches!(note, RunNote::Thin(thin) if !thin.kind.may_explain_violation()),
-            });
-        }
+        let (text, is_about_coverage) = match note {
+            RunNote::Telling(text) => (NoteText::Whole(text.clone()), false),
+            RunNote::InParts(text) => (text.clone(), false),
+            RunNote::Thin(thin) => (thin.text.clone(), !thin.kind.may_explain_violation()),
+            RunNote::Usual(_) => continue,
+        };
+        warnings.push(Warning {
+            label: NOTE,
+            text,
+            is_about_coverage,
+        });
     }
 
     if !report.beyond_contract.is_empty() {
         let (name, faults) = (&report.system, joined(&report.beyond_contract, ","));
         warnings.push(Warning {
             label: NOTE,
-            text: format!(
+            text: NoteText::Whole(format!(
                 "{name} does not claim to survive these faults ({faults}): this run proves nothing \
                  against it"
-            ),
+            )),
             is_about_coverage: false,
         });
     }

@@ -13,6 +13,7 @@ use crate::campaign::Campaign;
 use crate::campaign::cluster::run_state::RunState;
 use crate::campaign::meter::fault_window;
 use crate::report::failure::{Failure, FailureKind};
+use crate::report::note::NoteText;
 use crate::report::run::{ThinKind, ThinNote};
 use crate::terminal::units::{HumanTime, Time};
 
@@ -116,10 +117,10 @@ impl LoadUptime {
     /// The reason why the outages leave the verdict unknown, if they do.
     pub fn failure(&self) -> Option<Failure> {
         if self.lacks_explanation() {
-            return Some(FailureKind::UnexplainedOutage.because(self.describe()));
+            return Some(FailureKind::UnexplainedOutage.because(self.describe().to_string()));
         }
         if !self.is_enough() {
-            return Some(FailureKind::LongDowntime.because(self.describe()));
+            return Some(FailureKind::LongDowntime.because(self.describe().to_string()));
         }
         None
     }
@@ -150,7 +151,7 @@ impl LoadUptime {
         self.unexplained.iter().map(length).sum()
     }
 
-    fn describe(&self) -> String {
+    fn describe(&self) -> NoteText {
         let (down, load) = (HumanTime(self.down()), HumanTime(self.load));
         let mut text = format!("the cluster served nothing for {down} of a load of {load}");
         if self.outages.len() > 1 {
@@ -170,7 +171,7 @@ impl LoadUptime {
             }
             (_, None) => "leave more time between faults in the schedule".to_owned(),
         };
-        format!("{text}; {cause}")
+        NoteText::with_advice(text, cause)
     }
 }
 
@@ -276,7 +277,7 @@ mod tests {
         let note = uptime(22, &[(0, 6), (8, 14)], &[(0, 6), (8, 14)]).note();
         let expected = "the cluster served nothing for 12.0 s of a load of 22.0 s, in 2 outages; \
                         leave more time between faults in the schedule";
-        assert_eq!(note.unwrap().text, expected);
+        assert_eq!(note.unwrap().text.to_string(), expected);
         assert_eq!(uptime(20, &[(0, 10)], &[(0, 10)]).note(), None);
     }
 

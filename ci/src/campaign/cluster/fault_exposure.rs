@@ -245,14 +245,14 @@ mod tests {
         met.record_operation(&[1], &ok, Duration::from_nanos(20));
         assert!(met.faults_at("n2").is_empty());
         let said = "no client asked a node while it was cut off";
-        assert!(met.notes(&reports)[0].text.starts_with(said));
+        assert!(met.notes(&reports)[0].text.to_string().starts_with(said));
         assert_eq!(met.notes(&reports).len(), 1);
         let refused = Completion::Fail("no majority".to_owned());
         met.record_operation(&[0], &refused, Duration::from_nanos(5));
         // It waited for the heal.
         met.record_operation(&[0], &ok, Duration::from_nanos(11));
         let said = "none of 2 operations at a node while it was cut off took effect";
-        assert!(met.notes(&reports)[0].text.starts_with(said));
+        assert!(met.notes(&reports)[0].text.to_string().starts_with(said));
         met.record_operation(&[0], &ok, Duration::from_nanos(9));
         assert!(met.notes(&reports).is_empty());
         met.add_to(&mut reports);
