@@ -414,10 +414,10 @@ fn several_runs_of_one_campaign_have_seeds_of_their_own_and_the_worst_verdict() 
 fn a_night_that_finds_something_says_what_and_how_to_repeat_it() {
     let (_out, path) = folder();
     let bug = ["soak", "raft", "--bug", "local-read-at-follower"];
-    let calm = ["--time", "60s", "--faults", "none", "--stop-on-invalid"];
-    // There is time for the first run, however long it takes.
-    let one = ["--for", "1ms", "--seed", "7", "--out", &path];
-    let (code, night, stderr) = json(&[&bug[..], &calm, &one].concat());
+    // The time limit cuts the first run short, and its violation still counts.
+    let calm = ["--time", "1h", "--faults", "none", "--swarm=false"];
+    let words = [&bug[..], &calm, &["--seed", "7", "--out", &path]].concat();
+    let (code, night, stderr) = json_until(&words, ("--for", 3), is_invalid);
     assert_eq!(code, 1, "{night}: {stderr}");
     assert_eq!(night["verdicts"]["invalid"], 1);
     let kind = &night["kinds"][0];

@@ -29,6 +29,7 @@ mod suites;
 mod support;
 mod terminal;
 mod thin_runs;
+mod time_limits;
 mod usage;
 mod user_histories;
 mod variety;

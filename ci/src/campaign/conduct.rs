@@ -113,6 +113,8 @@ pub struct RunRecord {
     /// Set if a violation, or a mistake in the user's model, ended the load early.
     pub stopped: bool,
     pub interrupted: bool,
+    /// Set if the interruption was the deadline of `--for`, and not Ctrl-C.
+    pub is_out_of_time: bool,
     pub cpu: CpuUsage,
     /// Whether the machine gave the run its time.
     pub machine: MachineLog,
@@ -129,6 +131,7 @@ pub struct ActiveRun {
     pub(super) exits: mpsc::UnboundedReceiver<ExitEvent>,
     pub(super) record: RunRecord,
     tests: Option<Arc<OwnTests>>,
+    nemesis: Option<Nemesis>,
     cpu_before: [f64; 2],
     in_doubt: Option<NodePoller<DoubtTracker>>,
     leaders: Option<NodePoller<Vec<Leadership>>>,
@@ -171,8 +174,15 @@ pub async fn conduct(
         }
     }
     if serves && !interrupt.is_set() {
-        let load = running.run_load(campaign, schedule, folder, &mut interrupt);
-        load.await?;
+        // Faults on other machines would outlast the harness, so their heal is never abandoned.
+        let is_local = !running.cluster.run.system.is_elsewhere();
+        let overdue = interrupt.overdue();
+        tokio::select! {
+            done = running.run_load(campaign, schedule, folder, &mut interrupt) => done?,
+            () = overdue, if is_local => {
+                running.record.faults = running.nemesis.iter().flat_map(Nemesis::reports).collect();
+            }
+        }
     }
     running.record.interrupted |= interrupt.is_set();
     if serves && !running.record.has_ended_early() {
@@ -182,6 +192,7 @@ pub async fn conduct(
             flood = flood::await_flood(campaign, folder) => running.record.flood = Some(flood),
         }
     }
+    running.record.is_out_of_time = interrupt.is_out_of_time();
     running.record.machine = machine.finish();
 
     // Stopping the nodes one after the other can cause elections, which do not count.
@@ -245,7 +256,7 @@ impl ActiveRun {
         let prepared = tokio::select! {
             biased;
             prepared = prepare(&*system, &network.plans, folder) => prepared,
-            () = interrupt.wait() => Err("interrupted before the nodes were started".to_owned()),
+            () = interrupt.wait() => return Err(interrupt.to_error("before the nodes were started")),
         };
         prepared.map_err(|why| usage(format!("{}: {why}", campaign.info.name)))?;
 
@@ -281,6 +292,7 @@ impl ActiveRun {
             exits,
             record,
             tests: tests.transpose()?.map(Arc::new),
+            nemesis: None,
             cpu_before,
             in_doubt: None,
             leaders: None,
@@ -412,6 +424,7 @@ impl ActiveRun {
             .map(|tests| tests.spawn_drivers(has_faults));
         let mut drivers = drivers.unwrap_or_default();
         let (nemesis, mut errors) = spawn_nemesis(&self.cluster, campaign, schedule);
+        self.nemesis = Some(nemesis.clone());
 
         let stops_on_invalid = campaign.stop_on_invalid;
         let flood = flood::await_flood(campaign, folder);
@@ -596,6 +609,15 @@ impl ActiveRun {
 impl RunRecord {
     pub fn has_ended_early(&self) -> bool {
         self.interrupted || self.stopped || self.flood.is_some()
+    }
+
+    /// The cause of an interruption, in words.
+    pub fn interruption(&self) -> &'static str {
+        if self.is_out_of_time {
+            "cut short by --for"
+        } else {
+            "interrupted"
+        }
     }
 
     /// Whether all nodes and links work again.

@@ -11,6 +11,7 @@ use super::cluster::fd_limit;
 use super::cluster::leaders::describe_node;
 use super::cluster::run_state::RunState;
 use super::conduct::{self, ActiveRun, RunRecord};
+use super::deadline::{self, CheckerDeadline};
 use super::folder::RunFolder;
 use super::progress::RunProgress;
 use super::{Campaign, notes, tested_program};
@@ -61,7 +62,7 @@ pub async fn run(
 
     let (planned, faults) = (&mut campaign, &mut schedule);
     let conducted = tokio::select! {
-        done = conduct::conduct(system, planned, faults, &folder, &progress, interrupt) => done,
+        done = conduct::conduct(system, planned, faults, &folder, &progress, interrupt.clone()) => done,
         () = folder.await_removal() => Err(usage(format!(
             "{place} was removed during the run: the nodes are stopped, and there is nothing left to check"
         ))),
@@ -82,6 +83,7 @@ pub async fn run(
     let running = leave_running.then_some(running);
 
     run.enter_phase(Phase::Check);
+    let _deadline = CheckerDeadline::start(&interrupt);
     let checks = run_checks(&campaign, &schedule, &folder, &run, &record).await;
     progress.finish();
     let (mut checks, refutation) = checks?;
@@ -116,6 +118,7 @@ async fn run_checks(
     if let Some(online) = &record.online {
         online.require_no_panic(&history::kept_history(folder))?;
     }
+    deadline::keep_live_violation(record, &mut checks);
     judge::cross_check(record, &mut checks);
     let unreadable = run.system.unreadable_answer();
     checks.extend(unreadable.map(judge::check_unreadable_answer));
@@ -237,6 +240,7 @@ fn summarize(
         page: None,
         lines: None,
         short_chart: None,
+        is_interrupted: record.interrupted,
         phases,
         by_operation: meter.by_operation(),
         by_fault: meter.by_fault(),

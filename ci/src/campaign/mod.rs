@@ -7,6 +7,7 @@
 //! | [`checks`] | the checkers that judge a run |
 //! | [`execute`], [`conduct`] | one run: from folder to verdict, and from start to stop |
 //! | [`overtime`] | the end of the load, which waits until the run has tested enough |
+//! | [`deadline`] | the end of the checkers when the time of `--for` is up |
 //! | [`test_plan`], [`own_tests`] | the user's tests: their commands, and their executions |
 //! | [`outputs`] | the logs and assertions that programs write during a run |
 //! | [`notes`] | the notes next to the verdict |
@@ -41,6 +42,8 @@ pub mod cluster;
 pub mod conduct;
 #[cfg(unix)]
 pub mod crashes;
+#[cfg(unix)]
+pub mod deadline;
 #[cfg(unix)]
 mod error_tally;
 #[cfg(unix)]

@@ -62,7 +62,7 @@ const SHORT_SOAK_HELP: &str = "\
   SYSTEM   A name from `tribunal list systems`, or a folder with a system.toml
   COMMAND  Your own test, which runs again and again under faults
 
-      --for <TIME>        Time after which no new run starts, such as 30m
+      --for <TIME>        Time after which the soak ends, such as 30m
   -f, --faults <LIST>     Faults to draw from (`tribunal list faults`), or all
   -w, --workload <NAME>   Use only this workload (`tribunal list workloads`)
   -n, --nodes <N>         Number of nodes in the cluster

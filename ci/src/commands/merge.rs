@@ -124,7 +124,13 @@ fn problems_of(of: &str, parts: &[ShardFile]) -> Vec<String> {
                 [(_, part)] if !part.is_complete => {
                     problems.push(format!("{name} did not come to its end"));
                 }
-                [_] => {}
+                [(_, part)] => {
+                    if let Some(needed) = part.summary.time_for_first_run() {
+                        problems.push(format!(
+                            "{name} finished no run in time; try --for {needed}"
+                        ));
+                    }
+                }
                 _ => {
                     let files = joined(same.iter().map(|(file, _)| output::shell_path(file)), ", ");
                     problems.push(format!("{name} is there more than once: {files}"));

@@ -96,6 +96,12 @@ impl Coverage {
         }
     }
 
+    /// The options of the choices that no run had, once for each choice.
+    pub fn untried(&self) -> Vec<DrawnOption> {
+        let lacked = self.0.iter().filter(|it| it.runs == 0);
+        lacked.map(|it| it.choice.option).collect()
+    }
+
     /// A line for each option, and one for the choices that no run had.
     pub fn lines(&self) -> Vec<String> {
         let (had, lacked): (Vec<_>, Vec<_>) = self.0.iter().partition(|it| it.runs > 0);

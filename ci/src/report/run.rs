@@ -89,6 +89,9 @@ pub struct RunReport {
     /// The same chart for one screen.
     #[serde(skip)]
     pub short_chart: Option<String>,
+    /// Whether Ctrl-C or a deadline ended the run early.
+    #[serde(skip)]
+    pub is_interrupted: bool,
 }
 
 /// A time during which a node reported that it was the leader, in milliseconds since the run began.

@@ -17,7 +17,7 @@ use super::run::{Check, RunNote, RunReport, ThinKind};
 use crate::program;
 use crate::terminal::exit::Conclusion;
 use crate::terminal::output::{self, joined, shell_path};
-use crate::terminal::units::{HumanTime, plural};
+use crate::terminal::units::{HumanTime, Time, plural};
 
 /// How many valid runs the terminal shows. The file has all of them.
 const VALID_SHOWN: usize = 20;
@@ -42,6 +42,12 @@ pub struct Summary {
     /// What the runs of a soak have drawn. A kind of fault counts if it took effect.
     #[serde(default, skip_serializing_if = "Coverage::is_empty")]
     pub covered: Coverage,
+    /// The runs that `--for` has cut short, one for each soak at most. They have no verdict.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub cut_runs: Vec<CutRun>,
+    /// The choices that a soak had no time for. Other shards may have covered them.
+    #[serde(skip_deserializing, skip_serializing_if = "Option::is_none")]
+    pub untried: Option<UntriedChoices>,
     /// The assertions that must be met, over all runs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub assertions: Vec<AssertionTotal>,
@@ -62,6 +68,23 @@ pub struct VerdictCounts {
     pub invalid: u32,
     pub unknown: u32,
     pub valid: u32,
+}
+
+/// A run that was under way when the time of its soak was up.
+#[derive(Serialize, Deserialize)]
+pub struct CutRun {
+    pub seed: u64,
+    /// The time that it had, and an estimate of the time for all of it.
+    pub seconds: f64,
+    pub seconds_needed: f64,
+}
+
+/// The choices that no run of a soak had.
+#[derive(Serialize)]
+pub struct UntriedChoices {
+    pub choices: u64,
+    /// The least time for a soak that has them all, at the pace of this one.
+    pub seconds_needed: f64,
 }
 
 /// The notes of one kind, from several runs.
@@ -121,7 +144,7 @@ impl Summary {
             if let RunNote::Thin(note) = note {
                 self.add_note(NoteGroup {
                     kind: note.kind.clone(),
-                    note: note.text.clone(),
+                    note: note.text.to_string(),
                     seed: report.seed,
                     count: 1,
                 });
@@ -135,6 +158,45 @@ impl Summary {
             verdict: report.verdict,
             runs: vec![ResultRow::new(report)],
         })
+    }
+
+    pub fn add_cut_run(&mut self, run: CutRun, time: Duration) {
+        self.time = time;
+        self.cut_runs.push(run);
+    }
+
+    /// Counts the choices that no run had. A run draws one value of most options, so the option
+    /// with the most of them decides how many runs are missing.
+    pub fn estimate_untried(&mut self) {
+        let (untried, runs) = (self.covered.untried(), self.verdicts.total());
+        let by_option = untried.chunk_by(|one, other| one == other);
+        let missing_runs = by_option.map(<[_]>::len).max().unwrap_or(0);
+        if missing_runs == 0 || runs == 0 {
+            return;
+        }
+
+        let cut: f64 = self.cut_runs.iter().map(|run| run.seconds).sum();
+        let per_run = (self.time.as_secs_f64() - cut) / f64::from(runs);
+        self.untried = Some(UntriedChoices {
+            choices: untried.len() as u64,
+            seconds_needed: per_run * (f64::from(runs) + missing_runs as f64),
+        });
+    }
+
+    /// The `--for` that a soak needs, if it was too short for a single run.
+    pub fn time_for_first_run(&self) -> Option<Time> {
+        if self.verdicts.total() > 0 {
+            return None;
+        }
+        let needed = self.cut_runs.iter().map(|run| run.seconds_needed);
+        needed.reduce(f64::max).map(as_flag)
+    }
+
+    fn why_no_run(&self) -> String {
+        match self.time_for_first_run() {
+            Some(needed) => format!("no run finished in time; try --for {needed}"),
+            None => "no run finished".to_owned(),
+        }
     }
 
     fn add_note(&mut self, new: NoteGroup) {
@@ -153,6 +215,20 @@ impl Summary {
     /// The lines about all runs: what they covered, their notes, their assertions, and their programs.
     pub fn remarks(&self) -> Vec<String> {
         let mut lines = self.covered.lines();
+        if let Some(untried) = &self.untried {
+            let choices = plural(untried.choices, "choice");
+            let needed = as_flag(untried.seconds_needed);
+            lines.push(format!(
+                "untried: {choices}; covering all needs at least --for {needed}"
+            ));
+        }
+        for run in &self.cut_runs {
+            let (seed, spent) = (run.seed, HumanTime(to_duration(run.seconds)));
+            let needed = as_flag(run.seconds_needed);
+            lines.push(format!(
+                "cut:     seed {seed} does not count: --for ended it after {spent}, and it needs up to {needed}"
+            ));
+        }
         for NoteGroup {
             note, seed, count, ..
         } in &self.notes
@@ -204,6 +280,7 @@ impl Summary {
         self.valid.extend(other.valid);
         self.programs.extend(other.programs);
         self.covered.merge(other.covered);
+        self.cut_runs.extend(other.cut_runs);
         for total in other.assertions {
             total.add_to(&mut self.assertions);
         }
@@ -225,7 +302,7 @@ impl Summary {
         let worst = self.kinds.first().map(|kind| kind.verdict);
         let rows = self.kinds.iter().flat_map(|kind| &kind.runs);
         let reasons = rows.map(|row| format!("{}: {}", row.title(), row.why));
-        let none = (self.verdicts.total() == 0).then(|| "no run finished".to_owned());
+        let none = (self.verdicts.total() == 0).then(|| self.why_no_run());
         let none = none.or_else(|| self.what_never_happened());
         let reasons: Vec<String> = reasons.take(GROUP_SHOWN).chain(none).collect();
         match worst {
@@ -268,10 +345,11 @@ impl Summary {
             _ => "runs",
         };
         let (time, verdicts) = (HumanTime(self.time), self.verdicts);
-        let missed = self
-            .what_never_happened()
-            .map(|missed| format!("; {missed}"));
-        let missed = missed.unwrap_or_default();
+        let missed = match self.time_for_first_run() {
+            Some(_) => Some(self.why_no_run()),
+            None => self.what_never_happened(),
+        };
+        let missed = missed.map_or_else(String::new, |missed| format!("; {missed}"));
         format!("{runs}{cut} {noun} in {time}: {verdicts}{missed}")
     }
 
@@ -400,6 +478,15 @@ impl ResultRow {
     }
 }
 
+/// Seconds from a file may be anything.
+fn to_duration(seconds: f64) -> Duration {
+    Duration::try_from_secs_f64(seconds).unwrap_or_default()
+}
+
+fn as_flag(seconds: f64) -> Time {
+    Time::rounded_up(to_duration(seconds))
+}
+
 fn check_sentence(check: &Check) -> Option<&str> {
     check.says.as_deref().or(check.reason.as_deref())
 }
@@ -481,6 +568,34 @@ mod tests {
         let unknown = (Conclusion::Unknown, Some(why.to_owned()));
         assert_eq!(summary.verdict(), unknown);
         summary.missed.clear();
+        assert_eq!(summary.verdict(), (Conclusion::Valid, None));
+    }
+
+    #[test]
+    fn untried_choices_are_counted_with_the_time_for_their_runs() {
+        use crate::report::coverage::DrawnOption::{Sizes, Workload};
+
+        let mut summary = Summary::default();
+        summary.verdicts.valid = 2;
+        summary.covered.add(Workload.with("register"), 2);
+        for choice in [
+            Workload.with("set"),
+            Workload.with("log"),
+            Sizes.with("large"),
+        ] {
+            summary.covered.add(choice, 0);
+        }
+        let cut = CutRun {
+            seed: 3,
+            seconds: 5.0,
+            seconds_needed: 29.5,
+        };
+        summary.add_cut_run(cut, Duration::from_secs(45));
+        summary.estimate_untried();
+
+        let expected = "untried: 3 choices; covering all needs at least --for 81s\n\
+                        cut:     seed 3 does not count: --for ended it after 5.0 s, and it needs up to 30s";
+        assert!(summary.show().ends_with(expected), "{}", summary.show());
         assert_eq!(summary.verdict(), (Conclusion::Valid, None));
     }
 

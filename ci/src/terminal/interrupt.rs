@@ -1,16 +1,17 @@
-//! Ctrl-C: the first one ends the work early, and the second one ends the program.
+//! Ends work early, on Ctrl-C or at a deadline. A second Ctrl-C ends the program.
 
 #[cfg_attr(unix, path = "interrupt/unix.rs")]
 #[cfg_attr(windows, path = "interrupt/windows.rs")]
 mod system;
 
+use std::fmt;
 use std::ops::ControlFlow;
 use std::time::Duration;
 
 use anyhow::Context as _;
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::watch;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, sleep_until, timeout_at};
 use tribunal_runtime::adapter::BoxFuture;
 
 use super::exit;
@@ -18,9 +19,27 @@ use super::exit;
 /// Signals within this time count as one: `timeout` signals a command, and then its process group.
 const DEBOUNCE: Duration = Duration::from_millis(100);
 
-/// The user's request to end. All clones see it.
+/// How long work may take to wind down after a deadline. Most heals and operations need far less.
+const WIND_DOWN: Duration = Duration::from_secs(3);
+
+/// A request to end: the user's signal, or a deadline. All clones see it.
 #[derive(Clone)]
-pub struct Interrupt(watch::Receiver<bool>);
+pub struct Interrupt {
+    signal: watch::Receiver<bool>,
+    deadline: Option<Instant>,
+}
+
+/// The error of work that a deadline ended before it had anything to report.
+#[derive(Debug)]
+pub struct OutOfTime;
+
+impl fmt::Display for OutOfTime {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("the time of --for was up")
+    }
+}
+
+impl std::error::Error for OutOfTime {}
 
 struct Signals {
     interrupt: system::Interrupt,
@@ -64,7 +83,10 @@ impl Interrupt {
             std::process::exit(exit::HARNESS.into());
         });
         tokio::spawn(listen);
-        Ok(Interrupt(receiver))
+        Ok(Interrupt {
+            signal: receiver,
+            deadline: None,
+        })
     }
 
     /// Like [`Self::listen`], without a runtime. Listens until the returned one is dropped.
@@ -83,15 +105,60 @@ impl Interrupt {
         }
     }
 
+    /// Also ends the work when `limit` has passed since `began`.
+    pub fn with_time_limit(self, began: std::time::Instant, limit: Duration) -> Interrupt {
+        let deadline = began.checked_add(limit).map(Instant::from_std);
+        Interrupt { deadline, ..self }
+    }
+
+    pub fn deadline(&self) -> Option<std::time::Instant> {
+        self.deadline.map(Instant::into_std)
+    }
+
     pub fn is_set(&self) -> bool {
-        *self.0.borrow()
+        self.is_signalled() || self.is_out_of_time()
+    }
+
+    pub fn is_signalled(&self) -> bool {
+        *self.signal.borrow()
+    }
+
+    /// Whether the deadline has ended the work, and not the user.
+    pub fn is_out_of_time(&self) -> bool {
+        !self.is_signalled() && self.deadline.is_some_and(|it| it <= Instant::now())
+    }
+
+    /// The error for work that was ended `when`, such as "before the cluster served".
+    pub fn to_error(&self, when: &str) -> anyhow::Error {
+        if self.is_out_of_time() {
+            return OutOfTime.into();
+        }
+        exit::usage(format!("interrupted {when}"))
     }
 
     pub async fn wait(&mut self) {
-        if self.0.wait_for(|asked| *asked).await.is_err() {
-            // Without a listener, no signal will ever arrive.
-            std::future::pending::<()>().await;
+        let signalled = async {
+            if self.signal.wait_for(|asked| *asked).await.is_err() {
+                // Without a listener, no signal will ever arrive.
+                std::future::pending::<()>().await;
+            }
+        };
+        tokio::select! {
+            () = signalled => {}
+            () = sleep_until_some(self.deadline) => {}
         }
+    }
+
+    /// Completes when work that has not wound down since the deadline must be abandoned.
+    pub fn overdue(&self) -> impl Future<Output = ()> + use<> {
+        sleep_until_some(self.deadline.and_then(|it| it.checked_add(WIND_DOWN)))
+    }
+}
+
+async fn sleep_until_some(deadline: Option<Instant>) {
+    match deadline {
+        Some(deadline) => sleep_until(deadline).await,
+        None => std::future::pending().await,
     }
 }
 

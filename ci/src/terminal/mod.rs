@@ -6,7 +6,7 @@
 //! | [`exit`] | exit codes and error messages |
 //! | [`missing_path`] | the suggestion for a misspelt path |
 //! | [`progress`], [`log`] | progress lines and log messages on stderr |
-//! | [`interrupt`] | Ctrl-C |
+//! | [`interrupt`] | Ctrl-C, and the deadline of `--for` |
 //! | [`oom`] | the verdict when memory runs out |
 //! | [`units`] | durations, sizes and shares, as users type and read them |
 

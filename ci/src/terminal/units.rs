@@ -115,6 +115,15 @@ pub struct Time(pub Duration);
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Size(pub u64);
 
+impl Time {
+    /// Rounds an estimate up to a time that is easy to type: seconds, and minutes from ten on.
+    pub fn rounded_up(time: Duration) -> Time {
+        let unit = if time.as_secs() < 600 { 1 } else { 60 };
+        let seconds = time.as_secs().saturating_add(1).next_multiple_of(unit);
+        Time(Duration::from_secs(seconds))
+    }
+}
+
 impl FromStr for Time {
     type Err = String;
     fn from_str(text: &str) -> Result<Self, String> {

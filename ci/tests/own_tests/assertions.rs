@@ -90,7 +90,12 @@ fn only_a_soak_needs_every_sometimes() {
         "{report}"
     );
 
-    let (code, report) = system.command("soak", &[], &["--for=1s"]);
+    // A busy machine needs longer for a whole run.
+    let limits = ["--for=3s", "--for=12s", "--for=48s"];
+    let mut soaks = limits
+        .iter()
+        .map(|limit| system.command("soak", &[], &[limit]));
+    let (code, report) = soaks.find(|(_, it)| it["verdicts"]["valid"] != 0).unwrap();
     assert_eq!(code, 2, "{report}");
     assert_eq!(
         report["reason"],

@@ -428,7 +428,8 @@ pub fn check_activity(
 /// Returns the reasons why the run did not come to a proper end, or tested too little.
 fn why_incomplete(run: &RunState, record: &RunRecord, campaign: &Campaign) -> Vec<Failure> {
     if record.interrupted {
-        let why = "interrupted: the checks cover only what was recorded until then";
+        let cause = record.interruption();
+        let why = format!("{cause}: the checks cover only what was recorded until then");
         return vec![FailureKind::Interrupted.because(why)];
     }
 

@@ -5,6 +5,7 @@
 //! | [`args`] | the flags of all of them |
 //! | [`run`] | `run`, `soak` and `replay` |
 //! | [`single`], [`series`] | one run with its pages; seed after seed |
+//! | [`cut_run`] | the run of a soak that `--for` has cut short |
 //! | [`shrink`], [`crashes`], [`adapter_check`] | the commands of these names |
 //! | [`path_replay`] | `replay` of a path of the model checker |
 
@@ -14,6 +15,8 @@ mod args;
 mod adapter_check;
 #[cfg(unix)]
 mod crashes;
+#[cfg(unix)]
+mod cut_run;
 #[cfg(unix)]
 mod path_replay;
 #[cfg(unix)]

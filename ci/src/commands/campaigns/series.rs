@@ -10,7 +10,7 @@ use anyhow::Context;
 use nix::sys::statvfs::statvfs;
 use serde::Serialize;
 
-use super::{SoakArgs, single};
+use super::{SoakArgs, cut_run, single};
 use crate::campaign::options::SEED_MAX;
 use crate::campaign::options::swarm::{DrawnCampaign, Swarm};
 use crate::campaign::progress::RunProgress;
@@ -22,7 +22,7 @@ use crate::report::run::RunReport;
 use crate::report::shard::ShardResult;
 use crate::report::summary::{self, Summary};
 use crate::terminal::exit::Conclusion;
-use crate::terminal::interrupt::Interrupt;
+use crate::terminal::interrupt::{Interrupt, OutOfTime};
 use crate::terminal::output::{self, CliOutput};
 use crate::terminal::units::{HumanTime, unix_ms};
 
@@ -86,7 +86,8 @@ pub async fn run(
     Ok(series.into_output("run"))
 }
 
-/// Runs the campaign with increasing seeds until the time is up, whatever the verdicts.
+/// Runs the campaign with increasing seeds until the time is up, whatever the verdicts. The run
+/// that is under way then is cut short.
 pub async fn soak(
     campaign: &Campaign,
     args: &SoakArgs,
@@ -120,6 +121,7 @@ pub async fn soak(
     let (first, second, limit) = (nth(0).seed, nth(1).seed, args.limit);
     eprintln!("seeds {first}, {second}, … for {limit}{keeps}");
     let (began, began_unix_ms) = (Instant::now(), unix_ms());
+    let interrupt = interrupt.with_time_limit(began, limit.0);
     let bug = campaign.bug.iter().map(|bug| format!(" --bug {bug}"));
     let (system, seed) = (&campaign.info.name, campaign.seed);
     let of = format!("soak {system}{} --seed {seed}", bug.collect::<String>());
@@ -141,21 +143,30 @@ pub async fn soak(
         let DrawnCampaign { campaign, choices } = draw(swarm.as_ref(), nth(number));
         number += 1;
         let place = format!("run {number}, seed {}", campaign.seed);
-        let progress = RunProgress::new(Instant::now(), Some(place));
+        let run_began = Instant::now();
+        let progress = RunProgress::new(run_began, Some(place));
         match single::run(&campaign, None, out, false, interrupt.clone(), progress).await {
+            // Such a run proves nothing, and would make the result unknown.
+            Ok((report, _))
+                if interrupt.is_signalled() && report.verdict != Conclusion::Invalid =>
+            {
+                folder::remove(out, &report.run);
+            }
+            Ok((report, _)) if cut_run::is_cut(&report) => {
+                let cut = cut_run::describe(&campaign, Some(&report), run_began.elapsed());
+                series.what.add_cut_run(cut, began.elapsed());
+                if !args.keep_all {
+                    folder::remove(out, &report.run);
+                }
+            }
             Ok((report, _)) => {
                 failures = 0;
-                let is_cut = interrupt.is_set() && report.verdict != Conclusion::Invalid;
-                match is_cut {
-                    // An interrupted run proves nothing, and would make the result unknown.
-                    true => folder::remove(out, &report.run),
-                    false => {
-                        series.add_choices(&choices, &campaign, &report)?;
-                        series.add_run(&report, &choices, began.elapsed(), args);
-                    }
-                }
-                series.save()?;
-                save(&series, false)?;
+                series.add_choices(&choices, &campaign, &report)?;
+                series.add_run(&report, &choices, began.elapsed(), args);
+            }
+            Err(error) if error.is::<OutOfTime>() => {
+                let cut = cut_run::describe(&campaign, None, run_began.elapsed());
+                series.what.add_cut_run(cut, began.elapsed());
             }
             Err(error) if number == 1 => return Err(error),
             Err(error) => {
@@ -169,6 +180,9 @@ pub async fn soak(
                 }
             }
         }
+        series.save()?;
+        save(&series, false)?;
+
         if printed.elapsed() > STATUS_INTERVAL {
             eprintln!("{}", series.what.heading());
             printed = Instant::now();
@@ -179,7 +193,9 @@ pub async fn soak(
             break;
         }
     }
-    save(&series, !interrupt.is_set())?;
+    series.what.estimate_untried();
+    series.save()?;
+    save(&series, !interrupt.is_signalled())?;
     if args.shard.is_some() {
         // Another part may have them: `merge` knows.
         series.what.missed.clear();
