@@ -6,10 +6,11 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use crate::support::{command, json};
+use crate::support::{command, is_invalid, json, json_until};
 
 const SNAPSHOT_STORE: &str = include_str!("crashes.py");
 const LOG_STORE: &str = include_str!("crashes_log.py");
+const QUEUE_STORE: &str = include_str!("crashes_queue.py");
 
 /// Creates the store of `adapter new`, or one with this server and this way to keep data. Returns the
 /// words of a `crashes` on it.
@@ -24,7 +25,7 @@ fn set_up(folder: &Path, store: Option<(&str, &str)>) -> Vec<String> {
     if let Some((server, way)) = store {
         fs::write(system.join("server.py"), server).unwrap();
         let manifest = format!(
-            "version = 1\nname = 'mine'\noperations = ['read', 'write', 'txn', 'send', 'poll']\nlevel = 'serializable'\n\
+            "version = 1\nname = 'mine'\noperations = ['read', 'write', 'txn', 'send', 'poll', 'enqueue', 'dequeue']\nlevel = 'serializable'\n\
              node.command = ['python3', '-S', '{{here}}/server.py', '{{address}}', '{{data}}', '{way}']\n\
              node.ports = [7000]\nclient.command = ['python3', '-S', '{{here}}/driver.py']\n"
         );
@@ -43,6 +44,11 @@ fn set_up(folder: &Path, store: Option<(&str, &str)>) -> Vec<String> {
         out.to_str().unwrap(),
     ];
     words.map(str::to_owned).to_vec()
+}
+
+fn set_writes(words: &mut [String], count: u32) {
+    let flag = words.iter().position(|word| word == "--writes").unwrap();
+    words[flag + 1] = count.to_string();
 }
 
 fn run(words: &[String], flags: &[&str]) -> (i32, Value) {
@@ -69,7 +75,7 @@ fn log_verdict(way: &str, flags: &[&str]) -> (i32, Value) {
 }
 
 /// Ends the search once each crash point has had the disk that loses all unsynced data.
-const ONE_ROUND: &[&str] = &["--for", "1ms"];
+const ONE_ROUND: &[&str] = &["--one-round"];
 
 #[test]
 fn a_store_that_syncs_correctly_is_valid() {
@@ -206,8 +212,96 @@ fn a_violation_is_told_once_with_its_file_and_a_suite_gets_the_reason() {
     );
 }
 
+/// Crashes queues that do not sync the operation with this name.
+fn queue_verdict(unsynced: &str, flags: &[&str]) -> (i32, Value) {
+    let folder = tempfile::tempdir().unwrap();
+    let mut words = set_up(folder.path(), Some((QUEUE_STORE, unsynced)));
+    // Enough for a dequeue that finds an element.
+    set_writes(&mut words, 8);
+    run(
+        &words,
+        &[&["--workload", "total-queue"], ONE_ROUND, flags].concat(),
+    )
+}
+
+#[test]
+fn a_queue_may_lose_only_the_element_of_a_dequeue_that_the_crash_cut_off() {
+    // A kill between the write of a dequeue and its answer takes the element away.
+    let (code, report) = queue_verdict("nothing", &["--kill"]);
+    assert_eq!(code, 0, "{report}");
+
+    let (code, report) = queue_verdict("enqueue", &[]);
+    let property = &report["cases"][0]["witness"]["property"];
+    assert_eq!((code, property), (1, &"lost".into()), "{report}");
+}
+
+/// Runs `crashes` on `crashes_log.py` with a line put before another, which makes it hang. Repeats
+/// it with a longer `--for` until it has come far enough.
+fn hanging_verdict(way: &str, hang: [&str; 2], is_enough: fn(&Value) -> bool) -> (i32, Value) {
+    let [before, line] = hang;
+    assert!(LOG_STORE.contains(before));
+    let server = format!(
+        "import time\n{}",
+        LOG_STORE.replace(before, &format!("{line}\n{before}"))
+    );
+    let folder = tempfile::tempdir().unwrap();
+    let words = set_up(folder.path(), Some((&server, way)));
+
+    let manifest = folder.path().join("mine/system.toml");
+    let limits = "limits.start = '1h'\nlimits.restart = '1h'\n";
+    fs::write(&manifest, fs::read_to_string(&manifest).unwrap() + limits).unwrap();
+
+    let words = Vec::from_iter(words.iter().map(String::as_str));
+    let (code, report, stderr) = json_until(&words, ("--for", 2), is_enough);
+    assert!(code < 3, "{report}{stderr}");
+    (code, report)
+}
+
+#[test]
+fn the_time_limit_ends_a_first_start() {
+    let (code, report) =
+        hanging_verdict("plain", ["end = len(text)", "time.sleep(3600)"], |_| true);
+    let reason = report["reason"].as_str().unwrap_or_default();
+    assert!(
+        code == 2 && reason.contains("all crash points are untried; try --for "),
+        "{report}"
+    );
+}
+
+#[test]
+fn the_time_limit_ends_a_recovery_and_counts_the_crash_points() {
+    let hang = ["end = len(text)", "time.sleep(0 if is_new else 3600)"];
+    let is_recorded = |report: &Value| report["untried"]["crash_points"].is_u64();
+    let (code, report) = hanging_verdict("plain", hang, is_recorded);
+
+    let points = report["untried"]["crash_points"].as_u64().unwrap();
+    let expected = format!("the time was up with {points} crash points untried; try --for ");
+    let reason = report["reason"].as_str().unwrap_or_default();
+    assert!(
+        code == 2 && points >= 3 && reason.starts_with(&expected),
+        "{report}"
+    );
+    assert!(report["untried"]["seconds_needed"].as_f64() > report["seconds"].as_f64());
+}
+
 mod sweeps {
     use super::*;
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn the_time_limit_keeps_a_violation_that_it_leaves_no_time_to_confirm() {
+        // The first restart has forgotten the log at its second start, and later starts hang.
+        let counts = "open('../starts', 'a').write('x')\n\
+                      time.sleep(3600 if os.path.getsize('../starts') > 3 else 0)";
+        let (code, report) =
+            hanging_verdict("forgets-at-start", ["end = len(text)", counts], is_invalid);
+
+        let notes = report["notes"].to_string();
+        assert!(
+            code == 1 && notes.contains("the time was up: a case was seen only once"),
+            "{report}"
+        );
+    }
 
     #[test]
     #[ignore = "a sweep: run by .ci/run"]
@@ -236,8 +330,7 @@ mod sweeps {
             let folder = tempfile::tempdir().unwrap();
             let mut words = set_up(folder.path(), Some((LOG_STORE, way)));
             // Enough messages for a log to have a middle.
-            let writes = words.iter().position(|word| word == "--writes").unwrap();
-            words[writes + 1] = "14".to_owned();
+            set_writes(&mut words, 14);
 
             let (code, report) = run(&words, &[&["--workload", "log"], ONE_ROUND].concat());
             assert_eq!(code, expected, "{way}: {report}");
@@ -396,7 +489,7 @@ mod sweeps {
     fn a_built_in_cluster_with_several_clients_is_valid() {
         let out = tempfile::tempdir().unwrap();
         let words =
-            "crashes two-phase --nodes 2 --concurrency 3 --writes 2 --for 1s --seed 1 --out";
+            "crashes two-phase --nodes 2 --concurrency 3 --writes 2 --one-round --seed 1 --out";
         let words: Vec<_> = words.split(' ').chain(out.path().to_str()).collect();
         let (code, report, stderr) = json(&words);
         assert!(

@@ -11,6 +11,7 @@ mod scenario;
 mod search;
 mod status;
 mod trial;
+mod untried;
 
 use std::fs::{self, File};
 use std::ops::Range;
@@ -32,39 +33,65 @@ use self::case::CrashCase;
 use self::jobs::JobCount;
 pub use self::report::CrashReport;
 use self::scenario::Scenario;
-use self::search::{RecordedRun, Search};
+use self::search::{RecordedRun, Search, SearchTimes};
 use self::status::StatusLine;
 pub use self::trial::KEPT;
 use self::trial::{
     KeptDisk, OPTIONS, TrialCluster, TrialDisk, WAIT_FACTOR, WORKLOAD, with_refusal,
 };
+use self::untried::Untried;
 use super::cluster::run_state::RunState;
 use super::cluster::{LiveCluster, fd_limit};
+use super::deadline::{CheckerDeadline, are_checkers_stopped};
 use super::folder::{BY_CRASHES, RunFolder};
 use super::options::fault_flags::FaultsArg;
 use super::progress::RunProgress;
 use super::{Campaign, THREADS, UserOptions, tested_program};
 use crate::report::files::OUT;
 use crate::terminal::exit::{Conclusion, usage};
-use crate::terminal::interrupt::{Interrupt, new_runtime};
+use crate::terminal::interrupt::{Interrupt, OutOfTime, new_runtime};
 use crate::terminal::output::joined;
 use crate::terminal::output::shell_path;
 use crate::terminal::progress::ProgressLine;
 use crate::terminal::units::{Time, plural};
 use crate::workload::{Judge, ObjectKind, REST_AFTER_FAILURE, WorkloadInfo};
 
+/// Without `--for`, the search ends after this time, once each crash point has had a disk.
+const USUAL_TIME: Time = Time(Duration::from_secs(90));
+
 /// The size of the recording, and of the search through its crashes.
 pub struct SearchOptions {
     pub model: DiskModel,
     pub writes: u32,
-    /// The time after which the search may end.
-    pub limit: Time,
+    /// The time after which everything ends, even if crash points are left.
+    pub limit: Option<Time>,
+    /// Whether the search ends at the first violation, or when each crash point has had a disk.
+    pub is_one_round: bool,
     /// Whether recoveries and the first start are left alone.
     pub is_workload_only: bool,
     /// The number of disks that are tried at once, unless the machine decides.
     pub jobs: Option<u8>,
     /// Whether the disk of each violation is kept.
     pub keeps_disks: bool,
+}
+
+impl SearchOptions {
+    /// The time after which a violation, or a disk for each crash point, ends the search.
+    fn enough(&self) -> Duration {
+        if self.is_one_round {
+            return Duration::ZERO;
+        }
+        self.limit.unwrap_or(USUAL_TIME).0
+    }
+
+    /// The end of the search, for the status line.
+    fn describe_end(&self) -> String {
+        match self.limit {
+            _ if self.is_one_round => "; ends after all points".to_owned(),
+            Some(limit) => format!("; ends after {limit}"),
+            None => format!("; ends after {USUAL_TIME} and all points"),
+        }
+    }
 }
 
 /// Records a run in a new folder below `out`, and tries its crashes.
@@ -83,10 +110,13 @@ pub fn run(
         folder,
         model: search.model,
         rights,
+        began,
+        limit: search.limit,
+        writes: search.writes,
     };
     let on_interrupt = "reporting the disks so far";
     setup.with_cluster(on_interrupt, |runtime, cluster, mut report| {
-        let Some(run) = runtime.block_on(cluster.record(search.writes, &mut report))? else {
+        let Some(run) = runtime.block_on(cluster.record(search.writes, began, &mut report))? else {
             return Ok(report);
         };
         cluster.search(runtime, &run, report, search, began)
@@ -100,6 +130,11 @@ struct CrashSetup {
     model: DiskModel,
     /// Whether this process can create private machines. It must ask before it has threads.
     rights: std::io::Result<()>,
+    began: Instant,
+    /// The time of `--for`.
+    limit: Option<Time>,
+    /// The number of writes that will be recorded.
+    writes: u32,
 }
 
 impl CrashSetup {
@@ -114,6 +149,9 @@ impl CrashSetup {
             folder,
             model,
             rights,
+            began,
+            limit,
+            writes,
         } = self;
         let (name, seed, shown) = (&campaign.info.name, campaign.seed, folder.shown().display());
         let first_line = format!("{name} with seed {seed} in {shown}");
@@ -149,10 +187,25 @@ impl CrashSetup {
 
         let runtime = new_runtime(THREADS)?;
         let _context = runtime.enter();
-        let interrupt = Interrupt::listen(on_interrupt, "")?;
-        let start = TrialCluster::start(campaign, folder, model, machine.ok(), interrupt);
-        let mut cluster = runtime.block_on(start)?;
-        runtime.block_on(cluster.await_service())?;
+        let mut interrupt = Interrupt::listen(on_interrupt, "")?;
+        if let Some(limit) = limit {
+            interrupt = interrupt.with_time_limit(began, limit.0);
+        }
+        let _deadline = CheckerDeadline::start(&interrupt);
+
+        let started = runtime.block_on(async {
+            let mut cluster =
+                TrialCluster::start(campaign, folder, model, machine.ok(), interrupt).await?;
+            cluster.await_service().await.map(|()| cluster)
+        });
+        let mut cluster = match started {
+            Err(error) if error.is::<OutOfTime>() => {
+                let spent = began.elapsed();
+                report.set_untried(Untried::before_search(spent, spent, Duration::ZERO, writes));
+                return Ok(report);
+            }
+            started => started?,
+        };
         let run = &cluster.running.cluster.run;
         let program = tested_program::find(&*run.system, &run.plans[0]);
         report.program = Some(runtime.block_on(program));
@@ -188,6 +241,9 @@ pub fn replay(kept_in: &Path, out: Option<&Path>, times: u32) -> anyhow::Result<
         folder,
         model: kept.asked,
         rights,
+        began: Instant::now(),
+        limit: None,
+        writes: 0,
     };
     let disk = TrialDisk {
         image,
@@ -335,9 +391,10 @@ impl TrialCluster {
     async fn record(
         &mut self,
         wanted: u32,
+        began: Instant,
         report: &mut CrashReport,
     ) -> anyhow::Result<Option<RecordedRun>> {
-        let live = &self.running.cluster;
+        let (live, first_start) = (&self.running.cluster, began.elapsed());
         self.recorder.end_start();
         report.writes = tokio::select! {
             writes = perform_workload(live, self.campaign.concurrency, wanted) => writes?,
@@ -346,7 +403,13 @@ impl TrialCluster {
                 let why = usage(live.with_log_tail(event.node, &why));
                 return Err(with_refusal(why, &self.recorder));
             }
-            () = self.interrupt.wait() => refuse!("interrupted before the workload was recorded"),
+            () = self.interrupt.wait() => {
+                if self.interrupt.is_signalled() {
+                    refuse!("interrupted before the workload was recorded");
+                }
+                report.set_untried(self.untried_in_recording(wanted, first_start, began.elapsed()));
+                return Ok(None);
+            }
         };
         let loaded = self.recorder.end_phase()?;
         let history = History::new(self.header.clone(), self.events.try_iter().collect());
@@ -396,6 +459,7 @@ impl TrialCluster {
                         model: self.model,
                         started: self.running.cluster.run.recorder.started(),
                         last_call: calls - 1,
+                        first_start,
                         recording,
                         history,
                     }));
@@ -404,6 +468,15 @@ impl TrialCluster {
         };
         report.unknown = Some(why);
         Ok(None)
+    }
+
+    /// Estimates what is left if the time is up during the workload, from the pace of its writes.
+    fn untried_in_recording(&self, wanted: u32, first_start: Duration, spent: Duration) -> Untried {
+        let history = History::new(self.header.clone(), self.events.try_iter().collect());
+        let done = judge::acknowledged_writes(&history, self.campaign.workload()).count() as u32;
+        let per_write = spent.saturating_sub(first_start) / done.max(1);
+        let left = per_write.saturating_mul(wanted.saturating_sub(done));
+        Untried::before_search(spent, first_start, left, wanted)
     }
 
     /// Keeps the programs of a workload of the user's own, and refuses one that cannot show a loss.
@@ -434,13 +507,23 @@ impl TrialCluster {
         began: Instant,
     ) -> anyhow::Result<CrashReport> {
         self.draw_requests();
-        let end = format!("; ends after {} and all points", options.limit);
+        let end = options.describe_end();
         let status = StatusLine::start(began, "restarting with nothing lost".to_owned(), end);
 
         // If the nodes cannot recover from this disk, the losses on all others prove nothing.
+        let intact_began = Instant::now();
         runtime.block_on(self.try_intact_disk(run, &mut report))?;
         if report.verdict() == Conclusion::Valid {
-            let mut search = Search::new(run, report, began + options.limit.0);
+            let times = SearchTimes {
+                began,
+                enough: options.enough(),
+                deadline: self.interrupt.deadline(),
+                start: self
+                    .slowest
+                    .unwrap_or(run.first_start.max(intact_began.elapsed())),
+                restart_limit: self.restart_limit(),
+            };
+            let mut search = Search::new(run, report, times);
             if !options.is_workload_only {
                 search.include_recoveries();
                 // Nothing would repeat the set-up of such a workload or cluster.
@@ -478,7 +561,10 @@ impl TrialCluster {
             ..run.trial_disk(&intact)
         };
         let Some(restart) = self.restart_on(&disk).await? else {
-            report.unknown = Some("interrupted".to_owned());
+            // After the deadline, the search only counts what is left.
+            if self.interrupt.is_signalled() {
+                report.unknown = Some("interrupted".to_owned());
+            }
             return Ok(());
         };
 
@@ -530,8 +616,7 @@ impl TrialCluster {
             (self.slowest, disk.starts_twice) = (None, true);
             self.catch_up_time = Default::default();
             let Some(restart) = self.restart_on(&disk).await? else {
-                report.note_once("interrupted: a case was seen only once on its disk".to_owned());
-                report.add(case);
+                self.add_unconfirmed(case, report);
                 return Ok(());
             };
             if let Some(mut again) = run
@@ -544,6 +629,11 @@ impl TrialCluster {
             }
         }
 
+        if are_checkers_stopped() {
+            self.add_unconfirmed(case, report);
+            return Ok(());
+        }
+
         let why = "a second start on the same disk did not repeat this";
         report.unknown = Some(format!("{why}: {}", case.violation.says));
         if report.jobs > 1 {
@@ -551,6 +641,31 @@ impl TrialCluster {
             report.note_once(note.to_owned());
         }
         Ok(())
+    }
+
+    /// Puts back a case for whose second start there was no time. It counts, unless the nodes may
+    /// only have been slow.
+    fn add_unconfirmed(&self, case: CrashCase, report: &mut CrashReport) {
+        let cause = if self.interrupt.is_signalled() {
+            "interrupted"
+        } else {
+            "the time was up"
+        };
+        if !case.violation.is_early_timeout {
+            report.note_once(format!("{cause}: a case was seen only once on its disk"));
+            report.add(case);
+            return;
+        }
+
+        let (limit, says) = (Time::rounded_up(self.restart_limit()), &case.violation.says);
+        let why = format!(
+            "{cause} before a slow restart got all of `limits.restart`, which needs {limit} more: {says}"
+        );
+        // The verdict shows no reason if another case counts.
+        report.notes.push(why);
+        report.unknown = Some(format!(
+            "{cause} before a slow restart was confirmed; add {limit} to --for"
+        ));
     }
 
     fn keep_cases(&self, run: &RecordedRun, report: &mut CrashReport) -> anyhow::Result<()> {

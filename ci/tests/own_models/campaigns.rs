@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::PathBuf;
 
-use serde_json::Value;
+use serde_json::{Value, json};
 use tempfile::TempDir;
 use tribunal_adapter::skeleton::MODEL_MISTAKE;
 
@@ -263,6 +263,54 @@ fn a_checker_stands_next_to_a_built_in_workload() {
     );
 }
 
+/// The history of one day on which a kill brings a cancelled booking back. Other guests come and go
+/// before the booking, and between the kill and the read that shows it.
+fn history_with_kill(guests_before: usize, guests_after: usize) -> String {
+    let call = |f: &str, argument: Value, answer: Value| {
+        [("invoke", argument), ("ok", answer)].map(
+            |(kind, value)| json!({"process": 0, "type": kind, "f": f, "key": 1, "value": value}),
+        )
+    };
+    let visit = |room: &str, guest: usize| {
+        let booking = json!({"room": room, "guest": format!("c{guest}")});
+        ["book", "cancel"].map(|f| call(f, booking.clone(), true.into()))
+    };
+    let kill = json!({"process": "nemesis", "type": "info", "f": "kill", "fault": 0, "value": {"targets": ["n1"]}});
+
+    let mut pairs = Vec::from_iter((0..guests_before).flat_map(|guest| visit("green", guest)));
+    pairs.extend(visit("red", 0));
+    pairs.push([kill.clone(), kill]);
+    pairs.extend((0..guests_after).flat_map(|guest| visit("green", guest)));
+    pairs.push(call("bookings", Value::Null, json!({"red": "c0"})));
+
+    let header = json!({"format": "tribunal-history", "version": 1, "workload": "own:booking"});
+    let mut text = format!("{header}\n");
+    for (index, mut event) in pairs.into_iter().flatten().enumerate() {
+        (event["index"], event["time"]) = (index.into(), index.into());
+        text += &format!("{event}\n");
+    }
+    text
+}
+
+/// The proof on a busy key is not the smallest one, or too large to list. Either way, right answers
+/// come between the kill and the wrong one.
+#[test]
+fn a_kill_is_named_even_if_its_loss_shows_several_operations_later() {
+    let rooms = Rooms::new();
+    let (history, model) = (rooms.path("history.jsonl"), rooms.path("model.py"));
+    for (before, after) in [(0, 40), (100, 1)] {
+        fs::write(&history, history_with_kill(before, after)).unwrap();
+        let done = tribunal(&["verify", &history, "--model", &model]);
+
+        assert_eq!(done.code, 1, "{}{}", done.stdout, done.stderr);
+        assert!(
+            done.stdout.contains("n1 was killed in between."),
+            "{}",
+            done.stdout
+        );
+    }
+}
+
 mod sweeps {
     use super::*;
 
@@ -330,7 +378,7 @@ mod sweeps {
     }
 
     /// An odd number of writes, or each booking could be cancelled again.
-    const FEW_CRASHES: [&str; 5] = ["--writes", "5", "--for", "1s", "--workload-only"];
+    const FEW_CRASHES: [&str; 4] = ["--writes", "5", "--one-round", "--workload-only"];
 
     #[test]
     #[ignore = "a sweep: run by .ci/run"]

@@ -146,8 +146,14 @@ mod sweeps {
             &system.read("rooms/system.toml").replace("[node]", tables),
         );
 
-        let (code, report, stderr) =
-            json(&["crashes", &folder, "--writes=3", "--for=1s", "--out", &out]);
+        let (code, report, stderr) = json(&[
+            "crashes",
+            &folder,
+            "--writes=3",
+            "--one-round",
+            "--out",
+            &out,
+        ]);
         assert_eq!(code, 0, "{report} {stderr}");
         assert_eq!(system.read("runs/latest/set-up"), "");
     }

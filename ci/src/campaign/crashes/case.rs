@@ -37,6 +37,9 @@ pub struct Violation {
     /// Whether the first restart was right, and only the one after another kill was not.
     #[serde(default)]
     pub is_after_second_kill: bool,
+    /// Whether the nodes were given less time than their limit, and did not serve in it.
+    #[serde(skip)]
+    pub is_early_timeout: bool,
 }
 
 /// The part of a node's life in which the last crash of a case came.

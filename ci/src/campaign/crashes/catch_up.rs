@@ -47,7 +47,7 @@ impl TrialCluster {
 
         let (began, limit) = (Instant::now(), self.catch_up_time.limit());
         let mut waited = Duration::ZERO;
-        while !self.interrupt.is_set() {
+        loop {
             let all = history_across(before, &[earlier, answers].concat(), workload);
             let keys = model.lagging_keys(&all, history::limits(&self.campaign))?;
             if keys.is_empty() {

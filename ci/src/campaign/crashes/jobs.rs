@@ -130,8 +130,10 @@ impl Jobs<'_, '_> {
             }
 
             let mut search = lock(&self.search);
-            if self.interrupt.is_set() {
+            if self.interrupt.is_signalled() {
                 search.report.unknown = Some("interrupted".to_owned());
+            }
+            if self.interrupt.is_set() {
                 break;
             }
             self.status.set(search.progress());

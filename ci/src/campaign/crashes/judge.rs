@@ -4,16 +4,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
 use tribunal_adapter::Invocation;
-use tribunal_checker::ClientNames;
 use tribunal_checker::checkers::Checker;
+use tribunal_checker::total_queue::{self, DEQUEUE};
+use tribunal_checker::{ClientNames, Verdict};
 use tribunal_histories::{Event, History, Kind, Process};
 use tribunal_nemesis::disk::crash::RecordedCall;
 
 use super::case::Violation;
 use super::report::CrashReport;
-use super::trial::Restart;
+use super::trial::{Restart, StartFailure};
 use crate::campaign::Campaign;
 use crate::campaign::checks::{history, own_check};
+use crate::campaign::deadline::are_checkers_stopped;
 use crate::report::diagnosis;
 use crate::report::failure::FailureKind;
 use crate::terminal::exit::Conclusion;
@@ -115,6 +117,21 @@ fn checker(campaign: &Campaign) -> Option<Checker> {
     }
 }
 
+/// Whether the dequeues that the crash cut off can have taken all elements that are missing from the
+/// emptied queues. A correct queue removes an element before it answers, so it leaves such disks.
+/// Any other dequeue without an answer leaves a doubt.
+fn does_crash_explain_missing(history: &History) -> anyhow::Result<bool> {
+    let mut strict = history.clone();
+    for event in &mut strict.events {
+        if event.f == DEQUEUE && event.kind == Kind::Info {
+            event.kind = Kind::Fail;
+        }
+    }
+
+    let verdict = total_queue::check(&strict)?.verdict;
+    Ok(!matches!(verdict, Verdict::Invalid(_)))
+}
+
 impl CrashReport {
     /// Returns what is wrong with a restart after this history. If that cannot be decided, the
     /// verdict is unknown.
@@ -134,7 +151,11 @@ impl CrashReport {
             }
         }
 
-        let Some(why) = &restart.failure else {
+        let Some(StartFailure {
+            why,
+            is_early_timeout,
+        }) = &restart.failure
+        else {
             return Ok(None);
         };
         // A node that served in spite of a refused call does not depend on it.
@@ -154,6 +175,7 @@ impl CrashReport {
             kind: Some(FailureKind::NoRecovery),
             says,
             is_after_second_kill,
+            is_early_timeout: *is_early_timeout,
             ..Violation::default()
         }))
     }
@@ -165,7 +187,7 @@ impl CrashReport {
         after: &[Event],
     ) -> anyhow::Result<Option<Violation>> {
         let all = history_across(before, after, campaign.workload());
-        if let Some(violation) = self.run_checker(campaign, &all)? {
+        if let Some(violation) = self.run_checker(campaign, &all, !after.is_empty())? {
             return Ok(Some(violation));
         }
         // The user's checker may count on final reads, which only a restart has.
@@ -188,7 +210,7 @@ impl CrashReport {
         };
 
         if check.verdict != Conclusion::Invalid {
-            self.unknown = self.unknown.take().or(check.reason);
+            self.add_doubt(check.reason);
             return Ok(None);
         }
         Ok(Some(Violation {
@@ -196,14 +218,24 @@ impl CrashReport {
             says: check.says.unwrap_or_default(),
             witness: check.witness,
             shown: check.shown.unwrap_or_default(),
-            is_after_second_kill: false,
+            ..Violation::default()
         }))
     }
 
+    /// Keeps the first reason why a checker could not decide. A disk whose checker was stopped
+    /// counts as untried instead.
+    fn add_doubt(&mut self, reason: Option<String>) {
+        if self.unknown.is_none() && !are_checkers_stopped() {
+            self.unknown = reason;
+        }
+    }
+
+    /// Without final reads, a checker may be unable to decide, which the restarts make up for.
     fn run_checker(
         &mut self,
         campaign: &Campaign,
         all: &History,
+        has_final_reads: bool,
     ) -> anyhow::Result<Option<Violation>> {
         let Some(checker) = checker(campaign) else {
             return Ok(None);
@@ -216,15 +248,18 @@ impl CrashReport {
             Some(mistake) => (Some(mistake.kind), mistake.text),
             None => (None, judged.about.clone()),
         };
-        if judged.witness.is_none() && self.unknown.is_none() {
-            self.unknown = judged.reason;
+        if judged.reason.is_some()
+            && has_final_reads
+            && !(checker == Checker::Drained && does_crash_explain_missing(all)?)
+        {
+            self.add_doubt(judged.reason);
         }
         Ok(judged.witness.map(|(witness, shown)| Violation {
             kind,
             says,
             witness: Some(witness),
             shown,
-            is_after_second_kill: false,
+            ..Violation::default()
         }))
     }
 }

@@ -99,6 +99,21 @@ impl Recoveries {
         self.turns.push_front(Turn::Disks(disks.collect()));
     }
 
+    /// The number of jobs that wait. A recovery that is not recorded yet will bring more.
+    pub fn waiting_jobs(&self) -> usize {
+        let jobs = self.turns.iter().map(|turn| match turn {
+            Turn::Unrecorded(_) => 1,
+            Turn::Disks(disks) => disks.len(),
+        });
+        jobs.sum()
+    }
+
+    pub fn has_unrecorded(&self) -> bool {
+        self.turns
+            .iter()
+            .any(|turn| matches!(turn, Turn::Unrecorded(_)))
+    }
+
     pub fn next_job(&mut self) -> Option<RecoveryJob> {
         loop {
             match self.turns.pop_front()? {

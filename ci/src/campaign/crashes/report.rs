@@ -9,6 +9,7 @@ use tribunal_nemesis::FaultKind;
 use tribunal_nemesis::disk::crash::DiskModel;
 
 use super::case::CrashCase;
+use super::untried::Untried;
 use crate::campaign::Campaign;
 use crate::campaign::folder::{RunFolder, write};
 use crate::campaign::options::contract::beyond_contract_reason;
@@ -50,6 +51,9 @@ pub struct CrashReport {
     pub has_dropout: bool,
     /// Whether these were all disks that one crash can leave in the model.
     pub is_exhaustive: bool,
+    /// Set if the time was up before the search was.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    untried: Option<Untried>,
     pub cases: Vec<CrashCase>,
     pub notes: Vec<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -89,6 +93,16 @@ impl CrashReport {
         self.cases.push(case);
         self.cases.sort_by_key(CrashCase::size);
         self.cases.truncate(CASES_MAX);
+    }
+
+    /// A crash point without a disk allows no valid verdict.
+    pub fn set_untried(&mut self, untried: Untried) {
+        if self.verdict() == Conclusion::Valid && !untried.has_tried_all_points() {
+            self.unknown = Some(untried.to_string());
+        } else {
+            self.notes.push(untried.to_string());
+        }
+        self.untried = Some(untried);
     }
 
     pub fn note_once(&mut self, note: String) {
@@ -165,7 +179,7 @@ impl CrashReport {
         }
         let output = CliOutput::new("crashes", verdict, reason, began.elapsed(), self);
         // A replay leaves the report of its run alone.
-        if output.own.writes > 0 {
+        if output.own.writes > 0 || output.own.untried.is_some() {
             let json = serde_json::to_string_pretty(&output)?;
             write(&output.own.run.join(CRASHES), &json)?;
         }

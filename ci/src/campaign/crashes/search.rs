@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeSet, HashMap};
 use std::hash::{BuildHasher, RandomState};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use tribunal_histories::History;
 use tribunal_nemesis::disk::crash::{CrashPlan, CrashState, DiskImage, DiskModel, Recording};
@@ -12,13 +12,34 @@ use super::judge::{acknowledged_writes, history_until};
 use super::recoveries::{Recoveries, RecoveryJob};
 use super::report::CrashReport;
 use super::scenario::Scenario;
-use super::trial::{FIRST_START_WAIT_FACTOR, Restart, TrialDisk, WAIT_FACTOR};
+use super::trial::{FIRST_START_WAIT_FACTOR, Restart, TrialDisk, WAIT_FACTOR, WAIT_MIN};
+use super::untried::Untried;
 use crate::campaign::Campaign;
+use crate::campaign::deadline::are_checkers_stopped;
 use crate::terminal::exit::Conclusion;
 use crate::terminal::units::with_commas;
 
 const UNRECORDED_RECOVERY: &str =
     "a recovery was not crashed, because it could not be recorded completely";
+
+/// How long the crashes that are left may be counted. A plan can have millions.
+const COUNTING_TIME: Duration = Duration::from_millis(300);
+
+/// A case is confirmed on two disks with two starts each. As much again is the margin.
+const STARTS_TO_CONFIRM: u32 = 8;
+
+/// The times by which a search decides when to end.
+pub struct SearchTimes {
+    /// The start of the command.
+    pub began: Instant,
+    /// The time after which the search ends, if it has found a violation or begun each crash point.
+    pub enough: Duration,
+    /// The end of `--for`, if it was given.
+    pub deadline: Option<Instant>,
+    /// The time of a start so far, and the system's limit for it.
+    pub start: Duration,
+    pub restart_limit: Duration,
+}
 
 /// The run whose crashes are tried.
 pub struct RecordedRun {
@@ -30,6 +51,8 @@ pub struct RecordedRun {
     pub started: Instant,
     /// The crash point at the end of the workload.
     pub last_call: usize,
+    /// The time until the nodes served for the first time.
+    pub first_start: Duration,
 }
 
 pub enum Job {
@@ -61,7 +84,12 @@ pub struct Search<'a> {
     tried: BTreeSet<usize>,
     running_jobs: usize,
     is_turn_of_recoveries: bool,
-    deadline: Instant,
+    times: SearchTimes,
+    search_began: Instant,
+    /// The number of scenarios with a result.
+    judged: u32,
+    /// Whether no step was left to hand out.
+    has_run_dry: bool,
 }
 
 impl RecordedRun {
@@ -106,7 +134,7 @@ impl RecordedRun {
 }
 
 impl<'a> Search<'a> {
-    pub fn new(run: &'a RecordedRun, report: CrashReport, deadline: Instant) -> Search<'a> {
+    pub fn new(run: &'a RecordedRun, report: CrashReport, times: SearchTimes) -> Search<'a> {
         Search {
             report,
             run,
@@ -119,7 +147,10 @@ impl<'a> Search<'a> {
             tried: BTreeSet::new(),
             running_jobs: 0,
             is_turn_of_recoveries: false,
-            deadline,
+            times,
+            search_began: Instant::now(),
+            judged: 0,
+            has_run_dry: false,
         }
     }
 
@@ -141,7 +172,10 @@ impl<'a> Search<'a> {
                     Some(Job::Record(crash, image))
                 }
                 None if self.running_jobs > 0 => return Ok(Some(Job::Wait)),
-                None => break,
+                None => {
+                    self.has_run_dry = true;
+                    break;
+                }
             };
 
             if job.is_some() {
@@ -154,8 +188,31 @@ impl<'a> Search<'a> {
     }
 
     fn is_time_up(&self) -> bool {
+        if self.is_near_deadline() {
+            return true;
+        }
         let is_enough = self.has_begun_all_points() || self.report.verdict() == Conclusion::Invalid;
-        is_enough && Instant::now() > self.deadline
+        is_enough && self.times.began.elapsed() > self.times.enough
+    }
+
+    /// Whether the time that is left is needed to confirm the cases so far.
+    fn is_near_deadline(&self) -> bool {
+        let Some(deadline) = self.times.deadline else {
+            return false;
+        };
+
+        let mut needed = Duration::ZERO;
+        for case in self.report.cases.iter().filter(|it| it.is_counted) {
+            needed += STARTS_TO_CONFIRM * self.times.start;
+            if case.violation.is_early_timeout {
+                needed += self.times.restart_limit;
+            }
+        }
+        if !needed.is_zero() {
+            // Restarts that are under way come first, and may wait in vain.
+            needed += WAIT_MIN.max(WAIT_FACTOR * self.times.start);
+        }
+        deadline.saturating_duration_since(Instant::now()) <= needed
     }
 
     fn has_begun_all_points(&self) -> bool {
@@ -231,6 +288,11 @@ impl<'a> Search<'a> {
     }
 
     fn count(&mut self, scenario: &Scenario, case: Option<CrashCase>) {
+        if case.is_none() && are_checkers_stopped() {
+            return;
+        }
+
+        self.judged += 1;
         if scenario.second.is_some() {
             self.report.recovery_crashes += 1;
         } else if scenario.is_in_first_start(&self.run.recording) {
@@ -256,12 +318,20 @@ impl<'a> Search<'a> {
     pub fn into_report(mut self) -> CrashReport {
         let (tried, points) = (self.tried.len(), self.plan.points);
         self.report.crash_points = tried as u64;
-        self.report.is_exhaustive &= self.running_jobs == 0;
+        self.report.is_exhaustive &= self.running_jobs == 0 && !are_checkers_stopped();
 
-        if tried < points {
+        // One round ends by request, and not for lack of time.
+        let has_run_out =
+            self.is_near_deadline() || !self.times.enough.is_zero() && self.is_time_up();
+        if has_run_out && !(self.has_run_dry && tried == points) {
+            let untried = self.count_untried();
+            self.report.set_untried(untried);
+        } else if tried < points {
             let note = format!("the search ended after {tried} of {points} crash points");
             self.report.notes.push(note);
-        } else if self.crashes_recoveries
+        }
+
+        if self.crashes_recoveries
             && self.report.recovery_crashes == 0
             && self.report.verdict() == Conclusion::Valid
         {
@@ -269,5 +339,26 @@ impl<'a> Search<'a> {
             self.report.notes.push(note.to_owned());
         }
         self.report
+    }
+
+    /// Counts the crashes without a result, and estimates their time from the pace so far.
+    fn count_untried(&mut self) -> Untried {
+        let spent = self.times.began.elapsed();
+        let per_crash = match self.judged {
+            // A disk may need two starts.
+            0 => 2 * self.times.start,
+            judged => self.search_began.elapsed() / judged,
+        };
+
+        let mut crashes = self.running_jobs + self.recoveries.waiting_jobs();
+        let counting = Instant::now();
+        let is_plan_counted = self.plan.by_ref().all(|_| {
+            crashes += 1;
+            counting.elapsed() < COUNTING_TIME
+        });
+
+        let points = (self.plan.points - self.tried.len()) as u64;
+        let is_complete = is_plan_counted && !self.recoveries.has_unrecorded();
+        Untried::in_search(spent, per_crash, points, crashes as u64, is_complete)
     }
 }

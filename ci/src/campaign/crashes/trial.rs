@@ -43,7 +43,7 @@ pub const OPTIONS: &str = "options.toml";
 const RESTARTS_MAX: u32 = 3;
 
 /// The search waits this long for a restart, or [`WAIT_FACTOR`] times as long as the slowest so far.
-const WAIT_MIN: Duration = Duration::from_secs(3);
+pub const WAIT_MIN: Duration = Duration::from_secs(3);
 
 /// Generous, because a timeout that does not repeat makes the verdict unknown.
 pub const WAIT_FACTOR: u32 = 10;
@@ -55,7 +55,23 @@ pub const FIRST_START_WAIT_FACTOR: u32 = 3;
 pub type Request = (String, Value, Value);
 
 /// What clients saw after one start, or why the nodes did not serve.
-type StartResult = Result<Vec<Event>, String>;
+type StartResult = Result<Vec<Event>, StartFailure>;
+
+/// The reason why the nodes did not serve after a start.
+pub struct StartFailure {
+    pub why: String,
+    /// Whether the search stopped waiting before the system's own limit.
+    pub is_early_timeout: bool,
+}
+
+impl StartFailure {
+    fn of_exit(why: String) -> StartFailure {
+        StartFailure {
+            why,
+            is_early_timeout: false,
+        }
+    }
+}
 
 /// A cluster that restarts again and again.
 pub struct TrialCluster {
@@ -96,7 +112,7 @@ pub struct Restart {
     /// What clients saw after each start in which the nodes served.
     pub answers: Vec<Vec<Event>>,
     /// Why the nodes did not serve in the last start.
-    pub failure: Option<String>,
+    pub failure: Option<StartFailure>,
     /// The sentence about calls that the harness has refused, if it has.
     pub refusal: Option<&'static str>,
 }
@@ -172,7 +188,7 @@ impl TrialCluster {
     pub async fn await_service(&mut self) -> anyhow::Result<()> {
         let serves = tokio::select! {
             serves = self.running.await_service() => serves,
-            () = self.interrupt.wait() => refuse!("interrupted before the cluster served"),
+            () = self.interrupt.wait() => return Err(self.interrupt.to_error("before the cluster served")),
         };
 
         if !serves.map_err(|why| with_refusal(why, &self.recorder))? {
@@ -192,14 +208,18 @@ impl TrialCluster {
 
     pub fn draw_requests(&mut self) {
         let run = &self.running.cluster.run;
-        let (mut workload, is_write) = (run.workload(), |it: &_| run.entry.is_write(it));
+        let mut workload = run.workload();
+        // A dequeue without an answer could hide a lost element.
+        let reads = workload.final_reads();
+        let drains = workload.drains();
+        let is_write = |it: &Invocation| run.entry.is_write(it) && !(drains && reads.contains(it));
         // A node that accepts a write has finished its recovery, and has a recent snapshot.
         let writes = [(); 2].map(|()| {
             let fresh = workload.write_to_fresh_key().map(|[write, _]| write);
             let write = fresh.or_else(|| (0..1000).map(|_| workload.next(0)).find(is_write));
             write.unwrap_or_else(|| workload.probe())
         });
-        let all = writes.into_iter().chain(workload.final_reads());
+        let all = writes.into_iter().chain(reads);
         self.requests = all.map(|it| (it.f, it.key, it.value)).collect();
     }
 
@@ -216,8 +236,11 @@ impl TrialCluster {
         nodes.filter_map(|node| host.cpu_time(node)).sum()
     }
 
-    /// Kills the nodes, and starts them on this disk. `None` after Ctrl-C.
+    /// Kills the nodes, and starts them on this disk. `None` after Ctrl-C or the deadline.
     pub async fn restart_on(&mut self, disk: &TrialDisk) -> anyhow::Result<Option<Restart>> {
+        if self.interrupt.is_set() {
+            return Ok(None);
+        }
         self.put_in_place(&disk.image).await?;
 
         let mut restart = Restart::default();
@@ -233,13 +256,18 @@ impl TrialCluster {
                 Some(Ok(mut answers)) => {
                     if let Some(before) = &disk.before {
                         let earlier = restart.answers.concat();
-                        self.catch_up(before, &earlier, &mut answers, disk.node)
-                            .await?;
+                        let mut interrupt = self.interrupt.clone();
+                        // Reads that had no time to catch up would look like a loss.
+                        tokio::select! {
+                            biased;
+                            () = interrupt.wait() => return Ok(None),
+                            done = self.catch_up(before, &earlier, &mut answers, disk.node) => done?,
+                        }
                     }
                     restart.answers.push(answers);
                 }
-                Some(Err(why)) => {
-                    restart.failure = Some(why);
+                Some(Err(failure)) => {
+                    restart.failure = Some(failure);
                     restart.refusal = self.recorder.refusal();
                     break;
                 }
@@ -294,7 +322,7 @@ impl TrialCluster {
         Ok(())
     }
 
-    /// Starts the dead nodes on the files that they have. `None` after Ctrl-C.
+    /// Starts the dead nodes on the files that they have. `None` after Ctrl-C or the deadline.
     async fn start_again(
         &mut self,
         crashed: usize,
@@ -309,9 +337,9 @@ impl TrialCluster {
         }
         self.events.try_iter().for_each(drop);
 
-        let (limit, began) = (live.run.system.patience().restart, Instant::now());
-        let shorten = |slowest: Duration| limit.min(WAIT_MIN.max(wait_factor * slowest));
-        let limit = self.slowest.map_or(limit, shorten);
+        let (whole_limit, began) = (self.restart_limit(), Instant::now());
+        let shorten = |slowest: Duration| whole_limit.min(WAIT_MIN.max(wait_factor * slowest));
+        let limit = self.slowest.map_or(whole_limit, shorten);
         let (mut waiting, mut interrupt) = (String::new(), self.interrupt.clone());
         let served = tokio::select! {
             served = timeout(limit, self.send_requests(requests, crashed, &mut waiting)) => served,
@@ -319,13 +347,20 @@ impl TrialCluster {
         };
 
         let result = served.unwrap_or_else(|_| {
-            let (limit, cause) = (HumanTime(limit), self.last_words(nodes[crashed]));
-            Ok(Err(format!("Within {limit}, {waiting}\n  {cause}")))
+            let cause = self.last_words(nodes[crashed]);
+            Ok(Err(StartFailure {
+                why: format!("Within {}, {waiting}\n  {cause}", HumanTime(limit)),
+                is_early_timeout: limit < whole_limit,
+            }))
         })?;
         if result.is_ok() {
             self.slowest = self.slowest.max(Some(began.elapsed()));
         }
         Ok(Some(result))
+    }
+
+    pub fn restart_limit(&self) -> Duration {
+        self.running.cluster.run.system.patience().restart
     }
 
     fn last_words(&self, node: Node) -> String {
@@ -363,7 +398,7 @@ impl TrialCluster {
             while let Err(why) = live.ready(node).await {
                 *waiting = format!("{} does not start: {why}", node_name(node));
                 if let Some(exit) = self.find_exit(began, &mut restarts, "does not start").await {
-                    return Ok(Err(exit));
+                    return Ok(Err(StartFailure::of_exit(exit)));
                 }
             }
         }
@@ -398,7 +433,7 @@ impl TrialCluster {
                 *waiting = format!("no `{}` succeeds: {}", request.f, first_lines(&why, 1));
                 let what = "starts, and fails at a request";
                 if let Some(exit) = self.find_exit(began, &mut restarts, what).await {
-                    return Ok(Err(exit));
+                    return Ok(Err(StartFailure::of_exit(exit)));
                 }
                 index += 1;
                 (process, client) = run.client(index);

@@ -46,7 +46,7 @@ pub struct RunArgs {
 pub struct SoakArgs {
     #[command(flatten)]
     pub common: CampaignArgs,
-    /// Time after which no new run starts
+    /// Time after which the soak ends, even in the middle of a run
     #[arg(long = "for", value_name = "TIME", default_value = "8h")]
     pub limit: Time,
     /// Run only the K-th of N parts of the seeds, to share them between N machines
@@ -77,9 +77,12 @@ pub struct CrashArgs {
     /// Number of writes that clients perform
     #[arg(long, value_name = "N", default_value_t = 50, value_parser = in_range(1..=5000_u32))]
     pub writes: u32,
-    /// Time after which the search ends, if it has found a violation or tried each crash point
-    #[arg(long = "for", value_name = "TIME", default_value = "90s")]
-    pub limit: Time,
+    /// Time after which the command ends [default: 90s, or longer until each crash point has had a disk]
+    #[arg(long = "for", value_name = "TIME")]
+    pub limit: Option<Time>,
+    /// End at the first violation, or when each crash point has had one disk
+    #[arg(long)]
+    pub one_round: bool,
     /// Crash only the workload and the shutdown, and neither recoveries nor the first start
     #[arg(long)]
     pub workload_only: bool,

@@ -33,6 +33,7 @@ pub fn run(args: &CrashArgs, format: OutputFormat) -> anyhow::Result<Conclusion>
         },
         writes: args.writes,
         limit: args.limit,
+        is_one_round: args.one_round,
         is_workload_only: args.workload_only,
         jobs: args.jobs,
         keeps_disks: args.keep,
