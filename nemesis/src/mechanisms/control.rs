@@ -4,7 +4,7 @@
 
 use std::future::ready;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use super::BoxFuture;
 use super::clock::FakeClock;
@@ -108,6 +108,17 @@ fn unsupported<T: Send + 'static>(node: Node, what: &'static str) -> ProcessFutu
     Box::pin(ready(Err(ProcessError::Command { node, what, done })))
 }
 
+/// What clients have sent to the nodes of a network.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct ClientTraffic {
+    /// The times at which they opened a connection or sent data, in order. In a long run, only the
+    /// first ones.
+    pub times: Vec<Instant>,
+    /// Whether a node can also be reached without the network, through a Unix socket.
+    pub can_bypass: bool,
+}
+
 /// Control of the links between nodes. Cuts are counted: a link carries data again when every cut
 /// is healed.
 pub trait Network: Send + Sync {
@@ -133,6 +144,11 @@ pub trait Network: Send + Sync {
 
     /// The end of the links at which the clients are, if they use this network.
     fn clients(&self) -> Option<Node> {
+        None
+    }
+
+    /// The traffic from clients to nodes so far, if it uses this network.
+    fn client_traffic(&self) -> Option<ClientTraffic> {
         None
     }
 

@@ -36,6 +36,13 @@ const ETHTOOL_STSO: u32 = 0x1f;
 /// The Ethernet header of every packet: both addresses are the same, and the type is IPv4.
 const ETHERNET: [u8; 14] = [2, 0, 0, 0, 0, 1, 2, 0, 0, 0, 0, 1, 8, 0];
 
+/// The addresses and masks of multicast, and of the broadcast to everybody. There is no default route,
+/// so without these a program would have to name the device.
+const GROUP_ROUTES: [(Ipv4Addr, Ipv4Addr); 2] = [
+    (Ipv4Addr::new(224, 0, 0, 0), Ipv4Addr::new(240, 0, 0, 0)),
+    (Ipv4Addr::BROADCAST, Ipv4Addr::BROADCAST),
+];
+
 /// Returns the first kind of port that works in this thread's namespaces.
 pub fn usable() -> Result<Kind> {
     let try_one = |kind| {
@@ -100,9 +107,12 @@ impl Port {
             Kind::Packet => (open_packet(address.octets()[3], far_side)?, &ETHERNET[..]),
         };
         set_up("lo", 0)?;
-        set_up(DEVICE, libc::IFF_NOARP)?;
+        set_up(DEVICE, libc::IFF_NOARP | libc::IFF_MULTICAST)?;
         let control = socket(libc::AF_INET, libc::SOCK_DGRAM)?;
         give_address(&control, address)?;
+        for (network, mask) in GROUP_ROUTES {
+            add_route(&control, network, mask)?;
+        }
         Ok(Port {
             data,
             control,
@@ -252,19 +262,40 @@ pub(in crate::mechanisms) fn set_up(device: &str, flags: i32) -> Result<()> {
 
 fn give_address(handle: &OwnedFd, address: Ipv4Addr) -> Result<()> {
     let mask = Ipv4Addr::new(255, 255, 255, 0);
-    for (call, given) in [(libc::SIOCSIFADDR, address), (libc::SIOCSIFNETMASK, mask)] {
+    for (call, given) in [
+        (libc::SIOCSIFADDR, address),
+        (libc::SIOCSIFNETMASK, mask),
+        (libc::SIOCSIFBRDADDR, address | !mask),
+    ] {
         let mut request = if_request(DEVICE);
-        // SAFETY: both are plain data, and the union has room for an address.
-        unsafe {
-            let mut address: libc::sockaddr_in = mem::zeroed();
-            address.sin_family = libc::AF_INET as u16;
-            address.sin_addr.s_addr = u32::from_ne_bytes(given.octets());
-            request.ifr_ifru.ifru_addr =
-                mem::transmute::<libc::sockaddr_in, libc::sockaddr>(address);
-        }
+        request.ifr_ifru.ifru_addr = socket_address(given);
         ioctl(handle, call as _, &mut request)?;
     }
     Ok(())
+}
+
+fn add_route(handle: &OwnedFd, network: Ipv4Addr, mask: Ipv4Addr) -> Result<()> {
+    let mut device = c_string(DEVICE);
+    // SAFETY: an all-zero route is valid.
+    let mut route: libc::rtentry = unsafe { mem::zeroed() };
+    route.rt_dst = socket_address(network);
+    route.rt_genmask = socket_address(mask);
+    route.rt_flags = libc::RTF_UP;
+    route.rt_dev = device.as_mut_ptr().cast();
+
+    // SAFETY: the call takes a route, and the name of its device ends with a zero.
+    Errno::result(unsafe { libc::ioctl(handle.as_raw_fd(), libc::SIOCADDRT as _, &route) })?;
+    Ok(())
+}
+
+fn socket_address(given: Ipv4Addr) -> libc::sockaddr {
+    // SAFETY: both are plain data of the same size.
+    unsafe {
+        let mut address: libc::sockaddr_in = mem::zeroed();
+        address.sin_family = libc::AF_INET as u16;
+        address.sin_addr.s_addr = u32::from_ne_bytes(given.octets());
+        mem::transmute::<libc::sockaddr_in, libc::sockaddr>(address)
+    }
 }
 
 fn if_request(device: &str) -> libc::ifreq {

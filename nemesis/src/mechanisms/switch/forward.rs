@@ -6,22 +6,27 @@ use std::collections::{BTreeMap, BinaryHeap};
 use std::os::fd::AsFd;
 use std::os::unix::net::UnixStream;
 use std::sync::{Mutex, MutexGuard};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use nix::poll::{PollFd, PollFlags, ppoll};
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
 
-use super::PROBE_PORT;
 use super::device::{HEADER, Port};
 use super::packet;
 use super::rules::{LinkRules, PacketFate};
+use super::{HARNESS, PROBE_PORT};
 use crate::lock;
 use crate::mechanisms::links::{Link, LinkError, Probe};
 use crate::vocabulary::{Cut, Node};
 
 /// The number of packets from one port before the others get a turn.
 const BURST: usize = 16;
+
+/// The times of the clients' packets are kept with this precision, which is less than a process needs
+/// to start, and for at least 100 s of steady traffic.
+const CLIENT_TIMES_STEP: Duration = Duration::from_millis(1);
+const CLIENT_TIMES_MAX: usize = 100_000;
 
 /// The ports of all nodes, and the state of the links between them.
 pub(super) struct SwitchFabric {
@@ -33,6 +38,18 @@ pub(super) struct FabricState {
     links: BTreeMap<Link, LinkRules>,
     /// The probes that have ended, by number.
     pub probes: BTreeMap<u64, Probe>,
+    /// The times at which clients have sent something to a node.
+    pub client_times: Vec<Instant>,
+}
+
+impl FabricState {
+    fn note_client_packet(&mut self) {
+        let (times, now) = (&mut self.client_times, Instant::now());
+        let is_new = times.last().is_none_or(|at| now - *at >= CLIENT_TIMES_STEP);
+        if is_new && times.len() < CLIENT_TIMES_MAX {
+            times.push(now);
+        }
+    }
 }
 
 struct DelayQueue {
@@ -51,6 +68,7 @@ impl SwitchFabric {
         let state = FabricState {
             links: links.collect(),
             probes: BTreeMap::new(),
+            client_times: Vec::new(),
         };
         SwitchFabric {
             ports,
@@ -114,12 +132,23 @@ impl SwitchFabric {
     }
 
     fn route(&self, from: Node, packet: &mut [u8], queue: &mut DelayQueue) {
-        // Drops multicast and similar packets.
-        let Some(to) = packet::destination(packet) else {
-            return;
-        };
-        let link = Link { from, to };
+        if packet::is_for_all(packet) {
+            // Each link decides on its own copy. The sender's kernel delivers the sender's copy.
+            for &to in self.ports.keys().filter(|to| **to != from) {
+                self.send(Link { from, to }, &mut packet.to_vec(), queue);
+            }
+        } else if let Some(to) = packet::destination(packet) {
+            self.send(Link { from, to }, packet, queue);
+        }
+    }
+
+    fn send(&self, link: Link, packet: &mut [u8], queue: &mut DelayQueue) {
+        let Link { from, to } = link;
         let mut state = self.lock();
+        if from == HARNESS && packet::is_from_program(packet) {
+            state.note_client_packet();
+        }
+
         let Some(rules) = state.links.get_mut(&link) else {
             return;
         };

@@ -11,6 +11,9 @@
 //! them. Here, a cut is a rule for a directed link, and nodes cannot bypass it. Node N has the
 //! address 10.77.0.N, and the harness has 10.77.0.254.
 //!
+//! A multicast or broadcast goes to every other port, and each copy follows the rules of its link. No
+//! port leads out of these namespaces.
+//!
 //! The harness keeps its namespace when a run is over, and its kernel keeps repeating what clients
 //! had sent. So the network of the next run has other addresses, such as 10.77.1.N: otherwise a
 //! request of one run could reach a node of another.
@@ -43,7 +46,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::mechanisms::links::{Counters, DrainResult, Link, LinkError, Probe};
 use crate::mechanisms::worker::Worker;
-use crate::mechanisms::{BoxFuture, Network};
+use crate::mechanisms::{BoxFuture, ClientTraffic, Network};
 use crate::vocabulary::{Cut, FaultKind, Node, Strength};
 
 pub mod device;
@@ -187,6 +190,20 @@ fn new_netns(address: Ipv4Addr, kind: Kind, far_side: &OwnedFd) -> io::Result<(N
     Ok((NodeNetns { namespace, probes }, port))
 }
 
+impl NodeNetns {
+    /// Whether a program in it has a Unix socket with a path, which other namespaces can reach.
+    fn has_unix_socket(&self) -> bool {
+        let read = || std::fs::read_to_string("/proc/thread-self/net/unix");
+        let table = device::within(&self.namespace, read).unwrap_or_default();
+
+        // proc_net(5): a line of headings, and then the path in the eighth column. `@` marks a name
+        // that only this namespace knows.
+        let rows = table.lines().skip(1);
+        let mut paths = rows.filter_map(|row| row.split_whitespace().nth(7));
+        paths.any(|path| !path.starts_with('@'))
+    }
+}
+
 impl Network for Switch {
     fn cut(&self, link: Link, how: Cut) -> Result<(), LinkError> {
         self.fabric.with_rules(link, |rules| rules.cuts.add(how))
@@ -217,6 +234,14 @@ impl Network for Switch {
 
     fn clients(&self) -> Option<Node> {
         Some(HARNESS)
+    }
+
+    fn client_traffic(&self) -> Option<ClientTraffic> {
+        let times = self.fabric.lock().client_times.clone();
+        Some(ClientTraffic {
+            times,
+            can_bypass: self.netns.values().any(NodeNetns::has_unix_socket),
+        })
     }
 
     fn cut_of(&self, link: Link) -> Option<Cut> {

@@ -2,10 +2,13 @@
 //!
 //! See RFC 9293, sections 3.1 (header) and 3.5.2 (resets).
 
+use std::net::Ipv4Addr;
+
 use super::device::HEADER;
 
 const IP: usize = HEADER;
 
+const IGMP: u8 = 2;
 const TCP: u8 = 6;
 const UDP: u8 = 17;
 
@@ -27,6 +30,25 @@ pub fn destination(packet: &[u8]) -> Option<u8> {
     match packet.get(IP..IP + 20)? {
         [version, .., 10, _, _, last] if version >> 4 == 4 => Some(*last),
         _ => None,
+    }
+}
+
+/// Whether it is a multicast, or a broadcast to the subnet or to everybody. The kernel's reports on
+/// its multicast groups do not count: every port gets every group anyway.
+pub fn is_for_all(packet: &[u8]) -> bool {
+    let Some(&[version, .., a, b, c, d]) = packet.get(IP..IP + 20) else {
+        return false;
+    };
+    let is_group = Ipv4Addr::new(a, b, c, d).is_multicast() || d == u8::MAX;
+    version >> 4 == 4 && is_group && packet[IP + 9] != IGMP
+}
+
+/// Whether a program has sent it: it opens a connection or has data. The kernel sends the others by
+/// itself, also long after a program is done.
+pub fn is_from_program(packet: &[u8]) -> bool {
+    match TcpSegment::parse(packet) {
+        Some(tcp) => tcp.has_data(packet) || tcp.flags(packet) & SYN != 0,
+        None => packet.get(IP + 9) == Some(&UDP),
     }
 }
 
