@@ -31,6 +31,9 @@ pub const AFTER_ACKNOWLEDGED: &str = "after_acknowledged_write";
 /// The fact that says how many milliseconds a fault waited for its targets.
 pub const LATE: &str = "late_ms";
 
+/// The fact that a fault was skipped or healed early, because all faults were suspended.
+pub const SUSPENDED: &str = "suspended";
+
 /// Observations: a sentence for people, and facts for programs.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Evidence {

@@ -195,6 +195,13 @@ impl<'a> Injection<'a> {
         self.core.announce(&self.report, Edge::End);
     }
 
+    pub fn end_or_skip(&mut self, healed: HealResult) {
+        match healed {
+            Ok(healed) => self.end(healed),
+            Err(why) => self.skip(why),
+        }
+    }
+
     pub fn set_healed(&mut self, healed: bool) {
         self.report.healed = healed;
         self.report.times.healed_ns = healed.then(|| self.core.now_ns());

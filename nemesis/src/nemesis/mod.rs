@@ -5,6 +5,7 @@
 //! | module | holds |
 //! |---|---|
 //! | `final_fault` | the fault that stays when all others are healed |
+//! | `gate` | suspends all faults for a while |
 //! | `roles` | finds the node with a role |
 //! | `trigger` | waits for the event of a fault |
 //!
@@ -25,13 +26,16 @@ use crate::inject::{FaultTiming, HealResult, Injection, faults, join_all};
 use crate::links::{Link, Probe};
 use crate::lock;
 use crate::process::ProcessState;
-use crate::report::{FaultReport, Healing, LATE, Notice, Outcome};
+use crate::report::{FaultReport, Healing, LATE, Notice, Outcome, SUSPENDED};
 use crate::schedule::{self, FaultWindow, Schedule, ScheduledFault, Targets};
 use crate::vocabulary::{Edge, FaultKind, Node, node_name};
 
 mod final_fault;
+mod gate;
 mod roles;
 mod trigger;
+
+pub use self::gate::FaultGate;
 
 #[derive(Clone, Copy)]
 struct LatestStart {
@@ -46,6 +50,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// A fault that begins this much after its time is reported as late. Timers and the search for a
 /// leader take less, even on a busy machine.
 const LATE_MIN: Duration = Duration::from_millis(250);
+
+/// The reason for a fault that a closed [`FaultGate`] keeps from beginning.
+const SKIPPED_AT_GATE: &str = "it was due in a quiet period that a command had asked for";
 
 /// Time limits. After them, the report shows that something did not happen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -97,6 +104,7 @@ pub(crate) struct NemesisCore {
     sink: Box<dyn Fn(Notice) + Send + Sync>,
     state: Mutex<NemesisState>,
     stop: watch::Sender<bool>,
+    gate: FaultGate,
     /// The faults that cut each link.
     pub cuts: watch::Sender<faults::CutClaims>,
     /// The task of each fault holds a receiver until it ends, even if it panics.
@@ -158,6 +166,7 @@ impl Nemesis {
             sink: Box::new(sink),
             state: Mutex::default(),
             stop: watch::Sender::new(false),
+            gate: FaultGate::default(),
             cuts: watch::Sender::default(),
             running: watch::Sender::new(()),
         };
@@ -192,6 +201,11 @@ impl Nemesis {
         })
     }
 
+    /// The gate that suspends the faults of this nemesis.
+    pub fn gate(&self) -> FaultGate {
+        self.core.gate.clone()
+    }
+
     /// Waits until every fault that was started is over.
     pub fn await_idle(&self) -> BoxFuture<'_, ()> {
         Box::pin(self.core.running.closed())
@@ -213,19 +227,25 @@ impl Nemesis {
     fn spawn_fault(&self, id: u64, fault: ScheduledFault, begin: Instant, latest: LatestStart) {
         let (core, running) = (Arc::clone(&self.core), self.core.running.subscribe());
         let task: BoxFuture<'static, ()> = Box::pin(async move {
-            let is_due = core.until(begin + fault.at).await;
+            let is_due = core.until_or_stop(begin + fault.at).await;
+            let pass = core.gate.enter();
+
             // Schedules that were not read from a file were not checked.
             let checked = schedule::validate(fault.clone(), core.cluster.nodes().len());
             let mut it = Injection::new(&core, id, checked.clone().unwrap_or(fault));
             let healed = match checked {
-                Ok(fault) if is_due => core.inject(&mut it, &fault, begin, latest).await,
-                Ok(_) => Err("the load ended before the fault was due".to_owned()),
+                Ok(_) if !is_due => Err("the load ended before the fault was due".to_owned()),
+                Ok(_) if pass.is_none() => Err(SKIPPED_AT_GATE.to_owned()),
+                Ok(fault) => core.inject(&mut it, &fault, begin, latest).await,
                 Err(why) => Err(why),
             };
-            match healed {
-                Ok(healed) => it.end(healed),
-                Err(why) => it.skip(why),
+            if is_due && (pass.is_none() || core.gate.is_closed()) {
+                core.end_at_gate(&mut it, healed);
+            } else {
+                it.end_or_skip(healed);
             }
+            drop(pass);
+
             join_all(it.reads).await;
             core.lock().requested.remove(&id);
             drop(running);
@@ -313,6 +333,9 @@ impl NemesisCore {
             last_call = last_call.max(latest.if_only);
             self.are_free_by(&nodes, fault.fault, last_call).await;
         }
+        if self.gate.is_closed() {
+            return Err(SKIPPED_AT_GATE.to_owned());
+        }
         let late = due.elapsed();
         if late >= LATE_MIN {
             it.fact(LATE, late.as_millis() as i64);
@@ -326,6 +349,19 @@ impl NemesisCore {
             self.lock().requested.insert(id, fault.fault);
         }
         faults::inject(it, &nodes).await
+    }
+
+    /// Ends a fault that has met the closed gate, and reports what the gate did to it.
+    fn end_at_gate(&self, it: &mut Injection<'_>, healed: HealResult) {
+        let planned_heal = it.heal_at.saturating_duration_since(self.origin);
+        let heal_began = it.report.times.heal_began_ns.map(Duration::from_nanos);
+        if healed.is_err() {
+            it.fact(SUSPENDED, "skipped");
+        } else if heal_began.is_some_and(|began| began < planned_heal) {
+            it.fact(SUSPENDED, "healed early");
+            it.say("healed early for a quiet period");
+        }
+        it.end_or_skip(healed.map_err(|_| SKIPPED_AT_GATE.to_owned()));
     }
 
     /// Waits while another fault has these nodes: one that takes long to start delays its heal.
@@ -444,11 +480,20 @@ impl NemesisCore {
     }
 
     pub(crate) fn is_stopping(&self) -> bool {
-        *self.stop.borrow()
+        *self.stop.borrow() || self.gate.is_closed()
     }
 
     /// Waits until `due`. Returns false if everything is to be healed first.
     pub(crate) async fn until(&self, due: Instant) -> bool {
+        tokio::select! {
+            biased;
+            () = self.gate.await_closed() => false,
+            is_due = self.until_or_stop(due) => is_due,
+        }
+    }
+
+    /// Waits until `due`, even while the gate is closed. Returns false if the load ends first.
+    async fn until_or_stop(&self, due: Instant) -> bool {
         let mut stop = self.stop.subscribe();
         tokio::select! {
             biased;
