@@ -4,15 +4,16 @@
 //! Go, Java, C++, .NET and TypeScript. A process writes only the first pass and the first failure
 //! of each assertion, so nothing can be counted.
 
+mod loose_json;
+
 use std::collections::BTreeMap;
-use std::fmt;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use serde::de::{IgnoredAny, MapAccess, Visitor};
-use serde::{Deserialize, Deserializer, Serialize};
+use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
+use self::loose_json::{LooseObject, parse_value};
 use crate::manifest::Manifest;
 
 /// The file that the SDKs write in an output folder.
@@ -30,7 +31,17 @@ pub const GREETING: &str = "Assertion output will be sent to";
 const FOLDER_VARIABLE: &str = "ANTITHESIS_OUTPUT_DIR";
 const FILE_VARIABLE: &str = "ANTITHESIS_SDK_LOCAL_OUTPUT";
 
+const STOP_FAULTS_VARIABLE: &str = "ANTITHESIS_STOP_FAULTS";
+
+/// The field of a line that has an assertion, and its name in quotes.
+const FIELD: &str = "antithesis_assert";
 const KEY: &str = "\"antithesis_assert\"";
+
+/// Longer details are cut, so that a report stays readable. The SDK's file has all of them.
+const DETAILS_BYTES_MAX: usize = 1 << 20;
+
+/// Stands for the message of a failed assertion whose line ends before it.
+const NO_MESSAGE: &str = "(no message)";
 
 /// The output folder of a program in a run.
 pub fn output_folder(run: &Path, program: &str) -> PathBuf {
@@ -47,6 +58,20 @@ pub fn supply(environment: &mut BTreeMap<String, String>, folder: &Path) -> io::
         environment.entry(name.to_owned()).or_insert(value);
     }
     std::fs::create_dir_all(folder)
+}
+
+/// The program with which commands ask for a quiet period in a run.
+pub fn stop_faults_program(run: &Path) -> PathBuf {
+    run.join("quiet-periods").join("stop-faults")
+}
+
+/// Names that program in an environment that names no other, if the run has it.
+pub fn supply_stop_faults(environment: &mut BTreeMap<String, String>, run: &Path) {
+    let program = stop_faults_program(run);
+    if program.exists() {
+        let variable = environment.entry(STOP_FAULTS_VARIABLE.to_owned());
+        variable.or_insert(program.to_string_lossy().into_owned());
+    }
 }
 
 /// A variable that a manifest sets itself, so that some output goes elsewhere.
@@ -125,90 +150,89 @@ pub struct AssertionEvent {
     pub outcome: AssertionOutcome,
 }
 
-/// Reads the assertions in a line; `None` for one that is cut off before its outcome.
+/// Reads the assertions in a line. `None` stands for a part that cannot be read, and may have been
+/// one: it is cut off before its outcome, has an unknown form, or is no JSON object.
 ///
 /// A process may have been killed in the middle of the line, and another one may have continued it.
 pub fn parse_line(line: &str) -> Vec<Option<AssertionEvent>> {
-    let parse = |text: &str| {
-        let mut fields = AssertionFields::default();
-        let object = text.trim_start().strip_prefix(':')?;
-        // The fields before an error still count.
-        let _ = serde_json::Deserializer::from_str(object).deserialize_map(&mut fields);
-        fields.into_event()
+    let mut events = Vec::new();
+    let mut rest = line.trim_start_matches('\u{feff}').trim_ascii_start();
+    while !rest.is_empty() {
+        let record = LooseObject::parse(rest);
+        let Some(after) = record.rest else {
+            events.extend(parse_damaged(rest));
+            break;
+        };
+
+        // Other records are events of the program, or guidance for Antithesis's search.
+        events.extend(record.field(FIELD).map(parse_assertion));
+        rest = after.trim_ascii_start();
+    }
+    events
+}
+
+/// Reads as much as possible of each assertion in a text that is not well-formed.
+fn parse_damaged(text: &str) -> Vec<Option<AssertionEvent>> {
+    let mut parts = text.split(KEY);
+    let mut events = Vec::new();
+    let before_first = parts.next().unwrap_or_default();
+    if before_first.trim_ascii() != "{" || before_first == text {
+        events.push(None);
+    }
+
+    let parse_part = |part: &str| parse_assertion(part.trim_ascii_start().strip_prefix(':')?);
+    events.extend(parts.map(parse_part));
+    events
+}
+
+fn parse_assertion(text: &str) -> Option<AssertionEvent> {
+    use AssertionKind::*;
+    let fields = LooseObject::parse(text);
+    let flag = |name| fields.value(name).as_bool();
+    let string = |name| fields.value(name).as_str().map(str::to_owned);
+
+    // `display_type` can be any text.
+    let kind = match (&*string("assert_type")?, flag("must_hit")) {
+        ("always", Some(false)) => AlwaysOrUnreachable,
+        ("always", _) => Always,
+        ("sometimes", _) => Sometimes,
+        ("reachability", Some(true)) => Reachable,
+        ("reachability", Some(false)) => Unreachable,
+        _ => return None,
     };
-    line.split(KEY).skip(1).map(parse).collect()
+
+    // The SDKs disagree on the condition of a declaration, and on that of an *unreachable*.
+    let outcome = match kind {
+        _ if !flag("hit")? => AssertionOutcome::Declared,
+        Reachable | LogSometimes => AssertionOutcome::Met,
+        Unreachable | LogNever => AssertionOutcome::Failed,
+        _ if flag("condition")? => AssertionOutcome::Met,
+        Sometimes => AssertionOutcome::Declared,
+        Always | AlwaysOrUnreachable => AssertionOutcome::Failed,
+    };
+
+    let message = match string("message").or_else(|| string("id")) {
+        None if outcome == AssertionOutcome::Failed => NO_MESSAGE.to_owned(),
+        message => message?,
+    };
+    let location = fields.value("location");
+    let file = location["file"].as_str().filter(|it| !it.is_empty());
+    let line = location["begin_line"].as_u64().unwrap_or(0);
+    Some(AssertionEvent {
+        kind,
+        message,
+        place: file.map(|file| format!("{file}:{line}")),
+        details: fields.field("details").map_or(Json::Null, parse_details),
+        outcome,
+    })
 }
 
-#[derive(Default)]
-struct AssertionFields {
-    assert_type: Option<String>,
-    condition: Option<bool>,
-    hit: Option<bool>,
-    must_hit: Option<bool>,
-    message: Option<String>,
-    id: Option<String>,
-    location: Json,
-    details: Json,
-}
-
-impl<'de> Visitor<'de> for &mut AssertionFields {
-    type Value = ();
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("an assertion")
+fn parse_details(text: &str) -> Json {
+    if text.len() <= DETAILS_BYTES_MAX {
+        return parse_value(text);
     }
-
-    fn visit_map<A: MapAccess<'de>>(self, mut fields: A) -> Result<(), A::Error> {
-        while let Some(name) = fields.next_key::<String>()? {
-            match name.as_str() {
-                "assert_type" => self.assert_type = fields.next_value()?,
-                "condition" => self.condition = fields.next_value()?,
-                "hit" => self.hit = fields.next_value()?,
-                "must_hit" => self.must_hit = fields.next_value()?,
-                "message" => self.message = fields.next_value()?,
-                "id" => self.id = fields.next_value()?,
-                "location" => self.location = fields.next_value()?,
-                "details" => self.details = fields.next_value()?,
-                _ => drop(fields.next_value::<IgnoredAny>()?),
-            }
-        }
-        Ok(())
-    }
-}
-
-impl AssertionFields {
-    fn into_event(self) -> Option<AssertionEvent> {
-        use AssertionKind::*;
-        // `display_type` can be any text.
-        let kind = match (self.assert_type.as_deref()?, self.must_hit) {
-            ("always", Some(false)) => AlwaysOrUnreachable,
-            ("always", _) => Always,
-            ("sometimes", _) => Sometimes,
-            ("reachability", Some(true)) => Reachable,
-            ("reachability", Some(false)) => Unreachable,
-            _ => return None,
-        };
-
-        // The SDKs disagree on the condition of a declaration, and on that of an *unreachable*.
-        let outcome = match kind {
-            _ if !self.hit? => AssertionOutcome::Declared,
-            Reachable | LogSometimes => AssertionOutcome::Met,
-            Unreachable | LogNever => AssertionOutcome::Failed,
-            _ if self.condition? => AssertionOutcome::Met,
-            Sometimes => AssertionOutcome::Declared,
-            Always | AlwaysOrUnreachable => AssertionOutcome::Failed,
-        };
-
-        let file = self.location["file"].as_str().filter(|it| !it.is_empty());
-        let line = self.location["begin_line"].as_u64().unwrap_or(0);
-        Some(AssertionEvent {
-            kind,
-            message: self.message.or(self.id)?,
-            place: file.map(|file| format!("{file}:{line}")),
-            details: self.details,
-            outcome,
-        })
-    }
+    let start = &text[..text.floor_char_boundary(DETAILS_BYTES_MAX)];
+    format!("{start}…").into()
 }
 
 #[cfg(test)]
@@ -247,6 +271,41 @@ mod tests {
             parse_line(r#"{"antithesis_setup": {"status": "complete"}}"#),
             []
         );
+    }
+
+    #[test]
+    fn odd_details_hide_no_later_field() {
+        let deep = format!("{}{}", "[".repeat(500), "]".repeat(500));
+        let large = format!("\"{}\"", "é".repeat(DETAILS_BYTES_MAX));
+        let cut = format!("\"{}…", "é".repeat(DETAILS_BYTES_MAX / 2 - 1));
+        for (details, expected) in [
+            ("[-nan, NaN, inf, 1.5]", json!(["-nan", "NaN", "inf", 1.5])),
+            (r#"{"a": 1e999}"#, json!({ "a": "1e999" })),
+            (r#""\ud800}""#, json!("\\ud800}")),
+            (r#"{"antithesis_assert": 1}"#, json!({ FIELD: 1 })),
+            (&deep, json!(deep)),
+            (&large, json!(cut)),
+        ] {
+            let line = format!(
+                r#"{{{KEY}:{{"details":{details},"assert_type":"always","hit":true,"condition":false,"id":"m"}}}}"#
+            );
+            let [Some(event)] = &parse_line(&line)[..] else {
+                panic!("{details:.40}");
+            };
+            assert_eq!(event.outcome, Failed);
+            assert!(event.details == expected, "{details:.40}");
+        }
+    }
+
+    #[test]
+    fn only_a_whole_record_is_known_to_be_no_assertion() {
+        for line in ["", " ", "{}", r#"{"antithesis_guidance":{"left":inf}}"#] {
+            assert_eq!(parse_line(line), [], "{line}");
+        }
+        let unknown_kind = FAILED.replace("always", "often");
+        for line in ["{", "{\"antith", "oops", "\0\0", "{} 7", &unknown_kind] {
+            assert_eq!(parse_line(line), [None], "{line}");
+        }
     }
 
     #[test]

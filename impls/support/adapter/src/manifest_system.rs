@@ -395,6 +395,7 @@ impl System for ManifestSystem {
                 let output = antithesis::output_folder(folder, antithesis::DRIVER);
                 let supplied = antithesis::supply(&mut command.environment, &output);
                 supplied.map_err(|error| format!("cannot create {}: {error}", output.display()))?;
+                antithesis::supply_stop_faults(&mut command.environment, folder);
             }
 
             let places = (folder.to_owned(), folder.join(DRIVER_LOG));
