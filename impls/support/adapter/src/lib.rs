@@ -18,6 +18,7 @@
 //! | `python_helpers` | the modules that these programs can import |
 //! | `python_modules` | finds a Python that has the modules of a driver |
 //! | [`fd_exhaustion`] | detects whether the harness ran out of open files |
+//! | [`log_files`] | finds the files of a log, also after a rotation |
 //! | [`log_tail`] | the end of a log, including the line with the cause |
 //! | [`log_times`] | reads the time of a line of a log |
 //! | [`process_group`] | protects programs from Ctrl-C at the harness's terminal |
@@ -37,6 +38,7 @@ pub mod contract;
 pub mod did_you_mean;
 pub mod driver;
 pub mod fd_exhaustion;
+pub mod log_files;
 pub mod log_tail;
 pub mod log_times;
 pub mod manifest;

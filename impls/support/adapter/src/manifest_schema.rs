@@ -152,7 +152,7 @@ pub struct Program {
     pub stop: Option<StopSignal>,
     /// When it is restarted after it has ended by itself.
     pub restarts: Option<Restarts>,
-    /// Log files, in addition to its output.
+    /// Log files or patterns for them, in addition to its output.
     pub logs: Vec<Template>,
     /// Files in its data folder that it can do without.
     pub damage: Vec<FilePattern>,

@@ -105,7 +105,8 @@ pub struct NodeSetup {
     pub stop: Option<Signal>,
     /// The user that it sees instead of root.
     pub user: Option<String>,
-    /// Log files, in addition to its output.
+    /// Log files or patterns for them, in addition to its output. They are relative to its working
+    /// directory.
     pub logs: Vec<PathBuf>,
     /// Its own clock, if it has one.
     pub clock: Option<Arc<FakeClock>>,

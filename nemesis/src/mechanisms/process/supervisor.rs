@@ -1,6 +1,7 @@
 //! Controls the nodes on this machine.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -8,6 +9,7 @@ use nix::errno::Errno;
 use nix::sys::signal::Signal;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout};
+use tribunal_adapter::log_files;
 
 use super::child::{NodeProcess, last_lines_of};
 use super::guardian::Guardian;
@@ -51,6 +53,15 @@ struct NodeEntry {
     command: NodeCommand,
     setup: NodeSetup,
     child: Arc<NodeProcess>,
+}
+
+impl NodeEntry {
+    /// The file that was written last, for each of its logs.
+    fn newest_logs(&self) -> Vec<PathBuf> {
+        let entries = self.setup.logs.iter();
+        let entries = entries.map(|entry| self.command.directory.join(entry));
+        entries.filter_map(|it| log_files::newest(&it)).collect()
+    }
 }
 
 impl Supervisor {
@@ -148,7 +159,7 @@ impl Supervisor {
 
     /// The last lines of output from the node's latest process.
     pub fn last_lines(&self, node: Node) -> Vec<String> {
-        let logs = lock(&self.nodes).get(&node).map(|it| it.setup.logs.clone());
+        let logs = lock(&self.nodes).get(&node).map(NodeEntry::newest_logs);
         let beside = logs.into_iter().flatten();
         let beside = beside.flat_map(|log| last_lines_of(&log, 0));
         let own = self.child(node).map(|child| child.last_lines());
