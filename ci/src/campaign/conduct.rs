@@ -159,6 +159,7 @@ pub async fn conduct(
         () = interrupt.wait() => false,
     };
     if serves {
+        running.cluster.run.outputs.note_serving();
         if campaign.adapt_to_start(began.elapsed()) {
             *schedule = campaign.load_schedule()?;
             folder.save_plan(campaign, schedule)?;
@@ -550,7 +551,7 @@ impl ActiveRun {
             && record.recovered.is_some()
             && record.is_healed()
         {
-            tests.run_last().await?;
+            tests.run_last(cluster).await?;
         }
         run.enter_phase(Phase::Digests);
         let patience = match record.recovered {
@@ -654,6 +655,7 @@ fn spawn_nemesis(
         limits.all = limits.all.max(3 * command::LIMIT);
     }
     let nemesis = Nemesis::with_limits(target, cluster.run.recorder.started(), sink, limits);
+    cluster.run.outputs.control_faults(nemesis.gate());
     let (carrying, schedule, room) = (nemesis.clone(), schedule.clone(), campaign.deadlines());
     let carry_out: BoxFuture<'static, ()> =
         Box::pin(async move { carrying.run_within(&schedule, room).await });

@@ -5,7 +5,9 @@
 //! |---|---|
 //! | [`findings`] | the assertions so far |
 //! | `logs` | compares the lines of logs with the manifest's patterns |
+//! | [`rotation`] | follows the files of a node's logs |
 //! | `sdk_files` | collects the files of the SDKs before another process can truncate them |
+//! | `stop_faults` | grants the quiet periods that commands ask for |
 //! | `tail` | reads the new lines of a growing file |
 //! | `leases` | holds up a process that opens a file |
 
@@ -14,7 +16,9 @@ pub mod findings;
 #[cfg_attr(not(target_os = "linux"), path = "outputs/leases/unsupported.rs")]
 mod leases;
 mod logs;
+pub mod rotation;
 mod sdk_files;
+mod stop_faults;
 mod tail;
 
 use std::path::Path;
@@ -24,12 +28,15 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use tribunal_adapter::{NodePlan, System, antithesis};
+use tribunal_nemesis::nemesis::FaultGate;
 use tribunal_nemesis::node_name;
 
 use self::findings::Findings;
 use self::leases::LeaseKeeper;
 use self::logs::NodeLogs;
 use self::sdk_files::SdkFolder;
+pub use self::sdk_files::WriterEnd;
+use self::stop_faults::QuietPeriods;
 use super::{Campaign, lock};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -52,6 +59,8 @@ struct WatchState {
     findings: Mutex<Findings>,
     folders: Mutex<Vec<SdkFolder>>,
     leases: LeaseKeeper,
+    quiet_periods: Mutex<Option<QuietPeriods>>,
+    is_serving: AtomicBool,
     is_over: AtomicBool,
 }
 
@@ -83,7 +92,8 @@ impl OutputWatch {
             let began = Instant::now();
             if began >= next_read {
                 for folder in folders.iter_mut() {
-                    folder.read(&state.findings, false);
+                    // The last read reports the errors that have stayed.
+                    folder.read(&state.findings);
                 }
                 next_read = began + READ_INTERVAL.max(READ_SHARE_DIVISOR * began.elapsed());
             }
@@ -97,13 +107,23 @@ impl OutputWatch {
             watch.watch_assertions(program, &folder);
         }
 
+        *lock(&watch.shared.quiet_periods) = Some(QuietPeriods::create(run)?);
+        watch.repeat("quiet-periods", |state| {
+            thread::sleep(POLL_INTERVAL);
+            if let Some(periods) = &mut *lock(&state.quiet_periods) {
+                periods.serve();
+            }
+        })?;
+
         // Patterns can be slow, and must not delay the files of the SDKs.
         let program = manifest.says.program();
         if let Some(mut logs) = program.and_then(|it| NodeLogs::new(it, system, plans)) {
             logs.declare(&mut lock(&watch.shared.findings));
             watch.repeat("watch-logs", move |state| {
                 thread::sleep(POLL_INTERVAL);
-                logs.read(&state.findings, state.is_over.load(Ordering::Relaxed));
+                let is_serving = state.is_serving.load(Ordering::Relaxed);
+                let is_last = state.is_over.load(Ordering::Relaxed);
+                logs.read(&state.findings, is_serving, is_last);
             })?;
         }
         Ok(watch)
@@ -135,14 +155,27 @@ impl OutputWatch {
         lock(&self.shared.folders).push(folder);
     }
 
-    /// Reads the rest of a folder whose programs have ended. Returns whether it has the first
-    /// failure of an assertion.
-    pub fn finish_assertions(&self, folder: &Path) -> bool {
+    /// Reads the rest of a folder whose programs have ended. Returns whether a report may point to one
+    /// of its files.
+    pub fn finish_assertions(&self, folder: &Path, end: WriterEnd) -> bool {
         let mut folders = lock(&self.shared.folders);
         let Some(index) = folders.iter().position(|it| it.path() == folder) else {
             return false;
         };
-        folders.swap_remove(index).finish(&self.shared.findings)
+        let folder = folders.swap_remove(index);
+        folder.finish(&self.shared.findings, end)
+    }
+
+    /// Notes that the nodes have started. From now on, a gap in a log counts.
+    pub fn note_serving(&self) {
+        self.shared.is_serving.store(true, Ordering::Relaxed);
+    }
+
+    /// Lets commands suspend the faults of a nemesis that has not begun yet.
+    pub fn control_faults(&self, gate: FaultGate) {
+        if let Some(periods) = &mut *lock(&self.shared.quiet_periods) {
+            periods.control(gate);
+        }
     }
 
     pub fn has_violation(&self) -> bool {
@@ -159,9 +192,14 @@ impl OutputWatch {
         }
 
         for folder in std::mem::take(&mut *lock(&self.shared.folders)) {
-            folder.finish(&self.shared.findings);
+            folder.finish(&self.shared.findings, WriterEnd::Interrupted);
         }
-        std::mem::take(&mut lock(&self.shared.findings))
+
+        let mut findings = std::mem::take(&mut *lock(&self.shared.findings));
+        if let Some(periods) = &mut *lock(&self.shared.quiet_periods) {
+            findings.quiet_periods = periods.finish();
+        }
+        findings
     }
 }
 

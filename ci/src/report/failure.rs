@@ -63,6 +63,8 @@ pub enum FailureKind {
     NodeOnlyFails,
     NoTestUnderFaults,
     NoTestAfterHeal,
+    NoContact,
+    UnreadOutput,
 }
 
 impl FailureKind {
@@ -115,6 +117,8 @@ impl fmt::Display for FailureKind {
             NodeOnlyFails => "a node answered only with errors",
             NoTestUnderFaults => "no execution that met a fault has a result",
             NoTestAfterHeal => "a test had no result after the heal",
+            NoContact => "no command contacted a node",
+            UnreadOutput => "a part of a log or of an SDK's output could not be read",
         })
     }
 }

@@ -4,14 +4,18 @@ use std::time::Instant;
 
 use serde_json::{Value as Json, json};
 use tribunal_adapter::antithesis::{self, AssertionKind};
+use tribunal_histories::Value;
+use tribunal_nemesis::report::SUSPENDED;
+use tribunal_nemesis::{ExitEffect, FaultReport, FaultScope, Node, Outcome, node_name};
 
 use super::circumstances::{describe_fault_before, fault_before};
 use crate::campaign::Campaign;
 use crate::campaign::cluster::versions;
 use crate::campaign::conduct::RunRecord;
 use crate::campaign::outputs::findings::AssertionFailure;
+use crate::campaign::outputs::rotation::LogGap;
 use crate::report::assertions::{AssertionReport, AssertionResult};
-use crate::report::failure::FailureKind;
+use crate::report::failure::{Failure, FailureKind};
 use crate::report::run::{ASSERTIONS, Check, LOG};
 use crate::terminal::units::plural;
 
@@ -27,7 +31,12 @@ pub fn check(record: &RunRecord, origin: Instant) -> Vec<Check> {
     for (checker, is_about_logs) in [(LOG, true), (ASSERTIONS, false)] {
         let is_own = |kind: AssertionKind| kind.is_about_logs() == is_about_logs;
         let own: Vec<&AssertionReport> = reports.iter().filter(|it| is_own(it.kind)).collect();
-        if own.is_empty() {
+        let unread = if is_about_logs {
+            why_logs_are_incomplete(record, &own)
+        } else {
+            why_sdks_are_incomplete(record)
+        };
+        if own.is_empty() && unread.is_none() {
             continue;
         }
 
@@ -40,16 +49,87 @@ pub fn check(record: &RunRecord, origin: Instant) -> Vec<Check> {
             },
         );
         let mut failures = record.findings.failures().iter();
-        checks.push(match failures.find(|it| is_own(it.event.kind)) {
-            Some(failure) => violation(checker, about, failure, (record, origin)),
-            None => Check::valid(checker, about),
+        let failure = failures.find(|it| is_own(it.event.kind));
+        checks.push(match (failure, unread) {
+            (Some(failure), _) => violation(checker, about, failure, (record, origin)),
+            (None, Some(reason)) => Check::unknown(checker, about, reason),
+            (None, None) => Check::valid(checker, about),
         });
     }
     checks
 }
 
+fn why_sdks_are_incomplete(record: &RunRecord) -> Option<Failure> {
+    let lines = record.findings.unreadable.as_ref()?;
+    let (count, source, text) = (plural(lines.count, "line"), &lines.source, &lines.text);
+    Some(FailureKind::UnreadOutput.because(format!(
+        "{count} of an SDK could not be read, and may hide a failed assertion; write each as one JSON \
+         object on one line. The first is from {source}, in {}: `{text}`",
+        lines.file.display()
+    )))
+}
+
+fn why_logs_are_incomplete(record: &RunRecord, patterns: &[&AssertionReport]) -> Option<Failure> {
+    if !patterns.iter().any(|it| it.kind == AssertionKind::LogNever) {
+        return None;
+    }
+
+    // A node may begin its log again at each start, and its old lines were read while it was down.
+    let mut gaps = record.findings.log_gaps.iter();
+    let ((node, file, gap), _) = gaps.find(|((node, _, gap), count)| {
+        matches!(gap, LogGap::Unreadable(_)) || **count > restarts_max(record, *node)
+    })?;
+
+    let (what, remedy) = match gap {
+        LogGap::Truncated => (
+            "was truncated".to_owned(),
+            "let the node append to it, or add its copies to `logs`",
+        ),
+        LogGap::RotatedAway => (
+            "was rotated and deleted faster than it could be read".to_owned(),
+            "let the node keep more or larger files",
+        ),
+        LogGap::Unreadable(error) => (
+            format!("cannot be read ({error})"),
+            "make it readable, or remove it from `logs`",
+        ),
+    };
+    let (name, file) = (node_name(*node), file.display());
+    Some(FailureKind::UnreadOutput.because(format!(
+        "a log of {name} {what}, so a forbidden line may have been missed; {remedy}: {file}"
+    )))
+}
+
+/// The highest number of times that a node may have been started again.
+fn restarts_max(record: &RunRecord, node: Node) -> u64 {
+    if record.restarts.contains(node) {
+        return u64::MAX;
+    }
+
+    let name = node_name(node);
+    let may_restart = |fault: &&FaultReport| {
+        let info = fault.fault.info();
+        let has_commands = matches!(info.strikes, FaultScope::Cluster | FaultScope::Anything);
+        fault.targets.contains(&name) && (info.ends != ExitEffect::Never || has_commands)
+    };
+    let restarts_of = |fault: &FaultReport| match fault.evidence.facts.get("kills") {
+        Some(Value::Int(kills)) => kills.unsigned_abs() + 1,
+        _ => 1,
+    };
+    record
+        .faults
+        .iter()
+        .filter(may_restart)
+        .map(restarts_of)
+        .sum()
+}
+
 /// `7 assertions: 1 not met, 2 met, 4 held`.
 fn count_results(sorted: &[&AssertionReport], noun: &str) -> String {
+    if sorted.is_empty() {
+        return format!("no {noun} could be read");
+    }
+
     let alike = sorted.chunk_by(|one, next| one.result == next.result);
     let counts = alike.map(|alike| format!("{} {}", alike.len(), alike[0].result));
     let counts: Vec<String> = counts.collect();
@@ -159,11 +239,36 @@ pub fn notes(campaign: &Campaign, record: &RunRecord) -> Vec<String> {
             file.display()
         ));
     }
-    if let count @ 1.. = record.findings.unreadable {
-        let count = plural(count, "assertion");
+    if let count @ 1.. = record.findings.torn_lines {
+        let count = plural(count, "line");
         notes.push(format!(
-            "{count} could not be read: a line may have been cut off by a kill"
+            "{count} of an SDK had no outcome yet when the harness ended the process"
         ));
     }
+    notes.extend(quiet_period_note(record));
     notes
+}
+
+/// Says what the quiet periods did to the faults.
+fn quiet_period_note(record: &RunRecord) -> Option<String> {
+    if record.findings.quiet_periods == 0 {
+        return None;
+    }
+
+    let faults = record.faults.iter();
+    let suspended = faults.filter(|fault| fault.evidence.facts.contains_key(SUSPENDED));
+    let (skipped, healed): (Vec<_>, Vec<_>) =
+        suspended.partition(|fault| fault.outcome == Outcome::Skipped);
+
+    let mut note = format!(
+        "commands asked for {} through ANTITHESIS_STOP_FAULTS: of {}, {} healed early and {} skipped",
+        plural(record.findings.quiet_periods, "quiet period"),
+        plural(record.faults.len() as u64, "fault"),
+        healed.len(),
+        skipped.len(),
+    );
+    if 2 * skipped.len() > record.faults.len() {
+        note += "; ask for fewer or shorter ones, or try a longer --time";
+    }
+    Some(note)
 }

@@ -10,8 +10,8 @@
 //! | `local-reads` | a read does not match its position | – |
 //! | `answers` | – | a driver's answer could not be read |
 //! | `own-check` | the workload's own command exits with 1 | it exits with 2, or is out of time |
-//! | `tests` | a test of the user's fails | no execution that met a fault has a result |
-//! | `log-lines`, `assertions` | a log has a forbidden line; an assertion of an SDK fails | – |
+//! | `tests` | a test of the user's fails | no execution that met a fault has a result, or none contacted a node |
+//! | `log-lines`, `assertions` | a log has a forbidden line; an assertion of an SDK fails | a part of them could not be read |
 //! | `digest` | replicas differ at the same position, or one does not catch up | positions never met |
 //! | `trace` | a node did not do what its state machine requested | a node took no step |
 //! | `liveness` | after the heal, the cluster or one of its nodes did not serve; or the other nodes did not serve while a few stayed broken | a fault was not healed |

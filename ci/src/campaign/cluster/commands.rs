@@ -28,6 +28,7 @@ pub fn node_command(
         let folder = antithesis::output_folder(plan.run_folder(), &node_name(plan.node));
         let supplied = antithesis::supply(&mut line.environment, &folder);
         supplied.map_err(|error| format!("cannot create {}: {error}", folder.display()))?;
+        antithesis::supply_stop_faults(&mut line.environment, plan.run_folder());
     }
 
     let directory = node_folder(plan);

@@ -5,21 +5,43 @@ use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use tribunal_adapter::antithesis::{AssertionEvent, AssertionKind, AssertionOutcome};
+use tribunal_nemesis::{Node, parse_node};
 
+use super::rotation::LogGap;
 use crate::report::assertions::{AssertionReport, AssertionResult};
 
 /// A program that puts values into its messages has any number of assertions.
 const ASSERTIONS_MAX: usize = 10_000;
 const FAILURES_MAX: usize = 100;
 
+/// Enough of a line to recognise it.
+const EXCERPT_LENGTH: usize = 80;
+
 #[derive(Default)]
 pub struct Findings {
     assertions: BTreeMap<(AssertionKind, String), AssertionReport>,
     failures: Vec<AssertionFailure>,
-    /// The number of assertions that were cut off before their outcome, or had an unknown form.
-    pub unreadable: u64,
+    /// The number of last lines of an SDK that a kill has cut off before their outcome.
+    pub torn_lines: u64,
+    /// The other lines of an SDK that could not be read.
+    pub unreadable: Option<UnreadableLines>,
+    /// The number of times that lines of a node's log may have been missed.
+    pub log_gaps: BTreeMap<(Node, PathBuf, LogGap), u64>,
+    /// Whether a node has declared or reached an assertion of an SDK.
+    pub has_node_assertions: bool,
+    /// The number of quiet periods that commands have asked for.
+    pub quiet_periods: u64,
     /// A file from `logs` that no node has written.
     pub missing_log: Option<PathBuf>,
+}
+
+pub struct UnreadableLines {
+    pub count: u64,
+    /// The program that wrote the first one, and its file.
+    pub source: String,
+    pub file: PathBuf,
+    /// The beginning of that line, or the error of its file.
+    pub text: String,
 }
 
 pub struct AssertionFailure {
@@ -34,6 +56,8 @@ pub struct AssertionFailure {
 impl Findings {
     /// Counts an event from this file. Returns whether it is the first failure of its assertion.
     pub fn add(&mut self, event: AssertionEvent, source: &str, file: &Path, at: Instant) -> bool {
+        self.has_node_assertions |= !event.kind.is_about_logs() && parse_node(source).is_some();
+
         let has_failed = event.outcome == AssertionOutcome::Failed;
         let has_room = self.assertions.len() < ASSERTIONS_MAX
             || has_failed && self.failures.len() < FAILURES_MAX;
@@ -64,6 +88,18 @@ impl Findings {
             });
         }
         is_first_failure
+    }
+
+    /// Counts a line of an SDK that could not be read. Returns whether it is the first one.
+    pub fn add_unreadable(&mut self, text: &str, source: &str, file: &Path) -> bool {
+        let lines = self.unreadable.get_or_insert_with(|| UnreadableLines {
+            count: 0,
+            source: source.to_owned(),
+            file: file.to_owned(),
+            text: format!("{text:.EXCERPT_LENGTH$}"),
+        });
+        lines.count += 1;
+        lines.count == 1
     }
 
     /// In the order in which they were read.

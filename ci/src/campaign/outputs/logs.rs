@@ -5,22 +5,33 @@ use std::path::Path;
 use std::sync::Mutex;
 use std::time::Instant;
 
+use anstream::adapter::strip_str;
 use serde_json::Value as Json;
 use tribunal_adapter::antithesis::{AssertionEvent, AssertionKind, AssertionOutcome};
 use tribunal_adapter::manifest_schema::Program;
 use tribunal_adapter::readiness::{Pattern, START_MARKER};
 use tribunal_adapter::{NodePlan, System};
-use tribunal_nemesis::node_name;
+use tribunal_nemesis::{Node, node_name};
 
 use super::findings::Findings;
-use super::tail::FileTail;
+use super::rotation::LogFollower;
 use crate::campaign::lock;
+
+/// The escape sequences that move the cursor to the start of a line (ECMA-48: CHA, CNL and NEL).
+const LINE_STARTS: [&str; 6] = ["\x1b[G", "\x1b[0G", "\x1b[1G", "\x1b[E", "\x1b[1E", "\x1bE"];
+
+/// The single character for `ESC [`.
+const CSI: char = '\u{9b}';
 
 pub struct NodeLogs {
     /// Those that no line has matched yet.
     patterns: Vec<(AssertionKind, Pattern)>,
-    /// With the name of their node.
-    logs: Vec<(String, FileTail)>,
+    logs: Vec<(Node, LogFollower)>,
+    /// The number of entries in `logs`.
+    entries: usize,
+    /// Whether the cluster served before the last read. Until then, a node may clear the log that its
+    /// `prepare` has written.
+    was_serving: bool,
 }
 
 impl NodeLogs {
@@ -36,12 +47,17 @@ impl NodeLogs {
 
         let mut logs = Vec::new();
         for plan in plans {
-            for file in ["log".into()].into_iter().chain(system.manners(plan).logs) {
-                let path = plan.data.with_file_name(file);
-                logs.push((node_name(plan.node), FileTail::new(path)));
-            }
+            let entries = system.manners(plan).logs.into_iter();
+            let entries = entries.map(|entry| plan.data.with_file_name(entry));
+            let output = plan.data.with_file_name("log");
+            logs.push((plan.node, LogFollower::new(output, entries.collect())));
         }
-        (!patterns.is_empty()).then_some(NodeLogs { patterns, logs })
+        (!patterns.is_empty()).then_some(NodeLogs {
+            patterns,
+            logs,
+            entries: program.logs.len(),
+            was_serving: false,
+        })
     }
 
     pub fn declare(&self, findings: &mut Findings) {
@@ -55,43 +71,73 @@ impl NodeLogs {
         }
     }
 
-    pub fn read(&mut self, findings: &Mutex<Findings>, is_last: bool) {
-        for (node, log) in &mut self.logs {
-            let file = log.path().to_owned();
-            log.read(is_last, &mut |line, at| {
-                // The marker may continue a line that a kill has cut off.
-                let line = match line.strip_suffix(START_MARKER) {
-                    Some("") => return,
-                    cut => cut.unwrap_or(line),
-                };
-                let line = &*without_colours(line);
-                for (kind, pattern) in self.patterns.extract_if(.., |it| it.1.is_match(line)) {
-                    lock(findings).add(event(kind, &pattern, Some(line)), node, &file, at);
+    pub fn read(&mut self, findings: &Mutex<Findings>, is_serving: bool, is_last: bool) {
+        for (node, follower) in &mut self.logs {
+            let name = node_name(*node);
+            let gaps = follower.read(is_last, &mut |line, file, at| {
+                for event in take_matches(&mut self.patterns, line) {
+                    lock(findings).add(event, &name, file, at);
                 }
             });
+
+            if self.was_serving {
+                for (file, gap) in gaps {
+                    let mut findings = lock(findings);
+                    *findings.log_gaps.entry((*node, file, gap)).or_default() += 1;
+                }
+            }
         }
+        self.was_serving = is_serving;
 
         if is_last {
-            let files = self.logs.iter().map(|(_, log)| log.path());
-            let (found, missing): (Vec<_>, Vec<_>) = files.partition(|file| file.exists());
-            // Not every node need write each of its logs.
-            let is_nowhere =
-                |file: &&Path| found.iter().all(|it| it.file_name() != file.file_name());
-            lock(findings).missing_log = missing.into_iter().find(is_nowhere).map(Path::to_owned);
+            lock(findings).missing_log = self.missing_log().map(Path::to_owned);
         }
+    }
+
+    /// An entry of `logs` that no node has written. Not every node need write each of them.
+    fn missing_log(&self) -> Option<&Path> {
+        (0..self.entries).find_map(|index| {
+            let of_nodes = self.logs.iter().map(|(_, log)| log.missing_entry(index));
+            of_nodes.collect::<Option<Vec<_>>>()?.first().copied()
+        })
     }
 }
 
-/// Removes the escape sequences that colour a line (ECMA-48, 5.4), so that `^` matches its text.
-fn without_colours(line: &str) -> Cow<'_, str> {
-    let Some((first, rest)) = line.split_once("\x1b[") else {
+/// Removes the patterns that match a line, and returns their events.
+fn take_matches(patterns: &mut Vec<(AssertionKind, Pattern)>, line: &str) -> Vec<AssertionEvent> {
+    // The marker may continue a line that a kill has cut off.
+    let line = match line.strip_suffix(START_MARKER) {
+        Some("") => return Vec::new(),
+        cut => cut.unwrap_or(line),
+    };
+    let line = plain_text(line);
+
+    // A terminal shows the text after a carriage return as a line of its own.
+    let mut texts: Vec<&str> = line.split('\r').filter(|it| !it.is_empty()).collect();
+    if texts.len() != 1 {
+        texts.push(&line);
+    }
+
+    let mut events = Vec::new();
+    for text in texts {
+        let matches = patterns.extract_if(.., |(_, pattern)| pattern.is_match(text));
+        events.extend(matches.map(|(kind, pattern)| event(kind, &pattern, Some(text))));
+    }
+    events
+}
+
+/// Removes what a terminal would not print, so that `^` matches the text: escape sequences, and
+/// control characters other than white space.
+fn plain_text(line: &str) -> Cow<'_, str> {
+    if !line.contains(char::is_control) {
         return Cow::Borrowed(line);
-    };
-    let after_sequence = |part: &str| {
-        let last = part.find(|c: char| c.is_ascii_alphabetic());
-        last.map_or(String::new(), |last| part[last + 1..].to_owned())
-    };
-    Cow::Owned(first.to_owned() + &String::from_iter(rest.split("\x1b[").map(after_sequence)))
+    }
+
+    let mut line = line.replace(CSI, "\x1b[");
+    for sequence in LINE_STARTS {
+        line = line.replace(sequence, "\r");
+    }
+    Cow::Owned(strip_str(&line).to_string())
 }
 
 /// The declaration of a pattern, or its match with a line.
@@ -107,5 +153,36 @@ fn event(kind: AssertionKind, pattern: &Pattern, line: Option<&str>) -> Assertio
         place: None,
         details: line.map_or(Json::Null, Json::from),
         outcome,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn matches(pattern: &str, line: &str) -> bool {
+        let pattern = serde_json::from_value(pattern.into()).unwrap();
+        !take_matches(&mut vec![(AssertionKind::LogNever, pattern)], line).is_empty()
+    }
+
+    #[test]
+    fn a_pattern_matches_what_a_terminal_would_show() {
+        for line in [
+            "\x1b[1;31mPANIC\x1b[0m: é",
+            "\x1b[31mPANIC\x1b(B\x1b[m: é",
+            "\x1b[31mPANIC\x1b[m\x0f: é",
+            "\u{9b}31mPANIC: é",
+            "\x1b]0;title\x07PANIC: é",
+            "\x1b]8;;file:///a\x1b\\PANIC\x1b]8;;\x1b\\: é",
+            "\x1b7\x1b[?25l\x1b[2@PANIC: é",
+            "\0\0PANIC: é",
+            "loading\rPANIC: é\rloading",
+            "loading\x1b[2K\x1b[1GPANIC: é",
+        ] {
+            assert!(matches("^PANIC: é$", line), "{line:?}");
+        }
+        assert!(matches("one.*two", "one\rtwo"));
+        assert!(!matches("^PANIC", "no \x1b[31mPANIC"));
+        assert!(!matches("^$", "\rloading"));
     }
 }

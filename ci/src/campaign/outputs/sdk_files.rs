@@ -6,9 +6,10 @@
 //!
 //! A named pipe would be simpler, but the SDK for Go gives up if it cannot truncate.
 
-use std::fs;
+use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
+use std::time::Instant;
 
 use tribunal_adapter::antithesis::{self, FILE};
 
@@ -20,23 +21,43 @@ use crate::campaign::lock;
 /// The name of the next file, until it has its lease.
 const NEXT: &str = "next";
 
-pub struct SdkFolder {
+/// A line must be read whole, because its outcome may follow its details. A longer one is unreadable.
+const LINE_BYTES_MAX: usize = 256 << 20;
+
+/// The way in which the programs of a folder have ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum WriterEnd {
+    /// They had the time to end their lines.
+    ByItself,
+    /// They were killed, or still run.
+    Interrupted,
+}
+
+/// Turns the lines of one program into findings.
+struct LineJudge {
     source: String,
+    /// Whether a report may point to a file of this program.
+    has_evidence: bool,
+}
+
+pub struct SdkFolder {
+    judge: LineJudge,
     path: PathBuf,
     /// On the file that the next process will open, if this file system has leases.
     lease: Option<Lease>,
-    files: Vec<FileTail>,
-    has_first_failure: bool,
+    files: Vec<(PathBuf, FileTail)>,
 }
 
 impl SdkFolder {
     pub fn new(source: String, path: &Path, keeper: &LeaseKeeper) -> SdkFolder {
         let mut folder = SdkFolder {
-            source,
+            judge: LineJudge {
+                source,
+                has_evidence: false,
+            },
             path: path.to_owned(),
             lease: None,
             files: Vec::new(),
-            has_first_failure: false,
         };
         folder.replace_file(keeper);
         folder
@@ -68,7 +89,7 @@ impl SdkFolder {
             .path
             .join(format!("sdk-{}.jsonl", self.files.len() + 1));
         if give_name(&self.path.join(FILE), &own).is_ok() {
-            self.files.push(FileTail::new(own));
+            self.files.push((own, FileTail::new(LINE_BYTES_MAX)));
         }
     }
 
@@ -84,36 +105,75 @@ impl SdkFolder {
         self.lease = lease.ok();
     }
 
-    pub fn read(&mut self, findings: &Mutex<Findings>, is_last: bool) {
-        for file in &mut self.files {
-            let path = file.path().to_owned();
-            file.read(is_last, &mut |line, at| {
-                for event in antithesis::parse_line(line) {
-                    let mut findings = lock(findings);
-                    match event {
-                        Some(event) => {
-                            self.has_first_failure |= findings.add(event, &self.source, &path, at)
-                        }
-                        None => findings.unreadable += 1,
-                    }
+    /// Reads the whole lines since the last call. Returns the files that could not be read.
+    pub fn read(&mut self, findings: &Mutex<Findings>) -> Vec<(PathBuf, std::io::Error)> {
+        let mut errors = Vec::new();
+        for (path, tail) in &mut self.files {
+            let mut on_line = |line: &str, at| {
+                if !self.judge.add_events(findings, line, path, at) {
+                    self.judge.add_unreadable(findings, line, path);
                 }
-            });
-            file.close();
+            };
+            // A program may start any number of processes, so the files do not stay open.
+            let read = File::open(&path).and_then(|file| tail.read(&file, &mut on_line));
+            errors.extend(read.err().map(|error| (path.clone(), error)));
         }
+        errors
     }
 
-    /// Reads the rest. Returns whether the folder has the first failure of an assertion.
-    pub fn finish(mut self, findings: &Mutex<Findings>) -> bool {
+    /// Reads the rest. Returns whether a report may point to a file in the folder.
+    pub fn finish(mut self, findings: &Mutex<Findings>, end: WriterEnd) -> bool {
         if self.lease.take().is_some_and(|lease| lease.is_untouched()) {
             let _ = fs::remove_file(self.path.join(FILE));
         }
         self.keep_file(|from, to| fs::rename(from, to));
-        self.read(findings, true);
+        for (path, error) in self.read(findings) {
+            self.judge
+                .add_unreadable(findings, &error.to_string(), &path);
+        }
+        self.read_lines_without_end(findings, end);
 
         // Most programs use no SDK. Only empty folders can be removed in this way.
         for folder in self.path.ancestors().take(2) {
             let _ = fs::remove_dir(folder);
         }
-        self.has_first_failure
+        self.judge.has_evidence
+    }
+
+    fn read_lines_without_end(&mut self, findings: &Mutex<Findings>, end: WriterEnd) {
+        for (path, tail) in &mut self.files {
+            tail.finish(&mut |line, at| {
+                if self.judge.add_events(findings, line, path, at) {
+                    return;
+                }
+                if end == WriterEnd::Interrupted && line.starts_with('{') {
+                    lock(findings).torn_lines += 1;
+                } else {
+                    self.judge.add_unreadable(findings, line, path);
+                }
+            });
+        }
+    }
+}
+
+impl LineJudge {
+    /// Returns whether all of the line could be read.
+    fn add_events(
+        &mut self,
+        findings: &Mutex<Findings>,
+        line: &str,
+        file: &Path,
+        at: Instant,
+    ) -> bool {
+        let events = antithesis::parse_line(line);
+        let is_readable = events.iter().all(Option::is_some);
+        for event in events.into_iter().flatten() {
+            self.has_evidence |= lock(findings).add(event, &self.source, file, at);
+        }
+        is_readable
+    }
+
+    fn add_unreadable(&mut self, findings: &Mutex<Findings>, text: &str, file: &Path) {
+        self.has_evidence |= lock(findings).add_unreadable(text, &self.source, file);
     }
 }

@@ -1,120 +1,148 @@
 //! Reads the new lines of a file that another process writes.
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read, Seek, SeekFrom};
-use std::os::unix::fs::{FileExt, MetadataExt};
-use std::path::{Path, PathBuf};
+use std::os::unix::fs::FileExt;
 use std::time::Instant;
-
-/// A longer line is read in parts of this size.
-const LINE_BYTES_MAX: u64 = 1 << 20;
 
 /// The number of bytes by which a file is told from one that was truncated and has grown again.
 const LAST_BYTES: u64 = 256;
 
+/// The parts of a line that is too long overlap by this many bytes, so that a word on the border is
+/// whole in one of them. A mark at each cut keeps `^` and `$` from matching there.
+const OVERLAP_BYTES: usize = 1 << 12;
+const CUT_MARK: &[u8] = "…".as_bytes();
+
+/// Receives a line, and the time of the last write to its file before it was read.
+pub type OnLine<'a> = dyn FnMut(&str, Instant) + 'a;
+
+/// The progress in one file.
 pub struct FileTail {
-    path: PathBuf,
-    /// It stays open, so that its end can still be read after a rotation.
-    file: Option<File>,
-    /// The number of bytes that were read, and the last of them.
+    position: FilePosition,
+    lines: LineBuffer,
+}
+
+/// The number of bytes that were read from a file, and the last of them.
+#[derive(Default)]
+pub struct FilePosition {
     offset: u64,
     last_bytes: Vec<u8>,
+}
+
+/// Divides bytes into lines.
+pub struct LineBuffer {
+    /// A longer line is passed on in parts.
+    line_bytes_max: usize,
     /// The beginning of a line whose end has not been written yet.
     partial: Vec<u8>,
     written_at: Instant,
 }
 
-/// Receives a line, and the time of the last write to its file before it was read.
-pub type OnLine<'a> = dyn FnMut(&str, Instant) + 'a;
-
 impl FileTail {
-    pub fn new(path: PathBuf) -> FileTail {
+    pub fn new(line_bytes_max: usize) -> FileTail {
         FileTail {
-            path,
-            file: None,
-            offset: 0,
-            last_bytes: Vec::new(),
-            partial: Vec::new(),
-            written_at: Instant::now(),
+            position: FilePosition::default(),
+            lines: LineBuffer::new(line_bytes_max),
         }
     }
 
-    pub fn path(&self) -> &Path {
-        &self.path
-    }
-
-    /// Passes on the lines since the last call; with `is_last`, also one without an end.
-    pub fn read(&mut self, is_last: bool, on_line: &mut OnLine<'_>) {
-        // The file may not exist yet.
-        let _ = self.follow(on_line);
-        if is_last {
-            self.end_line(on_line);
+    /// Passes on the whole lines since the last call. A file that was truncated is read from its start,
+    /// and the result is the position that it had before.
+    pub fn read(
+        &mut self,
+        file: &File,
+        on_line: &mut OnLine<'_>,
+    ) -> io::Result<Option<FilePosition>> {
+        let mut lost_position = None;
+        if !self.position.is_in(file) {
+            self.lines.finish(on_line);
+            lost_position = Some(std::mem::take(&mut self.position));
         }
+        self.read_new_bytes(file, on_line)?;
+        Ok(lost_position)
     }
 
-    /// Saves a descriptor until the next read, for a file that is never replaced.
-    pub fn close(&mut self) {
-        self.file = None;
+    /// Passes on a last line that has no end.
+    pub fn finish(&mut self, on_line: &mut OnLine<'_>) {
+        self.lines.finish(on_line);
     }
 
-    fn follow(&mut self, on_line: &mut OnLine<'_>) -> io::Result<()> {
-        if let Some(file) = self.file.take() {
-            self.read_new_bytes(&file, on_line)?;
-            let inode = file.metadata()?.ino();
-            if !fs::metadata(&self.path).is_ok_and(|named| named.ino() != inode) {
-                self.file = Some(file);
-                return Ok(());
-            }
-            self.rewind(on_line);
-        }
-
-        let file = File::open(&self.path)?;
-        self.read_new_bytes(&file, on_line)?;
-        self.file = Some(file);
-        Ok(())
+    pub fn written_at(&self) -> Instant {
+        self.lines.written_at
     }
 
     fn read_new_bytes(&mut self, mut file: &File, on_line: &mut OnLine<'_>) -> io::Result<()> {
-        if bytes_before(file, self.offset) != self.last_bytes {
-            self.rewind(on_line);
-        }
-        let about = file.metadata()?;
-        if about.len() <= self.offset {
+        let (about, from) = (file.metadata()?, self.position.offset);
+        if about.len() <= from {
             return Ok(());
         }
 
         // The time of this read could be after a kill that followed the write.
         let age = about.modified()?.elapsed().unwrap_or_default();
-        self.written_at = Instant::now().checked_sub(age).unwrap_or(self.written_at);
+        if let Some(written_at) = Instant::now().checked_sub(age) {
+            self.lines.written_at = written_at;
+        }
 
-        file.seek(SeekFrom::Start(self.offset))?;
-        let mut new_bytes = BufReader::new(file.take(about.len() - self.offset));
-        self.last_bytes = bytes_before(file, about.len());
-        loop {
-            let room = LINE_BYTES_MAX - self.partial.len() as u64;
-            let count = (&mut new_bytes)
-                .take(room)
-                .read_until(b'\n', &mut self.partial)? as u64;
-            self.offset += count;
-            if self.partial.last() != Some(&b'\n') && count < room {
-                return Ok(());
-            }
-            self.end_line(on_line);
+        self.position = FilePosition {
+            offset: about.len(),
+            last_bytes: bytes_before(file, about.len()),
+        };
+        file.seek(SeekFrom::Start(from))?;
+        self.lines.read(file.take(about.len() - from), on_line)
+    }
+}
+
+impl FilePosition {
+    /// Whether a file has the same bytes before this position.
+    pub fn is_in(&self, file: &File) -> bool {
+        let is_known = self.offset == 0 || !self.last_bytes.is_empty();
+        is_known && bytes_before(file, self.offset) == self.last_bytes
+    }
+}
+
+impl LineBuffer {
+    pub fn new(line_bytes_max: usize) -> LineBuffer {
+        LineBuffer {
+            line_bytes_max,
+            partial: Vec::new(),
+            written_at: Instant::now(),
         }
     }
 
-    fn rewind(&mut self, on_line: &mut OnLine<'_>) {
-        self.end_line(on_line);
-        self.offset = 0;
-        self.last_bytes.clear();
+    /// Passes on the lines that end in these bytes.
+    pub fn read(&mut self, bytes: impl Read, on_line: &mut OnLine<'_>) -> io::Result<()> {
+        let mut bytes = BufReader::new(bytes);
+        loop {
+            let room = self.line_bytes_max - self.partial.len();
+            let mut limited = (&mut bytes).take(room as u64);
+            let count = limited.read_until(b'\n', &mut self.partial)?;
+
+            if self.partial.last() == Some(&b'\n') {
+                self.finish(on_line);
+            } else if count == room {
+                self.pass_part(on_line);
+            } else {
+                return Ok(());
+            }
+        }
     }
 
-    fn end_line(&mut self, on_line: &mut OnLine<'_>) {
+    /// Passes on the current line, even if it has no end.
+    pub fn finish(&mut self, on_line: &mut OnLine<'_>) {
         if !self.partial.is_empty() {
             let line = String::from_utf8_lossy(&self.partial);
             on_line(line.trim_end_matches(['\n', '\r']), self.written_at);
             self.partial.clear();
         }
+    }
+
+    fn pass_part(&mut self, on_line: &mut OnLine<'_>) {
+        let overlap = &self.partial[self.partial.len() - OVERLAP_BYTES..];
+        let next_part = [CUT_MARK, overlap].concat();
+
+        self.partial.extend(CUT_MARK);
+        self.finish(on_line);
+        self.partial = next_part;
     }
 }
 
@@ -130,28 +158,36 @@ fn bytes_before(file: &File, offset: u64) -> Vec<u8> {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
 
+    const LINE_BYTES_MAX: usize = 2 * OVERLAP_BYTES;
+
     #[test]
-    fn each_line_comes_once_and_whole_also_after_a_truncation_or_a_rotation() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("log");
-        let mut tail = FileTail::new(path.clone());
-        let mut after = |text: &str, is_last| {
-            fs::write(&path, text).unwrap();
+    fn each_line_comes_once_and_whole_also_after_a_truncation() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let mut tail = FileTail::new(LINE_BYTES_MAX);
+        let mut after = |text: &str| {
+            fs::write(file.path(), text).unwrap();
             let mut lines = Vec::new();
-            tail.read(is_last, &mut |line, _| lines.push(line.to_owned()));
-            lines
+            let read = tail.read(file.as_file(), &mut |line, _| lines.push(line.to_owned()));
+            (lines.join("|"), read.unwrap().is_some())
         };
 
-        assert_eq!(after("one\ntw", false), ["one"]);
-        assert_eq!(after("one\ntwo\r\nthr", false), ["two"]);
-        assert_eq!(after("new\n", false), ["thr", "new"]);
-        assert_eq!(after("a longer one\n", false), ["a longer one"]);
+        assert_eq!(after("one\ntw"), ("one".into(), false));
+        assert_eq!(after("one\ntwo\r\nthr"), ("two".into(), false));
+        assert_eq!(after("new\n"), ("thr|new".into(), true));
+        assert_eq!(after("a longer one\n"), ("a longer one".into(), true));
+    }
 
-        // A rotation, after a line that has not been read.
-        fs::write(&path, "a longer one\nlast\n").unwrap();
-        fs::rename(&path, path.with_extension("1")).unwrap();
-        assert_eq!(after("end", true), ["last", "end"]);
+    #[test]
+    fn a_word_on_the_border_of_two_parts_is_whole_in_one_and_starts_neither() {
+        let line = format!("{}PANIC\n", "x".repeat(LINE_BYTES_MAX - 2));
+        let mut parts = Vec::new();
+        let mut on_line = |part: &str, _| parts.push(part.replace('x', ""));
+        let mut buffer = LineBuffer::new(LINE_BYTES_MAX);
+        buffer.read(line.as_bytes(), &mut on_line).unwrap();
+        assert_eq!(parts, ["PA…", "…PANIC"]);
     }
 }
