@@ -2,27 +2,32 @@
 //!
 //! ```text
 //!   without faults         load                          after the heal
-//!   first_                 command, the drivers,         command once more; finally_,
-//!   a trial of the others  anytime_                      eventually_; `finally`
+//!   first_                 command, the drivers,         command once more; `finally`;
+//!   a trial of the others  anytime_                      one finally_ or eventually_
 //! ```
 
+pub mod contact;
 pub mod execution;
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use rand::RngExt;
 use tokio::sync::{RwLock, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until};
-use tribunal_adapter::{BoxFuture, Manifest};
+use tribunal_adapter::{BoxFuture, Capability, Manifest};
+use tribunal_nemesis::process::{Exit, ProcessState};
 use tribunal_nemesis::schedule::stream;
+use tribunal_nemesis::{Cluster, Node};
 
+use self::contact::ContactEvidence;
 use self::execution::{Execution, Executor, TestEnd, TestOutcome, TestStage};
-use super::Campaign;
+use super::cluster::LiveCluster;
 use super::cluster::run_state::RunState;
 use super::test_plan::TestRole::*;
 use super::test_plan::{TestCommand, TestPlan};
+use super::{Campaign, lock};
 use crate::report::phase::Phase;
 use crate::terminal::exit::usage;
 use crate::terminal::units::Time;
@@ -44,6 +49,17 @@ pub struct OwnTests {
     interval: Duration,
     /// A serial driver holds it alone.
     turn: RwLock<()>,
+    needs_host_names: bool,
+    after_heal: Mutex<AfterHeal>,
+}
+
+/// The observations of the last phase.
+#[derive(Clone, Default)]
+pub struct AfterHeal {
+    /// `None` if the run ended before, or a workload used the nodes too.
+    pub contact: Option<Arc<ContactEvidence>>,
+    /// The nodes that ended during the last command of a template, and how.
+    pub ended_nodes: Vec<(Node, Exit)>,
 }
 
 /// What became of the tests of a run.
@@ -53,6 +69,9 @@ pub struct TestRecord {
     pub executions: Vec<Execution>,
     /// Whether no `finally_` command could run, because an execution before it was killed.
     pub has_skipped_finally: bool,
+    /// Whether a command is told a path in the run's folder, where the nodes have their files.
+    pub knows_node_files: bool,
+    pub after_heal: AfterHeal,
 }
 
 impl OwnTests {
@@ -69,6 +88,8 @@ impl OwnTests {
             seed: campaign.seed,
             interval: Duration::from_secs_f64(interval),
             turn: RwLock::default(),
+            needs_host_names: campaign.needs_host_names(),
+            after_heal: Mutex::default(),
         })
     }
 
@@ -223,12 +244,10 @@ impl OwnTests {
     }
 
     /// Lets the running executions come to their end, or kills them: if the run ends early, or if an
-    /// `eventually_` command follows. A `finally_` command needs their end, and so does a singleton
-    /// driver, whose only result would be lost.
+    /// `eventually_` command follows. A singleton driver may end, or its only result would be lost.
     pub fn end_heal(&self, ends_early: bool) {
-        let is_eventually_next = self.plan().has_role(Eventually)
-            && !self.plan().has_role(Finally)
-            && !self.plan().has_role(SingletonDriver);
+        let is_eventually_next =
+            self.plan().has_role(Eventually) && !self.plan().has_role(SingletonDriver);
         if ends_early || is_eventually_next {
             self.executor.enter(TestStage::Kill);
         } else {
@@ -237,7 +256,7 @@ impl OwnTests {
     }
 
     /// Runs the commands for a cluster that has recovered.
-    pub async fn run_last(&self) -> anyhow::Result<()> {
+    pub async fn run_last(&self, cluster: &LiveCluster) -> anyhow::Result<()> {
         self.run.enter_phase(Phase::LastTests);
         self.executor.enter(TestStage::Last);
 
@@ -248,15 +267,71 @@ impl OwnTests {
             .collect();
         hung.retain(|command| self.executor.has_timed_out(command));
 
-        let mut roles = vec![Command, Finally, Eventually, Audit];
-        roles.retain(|role| *role != Finally || !self.executor.was_any_killed());
-        let last = roles
-            .into_iter()
-            .flat_map(|role| self.plan().with_role(role));
-        for command in hung.into_iter().chain(last).collect::<Vec<_>>() {
+        let plan = self.plan();
+        hung.extend(plan.with_role(Command).chain(plan.with_role(Audit)));
+        for command in hung {
             self.run_until_result(command).await?;
         }
+
+        let last = plan
+            .with_role(Eventually)
+            .chain(plan.with_role(Finally))
+            .next();
+        if let Some(command) = last.filter(|_| !self.must_skip_finally()) {
+            self.run_destructive(command, cluster).await?;
+        }
+
+        if self.run.entry.has_only_tests() {
+            lock(&self.after_heal).contact = Some(Arc::new(self.contact_evidence(cluster)));
+        }
         Ok(())
+    }
+
+    /// A `finally_` command relies on all earlier commands having ended by themselves.
+    fn must_skip_finally(&self) -> bool {
+        self.plan().has_role(Finally) && self.executor.was_any_killed()
+    }
+
+    /// Runs the last command of a template, which may destroy data and shut nodes down.
+    async fn run_destructive(
+        &self,
+        command: &TestCommand,
+        cluster: &LiveCluster,
+    ) -> anyhow::Result<()> {
+        let processes = cluster.processes();
+        let mut nodes = cluster.nodes();
+        // A node that has ended before is a crash.
+        nodes.retain(|node| processes.may_exit(*node).is_ok());
+
+        self.run_until_result(command).await?;
+
+        for node in nodes {
+            if let ProcessState::Exited { exit, .. } = processes.state(node) {
+                lock(&self.after_heal).ended_nodes.push((node, exit));
+            }
+        }
+        Ok(())
+    }
+
+    fn contact_evidence(&self, cluster: &LiveCluster) -> ContactEvidence {
+        let system = &self.run.system;
+        let mut addresses = self.run.plans.iter().map(|plan| plan.client_listen.ip());
+        let is_address_given = addresses.any(|it| self.executor.is_text_given(&it.to_string()));
+        ContactEvidence {
+            traffic: cluster.network().client_traffic(),
+            origin: self.run.recorder.started(),
+            is_leader_polled: system.capabilities().contains(&Capability::Leader),
+            can_know_address: is_address_given
+                || self.needs_host_names
+                || self.knows_node_files()
+                || system.is_elsewhere(),
+            were_drivers_tried: !self.plan().has_role(SingletonDriver),
+        }
+    }
+
+    fn knows_node_files(&self) -> bool {
+        let run = self.run.plans[0].run_folder();
+        self.executor.is_text_given(&run.to_string_lossy())
     }
 
     /// Runs a command until it has a result. One that visits the nodes in turn needs one at each of
@@ -289,7 +364,9 @@ impl OwnTests {
         TestRecord {
             plan: Arc::clone(&self.executor.plan),
             executions: self.executor.executions(),
-            has_skipped_finally: self.plan().has_role(Finally) && self.executor.was_any_killed(),
+            has_skipped_finally: self.must_skip_finally(),
+            knows_node_files: self.knows_node_files(),
+            after_heal: lock(&self.after_heal).clone(),
         }
     }
 }

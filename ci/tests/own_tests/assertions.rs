@@ -75,6 +75,63 @@ fn no_assertion_is_lost_to_the_next_command_of_a_script() {
 }
 
 #[test]
+fn a_failed_assertion_is_judged_whatever_its_details() {
+    let system = Scripted::new("", "[test]\nfinally = ['sh', '{here}/test.sh']");
+    let details = format!(
+        r#""details":{{"mean":-nan,"all":"{}"}},"#,
+        "x".repeat(1 << 21)
+    );
+    let line = assertion("always", "m", false).replace(r#""hit""#, &format!(r#"{details}"hit""#));
+    system.write("line", &line);
+    system.write("test.sh", "cat line >$ANTITHESIS_SDK_LOCAL_OUTPUT");
+
+    let (code, report) = system.run_for("100ms", &[], &["-n1"]);
+    assert_eq!(code, 1, "{report}");
+}
+
+#[test]
+fn an_unreadable_line_is_unknown_unless_the_harness_cut_it_off() {
+    let write = |text: &str| format!("printf '{text}' >$ANTITHESIS_SDK_LOCAL_OUTPUT");
+    let torn = write(r#"{"antithesis_assert":{"assert_type":"alw"#);
+
+    for (node, test, expected) in [
+        (&*torn, "", 0),
+        ("", &*torn, 2),
+        (&*write(r"\377 no JSON\n"), "", 2),
+    ] {
+        let system = Scripted::new(node, "[test]\nfinally = ['sh', '{here}/test.sh']");
+        system.write("test.sh", test);
+        let (code, report) = system.run_for("100ms", &[], &["-n1"]);
+        let is_unread = report["reason"].to_string().contains("could not be read");
+        assert_eq!((code, is_unread), (expected, expected == 2), "{report}");
+    }
+}
+
+#[test]
+fn a_pattern_in_logs_names_files_for_forbidden_lines_and_for_a_failed_start() {
+    let rest = format!("logs = ['app-*.log']\nlog-never = ['^PANIC']\n{TEST}");
+    let writes = "printf 'PANIC: no disk' >app-today.log";
+
+    let (code, report) = Scripted::new(writes, &rest).run_for("100ms", &[], &["-n1"]);
+    assert_eq!(code, 1, "{report}");
+
+    let (_, report) = Scripted::new(&format!("{writes}; exit 1"), &rest).run(&[], &["-n1"]);
+    assert_says(&report["error"], &["PANIC: no disk"]);
+}
+
+#[test]
+fn a_log_that_is_truncated_is_unknown_unless_its_node_was_restarted() {
+    let rest = format!("logs = ['app.log']\nlog-never = ['^PANIC']\n{TEST}");
+    let (code, report) = Scripted::new("echo $starts >app.log", &rest).run(&[KILL], &["-n1"]);
+    assert_eq!(code, 0, "{report}");
+
+    let truncates = "for line in $(seq 1000); do echo $line >app.log; sleep 0.05; done &";
+    let (code, report) = Scripted::new(truncates, &rest).run(&[], &["-n1"]);
+    assert_eq!(code, 2, "{report}");
+    assert_says(&report["reason"], &["a log of n1 was truncated"]);
+}
+
+#[test]
 fn only_a_soak_needs_every_sometimes() {
     let system = Scripted::new("", "[test]\nfinally = ['sh', '{here}/test.sh']");
     let unmet = assertion("sometimes", "a log is compacted", false);
@@ -94,7 +151,7 @@ fn only_a_soak_needs_every_sometimes() {
     let limits = ["--for=3s", "--for=12s", "--for=48s"];
     let mut soaks = limits
         .iter()
-        .map(|limit| system.command("soak", &[], &[limit]));
+        .map(|limit| system.command("soak", "1s", &[], &[limit]));
     let (code, report) = soaks.find(|(_, it)| it["verdicts"]["valid"] != 0).unwrap();
     assert_eq!(code, 2, "{report}");
     assert_eq!(

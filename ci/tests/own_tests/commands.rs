@@ -106,8 +106,8 @@ fn a_template_runs_in_the_order_of_its_prefixes() {
             "mkdir alone; echo serial >>order; sleep 0.05; rmdir alone",
         ),
         ("anytime_d", "echo anytime >>order; sleep 0.05"),
-        ("eventually_e", "echo eventually >>order"),
-        ("finally_f", "echo finally >>order"),
+        ("finally_e", "echo last >>order"),
+        ("finally_f", "echo last >>order"),
         ("helper_g", "echo helper >>order"),
     ] {
         system.write(
@@ -126,7 +126,7 @@ fn a_template_runs_in_the_order_of_its_prefixes() {
     let order = system.read("runs/latest/tests/work/order");
     let during = order
         .strip_prefix("first\n")
-        .and_then(|it| it.strip_suffix("finally\neventually\naudit\n"));
+        .and_then(|it| it.strip_suffix("audit\nlast\n"));
     let during = during.unwrap_or_else(|| panic!("{order}"));
     let under_faults = during.strip_prefix("parallel\nserial\nanytime\n");
     let under_faults: Vec<&str> = under_faults
@@ -173,10 +173,12 @@ fn a_driver_that_hangs_must_end_after_the_heal_and_leaves_no_finally() {
 
 #[test]
 fn an_eventually_command_kills_the_drivers_and_judges_for_them() {
-    let system = Scripted::new("", "[test]\nfolder = 'template'");
+    let table = "[test]\nfolder = 'template'\nenvironment = { NODE = '{n1}' }";
+    let system = Scripted::new("", table);
     let hangs = "#!/bin/sh\ngrep -qs invoke ../../history.jsonl && exec sleep 1000; :";
     system.write("template/parallel_driver_a", hangs);
-    system.write("template/eventually_b", "#!/bin/sh");
+    let connects = "#!/usr/bin/env bash\ntrue </dev/tcp/$NODE/7000; :";
+    system.write("template/eventually_b", connects);
 
     let (code, report) = system.run(&[KILL], &[]);
     assert_eq!(code, 0, "{report}");

@@ -4,6 +4,8 @@
 mod assertions;
 mod clusters;
 mod commands;
+mod multicast;
+mod templates;
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -55,10 +57,14 @@ impl Scripted {
 
     /// Runs a load of one second with these faults. `words` may end with a test after `--`.
     fn run(&self, faults: &[&str], words: &[&str]) -> (i32, Value) {
-        self.command("run", faults, words)
+        self.run_for("1s", faults, words)
     }
 
-    fn command(&self, name: &str, faults: &[&str], words: &[&str]) -> (i32, Value) {
+    fn run_for(&self, time: &str, faults: &[&str], words: &[&str]) -> (i32, Value) {
+        self.command("run", time, faults, words)
+    }
+
+    fn command(&self, name: &str, time: &str, faults: &[&str], words: &[&str]) -> (i32, Value) {
         self.write(
             "faults.json",
             &format!("{{\"faults\": [{}]}}", faults.join(",")),
@@ -69,7 +75,8 @@ impl Scripted {
             &system,
             "--format=json",
             "--seed=1",
-            "--time=1s",
+            "--time",
+            time,
             "--out",
             &out,
         ];

@@ -3,12 +3,14 @@
 use std::collections::BTreeSet;
 
 use serde_json::json;
+use tribunal_nemesis::process::Exit;
 use tribunal_nemesis::{FaultReport, node_name};
 
 use super::circumstances::{describe, describe_fault_before, faults_during};
 use crate::campaign::cluster::versions;
 use crate::campaign::conduct::RunRecord;
 use crate::campaign::own_tests::TestRecord;
+use crate::campaign::own_tests::contact::Contact;
 use crate::campaign::own_tests::execution::{Execution, TestEnd, TestOutcome, TestStage};
 use crate::campaign::test_plan::TestRole;
 use crate::report::failure::{Failure, FailureKind};
@@ -112,7 +114,62 @@ pub fn notes(record: &RunRecord) -> Vec<String> {
             joined(killed, ", ")
         ));
     }
+
+    for (node, exit) in &tests.after_heal.ended_nodes {
+        let name = node_name(*node);
+        notes.push(format!(
+            "{name} {exit} during the last command, which may shut nodes down"
+        ));
+    }
+    if contact(tests, record) == Some(Contact::Never) && has_other_evidence(tests, record) {
+        notes.push("the test sent nothing to any node".to_owned());
+    }
     notes
+}
+
+/// `None` if it does not matter, because no fault took effect or no command ran under faults.
+fn contact(tests: &TestRecord, record: &RunRecord) -> Option<Contact> {
+    let evidence = tests.after_heal.contact.as_ref()?;
+    let has_drivers = tests.plan.commands.iter().any(|it| it.role.meets_faults());
+    if !has_drivers || !record.faults.iter().any(|fault| fault.effective) {
+        return None;
+    }
+
+    // A `first_` command is over before any fault.
+    let first = tests.plan.with_role(TestRole::First).next();
+    let executions = tests.executions.iter();
+    let later = executions.filter(|it| first.is_none_or(|first| first.name != it.name));
+    Some(evidence.judge(&Vec::from_iter(later), &record.faults))
+}
+
+/// Whether a `command` that contacts no node may be meant so: it looks at the nodes' files, or it only
+/// passes the time while the nodes check themselves.
+fn has_other_evidence(tests: &TestRecord, record: &RunRecord) -> bool {
+    let reports = record.findings.reports();
+    let has_patterns = reports.iter().any(|it| it.kind.is_about_logs());
+    tests.plan.has_role(TestRole::Command)
+        && (tests.knows_node_files || has_patterns || record.findings.has_node_assertions)
+}
+
+/// The last command may shut a node down, but a node that reports an error may also have crashed.
+fn why_end_is_unclear(tests: &TestRecord) -> Option<Failure> {
+    let mut ends = tests.after_heal.ended_nodes.iter();
+    let (node, exit) = ends.find(|(_, exit)| *exit != Exit::Code(0) && !exit.from_outside())?;
+    Some(FailureKind::NodeEnded(exit.to_string()).because(format!(
+        "{} {exit} during the last command, which may have shut it down; its log shows whether it crashed",
+        node_name(*node)
+    )))
+}
+
+fn why_no_contact(tests: &TestRecord, record: &RunRecord) -> Option<Failure> {
+    if contact(tests, record)? != Contact::Never || has_other_evidence(tests, record) {
+        return None;
+    }
+    Some(FailureKind::NoContact.because(
+        "no command contacted a node, and faults hit only nodes, so the tests met no fault; give them \
+         an address such as {n1} in `environment` under [test], or, to test a library, run a program \
+         that uses it as the node",
+    ))
 }
 
 fn violation(about: String, failed: &Execution, tests: &TestRecord, record: &RunRecord) -> Check {
@@ -194,6 +251,10 @@ fn why_too_little(tests: &TestRecord, record: &RunRecord) -> Option<Failure> {
         let why = "no finally_ command ran, because an execution before it was killed; try a longer \
                    `timeout` under [test]";
         return Some(FailureKind::NoTestAfterHeal.because(why));
+    }
+
+    if let Some(reason) = why_end_is_unclear(tests).or_else(|| why_no_contact(tests, record)) {
+        return Some(reason);
     }
 
     // The last commands judge for drivers that were killed for them, and in a run without drivers.

@@ -19,6 +19,7 @@ use tribunal_nemesis::process::{
 
 use crate::campaign::cluster::run_state::RunState;
 use crate::campaign::lock;
+use crate::campaign::outputs::WriterEnd;
 use crate::campaign::test_plan::{TestCommand, TestPlan, TestRole};
 use crate::report::files::TESTS;
 use crate::terminal::exit::usage;
@@ -60,6 +61,12 @@ pub enum TestEnd {
     Stopped,
     /// It printed too much, or another process killed it.
     Killed,
+}
+
+impl TestEnd {
+    fn is_by_itself(self) -> bool {
+        !matches!(self, TestEnd::TimedOut | TestEnd::Stopped | TestEnd::Killed)
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -170,10 +177,9 @@ impl Executor {
 
     /// Whether an execution of the load did not end by itself.
     pub fn was_any_killed(&self) -> bool {
-        use TestEnd::{Killed, Stopped, TimedOut};
         let executions = lock(&self.executions);
         let mut of_load = executions.iter().filter(|it| it.stage == TestStage::Load);
-        of_load.any(|it| matches!(it.end, TimedOut | Stopped | Killed))
+        of_load.any(|it| !it.end.is_by_itself())
     }
 
     /// Whether an execution of this command has run into its time limit.
@@ -182,6 +188,15 @@ impl Executor {
         executions
             .iter()
             .any(|it| it.name == test.name && it.end == TestEnd::TimedOut)
+    }
+
+    /// Whether the arguments or the environment of a command contain this text, at the first node.
+    pub fn is_text_given(&self, text: &str) -> bool {
+        let plan = self.run.plans[0].seen_by_clients(&self.run.plans);
+        let context = self.manifest.context(&plan);
+        let arguments = self.plan.commands.iter().flat_map(|it| &it.arguments);
+        let mut words = arguments.chain(self.plan.environment.values());
+        words.any(|word| word.fill(context).contains(text))
     }
 
     /// Runs a command once, with the placeholders of the node at `index` in the list.
@@ -232,8 +247,13 @@ impl Executor {
             self.run
                 .complete(operation, plan.node, &completion_of(&execution))?;
         }
-        let has_failed_assertion = self.run.outputs.finish_assertions(&folder);
-        self.keep(&mut execution, &command, has_failed_assertion);
+        let writer_end = if end.is_by_itself() {
+            WriterEnd::ByItself
+        } else {
+            WriterEnd::Interrupted
+        };
+        let has_evidence = self.run.outputs.finish_assertions(&folder, writer_end);
+        self.keep(&mut execution, &command, has_evidence);
         Ok(execution)
     }
 
@@ -254,6 +274,7 @@ impl Executor {
             .collect();
         let supplied = antithesis::supply(&mut environment, folder);
         supplied.with_context(|| format!("create {}", folder.display()))?;
+        antithesis::supply_stop_faults(&mut environment, plan.run_folder());
 
         let shared = || self.folder.join(SHARED_FOLDER);
         Ok(NodeCommand {
@@ -313,12 +334,12 @@ impl Executor {
     }
 
     /// Adds an execution to the record, and removes its folder unless the user may need it.
-    fn keep(&self, execution: &mut Execution, command: &NodeCommand, has_failed_assertion: bool) {
+    fn keep(&self, execution: &mut Execution, command: &NodeCommand, has_evidence: bool) {
         let outcome = execution.outcome();
         let has_room =
             || self.ended[outcome as usize].fetch_add(1, Ordering::Relaxed) < OUTPUTS_KEPT;
 
-        if execution.stage != TestStage::Load || has_room() || has_failed_assertion {
+        if execution.stage != TestStage::Load || has_room() || has_evidence {
             execution.output = Some(Box::new(read_output(command)));
         } else if let Some(folder) = command.log.parent() {
             // A folder that stays is harmless.

@@ -27,10 +27,12 @@ const PREFIXES: [(&str, TestRole); 7] = [
 /// The prefix of files and folders that commands use.
 const HELPER: &str = "helper_";
 
+/// The number of later seeds among which a note looks for one that runs a command.
+const SEEDS_TRIED: u64 = 1000;
+
 /// Returns the commands for the run with this seed, and notes on those that are left out. A folder
 /// without commands may hold several templates, of which the seed chooses one.
 pub fn read(folder: &Path, seed: u64) -> Result<(Vec<TestCommand>, Vec<String>), String> {
-    let mut rng = stream(seed, "tests/template");
     let mut notes = Vec::new();
 
     let mut templates = vec![folder.to_owned()];
@@ -43,23 +45,78 @@ pub fn read(folder: &Path, seed: u64) -> Result<(Vec<TestCommand>, Vec<String>),
         let prefixes = prefixes.join(", ");
         return Err(format!("no name in {folder} begins with one of {prefixes}"));
     }
-    let template = &templates[rng.random_range(0..templates.len())];
+    let (index, mut rng) = choose_template(seed, templates.len());
+    let template = &templates[index];
     if templates.len() > 1 {
         let (name, count) = (name_of(template), templates.len());
         notes.push(format!("this seed runs `{name}`, one of {count} templates"));
     }
 
-    let (commands, unknown) = commands_in(template)?;
+    let (mut commands, unknown) = commands_in(template)?;
     if !unknown.is_empty() {
         let names = unknown.join(", ");
         notes.push(format!("not run, for lack of a known prefix: {names}"));
     }
-    let (chosen, others) = choose(commands, &mut rng);
+    if !commands.iter().any(|it| is_driver(it.role)) {
+        let last: Vec<_> = commands.extract_if(.., |it| is_last(it.role)).collect();
+        if !last.is_empty() {
+            let names = joined(last.iter().map(|it| &it.name), ", ");
+            notes.push(format!(
+                "not run, for lack of a driver before them: {names}"
+            ));
+        }
+    }
+
+    let (chosen, others) = choose(&commands, &mut rng);
     if !others.is_empty() {
-        let names = joined(others.iter().map(|it| &it.name), ", ");
-        notes.push(format!("left to other seeds: {names}"));
+        let runs = |command: &TestCommand, seed: u64| {
+            let (other_index, mut rng) = choose_template(seed, templates.len());
+            let (chosen, _) = choose(&commands, &mut rng);
+            other_index == index && chosen.iter().any(|it| it.name == command.name)
+        };
+        notes.push(describe_choice(&chosen, &others, seed, runs));
     }
     Ok((chosen, notes))
+}
+
+/// Returns the index of a seed's template, and the source of its other choices.
+fn choose_template(seed: u64, count: usize) -> (usize, ChaCha8Rng) {
+    let mut rng = stream(seed, "tests/template");
+    (rng.random_range(0..count), rng)
+}
+
+/// Names the commands that a run leaves out, each with the next seed that `runs` it.
+fn describe_choice(
+    chosen: &[TestCommand],
+    others: &[TestCommand],
+    seed: u64,
+    runs: impl Fn(&TestCommand, u64) -> bool,
+) -> String {
+    let with_seed = |command: &TestCommand| {
+        let mut later = (1..=SEEDS_TRIED).map(|step| seed.wrapping_add(step));
+        match later.find(|seed| runs(command, *seed)) {
+            Some(seed) => format!("{} (--seed {seed})", command.name),
+            None => command.name.clone(),
+        }
+    };
+    let left = joined(others.iter().map(with_seed), ", ");
+
+    let has_other_ends = others.iter().any(|it| is_last(it.role));
+    match chosen.iter().find(|it| is_last(it.role)) {
+        Some(TestCommand { name, .. }) if has_other_ends => {
+            format!("a run has one last command, here {name}; left to other seeds: {left}")
+        }
+        _ => format!("left to other seeds: {left}"),
+    }
+}
+
+fn is_driver(role: TestRole) -> bool {
+    matches!(role, ParallelDriver | SerialDriver | SingletonDriver)
+}
+
+/// Whether a command ends its run. It may destroy data, so nothing can follow it.
+fn is_last(role: TestRole) -> bool {
+    matches!(role, Eventually | Finally)
 }
 
 /// Returns the commands of a template, and the names of the other files that could be meant as one.
@@ -95,9 +152,9 @@ fn commands_in(template: &Path) -> Result<(Vec<TestCommand>, Vec<String>), Strin
     Ok((commands, unknown))
 }
 
-/// A run has one `first_` command, and either one singleton driver or all other drivers. Returns
-/// its commands, and the others.
-fn choose(all: Vec<TestCommand>, rng: &mut ChaCha8Rng) -> (Vec<TestCommand>, Vec<TestCommand>) {
+/// A run has one `first_` command, either one singleton driver or all other drivers, and one last
+/// command. Returns its commands, and the others.
+fn choose(all: &[TestCommand], rng: &mut ChaCha8Rng) -> (Vec<TestCommand>, Vec<TestCommand>) {
     let names = |role| {
         let of_role = all.iter().filter(move |it| it.role == role);
         of_role.map(|it| Some(it.name.clone()))
@@ -111,11 +168,13 @@ fn choose(all: Vec<TestCommand>, rng: &mut ChaCha8Rng) -> (Vec<TestCommand>, Vec
     let mut other_drivers = names(ParallelDriver).chain(names(SerialDriver));
     let no_singleton = other_drivers.next().map(|_| None);
     let singleton = draw(names(SingletonDriver).chain(no_singleton).collect());
+    let last = draw(names(Eventually).chain(names(Finally)).collect());
 
     all.iter().cloned().partition(|it| match it.role {
         First => first.as_ref() == Some(&it.name),
         SingletonDriver => singleton.as_ref() == Some(&it.name),
         ParallelDriver | SerialDriver => singleton.is_none(),
+        Eventually | Finally => last.as_ref() == Some(&it.name),
         _ => true,
     })
 }
@@ -149,6 +208,45 @@ mod tests {
     use std::os::unix::fs::PermissionsExt;
 
     use super::*;
+
+    fn template_with(names: &str) -> tempfile::TempDir {
+        let folder = tempfile::tempdir().unwrap();
+        for name in names.split(' ') {
+            let file = folder.path().join(name);
+            fs::write(&file, "").unwrap();
+            fs::set_permissions(file, fs::Permissions::from_mode(0o755)).unwrap();
+        }
+        folder
+    }
+
+    #[test]
+    fn a_run_has_one_last_command_and_names_a_seed_for_each_other() {
+        let folder = template_with("eventually_a eventually_b finally_c parallel_driver_p");
+        let last_of = |seed| {
+            let (commands, _) = read(folder.path(), seed).unwrap();
+            assert_eq!(commands.len(), 2);
+            commands[0].name.clone()
+        };
+
+        let (_, notes) = read(folder.path(), 1).unwrap();
+        let (own, others) = notes[0].split_once("; left to other seeds: ").unwrap();
+        assert!(own.ends_with(&last_of(1)), "{own}");
+        assert_eq!(others.split(", ").count(), 2);
+        for other in others.split(", ") {
+            let (name, seed) = other.trim_end_matches(')').split_once(" (--seed ").unwrap();
+            assert_eq!(last_of(seed.parse().unwrap()), name);
+        }
+    }
+
+    #[test]
+    fn a_last_command_needs_a_driver() {
+        let (commands, notes) = read(template_with("anytime_a finally_b").path(), 1).unwrap();
+        assert_eq!(commands.len(), 1);
+        assert_eq!(
+            notes,
+            ["not run, for lack of a driver before them: finally_b"]
+        );
+    }
 
     #[test]
     fn a_run_has_one_first_command_and_one_kind_of_drivers() {
