@@ -31,6 +31,7 @@
 use std::time::Duration;
 
 use serde_json::Value as Json;
+use tribunal_histories::formats::etcd_robustness;
 use tribunal_histories::transactions::Transactions;
 use tribunal_histories::{Event, History, HistoryError, Nil, PackedHistory, Value};
 
@@ -242,7 +243,8 @@ impl Checker {
     };
 
     /// The checker that [`Checker::judge`] really uses for this history. Snapshot isolation of a
-    /// history without `txn` operations is checked as a bank with snapshots.
+    /// history without `txn` operations is checked as a bank with snapshots, and the key-value store
+    /// of etcd's robustness tests is etcd's.
     pub fn meant_for(self, history: &History) -> Checker {
         let is_transaction = |event: &Event| event.f == transactions::TXN;
         match self {
@@ -255,6 +257,9 @@ impl Checker {
                     overdrafts: false,
                     snapshots: true,
                 }
+            }
+            Checker::Order(Spec::Kv) if history.header.workload == etcd_robustness::WORKLOAD => {
+                Spec::of_workload(etcd_robustness::WORKLOAD).map_or(self, Checker::Order)
             }
             other => other,
         }

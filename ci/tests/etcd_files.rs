@@ -234,3 +234,11 @@ fn what_the_model_lacks_gets_no_verdict() {
     // The store was not empty.
     assert_code(REFUSED, &[put("k", "a", 40), get("a", 40, 40)]);
 }
+
+/// Earlier versions read these files as that workload.
+#[test]
+fn the_specification_kv_means_the_store_of_etcd() {
+    let file = "../histories/tests/formats/operations.json";
+    let done = tribunal(&["verify", file, "--spec", "kv"]);
+    assert_eq!(done.code, VALID, "{}{}", done.stdout, done.stderr);
+}
