@@ -186,7 +186,10 @@ mod tests {
         let seen = saw(&txn, "[[5], null, null]").unwrap();
         assert_eq!(seen, r#"[["r",1,[5]],["append",1,2],["r",3,null]]"#);
         assert_eq!(saw(&txn, "[[5], null]"), None);
-        assert_eq!(saw(&txn, "[1.5, null, null]"), None);
+
+        // A checker judges what no client wrote.
+        let odd = saw(&txn, "[1.5, null, null]").unwrap();
+        assert_eq!(odd, r#"[["r",1,1.5],["append",1,2],["r",3,null]]"#);
     }
 
     #[test]
