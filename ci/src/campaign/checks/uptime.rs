@@ -26,9 +26,10 @@ const RECOVERY_USUAL: Duration = Duration::from_secs(5);
 /// A shorter outage needs no explanation: a collection of garbage or a slow sync takes as long.
 const UNEXPLAINED_MIN: Duration = Duration::from_secs(1);
 
-/// Nor does one that is shorter than this many of the usual gaps between two answers. A slow
-/// system is not down.
-const USUAL_GAPS: u32 = 10;
+/// Nor does one that slow clients or slow operations can cause: this many of the mean gaps between
+/// two requests, and then this many of the slowest operations in a row.
+const REQUEST_GAPS: u32 = 10;
+const SLOW_OPERATIONS: u32 = 3;
 
 /// A load that was down for most of its time is unknown from this much unexplained time on.
 const UNEXPLAINED_TOTAL_MAX: Duration = Duration::from_secs(2);
@@ -182,11 +183,12 @@ impl OutageCauses {
         faults.sort_by_key(|span| span.start);
 
         let between_requests = Duration::from_secs_f64(campaign.rate.recip().min(3600.0));
-        let usual_gap = between_requests + run.meter().usual_latency();
+        let usual_gap =
+            REQUEST_GAPS * between_requests + SLOW_OPERATIONS * run.meter().usual_latency();
         OutageCauses {
             faults,
             recovery: time_to_recover(campaign),
-            unexplained_min: UNEXPLAINED_MIN.max(USUAL_GAPS * usual_gap),
+            unexplained_min: UNEXPLAINED_MIN.max(usual_gap),
         }
     }
 
