@@ -57,6 +57,8 @@ def perform(node, f, key, value):
         return {"type": "fail", "error": "dozing"}
     if flaw == "stalls" and is_stalling(key):
         return {"type": "fail", "error": "stalling"}
+    if flaw == "down" and key != 0:
+        return {"type": "fail", "error": "down"}
     if flaw == "unreadable" and f == "read" and key != 0:
         return {"type": "fail", "error": f"no table for key {key}"}
     if node == "n3" and flaw == "refuses":

@@ -223,6 +223,19 @@ mod sweeps {
         assert_contains(&activity["reason"], "ended with `no table for key");
     }
 
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_soak_counts_the_outage_of_a_run_that_it_cuts_short() {
+        let system = ThinSystem::new();
+        let mut words = system.arguments("--time 1h --faults none --set flaw=down --swarm=false");
+        words[0] = "soak";
+        let has_run = |summary: &Value| summary["verdicts"]["unknown"] == 1;
+        let (code, summary, stderr) = json_until(&words, ("--for", 4), has_run);
+
+        assert_eq!(code, 2, "{stderr}");
+        assert_contains(&summary["reason"], "no fault explains");
+    }
+
     /// A node answers no read for 30 s, and the harness stands still for a part of that time.
     #[test]
     #[ignore = "a sweep: run by .ci/run"]

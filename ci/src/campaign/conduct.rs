@@ -106,7 +106,7 @@ pub struct RunRecord {
     pub termination: Termination,
     /// The result of checking while recording.
     pub online: Option<LiveResult>,
-    /// How long the cluster served during the load, if that came to its end.
+    /// How long the cluster served during the load, unless a violation or a flood ended that.
     pub uptime: Option<LoadUptime>,
     /// Set if the run ended early because its nodes flooded each other.
     pub flood: Option<String>,
@@ -429,6 +429,7 @@ impl ActiveRun {
 
         let stops_on_invalid = campaign.stop_on_invalid;
         let flood = flood::await_flood(campaign, folder);
+        let began = Instant::now();
         let load = RunningLoad {
             campaign,
             schedule,
@@ -437,7 +438,7 @@ impl ActiveRun {
             nemesis: &nemesis,
             tests: self.tests.as_deref(),
             exits: &self.exits,
-            began: Instant::now(),
+            began,
         };
         tokio::select! {
             uptime = load.await_end() => self.record.uptime = Some(uptime?),
@@ -459,6 +460,10 @@ impl ActiveRun {
                 self.record.stopped = true;
             }
             Some(error) = errors.recv() => return Err(error),
+        }
+        if self.record.interrupted {
+            let uptime = LoadUptime::measure(campaign, &run, &nemesis.reports(), began.elapsed());
+            self.record.uptime = Some(uptime);
         }
 
         run.enter_phase(Phase::Heal);

@@ -36,6 +36,7 @@ use tribunal_nemesis::{ExitEffect, FaultKind, FaultReport, Outcome, node_name};
 use super::digests::Digests;
 use super::in_doubt::{self, Termination};
 use super::minority_loss::MinorityLoss;
+use super::uptime::LoadUptime;
 use super::{detection, thin};
 use crate::campaign::Campaign;
 use crate::campaign::cluster::final_reads::MissedReads;
@@ -387,7 +388,9 @@ pub fn check_activity(
     campaign: &Campaign,
     needed: &[FaultKind],
 ) -> Check {
-    let mut missing = Vec::new();
+    // It comes first, because other reasons may follow from it.
+    let uptime = record.uptime.as_ref();
+    let mut missing = Vec::from_iter(uptime.and_then(LoadUptime::unexplained_failure));
     for operation in operations_without_effect(run, campaign) {
         let error = run.meter().common_error(&operation);
         let error = error.map_or_else(String::new, |error| format!(" ({error})"));

@@ -32,7 +32,12 @@ pub fn find_reasons(campaign: &Campaign, run: &RunState, record: &RunRecord) -> 
         reasons.push(FailureKind::NoSuccessUnderFaults.because(why));
     }
 
-    reasons.extend(record.uptime.as_ref().and_then(LoadUptime::failure));
+    reasons.extend(
+        record
+            .uptime
+            .as_ref()
+            .and_then(LoadUptime::downtime_failure),
+    );
 
     if record.unanswered.is_some() && !has_only_one_primary(campaign, record) {
         let failing = failing_nodes(campaign, run).into_iter();

@@ -115,15 +115,21 @@ impl LoadUptime {
         self.load.saturating_sub(self.down()) >= self.needed
     }
 
-    /// The reason why the outages leave the verdict unknown, if they do.
-    pub fn failure(&self) -> Option<Failure> {
-        if self.lacks_explanation() {
-            return Some(FailureKind::UnexplainedOutage.because(self.describe().to_string()));
+    /// The reason for an unknown verdict if the cluster served for too short a time, and the faults
+    /// explain that.
+    pub fn downtime_failure(&self) -> Option<Failure> {
+        if self.is_enough() || self.lacks_explanation() {
+            return None;
         }
-        if !self.is_enough() {
-            return Some(FailureKind::LongDowntime.because(self.describe().to_string()));
+        Some(FailureKind::LongDowntime.because(self.describe().to_string()))
+    }
+
+    /// The reason for an unknown verdict if they do not. It also holds for a load that was cut short.
+    pub fn unexplained_failure(&self) -> Option<Failure> {
+        if !self.lacks_explanation() {
+            return None;
         }
-        None
+        Some(FailureKind::UnexplainedOutage.because(self.describe().to_string()))
     }
 
     /// Describes a load that was down for longer than it served, or for a reason that is not known.
@@ -272,7 +278,7 @@ mod tests {
 
     #[test]
     fn a_load_needs_time_in_which_the_cluster_serves() {
-        let kind = |load| uptime(load, &[(0, 12)], &[(0, 11)]).failure();
+        let kind = |load| uptime(load, &[(0, 12)], &[(0, 11)]).downtime_failure();
         assert_eq!(kind(20).unwrap().kind, FailureKind::LongDowntime);
         assert!(kind(22).is_none());
 
@@ -295,12 +301,15 @@ mod tests {
             (&[(2, 10)], false),
             (&[(2, 10), (20, 30)], false),
         ] {
-            let failure = uptime(45, &[(2, 32)], faults).failure();
+            let failure = uptime(45, &[(2, 32)], faults).unexplained_failure();
             let expected = (!is_explained).then_some(FailureKind::UnexplainedOutage);
             assert_eq!(failure.map(|it| it.kind), expected, "{faults:?}");
         }
 
-        let text = uptime(45, &[(2, 32)], &[(2, 10)]).failure().unwrap().text;
+        let text = uptime(45, &[(2, 32)], &[(2, 10)])
+            .unexplained_failure()
+            .unwrap()
+            .text;
         let expected =
             "no fault explains 17.0 s of that; see the nodes' logs from 15.0 s to 32.0 s";
         assert!(text.ends_with(expected), "{text}");
@@ -309,7 +318,11 @@ mod tests {
     #[test]
     fn a_short_unexplained_outage_of_a_long_load_is_only_a_note() {
         let short = uptime(600, &[(100, 110)], &[]);
-        assert!(short.failure().is_none() && short.note().is_some());
-        assert!(uptime(600, &[(100, 130)], &[]).failure().is_some());
+        assert!(short.unexplained_failure().is_none() && short.note().is_some());
+        assert!(
+            uptime(600, &[(100, 130)], &[])
+                .unexplained_failure()
+                .is_some()
+        );
     }
 }

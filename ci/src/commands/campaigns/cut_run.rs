@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use crate::campaign::deadline::are_checkers_stopped;
 use crate::campaign::{Campaign, read_campaign};
+use crate::report::failure::FailureKind;
 use crate::report::phase::Phase;
 use crate::report::run::RunReport;
 use crate::report::summary::CutRun;
@@ -14,7 +15,22 @@ const AFTER_LOAD: Duration = Duration::from_secs(15);
 
 /// Whether a run has no verdict of its own, because it or its checkers were ended early.
 pub fn is_cut(report: &RunReport) -> bool {
-    report.verdict == Conclusion::Unknown && (report.is_interrupted || are_checkers_stopped())
+    let mut kinds = report.checks.iter().filter_map(|check| check.kind.as_ref());
+    report.verdict == Conclusion::Unknown
+        && (report.is_interrupted || are_checkers_stopped())
+        && !kinds.any(outlasts_more_time)
+}
+
+/// Whether the run has seen something that would leave it unknown however long it went on.
+fn outlasts_more_time(kind: &FailureKind) -> bool {
+    matches!(
+        kind,
+        FailureKind::UnexplainedOutage
+            | FailureKind::UnreadableAnswer
+            | FailureKind::UnreadOutput
+            | FailureKind::BeyondContract
+            | FailureKind::KilledFromOutside
+    )
 }
 
 /// Describes a run that was cut after `spent`. It has no report if its nodes were never started.
