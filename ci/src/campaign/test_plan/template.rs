@@ -52,19 +52,10 @@ pub fn read(folder: &Path, seed: u64) -> Result<(Vec<TestCommand>, Vec<String>),
         notes.push(format!("this seed runs `{name}`, one of {count} templates"));
     }
 
-    let (mut commands, unknown) = commands_in(template)?;
+    let (commands, unknown) = commands_in(template)?;
     if !unknown.is_empty() {
         let names = unknown.join(", ");
         notes.push(format!("not run, for lack of a known prefix: {names}"));
-    }
-    if !commands.iter().any(|it| is_driver(it.role)) {
-        let last: Vec<_> = commands.extract_if(.., |it| is_last(it.role)).collect();
-        if !last.is_empty() {
-            let names = joined(last.iter().map(|it| &it.name), ", ");
-            notes.push(format!(
-                "not run, for lack of a driver before them: {names}"
-            ));
-        }
     }
 
     let (chosen, others) = choose(&commands, &mut rng);
@@ -108,10 +99,6 @@ fn describe_choice(
         }
         _ => format!("left to other seeds: {left}"),
     }
-}
-
-fn is_driver(role: TestRole) -> bool {
-    matches!(role, ParallelDriver | SerialDriver | SingletonDriver)
 }
 
 /// Whether a command ends its run. It may destroy data, so nothing can follow it.
@@ -239,13 +226,9 @@ mod tests {
     }
 
     #[test]
-    fn a_last_command_needs_a_driver() {
-        let (commands, notes) = read(template_with("anytime_a finally_b").path(), 1).unwrap();
-        assert_eq!(commands.len(), 1);
-        assert_eq!(
-            notes,
-            ["not run, for lack of a driver before them: finally_b"]
-        );
+    fn a_last_command_also_follows_a_load_without_drivers() {
+        let (commands, _) = read(template_with("anytime_a finally_b").path(), 1).unwrap();
+        assert_eq!(commands.len(), 2);
     }
 
     #[test]
