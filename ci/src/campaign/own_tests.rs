@@ -325,6 +325,8 @@ impl OwnTests {
                 || self.needs_host_names
                 || self.knows_node_files()
                 || system.is_elsewhere(),
+            run_folder: self.run.plans[0].run_folder().to_owned(),
+            knows_node_files: self.knows_node_files(),
             were_drivers_tried: !self.plan().has_role(SingletonDriver),
         }
     }

@@ -3,6 +3,7 @@
 //! implement them for local nodes.
 
 use std::future::ready;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -115,8 +116,8 @@ pub struct ClientTraffic {
     /// The times at which they opened a connection or sent data, in order. In a long run, only the
     /// first ones.
     pub times: Vec<Instant>,
-    /// Whether a node can also be reached without the network, through a Unix socket.
-    pub can_bypass: bool,
+    /// The Unix sockets through which nodes can be reached without the network, as they named them.
+    pub unix_sockets: Vec<PathBuf>,
 }
 
 /// Control of the links between nodes. Cuts are counted: a link carries data again when every cut

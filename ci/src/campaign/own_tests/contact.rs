@@ -5,6 +5,7 @@
 //! unless the harness was probing nodes itself. On other networks, it only knows whether the tests were
 //! told an address.
 
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use tribunal_nemesis::mechanisms::ClientTraffic;
@@ -30,6 +31,9 @@ pub struct ContactEvidence {
     pub is_leader_polled: bool,
     /// Whether the tests can have the address of a node without a switch.
     pub can_know_address: bool,
+    pub run_folder: PathBuf,
+    /// Whether the tests were given a path in that folder.
+    pub knows_node_files: bool,
     /// Whether all drivers were tried before the load, when nothing else talked to the nodes.
     pub were_drivers_tried: bool,
 }
@@ -60,7 +64,14 @@ impl ContactEvidence {
 
         let may_hide_in_polls =
             self.is_leader_polled && (self.can_know_address || !self.were_drivers_tried);
-        possible_if(traffic.can_bypass || may_hide_in_polls)
+        let mut sockets = traffic.unix_sockets.iter();
+        possible_if(sockets.any(|socket| self.can_know_path(socket)) || may_hide_in_polls)
+    }
+
+    /// A client knows a usual place such as `/tmp`, but not the folder of this run. A relative path
+    /// begins in a node's folder.
+    fn can_know_path(&self, socket: &Path) -> bool {
+        self.knows_node_files || socket.is_absolute() && !socket.starts_with(&self.run_folder)
     }
 }
 
@@ -84,4 +95,28 @@ fn has_time_in(execution: &Execution, sorted_times: &[Duration]) -> bool {
     let first = sorted_times.partition_point(|at| *at < execution.began);
     let next = sorted_times.get(first);
     next.is_some_and(|at| *at <= execution.ended)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_unix_socket_is_a_way_to_a_node_only_if_the_tests_can_know_it() {
+        let evidence = |knows_node_files| ContactEvidence {
+            traffic: None,
+            origin: Instant::now(),
+            is_leader_polled: false,
+            can_know_address: false,
+            run_folder: PathBuf::from("/runs/1"),
+            knows_node_files,
+            were_drivers_tried: true,
+        };
+
+        for socket in ["admin.sock", "/runs/1/nodes/1/admin.sock"].map(Path::new) {
+            assert!(!evidence(false).can_know_path(socket));
+            assert!(evidence(true).can_know_path(socket));
+        }
+        assert!(evidence(false).can_know_path(Path::new("/tmp/.s.PGSQL.5432")));
+    }
 }

@@ -36,6 +36,7 @@ use std::io;
 use std::net::{Ipv4Addr, UdpSocket};
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
@@ -191,16 +192,17 @@ fn new_netns(address: Ipv4Addr, kind: Kind, far_side: &OwnedFd) -> io::Result<(N
 }
 
 impl NodeNetns {
-    /// Whether a program in it has a Unix socket with a path, which other namespaces can reach.
-    fn has_unix_socket(&self) -> bool {
+    /// The Unix sockets in it that have a path, which other namespaces can reach.
+    fn unix_sockets(&self) -> Vec<PathBuf> {
         let read = || std::fs::read_to_string("/proc/thread-self/net/unix");
         let table = device::within(&self.namespace, read).unwrap_or_default();
 
         // proc_net(5): a line of headings, and then the path in the eighth column. `@` marks a name
         // that only this namespace knows.
         let rows = table.lines().skip(1);
-        let mut paths = rows.filter_map(|row| row.split_whitespace().nth(7));
-        paths.any(|path| !path.starts_with('@'))
+        let names = rows.filter_map(|row| row.split_whitespace().nth(7));
+        let paths = names.filter(|name| !name.starts_with('@'));
+        paths.map(PathBuf::from).collect()
     }
 }
 
@@ -240,7 +242,7 @@ impl Network for Switch {
         let times = self.fabric.lock().client_times.clone();
         Some(ClientTraffic {
             times,
-            can_bypass: self.netns.values().any(NodeNetns::has_unix_socket),
+            unix_sockets: Vec::from_iter(self.netns.values().flat_map(NodeNetns::unix_sockets)),
         })
     }
 
