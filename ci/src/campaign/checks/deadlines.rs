@@ -12,6 +12,7 @@ use crate::campaign::cluster::machine::Shortage;
 use crate::campaign::cluster::run_state::RunState;
 use crate::campaign::conduct::RunRecord;
 use crate::campaign::own_tests::execution::{TestEnd, TestOutcome};
+use crate::report::anomaly::Anomaly;
 use crate::report::failure::FailureKind;
 use crate::report::phase::Phase;
 use crate::report::run::{Check, DIGEST, TESTS};
@@ -75,6 +76,8 @@ fn time_waited(check: &Check, run: &RunState, record: &RunRecord) -> Option<Rang
         (_, Some(FailureKind::SilentNode)) => Phase::FinalReads,
         (_, Some(FailureKind::LowAvailability)) => Phase::Load,
         (DIGEST, _) if is_behind => Phase::Digests,
+        // More time would not have taken back a value that nobody wrote.
+        (_, Some(FailureKind::Anomaly(Anomaly::UnexpectedValue))) => return None,
         // The final reads of copies that were still behind are in the history, too.
         (DIGEST, _) | (_, Some(FailureKind::Anomaly(_))) if has_disagreed => Phase::Agreement,
         (_, Some(FailureKind::Anomaly(_))) if record.has_stale_reads => Phase::FinalReads,

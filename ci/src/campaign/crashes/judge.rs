@@ -154,6 +154,7 @@ impl CrashReport {
         let Some(StartFailure {
             why,
             is_early_timeout,
+            shortage,
         }) = &restart.failure
         else {
             return Ok(None);
@@ -163,6 +164,13 @@ impl CrashReport {
             && !self.notes.iter().any(|note| note == refusal)
         {
             self.unknown = Some(format!("{refusal}. After that, {why}"));
+            return Ok(None);
+        }
+
+        if let Some(shortage) = shortage {
+            let doubt = format!("a restart missed its time limit, but {shortage}");
+            self.note_once(doubt.clone());
+            self.add_doubt(Some(doubt));
             return Ok(None);
         }
 

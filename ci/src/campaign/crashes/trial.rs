@@ -22,6 +22,7 @@ use tribunal_nemesis::{Cluster, Node, node_name};
 use super::case::CrashCase;
 use super::catch_up::CatchUpTime;
 use crate::campaign::Campaign;
+use crate::campaign::cluster::machine::{MachineWatch, Shortage};
 use crate::campaign::conduct::{ActiveRun, STOP_GRACE};
 use crate::campaign::folder::{RunFolder, node_folder, write};
 use crate::campaign::progress::RunProgress;
@@ -62,6 +63,8 @@ pub struct StartFailure {
     pub why: String,
     /// Whether the search stopped waiting before the system's own limit.
     pub is_early_timeout: bool,
+    /// Set if that limit passed while the machine withheld time.
+    pub shortage: Option<Shortage>,
 }
 
 impl StartFailure {
@@ -69,6 +72,7 @@ impl StartFailure {
         StartFailure {
             why,
             is_early_timeout: false,
+            shortage: None,
         }
     }
 }
@@ -340,6 +344,9 @@ impl TrialCluster {
         let (whole_limit, began) = (self.restart_limit(), Instant::now());
         let shorten = |slowest: Duration| whole_limit.min(WAIT_MIN.max(wait_factor * slowest));
         let limit = self.slowest.map_or(whole_limit, shorten);
+        // An early timeout proves nothing anyway, and most starts have one.
+        let is_early_timeout = limit < whole_limit;
+        let machine = (!is_early_timeout).then(MachineWatch::start);
         let (mut waiting, mut interrupt) = (String::new(), self.interrupt.clone());
         let served = tokio::select! {
             served = timeout(limit, self.send_requests(requests, crashed, &mut waiting)) => served,
@@ -348,9 +355,11 @@ impl TrialCluster {
 
         let result = served.unwrap_or_else(|_| {
             let cause = self.last_words(nodes[crashed]);
+            let waited = began..Instant::now();
             Ok(Err(StartFailure {
                 why: format!("Within {}, {waiting}\n  {cause}", HumanTime(limit)),
-                is_early_timeout: limit < whole_limit,
+                is_early_timeout,
+                shortage: machine.and_then(|watch| watch.finish().shortage(&waited)),
             }))
         })?;
         if result.is_ok() {
