@@ -227,6 +227,9 @@ mod tests {
             format!("fail = lambda: sys.exit('typo'); {thread}"),
             format!("{pool}; kept = Pool().submit(fail)"),
             format!("{pool}; Pool().submit(fail)"),
+            "from multiprocessing.pool import ThreadPool; p = ThreadPool(1); p.apply_async(fail); \
+             p.close(); p.join()"
+                .to_owned(),
             "class C: __del__ = fail\nC()".to_owned(),
             "import atexit; atexit.register(fail)".to_owned(),
             "import multiprocessing as m; p = m.get_context('fork').Process(target=fail); \
@@ -243,6 +246,15 @@ mod tests {
         let handled =
             format!("{pool}; print(Pool().submit(int, 'x').exception(), file=sys.stderr)");
         assert_eq!(answer(&handled), Ok(CheckerAnswer::Valid(String::new())));
+    }
+
+    #[test]
+    fn a_checker_may_stop_at_the_first_of_several_violations() {
+        let script = "from concurrent.futures import ThreadPoolExecutor
+def check(key): raise ValueError('stale')
+with ThreadPoolExecutor() as pool: tasks = [pool.submit(check, key) for key in range(3)]
+print(tasks[0].exception()); sys.exit(1)";
+        assert!(matches!(answer(script), Ok(CheckerAnswer::Invalid(_))));
     }
 
     #[test]
