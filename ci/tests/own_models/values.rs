@@ -208,3 +208,25 @@ class Model:
     let done = verify(model, json!([["put", null, null]]));
     assert_ends(&done, 254, &["line 5", "NameError"]);
 }
+
+#[test]
+fn a_state_outside_of_the_instance_is_a_mistake_that_names_it() {
+    let model = "class Box: pass
+DEFAULT, TABLE, COUNT = Box(), {}, 0
+class Model:
+    last = None
+    def __init__(self): self.box = DEFAULT
+    def fills(self): self.box.value = 1
+    def stores(self): TABLE[0] = 1
+    def counts(self): global COUNT; COUNT += 1
+    def remembers(self): Model.last = 1
+";
+    for (f, name) in [
+        ("fills", "the global `DEFAULT`"),
+        ("stores", "the global `TABLE`"),
+        ("counts", "the global `COUNT`"),
+        ("remembers", "`last` of the class"),
+    ] {
+        assert_ends(&verify(model, json!([[f, null, null]])), 254, &[name]);
+    }
+}

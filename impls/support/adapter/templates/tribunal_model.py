@@ -340,7 +340,9 @@ def _run_method(request: Message) -> Message:
     if "again" in request:
         _reverse_dicts(state, set())
 
-    shared = _describe_shared(type(state))
+    _calls[request["f"]] += 1
+    is_thorough = _calls[request["f"]] <= _THOROUGH_CALLS
+    shared = _describe_shared(type(state), is_thorough)
     method, value = getattr(state, request["f"]), request.get("value")
     if isinstance(value, dict):
         answer = method(**value)
@@ -349,9 +351,9 @@ def _run_method(request: Message) -> Message:
     else:
         answer = method(value)
 
-    for name, text in _describe_shared(type(state)).items():
-        if text != shared[name]:
-            raise _Mistake(f"it changed `{name}` of the class, which all keys share; create it in __init__", None)
+    for name, text in _describe_shared(type(state), is_thorough).items():
+        if text != shared.get(name):
+            raise _Mistake(f"it changed {name}, which all keys share; create it in __init__", None)
 
     outcome: Message = {"answer": answer}
     if isinstance(answer, (set, frozenset)):
@@ -679,16 +681,45 @@ def _is_sentinel(value: Any) -> bool:
     return kind.__eq__ is object.__eq__ and _layout(kind).base is object and not _fields(value)
 
 
+_CONTAINERS = (dict, list, set, collections.deque)
+
+# A module may have large tables, so its variables are compared only in the first calls of a method.
+_THOROUGH_CALLS = 50
+
+_calls: collections.Counter[str] = collections.Counter()
 _shared_names: dict[type, list[str]] = {}
 
 
-def _describe_shared(kind: type) -> dict[str, str]:
-    """The containers that belong to a class. They are no part of a state, so they must not change."""
-    if kind not in _shared_names:
-        containers = (dict, list, set, collections.deque)
+def _describe_shared(kind: type, is_thorough: bool) -> dict[str, str]:
+    """The data outside of the instance. It is no part of a state, so it must not change."""
+    if kind not in _shared_names or is_thorough:
         names = [name for name in dir(kind) if not name.startswith("__")]
-        _shared_names[kind] = [name for name in names if isinstance(getattr(kind, name), containers)]
-    return {name: _Describer().describe(getattr(kind, name), (None, ".{}", name)) for name in _shared_names[kind]}
+        _shared_names[kind] = [name for name in names if _is_data(getattr(kind, name, len))]
+
+    shared = {f"`{name}` of the class": getattr(kind, name) for name in _shared_names[kind]}
+    texts = {name: _Describer().describe(value, (None, "{}", name)) for name, value in shared.items()}
+    for name, sentinel in _sentinels.items():
+        texts[f"the global `{name}`"] = repr(list(_fields(sentinel)))
+    if is_thorough:
+        texts.update(_describe_globals(kind))
+    return texts
+
+
+def _describe_globals(kind: type) -> dict[str, str]:
+    module = sys.modules.get(kind.__module__)
+    texts = {}
+    for name, value in vars(module).items() if module else ():
+        if name.startswith("__") or not _is_data(value):
+            continue
+        try:
+            texts[f"the global `{name}`"] = _Describer().describe(value, (None, "{}", name))
+        except (_Mistake, RecursionError):
+            pass  # a table of modules or locks, for example, is no state
+    return texts
+
+
+def _is_data(value: Any) -> bool:
+    return _is_plain(value) or isinstance(value, _CONTAINERS)
 
 
 def _reverse_dicts(value: Any, visited: set[int]) -> None:
