@@ -33,6 +33,9 @@ fn a_condition_that_is_not_checked_allows_no_valid_verdict() {
         ("x-goog-if-generation-match", "7"),
         ("nx", "true"),
         ("flags", "NX"),
+        ("overwrite", "false"),
+        ("prev_index", "7"),
+        ("condition", "absent"),
     ] {
         let table = format!("op,key,value,{name}|1,put,k,a,{value}|2,put,k,b,{value}|1,get,k,b,");
         let flag = format!("--field {name}=none");
@@ -76,6 +79,19 @@ fn harmless_fields_and_options_that_are_off_keep_the_verdict() {
                  |1,put,k,a,h1,fast,false,5|1,put,k,b,h1,fast,false,5|1,get,k,READ,h1,fast,false,5";
     assert_verdict(&table.replace("READ", "b"), "", 0, &[]);
     assert_verdict(&table.replace("READ", "a"), "", 1, &[]);
+}
+
+#[test]
+fn a_vague_field_that_reads_and_writes_share_describes_the_test() {
+    for (name, value) in [
+        ("condition", "partitioned"),
+        ("consistency", "serializable"),
+    ] {
+        let table = format!("op,key,value,{name}|1,put,k,a,X|1,put,k,b,X|1,get,k,READ,X");
+        let table = table.replace('X', value);
+        assert_verdict(&table.replace("READ", "b"), "", 0, &[]);
+        assert_verdict(&table.replace("READ", "a"), "", 1, &[]);
+    }
 }
 
 #[test]

@@ -93,6 +93,10 @@ impl<'a> OptionField<'a> {
 
         let parts: Vec<String> = column.name.split('.').map(normalize).collect();
         for kind in kinds_of(&parts, column) {
+            if is_label(kind, &parts, column, file) {
+                continue;
+            }
+
             let mut uses = Vec::new();
             for (at, value) in &column.cells {
                 let op = &file.ops[*at];
@@ -294,6 +298,18 @@ fn kinds_of(parts: &[String], column: &Column) -> Vec<OptionKind> {
     kinds
 }
 
+/// Whether a field with a vague name or value describes the test: reads and updates both have it.
+fn is_label(kind: OptionKind, parts: &[String], column: &Column, file: &OptionContext) -> bool {
+    let is_vague = |value: &Value| match kind {
+        Condition => parts.iter().any(|part| has_name("vague", part)),
+        // For etcd this is a stale read, and for others the level of the whole store.
+        WeakRead => normalize(&value.to_text()) == "serializable",
+        _ => false,
+    };
+    let mut cells = column.cells.iter();
+    cells.any(|(at, value)| !applies_to(kind, &file.ops[*at]) && !is_off(value) && is_vague(value))
+}
+
 /// Whether a name is in a list of options, also with a unit of time or the `x-` of a header.
 fn has_name(list: &str, name: &str) -> bool {
     let is_listed = |name: &str| synonyms::means("option", list, name);
@@ -366,6 +382,7 @@ fn has_effect(kind: OptionKind, parts: &[String], value: &Value) -> bool {
     match kind {
         // Version 0 and `prevExist=false` demand that the key does not exist.
         Condition | Filter if is_named("prevexist") => true,
+        Filter if ["overwrite", "upsert", "replace"].into_iter().any(is_named) => word == "false",
         Condition => *value == Value::Int(0) || !is_off(value),
         Permits => matches!(value, Value::Int(permits) if *permits != 1),
         LockMode if is_named("exclusive") || is_named("write") => is_off(value),
