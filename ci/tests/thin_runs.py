@@ -59,6 +59,8 @@ def perform(node, f, key, value):
         return {"type": "fail", "error": "stalling"}
     if flaw == "down" and key != 0:
         return {"type": "fail", "error": "down"}
+    if flaw == "fills" and f == "write" and registers:
+        return {"type": "fail", "error": "disk full"}
     if flaw == "unreadable" and f == "read" and key != 0:
         return {"type": "fail", "error": f"no table for key {key}"}
     if node == "n3" and flaw == "refuses":

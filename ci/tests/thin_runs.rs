@@ -236,6 +236,17 @@ mod sweeps {
         assert_contains(&summary["reason"], "no fault explains");
     }
 
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn reads_do_not_hide_that_writes_have_stopped_working() {
+        let (code, report, stderr) =
+            ThinSystem::new().run("--time 1s --faults none --set flaw=fills");
+
+        assert_eq!(code, 2, "{stderr}");
+        assert_contains(&report["reason"], "no write took effect after");
+        assert_contains(&report["reason"], "(last: disk full)");
+    }
+
     /// A node answers no read for 30 s, and the harness stands still for a part of that time.
     #[test]
     #[ignore = "a sweep: run by .ci/run"]

@@ -9,6 +9,7 @@ use tribunal_histories::Value;
 use tribunal_nemesis::FaultReport;
 use tribunal_runtime::adapter::{Completion, NodeNumber};
 
+use super::cluster::run_state::NO_FAULT;
 use super::error_tally::{CommonError, ErrorTally};
 use crate::report::counts::{Availability, ByOperation, Latencies, OUTAGE, OpCounts};
 use crate::report::outages::{OUTAGE_MIN, OutageLog};
@@ -16,6 +17,10 @@ use crate::report::phase::Phase;
 
 /// Slower operations count as this slow.
 const SLOWEST_US: u64 = 600_000_000;
+
+/// After this many errors in a row, a kind of operation has stopped working. A few may still be on
+/// their way from a fault; and the load goes on until the next success anyway.
+const STREAK_MAX: u64 = 10;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct PhaseCounts {
@@ -43,6 +48,25 @@ struct OpStats {
     counts: OpCounts,
     ok_latency_us: Histogram<u32>,
     errors: ErrorTally,
+    streak: ErrorStreak,
+}
+
+/// The errors of one kind of operation since its last success, as far as nothing excuses them: no
+/// fault was in place, and another operation had taken effect since the error before.
+#[derive(Default)]
+struct ErrorStreak {
+    last_ok: Option<Duration>,
+    length: u64,
+    /// The number of all successes at the last error.
+    successes_then: u64,
+    last_error: String,
+}
+
+/// A kind of operation that used to take effect, and now fails while others work.
+pub struct StoppedOperation {
+    pub f: String,
+    pub last_ok: Duration,
+    pub last_error: String,
 }
 
 /// The answers to the operations that were sent to a node.
@@ -94,6 +118,7 @@ impl LoadMeter {
             ok_latency_us: Histogram::new_with_bounds(1, SLOWEST_US, 3)
                 .expect("the bounds are in order"),
             errors: ErrorTally::default(),
+            streak: ErrorStreak::default(),
         });
         operations.counts.add(sample.completion);
         match sample.completion {
@@ -105,6 +130,7 @@ impl LoadMeter {
                 operations.errors.add(why);
             }
         }
+        operations.streak.record(sample, self.all.ok);
         self.record_service(sample);
     }
 
@@ -113,12 +139,29 @@ impl LoadMeter {
         if let Completion::Ok(_) = sample.completion {
             self.first_ok.get_or_insert(sample.at);
             self.outages.record_ok(asked, sample.at);
+        } else if sample.phase == Phase::FinalReads {
+            // Only the nodes that fail are still asked, so this says nothing about the cluster.
         } else if sample.refusable && sample.phase != Phase::Load {
-            // The final reads of a queue end with refusals, and no outage begins there.
             self.outages.record_request(asked);
         } else {
             self.outages.record_failure(asked, sample.at);
         }
+    }
+
+    pub fn stopped_operations(&self) -> Vec<StoppedOperation> {
+        let mut stopped = Vec::new();
+        for (f, OpStats { streak, .. }) in &self.by_f {
+            if let Some(last_ok) = streak.last_ok
+                && streak.length >= STREAK_MAX
+            {
+                stopped.push(StoppedOperation {
+                    f: f.clone(),
+                    last_ok,
+                    last_error: streak.last_error.clone(),
+                });
+            }
+        }
+        stopped
     }
 
     /// The most frequent error of the operations with this name.
@@ -239,6 +282,23 @@ impl LoadMeter {
     }
 }
 
+impl ErrorStreak {
+    fn record(&mut self, sample: &OpSample<'_>, successes: u64) {
+        match sample.completion {
+            Completion::Ok(_) => (self.last_ok, self.length) = (Some(sample.at), 0),
+            Completion::Fail(why) | Completion::Info(why) if !sample.refusable => {
+                let have_others_worked = successes > self.successes_then;
+                if sample.conditions == [NO_FAULT] && have_others_worked {
+                    self.length += 1;
+                    self.last_error.clone_from(why);
+                }
+            }
+            _ => {}
+        }
+        self.successes_then = successes;
+    }
+}
+
 /// The time from the beginning of a fault until its heal, if it had one.
 pub fn fault_window(report: &FaultReport) -> Range<Duration> {
     let healed = report.times.healed_ns;
@@ -323,6 +383,37 @@ mod tests {
         assert!(meter.most_frequent(2).is_empty());
         count(&mut meter, 10, Completion::Ok(Value::Null));
         assert_eq!(meter.most_frequent(2), ["read"]);
+    }
+
+    #[test]
+    fn an_operation_has_stopped_if_it_fails_while_others_work_and_no_fault_is_in_place() {
+        let (ok, error) = (Completion::Ok(Value::Null), Completion::Fail("full".into()));
+        let stopped = |condition: &str, read: &Completion, last_write: &Completion| {
+            let mut meter = LoadMeter::default();
+            let mut add = |f, completion| {
+                meter.record(&OpSample {
+                    f,
+                    refusable: false,
+                    phase: Phase::Load,
+                    conditions: &[condition.to_owned()],
+                    at: Duration::ZERO,
+                    latency: Duration::ZERO,
+                    completion,
+                });
+            };
+            add("write", &ok);
+            for _ in 0..STREAK_MAX {
+                add("read", read);
+                add("write", &error);
+            }
+            add("write", last_write);
+            meter.stopped_operations().len()
+        };
+
+        assert_eq!(stopped(NO_FAULT, &ok, &error), 1);
+        assert_eq!(stopped("kill", &ok, &error), 0);
+        assert_eq!(stopped(NO_FAULT, &error, &error), 0);
+        assert_eq!(stopped(NO_FAULT, &ok, &ok), 0);
     }
 
     #[test]

@@ -71,14 +71,16 @@ impl RunningLoad<'_> {
         Ok(uptime)
     }
 
-    /// Whether a kind of fault, a kind of operation or a node has yet to take effect.
+    /// Whether a kind of fault, a kind of operation or a node has yet to take effect, for the first
+    /// time or again.
     fn awaits_first_effect(&self) -> bool {
         if self.nemesis.awaits_effect() {
             return true;
         }
         let lacks_operation = !judge::operations_without_effect(self.run, self.campaign).is_empty();
         let lacks_node = !thin::failing_nodes(self.campaign, self.run).is_empty();
-        (lacks_operation || lacks_node) && self.can_gain_from_time()
+        let has_stopped = !self.run.meter().stopped_operations().is_empty();
+        (lacks_operation || lacks_node || has_stopped) && self.can_gain_from_time()
     }
 
     fn can_gain_from_time(&self) -> bool {

@@ -54,6 +54,8 @@ pub enum FailureKind {
     NeverServed,
     /// No operation with this name took effect.
     OperationWithoutEffect(String),
+    /// Operations with this name took effect at first, and then never again.
+    OperationStopped(String),
     FaultWithoutEffect(FaultKind),
     UnfinishedFinalReads,
     UnreadWrites,
@@ -108,6 +110,7 @@ impl fmt::Display for FailureKind {
             Flood => "the nodes flood each other",
             NeverServed => "the cluster never served",
             OperationWithoutEffect(operation) => return write!(f, "no {operation} took effect"),
+            OperationStopped(operation) => return write!(f, "{operation} stopped working"),
             FaultWithoutEffect(fault) => return write!(f, "no {fault} took effect"),
             UnfinishedFinalReads => "some final reads had no answer in time",
             UnreadWrites => "some acknowledged writes were never read",

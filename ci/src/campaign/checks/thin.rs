@@ -17,7 +17,7 @@ use crate::campaign::cluster::run_state::RunState;
 use crate::campaign::conduct::RunRecord;
 use crate::campaign::own_tests::TestRecord;
 use crate::report::failure::{Failure, FailureKind};
-use crate::terminal::units::plural;
+use crate::terminal::units::{HumanTime, plural};
 
 /// The reasons why a run that is over has tested too little.
 pub fn find_reasons(campaign: &Campaign, run: &RunState, record: &RunRecord) -> Vec<Failure> {
@@ -38,6 +38,15 @@ pub fn find_reasons(campaign: &Campaign, run: &RunState, record: &RunRecord) -> 
             .as_ref()
             .and_then(LoadUptime::downtime_failure),
     );
+
+    for stopped in run.meter().stopped_operations() {
+        let (f, since, error) = (stopped.f, HumanTime(stopped.last_ok), stopped.last_error);
+        let why = format!(
+            "no {f} took effect after {since}, although other operations did and no fault was in \
+             place (last: {error})"
+        );
+        reasons.push(FailureKind::OperationStopped(f).because(why));
+    }
 
     if record.unanswered.is_some() && !has_only_one_primary(campaign, record) {
         let failing = failing_nodes(campaign, run).into_iter();
