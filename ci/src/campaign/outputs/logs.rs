@@ -129,6 +129,8 @@ fn take_matches(patterns: &mut Vec<(AssertionKind, Pattern)>, line: &str) -> Vec
 /// Removes what a terminal would not print, so that `^` matches the text: escape sequences, and
 /// control characters other than white space.
 fn plain_text(line: &str) -> Cow<'_, str> {
+    // Programs for Windows and .NET may begin a file with a byte order mark.
+    let line = line.trim_start_matches('\u{feff}');
     if !line.contains(char::is_control) {
         return Cow::Borrowed(line);
     }
@@ -176,6 +178,7 @@ mod tests {
             "\x1b]8;;file:///a\x1b\\PANIC\x1b]8;;\x1b\\: é",
             "\x1b7\x1b[?25l\x1b[2@PANIC: é",
             "\0\0PANIC: é",
+            "\u{feff}PANIC: é",
             "loading\rPANIC: é\rloading",
             "loading\x1b[2K\x1b[1GPANIC: é",
         ] {
