@@ -155,7 +155,8 @@ fn first_exception(mut file: &File) -> io::Result<Option<String>> {
 
 fn begins_exception(line: &str) -> bool {
     let is_panic = line.starts_with("thread '") && line.contains("panicked at");
-    is_panic || EXCEPTION_REPORTS.iter().any(|it| line.starts_with(it))
+    let is_forgotten = line.contains("RuntimeWarning: coroutine") && line.contains("never awaited");
+    is_panic || is_forgotten || EXCEPTION_REPORTS.iter().any(|it| line.starts_with(it))
 }
 
 fn beginning_of(file: File) -> io::Result<String> {
@@ -230,6 +231,7 @@ mod tests {
             "from multiprocessing.pool import ThreadPool; p = ThreadPool(1); p.apply_async(fail); \
              p.close(); p.join()"
                 .to_owned(),
+            "async def typo(): pass\ntypo()".to_owned(),
             "class C: __del__ = fail\nC()".to_owned(),
             "import atexit; atexit.register(fail)".to_owned(),
             "import multiprocessing as m; p = m.get_context('fork').Process(target=fail); \
