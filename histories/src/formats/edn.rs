@@ -496,6 +496,10 @@ mod tests {
                 "2: an object that prints no content",
             ),
             (
+                r#"#object[java.nio.HeapByteBuffer 0x1a "java.nio.HeapByteBuffer[pos=0 lim=4 cap=4]"]"#,
+                "1: an object that prints no content",
+            ),
+            (
                 "#object[clojure.lang.Atom 0x1a {:val 1}]",
                 "1: an object that prints no content",
             ),

@@ -116,10 +116,11 @@ impl<R: Read> EdnReader<R> {
     }
 }
 
-/// Whether a text is that of Java's `Object.toString`: the class, `@` and a hash.
+/// Whether a text leaves out the content. Java's `Object.toString` has the class, `@` and a hash, and
+/// that of a buffer has the class and its positions.
 fn is_identity(class: &str, text: &str) -> bool {
     text.strip_prefix(class)
-        .is_some_and(|rest| rest.starts_with('@'))
+        .is_some_and(|rest| rest.starts_with('@') || rest.starts_with("[pos="))
 }
 
 fn with_namespace(map: Value, namespace: &str) -> Value {
