@@ -79,9 +79,12 @@ impl LinkRules {
     }
 
     fn reset(&mut self, packet: &[u8]) -> PacketFate {
-        if let Some(tcp) = TcpSegment::parse(packet)
-            && let Some(answer) = tcp.reset(packet)
-        {
+        let Some(tcp) = TcpSegment::parse(packet) else {
+            // A datagram has no connection to reset, and its loss is evidence of the cut too.
+            self.stop(packet);
+            return PacketFate::Dropped;
+        };
+        if let Some(answer) = tcp.reset(packet) {
             let is_first = self.reset.insert(tcp.connection(packet));
             self.counters.connections_reset += u64::from(is_first);
             return PacketFate::Reset(answer, tcp.forward_reset(packet));
@@ -125,6 +128,7 @@ impl LinkRules {
 mod tests {
     use rand_chacha::rand_core::SeedableRng;
 
+    use super::super::device::HEADER;
     use super::super::packet::tests::segment;
     use super::*;
     use crate::vocabulary::Strength;
@@ -156,6 +160,20 @@ mod tests {
         assert!((1450..1550).contains(&passed(&mut rules)));
         rules.heal();
         assert_eq!(passed(&mut rules), 1000);
+    }
+
+    #[test]
+    fn a_cut_that_resets_counts_the_packets_that_have_no_connection() {
+        const PROTOCOL_AT: usize = HEADER + 9;
+        const UDP: u8 = 17;
+        let mut packet = segment(16, 5, b"abc");
+        packet[PROTOCOL_AT] = UDP;
+
+        let mut rules = LinkRules::default();
+        rules.cuts.add(Cut::Reset);
+        let fate = rules.decide(&mut packet, &mut ChaCha8Rng::seed_from_u64(1));
+        assert!(matches!(fate, PacketFate::Dropped));
+        assert_eq!(rules.counters.bytes_held, packet.len() as u64);
     }
 
     #[test]
