@@ -67,6 +67,7 @@ fn excuse(check: &mut Check, shortage: Shortage) {
 fn time_waited(check: &Check, run: &RunState, record: &RunRecord) -> Option<Range<Instant>> {
     let has_disagreed = matches!(record.digests, Digests::Disagree(_));
     let is_behind = matches!(record.digests, Digests::Behind(_));
+    let has_timeouts = run.meter().all.info > 0;
 
     let phase = match (check.checker, &check.kind) {
         (TESTS, _) => return time_of_hanging_test(run, record),
@@ -74,7 +75,7 @@ fn time_waited(check: &Check, run: &RunState, record: &RunRecord) -> Option<Rang
         (in_doubt::NAME, _) | (_, Some(FailureKind::NoRecovery)) => Phase::Recovery,
         (_, Some(FailureKind::MinorityOutage)) => Phase::MinorityDown,
         (_, Some(FailureKind::SilentNode)) => Phase::FinalReads,
-        (_, Some(FailureKind::LowAvailability)) => Phase::Load,
+        (_, Some(FailureKind::LowAvailability)) if has_timeouts => Phase::Load,
         (DIGEST, _) if is_behind => Phase::Digests,
         // More time would not have taken back a value that nobody wrote.
         (_, Some(FailureKind::Anomaly(Anomaly::UnexpectedValue))) => return None,

@@ -34,12 +34,14 @@ const SMALL_SHARE: f64 = 0.1;
 /// The same for a single thread that waited, for whichever reason.
 const LARGE_SHARE: f64 = 0.5;
 
+/// The least times for these shares. A short wait shares its samples with the work around it, such
+/// as the start of a program, and a wait for the disk is only seen at the moment of a sample.
+const SMALL_TIME_MIN: Duration = Duration::from_secs(1);
+const LARGE_TIME_MIN: Duration = Duration::from_secs(10);
+
 /// The processor is crowded if work waits this many times as long as it runs. On two cores, the
 /// factor of an etcd cluster is 5 at a load average of 5, where it is well, and 30 at one of 40.
-const CROWDED_FACTOR: f64 = 10.0;
-
-/// A wait for the disk is only sampled, so it takes this much of it to rule out chance.
-const DISK_WAIT_MIN: Duration = Duration::from_secs(10);
+const CROWDED_FACTOR: f64 = 15.0;
 
 /// Samples the machine until it is finished or dropped.
 pub struct MachineWatch {
@@ -154,9 +156,11 @@ impl MachineLog {
             return None;
         }
         let share = |part: Duration| part.div_duration_f64(length);
+        let is_small_share = |part| share(part) >= SMALL_SHARE && part >= SMALL_TIME_MIN;
+        let is_large_share = |part| share(part) >= LARGE_SHARE && part >= LARGE_TIME_MIN;
 
         let stalled = total(|it| it.stalled);
-        if share(stalled) >= SMALL_SHARE {
+        if is_small_share(stalled) {
             return Some(Shortage::Stalled(stalled));
         }
 
@@ -164,20 +168,20 @@ impl MachineLog {
         let running = total(|it| it.threads.running);
         let has_had_machine = share(running) >= self.cores as f64 / 2.0;
         let factor = total(|it| it.threads.queued).div_duration_f64(running);
-        let is_crowded = factor >= CROWDED_FACTOR
-            && share(total(|it| it.threads.queued_process_max)) >= SMALL_SHARE;
-        let has_starved_thread = share(total(|it| it.threads.queued_thread_max)) >= LARGE_SHARE;
+        let is_crowded =
+            factor >= CROWDED_FACTOR && is_small_share(total(|it| it.threads.queued_process_max));
+        let has_starved_thread = is_large_share(total(|it| it.threads.queued_thread_max));
         if (is_crowded || has_starved_thread) && !has_had_machine {
             return Some(Shortage::Processor(1.0 + factor));
         }
 
         let stolen = total(|it| it.threads.stolen);
-        if share(stolen) >= LARGE_SHARE {
+        if is_large_share(stolen) {
             return Some(Shortage::Stolen(stolen));
         }
 
         let disk = total(MachineSample::time_at_disk);
-        if share(disk) >= LARGE_SHARE && disk >= DISK_WAIT_MIN {
+        if is_large_share(disk) {
             return Some(Shortage::Disk(disk));
         }
         None
@@ -275,6 +279,29 @@ mod tests {
         );
         // Nobody has anything to do, so nobody has lost anything.
         assert_eq!(scheduled(1, 30, 10, 10), None);
+    }
+
+    #[test]
+    fn a_busy_moment_excuses_nothing() {
+        let began = Instant::now();
+        let time = began..began + SAMPLE_INTERVAL;
+        let threads = ThreadTimes {
+            running: ms(100),
+            queued: ms(700),
+            queued_process_max: ms(700),
+            queued_thread_max: ms(700),
+            ..ThreadTimes::default()
+        };
+        let sample = MachineSample {
+            time: time.clone(),
+            stalled: ms(200),
+            threads,
+        };
+        let log = MachineLog {
+            samples: vec![sample],
+            cores: 2,
+        };
+        assert_eq!(log.shortage(&time), None);
     }
 
     #[test]
