@@ -9,7 +9,6 @@ import base64
 import collections
 import copyreg
 import enum
-import functools
 import inspect
 import io
 import json
@@ -416,8 +415,17 @@ class _Layout(NamedTuple):
     is_ordinary: bool  # whether it has only fields or only content, which `pickle` restores by itself
 
 
-@functools.lru_cache(maxsize=None)
+_layouts: dict[type, _Layout] = {}
+
+
 def _layout(kind: type) -> _Layout:
+    layout = _layouts.get(kind)
+    if layout is None:
+        layout = _layouts[kind] = _find_layout(kind)
+    return layout
+
+
+def _find_layout(kind: type) -> _Layout:
     base = next(it for it in kind.__mro__ if it in _BASES or _is_native(it))
     own_classes = kind.__mro__[: kind.__mro__.index(base)]
     if base is types.SimpleNamespace:
@@ -819,7 +827,6 @@ class _StatePickler(pickle.Pickler):
         return NotImplemented
 
 
-@functools.lru_cache(maxsize=None)
 def _is_standard(kind: type) -> bool:
     return kind.__module__ == "builtins" or _is_from_library(kind)
 
