@@ -117,7 +117,8 @@ fn check_times(records: &mut Vec<OpRecord>, parsed: &RecordSet, history: &mut Hi
              or was collected twice (drop)",
             records[first].place.line
         );
-        let mut question = OpenQuestion::new(topic, ["--duplicates keep", "--duplicates drop"]);
+        let mut question =
+            OpenQuestion::new(topic, ["--repeated-lines keep", "--repeated-lines drop"]);
         // With a coarse clock, equal lines are common.
         question.if_valid = coarseness.is_some().then_some(false);
         history.questions.push(question);

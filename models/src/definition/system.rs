@@ -644,7 +644,7 @@ impl<S: ModelSystem> Goal<S> {
 /// A scripted path to an interesting starting state.
 #[derive(Debug)]
 pub struct Prefix<S: ModelSystem> {
-    /// The name for `--from`.
+    /// The name for `--prefix`.
     pub name: &'static str,
     /// A description of the state.
     pub about: &'static str,

@@ -4,12 +4,11 @@
 //! which leads to the most work.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Condvar, Mutex, PoisonError};
 
+use parking_lot::{Condvar, Mutex};
 use serde::{Deserialize, Serialize};
 
 use super::StateHash;
-use crate::state::intern_table::lock;
 
 /// The fingerprints on the path to a state, including its own.
 pub(super) type HashPath = Vec<u64>;
@@ -132,7 +131,7 @@ impl<S> Frontier<S> {
     }
 
     pub(super) fn put(&self, stack: WorkStack<S>) {
-        let mut pool = lock(&self.pool);
+        let mut pool = self.pool.lock();
         pool.stacks.push(stack);
         self.update_wanted(&pool);
         self.changed.notify_one();
@@ -146,7 +145,7 @@ impl<S> Frontier<S> {
 
     /// Waits for a stack. Returns `None` once all threads wait.
     pub(super) fn take(&self) -> Option<WorkStack<S>> {
-        let mut pool = lock(&self.pool);
+        let mut pool = self.pool.lock();
         pool.idle += 1;
         loop {
             if let Some(stack) = pool.stacks.pop() {
@@ -159,19 +158,17 @@ impl<S> Frontier<S> {
                 return None;
             }
             self.update_wanted(&pool);
-            let woken = self.changed.wait(pool);
-            pool = woken.unwrap_or_else(PoisonError::into_inner);
+            self.changed.wait(&mut pool);
         }
     }
 
     pub(super) fn leave(&self) {
-        lock(&self.pool).threads -= 1;
+        self.pool.lock().threads -= 1;
         self.changed.notify_all();
     }
 
     pub(super) fn into_stacks(self) -> Vec<WorkStack<S>> {
-        let pool = self.pool.into_inner();
-        pool.unwrap_or_else(PoisonError::into_inner).stacks
+        self.pool.into_inner().stacks
     }
 
     fn update_wanted(&self, pool: &WorkPool<S>) {

@@ -14,16 +14,15 @@
 use std::fmt;
 use std::hash::{Hash, Hasher};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, MutexGuard};
 use std::thread::JoinHandle;
 
+use parking_lot::{Mutex, MutexGuard};
 use stateright::{Checker, Model, Property};
 use thread_local::ThreadLocal;
 
 use super::StateHash;
 use super::thread_cache::RecentHashes;
 use crate::checking::search::{RunningSearch, SearchModel, StateCounts};
-use crate::state::intern_table::lock;
 
 /// A thread adds its counts to those of the search after this many states. That is often enough for
 /// a progress line, and too seldom to show in a profile.
@@ -81,7 +80,7 @@ impl<M: SearchModel> HashedModel<M> {
     }
 
     fn thread_state(&self) -> MutexGuard<'_, ThreadState<M>> {
-        lock(self.threads.get_or(|| {
+        let own = self.threads.get_or(|| {
             Mutex::new(ThreadState {
                 cache: M::Cache::default(),
                 actions: Vec::new(),
@@ -89,7 +88,8 @@ impl<M: SearchModel> HashedModel<M> {
                 handed_over: RecentHashes::new(),
                 unflushed: 0,
             })
-        }))
+        });
+        own.lock()
     }
 
     /// Judges and counts a state. Returns whether it is valid.
@@ -192,7 +192,7 @@ impl<M: SearchModel, C: Checker<HashedModel<M>>> RunningSearch<M> for DepthFirst
         let hashed = self.0.model();
         hashed.is_over.store(true, Ordering::Relaxed);
         for own in &hashed.threads {
-            hashed.model.flush_counts(&mut lock(own).cache);
+            hashed.model.flush_counts(&mut own.lock().cache);
         }
     }
 

@@ -36,7 +36,7 @@ mod worker;
 
 use std::panic::resume_unwind;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, OnceLock};
 use std::thread::{self, Builder, JoinHandle};
 use std::time::{Duration, Instant};
 
@@ -51,7 +51,7 @@ pub(crate) use self::thread_cache::DirectCache;
 use self::visited::VisitedSet;
 use crate::checking::check::CheckResult;
 use crate::checking::search::{RunningSearch, SearchConfig, SearchModel, StateCounts};
-use crate::state::intern_table::lock;
+use parking_lot::Mutex;
 use tribunal_histories::named_enum;
 
 const SAVE_INTERVAL: Duration = match cfg!(test) {
@@ -155,7 +155,7 @@ impl<M: SearchModel> RunningSearch<M> for CompactSearch<M> {
         if self.shared.violation.get().is_some() {
             return None;
         }
-        let error = lock(&self.shared.save_error);
+        let error = self.shared.save_error.lock();
         error.as_ref().or(self.shared.visited.error()).cloned()
     }
 }
@@ -243,7 +243,7 @@ impl<M: SearchModel> SearchShared<M> {
         let failed = checkpoint.write(&saved, &self.visited).err();
         // After the search, its verdict matters more than its file.
         let failed = failed.filter(|_| !stacks.is_empty());
-        *lock(&self.save_error) = failed.map(|error| checkpoint.save_error(&error));
+        *self.save_error.lock() = failed.map(|error| checkpoint.save_error(&error));
     }
 
     fn is_stopped(&self) -> bool {

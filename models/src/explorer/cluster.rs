@@ -5,8 +5,10 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
 
 use super::{
     Exploration, ExploredState, ExploredStep, PathSearch, SearchControl, StateView, shortest_path,
@@ -228,7 +230,7 @@ impl ExploredState for ClusterState {
             model.settings.reductions.dead = target != ABOUT_DEAD_MESSAGES.0;
             model.interning(1).with_recoveries(&models.spec, models.bug)
         };
-        let mut searches = (models.searches.lock()).unwrap_or_else(PoisonError::into_inner);
+        let mut searches = models.searches.lock();
         let mut model = searches.entry(target).or_insert_with(build).fresh_copy();
         drop(searches);
         model.start = model.intern_state(&self.unbroken());

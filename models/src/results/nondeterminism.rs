@@ -4,13 +4,12 @@
 use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::fmt::Debug;
-use std::sync::Mutex;
 
+use parking_lot::Mutex;
 use tribunal_machine::{Machine, NodeId};
 
 use crate::checking::check::{CheckError, CheckResult};
 use crate::results::growth::truncate;
-use crate::state::intern_table::lock;
 use crate::state::node::{Host, Node, NodeEffects, Stimulus};
 
 /// The first reactions of a thread are all repeated, later ones only sometimes.
@@ -23,13 +22,13 @@ static FLAWS: Mutex<BTreeMap<&'static str, String>> = Mutex::new(BTreeMap::new()
 
 /// Does some work with a system, and fails if a flaw is noted meanwhile.
 pub(crate) fn fail_on_flaw<T>(system: &'static str, work: impl FnOnce() -> T) -> CheckResult<T> {
-    lock(&FLAWS).remove(system);
+    FLAWS.lock().remove(system);
     let result = work();
     flaw_of(system).map_or(Ok(result), |flaw| Err(CheckError::Flaw { system, flaw }))
 }
 
 pub(crate) fn flaw_of(system: &str) -> Option<String> {
-    lock(&FLAWS).get(system).cloned()
+    FLAWS.lock().get(system).cloned()
 }
 
 /// Whether the next reaction of this thread is one to repeat.
@@ -75,7 +74,7 @@ pub(crate) fn repeat_reaction<M: Machine>(
 
 /// Notes a flaw, which ends the search. Only the first one is reported.
 pub fn report_flaw(system: &'static str, flaw: impl FnOnce() -> String) {
-    lock(&FLAWS).entry(system).or_insert_with(flaw);
+    FLAWS.lock().entry(system).or_insert_with(flaw);
 }
 
 /// Describes two different reactions, beginning shortly before their difference.

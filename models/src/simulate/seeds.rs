@@ -5,14 +5,14 @@
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
+
 use crate::checking::limits::Stop;
 use crate::checking::panics::catch_panic;
-use crate::state::intern_table::lock;
 use crate::state::shared::content_hash;
 
 use super::counts::Counts;
@@ -106,7 +106,7 @@ impl SeedQueue {
                 digest: outcome.digest,
                 failed,
             };
-            lock(&self.finished).push(result);
+            self.finished.lock().push(result);
         }
     }
 
@@ -122,7 +122,7 @@ impl SeedQueue {
         let mut ended = None;
         loop {
             let is_last = all_ended.recv_timeout(POLL_INTERVAL) != Err(RecvTimeoutError::Timeout);
-            let finished = std::mem::take(&mut *lock(&self.finished));
+            let finished = std::mem::take(&mut *self.finished.lock());
             waiting.extend(finished.into_iter().map(|result| (result.seed, result)));
             while totals.failing.is_none()
                 && let Some(seed) = self.seeds.at(totals.seeds)

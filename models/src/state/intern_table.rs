@@ -6,9 +6,9 @@
 use std::cell::RefCell;
 use std::hash::{BuildHasher, Hash};
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use hashbrown::HashTable;
+use parking_lot::Mutex;
 use rustc_hash::{FxBuildHasher, FxHashMap};
 use thread_local::ThreadLocal;
 
@@ -39,7 +39,7 @@ impl<T: Hash + Eq + Clone> InternTable<T> {
 
     pub(crate) fn intern(&self, value: T) -> Shared<T> {
         let hash = content_hash(self.salt, &value);
-        let mut shard = lock(&self.shards[shard_of(hash)]);
+        let mut shard = self.shards[shard_of(hash)].lock();
         let equals = |entry: &&SharedEntry<T>| entry.hash == hash && entry.value == value;
         if let Some(known) = shard.find(hash, equals) {
             return Shared::interned(known);
@@ -53,7 +53,7 @@ impl<T: Hash + Eq + Clone> InternTable<T> {
     #[cfg(test)]
     pub(crate) fn len(&self) -> usize {
         let shards = self.shards.iter();
-        shards.map(|shard| lock(shard).len()).sum()
+        shards.map(|shard| shard.lock().len()).sum()
     }
 }
 
@@ -107,11 +107,11 @@ impl<K: Hash + Eq + Clone + Send, V: Clone + Send> MemoTable<K, V> {
 
     fn get_shared(&self, key: &K, compute: impl FnOnce() -> V) -> V {
         let shard = &self.shards[shard_of(FxBuildHasher.hash_one(key))];
-        if let Some(known) = lock(shard).get(key) {
+        if let Some(known) = shard.lock().get(key) {
             return known.clone();
         }
         let value = compute();
-        lock(shard).entry(key.clone()).or_insert(value).clone()
+        shard.lock().entry(key.clone()).or_insert(value).clone()
     }
 }
 
@@ -127,21 +127,21 @@ impl<V: Copy> ShardedMap<V> {
     }
 
     pub(crate) fn get(&self, hash: u64) -> Option<V> {
-        lock(&self.shards[shard_of(hash)]).get(&hash).copied()
+        self.shards[shard_of(hash)].lock().get(&hash).copied()
     }
 
     pub(crate) fn insert(&self, hash: u64, value: V) {
-        lock(&self.shards[shard_of(hash)]).insert(hash, value);
+        self.shards[shard_of(hash)].lock().insert(hash, value);
     }
 
     pub(crate) fn to_vec(&self) -> Vec<(u64, V)> {
         let shards = self.shards.iter();
-        shards.flat_map(|shard| lock(shard).clone()).collect()
+        shards.flat_map(|shard| shard.lock().clone()).collect()
     }
 
     pub(crate) fn len(&self) -> usize {
         let shards = self.shards.iter();
-        shards.map(|shard| lock(shard).len()).sum()
+        shards.map(|shard| shard.lock().len()).sum()
     }
 }
 
@@ -152,11 +152,6 @@ fn new_shards<T: Default>() -> Vec<Mutex<T>> {
 /// Uses bits that a table needs neither for the place nor for the tag of an entry.
 fn shard_of(hash: u64) -> usize {
     (hash >> 20) as usize % SHARDS
-}
-
-/// A panic cannot leave the data half written, so poisoning is ignored.
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

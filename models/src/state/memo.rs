@@ -11,9 +11,9 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::hash::Hash;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicU32, Ordering};
 
+use parking_lot::Mutex;
 use thread_local::ThreadLocal;
 use tribunal_machine::NodeId;
 
@@ -21,7 +21,7 @@ use crate::definition::system::Violation;
 use crate::engine::DirectCache;
 use crate::erased::dyn_system::{AnyInput, AnyOutput};
 use crate::erased::opaque::AnyValue;
-use crate::state::intern_table::{InternTable, MemoTable, lock};
+use crate::state::intern_table::{InternTable, MemoTable};
 use crate::state::labels::{AnyEnvelope, AnyHistory, AnyNode};
 use crate::state::shared::{Shared, SharedEntry};
 
@@ -130,13 +130,13 @@ impl StepCache {
     }
 
     pub(crate) fn record_kind(&self, kind: u64, reacts: bool, name: impl FnOnce() -> String) {
-        let mut handled = lock(&self.handled);
+        let mut handled = self.handled.lock();
         let known = handled.entry(kind).or_insert_with(|| (name(), false));
         known.1 |= reacts;
     }
 
     pub(crate) fn handled_kinds(&self) -> BTreeMap<u64, (String, bool)> {
-        lock(&self.handled).clone()
+        self.handled.lock().clone()
     }
 
     pub(crate) fn reaction(

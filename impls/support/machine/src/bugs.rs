@@ -252,9 +252,9 @@ pub fn check_catalogue<W: std::fmt::Debug>(bugs: &[Bug], named: fn(&str) -> Opti
 mod tests {
     #[test]
     fn a_line_is_split_as_a_shell_does() {
-        let words: &[&str] = words!("--from elected  --property 'Log Matching' --reads 1");
+        let words: &[&str] = words!("--prefix elected  --property 'Log Matching' --reads 1");
         let expected = [
-            "--from",
+            "--prefix",
             "elected",
             "--property",
             "Log Matching",

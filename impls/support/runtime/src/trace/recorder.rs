@@ -9,9 +9,10 @@
 use std::fs::{File, OpenOptions};
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use tribunal_machine::{Clock, Input, Machine, Output};
 
 use super::line::{
@@ -151,7 +152,7 @@ impl Recorder {
         let Some(trace) = &self.trace else {
             return Ok(());
         };
-        let trace = &mut *lock(trace);
+        let trace = &mut *trace.lock();
         let written = trace.file.write_all(&trace.buffer);
         trace.buffer.clear();
         written.map_err(|source| RecordError {
@@ -162,7 +163,7 @@ impl Recorder {
 
     fn add(&self, line: impl FnOnce(&mut TraceFile) -> TraceLine) {
         let Some(trace) = &self.trace else { return };
-        let mut trace = lock(trace);
+        let mut trace = trace.lock();
         let line = line(&mut trace);
         serde_json::to_writer(&mut trace.buffer, &line).expect("a line is plain data");
         trace.buffer.push(b'\n');
@@ -180,10 +181,6 @@ impl TraceFile {
         self.hashing += begun.elapsed();
         Some(state)
     }
-}
-
-fn lock(trace: &Mutex<TraceFile>) -> MutexGuard<'_, TraceFile> {
-    trace.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn ends_a_line(file: &mut File) -> io::Result<bool> {
