@@ -4,6 +4,15 @@
 //! example, if no value is enqueued twice, each dequeue identifies its enqueue, and only the order
 //! of the values remains open.
 //!
+//! Examples show the interval of each operation, from its invocation to its completion. This history
+//! of a queue is invalid, because `a` entered before `b` and must leave before it:
+//!
+//! ```text
+//! 0..1   enqueue a
+//! 2..3   enqueue b
+//! 4..5   dequeue -> b
+//! ```
+//!
 //! | module | object | qualifies if | time |
 //! |---|---|---|---|
 //! | [`queue`] | FIFO queue, with peeks | values are distinct | O(n log n) |
@@ -77,7 +86,7 @@ impl Decision {
         Decision::Refuted { blame }
     }
 
-    /// The same of other numbers for the operations; of some there may be none.
+    /// Gives the operations other numbers, and leaves out those that get none.
     pub(crate) fn renumber(self, number: impl Fn(u32) -> Option<u32>) -> Self {
         let renamed = |operations: Vec<u32>| operations.into_iter().filter_map(&number).collect();
         match self {
@@ -113,23 +122,36 @@ fn to_decision(found: Result<Vec<u32>, Failure>) -> Option<Decision> {
     }
 }
 
-/// Goes on if the limits allow it, of which so many bytes are held.
+/// Fails if a limit is reached. `bytes` is the memory that the monitor holds.
 #[inline]
 fn check_limit(limiter: &mut Limiter<'_>, bytes: usize) -> Result<(), Failure> {
-    match limiter.allows(|| bytes) {
-        true => Ok(()),
-        false => Err(Failure::Undecided),
+    if !limiter.allows(|| bytes) {
+        return Err(Failure::Undecided);
     }
+    Ok(())
 }
 
-/// A place in time, or [`NEVER`].
+/// A position in the order of all invocations and completions, or [`NEVER`].
 type Time = u64;
 
-/// After all places.
+/// Later than all positions, which have 32 bits, and small enough to compute with.
 const NEVER: Time = 1 << 40;
 
 /// No operation.
 const NONE: u32 = u32::MAX;
+
+/// An operation with a time that belongs to it. Sorts by time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct TimedOp {
+    time: Time,
+    operation: u32,
+}
+
+impl TimedOp {
+    const fn new(time: Time, operation: u32) -> Self {
+        TimedOp { time, operation }
+    }
+}
 
 impl<O> Interval<O> {
     /// Another operation at the same time.
@@ -150,8 +172,7 @@ impl<O> Interval<O> {
     }
 }
 
-/// The places at which something begins or ends, in time, with what does.
-/// At one place, beginnings come first.
+/// All invocations and completions, sorted by time. At the same position, invocations come first.
 fn endpoints<O>(intervals: &[Interval<O>]) -> impl Iterator<Item = Endpoint> + use<O> {
     let mut ends = Vec::with_capacity(2 * intervals.len());
     for (operation, interval) in (0..).zip(intervals) {
@@ -160,6 +181,7 @@ fn endpoints<O>(intervals: &[Interval<O>]) -> impl Iterator<Item = Endpoint> + u
             ends.push((2 * u64::from(place) + 1, operation));
         }
     }
+
     ends.sort_unstable();
     let end = |(place, operation)| Endpoint {
         completes: place % 2 == 1,

@@ -1,4 +1,9 @@
 //! Decides one object's history, without a search if possible.
+//!
+//! The engines are tried from the cheapest to the most general: zones, the specification's monitor,
+//! and then a search. A register with the writes 1, 2 and 3 never gets past zones, while one with
+//! the writes 1, 2 and 1 needs the search. An order from any engine counts only after it was
+//! replayed.
 
 use std::sync::Arc;
 
@@ -48,6 +53,7 @@ impl RunningCheck {
         while moves > 0 && may_run(self.bytes()) {
             let turn = moves.min(MOVES_IN_TURN);
             moves -= turn;
+
             let steps = &*self.object.steps;
             let beside = self.timeline_bytes + self.bytes_of_relaxed();
             let mut limiter = Limiter::new(&mut *may_run, steps, beside);
@@ -55,6 +61,7 @@ impl RunningCheck {
             if progress != SearchStatus::Paused {
                 return progress;
             }
+
             let Some(mut relaxed) = self.relaxed.take() else {
                 continue;
             };
@@ -134,7 +141,7 @@ impl KeyChecker {
     pub(crate) fn into_blame(self) -> Vec<u32> {
         match self {
             KeyChecker::Refuted(calls) => calls,
-            judge => judge.blamed_call().into_iter().collect(),
+            checker => checker.blamed_call().into_iter().collect(),
         }
     }
 
@@ -173,9 +180,13 @@ impl ReadyCheck {
 
     /// Decides without a search, or prepares one; `None` if `may_run` stops.
     fn begin(&mut self, may_run: &mut MayRun<'_>) -> Option<KeyChecker> {
-        if let Some(decided) = self.try_monitors(may_run) {
+        if let Some(decided) = self
+            .try_zones(may_run)
+            .or_else(|| self.try_monitor(may_run))
+        {
             return Some(decided);
         }
+
         // The limits may have been reached, or are now.
         let bytes = self.bytes() + Timeline::bytes_of(&self.calls);
         if !may_run(bytes) {
@@ -184,6 +195,7 @@ impl ReadyCheck {
         if !self.may_use(Engine::DepthFirst) {
             return Some(KeyChecker::Exhausted);
         }
+
         let mut limiter = Limiter::new(may_run, &*self.object.steps, bytes);
         let calls = std::mem::take(&mut self.calls);
         let timeline = match Timeline::new(&self.object, calls, &mut limiter) {
@@ -193,6 +205,7 @@ impl ReadyCheck {
                 return None;
             }
         };
+
         Some(KeyChecker::Running(RunningCheck {
             object: Arc::clone(&self.object),
             timeline_bytes: timeline.bytes(),
@@ -202,31 +215,40 @@ impl ReadyCheck {
         }))
     }
 
-    fn try_monitors(&self, may_run: &mut MayRun<'_>) -> Option<KeyChecker> {
-        let (object, calls) = (&self.object, &self.calls);
-        let mut limiter = Limiter::new(&mut *may_run, &*object.steps, self.bytes());
-        let zones = || zones::decide(object, calls, &mut limiter);
-        match self.may_use(Engine::Zones).then(zones).flatten() {
-            Some(ZoneResult::Refuted(call)) => {
-                return Some(KeyChecker::Refuted(call.into_iter().collect()));
-            }
-            Some(ZoneResult::Order(order)) if object.is_valid_order(calls, &order) => {
-                return Some(KeyChecker::Ordered(order));
-            }
-            Some(ZoneResult::Order(_)) | None => {}
+    fn try_zones(&self, may_run: &mut MayRun<'_>) -> Option<KeyChecker> {
+        if !self.may_use(Engine::Zones) {
+            return None;
         }
-        let mut limiter = Limiter::new(may_run, &*object.steps, self.bytes());
-        let monitor = || object.steps.monitor(calls, &mut limiter);
-        match self.may_use(Engine::Monitor).then(monitor).flatten() {
-            Some(Decision::Refuted { mut blame }) => {
+
+        let mut limiter = Limiter::new(may_run, &*self.object.steps, self.bytes());
+        match zones::decide(&self.object, &self.calls, &mut limiter)? {
+            ZoneResult::Refuted(call) => Some(KeyChecker::Refuted(call.into_iter().collect())),
+            ZoneResult::Order(order) => self.accept_order(order),
+        }
+    }
+
+    fn try_monitor(&self, may_run: &mut MayRun<'_>) -> Option<KeyChecker> {
+        if !self.may_use(Engine::Monitor) {
+            return None;
+        }
+
+        let calls = &self.calls;
+        let mut limiter = Limiter::new(may_run, &*self.object.steps, self.bytes());
+        match self.object.steps.monitor(calls, &mut limiter)? {
+            Decision::Refuted { mut blame } => {
                 blame.retain(|&call| !calls[call as usize].is_unknown());
                 sort_by_u64(&mut blame, |&call| calls[call as usize].completed.into());
                 Some(KeyChecker::Refuted(blame))
             }
-            Some(Decision::Order(order)) if object.is_valid_order(calls, &order) => {
-                Some(KeyChecker::Ordered(order))
-            }
-            Some(Decision::Order(_)) | None => None,
+            Decision::Order(order) => self.accept_order(order),
         }
+    }
+
+    /// `None` if the order is wrong, which leaves the decision to the next engine.
+    fn accept_order(&self, order: Vec<u32>) -> Option<KeyChecker> {
+        if !self.object.is_valid_order(&self.calls, &order) {
+            return None;
+        }
+        Some(KeyChecker::Ordered(order))
     }
 }

@@ -5,7 +5,7 @@
 //! a difficult key. The results are read only after a round, so the verdict does not depend on the
 //! number of threads.
 
-use std::sync::{Mutex, PoisonError};
+use parking_lot::Mutex;
 
 use super::budget::Budget;
 use super::engine_choice::KeyChecker;
@@ -100,6 +100,7 @@ impl<'a> KeyJob<'a> {
         self.key.object.steps.look_closer(classes.unwrap_or(0))
     }
 
+    /// Continues the check of the key for at most this many moves.
     fn take_turn(&mut self, moves: u64, budget: &Budget<'_>) {
         if self.checker.is_none() && budget.may_run() {
             let bytes = self.key.operations.len() * size_of::<Call>();
@@ -108,36 +109,39 @@ impl<'a> KeyJob<'a> {
         if !budget.may_run() {
             return;
         }
-        let mut judge = self.checker.take().unwrap_or_else(|| self.new_checker());
-        let bytes = &mut self.bytes;
-        self.progress = judge.decide(moves, &mut |held| {
-            budget.update_usage(bytes, held);
+
+        let mut checker = self.checker.take().unwrap_or_else(|| self.new_checker());
+        self.progress = checker.decide(moves, &mut |bytes| {
+            budget.update_usage(&mut self.bytes, bytes);
             budget.may_run()
         });
-        self.furthest = judge.furthest();
+        self.furthest = checker.furthest();
+
         match self.progress {
             SearchStatus::Paused => {
-                self.checker = Some(judge);
+                self.checker = Some(checker);
                 return;
             }
-            // The judge is not needed any more.
             SearchStatus::Explained => {
-                self.is_sound = judge.order().is_some();
-                drop(judge);
+                self.is_sound = checker.order().is_some();
+                drop(checker);
             }
+            // Stale reads that go back further may allow an order.
             SearchStatus::Refuted if let Some(operations) = self.look_back => {
                 self.look_back = Some(operations.saturating_mul(8));
                 self.progress = SearchStatus::Paused;
             }
             // In the next round, a violation would wait for many more moves of difficult keys.
             SearchStatus::Refuted if self.must_look_closer() => {
-                drop(judge);
+                drop(checker);
                 self.key.object.steps.clear_cache();
                 self.progress = SearchStatus::Paused;
                 return self.take_turn(moves, budget);
             }
-            SearchStatus::Refuted => self.blame = judge.into_blame(),
+            SearchStatus::Refuted => self.blame = checker.into_blame(),
         }
+
+        // The search is over, so other keys can use its memory.
         self.key.object.steps.clear_cache();
         budget.update_usage(&mut self.bytes, 0);
     }
@@ -161,9 +165,10 @@ pub(crate) fn run(jobs: &mut [KeyJob<'_>], budget: &Budget<'_>) {
 fn run_round(jobs: &mut [KeyJob<'_>], moves: u64, budget: &Budget<'_>) {
     let threads = jobs.iter().filter(|job| job.needs_turn()).count();
     let threads = threads.min(budget.limits.threads);
+
+    // Each thread takes the next waiting key, and holds the lock only for that.
     let waiting = Mutex::new(jobs.iter_mut().filter(|job| job.needs_turn()));
-    let lock = || waiting.lock().unwrap_or_else(PoisonError::into_inner);
-    let next = || lock().next();
+    let next = || waiting.lock().next();
     let work = || std::iter::from_fn(next).for_each(|job| job.take_turn(moves, budget));
     std::thread::scope(|scope| {
         for _ in 1..threads {

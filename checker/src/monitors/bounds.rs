@@ -6,11 +6,21 @@
 //! included. This bounds the second value from below: the first value, plus all increments that
 //! must be included, plus all decrements that may be.
 //!
+//! This history is invalid: whether or not the decrement is included, the second read is at least
+//! 10 + 5 - 2 = 13.
+//!
+//! ```text
+//! 0..1   read -> 10
+//! 2..3   add 5
+//! 4..9   add -2
+//! 5..6   read -> 12
+//! ```
+//!
 //! A value out of bounds refutes the history, but values within bounds do not prove it valid. The
 //! upper bounds are the lower bounds of the history with all signs reversed.
 
 use super::segment_tree::MaxTree;
-use super::{Decision, Endpoint, Interval, NONE, check_limit, endpoints};
+use super::{Blame, Decision, Interval, NONE, check_limit, endpoints};
 use crate::linearizability::limiter::Limiter;
 
 /// An operation on a counter.
@@ -41,13 +51,16 @@ pub(crate) fn refute_within(
     if !limiter.reserve(OP_BYTES * intervals.len()) {
         return None;
     }
+
     let ends = endpoints(intervals);
     let mut below = LowerBounds::new(intervals, initial, 1);
     let mut above = LowerBounds::new(intervals, initial, -1);
     for end in ends {
         check_limit(limiter, 0).ok()?;
         for bounds in [&mut below, &mut above] {
-            if let Some(blame) = bounds.out_of_bounds(end) {
+            if !end.completes {
+                bounds.invoke(end.operation);
+            } else if let Err(blame) = bounds.complete(end.operation) {
                 return Some(Decision::refuted(blame));
             }
         }
@@ -55,13 +68,14 @@ pub(crate) fn refute_within(
     None
 }
 
-/// The lower bounds.
+/// The lower bounds on the value, during a sweep over all invocations and completions.
 struct LowerBounds<'a> {
     intervals: &'a [Interval<Operation>],
     /// 1, or -1 for reversed signs.
     sign: i128,
-    /// The sum of the decrements that have begun, and of those that are still running.
+    /// The sum of the decrements that have begun.
     begun: i128,
+    /// The sum of the decrements that are still running.
     open: i128,
     /// The number of completed operations that returned a value.
     ended: usize,
@@ -97,34 +111,49 @@ impl<'a> LowerBounds<'a> {
         }
     }
 
-    /// Processes an event. Returns the operations to blame if a value is out of bounds.
-    fn out_of_bounds(&mut self, end: Endpoint) -> Option<Vec<u32>> {
-        let number = end.operation;
-        let operation = self.intervals[number as usize].operation;
-        let (adds, leaves) = (self.sign * operation.adds, operation.leaves);
-        let began = &mut self.began[number as usize];
-        if !end.completes {
-            self.begun += adds.min(0);
-            *began = AtInvocation {
-                bound: self.least.highest(),
-                ended: self.ended,
-                lowers: self.open - self.begun,
-            };
-            self.open += adds.min(0);
-            return None;
+    fn invoke(&mut self, number: u32) {
+        let decrement = self.signed_delta(number).min(0);
+        self.begun += decrement;
+        self.began[number as usize] = AtInvocation {
+            bound: self.least.highest(),
+            ended: self.ended,
+            lowers: self.open - self.begun,
+        };
+        self.open += decrement;
+    }
+
+    /// Returns the operations to blame if the operation returned a value below its bound.
+    fn complete(&mut self, number: u32) -> Result<(), Blame> {
+        let delta = self.signed_delta(number);
+        let decrement = delta.min(0);
+        let began = self.began[number as usize];
+
+        // An increment certainly follows the operations that had ended when it began.
+        self.open -= decrement;
+        if delta > 0 {
+            self.least.raise_before(began.ended, delta);
         }
-        self.open -= adds.min(0);
-        if adds > 0 {
-            self.least.raise_before(began.ended, adds);
-        }
-        let leaves = self.sign * leaves?;
+
+        // Compare the value just before the operation with what all other decrements can leave.
+        let Some(leaves) = self.intervals[number as usize].operation.leaves else {
+            return Ok(());
+        };
+        let leaves = self.sign * leaves;
         let (bound, by) = began.bound;
-        if bound + self.begun - adds.min(0) > leaves - adds {
-            return Some([by, number].into_iter().filter(|&it| it != NONE).collect());
+        if bound + self.begun - decrement > leaves - delta {
+            return Err([by, number]
+                .into_iter()
+                .filter(|&blamed| blamed != NONE)
+                .collect());
         }
+
         self.least.set(self.ended, (leaves + began.lowers, number));
         self.ended += 1;
-        None
+        Ok(())
+    }
+
+    fn signed_delta(&self, number: u32) -> i128 {
+        self.sign * self.intervals[number as usize].operation.adds
     }
 }
 

@@ -5,7 +5,7 @@ mod gather;
 use rustc_hash::FxHashSet;
 
 use super::empty_intervals::{BusySpan, gap_finder, min_cover};
-use super::{Blame, Failure, Interval, NEVER, NONE, Time};
+use super::{Blame, Failure, Interval, NEVER, NONE, Time, TimedOp};
 use crate::linearizability::limiter::Limiter;
 use crate::sort::sort_by_u64;
 
@@ -55,8 +55,8 @@ pub(super) struct Lifespan {
     pub seen: Time,
     seen_by: u32,
     /// The latest invocation on the value, and so the earliest time at which it can be taken.
-    pub last: Time,
-    last_by: u32,
+    pub take_from: Time,
+    take_from_by: u32,
 }
 
 impl Lifespan {
@@ -64,16 +64,16 @@ impl Lifespan {
         self.take != NONE
     }
 
-    /// Whether taking it is optional.
+    /// Returns true if only a take with an unknown outcome can take the value.
     pub(super) fn may_stay(&self) -> bool {
         self.take == PENDING
     }
 
-    /// When it is certainly inside.
+    /// The time during which the value is certainly inside. `of` is its index.
     pub(super) fn inside(&self, of: usize) -> BusySpan {
         BusySpan {
             after: self.put_until,
-            before: self.last,
+            before: self.take_from,
             value: of,
         }
     }
@@ -101,8 +101,8 @@ pub(super) struct Contents {
     pub values: Vec<Lifespan>,
     peeks: Vec<PeekOp>,
     empties: Vec<EmptyRead>,
-    /// When the takes with an unknown outcome began, and their numbers, sorted.
-    pending: Vec<(Time, u32)>,
+    /// The takes with an unknown outcome, sorted by their invocations.
+    pending: Vec<TimedOp>,
 }
 
 pub(super) type OrderFn<'a> = dyn Fn(&Contents, &mut Limiter<'_>) -> Result<Vec<u32>, Failure> + 'a;
@@ -121,24 +121,42 @@ pub(super) fn decide(
     order: &OrderFn<'_>,
     limiter: &mut Limiter<'_>,
 ) -> Result<Vec<u32>, Failure> {
-    let mut contents = Contents::new(intervals, limiter)?;
-    let mut blame = match order(&contents, limiter) {
+    let contents = Contents::new(intervals, limiter)?;
+    let blame = match order(&contents, limiter) {
         Err(Failure::Refuted(blame)) if !contents.pending.is_empty() => blame,
         found => return found,
     };
-    let puts = |operation: u32| matches!(intervals[operation as usize].operation, ItemOp::Put(_));
-    let mut all_let_go = contents.clone();
-    all_let_go.release_all();
-    let found = order(&all_let_go, limiter)?;
-    if let Some(order) = all_let_go.assign_pending(intervals, &puts, found) {
+
+    let mut all_released = contents.clone();
+    all_released.release_all();
+    let found = order(&all_released, limiter)?;
+    if let Some(order) = all_released.assign_pending(intervals, found) {
         return Ok(order);
     }
+
+    release_one_by_one(intervals, contents, blame, order, limiter)
+}
+
+/// The third attempt of [`decide`]. `blame` refutes `contents` as it is.
+fn release_one_by_one(
+    intervals: &[Interval<ItemOp>],
+    mut contents: Contents,
+    mut blame: Blame,
+    order: &OrderFn<'_>,
+    limiter: &mut Limiter<'_>,
+) -> Result<Vec<u32>, Failure> {
     for _ in 0..STEPS_MAX / intervals.len() {
         // The value must leave while an operation to blame is still running.
-        let takes = blame.iter().filter(|&&operation| !puts(operation));
-        let ends = takes.filter_map(|&operation| intervals[operation as usize].completed);
-        let release = |until: u32| contents.release_one(&blame, until.into());
-        ends.max().and_then(release).ok_or(Failure::Undecided)?;
+        let until = blame
+            .iter()
+            .filter(|&&operation| !is_put(intervals, operation))
+            .filter_map(|&operation| intervals[operation as usize].completed)
+            .max()
+            .ok_or(Failure::Undecided)?;
+        contents
+            .release_one(&blame, until.into())
+            .ok_or(Failure::Undecided)?;
+
         blame = match order(&contents, limiter) {
             Err(Failure::Refuted(blame)) => blame,
             found => return found,
@@ -147,21 +165,25 @@ pub(super) fn decide(
     Err(Failure::Undecided)
 }
 
+fn is_put(intervals: &[Interval<ItemOp>], operation: u32) -> bool {
+    matches!(intervals[operation as usize].operation, ItemOp::Put(_))
+}
+
 /// Limits the third attempt to a few seconds, as the number of operations that are ordered again.
 const STEPS_MAX: usize = 4_000_000;
 
 impl Contents {
     /// Lets every value that stays inside leave after the first take with an unknown outcome.
     fn release_all(&mut self) {
-        let Some(&(first, _)) = self.pending.first() else {
+        let Some(&first) = self.pending.first() else {
             return;
         };
         for place in 0..self.values.len() {
             if !self.values[place].is_taken() {
-                self.take(place, PENDING, first);
+                self.take(place, PENDING, first.time);
             }
         }
-        sort_by_u64(&mut self.values, |held| held.last);
+        sort_by_u64(&mut self.values, |held| held.take_from);
     }
 
     /// Assigns a value that is to blame to the last take with an unknown outcome that began early
@@ -169,35 +191,39 @@ impl Contents {
     fn release_one(&mut self, blame: &[u32], until: Time) -> Option<()> {
         let mut held = self.values.iter();
         let place = held.position(|held| !held.is_taken() && blame.contains(&held.put))?;
-        let early = self.pending.partition_point(|(from, _)| *from <= until);
-        let (from, take) = self.pending.remove(early.checked_sub(1)?);
-        self.take(place, take, from);
-        sort_by_u64(&mut self.values, |held| held.last);
+        let early = self.pending.partition_point(|take| take.time <= until);
+        let take = self.pending.remove(early.checked_sub(1)?);
+
+        self.take(place, take.operation, take.time);
+        sort_by_u64(&mut self.values, |held| held.take_from);
         Some(())
     }
 
     fn take(&mut self, place: usize, take: u32, from: Time) {
-        let looks = self.peeks_of(&self.values[place]);
-        let looked = looks.last().map_or(0, |look| look.from);
+        let peeks = self.peeks_of(&self.values[place]);
+        let last_peek = peeks.last().map_or(0, |peek| peek.from);
         let held = &mut self.values[place];
         held.take = take;
-        held.last = from.max(held.put_from).max(looked);
+        held.take_from = from.max(held.put_from).max(last_peek);
     }
 
     pub(super) fn pending_starts(&self) -> impl Iterator<Item = Time> {
-        self.pending.iter().map(|(from, _)| *from)
+        self.pending.iter().map(|take| take.time)
     }
 
-    /// The begin and number of the take with an unknown outcome that comes after `used` others.
-    pub(super) fn pending_take(&self, used: usize) -> (Time, u32) {
-        self.pending.get(used).copied().unwrap_or((NEVER, PENDING))
+    /// The take with an unknown outcome that begins after `used` others.
+    pub(super) fn pending_take(&self, used: usize) -> TimedOp {
+        self.pending
+            .get(used)
+            .copied()
+            .unwrap_or(TimedOp::new(NEVER, PENDING))
     }
 
-    /// The looks at a value, sorted by invocation.
+    /// The peeks at a value, sorted by invocation.
     pub(super) fn peeks_of(&self, held: &Lifespan) -> &[PeekOp] {
-        let from = self.peeks.partition_point(|look| look.value < held.value);
+        let from = self.peeks.partition_point(|peek| peek.value < held.value);
         let rest = &self.peeks[from..];
-        &rest[..rest.partition_point(|look| look.value == held.value)]
+        &rest[..rest.partition_point(|peek| peek.value == held.value)]
     }
 
     /// The operations that determine when these values were inside, and when they were next.
@@ -205,7 +231,7 @@ impl Contents {
         let mut blame = Blame::new();
         for &place in of {
             let held = &self.values[place];
-            blame.extend_from_slice(&[held.put, held.take, held.seen_by, held.last_by]);
+            blame.extend_from_slice(&[held.put, held.take, held.seen_by, held.take_from_by]);
         }
         blame.retain(|&operation| operation < PENDING);
         blame
@@ -216,10 +242,11 @@ impl Contents {
     /// These moments do not depend on the order of the other operations. Given any order, the
     /// values that can lie before the moment can all come first, and the others after it. Both
     /// parts keep their order, and no value is inside in between.
-    pub(super) fn empty_moments(&self) -> Result<Vec<(Time, u32)>, Blame> {
+    pub(super) fn empty_moments(&self) -> Result<Vec<TimedOp>, Blame> {
         if self.empties.is_empty() {
             return Ok(Vec::new());
         }
+
         let next_gap = gap_finder(self.stretches());
         let mut moments = Vec::with_capacity(self.empties.len());
         for empty in &self.empties {
@@ -229,8 +256,9 @@ impl Contents {
                 blame.push(empty.operation);
                 return Err(blame);
             }
-            moments.push((moment, empty.operation));
+            moments.push(TimedOp::new(moment, empty.operation));
         }
+
         moments.sort_unstable();
         Ok(moments)
     }
@@ -240,11 +268,12 @@ impl Contents {
     fn stretches(&self) -> Vec<BusySpan> {
         let inside = (0..).zip(&self.values);
         let mut inside: Vec<BusySpan> = inside.map(|(of, held)| held.inside(of)).collect();
+
         let all = 0..self.values.len();
         let mut may_stay: Vec<usize> = all.filter(|&of| self.values[of].may_stay()).collect();
         sort_by_u64(&mut may_stay, |&of| inside[of].after);
         for (used, of) in may_stay.into_iter().enumerate() {
-            inside[of].before = inside[of].before.max(self.pending_take(used).0);
+            inside[of].before = inside[of].before.max(self.pending_take(used).time);
         }
         inside
     }
@@ -254,23 +283,30 @@ impl Contents {
     fn assign_pending(
         &self,
         intervals: &[Interval<ItemOp>],
-        puts: &dyn Fn(u32) -> bool,
         mut order: Vec<u32>,
     ) -> Option<Vec<u32>> {
         // Takes after the last completed operation are not needed.
-        let needed = order.iter().rposition(|&it| it != PENDING && !puts(it));
+        let needed = order
+            .iter()
+            .rposition(|&operation| operation != PENDING && !is_put(intervals, operation));
         let mut place = 0;
         order.retain(|&operation| {
             place += 1;
             operation != PENDING || needed.is_some_and(|needed| place <= needed)
         });
+
         let used: FxHashSet<u32> = order.iter().copied().collect();
-        let mut left = self.pending.iter().filter(|lost| !used.contains(&lost.1));
+        let mut left = self
+            .pending
+            .iter()
+            .filter(|take| !used.contains(&take.operation));
         let mut begun = 0;
         for operation in &mut order {
             if *operation == PENDING {
-                *operation = left.next()?.1;
+                *operation = left.next()?.operation;
             }
+
+            // No operation may end before an earlier one of the order begins.
             let interval = &intervals[*operation as usize];
             begun = begun.max(interval.from());
             if interval.until() < begun {

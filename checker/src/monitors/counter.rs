@@ -2,6 +2,15 @@
 //!
 //! Such a counter is a [`log`] of equal entries, whose reads return its length.
 //!
+//! With an initial value of 0, this history is invalid. The first read shows that the add has taken
+//! effect, so the second one cannot miss it:
+//!
+//! ```text
+//! 0..9   add 5
+//! 1..2   read -> 5
+//! 3..4   read -> 0
+//! ```
+//!
 //! Different deltas would lead to sums of subsets, and with both signs, counting late would not
 //! keep the counter low. Both cases need a search.
 
@@ -35,8 +44,9 @@ pub(crate) fn decide_within(
     if !limiter.reserve(OP_BYTES * intervals.len()) {
         return None;
     }
-    let is_add = |it: &&Interval<Operation>| matches!(it.operation, Operation::Add(_));
-    let entries = vec![0; intervals.iter().filter(is_add).count()];
+
+    // Each read sees a prefix of these entries.
+    let entries = vec![0; intervals.iter().filter(|interval| is_add(interval)).count()];
     let mut on_log = Vec::with_capacity(intervals.len());
     let mut longest = 0;
     for (number, interval) in (0..).zip(intervals) {
@@ -53,11 +63,16 @@ pub(crate) fn decide_within(
             }
         }));
     }
+
     let mut found = log::find_order(&on_log, &entries[..longest], limiter);
     if let Err(Failure::Refuted(blame)) = &mut found {
-        blame.retain(|&it| intervals.get(it as usize).is_some_and(|it| !is_add(&it)));
+        blame.retain(|&blamed| intervals.get(blamed as usize).is_some_and(|op| !is_add(op)));
     }
     to_decision(found)
+}
+
+fn is_add(interval: &Interval<Operation>) -> bool {
+    matches!(interval.operation, Operation::Add(_))
 }
 
 /// The common delta, or 1 if there are no adds.

@@ -4,6 +4,9 @@
 //! which it can be taken. Any other moment has all operations on the value before it or after it. A
 //! moment outside all such stretches splits the history in two, and the container may have been
 //! empty then. Stretches do not include their ends.
+//!
+//! A value that is put during 0..2 and taken during 6..8 is certainly inside between 2 and 6. So a
+//! take during 3..5 cannot find the container empty, but one during 3..7 can.
 
 use super::Time;
 use crate::sort::sort_by_u64;
@@ -17,11 +20,12 @@ pub(super) struct BusySpan {
     pub value: usize,
 }
 
-/// Tells the first place, from a given one on, that the stretches do not cover.
+/// Returns a function that finds the first moment, from a given one on, that the stretches do not cover.
 pub(super) fn gap_finder(stretches: Vec<BusySpan>) -> impl Fn(Time) -> Time {
     let all = stretches.iter().map(|it| (it.after, it.before));
     let mut all: Vec<_> = all.filter(|(after, before)| after < before).collect();
     all.sort_unstable();
+
     // Disjoint and sorted.
     let mut merged: Vec<(Time, Time)> = Vec::new();
     for (after, before) in all {
@@ -30,6 +34,7 @@ pub(super) fn gap_finder(stretches: Vec<BusySpan>) -> impl Fn(Time) -> Time {
             _ => merged.push((after, before)),
         }
     }
+
     move |from| {
         let begun = merged.partition_point(|(after, _)| *after < from);
         let around = begun.checked_sub(1).map(|last| merged[last].1);
@@ -40,10 +45,13 @@ pub(super) fn gap_finder(stretches: Vec<BusySpan>) -> impl Fn(Time) -> Time {
 /// A minimal set of stretches that together cover `from..=until`.
 pub(super) fn min_cover(mut stretches: Vec<BusySpan>, from: Time, until: Time) -> Vec<usize> {
     sort_by_u64(&mut stretches, |stretch| stretch.after);
+
     let mut chain = Vec::new();
     let mut next = stretches.iter().peekable();
-    let (mut reached, mut best) = (from, None::<&BusySpan>);
+    let mut reached = from;
+    let mut best: Option<&BusySpan> = None;
     while reached <= until {
+        // Among the stretches that have begun, the one that ends last covers most.
         while let Some(stretch) = next.next_if(|stretch| stretch.after < reached) {
             if best.is_none_or(|best| best.before < stretch.before) {
                 best = Some(stretch);

@@ -8,10 +8,22 @@
 //! All reads must be ordered by inclusion. This places each element between two reads, or after all
 //! of them if no read saw it. The order of elements between the same two reads does not matter. The
 //! history is valid if no operation is placed before one that had ended when it began.
+//!
+//! This history is invalid even though all operations overlap, because neither read includes the
+//! other:
+//!
+//! ```text
+//! 0..9   add a
+//! 0..9   add b
+//! 1..8   read -> {a}
+//! 1..8   read -> {b}
+//! ```
 
 use rustc_hash::FxHashMap;
 
-use super::{Blame, Decision, Failure, Interval, NEVER, NONE, Time, check_limit, to_decision};
+use super::{
+    Blame, Decision, Failure, Interval, NEVER, NONE, Time, TimedOp, check_limit, to_decision,
+};
 use crate::linearizability::limiter::Limiter;
 use crate::sort::sort_by_u64;
 
@@ -52,35 +64,33 @@ pub(crate) fn decide_within<L: AsRef<[u32]>>(
     to_decision(set.order_reads(limiter).and_then(|()| Ok(set.order()?)))
 }
 
-/// A bound in time, and the operation that sets it.
-type TimeBound = (Time, u32);
-
+/// The bounds on the moment at which an element appears, each with the operation that sets it.
 #[derive(Clone, Debug)]
 struct ElementBounds {
     /// The add that reported the element as new.
     new_by: Option<u32>,
     /// The earliest add that may have been the first.
-    earliest: TimeBound,
+    earliest: TimedOp,
     /// The element appears after this.
-    not_before: TimeBound,
+    not_before: TimedOp,
     /// The element appears before this.
-    until: TimeBound,
+    until: TimedOp,
     /// The smallest read that saw it.
     read: Option<u32>,
     /// The number of different sizes among smaller reads.
     group: u32,
     /// The last read whose list was found to contain it.
     listed: u32,
-    /// When it appears in the order.
+    /// The time at which it appears in the order.
     since: Option<Time>,
 }
 
 impl ElementBounds {
     const NEW: ElementBounds = ElementBounds {
         new_by: None,
-        earliest: (NEVER, NONE),
-        not_before: (0, NONE),
-        until: (NEVER, NONE),
+        earliest: TimedOp::new(NEVER, NONE),
+        not_before: TimedOp::new(0, NONE),
+        until: TimedOp::new(NEVER, NONE),
         read: None,
         group: u32::MAX,
         listed: NONE,
@@ -89,25 +99,31 @@ impl ElementBounds {
 
     /// The add that makes it a member.
     fn first_add(&self) -> Option<u32> {
-        let earliest = (self.earliest.1 != NONE).then_some(self.earliest.1);
+        let earliest = Some(self.earliest.operation).filter(|&add| add != NONE);
         self.new_by.or(earliest)
     }
 
-    /// Whether any operation proves that it was present.
+    /// Returns true if any operation proves that it was present.
     fn is_required(&self) -> bool {
-        self.read.is_some() || self.until.1 != NONE
+        self.read.is_some() || self.until.operation != NONE
     }
+}
+
+/// A completed read. The reads of a group saw the same elements, and later groups saw more.
+#[derive(Clone, Copy)]
+struct GroupedRead {
+    operation: u32,
+    group: u32,
 }
 
 struct GrowingSet<'a, L> {
     intervals: &'a [Interval<Operation<L>>],
     elements: Vec<ElementBounds>,
-    /// The element of each operation.
+    /// The element of each operation; [`NONE`] for reads, and for operations that say nothing.
     about: Vec<u32>,
     places: FxHashMap<u32, u32>,
-    /// Completed reads, the smallest first, with their groups. Reads of a group saw the same
-    /// elements.
-    reads: Vec<(u32, u32)>,
+    /// Completed reads, the smallest first.
+    reads: Vec<GroupedRead>,
     /// Two adds that both reported the same element as new.
     twice: Option<Vec<u32>>,
 }
@@ -125,41 +141,20 @@ impl<'a, L: AsRef<[u32]>> GrowingSet<'a, L> {
             reads: Vec::new(),
             twice: None,
         };
+
         for (operation, interval) in (0..).zip(intervals) {
             check_limit(limiter, OP_BYTES * intervals.len())?;
             let is_known = interval.completed.is_some();
-            let until = (interval.until(), operation);
-            let from = (interval.from(), operation);
             let about = match interval.operation {
-                Operation::Add { element, added } => {
-                    let place = set.intern(element);
-                    let element = &mut set.elements[place as usize];
-                    match added.filter(|_| is_known) {
-                        Some(true) => match element.new_by {
-                            Some(first) => {
-                                set.twice.get_or_insert_with(|| vec![first, operation]);
-                            }
-                            None => element.new_by = Some(operation),
-                        },
-                        Some(false) => {}
-                        None => element.earliest = element.earliest.min(from),
-                    }
-                    if is_known {
-                        element.until = element.until.min(until);
-                    }
-                    place
-                }
+                Operation::Add { element, added } => set.record_add(operation, element, added),
                 Operation::Contains { element, present } if is_known => {
-                    let place = set.intern(element);
-                    let element = &mut set.elements[place as usize];
-                    match present {
-                        true => element.until = element.until.min(until),
-                        false => element.not_before = element.not_before.max(from),
-                    }
-                    place
+                    set.record_contains(operation, element, present)
                 }
                 Operation::Read(_) if is_known => {
-                    set.reads.push((operation, 0));
+                    set.reads.push(GroupedRead {
+                        operation,
+                        group: 0,
+                    });
                     NONE
                 }
                 Operation::Contains { .. } | Operation::Read(_) => NONE,
@@ -167,6 +162,41 @@ impl<'a, L: AsRef<[u32]>> GrowingSet<'a, L> {
             set.about.push(about);
         }
         Ok(set)
+    }
+
+    /// Narrows the bounds of the element, and returns its index.
+    fn record_add(&mut self, add: u32, element: u32, added: Option<bool>) -> u32 {
+        let (invocation, completion) = (self.invocation(add), self.completion(add));
+        let is_known = self.interval(add).completed.is_some();
+        let place = self.intern(element);
+        let bounds = &mut self.elements[place as usize];
+
+        if is_known {
+            bounds.until = bounds.until.min(completion);
+        }
+        match (added, bounds.new_by) {
+            (Some(true), None) if is_known => bounds.new_by = Some(add),
+            (Some(true), Some(first)) if is_known => {
+                self.twice.get_or_insert_with(|| vec![first, add]);
+            }
+            (Some(false), _) if is_known => {}
+            _ => bounds.earliest = bounds.earliest.min(invocation),
+        }
+        place
+    }
+
+    /// Narrows the bounds of the element, and returns its index.
+    fn record_contains(&mut self, contains: u32, element: u32, present: bool) -> u32 {
+        let (invocation, completion) = (self.invocation(contains), self.completion(contains));
+        let place = self.intern(element);
+        let bounds = &mut self.elements[place as usize];
+
+        if present {
+            bounds.until = bounds.until.min(completion);
+        } else {
+            bounds.not_before = bounds.not_before.max(invocation);
+        }
+        place
     }
 
     fn intern(&mut self, element: u32) -> u32 {
@@ -189,46 +219,79 @@ impl<'a, L: AsRef<[u32]>> GrowingSet<'a, L> {
         &self.intervals[operation as usize]
     }
 
+    fn invocation(&self, operation: u32) -> TimedOp {
+        TimedOp::new(self.interval(operation).from(), operation)
+    }
+
+    fn completion(&self, operation: u32) -> TimedOp {
+        TimedOp::new(self.interval(operation).until(), operation)
+    }
+
     /// Orders the reads by inclusion, or returns reads that contradict each other.
     fn order_reads(&mut self, limiter: &mut Limiter<'_>) -> Result<(), Failure> {
         let mut reads = std::mem::take(&mut self.reads);
-        sort_by_u64(&mut reads, |&(read, _)| {
-            (self.read_result(read).len() as u64) << 32 | u64::from(self.interval(read).invoked)
+        sort_by_u64(&mut reads, |read| {
+            let size = self.read_result(read.operation).len() as u64;
+            size << 32 | self.interval(read.operation).from()
         });
-        let (mut seen, mut group) = (0, 0);
-        let mut size = reads.first().map_or(0, |it| self.read_result(it.0).len());
-        for (read, of) in &mut reads {
-            let listed = self.read_result(*read);
-            group += u32::from(size < listed.len());
-            size = listed.len();
-            *of = group;
-            for &element in listed {
-                check_limit(limiter, OP_BYTES * self.intervals.len())?;
-                // No add has this element.
-                let Some(&place) = self.places.get(&element) else {
-                    return Err(vec![*read].into());
-                };
-                let element = &mut self.elements[place as usize];
-                if std::mem::replace(&mut element.listed, *read) == *read {
-                    return Err(vec![*read].into());
-                }
-                if element.read.is_none() {
-                    element.read = Some(*read);
-                    element.group = group;
-                    seen += 1;
-                }
+
+        let mut seen = 0;
+        let mut group = 0;
+        let mut last_size = None;
+        for read in &mut reads {
+            let size = self.read_result(read.operation).len();
+            if last_size.replace(size).is_some_and(|last| last < size) {
+                group += 1;
             }
+            read.group = group;
+
             // The read must contain everything that smaller reads saw.
-            if seen != listed.len() {
-                let mut elements = self.elements.iter();
-                let missing = elements.find(|it| it.read.is_some() && it.listed != *read);
-                let seen_by = missing.and_then(|element| element.read);
-                let blame = seen_by.into_iter().chain([*read]);
-                return Err(Failure::Refuted(blame.collect()));
+            seen += self.mark_listed(*read, limiter)?;
+            if seen != size {
+                return Err(self.blame_missing(read.operation).into());
             }
         }
+
         self.reads = reads;
         Ok(())
+    }
+
+    /// Marks the elements of a read, and counts those that no smaller read saw. Fails if the read
+    /// has an element twice, or one that no operation names.
+    fn mark_listed(
+        &mut self,
+        read: GroupedRead,
+        limiter: &mut Limiter<'_>,
+    ) -> Result<usize, Failure> {
+        let mut new = 0;
+        for element in self.read_result(read.operation) {
+            check_limit(limiter, OP_BYTES * self.intervals.len())?;
+            let Some(&place) = self.places.get(element) else {
+                return Err(vec![read.operation].into());
+            };
+            let bounds = &mut self.elements[place as usize];
+            if bounds.listed == read.operation {
+                return Err(vec![read.operation].into());
+            }
+
+            bounds.listed = read.operation;
+            if bounds.read.is_none() {
+                bounds.read = Some(read.operation);
+                bounds.group = read.group;
+                new += 1;
+            }
+        }
+        Ok(new)
+    }
+
+    /// Blames the read that was marked last, and an earlier one with an element that it misses.
+    fn blame_missing(&self, read: u32) -> Blame {
+        let seen_by = self
+            .elements
+            .iter()
+            .filter(|bounds| bounds.listed != read)
+            .find_map(|bounds| bounds.read);
+        seen_by.into_iter().chain([read]).collect()
     }
 
     /// An order, or the operations to blame.
@@ -236,53 +299,68 @@ impl<'a, L: AsRef<[u32]>> GrowingSet<'a, L> {
         if let Some(twice) = self.twice.take() {
             return Err(twice);
         }
+
         let mut steps = self.steps()?;
-        steps.sort_unstable_by_key(|step| (step.group, step.is_read, step.from));
-        // At the same moment: operations that did not see the element, then the steps, then all
-        // others.
-        let mut order: Vec<(u64, u32)> = Vec::with_capacity(self.intervals.len());
-        // The latest invocation in earlier groups: the next group cannot end before it.
-        let mut over: TimeBound = (0, NONE);
-        let mut before = over;
-        let mut of_before = u32::MAX;
-        let mut last = None;
-        for step in &steps {
-            if last.replace((step.group, step.is_read)) != Some((step.group, step.is_read)) {
-                before = over;
+        steps.sort_unstable_by_key(|step| (step.stage(), step.from));
+
+        let mut order = Vec::with_capacity(self.intervals.len());
+        self.place_steps(&steps, &mut order)?;
+        self.place_observers(&mut order);
+
+        sort_by_u64(&mut order, |placed| placed.time);
+        Ok(order.into_iter().map(|placed| placed.operation).collect())
+    }
+
+    /// Places each of the sorted steps as early as possible. Fails if one ends before a step of an
+    /// earlier stage begins.
+    fn place_steps(&mut self, steps: &[OrderStep], order: &mut Vec<TimedOp>) -> Result<(), Blame> {
+        // The latest beginning of a step so far, and the group of that step.
+        let mut latest = TimedOp::new(0, NONE);
+        let mut latest_group = None;
+
+        for stage in steps.chunk_by(|one, other| one.stage() == other.stage()) {
+            let not_before = latest;
+            for step in stage {
+                if step.until.time < not_before.time {
+                    let mut blame = vec![not_before.operation, step.until.operation];
+                    let between = self
+                        .reads
+                        .iter()
+                        .find(|read| Some(read.group) == latest_group);
+                    blame.extend(between.map(|read| read.operation));
+                    return Err(blame);
+                }
+                if step.from > latest {
+                    latest = step.from;
+                    latest_group = Some(step.group);
+                }
+
+                let time = not_before.time.max(step.from.time);
+                if let Some(element) = step.element {
+                    self.elements[element as usize].since = Some(time);
+                }
+                order.push(Turn::Step.place(time, step.operation));
             }
-            if step.until.0 < before.0 {
-                let between = self.reads.iter().find(|(_, group)| *group == of_before);
-                let between = between.map(|&(read, _)| read);
-                let blamed = [before.1, step.until.1].into_iter();
-                return Err(blamed.chain(between).collect());
-            }
-            if step.from > over {
-                over = step.from;
-                of_before = step.group;
-            }
-            let place = before.0.max(step.from.0);
-            if let Some(element) = step.element {
-                self.elements[element as usize].since = Some(place);
-            }
-            order.push((4 * place + 1, step.operation));
         }
+        Ok(())
+    }
+
+    /// Places the operations that only see whether one element is present.
+    fn place_observers(&self, order: &mut Vec<TimedOp>) {
         for (operation, interval) in (0..).zip(self.intervals) {
             let Some(element) = self.elements.get(self.about[operation as usize] as usize) else {
                 continue;
             };
-            let is_over = interval.completed.is_some();
-            match (&interval.operation, element.since) {
-                (Operation::Contains { present: false, .. }, _) => {
-                    order.push((4 * interval.from(), operation));
-                }
-                (_, Some(since)) if is_over && element.first_add() != Some(operation) => {
-                    order.push((4 * since.max(interval.from()) + 2, operation));
-                }
-                _ => {}
+
+            if let Operation::Contains { present: false, .. } = interval.operation {
+                order.push(Turn::SeesAbsent.place(interval.from(), operation));
+            } else if let Some(since) = element.since
+                && interval.completed.is_some()
+                && element.first_add() != Some(operation)
+            {
+                order.push(Turn::SeesPresent.place(since.max(interval.from()), operation));
             }
         }
-        sort_by_u64(&mut order, |&(moment, _)| moment);
-        Ok(order.into_iter().map(|(_, operation)| operation).collect())
     }
 
     /// The steps that must be ordered: reads, and the adds that make a member.
@@ -292,42 +370,63 @@ impl<'a, L: AsRef<[u32]>> GrowingSet<'a, L> {
             if !element.is_required() {
                 continue;
             }
-            let proof = element.read.unwrap_or(element.until.1);
-            let maker = element.first_add().ok_or_else(|| vec![proof])?;
-            let from = element.not_before.max((self.interval(maker).from(), maker));
-            if element.until.0 < from.0 {
-                return Err(vec![from.1, element.until.1]);
+
+            let proof = element.read.unwrap_or(element.until.operation);
+            let add = element.first_add().ok_or_else(|| vec![proof])?;
+            let from = element.not_before.max(self.invocation(add));
+            if element.until.time < from.time {
+                return Err(vec![from.operation, element.until.operation]);
             }
             steps.push(OrderStep {
                 group: element.group,
-                is_read: false,
                 from,
                 until: element.until,
-                operation: maker,
+                operation: add,
                 element: Some(place),
             });
         }
-        let reads = self.reads.iter().map(|&(read, group)| OrderStep {
-            group,
-            is_read: true,
-            from: (self.interval(read).from(), read),
-            until: (self.interval(read).until(), read),
-            operation: read,
+
+        steps.extend(self.reads.iter().map(|read| OrderStep {
+            group: read.group,
+            from: self.invocation(read.operation),
+            until: self.completion(read.operation),
+            operation: read.operation,
             element: None,
-        });
-        steps.extend(reads);
+        }));
         Ok(steps)
     }
 }
 
+/// The order of operations that take effect at the same time.
+#[derive(Clone, Copy)]
+enum Turn {
+    SeesAbsent,
+    Step,
+    SeesPresent,
+}
+
+impl Turn {
+    /// The operation on a finer scale of time, which has room for the turns.
+    fn place(self, time: Time, operation: u32) -> TimedOp {
+        TimedOp::new(4 * time + self as Time, operation)
+    }
+}
+
+/// A read, or the add that makes an element a member.
 struct OrderStep {
     group: u32,
-    is_read: bool,
-    from: TimeBound,
-    until: TimeBound,
+    from: TimedOp,
+    until: TimedOp,
     operation: u32,
-    /// The element that it adds.
+    /// The element that it adds; `None` for a read.
     element: Option<u32>,
+}
+
+impl OrderStep {
+    /// A key that sorts the adds of a group before its reads. Steps of one stage commute.
+    fn stage(&self) -> (u32, bool) {
+        (self.group, self.element.is_none())
+    }
 }
 
 #[cfg(test)]

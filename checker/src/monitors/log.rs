@@ -12,6 +12,15 @@
 //! No valid order has fewer entries at any time, and this choice of appends leaves the most room
 //! for later ones. So the history is invalid if a read begins after more entries than it saw, or if
 //! an entry is needed before an append for it has begun.
+//!
+//! This history is invalid. The first read forces both entries, and a later one sees only one:
+//!
+//! ```text
+//! 0..9   append a
+//! 1..9   append b
+//! 2..3   read -> [b, a]
+//! 4..5   read -> [b]
+//! ```
 
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, VecDeque};
@@ -19,7 +28,7 @@ use std::collections::{BinaryHeap, VecDeque};
 use rustc_hash::FxHashMap;
 
 use super::{
-    Decision, Endpoint, Failure, Interval, NONE, Time, check_limit, endpoints, to_decision,
+    Blame, Decision, Endpoint, Failure, Interval, NONE, Time, check_limit, endpoints, to_decision,
 };
 use crate::linearizability::limiter::Limiter;
 
@@ -58,18 +67,22 @@ pub(crate) fn decide_within<L: AsRef<[u32]>>(
     });
     let longest = completed.clone().max_by_key(|(_, list)| list.len());
     let (by, list) = longest.unwrap_or((NONE, &[]));
+
     let bytes = OP_BYTES * intervals.len() + ENTRY_BYTES * list.len();
     if !limiter.reserve(bytes) {
         return None;
     }
+
     for (read, seen) in completed {
         check_limit(limiter, 0).ok()?;
         if !list.starts_with(seen) {
             return Some(Decision::refuted(vec![read, by]));
         }
     }
+
     let mut found = find_order(intervals, list, limiter);
     if let Err(Failure::Refuted(blame)) = &mut found {
+        // The order of the entries rests on the longest read.
         blame.push(by);
         blame.retain(|&it| it != NONE);
     }
@@ -122,7 +135,7 @@ struct EqualAppends {
     entries: VecDeque<usize>,
 }
 
-/// What is known about an entry.
+/// The facts about an entry.
 #[derive(Clone, Copy)]
 enum KnownEntry {
     /// This append made it.
@@ -133,12 +146,43 @@ enum KnownEntry {
     Any,
 }
 
+/// Combines the longest read, `list`, with the positions that appends returned.
+fn known_entries<L>(
+    intervals: &[Interval<Operation<L>>],
+    list: &[u32],
+) -> Result<Vec<KnownEntry>, Blame> {
+    let mut entries: Vec<KnownEntry> = list.iter().copied().map(KnownEntry::Is).collect();
+
+    for (append, interval) in (0..).zip(intervals) {
+        let Operation::AppendAt { value, index } = interval.operation else {
+            continue;
+        };
+        if interval.completed.is_none() {
+            continue;
+        }
+        if index >= intervals.len() {
+            // There are fewer operations than that.
+            return Err(vec![append]);
+        }
+
+        if index >= entries.len() {
+            entries.resize(index + 1, KnownEntry::Any);
+        }
+        match entries[index] {
+            KnownEntry::By(other) => return Err(vec![other, append]),
+            KnownEntry::Is(seen) if seen != value => return Err(vec![append]),
+            KnownEntry::Is(_) | KnownEntry::Any => entries[index] = KnownEntry::By(append),
+        }
+    }
+    Ok(entries)
+}
+
 struct LogSweep<'a, L> {
     intervals: &'a [Interval<Operation<L>>],
     entries: Vec<KnownEntry>,
     /// The number of entries so far.
     made: usize,
-    /// Whether an append came after all known entries.
+    /// True if an append came after all known entries.
     is_past: bool,
     same: FxHashMap<u32, EqualAppends>,
     /// All running appends, if there are entries with unknown values.
@@ -154,38 +198,23 @@ struct LogSweep<'a, L> {
 impl<'a, L: AsRef<[u32]>> LogSweep<'a, L> {
     /// The state before the first operation. Returns operations to blame if positions and the
     /// longest read contradict each other.
-    fn new(intervals: &'a [Interval<Operation<L>>], list: &[u32]) -> Result<Self, Vec<u32>> {
-        let mut entries: Vec<KnownEntry> = list.iter().copied().map(KnownEntry::Is).collect();
-        for (append, interval) in (0..).zip(intervals) {
-            let Operation::AppendAt { value, index } = interval.operation else {
-                continue;
-            };
-            if interval.completed.is_none() {
-                continue;
-            }
-            if index >= intervals.len() {
-                // There are fewer operations than that.
-                return Err(vec![append]);
-            }
-            if index >= entries.len() {
-                entries.resize(index + 1, KnownEntry::Any);
-            }
-            match entries[index] {
-                KnownEntry::By(other) => return Err(vec![other, append]),
-                KnownEntry::Is(seen) if seen != value => return Err(vec![append]),
-                KnownEntry::Is(_) | KnownEntry::Any => entries[index] = KnownEntry::By(append),
-            }
-        }
+    fn new(intervals: &'a [Interval<Operation<L>>], list: &[u32]) -> Result<Self, Blame> {
+        let entries = known_entries(intervals, list)?;
+
         let mut same: FxHashMap<u32, EqualAppends> = FxHashMap::default();
         for (number, entry) in entries.iter().enumerate() {
             if let KnownEntry::Is(value) = entry {
                 same.entry(*value).or_default().entries.push_back(number);
             }
         }
-        let is_any = |entry: &KnownEntry| matches!(entry, KnownEntry::Any);
+        let mut open = None;
+        if entries.iter().any(|entry| matches!(entry, KnownEntry::Any)) {
+            open = Some(OpenAppends::new());
+        }
+
         Ok(LogSweep {
             intervals,
-            open: entries.iter().any(is_any).then(OpenAppends::new),
+            open,
             entries,
             made: 0,
             is_past: false,
@@ -197,7 +226,7 @@ impl<'a, L: AsRef<[u32]>> LogSweep<'a, L> {
         })
     }
 
-    fn append(&mut self, end: Endpoint, value: u32) -> Result<(), Vec<u32>> {
+    fn append(&mut self, end: Endpoint, value: u32) -> Result<(), Blame> {
         let append = end.operation;
         if !end.completes {
             let open = Reverse((self.intervals[append as usize].until(), append));
@@ -207,6 +236,8 @@ impl<'a, L: AsRef<[u32]>> LogSweep<'a, L> {
             }
             return Ok(());
         }
+
+        // The append ends, so it must make an entry now, or come after all known entries.
         while !self.done[append as usize] {
             let next = self.same.get(&value).and_then(|same| same.entries.front());
             match next.copied().or_else(|| self.next_of_any()) {
@@ -230,7 +261,7 @@ impl<'a, L: AsRef<[u32]>> LogSweep<'a, L> {
         Some(self.made + next)
     }
 
-    fn read(&mut self, end: Endpoint, seen: usize) -> Result<(), Vec<u32>> {
+    fn read(&mut self, end: Endpoint, seen: usize) -> Result<(), Blame> {
         let read = end.operation;
         if end.completes {
             return self.extend_to(seen, read);
@@ -238,15 +269,17 @@ impl<'a, L: AsRef<[u32]>> LogSweep<'a, L> {
         if seen < self.made || self.is_past {
             return Err(vec![read, self.moved_by]);
         }
-        match seen == self.made {
-            true => self.emit(read),
-            false => self.reads.entry(seen).or_default().push(read),
+
+        if seen == self.made {
+            self.emit(read);
+        } else {
+            self.reads.entry(seen).or_default().push(read);
         }
         Ok(())
     }
 
     /// Makes entries up to this number, because the operation `ends`.
-    fn extend_to(&mut self, entries: usize, ends: u32) -> Result<(), Vec<u32>> {
+    fn extend_to(&mut self, entries: usize, ends: u32) -> Result<(), Blame> {
         while self.made < entries {
             self.moved_by = ends;
             let append = self.next_append(ends)?;
@@ -260,15 +293,15 @@ impl<'a, L: AsRef<[u32]>> LogSweep<'a, L> {
     }
 
     /// The append that makes the next entry.
-    fn next_append(&mut self, ends: u32) -> Result<u32, Vec<u32>> {
+    fn next_append(&mut self, ends: u32) -> Result<u32, Blame> {
         let (open, value) = match self.entries[self.made] {
             KnownEntry::By(append) => {
                 let end = &self.intervals[ends as usize];
                 let has_begun = self.intervals[append as usize].from() <= end.until();
-                return match has_begun {
-                    true => Ok(append),
-                    false => Err(vec![ends, append]),
-                };
+                if !has_begun {
+                    return Err(vec![ends, append]);
+                }
+                return Ok(append);
             }
             KnownEntry::Is(value) => {
                 let same = self.same.entry(value).or_default();
@@ -277,6 +310,8 @@ impl<'a, L: AsRef<[u32]>> LogSweep<'a, L> {
             }
             KnownEntry::Any => (self.open.as_mut(), None),
         };
+
+        // A heap may still hold appends that are in the order already.
         let open = open.into_iter();
         let mut open = open.flat_map(|open| std::iter::from_fn(|| open.pop()));
         match open.find(|Reverse((_, append))| !self.done[*append as usize]) {
@@ -288,11 +323,11 @@ impl<'a, L: AsRef<[u32]>> LogSweep<'a, L> {
     /// The first remaining append of this value, or of any value.
     fn first_unused(&self, value: Option<u32>) -> u32 {
         let appends = (0..).zip(self.intervals).filter(|&(append, interval)| {
-            let is_it = match interval.operation {
+            let can_make_it = match interval.operation {
                 Operation::Append(it) => value.is_none_or(|value| value == it),
                 Operation::AppendAt { .. } | Operation::Read(_) => false,
             };
-            is_it && !self.done[append as usize]
+            can_make_it && !self.done[append as usize]
         });
         let first = appends.min_by_key(|(_, interval)| interval.invoked);
         first.map_or(NONE, |(append, _)| append)

@@ -5,6 +5,16 @@
 //! history. By induction, a history is valid exactly if each value has a moment during its poll at
 //! which no value of higher priority must be inside.
 //!
+//! With the smallest value first, this history is invalid: 1 is inside during the whole poll.
+//!
+//! ```text
+//! 0..1   insert 2
+//! 2..3   insert 1
+//! 4..5   poll -> 2
+//! ```
+//!
+//! If the insert of 1 lasted until 6, the poll could come before it, and the history would be valid.
+//!
 //! Removing one value and deciding the rest is an idea of Lee and Mathur, "Efficient
 //! Decrease-and-Conquer Linearizability Monitoring", OOPSLA 2025.
 
@@ -15,7 +25,9 @@ use std::collections::BTreeSet;
 use super::container::{self, Contents, ItemOp, Lifespan, OP_BYTES, translate};
 use super::empty_intervals::{BusySpan, min_cover};
 use super::segment_tree::CountTree;
-use super::{Decision, Failure, Interval, NEVER, NONE, Time, check_limit, to_decision};
+use super::{
+    Blame, Decision, Failure, Interval, NEVER, NONE, Time, TimedOp, check_limit, to_decision,
+};
 use crate::linearizability::limiter::Limiter;
 use crate::sort::argsort;
 use copies::Matching;
@@ -56,6 +68,7 @@ pub(crate) fn decide_within(
     if Matching::has_duplicates(intervals) {
         return Matching::new(intervals, limiter)?.decide(&rank, limiter);
     }
+
     let role = |operation: &Operation| match *operation {
         Operation::Insert(value) => ItemOp::Put(value),
         Operation::Poll(value) => ItemOp::Take(value),
@@ -84,72 +97,118 @@ fn find_order(
     let held = &contents.values;
     let by_rank = argsort(held.len(), &|value| rank(&held[value]).into());
     let by_rank: Vec<usize> = by_rank.iter().map(|&value| value as usize).collect();
-    let mut open = FreeMoments::new(contents);
-    let mut moments = vec![NEVER; held.len()];
-    let (mut done, mut closed) = (0, 0);
+
+    let mut poll_times = time_completed_polls(contents, &by_rank, rank, limiter)?;
+    let empty_polls = contents.empty_moments()?;
+    if held.iter().any(Lifespan::may_stay) {
+        time_pending_polls(held, &by_rank, &empty_polls, &mut poll_times);
+    }
+
+    Ok(linearize(held, &poll_times, &empty_polls, rank))
+}
+
+/// Finds for each polled value the first moment of its poll at which no value of higher priority
+/// must be inside. Other values get [`NEVER`].
+fn time_completed_polls(
+    contents: &Contents,
+    by_rank: &[usize],
+    rank: &dyn Fn(&Lifespan) -> u32,
+    limiter: &mut Limiter<'_>,
+) -> Result<Vec<Time>, Failure> {
+    let held = &contents.values;
+    let mut free = FreeMoments::new(contents);
+    let mut poll_times = vec![NEVER; held.len()];
+    // The length of the prefix of `by_rank` that has a higher priority than the current value.
+    let mut higher = 0;
+
     for (place, &value) in by_rank.iter().enumerate() {
         check_limit(limiter, OP_BYTES * held.len())?;
         let this = &held[value];
-        // Equal values do not block each other, so they are added together.
-        if rank(this) != rank(&held[by_rank[done]]) {
-            done = place;
+
+        // Equal values do not block each other, so they close their moments together.
+        if rank(this) != rank(&held[by_rank[higher]]) {
+            for &blocker in &by_rank[higher..place] {
+                free.close(&held[blocker]);
+            }
+            higher = place;
         }
-        for &before in &by_rank[closed..done] {
-            open.close(&held[before]);
-        }
-        closed = done;
+
         if this.is_taken() && !this.may_stay() {
-            moments[value] = open.next_free(this.last);
-            if moments[value] > this.take_until {
-                let before = by_rank[..done].iter();
-                let inside = before.map(|&other| busy_span(other, &held[other]));
-                let mut chain = min_cover(inside.collect(), this.last, this.take_until);
-                chain.push(value);
-                return Err(contents.blame(&chain).into());
+            poll_times[value] = free.next_free(this.take_from);
+            if poll_times[value] > this.take_until {
+                return Err(blame_blockers(contents, value, &by_rank[..higher]).into());
             }
         }
     }
-    let mut events = Vec::with_capacity(held.len());
-    let empty = contents.empty_moments()?;
-    if held.iter().any(Lifespan::may_stay) {
-        // Values that may stay leave just before they would block another one.
-        let mut needed: BTreeSet<Time> = empty.iter().map(|(place, _)| *place).collect();
-        for &value in by_rank.iter().rev() {
-            if held[value].may_stay() {
-                let next = needed.range(held[value].put_until + 1..).next();
-                moments[value] = next.copied().unwrap_or(NEVER);
-            } else {
-                needed.insert(moments[value]);
-            }
-        }
-    }
-    let mut add = |place, rank, put, take| {
-        events.push(QueueEvent {
-            place,
-            rank,
-            put,
-            take,
-        })
-    };
-    for (place, operation) in empty {
-        add(place, QueueEvent::EMPTY, NONE, operation);
-    }
-    for (this, place) in held.iter().zip(moments) {
-        let together = place <= this.put_until;
-        if !together {
-            add(this.put_until, QueueEvent::PUT, this.put, NONE);
-        }
-        if place < NEVER {
-            let put = if together { this.put } else { NONE };
-            add(place, rank(this).into(), put, this.take);
-        }
-    }
-    events.sort_unstable();
-    let operations = events.iter().flat_map(|event| [event.put, event.take]);
-    Ok(operations.filter(|&operation| operation != NONE).collect())
+    Ok(poll_times)
 }
 
-/// When a value is inside if no poll of unknown outcome takes it.
+/// Blames a value, and values of `higher` priority that together are inside during its whole poll.
+fn blame_blockers(contents: &Contents, value: usize, higher: &[usize]) -> Blame {
+    let held = &contents.values;
+    let spans = higher.iter().map(|&other| busy_span(other, &held[other]));
+
+    let mut values = min_cover(
+        spans.collect(),
+        held[value].take_from,
+        held[value].take_until,
+    );
+    values.push(value);
+    contents.blame(&values)
+}
+
+/// Lets each value that may stay leave just before it would block a poll: one of a lower priority,
+/// or one that found the queue empty.
+fn time_pending_polls(
+    held: &[Lifespan],
+    by_rank: &[usize],
+    empty_polls: &[TimedOp],
+    poll_times: &mut [Time],
+) {
+    let mut blockable: BTreeSet<Time> = empty_polls.iter().map(|poll| poll.time).collect();
+    for &value in by_rank.iter().rev() {
+        if held[value].may_stay() {
+            let next = blockable.range(held[value].put_until + 1..).next();
+            poll_times[value] = next.copied().unwrap_or(NEVER);
+        } else {
+            blockable.insert(poll_times[value]);
+        }
+    }
+}
+
+/// Orders all operations, given the moments of the polls. Each insert comes as late as possible.
+fn linearize(
+    held: &[Lifespan],
+    poll_times: &[Time],
+    empty_polls: &[TimedOp],
+    rank: &dyn Fn(&Lifespan) -> u32,
+) -> Vec<u32> {
+    let mut events = Vec::with_capacity(held.len());
+    events.extend(empty_polls.iter().map(QueueEvent::empty_poll));
+
+    for (this, &time) in held.iter().zip(poll_times) {
+        // An insert that is still running comes right before its poll, where it blocks nothing.
+        let mut put = this.put;
+        if this.put_until < time {
+            events.push(QueueEvent::insert(this));
+            put = NONE;
+        }
+        if time < NEVER {
+            events.push(QueueEvent {
+                time,
+                rank: rank(this).into(),
+                put,
+                take: this.take,
+            });
+        }
+    }
+
+    events.sort_unstable();
+    let operations = events.iter().flat_map(|event| [event.put, event.take]);
+    operations.filter(|&operation| operation != NONE).collect()
+}
+
+/// The time during which a value is inside if no poll of unknown outcome takes it.
 fn busy_span(value: usize, held: &Lifespan) -> BusySpan {
     let mut inside = held.inside(value);
     if held.may_stay() {
@@ -162,15 +221,34 @@ fn busy_span(value: usize, held: &Lifespan) -> BusySpan {
 /// Inserts come last, so that their values are not inside yet.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct QueueEvent {
-    place: Time,
+    time: Time,
     rank: u64,
     put: u32,
     take: u32,
 }
 
 impl QueueEvent {
+    /// Above the ranks of values, which have 32 bits.
     const EMPTY: u64 = 1 << 32;
     const PUT: u64 = 2 << 32;
+
+    fn empty_poll(poll: &TimedOp) -> Self {
+        QueueEvent {
+            time: poll.time,
+            rank: QueueEvent::EMPTY,
+            put: NONE,
+            take: poll.operation,
+        }
+    }
+
+    fn insert(held: &Lifespan) -> Self {
+        QueueEvent {
+            time: held.put_until,
+            rank: QueueEvent::PUT,
+            put: held.put,
+            take: NONE,
+        }
+    }
 }
 
 /// The moments at which none of the values so far must be inside. Values that may stay can be gone
@@ -185,10 +263,11 @@ struct FreeMoments {
 
 impl FreeMoments {
     fn new(contents: &Contents) -> Self {
-        let lasts = contents.values.iter().map(|held| held.last);
-        let mut moments: Vec<Time> = lasts.chain(contents.pending_starts()).collect();
+        let take_starts = contents.values.iter().map(|held| held.take_from);
+        let mut moments: Vec<Time> = take_starts.chain(contents.pending_starts()).collect();
         moments.sort_unstable();
         moments.dedup();
+
         let mut open = FreeMoments {
             excess: CountTree::new(moments.len()),
             moments,
@@ -211,9 +290,10 @@ impl FreeMoments {
     fn close(&mut self, held: &Lifespan) {
         /// More than the number of operations.
         const MANY: i64 = 1 << 32;
-        match held.may_stay() {
-            true => self.add(held.put_until + 1, NEVER + 1, 1),
-            false => self.add(held.put_until + 1, held.last, MANY),
+        if held.may_stay() {
+            self.add(held.put_until + 1, NEVER + 1, 1);
+        } else {
+            self.add(held.put_until + 1, held.take_from, MANY);
         }
     }
 

@@ -7,6 +7,16 @@
 //! "Aspect-Oriented Linearizability Proofs", CONCUR 2013). Repeatedly taking a value that is
 //! minimal in both yields the order.
 //!
+//! This history is valid: the enqueues overlap, so `b` may have entered first. If the enqueue of `a`
+//! had ended at 1, it would be invalid.
+//!
+//! ```text
+//! 0..3   enqueue a
+//! 2..4   enqueue b
+//! 5..6   dequeue -> b
+//! 7..8   dequeue -> a
+//! ```
+//!
 //! Peeks go beyond the paper. All peeks of a value and its dequeue happen while it is in front. If
 //! one of them ends before another one begins, the value is in front all the time between, and no
 //! other value can be.
@@ -15,7 +25,7 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
 use super::container::{self, Contents, ItemOp, Lifespan, OP_BYTES, translate};
-use super::{Blame, Decision, Failure, Interval, Time, check_limit, to_decision};
+use super::{Blame, Decision, Failure, Interval, Time, TimedOp, check_limit, to_decision};
 use crate::linearizability::limiter::Limiter;
 use crate::sort::{argsort, sort_by_u64};
 
@@ -51,29 +61,40 @@ fn find_order(contents: &Contents, limiter: &mut Limiter<'_>) -> Result<Vec<u32>
     let mut builder = OrderBuilder {
         contents,
         fronts: front_times(contents)?,
-        lost_used: 0,
+        pending_used: 0,
         order: Vec::new(),
     };
-    let mut moments: Vec<_> = moments.chunk_by(|one, other| one.0 == other.0).collect();
-    // Values that may be gone before the queue is empty are, unless they may stay.
-    let part = |held: &Lifespan| match held.may_stay() {
-        false => moments.partition_point(|moment| moment[0].0 < held.last),
-        true => moments.partition_point(|moment| moment[0].0 <= held.put_until),
-    };
-    let mut parts = vec![Vec::new(); moments.len() + 1];
-    for (value, held) in contents.values.iter().enumerate() {
-        parts[part(held)].push(value);
-    }
+
+    // The moments at which the queue is empty cut the history into independent parts.
+    let cuts: Vec<&[TimedOp]> = moments
+        .chunk_by(|one, other| one.time == other.time)
+        .collect();
+    let parts = split_values(&contents.values, &cuts);
+
     let mut since = 0;
-    moments.push(&[]);
-    for (moment, values) in moments.into_iter().zip(parts) {
-        builder.arrange(&values, since, moment.is_empty(), limiter)?;
-        for &(place, operation) in moment {
-            builder.order.push(operation);
-            since = place;
+    for (index, values) in parts.iter().enumerate() {
+        builder.arrange(values, since, index == cuts.len(), limiter)?;
+        for empty_read in cuts.get(index).copied().unwrap_or_default() {
+            builder.order.push(empty_read.operation);
+            since = empty_read.time;
         }
     }
     Ok(builder.order)
+}
+
+/// The values before each cut, and those after the last one. A value comes before the first cut by
+/// which it can be gone. One that may stay comes before the first cut by which it must be gone.
+fn split_values(values: &[Lifespan], cuts: &[&[TimedOp]]) -> Vec<Vec<usize>> {
+    let mut parts = vec![Vec::new(); cuts.len() + 1];
+    for (value, held) in values.iter().enumerate() {
+        let part = if held.may_stay() {
+            cuts.partition_point(|cut| cut[0].time <= held.put_until)
+        } else {
+            cuts.partition_point(|cut| cut[0].time < held.take_from)
+        };
+        parts[part].push(value);
+    }
+    parts
 }
 
 /// One span is before another if it ends before the other begins.
@@ -83,65 +104,88 @@ struct TimeSpan {
     until: Time,
 }
 
-/// When a value is in front: at some moment of the time if `loose`, otherwise all the time. Each
-/// place has two steps here, which leaves a gap between a span that ends there and one that begins.
+/// The time in which a value is in front. Each position has two steps here, which leaves a gap
+/// between a span that ends there and one that begins.
 struct FrontTime {
     time: TimeSpan,
-    loose: bool,
+    /// True if the value is in front all of this time, and false if at some moment of it.
+    is_tight: bool,
     /// The values whose time in front moved the beginning and the end of this one.
     bounds: [Option<usize>; 2],
 }
 
+/// A span during all of which a value is in front.
+#[derive(Clone, Copy)]
+struct TightSpan {
+    time: TimeSpan,
+    value: usize,
+}
+
 impl FrontTime {
+    fn new(held: &Lifespan) -> Self {
+        // One operation that saw the value ended before another one began.
+        let is_tight = held.seen < held.take_from;
+        let (from, until) = if is_tight {
+            (2 * held.seen + 1, 2 * held.take_from - 1)
+        } else {
+            (2 * held.take_from, 2 * held.seen)
+        };
+        FrontTime {
+            time: TimeSpan { from, until },
+            is_tight,
+            bounds: [None; 2],
+        }
+    }
+
+    /// Moves both ends out of the `tight` spans, which are disjoint and sorted.
+    fn avoid(&mut self, tight: &[TightSpan]) {
+        if let Some(other) = span_around(tight, self.time.from) {
+            self.time.from = other.time.until + 1;
+            self.bounds[0] = Some(other.value);
+        }
+        if let Some(other) = span_around(tight, self.time.until) {
+            self.time.until = other.time.from - 1;
+            self.bounds[1] = Some(other.value);
+        }
+    }
+
     /// The value, with those in `bounds`.
     fn with_bounds(&self, value: usize) -> Vec<usize> {
         self.bounds.into_iter().flatten().chain([value]).collect()
     }
 }
 
+fn span_around(tight: &[TightSpan], step: Time) -> Option<&TightSpan> {
+    let begun = tight.partition_point(|span| span.time.from < step);
+    tight[..begun].last().filter(|span| step < span.time.until)
+}
+
 /// Computes when the values are in front, outside the times that belong to others.
 fn front_times(contents: &Contents) -> Result<Vec<FrontTime>, Blame> {
-    let all = contents.values.iter().map(|held| {
-        let loose = held.last <= held.seen;
-        let (from, until) = match loose {
-            true => (2 * held.last, 2 * held.seen),
-            false => (2 * held.seen + 1, 2 * held.last - 1),
-        };
-        FrontTime {
-            time: TimeSpan { from, until },
-            loose,
-            bounds: [None; 2],
-        }
-    });
-    let mut fronts: Vec<FrontTime> = all.collect();
-    let tight = (0..fronts.len()).filter(|&value| !fronts[value].loose);
-    let mut tight: Vec<(TimeSpan, usize)> =
-        tight.map(|value| (fronts[value].time, value)).collect();
-    sort_by_u64(&mut tight, |(time, _)| time.from);
-    for pair in tight.windows(2) {
-        if pair[1].0.from <= pair[0].0.until {
-            return Err(contents.blame(&[pair[0].1, pair[1].1]));
+    let mut fronts: Vec<FrontTime> = contents.values.iter().map(FrontTime::new).collect();
+
+    // Two values cannot be in front at once.
+    let mut tight = Vec::new();
+    for (value, &FrontTime { time, is_tight, .. }) in fronts.iter().enumerate() {
+        if is_tight {
+            tight.push(TightSpan { time, value });
         }
     }
-    let around = |step: Time| {
-        let begun = tight.partition_point(|(time, _)| time.from < step);
-        let last = begun.checked_sub(1).map(|last| tight[last]);
-        last.filter(|(time, _)| step < time.until)
-    };
-    for (number, front) in fronts.iter_mut().enumerate() {
-        if !front.loose {
+    sort_by_u64(&mut tight, |span| span.time.from);
+    for pair in tight.windows(2) {
+        if pair[1].time.from <= pair[0].time.until {
+            return Err(contents.blame(&[pair[0].value, pair[1].value]));
+        }
+    }
+
+    // Every other value needs a moment outside these spans.
+    for (value, front) in fronts.iter_mut().enumerate() {
+        if front.is_tight {
             continue;
         }
-        if let Some((time, value)) = around(front.time.from) {
-            front.time.from = time.until + 1;
-            front.bounds[0] = Some(value);
-        }
-        if let Some((time, value)) = around(front.time.until) {
-            front.time.until = time.from - 1;
-            front.bounds[1] = Some(value);
-        }
+        front.avoid(&tight);
         if front.time.until < front.time.from {
-            return Err(contents.blame(&front.with_bounds(number)));
+            return Err(contents.blame(&front.with_bounds(value)));
         }
     }
     Ok(fronts)
@@ -151,7 +195,7 @@ struct OrderBuilder<'a> {
     contents: &'a Contents,
     fronts: Vec<FrontTime>,
     /// The number of dequeues of unknown outcome that the order uses.
-    lost_used: usize,
+    pending_used: usize,
     order: Vec<u32>,
 }
 
@@ -170,95 +214,160 @@ impl OrderBuilder<'_> {
     ) -> Result<(), Failure> {
         let contents = self.contents;
         let values = self.sort_part(part, limiter)?;
-        // Values that may stay do so if none behind them comes to the front.
-        let behind = values.iter().rposition(|&value| {
-            let held = &contents.values[value];
-            !held.may_stay() || !contents.peeks_of(held).is_empty()
-        });
-        let gone = match is_last {
-            true => behind.unwrap_or(0),
-            false => values.len(),
+        let leaving = if is_last {
+            self.last_in_front(&values)
+        } else {
+            values.len()
         };
-        let (mut put, mut seen) = (since, since);
-        let mut puts = Vec::with_capacity(values.len());
-        let mut sights = Vec::with_capacity(values.len());
-        for (number, value) in values.into_iter().enumerate() {
+
+        let mut enqueues = Timeline::new(since, values.len());
+        let mut reads = Timeline::new(since, values.len());
+        for (place, value) in values.into_iter().enumerate() {
             let held = &contents.values[value];
-            put = put.max(held.put_from);
-            puts.push((put, held.put));
-            seen = seen.max(put);
-            for look in contents.peeks_of(held) {
-                seen = seen.max(look.from);
-                sights.push((seen, look.operation));
+            enqueues.push(held.put_from, held.put);
+            reads.now = reads.now.max(enqueues.now);
+            for peek in contents.peeks_of(held) {
+                reads.push(peek.from, peek.operation);
             }
+
             if held.may_stay() {
-                if number < gone {
-                    let (from, take) = contents.pending_take(self.lost_used);
-                    self.lost_used += 1;
-                    seen = seen.max(from);
-                    sights.push((seen, take));
+                if place < leaving {
+                    let take = contents.pending_take(self.pending_used);
+                    self.pending_used += 1;
+                    reads.push(take.time, take.operation);
                 }
             } else if held.is_taken() {
-                seen = seen.max(held.last);
-                sights.push((seen, held.take));
+                reads.push(held.take_from, held.take);
             }
         }
-        let mut puts = puts.into_iter().peekable();
-        for (seen, operation) in sights {
-            while let Some((_, put)) = puts.next_if(|(put, _)| *put <= seen) {
-                self.order.push(put);
-            }
-            self.order.push(operation);
-        }
-        self.order.extend(puts.map(|(_, put)| put));
+
+        self.append_merged(enqueues, reads);
         Ok(())
+    }
+
+    /// The place of the last value that must come to the front. The values from there on that may
+    /// stay do so.
+    fn last_in_front(&self, values: &[usize]) -> usize {
+        let last = values.iter().rposition(|&value| {
+            let held = &self.contents.values[value];
+            !held.may_stay() || !self.contents.peeks_of(held).is_empty()
+        });
+        last.unwrap_or(0)
+    }
+
+    /// Appends both timelines in the order of time. At the same time, enqueues come first.
+    fn append_merged(&mut self, enqueues: Timeline, reads: Timeline) {
+        let mut enqueues = enqueues.ops.into_iter().peekable();
+        for read in reads.ops {
+            while let Some(enqueue) = enqueues.next_if(|enqueue| enqueue.time <= read.time) {
+                self.order.push(enqueue.operation);
+            }
+            self.order.push(read.operation);
+        }
+        self.order.extend(enqueues.map(|enqueue| enqueue.operation));
     }
 
     /// The values in the order in which they pass through the queue.
     fn sort_part(&self, part: &[usize], limiter: &mut Limiter<'_>) -> Result<Vec<usize>, Failure> {
-        let held = |value: usize| &self.contents.values[part[value]];
-        let put = |value: &usize| TimeSpan {
-            from: self.contents.values[*value].put_from,
-            until: self.contents.values[*value].put_until,
-        };
-        let front = |value: &usize| self.fronts[*value].time;
-        let mut sides = [
-            MinimalSpans::new(part.iter().map(put).collect()),
-            MinimalSpans::new(part.iter().map(front).collect()),
+        let values = &self.contents.values;
+        let enqueues = part.iter().map(|&value| TimeSpan {
+            from: values[value].put_from,
+            until: values[value].put_until,
+        });
+        let fronts = part.iter().map(|&value| self.fronts[value].time);
+        let mut relations = [
+            MinimalSpans::new(enqueues.collect()),
+            MinimalSpans::new(fronts.collect()),
         ];
-        let mut minimal_in = vec![0_u8; part.len()];
-        let mut ready = Vec::new();
-        // Take values that may stay only if no other one is ready, those that block most others
-        // first.
-        let mut may_stay = BinaryHeap::new();
+
+        let mut ready = ReadyValues::new(part.len());
         let mut done = vec![false; part.len()];
         let mut order = Vec::with_capacity(part.len());
         while order.len() < part.len() {
-            check_limit(limiter, OP_BYTES * self.contents.values.len())?;
-            for side in &mut sides {
-                side.advance(&done, |value| {
-                    minimal_in[value] += 1;
-                    match held(value).may_stay() {
-                        _ if minimal_in[value] < 2 => {}
-                        false => ready.push(value),
-                        true => may_stay.push(Reverse((held(value).put_until, value))),
-                    }
+            check_limit(limiter, OP_BYTES * values.len())?;
+            for relation in &mut relations {
+                relation.advance(&done, |place| {
+                    ready.mark_minimal(place, &values[part[place]])
                 });
             }
-            let blocking = || may_stay.pop().map(|Reverse((_, value))| value);
-            let Some(value) = ready.pop().or_else(blocking) else {
+
+            let Some(place) = ready.pop() else {
                 // The first value to be enqueued cannot be the first to leave.
-                let mut both = Vec::new();
-                for value in sides.iter().filter_map(|side| side.first_to_end(&done)) {
-                    let value = part[value];
-                    both.extend(self.fronts[value].with_bounds(value));
-                }
-                return Err(self.contents.blame(&both).into());
+                let firsts = relations
+                    .iter()
+                    .filter_map(|relation| relation.first_to_end(&done));
+                return Err(self.blame_fronts(firsts.map(|place| part[place])).into());
             };
-            done[value] = true;
-            order.push(part[value]);
+            done[place] = true;
+            order.push(part[place]);
         }
         Ok(order)
+    }
+
+    /// Blames these values, and those that narrowed their times in front.
+    fn blame_fronts(&self, values: impl Iterator<Item = usize>) -> Blame {
+        let values: Vec<usize> = values
+            .flat_map(|value| self.fronts[value].with_bounds(value))
+            .collect();
+        self.contents.blame(&values)
+    }
+}
+
+/// Operations in a fixed order, each at the earliest possible time.
+struct Timeline {
+    now: Time,
+    ops: Vec<TimedOp>,
+}
+
+impl Timeline {
+    fn new(now: Time, capacity: usize) -> Self {
+        let ops = Vec::with_capacity(capacity);
+        Timeline { now, ops }
+    }
+
+    fn push(&mut self, not_before: Time, operation: u32) {
+        self.now = self.now.max(not_before);
+        self.ops.push(TimedOp::new(self.now, operation));
+    }
+}
+
+/// The values of a part that are minimal in both relations, by their places in it.
+struct ReadyValues {
+    /// The number of relations in which each value is minimal.
+    minimal_in: Vec<u8>,
+    certain: Vec<usize>,
+    /// The values that may stay, with the ends of their enqueues.
+    may_stay: BinaryHeap<Reverse<(Time, usize)>>,
+}
+
+impl ReadyValues {
+    fn new(count: usize) -> Self {
+        ReadyValues {
+            minimal_in: vec![0; count],
+            certain: Vec::new(),
+            may_stay: BinaryHeap::new(),
+        }
+    }
+
+    /// Records that a value has become minimal in one more relation.
+    fn mark_minimal(&mut self, place: usize, held: &Lifespan) {
+        self.minimal_in[place] += 1;
+        if self.minimal_in[place] < 2 {
+            return;
+        }
+
+        if held.may_stay() {
+            self.may_stay.push(Reverse((held.put_until, place)));
+        } else {
+            self.certain.push(place);
+        }
+    }
+
+    /// Takes values that may stay only if no other one is ready, those that block most others first.
+    fn pop(&mut self) -> Option<usize> {
+        self.certain
+            .pop()
+            .or_else(|| self.may_stay.pop().map(|Reverse((_, place))| place))
     }
 }
 
@@ -291,6 +400,7 @@ impl MinimalSpans {
         {
             self.ended += 1;
         }
+
         let Some(&first) = self.by_until.get(self.ended) else {
             return;
         };

@@ -1,4 +1,8 @@
-//! Segment trees.
+//! Segment trees: arrays in which an update or a query of a range takes O(log n).
+//!
+//! Node 1 is the root, the children of node `n` are `2n` and `2n + 1`, and the leaves begin at `width`.
+
+use std::ops::Range;
 
 use super::{NONE, Time};
 
@@ -89,7 +93,7 @@ impl MinTree {
 pub(super) struct CountTree {
     /// The smallest count below each node, without what was added to its ancestors.
     least: Vec<i64>,
-    /// What was added to everything below each node.
+    /// The amount that was added to everything below each node.
     added: Vec<i64>,
     width: usize,
 }
@@ -111,6 +115,7 @@ impl CountTree {
         if from >= to {
             return;
         }
+
         let (mut low, mut high) = (from + self.width, to + self.width);
         let (first, last) = (low, high - 1);
         while low < high {
@@ -125,6 +130,7 @@ impl CountTree {
             low /= 2;
             high /= 2;
         }
+
         self.renew_above(first);
         self.renew_above(last);
     }
@@ -136,7 +142,7 @@ impl CountTree {
     }
 
     pub(super) fn first_free(&self, from: usize, to: usize) -> Option<usize> {
-        self.first_free_below(1, 0, self.width, 0, (from, to))
+        self.first_free_below(1, 0, self.width, 0, &(from..to))
     }
 
     fn first_free_below(
@@ -145,14 +151,15 @@ impl CountTree {
         begin: usize,
         end: usize,
         above: i64,
-        range: (usize, usize),
+        range: &Range<usize>,
     ) -> Option<usize> {
-        if end <= range.0 || range.1 <= begin || self.least[node] + above > 0 {
+        if end <= range.start || range.end <= begin || self.least[node] + above > 0 {
             return None;
         }
         if end - begin == 1 {
             return Some(begin);
         }
+
         let above = above + self.added[node];
         let middle = begin.midpoint(end);
         self.first_free_below(2 * node, begin, middle, above, range)
@@ -182,7 +189,7 @@ pub(super) struct MaxTree {
 
 #[derive(Clone, Copy)]
 struct MaxNode {
-    /// How much this node raises all numbers before it.
+    /// The amount by which this node raises all numbers before it.
     raises: i128,
     /// The highest number below this node, with its owner.
     highest: (i128, u32),

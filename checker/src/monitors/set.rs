@@ -6,6 +6,14 @@
 //! that ends first is used. One with an unknown outcome is used only if there is no other, because
 //! it can also take effect later.
 //!
+//! This history is invalid, because no remove lets the second add flip the bit again:
+//!
+//! ```text
+//! 0..1   add 7 -> true
+//! 2..3   contains 7 -> true
+//! 4..5   add 7 -> true
+//! ```
+//!
 //! This finds an order if there is one. By induction over time, no valid order has flipped the bit
 //! fewer times, and each has used at least as many of the operations that had begun. So the
 //! operations that it needs are still available.
@@ -99,42 +107,21 @@ pub(crate) fn decide_within(
     intervals: &[Interval<Operation>],
     limiter: &mut Limiter<'_>,
 ) -> Option<Decision> {
-    let mut sweep = SetSweep {
-        intervals,
-        elements: Vec::new(),
-        done: vec![false; intervals.len()],
-        order: Vec::with_capacity(intervals.len()),
-    };
-    let mut places = FxHashMap::default();
-    let mut element_of = Vec::with_capacity(intervals.len());
-    let mut roles = Vec::with_capacity(intervals.len());
-    for interval in intervals {
-        check_limit(limiter, OP_BYTES * intervals.len()).ok()?;
-        let count = places.len();
-        let place = *places.entry(interval.operation.element()).or_insert(count);
-        element_of.push(place);
-        roles.push(match interval.completed {
-            Some(_) => Some(interval.operation.bit_op()?),
-            None => None,
-        });
-    }
-    sweep.elements.resize_with(places.len(), Default::default);
+    let mut sweep = SetSweep::new(intervals, limiter)?;
+
     for end in endpoints(intervals) {
         check_limit(limiter, OP_BYTES * intervals.len()).ok()?;
-        let operation = end.operation as usize;
-        let element = element_of[operation];
-        match (end.completes, roles[operation]) {
-            (true, Some(role)) => {
-                if sweep.complete(element, end.operation, role).is_err() {
+        let operation = end.operation;
+        let element = sweep.element_of[operation as usize];
+
+        match sweep.roles[operation as usize] {
+            None => sweep.invoke_pending(element, operation),
+            Some(role) if !end.completes => sweep.invoke(element, operation, role),
+            Some(role) => {
+                if let Err(NoFlip) = sweep.complete(element, operation, role) {
                     let mut blame = std::mem::take(&mut sweep.elements[element].reason);
-                    blame.push(end.operation);
+                    blame.push(operation);
                     return Some(Decision::refuted(blame));
-                }
-            }
-            (false, Some(role)) => sweep.invoke(element, end.operation, role),
-            (_, None) => {
-                if let Some(to) = intervals[operation].operation.may_flip() {
-                    sweep.elements[element].optional[usize::from(to)].push(end.operation);
                 }
             }
         }
@@ -148,7 +135,11 @@ struct NoFlip;
 struct SetSweep<'a> {
     intervals: &'a [Interval<Operation>],
     elements: Vec<ElementBit>,
-    /// Whether each operation is in the order.
+    /// For each operation, the index of its element in `elements`.
+    element_of: Vec<usize>,
+    /// The effect of each operation; `None` if its outcome is unknown.
+    roles: Vec<Option<BitOp>>,
+    /// True for each operation that is in the order.
     done: Vec<bool>,
     order: Vec<u32>,
 }
@@ -167,7 +158,41 @@ struct ElementBit {
     reason: Vec<u32>,
 }
 
-impl SetSweep<'_> {
+impl<'a> SetSweep<'a> {
+    /// `None` if the history does not qualify, or a limit is reached.
+    fn new(intervals: &'a [Interval<Operation>], limiter: &mut Limiter<'_>) -> Option<Self> {
+        let mut places = FxHashMap::default();
+        let mut element_of = Vec::with_capacity(intervals.len());
+        let mut roles = Vec::with_capacity(intervals.len());
+        for interval in intervals {
+            check_limit(limiter, OP_BYTES * intervals.len()).ok()?;
+            let next = places.len();
+            element_of.push(*places.entry(interval.operation.element()).or_insert(next));
+            roles.push(match interval.completed {
+                Some(_) => Some(interval.operation.bit_op()?),
+                None => None,
+            });
+        }
+
+        let mut elements = Vec::new();
+        elements.resize_with(places.len(), ElementBit::default);
+        Some(SetSweep {
+            intervals,
+            elements,
+            element_of,
+            roles,
+            done: vec![false; intervals.len()],
+            order: Vec::with_capacity(intervals.len()),
+        })
+    }
+
+    /// Begins an operation with an unknown outcome.
+    fn invoke_pending(&mut self, element: usize, operation: u32) {
+        if let Some(to) = self.intervals[operation as usize].operation.may_flip() {
+            self.elements[element].optional[usize::from(to)].push(operation);
+        }
+    }
+
     fn invoke(&mut self, element: usize, operation: u32, role: BitOp) {
         let this = &mut self.elements[element];
         match role {
@@ -184,11 +209,13 @@ impl SetSweep<'_> {
         }
     }
 
+    /// Flips the bit until the operation has taken effect.
     fn complete(&mut self, element: usize, operation: u32, role: BitOp) -> Result<(), NoFlip> {
         let is_forced = !self.done[operation as usize];
         while !self.done[operation as usize] {
             self.flip(element)?;
         }
+
         let this = &mut self.elements[element];
         match role {
             BitOp::See(_) if is_forced => this.reason.push(operation),
@@ -198,11 +225,13 @@ impl SetSweep<'_> {
         Ok(())
     }
 
+    /// Flips the bit once, and appends the operations that were waiting to see it.
     fn flip(&mut self, element: usize) -> Result<(), NoFlip> {
         let this = &mut self.elements[element];
         let to = usize::from(!this.present);
         let first = this.flips[to].pop().map(|Reverse((_, flip))| flip);
         let flip = first.or_else(|| this.optional[to].pop()).ok_or(NoFlip)?;
+
         this.present = !this.present;
         this.reason.push(flip);
         for operation in std::iter::once(flip).chain(this.sights[to].drain(..)) {
@@ -222,15 +251,18 @@ impl ElementBit {
         if under_way {
             return;
         }
+
         let is_flip = |&&operation: &&u32| {
             let interval = &intervals[operation as usize];
             let role = interval.operation.bit_op();
             interval.completed.is_none() || matches!(role, Some(BitOp::Flip(_)))
         };
-        let last = match self.present {
-            true => self.reason.iter().rev().find(is_flip).copied(),
-            false => None,
+        let last = if self.present {
+            self.reason.iter().rev().find(is_flip).copied()
+        } else {
+            None
         };
+
         let is_completed = |flip: u32| intervals[flip as usize].completed.is_some();
         if last.is_none_or(is_completed) {
             self.reason.clear();

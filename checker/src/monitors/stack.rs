@@ -10,13 +10,23 @@
 //!   pop ends after everything began, because moving a value to the bottom does not disturb the
 //!   others. If there is none, the history is invalid.
 //!
+//! This history is invalid. A value is inside from 1 to 6, so there is no cut. `a` cannot be at the
+//! bottom because it leaves first, nor `b` because it enters second.
+//!
+//! ```text
+//! 0..1   push a
+//! 2..3   push b
+//! 4..5   pop -> a
+//! 6..7   pop -> b
+//! ```
+//!
 //! Removing one value and deciding the rest is an idea of Lee and Mathur, "Efficient
 //! Decrease-and-Conquer Linearizability Monitoring", OOPSLA 2025.
 
 use super::container::{self, Contents, ItemOp, Lifespan, OP_BYTES, translate};
 use super::empty_intervals::{BusySpan, min_cover};
 use super::segment_tree::{CountTree, MinTree};
-use super::{Decision, Failure, Interval, NEVER, Time, check_limit, to_decision};
+use super::{Decision, Failure, Interval, NEVER, Time, TimedOp, check_limit, to_decision};
 use crate::linearizability::limiter::Limiter;
 
 /// An operation on a stack that is empty at first.
@@ -46,18 +56,9 @@ pub(crate) fn decide_ops(ops: &[Interval<ItemOp>], limiter: &mut Limiter<'_>) ->
 fn find_order(contents: &Contents, limiter: &mut Limiter<'_>) -> Result<Vec<u32>, Failure> {
     let moments = contents.empty_moments()?;
     let mut stack = StackValues::new(&contents.values);
-    // A stack of tasks, with the next one on top.
-    let mut tasks = Vec::new();
-    let mut done = 0;
-    for (place, operation) in moments {
-        let gone = contents.values.partition_point(|held| held.last <= place);
-        tasks.push(StackTask::Arrange(done, gone));
-        tasks.push(StackTask::Emit(operation));
-        done = gone;
-    }
-    tasks.push(StackTask::Arrange(done, contents.values.len()));
-    tasks.reverse();
+    let mut tasks = first_tasks(&contents.values, &moments);
     let mut order = Vec::new();
+
     while let Some(task) = tasks.pop() {
         check_limit(limiter, OP_BYTES * contents.values.len())?;
         let (from, to) = match task {
@@ -70,6 +71,8 @@ fn find_order(contents: &Contents, limiter: &mut Limiter<'_>) -> Result<Vec<u32>
         let Some(last) = stack.last(from, to) else {
             continue;
         };
+
+        // The task that is pushed last runs first.
         if let Some(cut) = stack.cuts.first_free(from, last) {
             tasks.push(StackTask::Arrange(cut + 1, last + 1));
             tasks.push(StackTask::Arrange(from, cut + 1));
@@ -77,7 +80,9 @@ fn find_order(contents: &Contents, limiter: &mut Limiter<'_>) -> Result<Vec<u32>
             stack.remove(bottom);
             let held = &contents.values[bottom];
             order.push(held.put);
-            tasks.extend(held.is_taken().then_some(StackTask::Emit(held.take)));
+            if held.is_taken() {
+                tasks.push(StackTask::Emit(held.take));
+            }
             tasks.push(StackTask::Arrange(from, last + 1));
         } else {
             return Err(contents.blame(&stack.blame(from, last)).into());
@@ -86,16 +91,34 @@ fn find_order(contents: &Contents, limiter: &mut Limiter<'_>) -> Result<Vec<u32>
     Ok(order)
 }
 
+/// Cuts the history at each moment at which the stack is found empty. The first task is on top.
+fn first_tasks(values: &[Lifespan], empty_pops: &[TimedOp]) -> Vec<StackTask> {
+    let mut tasks = Vec::new();
+    let mut done = 0;
+    for pop in empty_pops {
+        let gone = values.partition_point(|held| held.take_from <= pop.time);
+        tasks.push(StackTask::Arrange(done, gone));
+        tasks.push(StackTask::Emit(pop.operation));
+        done = gone;
+    }
+    tasks.push(StackTask::Arrange(done, values.len()));
+
+    tasks.reverse();
+    tasks
+}
+
+/// A step of the division. Recursion would go as deep as the stack is high.
 enum StackTask {
     /// Finds an order of the operations on this range of values.
     Arrange(usize, usize),
+    /// Appends this operation to the order.
     Emit(u32),
 }
 
 /// The remaining values, sorted by the earliest time at which they can be popped.
 struct StackValues<'a> {
     held: &'a [Lifespan],
-    lasts: Vec<Time>,
+    take_from: Vec<Time>,
     /// The number of values that forbid a cut after each value: those popped later but pushed
     /// before.
     cuts: CountTree,
@@ -118,7 +141,7 @@ impl<'a> StackValues<'a> {
         let count = held.len();
         let mut stack = StackValues {
             held,
-            lasts: held.iter().map(|held| held.last).collect(),
+            take_from: held.iter().map(|held| held.take_from).collect(),
             cuts: CountTree::new(count),
             put_until: MinTree::new(held.iter().map(|held| held.put_until)),
             put_from: MinTree::new(held.iter().map(|held| held.put_from)),
@@ -135,7 +158,7 @@ impl<'a> StackValues<'a> {
     /// Adds `by` to the cuts that a value forbids.
     fn add_weight(&mut self, value: usize, by: i64) {
         let put_until = self.held[value].put_until;
-        let from = self.lasts.partition_point(|last| *last <= put_until);
+        let from = self.take_from.partition_point(|from| *from <= put_until);
         self.cuts.add(from, value, by);
     }
 
@@ -147,22 +170,27 @@ impl<'a> StackValues<'a> {
             self.left[place] = self.left[next];
             place = next;
         }
-        (place > from).then(|| place - 1)
+        place.checked_sub(1).filter(|&last| last >= from)
     }
 
     /// A value in `from..=last` that can be below all others.
     fn find_bottom(&mut self, from: usize, last: usize) -> Option<usize> {
         let to = last + 1;
+
+        // Its push must begin before any other push ends.
         let first_put = self.put_until.min_in(from, to);
         while let Some(value) = self.put_from.find(from, to, first_put) {
             self.put_from.set(value, Time::MAX);
             self.unready.set(value, self.unready.get(value) - 1);
         }
-        let last_take = NEVER - self.held[last].last;
+
+        // Its pop must end after all other pops have begun.
+        let last_take = NEVER - self.held[last].take_from;
         while let Some(value) = self.take_until.find(from, to, last_take) {
             self.take_until.set(value, Time::MAX);
             self.unready.set(value, self.unready.get(value) - 1);
         }
+
         self.unready.find(from, to, 0)
     }
 
@@ -183,15 +211,17 @@ impl<'a> StackValues<'a> {
         let Some(&first_gone) = left.first() else {
             return left;
         };
+
         let inside = |value: &usize| self.held[*value].inside(*value);
         let inside: Vec<BusySpan> = left.iter().map(inside).collect();
-        let (begin, end) = (self.held[first_gone].last, self.held[last].last);
-        let mut blame = match begin < end {
-            true => min_cover(inside, begin, end - 1),
-            false => Vec::new(),
-        };
+        let (begin, end) = (self.held[first_gone].take_from, self.held[last].take_from);
+        let mut blame = Vec::new();
+        if begin < end {
+            blame = min_cover(inside, begin, end - 1);
+        }
+
         blame.extend(left.iter().min_by_key(|&&value| self.held[value].put_until));
-        if !blame.iter().any(|&value| self.held[value].last == end) {
+        if !blame.iter().any(|&value| self.held[value].take_from == end) {
             blame.push(last);
         }
         blame

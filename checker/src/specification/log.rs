@@ -64,12 +64,14 @@ impl Specification for Log {
             (Read, Some(All(all))) => *all == after,
             (Append(_), Some(All(_))) | (Read, Some(Done | At(_))) => false,
         };
-        possible.then(|| {
-            if let Append(entry) = call {
-                after.push(entry.clone());
-            }
-            after
-        })
+        if !possible {
+            return None;
+        }
+
+        if let Append(entry) = call {
+            after.push(entry.clone());
+        }
+        Some(after)
     }
 
     fn heap(&self, state: &Vec<Value>) -> usize {

@@ -113,9 +113,12 @@ impl MultiRegister {
         call: &Transaction,
         returned: Option<&ReadResults>,
     ) -> Option<Effect<Registers>> {
-        let holding = |key: &Value, value: &Value| match *value == self.others {
-            true => Registers::new(),
-            false => singleton(key, value),
+        let holding = |key: &Value, value: &Value| {
+            if *value == self.others {
+                Registers::new()
+            } else {
+                singleton(key, value)
+            }
         };
         let from = match (call.0.first()?, returned) {
             (TxnStep::Write(..), _) => None,

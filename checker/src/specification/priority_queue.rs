@@ -57,6 +57,23 @@ pub enum PriorityQueueReturn {
     Found(Option<Value>),
 }
 
+impl First {
+    fn take_from(self, ascending: &mut Vec<Value>) -> Option<Value> {
+        match self {
+            First::Largest => ascending.pop(),
+            First::Smallest if ascending.is_empty() => None,
+            First::Smallest => Some(ascending.remove(0)),
+        }
+    }
+
+    fn peek_at(self, ascending: &[Value]) -> Option<&Value> {
+        match self {
+            First::Largest => ascending.last(),
+            First::Smallest => ascending.first(),
+        }
+    }
+}
+
 impl Specification for PriorityQueue {
     type State = Vec<Value>;
     type Call = PriorityQueueCall;
@@ -81,20 +98,13 @@ impl Specification for PriorityQueue {
                 Some(after)
             }
             (Poll(first), None | Some(Found(_))) => {
-                let polled = match first {
-                    First::Largest => after.pop(),
-                    First::Smallest => (!after.is_empty()).then(|| after.remove(0)),
-                };
+                let polled = first.take_from(&mut after);
                 let is_ok = returned.is_none_or(|it| *it == Found(polled));
                 is_ok.then_some(after)
             }
             (Peek(_), None) => Some(after),
             (Peek(first), Some(Found(found))) => {
-                let there = match first {
-                    First::Largest => after.last(),
-                    First::Smallest => after.first(),
-                };
-                (there == found.as_ref()).then_some(after)
+                (first.peek_at(&after) == found.as_ref()).then_some(after)
             }
             (Insert(_), Some(Found(_))) | (Poll(_) | Peek(_), Some(Done)) => None,
         }

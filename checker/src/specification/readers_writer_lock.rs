@@ -109,9 +109,10 @@ impl Specification for ReadersWriterLock {
             WriteAcquire => (FREE, Writer),
             WriteRelease => (Writer, FREE),
         };
-        match is_refused {
-            true => Effect::Avoid(from),
-            false => Effect::Change { from, to },
+        if is_refused {
+            Effect::Avoid(from)
+        } else {
+            Effect::Change { from, to }
         }
     }
 }

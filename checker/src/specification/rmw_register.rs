@@ -96,9 +96,12 @@ impl Specification for RmwRegister {
 
     fn effect(&self, call: &RmwCall, returned: Option<&RegisterReturn<Value>>) -> Effect<Value> {
         use RegisterReturn::{Done, Mismatch, Value as Told};
-        let change = |from: &Value, to: &Value| match from == to {
-            true => Effect::Observe(Some(from.clone())),
-            false => Effect::change(from.clone(), to.clone()),
+        let change = |from: &Value, to: &Value| {
+            if from == to {
+                Effect::Observe(Some(from.clone()))
+            } else {
+                Effect::change(from.clone(), to.clone())
+            }
         };
         match (call, returned) {
             (RmwCall::Register(call), _) => self.register.effect(call, returned),

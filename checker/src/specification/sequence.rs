@@ -90,6 +90,29 @@ pub enum SequenceReturn {
     Found(Option<Value>),
 }
 
+impl End {
+    fn put_into(self, elements: &mut VecDeque<Value>, element: Value) {
+        match self {
+            End::Front => elements.push_front(element),
+            End::Back => elements.push_back(element),
+        }
+    }
+
+    fn take_from(self, elements: &mut VecDeque<Value>) -> Option<Value> {
+        match self {
+            End::Front => elements.pop_front(),
+            End::Back => elements.pop_back(),
+        }
+    }
+
+    fn peek_at(self, elements: &VecDeque<Value>) -> Option<&Value> {
+        match self {
+            End::Front => elements.front(),
+            End::Back => elements.back(),
+        }
+    }
+}
+
 impl<W: SequenceKind> Specification for Sequence<W> {
     type State = VecDeque<Value>;
     type Call = SequenceCall;
@@ -109,27 +132,17 @@ impl<W: SequenceKind> Specification for Sequence<W> {
         use SequenceReturn::{Done, Found};
         match (call, returned) {
             (Put(end, element), None | Some(Done)) => {
-                match end {
-                    End::Front => after.push_front(element.clone()),
-                    End::Back => after.push_back(element.clone()),
-                }
+                end.put_into(&mut after, element.clone());
                 Some(after)
             }
             (Take(end), None | Some(Found(_))) => {
-                let taken = match end {
-                    End::Front => after.pop_front(),
-                    End::Back => after.pop_back(),
-                };
+                let taken = end.take_from(&mut after);
                 let is_ok = returned.is_none_or(|it| *it == Found(taken));
                 is_ok.then_some(after)
             }
             (Look(_), None) => Some(after),
             (Look(end), Some(Found(found))) => {
-                let there = match end {
-                    End::Front => after.front(),
-                    End::Back => after.back(),
-                };
-                (there == found.as_ref()).then_some(after)
+                (end.peek_at(&after) == found.as_ref()).then_some(after)
             }
             (Put(..), Some(Found(_))) | (Take(_) | Look(_), Some(Done)) => None,
         }

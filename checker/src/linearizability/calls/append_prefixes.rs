@@ -60,15 +60,12 @@ impl Prefixes {
 impl TextPrefixes {
     /// `None` if the texts have more prefixes than there are states.
     pub(super) fn new(table: &mut Interner) -> Option<Self> {
-        // With a symbol wherever two texts part, all texts with a prefix begin with the first one.
-        let forks = sorted_texts(table);
-        let pairs = forks.windows(2);
-        let forks = pairs.map(|pair| common_prefix(pair[0].0, pair[1].0).into());
-        for fork in forks.chain(["".into()]).collect::<Vec<Value>>() {
-            table.name(&fork);
-        }
+        name_forks(table);
         let texts = sorted_texts(table);
-        let (mut ends, mut fronts) = (vec![0; texts.len()], Vec::new());
+
+        // The texts that begin with one text are a range, and these ranges nest like brackets.
+        let mut ends = vec![0; texts.len()];
+        let mut fronts = Vec::new();
         // The positions of the previous text and of its prefixes.
         let mut open: Vec<usize> = Vec::new();
         for end in 0..=texts.len() {
@@ -83,16 +80,12 @@ impl TextPrefixes {
             }
             open.push(end);
         }
-        let (mut prefixes, mut next) = (Vec::new(), PrefixStates::FIRST);
-        for (text, symbol) in texts {
-            prefixes.push((next, symbol.number()));
-            let end = StateId::try_from(next as usize + text.len());
-            next = end.ok().filter(|&it| it < UNNAMED)?;
-        }
-        let positions = prefixes.iter().map(|&(_, text)| text).zip(0..);
+
+        let prefixes = number_prefixes(&texts)?;
+        let positions = prefixes.0.iter().map(|&(_, text)| text).zip(0..);
         Some(TextPrefixes {
             positions: positions.chain([(Symbol::NULL.number(), 0)]).collect(),
-            prefixes: PrefixStates(prefixes.into()),
+            prefixes,
             ends,
             fronts,
         })
@@ -120,6 +113,29 @@ impl TextPrefixes {
             _ => first + (front.len() + piece.len()) as StateId,
         })
     }
+}
+
+/// Gives a symbol to the empty text, and to each prefix at which two texts part. Then all texts
+/// with a prefix begin with the first of them.
+fn name_forks(table: &mut Interner) {
+    let texts = sorted_texts(table);
+    let pairs = texts.windows(2);
+    let forks = pairs.map(|pair| common_prefix(pair[0].0, pair[1].0).into());
+    for fork in forks.chain(["".into()]).collect::<Vec<Value>>() {
+        table.name(&fork);
+    }
+}
+
+/// Reserves a state for each byte of each text; `None` if there are not enough.
+fn number_prefixes(texts: &[(&str, Symbol)]) -> Option<PrefixStates> {
+    let mut prefixes = Vec::new();
+    let mut next = PrefixStates::FIRST;
+    for (text, symbol) in texts {
+        prefixes.push((next, symbol.number()));
+        let end = StateId::try_from(next as usize + text.len());
+        next = end.ok().filter(|&end| end < UNNAMED)?;
+    }
+    Some(PrefixStates(prefixes.into()))
 }
 
 fn sorted_texts(table: &Interner) -> Vec<(&str, Symbol)> {

@@ -3,6 +3,12 @@
 //! This file defines the meaning of outcomes. Operations that never took effect or reveal nothing
 //! are left out, and calls and values become numbers. Keys are independent, so they are judged
 //! separately, like the parts of an object that has some.
+//!
+//! | outcome of `write 1` | call |
+//! |---|---|
+//! | `ok` | takes effect between its invocation and its completion |
+//! | `info`, or none | may take effect at any time after its invocation, or never |
+//! | `fail` | none; but in a prefix that ends before the failure, its outcome is unknown |
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -106,10 +112,12 @@ impl KeyHistory {
         if op.class == NONE || has_completed && op.status == OpStatus::Failed {
             return None;
         }
+
         let is_answered = has_completed && op.status == OpStatus::Answered;
-        let (class, completed) = match is_answered {
-            true => (op.class, op.completed),
-            false => (self.object.classes[op.class as usize].unknown, NEVER),
+        let (class, completed) = if is_answered {
+            (op.class, op.completed)
+        } else {
+            (self.object.classes[op.class as usize].unknown, NEVER)
         };
         Some(Call {
             class,
@@ -164,6 +172,7 @@ pub(crate) fn collect_keys<'a>(
             f: f.map_err(DecodeError::InCall).map_err(malformed)?,
             argument: &invocation.value,
         };
+
         let completion = pair.completed.map(|place| &history.events[place as usize]);
         let completion = completion.map(|event| (event.kind, &event.value));
         let completed = pair.completed.unwrap_or(NEVER);
@@ -319,20 +328,15 @@ impl<'a> KeyReader<'a> {
             object,
             operations,
         };
+
+        // One call on the whole object keeps it together.
         let with_class = || operations.iter().filter(|op| op.class != NONE);
         if with_class().next().is_none() || !with_class().all(|op| part(op).is_some()) {
             return vec![history(None, decoder.finish(), operations)];
         }
-        let mut places: FxHashMap<&Value, usize> = FxHashMap::default();
-        let mut apart: Vec<(&Value, Vec<KeyOp>)> = Vec::new();
-        for op in with_class() {
-            let Some(part) = part(op) else { continue };
-            let place = *places.entry(part).or_insert_with(|| {
-                apart.push((part, Vec::new()));
-                apart.len() - 1
-            });
-            apart[place].1.push(*op);
-        }
+
+        // Each part becomes an object of its own, with its own numbers for the classes.
+        let apart = group_by_part(with_class().filter_map(|op| Some((part(op)?, *op))));
         let alone = |(part, mut operations): (&Value, Vec<KeyOp>)| {
             let classes: Vec<u32> = operations.iter().map(|op| op.class).collect();
             let (object, classes) = decoder.project(part, &classes)?;
@@ -343,6 +347,22 @@ impl<'a> KeyReader<'a> {
         };
         apart.into_iter().filter_map(alone).collect()
     }
+}
+
+/// The operations of each part, in the order of the first occurrence of the parts.
+fn group_by_part<'a>(
+    operations: impl Iterator<Item = (&'a Value, KeyOp)>,
+) -> Vec<(&'a Value, Vec<KeyOp>)> {
+    let mut places: FxHashMap<&Value, usize> = FxHashMap::default();
+    let mut groups = Vec::new();
+    for (part, op) in operations {
+        let place = *places.entry(part).or_insert(groups.len());
+        if place == groups.len() {
+            groups.push((part, Vec::new()));
+        }
+        groups[place].1.push(op);
+    }
+    groups
 }
 
 /// Lets each stale read begin with its key, so that every earlier state can answer it.

@@ -135,14 +135,18 @@ impl<S: Specification> CallInterner<S> {
         if let Some(class) = self.numbers.find(hash, known) {
             return class;
         }
-        let unknown = match key.completes {
-            true => self.intern(ClassKey {
+
+        // In a prefix, the call may still be open, so it needs a class without its answer too.
+        let unknown = if key.completes {
+            self.intern(ClassKey {
                 call: key.call.clone(),
                 returned: None,
                 completes: false,
-            }),
-            false => self.classes.len() as u32,
+            })
+        } else {
+            self.classes.len() as u32
         };
+
         let effect = self.steps.effect(&key);
         self.classes.push(CallClass {
             effect,

@@ -35,21 +35,29 @@ pub(super) fn object_of(
 ) -> Object {
     let asked: Vec<KvExchange> = classes.iter().map(|&(exchange, _)| exchange).collect();
     let appends = asked.iter().any(|it| matches!(it.0, KvCall::Append(_)));
+
+    // Finding the prefixes adds symbols, which must be part of the baseline.
+    let prefixes = if appends {
+        prefixes_of(initial, &mut symbols, &asked)
+    } else {
+        None
+    };
     let steps = KvSteps {
-        prefixes: appends
-            .then(|| prefixes_of(initial, &mut symbols, &asked))
-            .flatten(),
+        prefixes,
         baseline: symbols.size(),
         kv: Kv::new(initial, symbols),
         calls: asked,
         appends,
         grown: AtomicUsize::new(0),
     };
-    let effect = |call: &_, returned: Option<&_>| steps.kv.effect(call, returned);
+
     let class = |&((call, returned), unknown): &(KvExchange, u32)| CallClass {
         effect: match call {
             KvCall::Append(_) if steps.prefixes.is_some() => Effect::Total,
-            _ => effect(&call, returned.as_ref()).map(Symbol::number),
+            _ => steps
+                .kv
+                .effect(&call, returned.as_ref())
+                .map(Symbol::number),
         },
         is_known: returned.is_some(),
         unknown,
@@ -76,6 +84,7 @@ fn prefixes_of(initial: Symbol, symbols: &mut Interner, asked: &[KvExchange]) ->
             KvCall::Append(_) => are_texts = false,
         }
     }
+
     match (are_lists, are_texts) {
         (true, _) => Some(Prefixes::Lists),
         (_, true) => TextPrefixes::new(symbols).map(Prefixes::Texts),
@@ -133,7 +142,7 @@ impl DynSteps for KvSteps {
         Some(next.number())
     }
 
-    /// Appends to a text in place.
+    /// Appends to a text in place: a symbol for each step would take quadratic space.
     fn replay(&self, state: StateId, classes: &mut dyn Iterator<Item = u32>) -> Option<StateId> {
         let mut held = state;
         let mut growing: Option<String> = None;
@@ -145,6 +154,8 @@ impl DynSteps for KvSteps {
                 growing.get_or_insert_with(front).push_str(text(last));
                 continue;
             }
+
+            // Any call but a write looks at the text, so it needs its symbol, if there is one.
             let is_seen = !matches!(
                 self.calls[class as usize],
                 (
@@ -156,9 +167,12 @@ impl DynSteps for KvSteps {
                 let named = self.kv.symbols().find_text(text);
                 held = named.map_or(UNNAMED, Symbol::number);
             }
+
+            // The text is kept as long as no symbol stands for it.
             held = self.step_exactly(held, class)?;
             growing = growing.filter(|_| held == UNNAMED);
         }
+
         match growing {
             Some(text) => {
                 let named = self.kv.symbols().name(&Value::Text(text));

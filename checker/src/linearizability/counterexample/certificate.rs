@@ -3,6 +3,9 @@
 //! This is only the definition: it uses the calls, and the specification's result for one call in
 //! one state. It shares no code and no optimizations with the engines, so that it cannot repeat
 //! their mistakes. Therefore, it supports only a few calls.
+//!
+//! For example, the evidence is `write 1`, `write 2` and `read -> 1` in a row. It holds if all
+//! three are needed. If `write 2` is optional, the other two are an order, and the evidence fails.
 
 use rustc_hash::FxHashSet;
 
@@ -44,23 +47,23 @@ pub(crate) fn recheck(
     if calls.len() > CALLS_MAX {
         return Recheck::TooLarge;
     }
-    let set = |is_in: &dyn Fn(&EvidenceCall) -> bool| {
-        let places = (0..).zip(calls).filter(|(_, it)| is_in(it));
-        places.fold(0_u128, |set, (place, _)| set | 1 << place)
-    };
+
     let bounds = calls.iter().map(|next| CallBounds {
-        before: set(&|it| it.needed && it.call.completed < next.call.invoked),
-        after: set(&|it| next.call.completed < it.call.invoked),
+        before: subset(calls, |other| {
+            other.needed && other.call.completed < next.call.invoked
+        }),
+        after: subset(calls, |other| next.call.completed < other.call.invoked),
     });
     let mut search = BruteForce {
         object,
-        guard: limiter,
+        limiter,
         calls,
         bounds: bounds.collect(),
-        needed: set(&|it| it.needed),
+        needed: subset(calls, |call| call.needed),
         seen: FxHashSet::default(),
         left: TRIES_MAX,
     };
+
     for &start in starts {
         match search.has_order(0, start) {
             Some(false) => {}
@@ -70,6 +73,12 @@ pub(crate) fn recheck(
         }
     }
     Recheck::Holds
+}
+
+/// A set with one bit for each of the calls.
+fn subset(calls: &[EvidenceCall], is_member: impl Fn(&EvidenceCall) -> bool) -> u128 {
+    let members = (0..).zip(calls).filter(|(_, call)| is_member(call));
+    members.fold(0, |set, (place, _)| set | 1 << place)
 }
 
 /// The calls that must come before and after another.
@@ -82,7 +91,7 @@ struct CallBounds {
 
 struct BruteForce<'a, 'b> {
     object: &'a Object,
-    guard: &'a mut Limiter<'b>,
+    limiter: &'a mut Limiter<'b>,
     calls: &'a [EvidenceCall],
     bounds: Vec<CallBounds>,
     needed: u128,
@@ -100,15 +109,18 @@ impl BruteForce<'_, '_> {
         if !self.seen.insert((placed, state)) {
             return Some(false);
         }
+
         for (place, next) in self.calls.iter().enumerate() {
             let CallBounds { before, after } = self.bounds[place];
             if placed >> place & 1 == 1 || before & !placed != 0 || after & placed != 0 {
                 continue;
             }
+
             self.left = self.left.checked_sub(1)?;
-            if !self.guard.allows(|| 0) {
+            if !self.limiter.allows(|| 0) {
                 return None;
             }
+
             let Some(left) = self.object.step_as_specified(next.call.class, state) else {
                 continue;
             };

@@ -6,6 +6,10 @@
 //! follow from their definition for a single pair, by visiting all other calls. Calls that move the
 //! number in the wrong direction make no difference, so of the calls that may have taken effect,
 //! only the others are included.
+//!
+//! For example, `read -> 5`, `add 2` and `read -> 6` come in a row. After the first two, the number
+//! is at least 7, so these three are the evidence. An `add -1` that overlaps them would lower the
+//! bound to 6, and then they would prove nothing.
 
 use super::certificate::{EvidenceCall, Recheck, recheck};
 use super::evidence::KeyEvidence;
@@ -60,12 +64,14 @@ fn out_of_bounds(
         return None;
     }
     let counting = object.steps.count_effects()?;
+
     let mut share = budget.share();
     let bytes = counting.effects.len() * size_of::<Option<Operation>>()
-        + calls.len() * (size_of::<Operation>() + 2 * size_of::<(i128, u32)>());
+        + calls.len() * (size_of::<Operation>() + 2 * size_of::<Shift>());
     if !share.resize(bytes) {
         return None;
     }
+
     let of = |call: &Call| counting.effects[call.class as usize];
     let (&last, others) = blamed.split_last()?;
     let bounds = BoundCheck {
@@ -75,6 +81,14 @@ fn out_of_bounds(
         last,
     };
     bounds.latest_pair(others, budget)
+}
+
+/// A call that moves the number between the two calls of a pair.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct Shift {
+    /// Multiplied by the sign of the bound, so that every bound is a lower one.
+    adds: i128,
+    call: u32,
 }
 
 struct BoundCheck<'a> {
@@ -100,6 +114,7 @@ impl BoundCheck<'_> {
         firsts.truncate(PAIRS_MAX);
         firsts.extend(blamed.iter().filter(|&&it| self.value_after(it).is_some()));
         sort_by_u64(&mut firsts, |&call| (!call).into());
+
         let firsts = firsts.into_iter().map(Some).chain([None]);
         let mut firsts = firsts.take_while(|_| budget.may_run());
         let try_pair = |first, sign| self.try_pair(first, sign, budget);
@@ -116,44 +131,59 @@ impl BoundCheck<'_> {
     fn try_pair(&self, first: Option<u32>, sign: i128, budget: &Budget<'_>) -> Option<KeyEvidence> {
         let last = self.calls[self.last as usize];
         let found = sign * (self.value_after(self.last)? - self.counted[self.last as usize].adds);
-        let begins = first.map(|first| self.calls[first as usize]);
-        if begins.is_some_and(|first| first.completed >= last.invoked) {
+        if first.is_some_and(|first| self.calls[first as usize].completed >= last.invoked) {
             return None;
         }
-        let mut bound = sign * first.map_or(Some(self.initial), |first| self.value_after(first))?;
-        // The calls between them that certainly raise the number, and those that may lower it.
-        let moves = || {
-            (0..).zip(self.calls).filter_map(move |(number, call)| {
-                let adds = sign * self.counted[number as usize].adds;
-                let is_after = begins.is_none_or(|first| first.completed < call.invoked);
-                let is_over = begins.is_some_and(|first| call.completed < first.invoked);
-                let raises = adds > 0 && is_after && call.completed < last.invoked;
-                let may_lower = adds < 0 && !is_over && call.invoked <= last.completed;
-                let is_other = number != self.last && Some(number) != first;
-                (is_other && (raises || may_lower)).then_some((adds, number))
-            })
-        };
-        bound += moves().map(|(adds, _)| adds).sum::<i128>();
+
+        let start = sign * first.map_or(Some(self.initial), |first| self.value_after(first))?;
+        let mut bound = start
+            + self
+                .shifts(first, sign)
+                .map(|shift| shift.adds)
+                .sum::<i128>();
         if bound <= found {
             return None;
         }
-        let (mut raises, lowers): (Vec<_>, Vec<_>) = moves().partition(|&(adds, _)| adds > 0);
+
+        // The smallest raises are left out, as long as the bound is still violated without them.
+        let (mut raises, lowers): (Vec<_>, Vec<_>) =
+            self.shifts(first, sign).partition(|shift| shift.adds > 0);
         sort_with(&mut raises, Ord::cmp);
         let mut needed: Vec<u32> = first.into_iter().chain([self.last]).collect();
-        for (adds, call) in raises {
-            match bound - adds > found {
-                true => bound -= adds,
-                false => needed.push(call),
+        for Shift { adds, call } in raises {
+            if bound - adds > found {
+                bound -= adds;
+            } else {
+                needed.push(call);
             }
         }
         needed.sort_unstable();
-        let optional: Vec<u32> = lowers.into_iter().map(|(_, call)| call).collect();
+
+        let optional: Vec<u32> = lowers.into_iter().map(|shift| shift.call).collect();
         Some(KeyEvidence {
             rechecked: self.recheck(first, [&needed, &optional], budget),
             needed,
             optional,
             start: first.map_or(StartState::Initial, |_| StartState::Anywhere),
             ..KeyEvidence::NONE
+        })
+    }
+
+    /// The calls between the pair that certainly raise the number, and those that may lower it.
+    fn shifts(&self, first: Option<u32>, sign: i128) -> impl Iterator<Item = Shift> {
+        let last = self.calls[self.last as usize];
+        let first_call = first.map(|first| self.calls[first as usize]);
+        (0..).zip(self.calls).filter_map(move |(number, call)| {
+            if number == self.last || Some(number) == first {
+                return None;
+            }
+
+            let adds = sign * self.counted[number as usize].adds;
+            let is_after = first_call.is_none_or(|first| first.completed < call.invoked);
+            let is_over = first_call.is_some_and(|first| call.completed < first.invoked);
+            let raises = adds > 0 && is_after && call.completed < last.invoked;
+            let may_lower = adds < 0 && !is_over && call.invoked <= last.completed;
+            (raises || may_lower).then_some(Shift { adds, call: number })
         })
     }
 
@@ -172,11 +202,13 @@ impl BoundCheck<'_> {
         let Some(timed) = timed else {
             return Recheck::OutOfBounds;
         };
+
         let counter = Counter::from(initial.unwrap_or(self.initial));
         let (object, calls) = Object::of_calls(counter, &timed);
         let claimed = calls.into_iter().zip(later);
         let claimed = claimed.map(|(call, (_, needed))| EvidenceCall { call, needed });
         let claimed: Vec<EvidenceCall> = claimed.collect();
+
         let rechecked = budget.with_limiter(&object, |limiter| {
             recheck(&object, &claimed, &[object.initial], limiter)
         });

@@ -150,25 +150,11 @@ impl Witness {
 
     /// An adjective for a state, if it is clearer than the value.
     fn adjective(&self, state: &Value, names: ClientNames<'_>) -> Option<String> {
-        let by = |holder: &Value| format!("held by {}", holder_label(holder, names));
+        if let Some(adjective) = lock_adjective(self.spec, state, names) {
+            return Some(adjective);
+        }
+
         Some(match (self.spec, state) {
-            (Spec::Mutex, Value::Bool(true)) => "held".to_owned(),
-            (Spec::Mutex, _) | (Spec::OwnedMutex | Spec::ReentrantMutex, Value::Null) => {
-                "free".to_owned()
-            }
-            (Spec::OwnedMutex, holder) => by(holder),
-            (Spec::ReadersWriterLock, Value::Null) => "free".to_owned(),
-            (Spec::ReadersWriterLock, Value::Bool(_)) => "held by a writer".to_owned(),
-            (Spec::ReadersWriterLock, Value::Int(1)) => "held by a reader".to_owned(),
-            (Spec::ReadersWriterLock, readers) => format!("held by {readers} readers"),
-            (Spec::ReentrantMutex, Value::List(pair)) if pair.len() == 2 => match &pair[1] {
-                Value::Int(1) => by(&pair[0]),
-                times => format!("held {times} times by {}", holder_label(&pair[0], names)),
-            },
-            (Spec::FencedLock | Spec::Lease, Value::List(pair)) if pair.len() == 2 => {
-                format!("{} under {}", by(&pair[1]), pair[0])
-            }
-            (Spec::FencedLock | Spec::Lease, last) => format!("free after {last}"),
             (Spec::Set, Value::List(elements)) if self.part.is_some() => {
                 let is_there = !elements.is_empty();
                 if is_there { "there" } else { "absent" }.to_owned()
@@ -197,6 +183,31 @@ impl Witness {
     }
 }
 
+/// The state of a lock: `free`, `held by process 3`. `None` for other objects.
+fn lock_adjective(spec: Spec, state: &Value, names: ClientNames<'_>) -> Option<String> {
+    let by = |holder: &Value| format!("held by {}", holder_label(holder, names));
+    Some(match (spec, state) {
+        (Spec::Mutex, Value::Bool(true)) => "held".to_owned(),
+        (Spec::Mutex, _) | (Spec::OwnedMutex | Spec::ReentrantMutex, Value::Null) => {
+            "free".to_owned()
+        }
+        (Spec::OwnedMutex, holder) => by(holder),
+        (Spec::ReadersWriterLock, Value::Null) => "free".to_owned(),
+        (Spec::ReadersWriterLock, Value::Bool(_)) => "held by a writer".to_owned(),
+        (Spec::ReadersWriterLock, Value::Int(1)) => "held by a reader".to_owned(),
+        (Spec::ReadersWriterLock, readers) => format!("held by {readers} readers"),
+        (Spec::ReentrantMutex, Value::List(pair)) if pair.len() == 2 => match &pair[1] {
+            Value::Int(1) => by(&pair[0]),
+            times => format!("held {times} times by {}", holder_label(&pair[0], names)),
+        },
+        (Spec::FencedLock | Spec::Lease, Value::List(pair)) if pair.len() == 2 => {
+            format!("{} under {}", by(&pair[1]), pair[0])
+        }
+        (Spec::FencedLock | Spec::Lease, last) => format!("free after {last}"),
+        _ => return None,
+    })
+}
+
 /// The label of the process that holds a lock, from the lock's state.
 fn holder_label(holder: &Value, names: ClientNames<'_>) -> String {
     match holder {
@@ -209,9 +220,10 @@ fn claim_of_register(operation: &WitnessOp, client: &str, key: &str) -> String {
     match (operation.f.as_str(), &operation.seen, &operation.value) {
         ("cas", seen, Value::List(pair)) if pair.len() == 2 => {
             let (old, new) = (brief(&pair[0]), brief(&pair[1]));
-            let result = match operation.ending == WitnessStatus::Fail || seen.is_some() {
-                true => "found another value",
-                false => "succeeded",
+            let result = if operation.ending == WitnessStatus::Fail || seen.is_some() {
+                "found another value"
+            } else {
+                "succeeded"
             };
             format!("{client}'s cas of {key} from {old} to {new} {result}")
         }
@@ -232,24 +244,15 @@ impl Spec {
         if self.model().is_some() {
             return true;
         }
-        let reads = |micro: &Value| match micro {
-            Value::List(parts) => {
-                matches!(parts.first(), Some(Value::Text(f)) if f.starts_with('r'))
-            }
-            _ => false,
-        };
-        let looks = match (f, answer) {
-            ("txn", Value::List(micros)) => micros.iter().any(reads),
-            _ => matches!(
-                f,
-                "read" | "get" | "count" | "size" | "add-and-get" | "get-and-add"
-            ),
-        };
+
+        let looks = is_lookup(f, answer);
         if self.is_register() {
             let is_count = matches!(answer, Value::Int(0 | 1) | Value::Bool(false));
             let counts_keys = f == "delete" && is_count && answer != argument;
             return looks || counts_keys || f == "cas" && *answer == Value::Bool(false);
         }
+
+        // Nil, true and a copy of the argument are mere acknowledgements, except for some calls.
         let takes = ["dequeue", "pop", "peek", "poll"];
         let takes = takes.iter().any(|word| f.starts_with(word));
         let changes = matches!(self, Spec::Set | Spec::Multiset);
@@ -262,5 +265,20 @@ impl Spec {
             Value::Bool(true) => looks || takes || changes,
             _ => looks || takes || answer != argument,
         }
+    }
+}
+
+/// Whether an operation reads the object, or is a transaction that does.
+fn is_lookup(f: &str, answer: &Value) -> bool {
+    let reads = |micro: &Value| match micro {
+        Value::List(parts) => matches!(parts.first(), Some(Value::Text(f)) if f.starts_with('r')),
+        _ => false,
+    };
+    match (f, answer) {
+        ("txn", Value::List(micros)) => micros.iter().any(reads),
+        _ => matches!(
+            f,
+            "read" | "get" | "count" | "size" | "add-and-get" | "get-and-add"
+        ),
     }
 }

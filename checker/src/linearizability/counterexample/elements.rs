@@ -8,6 +8,9 @@
 //! The same is true for a set or a log if reads return its whole content: with fewer elements, a
 //! read returns only these. (Bouajjani, Emmi, Enea and Hamza, "On Reducing Linearizability to State
 //! Reachability", ICALP 2015, call this closed under projection.)
+//!
+//! For example, a queue gets 1, 2 and 3 in a row, and then dequeues return 1, 3 and 2. The four
+//! calls on the elements 2 and 3 have no order, so the calls on 1 are not part of the evidence.
 
 use std::sync::Arc;
 
@@ -78,8 +81,10 @@ impl<'a> ElementSearch<'a> {
         let last = blamed.last().map(|&call| calls[call as usize].completed);
         let begun = calls.partition_point(|call| last.is_none_or(|last| call.invoked <= last));
         let mut before = calls[..begun].iter().rev();
+
         self.left = CONFIGURATIONS_MAX;
         loop {
+            // Calls that found no element are only included if the others are not enough.
             for with_empty in [false, true] {
                 part.with_empty = with_empty;
                 if with_empty && self.index.lists_all {
@@ -89,6 +94,8 @@ impl<'a> ElementSearch<'a> {
                     return Some(part);
                 }
             }
+
+            // The part doubles with the elements of the latest calls before the blamed ones.
             let wanted = 2 * part.elements.len().max(1);
             let had = part.elements.len();
             while part.elements.len() < wanted
@@ -120,6 +127,7 @@ impl<'a> ElementSearch<'a> {
                 part.elements.insert(element);
             }
         }
+
         let mut subset = self.project(calls, &part)?;
         let mut judge = KeyChecker::new(&subset.object, subset.calls.clone(), None);
         if self.decide(&mut judge) == SearchStatus::Refuted {
@@ -149,11 +157,14 @@ impl<'a> ElementSearch<'a> {
                 _ => None,
             })
         };
+
         for (call, listed) in lists() {
             let begun = calls.iter().take_while(|it| it.invoked <= call.completed);
             let mut put: FxHashSet<u32> = begun.filter_map(|it| self.element(it)).collect();
             // An element that is listed twice, or was never added.
             elements.extend(listed.iter().find(|element| !put.remove(element)));
+
+            // An element that only another list has, or the first place where the two differ.
             let these: FxHashSet<u32> = listed.iter().copied().collect();
             for (_, others) in lists() {
                 elements.extend(others.iter().find(|element| !these.contains(element)));
@@ -196,6 +207,7 @@ impl<'a> ElementSearch<'a> {
         elements.sort_unstable();
         let elements = elements.iter().map(|&it| &self.index.elements[it as usize]);
         let elements: Vec<&Value> = elements.collect();
+
         let of = || these.iter().map(|&call| calls[call as usize]);
         let classes: Vec<u32> = of().map(|call| call.class).collect();
         let listed = |class: u32| match &self.index.uses[class as usize] {
@@ -204,6 +216,7 @@ impl<'a> ElementSearch<'a> {
         };
         let keeps = |class, place| part.elements.contains(&listed(class)[place]);
         let (object, classes) = self.object.steps.project(&classes, &elements, &keeps)?;
+
         let calls = of().zip(classes);
         let calls = calls.map(|(call, class)| Call { class, ..call });
         let shown = elements.into_iter().filter(|_| self.index.lists_all);

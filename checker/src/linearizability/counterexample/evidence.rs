@@ -12,6 +12,9 @@
 //!    there is an order are needed.
 //! 3. [`super::certificate`] checks the result independently.
 //!
+//! For example, a long history ends with `write 2`, a failed cas from 5, and `read -> 1` in a row.
+//! These three are a window: they have no order, whatever came before. The cas is not needed.
+//!
 //! For containers, [`super::elements`] selects the relevant calls. If the evidence against an object
 //! that counts is large, two answers are enough ([`super::counters`]).
 
@@ -82,6 +85,8 @@ pub(crate) fn find_evidence(
     let Some(subset) = enough else {
         return evidence_of_all(object, timeline, blame, budget);
     };
+
+    // The evidence is found among these calls, and then gets the numbers of the whole history.
     let (object, calls) = (&subset.object, subset.calls);
     let prepare = |limiter: &mut Limiter<'_>| Timeline::new(object, calls, limiter).ok();
     let Some(timeline) = budget.with_limiter(object, prepare) else {
@@ -116,6 +121,8 @@ fn evidence_of_all(
     if found.rechecked == Recheck::Holds && found.needed.len() <= SMALL_ENOUGH {
         return found;
     }
+
+    // A pair of answers may be smaller, or hold where this evidence could not be checked.
     let refutes = |it: &KeyEvidence| matches!(it.rechecked, Recheck::Holds | Recheck::OutOfBounds);
     let is_better = |other: &KeyEvidence| {
         let is_smaller = other.needed.len() < found.needed.len();
@@ -150,6 +157,8 @@ impl EvidenceShrinker<'_> {
             self.narrow_window(until);
             return self.evidence(true);
         }
+
+        // Without a window, the evidence begins in the initial state.
         self.left = self.left.min(CONFIGURATIONS_WHOLE);
         if self.object.steps.is_model() {
             self.left = self.left.min(CONFIGURATIONS_OF_MODEL);
@@ -160,6 +169,7 @@ impl EvidenceShrinker<'_> {
         };
         self.needed = few.unwrap_or_else(|| self.begun_from(0));
         let holds = self.is_refuted(&self.needed.clone()) != Some(false);
+
         // Reads are dropped first, because this never adds configurations.
         let (reads, others) = self.needed.iter().partition(|&&call| self.is_read(call));
         self.drop_calls(reads);
@@ -173,24 +183,29 @@ impl EvidenceShrinker<'_> {
         if self.needed.len() > CALLS_MAX && !self.budget.may_run() {
             return KeyEvidence::NONE;
         }
+
         let part = self.selector.choose(&self.needed, self.from, self.start);
         let of = |needed: bool| {
             let some = part.calls.iter().filter(|(_, it)| it.needed == needed);
             some.map(|&(call, _)| call).collect()
         };
+
         let claimed: Vec<_> = part.calls.iter().map(|&(_, it)| it).collect();
+        let rechecked = if holds {
+            self.budget.with_limiter(self.object, |limiter| {
+                recheck(self.object, &claimed, &part.starts(self.object), limiter)
+            })
+        } else {
+            Recheck::Fails
+        };
+
         KeyEvidence {
             needed: of(true),
             optional: of(false),
             elements: Vec::new(),
             start: self.start,
             smallest: self.is_minimal && holds,
-            rechecked: match holds {
-                true => self.budget.with_limiter(self.object, |limiter| {
-                    recheck(self.object, &claimed, &part.starts(self.object), limiter)
-                }),
-                false => Recheck::Fails,
-            },
+            rechecked,
         }
     }
 
@@ -219,6 +234,7 @@ impl EvidenceShrinker<'_> {
         sort_by_u64(&mut calls, |&call| {
             (!self.timeline.ends[call as usize].moment).into()
         });
+
         let given = self.left;
         let mut count = 1;
         while count < calls.len() && count <= CALLS_MAX && self.left > given / 2 {
@@ -240,6 +256,7 @@ impl EvidenceShrinker<'_> {
         };
         let after = self.timeline.moments[self.from as usize..].iter();
         let first = self.from + after.take_while(|&&it| it != Moment::Begin(first)).count() as u32;
+
         // From `low` on there is no order, and from `high` on there is one.
         let (mut low, mut high) = (first, until);
         let mut middle = first + 1;
@@ -253,10 +270,12 @@ impl EvidenceShrinker<'_> {
             }
             middle = low + (high - low) / 2;
         }
-        match low > first {
-            true => self.shrink(low),
+
+        if low > first {
+            self.shrink(low);
+        } else {
             // Earlier calls leave an unknown state.
-            false => self.from = first,
+            self.from = first;
         }
     }
 
@@ -284,6 +303,7 @@ impl EvidenceShrinker<'_> {
     /// Drops as many of these calls as possible while the others have no order.
     fn drop_calls(&mut self, mut calls: Vec<u32>) {
         let mut size = calls.len().div_ceil(2);
+        // Only the last pass, which drops single calls, shows that each call is necessary.
         let mut sure = true;
         while size > 0 {
             sure = true;
@@ -293,6 +313,7 @@ impl EvidenceShrinker<'_> {
                 let dropped: FxHashSet<u32> = calls[at..until].iter().copied().collect();
                 let kept = self.needed.iter().filter(|call| !dropped.contains(call));
                 let kept: Vec<u32> = kept.copied().collect();
+
                 match self.is_refuted(&kept) {
                     Some(true) => {
                         self.needed = kept;
@@ -303,6 +324,7 @@ impl EvidenceShrinker<'_> {
                         at = until;
                     }
                 }
+
                 if self.left == 0 {
                     self.is_minimal = false;
                     return;
@@ -336,6 +358,7 @@ impl EvidenceShrinker<'_> {
         if self.is_exhausted() {
             return None;
         }
+
         let part = self.selector.choose(needed, from, start);
         // The preparation has a cost, too.
         let prepared = part.calls.len() as u64 / CALLS_PER_MOVE;
@@ -343,6 +366,7 @@ impl EvidenceShrinker<'_> {
         if self.is_exhausted() {
             return None;
         }
+
         let mut left = self.left.min(CONFIGURATIONS_EACH);
         let given = left;
         let object = self.object;

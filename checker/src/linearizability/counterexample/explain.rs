@@ -59,6 +59,7 @@ pub(crate) fn witnesses<'a>(
     let others = refuted.split_off(refuted.len().min(KEYS_SHOWN));
     let prefix = |job: &KeyJob<'a>| (job.key, first_refuted(job.key, job, budget));
     let mut all: Vec<_> = refuted.into_iter().map(prefix).collect();
+
     for job @ KeyJob { key, .. } in others {
         // A search may blame a late operation although the key is refuted earlier.
         let until = all.iter().map(|(_, first)| first.until).min().unwrap_or(0);
@@ -67,13 +68,12 @@ pub(crate) fn witnesses<'a>(
             all.push(prefix(job));
         }
     }
+
     // The sort is stable, so equal prefixes keep their order.
     all.sort_by_key(|(_, first)| first.until);
     all.truncate(KEYS_SHOWN);
-    let witness = |(key, first): (_, RefutedPrefix<'_>)| {
-        let shortest = first.is_shortest;
-        Refutation::new(recording, key, first, budget).witness(shortest)
-    };
+
+    let witness = |(key, first)| Refutation::new(recording, key, first, budget).witness();
     all.into_iter().map(witness).collect()
 }
 
@@ -92,8 +92,7 @@ fn witnesses_of_model(
 
     let witness = |job: &KeyJob<'_>| {
         let first = first_refuted(job.key, job, budget);
-        let shortest = first.is_shortest;
-        Refutation::new(recording, job.key, first, budget).witness(shortest)
+        Refutation::new(recording, job.key, first, budget).witness()
     };
     refuted.into_iter().map(witness).collect()
 }
@@ -122,17 +121,20 @@ fn analyze_prefix(
     }
     let (object, moves) = (&key.object, moves_for(key.spec, calls.len()));
     let enough = enough.and_then(|(mut elements, part)| elements.shrink(calls, part));
+
     // Only a finished search knows how far an order comes.
     let mut judge = KeyChecker::new(object, calls.to_vec(), None);
     let mut share = budget.share();
     if judge.decide(moves.to_refute, &mut |bytes| share.resize(bytes)) != SearchStatus::Refuted {
         judge = KeyChecker::Refuted(Vec::new());
     }
+
     let prepare = |limiter: &mut Limiter<'_>| Timeline::new(object, calls.to_vec(), limiter).ok();
     let timeline = Arc::new(budget.with_limiter(object, prepare)?);
     // The next steps count the object's states themselves.
     let bytes = judge.bytes().saturating_sub(object.steps.bytes());
     share.resize(bytes + timeline.bytes());
+
     let furthest = find_furthest(object, &timeline, &judge, last, &moves, budget);
     let evidence = find_evidence(object, &timeline, enough, &judge.into_blame(), budget);
     Some((furthest, evidence))
@@ -142,7 +144,10 @@ struct Refutation<'a> {
     recording: &'a Prepared<'a>,
     key: &'a KeyHistory,
     object: &'a Object,
+    /// The event that ends the refuted prefix.
     until: u32,
+    /// Whether it is certain that no shorter prefix is refuted.
+    is_shortest: bool,
     calls: Vec<Call>,
     /// The operation of each call.
     op_ids: Vec<u32>,
@@ -169,6 +174,7 @@ impl<'a> Refutation<'a> {
             key,
             object: &key.object,
             until,
+            is_shortest: first.is_shortest,
             calls,
             op_ids,
             furthest,
@@ -176,41 +182,29 @@ impl<'a> Refutation<'a> {
         }
     }
 
-    fn witness(&self, shortest: bool) -> Witness {
-        let states = self.furthest.states.iter();
+    fn witness(&self) -> Witness {
         let orders = self.furthest.orders.iter();
         let orders: Vec<Order> = orders.map(|order| self.order(order)).collect();
         let first = orders.first();
+
+        let refuted = self.refuted_call();
         let never_put = self.never_put();
         let never_written = never_put.is_some() || self.never_written();
-        let not_rechecked = match self.evidence.rechecked {
-            Recheck::Holds | Recheck::Fails => None,
-            Recheck::TooLarge => Some("there are too many orders to check"),
-            Recheck::OutOfBounds => {
-                Some("there are too many orders to check, but the value is out of range")
-            }
-            Recheck::LimitMet => Some("a limit was reached first"),
+        let failed_writer = if never_written {
+            self.failed_writer(never_put.as_ref())
+        } else {
+            None
         };
-        let holds = matches!(self.evidence.rechecked, Recheck::Holds);
-        // The needed operations mean nothing without the optional ones.
-        let (needed, optional) = (&self.evidence.needed, &self.evidence.optional);
-        let is_shown = needed.len() <= NEEDED_SHOWN && optional.len() <= OPTIONAL_SHOWN;
-        let elements: FxHashSet<&Value> = self.evidence.elements.iter().collect();
-        let shown = |calls: &[u32]| -> Vec<WitnessOp> {
-            let calls = calls.iter().filter(|_| is_shown);
-            let shown = calls.map(|&call| self.show_call(call));
-            shown.map(|shown| shown.keep_elements(&elements)).collect()
+
+        let needed = self.show_evidence(&self.evidence.needed);
+        let elements = if needed.is_empty() {
+            Vec::new()
+        } else {
+            self.evidence.elements.clone()
         };
-        // If the prefix is longer than necessary, its last call reveals nothing.
-        let is_telling = |call: &u32| shortest || !orders.is_empty() || needed.contains(call);
-        let refuted = self.furthest.refuted.filter(is_telling);
-        let (needed, optional) = (shown(needed), shown(optional));
-        let failed_writer = || self.failed_writer(never_put.as_ref());
-        let open = self.op_ids.iter().filter(|&&operation| {
-            let pair = self.recording.pairs[operation as usize];
-            // A stale read is a call of the prefix even if it really began later.
-            pair.invoked <= self.until && pair.completed.is_none_or(|at| at > self.until)
-        });
+        let rechecked = self.recheck_result();
+
+        let states = self.furthest.states.iter();
         let mut witness = Witness {
             explanation: refuted
                 .and_then(|call| self.own_sentence(call))
@@ -218,33 +212,84 @@ impl<'a> Refutation<'a> {
             key: self.key.key.clone(),
             part: self.key.part.clone(),
             spec: self.key.spec,
-            prefix: Prefix {
-                last: self.event_index(self.until),
-                completed: self.completed_ops().count(),
-                shortest,
-            },
+            prefix: self.prefix(),
             window: self.window(),
-            optional,
-            elements: match needed.is_empty() {
-                true => Vec::new(),
-                false => self.evidence.elements.clone(),
-            },
+            optional: self.show_evidence(&self.evidence.optional),
+            elements,
             needed,
-            rechecked: not_rechecked.is_none().then_some(holds),
-            not_rechecked: not_rechecked.map(str::to_owned),
+            rechecked: rechecked.ok(),
+            not_rechecked: rechecked.err().map(str::to_owned),
             refuted: refuted.map(|call| self.show_call(call)),
             never_written,
-            failed_writer: never_written.then(failed_writer).flatten(),
+            failed_writer,
             states: states.map(|&state| self.value(state)).collect(),
-            open: open.map(|&it| self.show_operation(it)).collect(),
+            open: self.open_operations(),
             faults: self.faults(),
             skipped: first.map_or(0, |order| order.skipped),
             before: first.map_or(self.value(self.object.initial), |it| it.before.clone()),
             steps: first.map_or(Vec::new(), |order| order.steps.clone()),
             orders,
         };
+
         witness.explanation = witness.explanation_with_names(ClientNames::NONE);
         witness
+    }
+
+    /// The call that no order explains. If the prefix is longer than necessary, its last call
+    /// reveals nothing, unless an order reaches it or the evidence needs it.
+    fn refuted_call(&self) -> Option<u32> {
+        self.furthest.refuted.filter(|call| {
+            self.is_shortest
+                || !self.furthest.orders.is_empty()
+                || self.evidence.needed.contains(call)
+        })
+    }
+
+    /// Whether the evidence passed its independent check, or the reason why it had none.
+    fn recheck_result(&self) -> Result<bool, &'static str> {
+        match self.evidence.rechecked {
+            Recheck::Holds => Ok(true),
+            Recheck::Fails => Ok(false),
+            Recheck::TooLarge => Err("there are too many orders to check"),
+            Recheck::OutOfBounds => {
+                Err("there are too many orders to check, but the value is out of range")
+            }
+            Recheck::LimitMet => Err("a limit was reached first"),
+        }
+    }
+
+    /// Shows the needed or the optional calls. The needed ones mean nothing without the optional
+    /// ones, so both lists are empty if either is too long.
+    fn show_evidence(&self, calls: &[u32]) -> Vec<WitnessOp> {
+        let KeyEvidence {
+            needed, optional, ..
+        } = &self.evidence;
+        if needed.len() > NEEDED_SHOWN || optional.len() > OPTIONAL_SHOWN {
+            return Vec::new();
+        }
+
+        let elements: FxHashSet<&Value> = self.evidence.elements.iter().collect();
+        let shown = calls.iter().map(|&call| self.show_call(call));
+        shown.map(|shown| shown.keep_elements(&elements)).collect()
+    }
+
+    /// The operations that are open at the end of the prefix.
+    fn open_operations(&self) -> Vec<WitnessOp> {
+        let open = self.op_ids.iter().filter(|&&operation| {
+            let pair = self.recording.pairs[operation as usize];
+            // A stale read is a call of the prefix even if it really began later.
+            pair.invoked <= self.until && pair.completed.is_none_or(|at| at > self.until)
+        });
+        open.map(|&operation| self.show_operation(operation))
+            .collect()
+    }
+
+    fn prefix(&self) -> Prefix {
+        Prefix {
+            last: self.event_index(self.until),
+            completed: self.completed_ops().count(),
+            shortest: self.is_shortest,
+        }
     }
 
     /// The object's own words for why the furthest orders cannot continue with `call`.
@@ -281,6 +326,8 @@ impl<'a> Refutation<'a> {
     fn order(&self, order: &[u32]) -> Order {
         let reached = self.furthest.refuted.map(|call| self.completed(call));
         let reached = reached.unwrap_or(self.until);
+
+        // A call outside the order is missing if it had completed, and otherwise still pending.
         let mut placed = vec![false; self.calls.len()];
         for &call in order {
             placed[call as usize] = true;
@@ -288,25 +335,30 @@ impl<'a> Refutation<'a> {
         let left = (0..self.calls.len() as u32).filter(|&call| !placed[call as usize]);
         let (missing, pending): (Vec<u32>, Vec<u32>) =
             left.partition(|&call| self.completed(call) <= reached);
+
+        // Only the last steps are shown, each with the state after it.
         let skipped = order.len().saturating_sub(STEPS_SHOWN);
         let before = self.object.state_after(&self.calls, &order[..skipped]);
         let before = before.unwrap_or(self.object.initial);
         let mut state = before;
-        let step = |&call: &u32| {
+        let mut steps = Vec::new();
+        for &call in &order[skipped..] {
             let next = self.object.step_as_specified(self.class(call), state);
             state = next.unwrap_or(state);
-            Step {
+            steps.push(Step {
                 operation: self.show_call(call),
                 state: self.value(state),
-            }
-        };
-        let steps = order[skipped..].iter().map(step).collect();
+            });
+        }
+
+        // These pending calls could have changed the final state.
         let changes = |call: &&u32| {
             let invoked = self.calls[**call as usize].invoked;
             let next = self.object.step_as_specified(self.class(**call), state);
             invoked <= reached && next.is_some_and(|next| next != state)
         };
         let next = pending.iter().rev().filter(changes).take(NEXT_SHOWN);
+
         Order {
             skipped,
             before: self.value(before),
@@ -349,6 +401,7 @@ impl<'a> Refutation<'a> {
         let it = self.recording.operation(pair);
         let in_prefix = pair.completed.is_some_and(|at| at <= self.until);
         let completed = it.completed.filter(|_| in_prefix);
+
         let ending = match (&it.outcome, completed) {
             (_, None) => WitnessStatus::Open,
             (Outcome::Ok(_), _) => WitnessStatus::Ok,
@@ -356,8 +409,11 @@ impl<'a> Refutation<'a> {
             (Outcome::Info, _) => WitnessStatus::Info,
         };
         let seen = match &it.outcome {
-            Outcome::Ok(value) if self.key.spec.returns_data(&it.f, &it.argument, value) => {
-                (ending == WitnessStatus::Ok).then(|| WitnessAnswer(value.clone()))
+            Outcome::Ok(value)
+                if ending == WitnessStatus::Ok
+                    && self.key.spec.returns_data(&it.f, &it.argument, value) =>
+            {
+                Some(WitnessAnswer(value.clone()))
             }
             _ => None,
         };
@@ -419,6 +475,7 @@ impl<'a> Refutation<'a> {
             (spec, element) if spec.is_container() => element,
             _ => return None,
         };
+
         let initial = self.value(self.object.initial);
         let is_there = matches!(&initial, Value::List(all) if all.contains(&element));
         let puts = |&operation: &u32| self.may_add(operation, &element);

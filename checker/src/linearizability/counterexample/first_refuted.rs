@@ -6,6 +6,10 @@
 //! prefix up to that completion has no order. Only if an operation fails later, and is still open
 //! in the prefix, the shortest one is longer.
 //!
+//! For example, `write 1` begins, a read returns 1, and then the write fails. No order of the whole
+//! history explains the read. But the prefix up to the read has one, since the write is still open
+//! there. So the first refuted prefix ends with the failure.
+//!
 //! For containers, a search of each prefix would be expensive. [`super::elements`] finds a few
 //! elements without an order. The first prefix in which these have none is usually the shortest.
 
@@ -60,10 +64,7 @@ pub(crate) fn first_refuted<'a>(
     budget: &'a Budget<'a>,
 ) -> RefutedPrefix<'a> {
     let from = key.event_reached(job.furthest, true);
-    let completed = key.operations.iter().map(|it| it.completed);
-    let later = completed.filter(|&place| place != NEVER && place >= from);
-    let mut places: Vec<u32> = later.collect();
-    places.sort_unstable();
+    let mut places = completions_from(key, from);
     if places.is_empty() {
         return RefutedPrefix {
             until: from,
@@ -71,77 +72,118 @@ pub(crate) fn first_refuted<'a>(
             enough: None,
         };
     }
-    let moves = moves_for(key.spec, key.operations.len());
-    let mut all = ElementSearch::new(&key.object, budget);
-    if let Some(elements) = &mut all
+    let moves = moves_for(key.spec, key.operations.len()).to_refute;
+
+    // For a container, a few elements show where to look, and one search confirms it.
+    let mut element_search = ElementSearch::new(&key.object, budget);
+    if let Some(elements) = &mut element_search
         && let calls = key.all_calls().collect::<Vec<_>>()
         && let Some(part) = elements.find(&calls, &job.blame)
     {
         let first = elements.bisect(key, &part, &places);
-        let before = first.checked_sub(1).map(|before| places[before]);
-        let refuted = before.map(|until| refutes(key, until, moves.to_refute, budget));
-        if refuted != Some(Some(true)) {
+        let is_earlier_refuted = match first {
+            0 => Some(false),
+            _ => refutes(key, places[first - 1], moves, budget),
+        };
+        if is_earlier_refuted != Some(true) {
             return RefutedPrefix {
                 until: places[first],
-                is_shortest: refuted.is_none_or(|refuted| refuted == Some(false)),
-                enough: all.map(|elements| (elements, part)),
+                is_shortest: is_earlier_refuted == Some(false),
+                enough: element_search.map(|elements| (elements, part)),
             };
         }
-        // No other elements are refuted earlier.
+        // Other elements are refuted earlier.
         places.truncate(first);
     }
-    let (until, is_shortest) = shortest_refuted(key, job, &places, moves.to_refute, budget);
-    let (calls, _) = key.calls(until);
-    let last = calls.iter().position(|call| call.completed == until);
-    let blame: Vec<u32> = last.into_iter().map(|call| call as u32).collect();
-    let enough = all.and_then(|mut elements| {
-        let part = elements.find(&calls, &blame)?;
+
+    let mut prefix = shortest_refuted(key, job, &places, moves, budget);
+    prefix.enough = element_search.and_then(|mut elements| {
+        let part = refuting_elements(&mut elements, key, prefix.until)?;
         Some((elements, part))
     });
-    RefutedPrefix {
-        until,
-        is_shortest,
-        enough,
+    prefix
+}
+
+/// The positions of the key's completions from the event `from` on, in ascending order.
+fn completions_from(key: &KeyHistory, from: u32) -> Vec<u32> {
+    let completed = key.operations.iter().map(|operation| operation.completed);
+    let later = completed.filter(|&place| place != NEVER && place >= from);
+    let mut places: Vec<u32> = later.collect();
+    places.sort_unstable();
+    places
+}
+
+/// Elements that refute the prefix up to the event `until`, beginning with those of its last call.
+fn refuting_elements(
+    elements: &mut ElementSearch<'_>,
+    key: &KeyHistory,
+    until: u32,
+) -> Option<ElementSet> {
+    let (calls, _) = key.calls(until);
+    let last = calls.iter().position(|call| call.completed == until);
+    elements.find(&calls, last.map(|call| call as u32).as_slice())
+}
+
+/// The way to the next prefix to check. The step doubles until the result changes, because the
+/// first refuted prefix is usually close to the blamed call.
+#[derive(Clone, Copy)]
+enum Stride {
+    AtBlamedCall,
+    Back(usize),
+    Forward(usize),
+    Bisect,
+}
+
+impl Stride {
+    fn after(self, is_refuted: bool) -> Stride {
+        match self {
+            Stride::AtBlamedCall if is_refuted => Stride::Back(1),
+            Stride::AtBlamedCall => Stride::Forward(1),
+            Stride::Back(step) if is_refuted => Stride::Back(2 * step),
+            Stride::Forward(step) if !is_refuted => Stride::Forward(2 * step),
+            Stride::Back(_) | Stride::Forward(_) | Stride::Bisect => Stride::Bisect,
+        }
     }
 }
 
-/// The first refuted prefix of those that end at these places, and whether this is certain.
-fn shortest_refuted(
+/// The first refuted prefix of those that end at these places. The last one is known to be refuted.
+fn shortest_refuted<'a>(
     key: &KeyHistory,
     job: &KeyJob<'_>,
     places: &[u32],
     moves: u64,
     budget: &Budget<'_>,
-) -> (u32, bool) {
-    let last = places.len() - 1;
-    let mut sure = true;
-    // Usually, the first refuted prefix ends with the call that caused the refutation.
-    let (mut low, mut high) = (0, last);
+) -> RefutedPrefix<'a> {
     let blamed = key.event_reached(job.blamed_call(), true);
-    let mut place = places.partition_point(|&it| it < blamed);
-    let mut first = None;
-    let mut step = Some(1);
+    let mut stride = Stride::AtBlamedCall;
+    let mut is_shortest = true;
+
+    // The prefix at `high` is refuted, and none before `low` is known to be.
+    let (mut low, mut high) = (0, places.len() - 1);
     while low < high {
-        let judged = place.clamp(low, high - 1);
-        let refuted = refutes(key, places[judged], moves, budget);
-        match refuted {
-            Some(true) => high = judged,
-            decided => {
-                sure &= decided.is_some();
-                low = judged + 1;
-            }
-        }
-        // From there, the step doubles until the result changes.
-        let is_refuted = refuted == Some(true);
-        step = step.filter(|_| *first.get_or_insert(is_refuted) == is_refuted);
-        place = match step {
-            Some(step) if is_refuted => high.saturating_sub(step),
-            Some(step) => low + step - 1,
-            None => low + (high - low) / 2,
+        let next = match stride {
+            Stride::AtBlamedCall => places.partition_point(|&place| place < blamed),
+            Stride::Back(step) => high.saturating_sub(step),
+            Stride::Forward(step) => low + step - 1,
+            Stride::Bisect => low + (high - low) / 2,
         };
-        step = step.map(|step| step * 2);
+        let next = next.clamp(low, high - 1);
+
+        let is_refuted = refutes(key, places[next], moves, budget);
+        if is_refuted == Some(true) {
+            high = next;
+        } else {
+            low = next + 1;
+        }
+        is_shortest &= is_refuted.is_some();
+        stride = stride.after(is_refuted == Some(true));
     }
-    (places[high], sure)
+
+    RefutedPrefix {
+        until: places[high],
+        is_shortest,
+        enough: None,
+    }
 }
 
 /// Whether the prefix up to the event `at` is refuted; `None` if this needs more moves.

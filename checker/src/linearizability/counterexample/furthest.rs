@@ -1,4 +1,8 @@
 //! The longest partial orders of a refuted history.
+//!
+//! For example, `write 1` and `write 2` overlap, and a later read returns 3. Two orders come as far
+//! as the read: one ends with 1, and the other with 2. A witness shows one order for each such
+//! state.
 
 use std::sync::Arc;
 
@@ -6,7 +10,7 @@ use super::first_refuted::MoveLimits;
 use crate::linearizability::budget::Budget;
 use crate::linearizability::calls::object::{Call, NEVER, Object, StateId, UNNAMED};
 use crate::linearizability::engine_choice::KeyChecker;
-use crate::linearizability::engines::depth_first::depth_first;
+use crate::linearizability::engines::depth_first::{DepthFirst, depth_first};
 use crate::linearizability::engines::search::SearchStatus;
 use crate::linearizability::engines::timeline::Timeline;
 
@@ -44,51 +48,65 @@ pub(crate) fn find_furthest(
     if !budget.may_run() {
         return FurthestOrders::empty(blamed);
     }
-    let exact = |watch| {
-        let mut search = depth_first(object, timeline, watch);
+
+    // A search keeps the orders only at the call that it watches, so a wrong guess costs a second
+    // one.
+    let search_watching = |call| {
+        let mut search = depth_first(object, timeline, call);
         let mut left = moves.to_show;
         let progress = budget.with_limiter(object, |limiter| search.run(&mut left, limiter));
         (search, progress)
     };
-    let (mut search, mut progress) = exact(blamed);
+    let (mut search, mut progress) = search_watching(blamed);
     if search.furthest() != blamed {
-        (search, progress) = exact(search.furthest());
+        (search, progress) = search_watching(search.furthest());
     }
-    let left = |order: &Vec<u32>| {
-        let left = object.state_after(&timeline.calls, order);
-        left.unwrap_or(object.initial)
-    };
     if progress == SearchStatus::Refuted {
-        let mut furthest = FurthestOrders::empty(search.furthest());
-        furthest.states = search.states();
-        for order in search.orders() {
-            let (state, orders) = (left(&order), &mut furthest.orders);
-            if orders.len() < ORDERS_SHOWN && orders.iter().all(|it| left(it) != state) {
-                orders.push(order);
-            }
-        }
-        if furthest.states.contains(&UNNAMED) {
-            resolve_unnamed(
-                object,
-                &mut furthest.states,
-                furthest.orders.iter().map(left),
-            );
-        }
-        return furthest;
+        return distinct_orders(object, timeline, &mut *search);
     }
+
     // The search did not finish. There is an order if the last call is open instead.
-    let open =
+    let mut order =
         blamed.and_then(|call| order_without(object, timeline, call, moves.to_show_one, budget));
-    let mut reached = || match search.furthest() == blamed {
-        true => search.orders().into_iter().next(),
-        false => None,
-    };
-    let orders: Vec<_> = open.or_else(&mut reached).into_iter().collect();
+    if order.is_none() && search.furthest() == blamed {
+        order = search.orders().into_iter().next();
+    }
+    let states = order.iter().map(|order| end_state(object, timeline, order));
     FurthestOrders {
         refuted: blamed,
-        states: orders.iter().map(left).collect(),
-        orders,
+        states: states.collect(),
+        orders: order.into_iter().collect(),
     }
+}
+
+/// The furthest orders of a finished search, one for each state that they leave.
+fn distinct_orders(
+    object: &Object,
+    timeline: &Timeline,
+    search: &mut dyn DepthFirst,
+) -> FurthestOrders {
+    let left_by = |order: &Vec<u32>| end_state(object, timeline, order);
+    let mut furthest = FurthestOrders::empty(search.furthest());
+    furthest.states = search.states();
+
+    for order in search.orders() {
+        let state = left_by(&order);
+        let orders = &mut furthest.orders;
+        if orders.len() < ORDERS_SHOWN && orders.iter().all(|other| left_by(other) != state) {
+            orders.push(order);
+        }
+    }
+
+    if furthest.states.contains(&UNNAMED) {
+        let exact = furthest.orders.iter().map(left_by);
+        resolve_unnamed(object, &mut furthest.states, exact);
+    }
+    furthest
+}
+
+fn end_state(object: &Object, timeline: &Timeline, order: &[u32]) -> StateId {
+    let state = object.state_after(&timeline.calls, order);
+    state.unwrap_or(object.initial)
 }
 
 /// An order of the calls up to the completion of `call`, which is treated as open.
@@ -102,17 +120,21 @@ fn order_without(
     if !budget.may_run() {
         return None;
     }
+
     let until = timeline.calls[call as usize].completed;
-    let opened = |it: &Call| match it.completed < until {
-        true => *it,
-        false => Call {
-            class: object.classes[it.class as usize].unknown,
+    let in_prefix = |call: &Call| {
+        if call.completed < until {
+            return *call;
+        }
+        Call {
+            class: object.classes[call.class as usize].unknown,
             completed: NEVER,
-            ..*it
-        },
+            ..*call
+        }
     };
+
     let begun = timeline.calls.iter().take_while(|it| it.invoked <= until);
-    let mut judge = KeyChecker::new(object, begun.map(opened).collect(), None);
+    let mut judge = KeyChecker::new(object, begun.map(in_prefix).collect(), None);
     match judge.decide_within(moves, budget) {
         SearchStatus::Explained => judge.order(),
         SearchStatus::Paused | SearchStatus::Refuted => None,

@@ -231,9 +231,11 @@ impl Witness {
         if self.needed.is_empty() || self.needed.len() > DRAWN_MAX {
             return Ok(());
         }
+
         // The labels of a model are long, and nearly all other operations on its key are optional.
         let room = self.spec.model().map_or(DRAWN_MAX, |_| DRAWN_MAX / 3);
         let is_drawn = self.needed.len() + self.optional.len() <= room;
+
         match self.needed.len() {
             1 => write!(f, "This operation alone proves it")?,
             needed => write!(f, "These {needed} operations alone prove it")?,
@@ -250,6 +252,7 @@ impl Witness {
             others if !is_drawn => write!(f, ", with or without {others} others")?,
             _ => write!(f, ", with or without those marked ?")?,
         }
+
         writeln!(f, ":\n")?;
         f.write_str(&draw_evidence(self, is_drawn, names))?;
         writeln!(f)
@@ -265,9 +268,10 @@ impl Witness {
     pub fn drawn_with_names(&self, names: ClientNames<'_>) -> impl fmt::Display {
         fmt::from_fn(move |f| {
             let (last, completed) = (self.prefix.last, self.prefix.completed);
-            match self.prefix.shortest {
-                true => write!(f, "Event {last} is the first that no order can explain")?,
-                false => write!(f, "No order can explain the events up to {last}")?,
+            if self.prefix.shortest {
+                write!(f, "Event {last} is the first that no order can explain")?;
+            } else {
+                write!(f, "No order can explain the events up to {last}")?;
             }
             let (object, each) = (self.object_name(), if completed == 1 { "" } else { "s" });
             let operations = format!("{completed} operation{each} on {object}");

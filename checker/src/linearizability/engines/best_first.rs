@@ -6,6 +6,10 @@
 //! before it swaps the last two completed calls. So here each use of such a call is a *debt*, until
 //! the order gets further than all others. A move with more debt waits until those with less have
 //! been tried for a longer part of the history. Every move is tried in the end, so no order is missed.
+//!
+//! For example, `put(1)` and `put(2)` overlap, ten other calls have timed out, and a read refutes
+//! the order that was tried first. Swapping the two puts has no debt, so it is tried before the
+//! sequences of those ten.
 
 use std::cmp::Ordering;
 use std::collections::BinaryHeap;

@@ -39,8 +39,15 @@ pub(crate) fn relaxed_search(
     timeline: &Arc<Timeline>,
 ) -> Option<Box<dyn DepthFirst>> {
     let unknown = &timeline.unknown;
-    let qualifies = !unknown.calls.is_empty() && unknown.others.is_empty();
-    qualifies.then(|| with_rules(object, timeline, from_initial(object, true), None))
+    if unknown.calls.is_empty() || !unknown.others.is_empty() {
+        return None;
+    }
+    Some(with_rules(
+        object,
+        timeline,
+        from_initial(object, true),
+        None,
+    ))
 }
 
 fn from_initial(object: &Object, unlimited: bool) -> SearchRules {

@@ -42,10 +42,10 @@ impl FromStr for Engine {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        match OLD_NAMES.contains(&text) {
-            true => Ok(Engine::DepthFirst),
-            false => parse_name(&Engine::ALL, text),
+        if OLD_NAMES.contains(&text) {
+            return Ok(Engine::DepthFirst);
         }
+        parse_name(&Engine::ALL, text)
     }
 }
 

@@ -8,12 +8,22 @@
 //! A call is refuted if the value that it avoids was present before it began and is seen after it
 //! ended, because a value that is written once cannot return. Otherwise, a call without room proves
 //! nothing: another order may have room for it.
+//!
+//! For example, the failed cas below fits after `write 3`. Without that write, and with a later
+//! read of 1, the register held 1 all the time, and the cas is refuted.
+//!
+//! ```text
+//! write 1             |---|
+//! cas 1>2 -> false           |---------|
+//! write 3                       |---|
+//! ```
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
+use super::zones::NoOrder;
 use crate::linearizability::calls::object::{Call, Object, StateId};
 use crate::linearizability::limiter::Limiter;
 use crate::specification::Effect;
@@ -50,6 +60,29 @@ struct InsertedCall {
     waited: bool,
 }
 
+/// The inserted calls, as far as they constrain the next one. Each is an index into `placed`.
+#[derive(Default)]
+struct Predecessors {
+    /// The calls that may still be open, by completion.
+    open: BinaryHeap<Reverse<(u32, usize)>>,
+    /// The calls that completed before the next one began.
+    over: Vec<usize>,
+    /// The last position of these. The next call cannot come before it.
+    bound: InsertPos,
+}
+
+impl Predecessors {
+    fn advance_to(&mut self, invoked: u32, placed: &[InsertedCall]) {
+        while let Some(&Reverse((completed, index))) = self.open.peek()
+            && completed < invoked
+        {
+            self.open.pop();
+            self.over.push(index);
+            self.bound = self.bound.max(placed[index].place);
+        }
+    }
+}
+
 impl<'a> CasInserter<'a> {
     /// `order` contains all other calls that must have taken effect, and `spare` the other writes.
     pub(super) fn new(
@@ -58,47 +91,31 @@ impl<'a> CasInserter<'a> {
         order: Vec<u32>,
         mut spare: Vec<u32>,
     ) -> Option<Self> {
-        let ends = order.iter().map(|&call| calls[call as usize]);
-        let mut completed: Vec<u32> = ends.clone().map(|call| call.completed).collect();
-        for place in (1..completed.len()).rev() {
-            completed[place - 1] = completed[place - 1].min(completed[place]);
+        let ordered = order.iter().map(|&call| calls[call as usize]);
+        let completed = suffix_minima(ordered.clone().map(|call| call.completed).collect());
+        let invoked = prefix_maxima(ordered.clone().map(|call| call.invoked).collect());
+
+        let mut states = vec![object.initial];
+        for call in ordered {
+            states.push(object.step(call.class, *states.last()?)?);
         }
-        let mut invoked: Vec<u32> = ends.map(|call| call.invoked).collect();
-        for place in 1..invoked.len() {
-            invoked[place] = invoked[place].max(invoked[place - 1]);
-        }
-        let mut held = vec![object.initial];
-        for &call in &order {
-            let state = *held.last()?;
-            held.push(object.step(calls[call as usize].class, state)?);
-        }
-        let mut changes: Vec<u32> = (1..=held.len() as u32).collect();
-        for place in (1..held.len()).rev() {
-            if held[place - 1] == held[place] {
-                changes[place - 1] = changes[place];
-            }
-        }
-        let effect = |call: &Call| object.effect(call.class);
-        let avoided: FxHashSet<StateId> = calls
-            .iter()
-            .filter_map(|call| match effect(call) {
-                Effect::Avoid(state) => Some(state),
-                _ => None,
-            })
-            .collect();
+        let changes = next_changes(&states);
+
         // A write of an avoided value would only be in the way.
+        let avoided = avoided_states(object, calls);
         spare.retain(|&call| {
-            let written = effect(&calls[call as usize]).leaves();
+            let written = object.effect(calls[call as usize].class).leaves();
             written.is_some_and(|state| !avoided.contains(&state))
         });
         spare.reverse();
+
         Some(CasInserter {
             object,
             calls,
             order,
             completed,
             invoked,
-            states: held,
+            states,
             changes,
             spare,
             inserted: FxHashMap::default(),
@@ -106,72 +123,89 @@ impl<'a> CasInserter<'a> {
         })
     }
 
-    /// The order with all avoiding calls; `None` if this is unknown, or if `limiter` stops.
-    ///
-    /// # Errors
-    ///
-    /// The call that no order has room for.
-    pub(super) fn decide(mut self, limiter: &mut Limiter<'_>) -> Option<Result<Vec<u32>, u32>> {
+    /// The order with all avoiding calls.
+    pub(super) fn insert_all(mut self, limiter: &mut Limiter<'_>) -> Result<Vec<u32>, NoOrder> {
         if !limiter.reserve(self.bytes()) {
-            return None;
+            return Err(NoOrder::Undecided);
         }
-        // The inserted calls that may still be open, by completion.
-        let mut open: BinaryHeap<Reverse<(u32, usize)>> = BinaryHeap::new();
-        let mut over: Vec<usize> = Vec::new();
-        let mut earliest: InsertPos = 0;
+
+        let mut predecessors = Predecessors::default();
         for (number, call) in (0..).zip(self.calls) {
             let Effect::Avoid(avoided) = self.object.effect(call.class) else {
                 continue;
             };
-            while let Some(&Reverse((ended, placed))) = open.peek()
-                && ended < call.invoked
-            {
-                open.pop();
-                over.push(placed);
-                earliest = earliest.max(self.placed[placed].place);
+            predecessors.advance_to(call.invoked, &self.placed);
+            let inserted = self.find_room(number, avoided, &mut predecessors, limiter)?;
+            predecessors
+                .open
+                .push(Reverse((call.completed, self.placed.len())));
+            self.placed.push(inserted);
+        }
+        Ok(self.into_order())
+    }
+
+    /// Finds the first position for a call, and moves predecessors that are in its way.
+    fn find_room(
+        &mut self,
+        call: u32,
+        avoided: StateId,
+        predecessors: &mut Predecessors,
+        limiter: &mut Limiter<'_>,
+    ) -> Result<InsertedCall, NoOrder> {
+        // In real time, between `first` and `last` calls of the order come before this one.
+        let Call {
+            invoked, completed, ..
+        } = self.calls[call as usize];
+        let first = self.completed.partition_point(|&other| other < invoked) as u32;
+        let last = self.invoked.partition_point(|&other| other <= completed) as u32;
+
+        loop {
+            if !limiter.allows(|| self.placed.len() * INSERTED_BYTES) {
+                return Err(NoOrder::Undecided);
             }
-            let begin = self.completed.partition_point(|&it| it < call.invoked) as u32;
-            let last = self.invoked.partition_point(|&it| it <= call.completed) as u32;
-            loop {
-                if !limiter.allows(|| self.placed.len() * INSERTED_BYTES) {
-                    return None;
+
+            let from = predecessors.bound.max(2 * first);
+            let place = self.possible_from(from, avoided);
+            let inserted_at = |place| InsertedCall {
+                call,
+                place,
+                waited: place > from,
+            };
+            if place / 2 <= last {
+                return Ok(inserted_at(place));
+            }
+
+            // After the next change, it is too late. An unseen write just before it may help.
+            let change = place.div_ceil(2).saturating_sub(1);
+            if place > from && change == last && self.add_write(change, call) {
+                return Ok(inserted_at(2 * change + 1));
+            }
+
+            // With no predecessor in the way, the call is refuted if a later one sees the value.
+            if predecessors.bound <= 2 * first {
+                if change > last || !self.is_overwritten(change) {
+                    return Err(NoOrder::Refuted(Some(call)));
                 }
-                let from = earliest.max(2 * begin);
-                let place = self.possible_from(from, avoided);
-                // After the next change, it is too late, but perhaps not before. The beginning is
-                // never late.
-                let change = place.div_ceil(2).saturating_sub(1);
-                let place = match place / 2 <= last {
-                    true => Some(place),
-                    false if place > from && change == last && self.add_write(change, number) => {
-                        Some(2 * change + 1)
-                    }
-                    false => None,
-                };
-                if let Some(place) = place {
-                    open.push(Reverse((call.completed, self.placed.len())));
-                    self.placed.push(InsertedCall {
-                        call: number,
-                        place,
-                        waited: place > from,
-                    });
-                    break;
-                }
-                if earliest <= 2 * begin {
-                    // Whether a later call sees the avoided value.
-                    let is_seen = change > last || !self.is_overwritten(change);
-                    return is_seen.then_some(Err(number));
-                }
-                let is_latest = |&it: &usize| self.placed[it].place == earliest;
-                let latest: Vec<usize> = over.iter().copied().filter(is_latest).collect();
-                for placed in latest {
-                    self.move_forward(placed)?;
-                }
-                let places = over.iter().map(|&it| self.placed[it].place);
-                earliest = places.max().unwrap_or(0);
+                return Err(NoOrder::Undecided);
+            }
+            self.move_predecessors(predecessors)?;
+        }
+    }
+
+    /// Moves all predecessors forward that are at the bound.
+    fn move_predecessors(&mut self, predecessors: &mut Predecessors) -> Result<(), NoOrder> {
+        for &index in &predecessors.over {
+            if self.placed[index].place == predecessors.bound && !self.move_forward(index) {
+                return Err(NoOrder::Undecided);
             }
         }
-        Some(Ok(self.into_order()))
+
+        let places = predecessors
+            .over
+            .iter()
+            .map(|&index| self.placed[index].place);
+        predecessors.bound = places.max().unwrap_or(0);
+        Ok(())
     }
 
     fn bytes(&self) -> usize {
@@ -186,26 +220,28 @@ impl<'a> CasInserter<'a> {
         if from % 2 == 1 || self.states[before as usize] != avoided {
             return from;
         }
+
+        // It waits for the next change, or for an unseen write that was inserted just before it.
         let change = self.changes[before as usize];
-        match self.inserted.contains_key(&(change - 1)) {
-            true => 2 * change - 1,
-            false => 2 * change,
+        if self.inserted.contains_key(&(change - 1)) {
+            return 2 * change - 1;
         }
+        2 * change
     }
 
-    /// Moves a call that waited for a change to just before it, after an unseen write, if possible.
-    fn move_forward(&mut self, placed: usize) -> Option<()> {
+    /// Moves a call that waited for a change to just before it, after an unseen write. Returns
+    /// whether that was possible.
+    fn move_forward(&mut self, placed: usize) -> bool {
         let InsertedCall {
             call,
             place,
             waited,
         } = self.placed[placed];
-        if !waited || place % 2 == 1 {
-            return None;
+        if !waited || place % 2 == 1 || !self.add_write(place / 2 - 1, call) {
+            return false;
         }
-        let moves = self.add_write(place / 2 - 1, call);
-        self.placed[placed].place -= u32::from(moves);
-        moves.then_some(())
+        self.placed[placed].place -= 1;
+        true
     }
 
     /// Whether `call` can come after an unseen write at this position. Inserts one if possible.
@@ -213,6 +249,7 @@ impl<'a> CasInserter<'a> {
         if self.inserted.contains_key(&before) {
             return true;
         }
+
         // The write may be wherever the call after it may be.
         let invoked = |it: u32| self.calls[it as usize].invoked;
         let may_stand = |spare: &u32| invoked(*spare) <= invoked(call);
@@ -236,6 +273,7 @@ impl<'a> CasInserter<'a> {
             self.placed.iter().map(|it| (it.place, it.call)).collect();
         placed.sort_unstable();
         let mut placed = placed.into_iter().peekable();
+
         let mut whole = Vec::with_capacity(self.calls.len());
         for before in 0..=self.order.len() as u32 {
             while let Some((_, call)) = placed.next_if(|it| it.0 == 2 * before) {
@@ -249,4 +287,41 @@ impl<'a> CasInserter<'a> {
         }
         whole
     }
+}
+
+/// Replaces each number by the smallest one from there on.
+fn suffix_minima(mut numbers: Vec<u32>) -> Vec<u32> {
+    for place in (1..numbers.len()).rev() {
+        numbers[place - 1] = numbers[place - 1].min(numbers[place]);
+    }
+    numbers
+}
+
+/// Replaces each number by the largest one up to there.
+fn prefix_maxima(mut numbers: Vec<u32>) -> Vec<u32> {
+    for place in 1..numbers.len() {
+        numbers[place] = numbers[place].max(numbers[place - 1]);
+    }
+    numbers
+}
+
+/// For each position, the next one with another state, or the end.
+fn next_changes(states: &[StateId]) -> Vec<u32> {
+    let mut changes: Vec<u32> = (1..=states.len() as u32).collect();
+    for place in (1..states.len()).rev() {
+        if states[place - 1] == states[place] {
+            changes[place - 1] = changes[place];
+        }
+    }
+    changes
+}
+
+fn avoided_states(object: &Object, calls: &[Call]) -> FxHashSet<StateId> {
+    let avoided = calls
+        .iter()
+        .filter_map(|call| match object.effect(call.class) {
+            Effect::Avoid(state) => Some(state),
+            _ => None,
+        });
+    avoided.collect()
 }

@@ -166,9 +166,10 @@ impl<B: SlotSet> OrderSearch<B> {
         config.placed.insert(slot);
         config.optional.remove(slot);
         self.replace_state(config, call, trace);
-        let is_write = self.is_write(call);
+
+        // A write that could have waited or been skipped is only worth placing if a call sees it.
         let must_be_here = owed && moment == config.at;
-        config.unseen = is_write && !must_be_here;
+        config.unseen = self.is_write(call) && !must_be_here;
     }
 
     fn replace_state(&mut self, config: &mut SearchState<B>, call: u32, trace: &mut OrderTrace) {
@@ -181,6 +182,7 @@ impl<B: SlotSet> OrderSearch<B> {
         trace.place(call);
     }
 
+    /// Every open write could have taken effect just before the one that is placed now.
     fn make_writes_optional(&self, config: &mut SearchState<B>, trace: &mut OrderTrace) {
         let optional = &mut config.optional;
         self.cursor.open.each_without(&config.placed, |slot| {
@@ -220,6 +222,7 @@ impl<B: SlotSet> OrderSearch<B> {
         if !config.optional.contains(slot) {
             return false;
         }
+
         // An optional write is useful only if a later call sees its value, or if it replaces an
         // avoided one; and now only if it makes a difference, or after open calls that see an
         // earlier value.
@@ -260,11 +263,13 @@ impl<B: SlotSet> OrderSearch<B> {
         waits
     }
 
+    /// Collects the states that the open calls wait for.
     fn find_goals(&mut self, config: &SearchState<B>) {
         let mut goals = std::mem::take(&mut self.goals);
         goals.states.clear();
         goals.other = false;
         goals.any = false;
+
         self.cursor.open.each_without(&config.placed, |slot| {
             match self.effect(self.cursor.call_in(slot)) {
                 Effect::Observe(Some(from)) | Effect::Change { from, .. } => {
@@ -275,6 +280,8 @@ impl<B: SlotSet> OrderSearch<B> {
                 Effect::Replace(_) => {}
             }
         });
+
+        // A call with an unknown effect may lead from any state to a goal.
         let others = &self.timeline.unknown.others;
         goals.any |= others.iter().any(|&kind| self.is_unused(config, kind));
         self.find_goals_through_unknown(config, &mut goals);
@@ -303,6 +310,7 @@ impl<B: SlotSet> OrderSearch<B> {
         begun > 0 && begun > self.used_sets.count(config.used, kind)
     }
 
+    /// Lists the calls with unknown outcome that may lead to a goal.
     fn list_unknown(&mut self, config: &SearchState<B>) {
         let mut moves = std::mem::take(&mut self.moves);
         let unknown = &self.timeline.unknown;
@@ -313,6 +321,7 @@ impl<B: SlotSet> OrderSearch<B> {
                 moves.push(Move::Use(kind));
             }
         };
+
         if self.goals.any {
             (0..unknown.calls.len() as u32).for_each(&mut consider);
         } else if self.goals.other {
@@ -354,6 +363,7 @@ impl<B: SlotSet> OrderSearch<B> {
         self.timeline.seen_until(state) >= at
     }
 
+    /// Lists the open calls that may come before the completing one.
     fn list_open(&mut self, config: &SearchState<B>, completing: u32) {
         let mut candidates = std::mem::take(&mut self.candidates);
         candidates.clear();
@@ -394,6 +404,7 @@ impl<B: SlotSet> OrderSearch<B> {
             && self.is_optional(one) == self.is_optional(other)
     }
 
+    /// Lists the moves for the call that completes at the cursor: to place it, or to skip it.
     fn list_completing(&mut self, config: &SearchState<B>, call: u32) {
         let CallEnd { slot, .. } = self.end(call);
         let optional = config.optional.contains(slot);
@@ -408,6 +419,8 @@ impl<B: SlotSet> OrderSearch<B> {
                 next.is_some_and(|next| !optional || !is_alike(next))
             }
         };
+
+        // The last move is tried first. That is the skip, unless the next call needs this write.
         if optional {
             self.moves.push(Move::Pass);
         }

@@ -1,4 +1,9 @@
 //! The calls with unknown outcome in one object's history.
+//!
+//! They stay open forever, so a search may use each of them at any later moment. To keep that
+//! cheap, they are grouped into kinds, and indexed by the states that they leave and change. For
+//! example, `write 1`, `write 1`, `write 2` and `write 3` are two kinds if calls only ever see the
+//! value 1.
 
 use super::timeline::{Moment, Timeline};
 use crate::linearizability::calls::object::{Object, StateId};
@@ -66,6 +71,8 @@ impl PendingOps {
         if self.kinds.len() <= class {
             self.kinds.resize(class + 1, NONE);
         }
+
+        // All writes of values that no call sees share one kind.
         let effect = object.effect(class as u32);
         let is_unseen = matches!(effect, Effect::Replace(to) if timeline.seen_until(to) == 0);
         if self.kinds[class] == NONE {
@@ -74,6 +81,7 @@ impl PendingOps {
                 None => self.add_kind(effect, timeline, at),
             };
         }
+
         let kind = self.kinds[class];
         if is_unseen {
             self.unseen = Some(kind);
@@ -85,6 +93,7 @@ impl PendingOps {
         let kind = self.effects.len() as u32;
         self.effects.push(effect);
         self.calls.push(Vec::new());
+
         match effect.leaves() {
             Some(to) => add_to(&mut self.writers, to, kind),
             None => self.others.push(kind),
@@ -96,9 +105,10 @@ impl PendingOps {
                 let last = timeline.moments.len() as u32;
                 let blocks =
                     at >> BLOCK_BITS..(timeline.seen_until(to).min(last) >> BLOCK_BITS) + 1;
-                match blocks.len() as u32 > BLOCKS_MAX {
-                    true => self.long_visible.push(kind),
-                    false => blocks.for_each(|block| add_to(&mut self.visible, block, kind)),
+                if blocks.len() as u32 > BLOCKS_MAX {
+                    self.long_visible.push(kind);
+                } else {
+                    blocks.for_each(|block| add_to(&mut self.visible, block, kind));
                 }
             }
             _ => {}
@@ -137,6 +147,7 @@ impl PendingOps {
                 .filter(|kind| !is_seen(kind))
                 .find(|&kind| is_left(kind))
         });
+
         let visible = list_at(&self.visible, at >> BLOCK_BITS).iter();
         let visible = visible.chain(&self.long_visible).copied().filter(is_seen);
         let changing = list_at(&self.changing, state).iter().copied();

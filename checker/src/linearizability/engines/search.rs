@@ -28,6 +28,10 @@
 //! - Of equal calls, the one that completes first is taken.
 //! - All states that no later call can see, directly or by their successors, are equivalent.
 //!
+//! For example, `write 1` and `write 2` overlap and complete in this order, and a later read
+//! returns 1. At the first completion, `write 1` is placed, and `write 2` becomes optional. It is
+//! skipped when it completes, and the read is possible. The order is `write 2`, `write 1`, `read`.
+//!
 //! If a step has several possible results, as that of a model can, the next move chooses one.
 //!
 //! This is the search of Wing and Gong with Lowe's set of visited configurations and just-in-time
@@ -191,6 +195,7 @@ impl<B: SlotSet> OrderSearch<B> {
         config
     }
 
+    /// The order that these moves build. A search records none while it runs.
     fn replay_moves(&mut self, moves: &[Move]) -> Vec<u32> {
         let mut order = OrderTrace::new(self.timeline.calls.len());
         let trace = &mut order;
@@ -219,12 +224,15 @@ impl<B: SlotSet> OrderSearch<B> {
             self.progress = SearchStatus::Refuted;
             return;
         };
+
+        // Goes back to the configuration of this move. Its frame ends with its last move.
         self.path.truncate(frame.depth as usize);
         let mut config = frame.config.clone();
         if self.moves.len() == frame.moves_from as usize {
             self.frames.pop();
         }
         self.cursor.go_to(&self.timeline, config.at);
+
         self.apply_move(&mut config, next, &mut OrderTrace::default());
         if self.is_new(&config) {
             self.path.push(next);
@@ -246,6 +254,7 @@ impl<B: SlotSet> OrderSearch<B> {
         self.is_at_end() || Some(config.at) == self.watch
     }
 
+    /// Visits a configuration, and keeps it for backtracking if it has any moves.
     fn enter(&mut self, config: SearchState<B>) {
         let moves_from = self.moves.len();
         self.visit(&config);
@@ -291,6 +300,7 @@ impl<B: SlotSet> OrderSearch<B> {
         seen
     }
 
+    /// Records a configuration that comes at least as far as all earlier ones.
     fn update_furthest(&mut self, config: &SearchState<B>) {
         let SearchState { at, state, .. } = *config;
         let DeepestPoint { moment, states } = &mut self.furthest;
@@ -301,10 +311,12 @@ impl<B: SlotSet> OrderSearch<B> {
         if at < *moment {
             return;
         }
+
         let known = states.iter().position(|(known, _)| *known == state);
         if known.is_none() && states.len() < STATES_SHOWN {
             states.push((state, Vec::new()));
         }
+
         // Copying the order at every advance would make the search quadratic.
         let place = known.unwrap_or(states.len() - 1);
         if Some(at) == self.watch

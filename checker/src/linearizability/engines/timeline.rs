@@ -1,4 +1,14 @@
 //! One object's history as a list of moments, and a cursor that moves in both directions.
+//!
+//! A call holds a *slot* while it is open, and a later call reuses that slot. So a set of open
+//! calls needs only as many bits as there are concurrent calls.
+//!
+//! ```text
+//! call 0, slot 0    |-----|
+//! call 1, slot 1       |-----------|
+//! call 2, slot 0             |--|
+//! moments           B0 B1 E0 B2 E2 E1
+//! ```
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -80,6 +90,7 @@ impl Timeline {
         if !timeline.build_moments(object, limiter) {
             return Err(timeline.calls);
         }
+
         timeline.index_visibility(object);
         timeline.unknown = PendingOps::new(object, &timeline);
         Ok(timeline)
@@ -136,11 +147,13 @@ impl Timeline {
 
     /// Lists the moments in order, and assigns the slots. Returns false if `limiter` stops.
     fn build_moments(&mut self, object: &Object, limiter: &mut Limiter<'_>) -> bool {
+        // The calls are usually sorted already. Then `order` stays empty, which saves its memory.
         let mut order: Vec<u32> = Vec::new();
         if !self.calls.is_sorted_by_key(|call| call.invoked) {
             order.extend(0..self.calls.len() as u32);
             sort_by_u64(&mut order, |&call| self.calls[call as usize].invoked.into());
         }
+
         self.moments.reserve_exact(2 * self.calls.len());
         let mut free = Vec::new();
         let mut open = BinaryHeap::new();
@@ -154,25 +167,29 @@ impl Timeline {
                 invoked,
                 completed,
             } = self.calls[call as usize];
+
             // Calls at the same position overlap, so the invocation comes before the completion.
-            self.end_those_before(invoked, &mut open, &mut free);
+            self.end_calls_before(invoked, &mut open, &mut free);
             if completed != NEVER {
                 self.moments.push(Moment::Begin(call));
                 open.push(Reverse((completed, call)));
-                self.ends[call as usize].slot = free.pop().unwrap_or_else(|| {
-                    self.slots += 1;
-                    self.slots as u32 - 1
-                });
+                self.ends[call as usize].slot = free.pop().unwrap_or_else(|| self.add_slot());
             } else if !object.effect(class).is_read_only() {
                 self.moments.push(Moment::BeginUnknown(call));
             }
         }
-        self.end_those_before(NEVER, &mut open, &mut free);
+
+        self.end_calls_before(NEVER, &mut open, &mut free);
         true
     }
 
+    fn add_slot(&mut self) -> u32 {
+        self.slots += 1;
+        self.slots as u32 - 1
+    }
+
     /// Lists the completions before `place`.
-    fn end_those_before(
+    fn end_calls_before(
         &mut self,
         place: u32,
         open: &mut BinaryHeap<Reverse<(u32, u32)>>,
@@ -198,6 +215,7 @@ impl Timeline {
         for start in rules.starts.iter().copied().filter(|&it| it != UNNAMED) {
             extend_until(&mut left, start, 1);
         }
+
         for (place, &moment) in (0..).zip(&self.moments) {
             match moment {
                 Moment::Begin(call) | Moment::BeginUnknown(call) => {
@@ -223,16 +241,18 @@ impl Timeline {
         None
     }
 
+    /// Records the last moment at which a call sees or avoids each state.
     fn index_visibility(&mut self, object: &Object) {
         // Until this moment, calls that are always possible may replace a state with a successor.
         let mut extended_until = 0;
         for (number, call) in self.calls.iter().enumerate() {
             let effect = object.effect(call.class);
-            let until = match call.is_unknown() {
-                true if effect.is_read_only() => continue,
-                true => u32::MAX,
-                false => self.ends[number].moment,
-            };
+            if call.is_unknown() && effect.is_read_only() {
+                continue;
+            }
+            // A call with unknown outcome ends after every moment.
+            let until = self.ends[number].moment;
+
             if let Effect::Avoid(state) = effect {
                 extend_until(&mut self.avoided_until, state, until);
             }
@@ -245,9 +265,11 @@ impl Timeline {
                 Visibility::None => {}
             }
         }
+
         if extended_until == 0 {
             return;
         }
+
         // A state also matters if it leads to one that a call sees or avoids. If the successors are
         // unknown, every state matters.
         object.steps.propagate(&mut self.avoided_until);

@@ -10,6 +10,17 @@
 //! - no two forward zones overlap, and
 //! - no backward zone lies within a forward one.
 //!
+//! For example, this history has no order. The register must hold 1 from the end of its write to
+//! the beginning of its read, and the backward zone of 2 lies within that time:
+//!
+//! ```text
+//! write 1      |---|
+//! write 2             |---|
+//! read -> 1                  |---|
+//! zone of 1        >>>>>>>>>>>
+//! zone of 2           <<<<<
+//! ```
+//!
 //! Two extensions go beyond the paper. A write with unknown outcome took effect if it was read, and
 //! then has no completion; otherwise, it is left out. A cas from `a` to `b` puts the cluster of `b`
 //! directly after that of `a`, so clusters form chains, and a chain has a zone like a cluster. The
@@ -35,15 +46,24 @@ pub(crate) enum ZoneResult {
     Order(Vec<u32>),
 }
 
+/// The reason why a step of this engine has found no order.
+pub(super) enum NoOrder {
+    /// As in [`ZoneResult::Refuted`].
+    Refuted(Option<u32>),
+    /// The engine does not apply to these calls, or a limit was reached.
+    Undecided,
+}
+
 /// A position in time. The initial value was written before the first.
 type Tick = i64;
 
 const BEGINNING: Tick = -1;
 const NO_END: Tick = i64::MAX;
 
-/// The size in bytes of a cluster in the lists of zones and moments.
-const ZONE_BYTES: usize = size_of::<(Tick, Tick, u32)>() + size_of::<(Tick, bool, u32)>();
+/// The size in bytes of a cluster in the lists of zones and placements.
+const ZONE_BYTES: usize = size_of::<Zone>() + size_of::<Placement>();
 
+/// No call, or no cluster. It takes half the space of an `Option`.
 const NONE: u32 = u32::MAX;
 
 /// A write or a cas, with its reads.
@@ -88,6 +108,30 @@ struct CasChain {
     length: usize,
 }
 
+/// The zone of a chain, with its ends in the order of time.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Zone {
+    from: Tick,
+    until: Tick,
+    /// The first cluster of the chain.
+    chain: u32,
+}
+
+struct Zones {
+    /// Sorted by time.
+    forward: Vec<Zone>,
+    backward: Vec<Zone>,
+}
+
+/// The place of a chain in the order.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Placement {
+    moment: Tick,
+    /// At the same moment, a forward zone comes last, since it holds the register from then on.
+    is_forward: bool,
+    chain: u32,
+}
+
 /// Decides by zones if there are only reads, writes and cas, in the order of invocation, with
 /// distinct values other than the initial one, and if `limiter` allows it.
 pub(crate) fn decide(
@@ -95,75 +139,60 @@ pub(crate) fn decide(
     calls: &[Call],
     limiter: &mut Limiter<'_>,
 ) -> Option<ZoneResult> {
+    match find_order(object, calls, limiter) {
+        Ok(order) => Some(ZoneResult::Order(order)),
+        Err(NoOrder::Refuted(call)) => Some(ZoneResult::Refuted(call)),
+        Err(NoOrder::Undecided) => None,
+    }
+}
+
+fn find_order(
+    object: &Object,
+    calls: &[Call],
+    limiter: &mut Limiter<'_>,
+) -> Result<Vec<u32>, NoOrder> {
+    let clusters = build_clusters(object, calls, limiter)?;
+    let zones = clusters.zones(limiter)?;
+    let placements = clusters.place_chains(zones, calls, limiter)?;
+    let order = clusters.order(&placements);
+    if !clusters.avoids {
+        return Ok(order);
+    }
+
+    let spare = clusters.spare_writes(object, calls);
+    let inserter = CasInserter::new(object, calls, order, spare).ok_or(NoOrder::Undecided)?;
+    inserter.insert_all(limiter)
+}
+
+/// Groups the calls by value, and links the clusters of cas into chains.
+fn build_clusters(
+    object: &Object,
+    calls: &[Call],
+    limiter: &mut Limiter<'_>,
+) -> Result<ClusterSet, NoOrder> {
     // The reads of a value keep the order of the calls.
     if !calls.is_sorted_by_key(|call| call.invoked) {
-        return None;
+        return Err(NoOrder::Undecided);
     }
-    let mut clusters = ClusterSet::of_writes(object, calls, limiter)?;
-    // There are also zones, moments and finally an order.
-    let order = calls.len() * size_of::<u32>();
-    if !limiter.reserve(clusters.bytes() + clusters.list.len() * ZONE_BYTES + order) {
-        return None;
+    let mut clusters = ClusterSet::of_writes(object, calls, limiter).ok_or(NoOrder::Undecided)?;
+
+    // The later steps add zones, placements and finally an order.
+    let later_bytes = clusters.list.len() * ZONE_BYTES + calls.len() * size_of::<u32>();
+    if !limiter.reserve(clusters.bytes() + later_bytes) {
+        return Err(NoOrder::Undecided);
     }
-    let mut may_run = || limiter.allows(|| 0);
-    if let Err(read) = clusters.add_reads(object, calls, &mut may_run)? {
-        return Some(ZoneResult::Refuted(Some(read)));
+
+    clusters.add_reads(object, calls, limiter)?;
+    clusters.link_cas()?;
+    Ok(clusters)
+}
+
+#[inline]
+fn count_move(limiter: &mut Limiter<'_>) -> Result<(), NoOrder> {
+    if !limiter.allows(|| 0) {
+        return Err(NoOrder::Undecided);
     }
-    if !clusters.link_cas() {
-        return Some(ZoneResult::Refuted(None));
-    }
-    let mut forward: Vec<(Tick, Tick, u32)> = Vec::new();
-    let mut backward: Vec<(Tick, Tick, u32)> = Vec::new();
-    let mut chained = 0;
-    for (number, cluster) in (0..).zip(&clusters.list) {
-        if !cluster.needed || cluster.parent != NONE {
-            continue;
-        }
-        if !may_run() {
-            return None;
-        }
-        let Some(chain) = clusters.chain(number) else {
-            return Some(ZoneResult::Refuted(None));
-        };
-        chained += chain.length;
-        match chain.finish < chain.start {
-            true => forward.push((chain.finish, chain.start, number)),
-            false => backward.push((chain.start, chain.finish, number)),
-        }
-    }
-    // The remaining clusters form a cycle.
-    if chained < clusters.list.iter().filter(|it| it.needed).count() {
-        return Some(ZoneResult::Refuted(None));
-    }
-    forward.sort_unstable();
-    if let Some(pair) = forward.windows(2).find(|pair| pair[1].0 < pair[0].1) {
-        return Some(clusters.refuted_by(calls, [pair[0].2, pair[1].2]));
-    }
-    // The moment of each cluster. At the same moment, a zone that begins comes after one that ends.
-    let mut moments: Vec<(Tick, bool, u32)> = Vec::with_capacity(clusters.list.len());
-    for (from, until, number) in backward {
-        if !may_run() {
-            return None;
-        }
-        let before = forward.partition_point(|zone| zone.0 < from);
-        let around = before.checked_sub(1).map(|last| forward[last]);
-        match around.filter(|zone| from < zone.1) {
-            None => moments.push((from, false, number)),
-            Some((_, end, _)) if end <= until => moments.push((end, false, number)),
-            Some((.., around)) => return Some(clusters.refuted_by(calls, [around, number])),
-        }
-    }
-    moments.extend(forward.iter().map(|zone| (zone.0, true, zone.2)));
-    moments.sort_unstable();
-    let order = clusters.order(&moments);
-    if !clusters.avoids {
-        return Some(ZoneResult::Order(order));
-    }
-    let avoiding = CasInserter::new(object, calls, order, clusters.spare_writes(object, calls))?;
-    Some(match avoiding.decide(limiter)? {
-        Ok(order) => ZoneResult::Order(order),
-        Err(call) => ZoneResult::Refuted(Some(call)),
-    })
+    Ok(())
 }
 
 impl ClusterSet {
@@ -181,11 +210,13 @@ impl ClusterSet {
         if !limiter.reserve(calls.len() * size_of::<u32>()) {
             return None;
         }
+
         let mut clusters = ClusterSet {
             next: vec![NONE; calls.len()],
             ..ClusterSet::default()
         };
         clusters.add(object.initial, NONE, BEGINNING, BEGINNING, false);
+
         for (number, call) in (0..).zip(calls) {
             if !limiter.allows(|| clusters.bytes()) {
                 return None;
@@ -235,6 +266,7 @@ impl ClusterSet {
             last: NONE,
             needed,
         });
+
         let value = value as usize;
         if self.places.len() <= value {
             self.places.resize(value + 1, NONE);
@@ -246,80 +278,155 @@ impl ClusterSet {
         heap_size::list(&self.list) + heap_size::list(&self.places) + heap_size::list(&self.cas)
     }
 
-    /// Adds the reads to their clusters; `None` if `may_run` stops.
-    ///
-    /// # Errors
-    ///
-    /// A read that ended before its write began.
+    /// The cluster of a value; `NONE` if no call writes it.
+    fn cluster_of(&self, value: StateId) -> u32 {
+        self.places.get(value as usize).copied().unwrap_or(NONE)
+    }
+
+    /// Adds each read to the cluster of its value.
     fn add_reads(
         &mut self,
         object: &Object,
         calls: &[Call],
-        may_run: &mut impl FnMut() -> bool,
-    ) -> Option<Result<(), u32>> {
+        limiter: &mut Limiter<'_>,
+    ) -> Result<(), NoOrder> {
         for (number, call) in (0..).zip(calls) {
-            if !may_run() {
-                return None;
-            }
+            count_move(limiter)?;
             let Effect::Observe(Some(value)) = object.effect(call.class) else {
                 continue;
             };
-            let place = self.places.get(value as usize).copied().unwrap_or(NONE);
+
+            // A read needs a write that began before the read ended.
             let completed = Tick::from(call.completed);
-            let Some(cluster) = self.list.get_mut(place as usize) else {
-                return Some(Err(number));
+            let place = self.cluster_of(value);
+            let cluster = match self.list.get_mut(place as usize) {
+                Some(cluster) if cluster.begun <= completed => cluster,
+                _ => return Err(NoOrder::Refuted(Some(number))),
             };
-            if completed < cluster.begun {
-                return Some(Err(number));
-            }
+
             cluster.finish = cluster.finish.min(completed);
             cluster.start = cluster.start.max(call.invoked.into());
             cluster.needed = true;
+
             match cluster.last {
                 NONE => cluster.first = number,
                 last => self.next[last as usize] = number,
             }
             cluster.last = number;
         }
-        Some(Ok(()))
+        Ok(())
     }
 
-    /// Links the clusters of cas to those that they replace, if each of these exists only once.
-    fn link_cas(&mut self) -> bool {
+    /// Links the cluster of each cas that took effect to the cluster that it replaces.
+    fn link_cas(&mut self) -> Result<(), NoOrder> {
         let cas = std::mem::take(&mut self.cas);
-        for &(number, from) in &cas {
-            let parent = self.places.get(from as usize).copied().unwrap_or(NONE);
-            let cluster = &mut self.list[number as usize];
-            if parent == NONE && cluster.needed {
-                return false;
-            }
-            cluster.parent = parent;
+        for &(number, expected) in &cas {
+            self.list[number as usize].parent = self.cluster_of(expected);
         }
         for &(number, _) in &cas {
-            let mut number = number;
-            while self.list[number as usize].needed {
-                let parent = self.list[number as usize].parent;
-                match self.list.get_mut(parent as usize) {
-                    Some(parent) if !parent.needed => parent.needed = true,
-                    _ => break,
-                }
-                number = parent;
-            }
+            self.require_ancestors(number);
         }
+
         for &(number, _) in &cas {
             let ValueCluster { needed, parent, .. } = self.list[number as usize];
             if !needed {
                 continue;
             }
-            let Some(parent) = self.list.get_mut(parent as usize) else {
-                return false;
-            };
-            if parent.child != NONE {
-                return false;
+
+            // The expected value must have been written, and only one cas can replace it.
+            match self.list.get_mut(parent as usize) {
+                Some(parent) if parent.child == NONE => parent.child = number,
+                _ => return Err(NoOrder::Refuted(None)),
             }
-            parent.child = number;
         }
-        true
+        Ok(())
+    }
+
+    /// If a cas took effect, so did the write or the cas of the value that it expected.
+    fn require_ancestors(&mut self, mut number: u32) {
+        while self.list[number as usize].needed {
+            let parent = self.list[number as usize].parent;
+            match self.list.get_mut(parent as usize) {
+                Some(parent) if !parent.needed => parent.needed = true,
+                _ => break,
+            }
+            number = parent;
+        }
+    }
+
+    /// The zones of all chains that must be in the order.
+    fn zones(&self, limiter: &mut Limiter<'_>) -> Result<Zones, NoOrder> {
+        let mut forward = Vec::new();
+        let mut backward = Vec::new();
+        let mut chained = 0;
+        for (chain, cluster) in (0..).zip(&self.list) {
+            if !cluster.needed || cluster.parent != NONE {
+                continue;
+            }
+            count_move(limiter)?;
+
+            let CasChain {
+                finish,
+                start,
+                length,
+            } = self.chain(chain).ok_or(NoOrder::Refuted(None))?;
+            chained += length;
+            let zone = Zone {
+                from: finish.min(start),
+                until: finish.max(start),
+                chain,
+            };
+            if finish < start {
+                forward.push(zone);
+            } else {
+                backward.push(zone);
+            }
+        }
+
+        // Clusters that are in no chain form a cycle.
+        if chained < self.list.iter().filter(|cluster| cluster.needed).count() {
+            return Err(NoOrder::Refuted(None));
+        }
+
+        forward.sort_unstable();
+        Ok(Zones { forward, backward })
+    }
+
+    /// Gives each chain a moment at which no other chain holds the register. Sorted by time.
+    fn place_chains(
+        &self,
+        Zones { forward, backward }: Zones,
+        calls: &[Call],
+        limiter: &mut Limiter<'_>,
+    ) -> Result<Vec<Placement>, NoOrder> {
+        if let Some(pair) = forward.windows(2).find(|pair| pair[1].from < pair[0].until) {
+            return Err(self.refuted_by(calls, [pair[0].chain, pair[1].chain]));
+        }
+
+        // A backward zone takes its first moment that is not within a forward one.
+        let mut placements = Vec::with_capacity(self.list.len());
+        for Zone { from, until, chain } in backward {
+            count_move(limiter)?;
+            let earlier = &forward[..forward.partition_point(|zone| zone.from < from)];
+            let moment = match earlier.last().filter(|zone| from < zone.until) {
+                None => from,
+                Some(around) if around.until <= until => around.until,
+                Some(around) => return Err(self.refuted_by(calls, [around.chain, chain])),
+            };
+            placements.push(Placement {
+                moment,
+                is_forward: false,
+                chain,
+            });
+        }
+
+        placements.extend(forward.iter().map(|zone| Placement {
+            moment: zone.from,
+            is_forward: true,
+            chain: zone.chain,
+        }));
+        placements.sort_unstable();
+        Ok(placements)
     }
 
     /// The chain that begins with a cluster, unless a cluster ends before an earlier one begins.
@@ -344,14 +451,15 @@ impl ClusterSet {
 
     /// The refutation by two chains whose zones exclude each other. It is visible once the calls
     /// that bound these zones have completed.
-    fn refuted_by(&self, calls: &[Call], chains: [u32; 2]) -> ZoneResult {
+    fn refuted_by(&self, calls: &[Call], chains: [u32; 2]) -> NoOrder {
         let mut last = 0;
         let mut shows = 0;
         for number in chains {
             // It is unknown when an incomplete chain became impossible.
             let Some(chain) = self.chain(number).filter(|chain| chain.length == 1) else {
-                return ZoneResult::Refuted(None);
+                return NoOrder::Refuted(None);
             };
+
             let bounds = |it: &&Call| {
                 let (begun, ended) = (Tick::from(it.invoked), Tick::from(it.completed));
                 !it.is_unknown() && (chain.start == begun || chain.finish == ended)
@@ -364,9 +472,10 @@ impl ClusterSet {
                 }
             }
         }
-        ZoneResult::Refuted(Some(shows))
+        NoOrder::Refuted(Some(shows))
     }
 
+    /// The calls of a chain in their order: each write or cas, followed by its reads.
     fn chain_calls(&self, first: u32) -> impl Iterator<Item = u32> {
         let cluster = move |number: u32| self.list.get(number as usize);
         let clusters = successors(cluster(first), move |it| cluster(it.child));
@@ -378,10 +487,10 @@ impl ClusterSet {
         })
     }
 
-    fn order(&self, moments: &[(Tick, bool, u32)]) -> Vec<u32> {
+    fn order(&self, placements: &[Placement]) -> Vec<u32> {
         let mut order = Vec::with_capacity(self.next.len());
-        for &(_, _, first) in moments {
-            order.extend(self.chain_calls(first));
+        for placement in placements {
+            order.extend(self.chain_calls(placement.chain));
         }
         order
     }

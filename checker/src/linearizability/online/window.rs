@@ -8,6 +8,9 @@
 //!   stays, because it may take effect at any later time, unless it certainly has already.
 //! - If no operation is open and every order ends in the same state, that is the new initial state.
 //!
+//! For example, after `write 1`, `read -> 1` and `write 2` in a row, no later call can depend on
+//! the first two. They are forgotten once enough calls have followed.
+//!
 //! The first case can add orders: an operation with unknown outcome may have taken effect before
 //! the write without proof, and forgotten reads no longer say which of two writes came first. Sets
 //! and logs forget nothing, and counters, locks and containers nothing after an unknown outcome.
@@ -60,8 +63,14 @@ struct WindowOp {
     invoked: u32,
     /// [`NEVER`] while it is open.
     completed: u32,
-    /// The kind, value and index of the completion.
-    completion: Option<(Kind, Value, u64)>,
+    completion: Option<Completion>,
+}
+
+struct Completion {
+    kind: Kind,
+    value: Value,
+    /// The index of its event in the history.
+    index: u64,
 }
 
 pub(super) enum WindowResult {
@@ -83,7 +92,7 @@ impl KeyWindow {
     pub(super) fn bytes(&self) -> usize {
         let answers = self.operations.iter().flat_map(|it| &it.completion);
         let arguments = self.operations.iter().map(|it| &it.argument);
-        let values = arguments.chain(answers.map(|(_, value, _)| value));
+        let values = arguments.chain(answers.map(|answer| &answer.value));
         let to_judge = if self.is_judged() { 0 } else { self.len() };
         self.operations.capacity() * size_of::<WindowOp>()
             + values.map(heap_size::value).sum::<usize>()
@@ -105,7 +114,11 @@ impl KeyWindow {
     pub(super) fn complete(&mut self, process: u64, event: &Event) {
         if let Some(operation) = self.operations.iter_mut().rfind(|it| it.process == process) {
             operation.completed = self.events;
-            operation.completion = Some((event.kind, event.value.clone(), event.index));
+            operation.completion = Some(Completion {
+                kind: event.kind,
+                value: event.value.clone(),
+                index: event.index,
+            });
         }
         self.events += 1;
     }
@@ -119,6 +132,7 @@ impl KeyWindow {
         if self.len() > OPERATIONS_MAX || self.events > NEVER / 2 {
             return Ok(WindowResult::GivenUp);
         }
+
         let parts = self.encode(spec, header)?;
         let limits = Limits {
             memory: Some(MEMORY_MAX),
@@ -126,6 +140,8 @@ impl KeyWindow {
         };
         let budget = Budget::new(&limits);
         let moves = MOVES_MAX + MOVES_PER_OPERATION * self.len() as u64;
+
+        // A part that is too hard does not end the loop: a later one may be refuted.
         let (mut order, mut is_explained) = (Vec::new(), true);
         for part in &parts {
             let mut judge = KeyChecker::new(&part.object, part.all_calls().collect(), None);
@@ -138,6 +154,7 @@ impl KeyWindow {
         if !is_explained {
             return Ok(WindowResult::GivenUp);
         }
+
         self.judged_events = self.events;
         if let [whole @ KeyHistory { part: None, .. }] = &parts[..] {
             self.forget_settled(whole, &order);
@@ -157,7 +174,7 @@ impl KeyWindow {
                 f: it.f,
                 argument: &it.argument,
             };
-            let completion = it.completion.as_ref().map(|end| (end.0, &end.1));
+            let completion = it.completion.as_ref().map(|end| (end.kind, &end.value));
             let pushed = reader.push(number, asked, completion, it.invoked, it.completed);
             pushed.map_err(|(InCall(expected) | InAnswer(expected))| expected)?;
         }
@@ -171,10 +188,11 @@ impl KeyWindow {
         moves: u64,
         budget: &Budget<'_>,
     ) -> WindowResult {
-        let end = |it: &WindowOp| Some((it.completed, it.completion.as_ref()?.2));
+        let end = |it: &WindowOp| Some((it.completed, it.completion.as_ref()?.index));
         let mut ends: Vec<(u32, u64)> = self.operations.iter().filter_map(end).collect();
         ends.retain(|&(position, _)| position >= self.judged_events);
         ends.sort_unstable();
+
         let first = ends.partition_point(|&(position, _)| {
             let mut parts = parts.iter();
             parts.all(|part| refutes(part, position, moves, budget) != Some(true))
@@ -197,6 +215,7 @@ impl KeyWindow {
                 hidden_calls(&key.object, &calls, open.map_or(NEVER, |it| it.invoked))
             }
         };
+
         // An operation that is not a call reveals nothing, and neither does a read that gave up.
         for ((call, operation), is_settled) in calls.iter().zip(operations).zip(is_settled) {
             let has_given_up =
@@ -204,6 +223,7 @@ impl KeyWindow {
             let is_void = has_given_up && key.object.effect(call.class).is_read_only();
             is_kept[operation as usize] = !is_settled && !is_void;
         }
+
         let mut is_kept = is_kept.into_iter();
         self.operations.retain(|_| is_kept.next() == Some(true));
         self.operations.shrink_to_fit();
@@ -221,6 +241,7 @@ fn settled_prefix(key: &KeyHistory, calls: &[Call], order: &[u32]) -> Option<(us
     if !is_commutative && !key.spec.is_container() {
         return None;
     }
+
     let (mut length, mut completed) = (None, 0);
     for (place, call) in calls.iter().enumerate() {
         completed = completed.max(call.completed);
@@ -228,6 +249,7 @@ fn settled_prefix(key: &KeyHistory, calls: &[Call], order: &[u32]) -> Option<(us
             length = Some(place + 1);
         }
     }
+
     let state = key.object.state_after(calls, order.get(..length?)?)?;
     match key.object.steps.show(state) {
         Value::List(elements) if !is_commutative && !elements.is_empty() => None,
@@ -239,10 +261,40 @@ fn settled_prefix(key: &KeyHistory, calls: &[Call], order: &[u32]) -> Option<(us
 
 /// Whether the last suitable write hides each call. No call is open before the position `open`.
 fn hidden_calls(object: &Object, calls: &[Call], open: u32) -> Vec<bool> {
+    let Some(write) = hiding_write(object, calls, open) else {
+        return vec![false; calls.len()];
+    };
+
+    // An unknown outcome is settled if a hidden call needs a state that only this call can leave.
+    let uses = state_uses(object, calls, write);
+    let has_taken_effect = |effect: Effect<StateId>| {
+        let state = effect.leaves();
+        !uses.contains_key(&None)
+            && state != Some(object.initial)
+            && uses[&state].writers == 1
+            && uses[&state].is_needed_by_hidden
+    };
+
+    let is_hidden = |call: &Call| {
+        let effect = object.effect(call.class);
+        if effect.is_read_only() {
+            call.invoked < write.completed
+        } else if call.is_unknown() {
+            has_taken_effect(effect)
+        } else {
+            call.completed < write.invoked
+        }
+    };
+    calls.iter().map(is_hidden).collect()
+}
+
+/// The last write after which no call can depend on an earlier state.
+fn hiding_write<'a>(object: &Object, calls: &'a [Call], open: u32) -> Option<&'a Call> {
     let effect = |call: &Call| object.effect(call.class);
     let is_write = |call: &Call| matches!(effect(call), Effect::Replace(_));
     let first_kept = calls.iter().rev().nth(CALLS_KEPT - 1);
     let until = first_kept.map_or(0, |call| call.invoked).min(open);
+
     // A call that overlaps the write may come before it, and so must not need an earlier state.
     let can_hide = |write: &&Call| {
         let begun = calls.partition_point(|call| call.invoked < write.completed);
@@ -250,30 +302,38 @@ fn hidden_calls(object: &Object, calls: &[Call], open: u32) -> Vec<bool> {
         let mut overlapping = calls[..begun].iter().rev().filter(overlaps);
         overlapping.all(|it| it.completed < until && (is_write(it) || effect(it).is_read_only()))
     };
-    let is_candidate = |it: &&Call| is_write(it) && it.completed < until;
-    let writes = calls.iter().filter(is_candidate);
-    let Some(write) = writes.rev().take(WRITES_TRIED).find(can_hide) else {
-        return vec![false; calls.len()];
-    };
-    // For each state, the number of calls that may leave it, and whether a hidden call needs it.
-    let mut states: FxHashMap<Option<StateId>, (u32, bool)> = FxHashMap::default();
+
+    let writes = calls
+        .iter()
+        .filter(|call| is_write(call) && call.completed < until);
+    writes.rev().take(WRITES_TRIED).find(can_hide)
+}
+
+#[derive(Default)]
+struct StateUse {
+    /// The number of calls that may leave the state.
+    writers: u32,
+    is_needed_by_hidden: bool,
+}
+
+/// The use of each state, if `write` hides the calls before it. The entry `None` counts the calls
+/// whose result is unknown.
+fn state_uses(
+    object: &Object,
+    calls: &[Call],
+    write: &Call,
+) -> FxHashMap<Option<StateId>, StateUse> {
+    let mut uses: FxHashMap<Option<StateId>, StateUse> = FxHashMap::default();
     for call in calls {
-        if !effect(call).is_read_only() {
-            states.entry(effect(call).leaves()).or_default().0 += 1;
+        let effect = object.effect(call.class);
+        if !effect.is_read_only() {
+            uses.entry(effect.leaves()).or_default().writers += 1;
         }
-        let is_hidden = call.completed < write.invoked;
-        if let Some(state) = effect(call).needs().filter(|_| is_hidden) {
-            states.entry(Some(state)).or_default().1 = true;
+        if call.completed < write.invoked
+            && let Some(state) = effect.needs()
+        {
+            uses.entry(Some(state)).or_default().is_needed_by_hidden = true;
         }
     }
-    let has_taken_effect = |call: &Call| {
-        let state = effect(call).leaves();
-        !states.contains_key(&None) && state != Some(object.initial) && states[&state] == (1, true)
-    };
-    let is_hidden = |call: &Call| match effect(call).is_read_only() {
-        true => call.invoked < write.completed,
-        false if call.is_unknown() => has_taken_effect(call),
-        false => call.completed < write.invoked,
-    };
-    calls.iter().map(is_hidden).collect()
+    uses
 }

@@ -4,7 +4,7 @@ use rustc_hash::FxHashMap;
 
 use super::{Blame, Contents, EmptyRead, Failure, ItemOp, Lifespan, OP_BYTES, PeekOp};
 use crate::linearizability::limiter::Limiter;
-use crate::monitors::{Interval, NEVER, NONE, check_limit};
+use crate::monitors::{Interval, NEVER, NONE, TimedOp, check_limit};
 use crate::sort::sort_by_u64;
 
 impl Contents {
@@ -13,52 +13,71 @@ impl Contents {
         intervals: &[Interval<ItemOp>],
         limiter: &mut Limiter<'_>,
     ) -> Result<Self, Failure> {
-        let mut gathered = ValueIndex::default();
+        // Puts come first, because a take may be listed before the put of its value.
+        let mut index = ValueIndex::default();
         for (operation, interval) in (0..).zip(intervals) {
             check_limit(limiter, OP_BYTES * operation as usize)?;
             if let ItemOp::Put(value) = interval.operation {
-                gathered.put(value, operation, interval)?;
+                index.put(value, operation, interval)?;
             }
         }
+
         let mut contents = Contents::default();
-        for (operation, interval) in (0..).zip(intervals) {
+        for operation in 0..intervals.len() as u32 {
             check_limit(limiter, OP_BYTES * intervals.len())?;
-            match (interval.operation, interval.completed) {
-                (ItemOp::Put(_), _) | (ItemOp::Peek(_), None) => {}
-                (ItemOp::Take(_), None) => contents.pending.push((interval.from(), operation)),
-                (ItemOp::Take(None) | ItemOp::Peek(None), Some(_)) => {
-                    contents.empties.push(EmptyRead {
-                        from: interval.from(),
-                        until: interval.until(),
-                        operation,
-                    })
-                }
-                (ItemOp::Take(Some(value)), Some(_)) => {
-                    let held = gathered.find_value(value, operation, intervals)?;
-                    if held.take != NONE {
-                        return Err(Failure::Refuted(vec![held.put, held.take, operation]));
-                    }
-                    held.record_read(operation, interval);
-                    (held.take, held.take_until) = (operation, interval.until());
-                }
-                (ItemOp::Peek(Some(value)), Some(_)) => {
-                    let held = gathered.find_value(value, operation, intervals)?;
-                    held.record_read(operation, interval);
-                    contents.peeks.push(PeekOp {
-                        value,
-                        from: interval.from(),
-                        operation,
-                    });
-                }
-            }
+            contents.add_read(operation, intervals, &mut index)?;
         }
-        sort_by_u64(&mut contents.peeks, |look| {
-            u64::from(look.value) << 32 | look.from
+
+        sort_by_u64(&mut contents.peeks, |peek| {
+            u64::from(peek.value) << 32 | peek.from
         });
         contents.pending.sort_unstable();
-        contents.values = gathered.held;
+        contents.values = index.held;
         contents.narrow()?;
         Ok(contents)
+    }
+
+    /// Adds an operation if it is a take or a peek. Fails if its value was never put in, or is
+    /// taken twice.
+    fn add_read(
+        &mut self,
+        operation: u32,
+        intervals: &[Interval<ItemOp>],
+        index: &mut ValueIndex,
+    ) -> Result<(), Failure> {
+        let interval = &intervals[operation as usize];
+        let (from, until) = (interval.from(), interval.until());
+
+        match (interval.operation, interval.completed) {
+            (ItemOp::Put(_), _) | (ItemOp::Peek(_), None) => {}
+            (ItemOp::Take(_), None) => self.pending.push(TimedOp::new(from, operation)),
+            (ItemOp::Take(None) | ItemOp::Peek(None), Some(_)) => {
+                self.empties.push(EmptyRead {
+                    from,
+                    until,
+                    operation,
+                });
+            }
+            (ItemOp::Take(Some(value)), Some(_)) => {
+                let held = index.find_value(value, operation, intervals)?;
+                if held.is_taken() {
+                    return Err(Failure::Refuted(vec![held.put, held.take, operation]));
+                }
+                held.record_read(operation, interval);
+                held.take = operation;
+                held.take_until = until;
+            }
+            (ItemOp::Peek(Some(value)), Some(_)) => {
+                let held = index.find_value(value, operation, intervals)?;
+                held.record_read(operation, interval);
+                self.peeks.push(PeekOp {
+                    value,
+                    from,
+                    operation,
+                });
+            }
+        }
+        Ok(())
     }
 
     /// Narrows the time in which an operation can have taken effect, by others on the same value.
@@ -67,15 +86,16 @@ impl Contents {
             if held.seen < held.put_from {
                 return Err(vec![held.put, held.seen_by]);
             }
-            if held.take_until < held.last {
-                return Err(vec![held.put, held.take, held.last_by]);
+            if held.take_until < held.take_from {
+                return Err(vec![held.put, held.take, held.take_from_by]);
             }
+
             held.put_until = held.put_until.min(held.seen);
             if !held.is_taken() {
-                held.last = NEVER;
+                held.take_from = NEVER;
             }
         }
-        sort_by_u64(&mut self.values, |held| held.last);
+        sort_by_u64(&mut self.values, |held| held.take_from);
         Ok(())
     }
 }
@@ -85,8 +105,8 @@ impl Lifespan {
         if interval.until() < self.seen {
             (self.seen, self.seen_by) = (interval.until(), operation);
         }
-        if interval.from() > self.last {
-            (self.last, self.last_by) = (interval.from(), operation);
+        if interval.from() > self.take_from {
+            (self.take_from, self.take_from_by) = (interval.from(), operation);
         }
     }
 }
@@ -124,8 +144,8 @@ impl ValueIndex {
             take_until: NEVER,
             seen: NEVER,
             seen_by: NONE,
-            last: interval.from(),
-            last_by: put,
+            take_from: interval.from(),
+            take_from_by: put,
         });
         place
     }

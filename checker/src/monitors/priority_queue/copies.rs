@@ -4,6 +4,15 @@
 //! exactly if it is valid for some assignment of inserts to polls. One valid assignment is enough.
 //! An invalid history needs a proof for all of them, so the operations to blame are tried with every
 //! assignment.
+//!
+//! This history is valid if the first poll took the first 7, and invalid with the other assignment:
+//!
+//! ```text
+//! 0..1   insert 7
+//! 2..3   poll -> 7
+//! 4..5   insert 7
+//! 6..7   poll -> 7
+//! ```
 
 use std::collections::BTreeSet;
 
@@ -12,29 +21,38 @@ use rustc_hash::FxHashMap;
 use super::Operation;
 use crate::linearizability::limiter::Limiter;
 use crate::monitors::container::ItemOp;
-use crate::monitors::{Decision, Interval, NONE, Time};
+use crate::monitors::{Decision, Interval, NONE, TimedOp};
 
-/// At most so many assignments of so many polls are tried at a time, and at most so many times.
+/// The number of assignments that one round tries. Their number can be factorial in that of polls.
 const CHOICES_MAX: u32 = 1000;
+/// The number of polls that one round assigns again.
 const POLLS_MAX: usize = 16;
+/// The number of rounds. Each of them decides the whole history once.
 const ROUNDS_MAX: usize = 100;
 
 /// Approximate memory for the operations on each value, in bytes.
 const OP_BYTES: usize = 200;
 
-/// How many polls of the same value are searched for one to exchange inserts with.
+/// The number of earlier polls of the same value that are searched for one to exchange inserts with.
 const SWAP_WINDOW: usize = 64;
 
 /// The operations on a queue, and the insert assigned to each poll.
 pub(super) struct Matching<'a> {
     intervals: &'a [Interval<Operation>],
-    /// The inserts and the polls of each value.
-    values: FxHashMap<u32, (Vec<u32>, Vec<u32>)>,
+    values: FxHashMap<u32, ValueOps>,
+    /// For each poll, the insert whose value it took; [`NONE`] if it has none.
     took: Vec<u32>,
 }
 
+/// The inserts and the completed polls of one value.
+#[derive(Default)]
+struct ValueOps {
+    inserts: Vec<u32>,
+    polls: Vec<u32>,
+}
+
 impl<'a> Matching<'a> {
-    /// Whether some value is inserted several times.
+    /// Returns true if some value is inserted several times.
     pub(super) fn has_duplicates(intervals: &[Interval<Operation>]) -> bool {
         let value = |interval: &Interval<Operation>| match interval.operation {
             Operation::Insert(value) => Some(value),
@@ -53,61 +71,29 @@ impl<'a> Matching<'a> {
         if !limiter.reserve(OP_BYTES * intervals.len()) {
             return None;
         }
-        let mut values: FxHashMap<u32, (Vec<u32>, Vec<u32>)> = FxHashMap::default();
+
+        let mut values: FxHashMap<u32, ValueOps> = FxHashMap::default();
         for (number, interval) in (0..).zip(intervals) {
             match interval.operation {
-                Operation::Insert(value) => values.entry(value).or_default().0.push(number),
+                Operation::Insert(value) => values.entry(value).or_default().inserts.push(number),
                 Operation::Poll(Some(value)) if interval.completed.is_some() => {
-                    values.entry(value).or_default().1.push(number);
+                    values.entry(value).or_default().polls.push(number);
                 }
                 Operation::Poll(_) => {}
             }
         }
-        let mut copies = Matching {
-            took: vec![NONE; intervals.len()],
+
+        let mut took = vec![NONE; intervals.len()];
+        for ops in values.values_mut() {
+            ops.polls
+                .sort_unstable_by_key(|&poll| intervals[poll as usize].from());
+            FreeInserts::new(intervals, &ops.inserts).assign(&ops.polls, &mut took);
+        }
+        Some(Matching {
             intervals,
             values,
-        };
-        copies.guess();
-        Some(copies)
-    }
-
-    /// Assigns to each poll the insert that completed first, in the order in which the polls began. Then
-    /// the values are in the queue for as short a time as possible.
-    fn guess(&mut self) {
-        let (intervals, took) = (self.intervals, &mut self.took);
-        let [from, until] = [Interval::from, Interval::until]
-            .map(|end| move |it: u32| end(&intervals[it as usize]));
-        for (puts, takes) in self.values.values_mut() {
-            takes.sort_unstable_by_key(|&take| from(take));
-            let mut left: BTreeSet<(Time, u32)> = puts.iter().map(|&it| (until(it), it)).collect();
-            for (place, &take) in takes.iter().enumerate() {
-                let first = |left: &BTreeSet<(Time, u32)>, take| {
-                    let mut left = left.iter();
-                    left.find(|(_, put)| from(*put) <= until(take)).copied()
-                };
-                let mut found = first(&left, take);
-                // An earlier poll may be able to give up its insert for another one.
-                if found.is_none() {
-                    let before = takes[..place].iter().rev().take(SWAP_WINDOW);
-                    let other = before.copied().find_map(|other| {
-                        let put = took[other as usize];
-                        let is_here = put != NONE && from(put) <= until(take);
-                        Some((other, put, first(&left, other).filter(|_| is_here)?))
-                    });
-                    if let Some((other, put, instead)) = other {
-                        took[other as usize] = instead.1;
-                        left.remove(&instead);
-                        left.insert((until(put), put));
-                        found = Some((until(put), put));
-                    }
-                }
-                if let Some(found) = found {
-                    left.remove(&found);
-                    took[take as usize] = found.1;
-                }
-            }
-        }
+            took,
+        })
     }
 
     /// The value that an operation inserts or returns.
@@ -120,7 +106,9 @@ impl<'a> Matching<'a> {
     }
 
     fn is_repeated(&self, value: u32) -> bool {
-        self.values.get(&value).is_some_and(|it| it.0.len() > 1)
+        self.values
+            .get(&value)
+            .is_some_and(|ops| ops.inserts.len() > 1)
     }
 
     /// Decides the history, where `rank` orders the values by priority.
@@ -136,35 +124,61 @@ impl<'a> Matching<'a> {
                 Decision::Refuted { blame } => blame,
                 order @ Decision::Order(_) => return Some(order),
             };
-            let about = |it: &u32| self.value(*it);
-            let mut blamed_values = blame.iter().filter_map(about);
-            if !blamed_values.any(|it| self.is_repeated(it)) {
+
+            // Without a repeated value, the refutation holds for every assignment.
+            let mut blamed_values = blame.iter().filter_map(|&operation| self.value(operation));
+            if !blamed_values.any(|value| self.is_repeated(value)) {
                 return Some(Decision::Refuted { blame });
             }
+
+            // Otherwise, look for an assignment that suits everything that was blamed so far.
             blamed.extend(blame);
-            let values: BTreeSet<u32> = blamed.iter().filter_map(about).collect();
-            let concerns = |it: &u32| {
-                let is_lost = || self.intervals[*it as usize].completed.is_none();
-                let value = self.value(*it);
-                value.map_or_else(is_lost, |it| values.contains(&it)) || blamed.contains(it)
-            };
-            let mut few: Vec<u32> = all.iter().copied().filter(concerns).collect();
-            let repeated = values.iter().filter(|it| self.is_repeated(**it));
-            let polls: Vec<u32> = repeated.flat_map(|it| self.values[it].1.clone()).collect();
+            let values = blamed
+                .iter()
+                .filter_map(|&operation| self.value(operation))
+                .collect();
+            let mut few = self.related_ops(&blamed, &values);
+            let polls = self.ambiguous_polls(&values);
             if polls.len() > POLLS_MAX {
                 return None;
             }
+
             let mut choices = CHOICES_MAX;
             if !self.try_assignments(&few, &polls, 0, rank, &mut choices, limiter)? {
-                few.retain(|&it| self.intervals[it as usize].completed.is_some());
+                few.retain(|&operation| self.intervals[operation as usize].completed.is_some());
                 return Some(Decision::refuted(few));
             }
         }
         None
     }
 
-    /// Tries all assignments of the polls from `place` on. Returns whether some of the operations are
-    /// valid with one of them, and keeps it.
+    /// The blamed operations, all others on their `values`, and the polls of unknown outcome.
+    fn related_ops(&self, blamed: &BTreeSet<u32>, values: &BTreeSet<u32>) -> Vec<u32> {
+        let mut related = Vec::new();
+        for (operation, interval) in (0..).zip(self.intervals) {
+            let may_touch_values = match self.value(operation) {
+                Some(value) => values.contains(&value),
+                None => interval.completed.is_none(),
+            };
+            if may_touch_values || blamed.contains(&operation) {
+                related.push(operation);
+            }
+        }
+        related
+    }
+
+    /// The polls of those `values` that were inserted several times.
+    fn ambiguous_polls(&self, values: &BTreeSet<u32>) -> Vec<u32> {
+        values
+            .iter()
+            .filter(|&&value| self.is_repeated(value))
+            .flat_map(|value| &self.values[value].polls)
+            .copied()
+            .collect()
+    }
+
+    /// Tries all assignments of the polls from `place` on. Returns whether the operations in `few`
+    /// are valid with one of them, and keeps it. `None` if `choices` or a limit runs out.
     fn try_assignments(
         &mut self,
         few: &[u32],
@@ -179,10 +193,13 @@ impl<'a> Matching<'a> {
             let decided = self.decide_for(few, rank, limiter)?;
             return Some(matches!(decided, Decision::Order(_)));
         };
-        let puts = self.value(poll).map(|it| self.values[&it].0.clone());
+
+        let puts = self
+            .value(poll)
+            .map(|value| self.values[&value].inserts.clone());
         for put in puts.unwrap_or_default() {
             let mut before = polls[..place].iter();
-            let is_free = !before.any(|&it| self.took[it as usize] == put);
+            let is_free = !before.any(|&other| self.took[other as usize] == put);
             let began = self.intervals[put as usize].from();
             if is_free && began <= self.intervals[poll as usize].until() {
                 self.took[poll as usize] = put;
@@ -209,8 +226,72 @@ impl<'a> Matching<'a> {
             })
         };
         let roles: Vec<Interval<ItemOp>> = some.iter().map(role).collect();
+
         let rank = |put| self.value(put).map_or(NONE, rank);
         let decided = super::decide_distinct(&roles, &rank, limiter)?;
         Some(decided.renumber(|it| Some(some[it as usize])))
     }
+}
+
+/// The inserts of one value that no poll has taken yet.
+struct FreeInserts<'a> {
+    intervals: &'a [Interval<Operation>],
+    by_completion: BTreeSet<TimedOp>,
+}
+
+impl<'a> FreeInserts<'a> {
+    fn new(intervals: &'a [Interval<Operation>], inserts: &[u32]) -> Self {
+        let by_completion = inserts
+            .iter()
+            .map(|&insert| completion(intervals, insert))
+            .collect();
+        FreeInserts {
+            intervals,
+            by_completion,
+        }
+    }
+
+    /// Guesses an assignment for `polls`, which are sorted by invocation. Each gets the insert that
+    /// completed first, so that the values are in the queue for as short a time as possible.
+    fn assign(mut self, polls: &[u32], took: &mut [u32]) {
+        for (place, &poll) in polls.iter().enumerate() {
+            let insert = self
+                .take_first(poll)
+                .or_else(|| self.take_from_earlier(poll, &polls[..place], took));
+            took[poll as usize] = insert.unwrap_or(NONE);
+        }
+    }
+
+    /// Takes the insert that completed first among those that `poll` can have seen.
+    fn take_first(&mut self, poll: u32) -> Option<u32> {
+        let first = *self
+            .by_completion
+            .iter()
+            .find(|insert| self.can_precede(insert.operation, poll))?;
+        self.by_completion.remove(&first);
+        Some(first.operation)
+    }
+
+    /// Takes an insert for `poll` from one of the `earlier` polls, which gets a free one instead.
+    fn take_from_earlier(&mut self, poll: u32, earlier: &[u32], took: &mut [u32]) -> Option<u32> {
+        for &other in earlier.iter().rev().take(SWAP_WINDOW) {
+            let insert = took[other as usize];
+            if insert != NONE
+                && self.can_precede(insert, poll)
+                && let Some(instead) = self.take_first(other)
+            {
+                took[other as usize] = instead;
+                return Some(insert);
+            }
+        }
+        None
+    }
+
+    fn can_precede(&self, insert: u32, poll: u32) -> bool {
+        self.intervals[insert as usize].from() <= self.intervals[poll as usize].until()
+    }
+}
+
+fn completion(intervals: &[Interval<Operation>], operation: u32) -> TimedOp {
+    TimedOp::new(intervals[operation as usize].until(), operation)
 }

@@ -17,33 +17,46 @@ pub(super) fn map_cached(numbers: &[u32], name: &mut dyn FnMut(u32) -> u32) -> V
 /// The elements that the classes concern; `None` if one of these is unknown, or if `limiter` stops.
 pub(super) fn index_elements(
     classes: usize,
-    is_seen_whole: bool,
-    about: &dyn Fn(usize) -> Option<Usage<Value>>,
+    lists_all: bool,
+    usage_of: &dyn Fn(usize) -> Option<Usage<Value>>,
     limiter: &mut Limiter<'_>,
 ) -> Option<ElementIndex> {
-    let mut numbers: FxHashMap<Value, u32> = FxHashMap::default();
-    let mut elements = Vec::new();
+    let mut elements = ElementNumbers::default();
+    let mut uses = Vec::new();
     let mut bytes = 0;
-    let mut number = |element: Value| {
-        let next = elements.len() as u32;
-        *numbers.entry(element).or_insert_with_key(|element| {
-            elements.push(element.clone());
-            next
-        })
-    };
-    let each = (0..classes).map(|class| {
-        let about = about(class)?;
-        bytes += match &about {
+
+    for class in 0..classes {
+        let usage = usage_of(class)?;
+        bytes += match &usage {
             Usage::Listed(listed) => heap_size::allocated(listed.len() * size_of::<u32>()),
             Usage::Element(element) => 2 * (size_of::<Value>() + heap_size::value(element)),
             Usage::Any | Usage::None | Usage::Whole => 0,
         };
-        limiter.allows(|| bytes).then(|| about.map(&mut number))
-    });
-    let about = each.collect::<Option<Vec<_>>>()?;
+        if !limiter.allows(|| bytes) {
+            return None;
+        }
+        uses.push(usage.map(|element| elements.intern(element)));
+    }
+
     Some(ElementIndex {
-        lists_all: is_seen_whole,
-        elements,
-        uses: about,
+        lists_all,
+        elements: elements.values,
+        uses,
     })
+}
+
+/// Numbers elements in the order of their first occurrence.
+#[derive(Default)]
+struct ElementNumbers {
+    values: Vec<Value>,
+    numbers: FxHashMap<Value, u32>,
+}
+
+impl ElementNumbers {
+    fn intern(&mut self, element: Value) -> u32 {
+        *self.numbers.entry(element).or_insert_with_key(|element| {
+            self.values.push(element.clone());
+            self.values.len() as u32 - 1
+        })
+    }
 }

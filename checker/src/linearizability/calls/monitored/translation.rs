@@ -38,53 +38,54 @@ impl<O> Translation<O> {
         limiter: &mut Limiter<'_>,
         mut translate: impl FnMut(C, R, bool) -> MonitorOp<O>,
     ) -> Option<Self> {
-        let mut intervals: Vec<Interval<O>> = Vec::new();
-        for operation in initial {
-            let place = 2 * intervals.len() as u32;
-            intervals.push(Interval {
-                operation,
-                invoked: place,
-                completed: Some(place + 1),
-            });
-        }
-        let mut call_ids = vec![None; intervals.len()];
-        let before = 2 * intervals.len() as u32;
+        // The calls begin after the initial operations.
+        let mut translation = Translation::of_initial(initial);
+        let delay = 2 * translation.intervals.len() as u32;
+
         let each = size_of::<Interval<O>>() + size_of::<Option<u32>>() + NUMBER_BYTES;
         if !limiter.reserve(calls.len() * each) {
             return None;
         }
-        intervals.reserve_exact(calls.len());
-        call_ids.reserve_exact(calls.len());
-        let mut beside = 0;
+        translation.intervals.reserve_exact(calls.len());
+        translation.call_ids.reserve_exact(calls.len());
+
+        let mut heap_bytes = 0;
         for (number, call) in (0..).zip(calls) {
             let (asked, returned) = call.operation;
             let operation = match translate(asked, returned, call.completed.is_some()) {
                 MonitorOp::Op(operation) => operation,
                 MonitorOp::Large(operation, bytes) => {
-                    beside += bytes;
+                    heap_bytes += bytes;
                     operation
                 }
                 MonitorOp::Skip if call.completed.is_none() => continue,
                 MonitorOp::Skip | MonitorOp::Unsupported => return None,
             };
-            if !limiter.allows(|| beside) {
+            if !limiter.allows(|| heap_bytes) {
                 return None;
             }
-            intervals.push(Interval {
-                operation,
-                invoked: call.invoked.checked_add(before)?,
-                completed: match call.completed {
-                    Some(place) => Some(place.checked_add(before)?),
-                    None => None,
-                },
-            });
-            call_ids.push(Some(number));
+            translation.intervals.push(delayed(operation, call, delay)?);
+            translation.call_ids.push(Some(number));
         }
-        let translation = Translation {
+
+        limiter.reserve(heap_bytes).then_some(translation)
+    }
+
+    /// These operations, one after the other.
+    fn of_initial(initial: Vec<O>) -> Self {
+        let in_turn = initial
+            .into_iter()
+            .zip(0..)
+            .map(|(operation, turn)| Interval {
+                operation,
+                invoked: 2 * turn,
+                completed: Some(2 * turn + 1),
+            });
+        let intervals: Vec<Interval<O>> = in_turn.collect();
+        Translation {
+            call_ids: vec![None; intervals.len()],
             intervals,
-            call_ids,
-        };
-        limiter.reserve(beside).then_some(translation)
+        }
     }
 
     pub(super) fn decide(
@@ -95,6 +96,18 @@ impl<O> Translation<O> {
         let decided = monitor(&self.intervals, limiter)?;
         Some(decided.renumber(|operation| self.call_ids[operation as usize]))
     }
+}
+
+/// The operation at the times of `call`, but later by `delay`; `None` if these overflow.
+fn delayed<O, C>(operation: O, call: &Interval<C>, delay: u32) -> Option<Interval<O>> {
+    Some(Interval {
+        operation,
+        invoked: call.invoked.checked_add(delay)?,
+        completed: match call.completed {
+            Some(place) => Some(place.checked_add(delay)?),
+            None => None,
+        },
+    })
 }
 
 /// Assigns numbers to values, in the order of their first occurrence.
