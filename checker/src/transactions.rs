@@ -1,7 +1,14 @@
 //! Transaction isolation: serializability, snapshot isolation and weaker levels.
 //!
 //! Like Elle, this checker infers the dependencies between transactions from their reads, and looks
-//! for the anomalies that a level forbids (Adya 1999).
+//! for the anomalies that a level forbids (Adya 1999). For example, each of these transactions
+//! misses the write of the other, so each must come first. Snapshot isolation allows this cycle,
+//! and serializability does not.
+//!
+//! ```text
+//! T1: read x=nil, write y=1
+//! T2: read y=nil, write x=1
+//! ```
 //!
 //! | module | content |
 //! |---|---|

@@ -21,7 +21,7 @@ use crate::{Limit, Limits, Verdict};
 /// isolation levels.
 pub struct Analysis<'a> {
     versions: VersionIndex<'a>,
-    /// Who must stand before whom, by whose order counts beside.
+    /// The dependency graph for each [`ExtraOrder`], built on first use.
     outlines: [OnceCell<BareGraph>; 3],
 }
 
@@ -40,11 +40,11 @@ impl DuplicateAppend {
     }
 }
 
-/// What is known of a level.
+/// The result of checking one level.
 pub(super) enum LevelResult {
     Holds,
     Broken(Evidence),
-    /// Neither is known; which limit was met, if one was.
+    /// Neither is known. Has the limit that was reached, if any.
     Open(Option<Limit>),
 }
 
@@ -71,7 +71,7 @@ impl<'a> Analysis<'a> {
     pub fn levels(&self, known: &[(Level, bool)], limits: &Limits) -> Levels {
         let budget = Budget::new(limits);
         let mut levels = Levels::from_known(known);
-        // What a plain level breaks its strong ones break as well.
+        // A violation of a plain level also settles its strong variants.
         let guarantees = Level::ALL.into_iter().rev().step_by(3);
         for Level { guarantee, .. } in guarantees {
             for keeps_to in [ExtraOrder::Nothing, ExtraOrder::Time, ExtraOrder::Sessions] {
@@ -86,15 +86,19 @@ impl<'a> Analysis<'a> {
         levels
     }
 
-    /// What is known of versions, unless that contradicts a level.
+    /// The versions, unless they may already violate a level.
     pub(super) fn versions_for(&self, level: Level) -> Option<&VersionIndex<'a>> {
         let versions = &self.versions;
-        let is_free = self.is_free(level) && !versions.is_broken;
-        let has_cycle = || cycles::may_exist(self.outline(level.keeps_to), level);
-        (is_free && !has_cycle()).then_some(versions)
+        if !self.is_free(level)
+            || versions.is_broken
+            || cycles::may_exist(self.outline(level.keeps_to), level)
+        {
+            return None;
+        }
+        Some(versions)
     }
 
-    /// Whether the level allows all anomalies that are not cycles.
+    /// Returns true if the level allows all anomalies that are not cycles.
     fn is_free(&self, level: Level) -> bool {
         let findings = &self.versions.findings;
         findings.forbidden_at(level.guarantee).is_none()
@@ -119,42 +123,33 @@ impl<'a> Analysis<'a> {
     pub(super) fn check_level(&self, level: Level, budget: Option<&Budget<'_>>) -> Report {
         let VersionIndex { all, findings, .. } = &self.versions;
         let finding = findings.forbidden_at(level.guarantee);
-        // A search says no more where something is wrong already.
-        let budget = budget.filter(|_| finding.is_none());
+        // An anomaly settles the verdict, so a search would add nothing.
+        let budget = if finding.is_some() { None } else { budget };
         let found = self.check_cycles(level, budget, true);
+
         let mut anomalies: Vec<Anomaly> = findings.0.iter().map(|it| it.anomaly).collect();
-        let invoked = |txn: &u32| all.txns[*txn as usize].invoked;
-        let show = |txn: &u32| WitnessTxn::new(all, *txn);
-        let witness = |evidence: &Evidence| {
-            let transactions = evidence.transactions.iter();
-            Witness {
-                anomaly: evidence.anomaly,
-                why: evidence.why.clone(),
-                links: evidence.links.clone(),
-                operations: transactions.clone().map(invoked).collect(),
-                transactions: transactions.take(TRANSACTIONS_MAX).map(show).collect(),
-            }
-        };
         let mut unordered_keys = self.versions.unordered_keys(level);
         let verdict = match (finding, found) {
             (finding, LevelResult::Broken(cycle)) => {
                 anomalies.push(cycle.anomaly);
                 anomalies.sort_unstable();
-                Verdict::Invalid(witness(finding.unwrap_or(&cycle)))
+                Verdict::Invalid(witness(all, finding.unwrap_or(&cycle)))
             }
-            (Some(finding), _) => Verdict::Invalid(witness(finding)),
+            (Some(finding), _) => Verdict::Invalid(witness(all, finding)),
             (None, LevelResult::Holds) => {
                 unordered_keys = 0;
                 Verdict::Valid
             }
             (None, LevelResult::Open(Some(limit))) => Verdict::Unknown(limit),
-            // Nothing was looked for, and no anomaly shows.
+            // No search was requested, and no anomaly is visible.
             (None, LevelResult::Open(None)) if budget.is_none() => Verdict::Valid,
-            (None, LevelResult::Open(None)) => Verdict::unknown(match self.versions.is_broken {
-                true => "reads contradict each other, so the order of the writes is unknown",
-                false => "the order of the writes is unknown, and no search can decide this level",
+            (None, LevelResult::Open(None)) => Verdict::unknown(if self.versions.is_broken {
+                "reads contradict each other, so the order of the writes is unknown"
+            } else {
+                "the order of the writes is unknown, and no search can decide this level"
             }),
         };
+
         Report {
             anomalies,
             unordered_keys,
@@ -162,7 +157,8 @@ impl<'a> Analysis<'a> {
         }
     }
 
-    /// What is known of a level but for the findings.
+    /// Checks a level, apart from the anomalies that are not cycles. Without `explains`, the
+    /// evidence may be empty.
     fn check_cycles(
         &self,
         level: Level,
@@ -173,6 +169,8 @@ impl<'a> Analysis<'a> {
         if versions.is_broken {
             return LevelResult::Open(None);
         }
+
+        // The full graph is built only if its cheap outline may have a forbidden cycle.
         let outline = self.outline(level.keeps_to);
         let mut is_open = false;
         if cycles::may_exist(outline, level) {
@@ -189,6 +187,8 @@ impl<'a> Analysis<'a> {
                 CycleResult::None => {}
             }
         }
+
+        // Some levels have rules that the graph does not express.
         match level.guarantee {
             // Any order of what depends on nothing else will do.
             ReadUncommitted | ReadCommitted if !versions.is_ambiguous() => {
@@ -205,17 +205,18 @@ impl<'a> Analysis<'a> {
             }
             _ => {}
         }
+
         if !is_open && versions.unordered_keys(level) == 0 {
             return LevelResult::Holds;
         }
         self.search_order(level, budget)
     }
 
-    /// Looks for an order of versions that nobody can tell.
+    /// Searches for an order of the versions whose order is unknown.
     fn search_order(&self, level: Level, budget: Option<&Budget<'_>>) -> LevelResult {
         let versions = &self.versions;
         let at = |guarantee| Level { guarantee, ..level };
-        // What shows the stronger one is enough for the weaker.
+        // A level without a search of its own holds if a stronger one does.
         let (guessed, decided) = match level.guarantee {
             Prefix | SnapshotIsolation | RepeatableRead | Serializable => (level, level),
             UpdateSerializable => (level, at(Serializable)),
@@ -224,6 +225,7 @@ impl<'a> Analysis<'a> {
         if self.is_free(guessed) && self.holds_in_time_order(guessed) {
             return LevelResult::Holds;
         }
+
         let Some(budget) = budget else {
             return LevelResult::Open(None);
         };
@@ -237,6 +239,8 @@ impl<'a> Analysis<'a> {
                 None => LevelResult::Open(Some(Limit::from_budget(budget, UNSOUND))),
             };
         }
+
+        // A refutation of the stronger level says nothing about this one.
         let is_refuted =
             || !self.is_free(decided) || cycles::may_exist(self.outline(level.keeps_to), decided);
         if decided != level && is_refuted() {
@@ -250,7 +254,7 @@ impl<'a> Analysis<'a> {
         }
     }
 
-    /// Whether a level holds if versions whose order nobody knows came in that of time.
+    /// Returns true if a level holds when versions of unknown order follow real time.
     fn holds_in_time_order(&self, level: Level) -> bool {
         let versions = &self.versions;
         if versions.is_ambiguous() {
@@ -269,7 +273,7 @@ impl<'a> Analysis<'a> {
         matches!(cycles::find(&graph, level), CycleResult::None)
     }
 
-    /// Gives read-write edges of those that only read a kind of their own, where that matters.
+    /// Marks the read-write edges of read-only transactions, if the level treats them differently.
     fn mark_read_only(&self, level: Level, graph: &mut TxnGraph) {
         if level.guarantee != UpdateSerializable {
             return;
@@ -284,31 +288,49 @@ impl<'a> Analysis<'a> {
     }
 }
 
-/// Why no order was found, and no proof that there is none, where no limit was met.
+/// The reason for a search that ended without an answer, and reached no limit.
 const UNSOUND: &str = "the checker found an order that turned out to be wrong";
 
-/// So many transactions of a witness are told whole.
+/// The maximum number of transactions that a witness shows in full.
 const TRANSACTIONS_MAX: usize = 100;
 
-/// Judges transactions; beside that they are ready to be judged at other levels, unless a limit
-/// was met before.
+/// Checks transactions. Also returns their analysis for other levels, unless it exceeded a limit.
 pub(crate) fn analyze<'a>(
     all: &'a Transactions,
     options: &Options,
     budget: &Budget<'_>,
 ) -> Result<(Report, Option<Analysis<'a>>), DuplicateAppend> {
-    // What is known of versions takes as much again, and so does a graph.
-    let may_run = |parts: usize| budget.share().resize(parts * all.bytes());
-    let case = may_run(2).then(|| Analysis::of(all, options.nil));
-    let case = case.transpose()?.filter(|_| may_run(3));
-    let report = match &case {
-        Some(case) => case.check_level(options.level, Some(budget)),
-        None => base_report(all, Verdict::Unknown(Limit::from_budget(budget, ""))),
-    };
-    Ok((report, case))
+    // The versions take as much memory as the transactions, and so does a graph.
+    let has_room = |parts: usize| budget.share().resize(parts * all.bytes());
+    if has_room(2) {
+        let analysis = Analysis::of(all, options.nil)?;
+        if has_room(3) {
+            let report = analysis.check_level(options.level, Some(budget));
+            return Ok((report, Some(analysis)));
+        }
+    }
+    Ok((
+        base_report(all, Verdict::Unknown(Limit::reached(budget))),
+        None,
+    ))
 }
 
-/// What there is to judge.
+fn witness(all: &Transactions, evidence: &Evidence) -> Witness {
+    let txns = &evidence.transactions;
+    let shown = txns.iter().take(TRANSACTIONS_MAX);
+    Witness {
+        anomaly: evidence.anomaly,
+        why: evidence.why.clone(),
+        links: evidence.links.clone(),
+        operations: txns
+            .iter()
+            .map(|&txn| all.txns[txn as usize].invoked)
+            .collect(),
+        transactions: shown.map(|&txn| WitnessTxn::new(all, txn)).collect(),
+    }
+}
+
+/// A report with the counts of the history, and no anomalies.
 fn base_report(all: &Transactions, verdict: Verdict<Witness>) -> Report {
     let is_read = |place: &u32| match all.does(*place) {
         MicroEffect::Reads(ReadResult::Unknown) | MicroEffect::Writes(_) => false,

@@ -1,21 +1,26 @@
-//! Few transactions, by the definitions of the levels: of versions whose order nobody can tell,
-//! either order is tried.
+//! Decides any level for a few transactions, directly from its definition. If the order of two
+//! versions is unknown, both orders are tried.
 //!
-//! Relations are those of Adya 1999, §4 and Cerone & Gotsman 2018, §3: `ww` from each version to
-//! all later ones of its key, `wr` to who read it, `rw` from who read it to all later ones. More
-//! that is known of the order only adds to them, and no level forgives more for that. So what
-//! some pairs break stays broken, and a pair that can only come one way round needs no trial.
+//! For example, T1 and T2 both write x and y, and T3 reads the x of T1 and the y of T2. T3 sees
+//! both, so under read atomic T2 wrote x first, and T1 wrote y first. That is a cycle.
+//!
+//! The relations are those of Adya 1999, §4 and Cerone & Gotsman 2018, §3: `ww` from each version
+//! to all later ones of its key, `wr` to its readers, and `rw` from its readers to all later
+//! versions. Ordering more pairs only adds to these relations. So a partial order that violates the
+//! level cannot be completed, and a pair that fits only one way round needs no branch.
+
+use tribunal_histories::transactions::Transactions;
 
 use super::level::{ExtraOrder, Guarantee, Level};
 use super::versions::{INITIAL, VersionIndex};
 use crate::small::set_bits;
 
-/// So many transactions are few.
+/// The number of bits in a [`TxnSet`].
 const TRANSACTIONS_MAX: usize = 64;
 
 type TxnSet = u64;
 
-/// The transactions that each one stands before.
+/// By transaction, the ones that it precedes.
 type Relation = Vec<TxnSet>;
 
 fn union(one: &Relation, other: &Relation) -> Relation {
@@ -50,38 +55,58 @@ fn is_cyclic(relation: Relation) -> bool {
     !is_irreflexive(&closure(relation))
 }
 
-/// What a transaction saw of a key.
+/// The order of sessions or of real time among the transactions with these numbers.
+fn extra_order(all: &Transactions, names: &[u32], keeps_to: ExtraOrder) -> Relation {
+    let mut before = vec![0; names.len()];
+    for (row, &one) in before.iter_mut().zip(names) {
+        let first = &all.txns[one as usize];
+        for (bit, &other) in names.iter().enumerate() {
+            let second = &all.txns[other as usize];
+            let is_by_session = first.process == second.process && one < other;
+            let is_by_time = super::commit_event(first).is_some_and(|at| at < second.invoked);
+            let is_before = match keeps_to {
+                ExtraOrder::Nothing => false,
+                ExtraOrder::Sessions => is_by_session,
+                ExtraOrder::Time => is_by_session || is_by_time,
+            };
+            *row |= TxnSet::from(is_before) << bit;
+        }
+    }
+    before
+}
+
+/// A read of a key.
 struct SmallRead {
     place: u32,
     txn: usize,
     key: usize,
-    /// Who can have written it; none for what was there at first.
+    /// Its possible writers; `None` for the initial value.
     writers: Vec<Option<usize>>,
 }
 
-/// The order of each key's writers, as far as it is known, and who wrote what was read.
+/// A partial order of each key's writers, and the writer that was chosen for each read so far.
 #[derive(Clone)]
 struct VersionOrder {
     later: Vec<Relation>,
     seen: Vec<Option<Option<usize>>>,
 }
 
-/// Few transactions, and what is asked of them.
+/// A few transactions, and the level to check.
 pub(super) struct SmallHistory {
     level: Level,
     /// The number of each among all.
     pub(super) names: Vec<u32>,
-    /// Which comes before which by session or time.
+    /// The order of sessions or of real time, as far as the level requires it.
     before: Relation,
-    /// Who wrote each key.
+    /// The writers of each key.
     writers: Vec<TxnSet>,
     reads: Vec<SmallRead>,
-    /// What is known of the order of writers.
+    /// The known order of each key's writers.
     later: Vec<Relation>,
 }
 
 impl SmallHistory {
-    /// The transactions that took effect, unless they are many.
+    /// Returns the transactions that took effect, unless there are too many.
     pub(super) fn new(versions: &VersionIndex<'_>, level: Level) -> Option<SmallHistory> {
         let all = versions.all;
         let numbers = (0..all.txns.len() as u32).filter(|&txn| versions.took_effect[txn as usize]);
@@ -89,65 +114,81 @@ impl SmallHistory {
         if names.len() > TRANSACTIONS_MAX {
             return None;
         }
-        let number = |txn: u32| names.binary_search(&txn).ok();
-        let (mut reads, mut writers, mut later) = (Vec::new(), Vec::new(), Vec::new());
+
+        let mut small = SmallHistory {
+            level,
+            before: extra_order(all, &names, level.keeps_to),
+            names,
+            writers: Vec::new(),
+            reads: Vec::new(),
+            later: Vec::new(),
+        };
         for key in 0..all.keys.len() as u32 {
-            let writes = versions.writes[versions.writes_of(key)].iter();
-            let last = writes.filter(|write| write.is_final);
-            let last = last.filter_map(|write| Some((number(write.txn)?, write.position)));
-            let last: Vec<(usize, u32)> = last.collect();
-            writers.push(last.iter().fold(0, |all, (txn, _)| all | 1 << txn));
-            let mut known = vec![0; names.len()];
-            for &(one, position) in last.iter().filter(|_| all.is_list(key)) {
+            small.add_writers(versions, key);
+            small.add_reads(versions, key);
+        }
+        // `dependencies` needs the reads of each transaction together, in their order.
+        small.reads.sort_unstable_by_key(|read| read.place);
+        Some(small)
+    }
+
+    /// The number of a transaction here, if it took effect.
+    fn number(&self, txn: u32) -> Option<usize> {
+        self.names.binary_search(&txn).ok()
+    }
+
+    /// Adds the writers of the next key, and their order as far as reads of a list show it.
+    fn add_writers(&mut self, versions: &VersionIndex<'_>, key: u32) {
+        let writes = versions.writes[versions.writes_of(key)].iter();
+        let last = writes.filter(|write| write.is_final);
+        let last = last.filter_map(|write| Some((self.number(write.txn)?, write.position)));
+        let last: Vec<(usize, u32)> = last.collect();
+        self.writers
+            .push(last.iter().fold(0, |all, (txn, _)| all | 1 << txn));
+
+        let mut known = vec![0; self.names.len()];
+        if versions.all.is_list(key) {
+            for &(one, position) in &last {
                 let after = last.iter().filter(|(_, other)| position < *other);
                 known[one] = after.fold(0, |all, (other, _)| all | 1 << other);
             }
-            later.push(known);
-            let mut saw = |place, writers: Vec<Option<usize>>| {
-                reads.extend(number(all.txn_of(place)).map(|txn| SmallRead {
-                    place,
-                    txn,
-                    key: key as usize,
-                    writers,
-                }));
-            };
-            let writer = |write: u32| number(versions.writes[write as usize].txn);
-            let reads = versions.reads[versions.reads_of(key)].iter();
-            for read in reads.filter(|it| it.is_sound) {
-                let seen = Some(read.version).filter(|&it| it != INITIAL);
-                saw(read.place, vec![seen.and_then(writer)]);
-            }
-            for read in versions.ambiguous(key) {
-                let writers = read.writes.iter().map(|&write| writer(write));
-                let initial = read.may_be_first.then_some(None);
-                saw(read.place, writers.chain(initial).collect());
-            }
         }
-        reads.sort_unstable_by_key(|read| read.place);
-        let before = |&one: &u32| {
-            let (first, later) = (&all.txns[one as usize], (0..).zip(&names));
-            let ended = super::commit_event(first);
-            let is_before = |(_, other): &(usize, &u32)| {
-                let next = &all.txns[**other as usize];
-                let is_next = first.process == next.process && one < **other;
-                level.keeps_to >= ExtraOrder::Sessions && is_next
-                    || level.keeps_to == ExtraOrder::Time
-                        && ended.is_some_and(|it| it < next.invoked)
-            };
-            let later = later.filter(is_before);
-            later.fold(0, |all, (other, _)| all | 1 << other)
-        };
-        Some(SmallHistory {
-            level,
-            before: names.iter().map(before).collect(),
-            writers,
-            later,
-            reads,
-            names,
-        })
+        self.later.push(known);
     }
 
-    /// Whether some order has the level; nothing if it was ended before that was known.
+    fn add_reads(&mut self, versions: &VersionIndex<'_>, key: u32) {
+        let reads = versions.reads[versions.reads_of(key)].iter();
+        for read in reads.filter(|read| read.is_sound) {
+            let writer = match read.version {
+                INITIAL => None,
+                write => self.number(versions.writes[write as usize].txn),
+            };
+            self.add_read(versions.all, read.place, vec![writer]);
+        }
+
+        for read in versions.ambiguous(key) {
+            let writer = |&write: &u32| self.number(versions.writes[write as usize].txn);
+            let mut writers: Vec<_> = read.writes.iter().map(writer).collect();
+            if read.may_be_first {
+                writers.push(None);
+            }
+            self.add_read(versions.all, read.place, writers);
+        }
+    }
+
+    fn add_read(&mut self, all: &Transactions, place: u32, writers: Vec<Option<usize>>) {
+        if let Some(txn) = self.number(all.txn_of(place)) {
+            let key = all.micros[place as usize].key as usize;
+            self.reads.push(SmallRead {
+                place,
+                txn,
+                key,
+                writers,
+            });
+        }
+    }
+
+    /// Decides whether some version order has the level; `None` if a limit was reached.
     pub(super) fn holds(&self, may_run: &mut dyn FnMut() -> bool) -> Option<bool> {
         let order = VersionOrder {
             later: self.later.clone(),
@@ -156,7 +197,8 @@ impl SmallHistory {
         self.search(order, may_run)
     }
 
-    /// As few of the transactions as have no order by themselves.
+    /// Removes one transaction after another while the rest still has no order, and returns the
+    /// rest.
     pub(super) fn blamed(mut self, may_run: &mut dyn FnMut() -> bool) -> Vec<u32> {
         let mut left: Vec<u32> = self.names.clone();
         for txn in 0..self.names.len() {
@@ -168,10 +210,13 @@ impl SmallHistory {
             let reads = std::mem::take(&mut self.reads);
             let (without, rest) = reads.into_iter().partition(is_about);
             self.reads = rest;
+
             if self.holds(may_run) == Some(false) {
                 left.retain(|it| *it != self.names[txn]);
                 continue;
             }
+
+            // The violation needs this transaction, so it is put back.
             let mut reads: Vec<SmallRead> = without;
             reads.append(&mut self.reads);
             reads.sort_unstable_by_key(|read| read.place);
@@ -180,7 +225,8 @@ impl SmallHistory {
         left
     }
 
-    fn search(&self, mut order: VersionOrder, may_run: &mut dyn FnMut() -> bool) -> Option<bool> {
+    /// Decides whether a partial order can be completed; `None` if a limit was reached.
+    fn search(&self, order: VersionOrder, may_run: &mut dyn FnMut() -> bool) -> Option<bool> {
         if !may_run() {
             return None;
         }
@@ -188,6 +234,8 @@ impl SmallHistory {
         if self.is_broken(&known) {
             return Some(false);
         }
+
+        // First choose a writer for every read.
         let is_open = |place: &usize| order.seen[*place].is_none();
         if let Some(place) = (0..self.reads.len()).find(is_open) {
             for &writer in &self.reads[place].writers {
@@ -199,10 +247,21 @@ impl SmallHistory {
             }
             return Some(false);
         }
+
+        // The obvious completion often works, and saves all branches.
         if !self.is_broken(&self.dependencies(&self.complete_order(&order, &known))) {
             return Some(true);
         }
-        // What can only come one way round does.
+
+        self.order_pairs(order, may_run)
+    }
+
+    /// Orders all pairs of writers that fit only one way round, and then branches on another.
+    fn order_pairs(
+        &self,
+        mut order: VersionOrder,
+        may_run: &mut dyn FnMut() -> bool,
+    ) -> Option<bool> {
         let mut open = None;
         let mut changed = true;
         while std::mem::take(&mut changed) {
@@ -214,6 +273,7 @@ impl SmallHistory {
                 if !may_run() {
                     return None;
                 }
+
                 let ways = [order.with(key, one, other), order.with(key, other, one)];
                 let is_wrong = |way| self.is_broken(&self.dependencies(way));
                 match ways.each_ref().map(is_wrong) {
@@ -227,6 +287,7 @@ impl SmallHistory {
                 }
             }
         }
+
         let Some(ways) = open else {
             return Some(true);
         };
@@ -238,7 +299,7 @@ impl SmallHistory {
         Some(false)
     }
 
-    /// Two writers of a key, each with all others.
+    /// All pairs of writers of the same key, each after its key.
     fn writer_pairs(&self) -> impl Iterator<Item = (usize, usize, usize)> {
         let keys = self.writers.iter().copied().enumerate();
         keys.flat_map(|(key, all)| {
@@ -249,8 +310,7 @@ impl SmallHistory {
         })
     }
 
-    /// The order with all writers of each key in one that agrees with all that is known, if
-    /// possible.
+    /// Completes an order so that it agrees with the known dependencies, if possible.
     fn complete_order(&self, order: &VersionOrder, known: &Dependencies) -> VersionOrder {
         let mut left: TxnSet = (0..self.names.len()).fold(0, |all, txn| all | 1 << txn);
         let mut order = order.clone();
@@ -269,7 +329,7 @@ impl SmallHistory {
         order
     }
 
-    /// What follows from an order as far as it is known.
+    /// The relations that follow from a partial order.
     fn dependencies(&self, order: &VersionOrder) -> Dependencies {
         let none = vec![0; self.names.len()];
         let mut known = Dependencies {
@@ -284,37 +344,41 @@ impl SmallHistory {
                 known.ww[txn] |= later[txn] & writers;
             }
         }
-        // Whose writes the transaction at hand has seen.
-        let mut visible = (usize::MAX, 0);
+
+        // The transaction of the last read, and the writers that it has seen so far.
+        let mut reader = None;
+        let mut visible: TxnSet = 0;
         for (read, writer) in self.reads.iter().zip(&order.seen) {
             let Some(writer) = *writer else { continue };
             let (mine, all) = (1 << read.txn, self.writers[read.key]);
             let later = &order.later[read.key];
             let missed = writer.map_or(all, |writer| later[writer] & all) & !mine;
             known.rw[read.txn] |= missed;
-            if visible.0 != read.txn {
-                visible = (read.txn, 0);
+
+            if reader.replace(read.txn) != Some(read.txn) {
+                visible = 0;
             }
-            known.forgets |= missed & visible.1 != 0;
+            known.forgets |= missed & visible != 0;
             if let Some(writer) = writer {
                 known.seen[writer] |= mine;
-                visible.1 |= 1 << writer;
+                visible |= 1 << writer;
             }
             known.overtakes |= all & mine != 0 && set_bits(missed).any(|it| later[it] & mine != 0);
         }
         known
     }
 
-    /// Whether the level forbids what is known.
+    /// Returns true if the level forbids these relations.
     fn is_broken(&self, known: &Dependencies) -> bool {
         use Guarantee::*;
         let Dependencies { ww, seen, rw, .. } = known;
         if self.level.guarantee == ReadUncommitted {
             return is_cyclic(union(ww, &self.before));
         }
+
         let dependencies = union(seen, ww);
         let reaches = closure(dependencies.clone());
-        let perhaps = |one: &Relation| union(one, &compose(one, rw));
+        let then_maybe_rw = |one: &Relation| union(one, &compose(one, rw));
         !is_irreflexive(&reaches)
             || match self.level.guarantee {
                 ReadUncommitted | ReadCommitted => false,
@@ -323,34 +387,34 @@ impl SmallHistory {
                 Causal => !is_irreflexive(&compose(&closure(seen.clone()), rw)),
                 CursorStability => known.overtakes,
                 ParallelSnapshotIsolation => !is_irreflexive(&compose(&reaches, rw)),
-                Prefix => is_cyclic(union(&perhaps(seen), ww)),
-                SnapshotIsolation => is_cyclic(perhaps(&dependencies)),
-                UpdateSerializable => {
-                    let writers = self.writers.iter().fold(0, |all, writers| all | writers);
-                    let of = |writes: bool| {
-                        let rows = (0..).zip(rw);
-                        let counts = |txn: usize| (writers >> txn & 1 == 1) == writes;
-                        let rows =
-                            rows.map(|(txn, row): (_, &TxnSet)| if counts(txn) { *row } else { 0 });
-                        rows.collect()
-                    };
-                    let updates = closure(union(&dependencies, &of(true)));
-                    !is_irreflexive(&updates) || !is_irreflexive(&compose(&of(false), &updates))
-                }
+                Prefix => is_cyclic(union(&then_maybe_rw(seen), ww)),
+                SnapshotIsolation => is_cyclic(then_maybe_rw(&dependencies)),
+                UpdateSerializable => self.breaks_update_serializability(&dependencies, rw),
                 RepeatableRead | Serializable => is_cyclic(union(&dependencies, rw)),
             }
     }
+
+    /// Returns true if a cycle has at most one `rw` edge of a transaction that only reads.
+    fn breaks_update_serializability(&self, dependencies: &Relation, rw: &Relation) -> bool {
+        let writers = self.writers.iter().fold(0, |all, writers| all | writers);
+        let rw_of = |txns: TxnSet| -> Relation {
+            let row = |(txn, row): (usize, &TxnSet)| if txns >> txn & 1 == 1 { *row } else { 0 };
+            rw.iter().enumerate().map(row).collect()
+        };
+        let updates = closure(union(dependencies, &rw_of(writers)));
+        !is_irreflexive(&updates) || !is_irreflexive(&compose(&rw_of(!writers), &updates))
+    }
 }
 
-/// What follows from an order.
+/// The relations that follow from a version order.
 struct Dependencies {
     ww: Relation,
-    /// Who wrote what was read, and who comes before by session or time.
+    /// The `wr` relation, with the order of sessions or of real time.
     seen: Relation,
     rw: Relation,
-    /// Somebody wrote a key between a transaction's read of it and its write.
+    /// True if a key was written between another transaction's read of it and its write.
     overtakes: bool,
-    /// A transaction no longer sees what it had seen.
+    /// True if a transaction misses a write of another that it has already seen.
     forgets: bool,
 }
 
@@ -360,7 +424,7 @@ impl VersionOrder {
         (later[one] >> other | later[other] >> one) & 1 == 0
     }
 
-    /// The same where one writes the key before the other.
+    /// The same order, in which `one` also writes the key before `other`.
     fn with(&self, key: usize, one: usize, other: usize) -> VersionOrder {
         let mut order = self.clone();
         let later = &mut order.later[key];

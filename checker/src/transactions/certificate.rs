@@ -1,5 +1,9 @@
 //! An order of transactions that proves an isolation level, and a replay of it that shares no code
 //! with the search.
+//!
+//! For example, the transaction at index 0 writes x=1, and the one at index 1 reads x=nil. The
+//! order `[1, 0]` proves serializability. The replay of `[0, 1]` fails, because the read would
+//! return 1.
 
 use rustc_hash::FxHashMap;
 use serde::{Deserialize, Serialize};
@@ -37,6 +41,7 @@ impl Analysis<'_> {
         let OrderResult::Order(order) = order::find(versions, level, &Budget::new(limits)) else {
             return None;
         };
+
         let halves = 1 + u32::from(level.guarantee.has_snapshots());
         let txns = order.iter().map(|&vertex| vertex / halves);
         let took_effect = txns.filter(|&txn| versions.took_effect[txn as usize]);
@@ -49,9 +54,9 @@ impl Analysis<'_> {
 struct ReplayStore<'a> {
     all: &'a Transactions,
     nil: Nil,
-    /// Whether transactions that overlap may write the same key.
+    /// True if transactions that overlap may write the same key.
     may_overlap: bool,
-    /// By key, what was written or appended, and at which step.
+    /// By key, the written or appended values, each after its step.
     held: Vec<Vec<(usize, Atom)>>,
 }
 
@@ -65,60 +70,97 @@ impl Certificate {
     pub fn check(&self, all: &Transactions, nil: Nil) -> Result<(), String> {
         let numbers = all.txns.iter().map(|txn| txn.invoked).zip(0..);
         let numbers: FxHashMap<u64, usize> = numbers.collect();
-        let mut store = ReplayStore {
-            all,
-            nil,
-            may_overlap: self.level.guarantee == Guarantee::Prefix,
-            held: vec![Vec::new(); all.keys.len()],
-        };
-        let mut begun = vec![None; all.txns.len()];
-        let mut ended = vec![false; all.txns.len()];
-        // By client, its last transaction; and when the last one began of all.
-        let mut last: Vec<Option<usize>> = vec![None; all.clients.len()];
-        let mut began_last = 0;
+
+        let mut replay = Replay::new(all, nil, self.level);
         for (now, index) in self.order.iter().enumerate() {
-            let wrong = |why: &str| Err(format!("transaction {index}, step {now}: {why}"));
-            let Some(&number) = numbers.get(index) else {
-                return wrong("there is none that began there");
+            let result = match numbers.get(index) {
+                Some(&number) => replay.step(number, now),
+                None => Err("there is none that began there".to_owned()),
             };
-            let txn = &all.txns[number];
-            if begun[number].is_none() {
-                begun[number] = Some(now);
-                began_last = began_last.max(txn.invoked);
-                let before = last[txn.process as usize].replace(number);
-                let is_next = before.is_none_or(|before| before < number && ended[before]);
-                if self.level.keeps_to >= ExtraOrder::Sessions && !is_next {
-                    return wrong("it comes before what its client did before");
-                }
-                if self.level.guarantee.has_snapshots() {
-                    continue;
-                }
-            }
-            if std::mem::replace(&mut ended[number], true) {
-                return wrong("it has taken effect before");
-            }
-            let is_late = super::commit_event(txn).is_some_and(|it| it < began_last);
-            if self.level.keeps_to == ExtraOrder::Time && is_late {
-                return wrong("it had completed before another began that comes first");
-            }
-            if txn.fate == TxnOutcome::Aborted {
-                return wrong("it was aborted");
-            }
-            let since = begun[number].unwrap_or(now);
-            if let Err(why) = store.apply(number as u32, since, now) {
-                return wrong(&why);
-            }
+            result.map_err(|why| format!("transaction {index}, step {now}: {why}"))?;
         }
-        let mut txns = all.txns.iter().zip(ended);
-        match txns.find(|(txn, ended)| txn.fate == TxnOutcome::Committed && !ended) {
+
+        let mut txns = all.txns.iter().zip(replay.has_ended);
+        match txns.find(|(txn, has_ended)| txn.fate == TxnOutcome::Committed && !has_ended) {
             Some((txn, _)) => Err(format!("transaction {} is missing", txn.invoked)),
             None => Ok(()),
         }
     }
 }
 
+/// The progress of a replay.
+struct Replay<'a> {
+    store: ReplayStore<'a>,
+    level: Level,
+    /// By transaction, the step at which it began.
+    begun: Vec<Option<usize>>,
+    has_ended: Vec<bool>,
+    /// By client, the transaction that began last.
+    last: Vec<Option<usize>>,
+    /// The latest invocation among the transactions that have begun.
+    latest_invocation: u64,
+}
+
+impl<'a> Replay<'a> {
+    fn new(all: &'a Transactions, nil: Nil, level: Level) -> Self {
+        Replay {
+            store: ReplayStore {
+                all,
+                nil,
+                may_overlap: level.guarantee == Guarantee::Prefix,
+                held: vec![Vec::new(); all.keys.len()],
+            },
+            level,
+            begun: vec![None; all.txns.len()],
+            has_ended: vec![false; all.txns.len()],
+            last: vec![None; all.clients.len()],
+            latest_invocation: 0,
+        }
+    }
+
+    /// Begins or commits a transaction. At a level without snapshots, one step does both.
+    fn step(&mut self, number: usize, now: usize) -> Result<(), String> {
+        if let Some(since) = self.begun[number] {
+            return self.commit(number, since, now);
+        }
+        self.begin(number, now)?;
+        if !self.level.guarantee.has_snapshots() {
+            self.commit(number, now, now)?;
+        }
+        Ok(())
+    }
+
+    fn begin(&mut self, number: usize, now: usize) -> Result<(), String> {
+        let txn = &self.store.all.txns[number];
+        self.begun[number] = Some(now);
+        self.latest_invocation = self.latest_invocation.max(txn.invoked);
+
+        let before = self.last[txn.process as usize].replace(number);
+        let is_next = before.is_none_or(|before| before < number && self.has_ended[before]);
+        if self.level.keeps_to >= ExtraOrder::Sessions && !is_next {
+            return Err("it comes before what its client did before".to_owned());
+        }
+        Ok(())
+    }
+
+    fn commit(&mut self, number: usize, since: usize, now: usize) -> Result<(), String> {
+        let txn = &self.store.all.txns[number];
+        if std::mem::replace(&mut self.has_ended[number], true) {
+            return Err("it has taken effect before".to_owned());
+        }
+        let is_late = super::commit_event(txn).is_some_and(|at| at < self.latest_invocation);
+        if self.level.keeps_to == ExtraOrder::Time && is_late {
+            return Err("it had completed before another began that comes first".to_owned());
+        }
+        if txn.fate == TxnOutcome::Aborted {
+            return Err("it was aborted".to_owned());
+        }
+        self.store.apply(number as u32, since, now)
+    }
+}
+
 impl ReplayStore<'_> {
-    /// Carries a transaction out that sees what was there at one step, and writes at another.
+    /// Runs a transaction that reads the snapshot of step `since`, and writes at step `now`.
     fn apply(&mut self, txn: u32, since: usize, now: usize) -> Result<(), String> {
         let all = self.all;
         let mut own: Vec<(u32, Atom)> = Vec::new();
@@ -136,6 +178,8 @@ impl ReplayStore<'_> {
                 }
                 MicroEffect::Reads(seen) => seen,
             };
+
+            // A read sees the snapshot, followed by the writes of its own transaction.
             let mine = own.iter().filter(|(it, _)| *it == key).map(|it| it.1);
             let mut there = held[..visible].iter().map(|it| it.1).chain(mine);
             let is_right = match seen {
@@ -150,6 +194,7 @@ impl ReplayStore<'_> {
                 return Err(format!("{} finds something else", all.shown(place)));
             }
         }
+
         for (key, value) in own {
             self.held[key as usize].push((now, value));
         }

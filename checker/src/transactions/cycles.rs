@@ -1,14 +1,17 @@
-//! Looks for a cycle, of the plainest kind that there is and as short as can
-//! be.
+//! Finds a cycle that a level forbids: of the simplest kind that the graph has, and as short as
+//! possible.
 //!
-//! Whether there is one of a kind is a matter of components, linear in the
-//! graph; so is the kind of all but one: whether some cycle has a single
-//! read-write edge takes a search from each of them. Those searches go in an
-//! order in which all other edges lead forward, and close to the order of
-//! time, so that each is short. Searches are counted; where too much was
-//! looked at, the shortest cycle so far is the witness, and one with a single
-//! read-write edge may have been taken for one with several. That there is a
-//! cycle is certain all the same.
+//! For example, a graph has the cycles `wr, wr` (G1c) and `wr, rw` (G-single). The first is the
+//! witness at read committed and all stronger levels. Read uncommitted allows both.
+//!
+//! Strongly connected components decide in linear time whether there is a cycle, and all kinds but
+//! one. A cycle with a single read-write edge needs a search from each such edge. These searches
+//! are short, because they follow an order that is close to real time, and in which all other edges
+//! lead forward.
+//!
+//! The searches have a limit. When they reach it, the shortest cycle so far is the witness, and a
+//! cycle with several read-write edges may be reported though there is one with a single one. The
+//! cycle itself is always real.
 
 use std::collections::VecDeque;
 
@@ -21,7 +24,7 @@ use super::level::Guarantee::*;
 use super::level::{ExtraOrder, Guarantee, Level};
 use super::nonadjacent;
 
-/// As many edges are looked at for the shortest cycle of a kind.
+/// The number of edges that the search for the shortest cycle of a kind may visit.
 const EDGES_MAX: u64 = 50_000_000;
 
 /// A read-write edge of a transaction that only reads, where that matters.
@@ -32,9 +35,9 @@ const ANY_RW: EdgeMask = RW | RO;
 pub(super) enum CycleResult {
     /// There is none.
     None,
-    /// The plainest: its edges, by place, each from where the one before leads.
+    /// The positions of the edges of the simplest cycle, in order.
     Cycle(Vec<u32>),
-    /// It took too long to look at all.
+    /// The search reached its limit without a cycle.
     Ended,
 }
 
@@ -82,18 +85,18 @@ fn walk_rule(guarantee: Guarantee, extra: EdgeMask) -> WalkRule {
     }
 }
 
-/// Whether a cycle that there may be is one that the guarantee forbids.
+/// Returns true if [`may_exist`] is exact for the guarantee.
 pub(super) const fn is_decided_by_kinds(guarantee: Guarantee) -> bool {
     !matches!(guarantee, ParallelSnapshotIsolation | UpdateSerializable)
 }
 
-/// Whether there may be a cycle that the level forbids, which [`find`] then tells.
+/// Returns true if there may be a cycle that the level forbids. [`find`] decides it.
 pub(super) fn may_exist(links: &BareGraph, level: Level) -> bool {
     let walk = walk_rule(level.guarantee, extra_edges(level.keeps_to));
     find_sccs(links, &walk).has_cycle
 }
 
-/// The plainest cycle in the graph that the level forbids.
+/// Finds the simplest cycle that the level forbids.
 pub(super) fn find(graph: &TxnGraph, level: Level) -> CycleResult {
     for keeps_to in [ExtraOrder::Nothing, ExtraOrder::Sessions, ExtraOrder::Time] {
         if keeps_to > level.keeps_to {
@@ -107,12 +110,14 @@ pub(super) fn find(graph: &TxnGraph, level: Level) -> CycleResult {
     CycleResult::None
 }
 
-/// The plainest cycle, whatever it has of these kinds of edges.
+/// Finds the simplest forbidden cycle among the dependencies and the `extra` kinds of edges.
 fn find_with(graph: &TxnGraph, extra: EdgeMask, guarantee: Guarantee) -> CycleResult {
     let whole = find_sccs(&graph.outline(), &walk_rule(guarantee, extra));
     if !whole.has_cycle {
         return CycleResult::None;
     }
+
+    // First G0, then G1c.
     let dependencies = dependencies(guarantee);
     for (closing, back) in [(WW | UW, dependencies & !WR), (WR, dependencies)] {
         let back = back | extra;
@@ -123,21 +128,31 @@ fn find_with(graph: &TxnGraph, extra: EdgeMask, guarantee: Guarantee) -> CycleRe
             return CycleResult::Cycle(edges);
         }
     }
+
     // Only these forbid cycles with read-write edges.
     if !guarantee.implies(ParallelSnapshotIsolation) && guarantee != Prefix {
         return CycleResult::None;
     }
-    let back = dependencies | extra;
+    find_with_rw(graph, extra, guarantee)
+}
+
+/// Finds the simplest forbidden cycle in a graph whose cycles all have a read-write edge.
+fn find_with_rw(graph: &TxnGraph, extra: EdgeMask, guarantee: Guarantee) -> CycleResult {
+    let back = dependencies(guarantee) | extra;
     let whole = graph.components(back | ANY_RW);
     if guarantee == Prefix {
         let edges = nonadjacent::find(graph, &whole, &walk_rule(guarantee, extra));
         return edges.map_or(CycleResult::None, CycleResult::Cycle);
     }
+
+    // G-single.
     let ranks_of_back = Some(topo_ranks(graph, back));
     let single = CycleSearch::new(graph, &whole, back, ranks_of_back).shortest(ANY_RW);
     if matches!(single, CycleResult::Cycle(_)) || guarantee == ParallelSnapshotIsolation {
         return single;
     }
+
+    // A forbidden cycle has at most one read-write edge of a read-only transaction.
     if guarantee == UpdateSerializable {
         let back = back | RW;
         let among_updates = graph.components(back);
@@ -147,6 +162,8 @@ fn find_with(graph: &TxnGraph, extra: EdgeMask, guarantee: Guarantee) -> CycleRe
         let whole = graph.components(back | RO);
         return CycleSearch::new(graph, &whole, back, Some(topo_ranks(graph, back))).shortest(RO);
     }
+
+    // G-nonadjacent, then G2-item.
     let snapshots = walk_rule(SnapshotIsolation, extra);
     if let Some(edges) = nonadjacent::find(graph, &whole, &snapshots) {
         return CycleResult::Cycle(edges);
@@ -168,6 +185,7 @@ pub(super) fn classify(graph: &TxnGraph, edges: &[u32]) -> Anomaly {
     let next = steps.iter().cycle().skip(1);
     let mut pairs = steps.iter().zip(next);
     let is_adjacent = pairs.any(|(one, next)| is_anti(*one) && is_anti(*next));
+
     let kind = match count {
         0 if all & WR == 0 => CycleKind::G0,
         0 => CycleKind::G1c,
@@ -176,9 +194,10 @@ pub(super) fn classify(graph: &TxnGraph, edges: &[u32]) -> Anomaly {
         _ => CycleKind::GNonadjacent,
     };
     let realtime = all & RT != 0;
-    match all & SO != 0 && !realtime {
-        true => Anomaly::ProcessCycle { kind },
-        false => Anomaly::Cycle { kind, realtime },
+    if all & SO != 0 && !realtime {
+        Anomaly::ProcessCycle { kind }
+    } else {
+        Anomaly::Cycle { kind, realtime }
     }
 }
 
@@ -216,12 +235,11 @@ struct CycleSearch<'a> {
     graph: &'a TxnGraph,
     /// No cycle leaves its component.
     sccs: &'a SccMap,
-    /// What leads back to where the closing edge begins.
+    /// The kinds of edges that may lead back to the start of the closing edge.
     back: EdgeMask,
-    /// Where edges that lead back lead forward in this order.
+    /// A topological order of those edges, if they have one.
     ranks: Option<Vec<u32>>,
-    /// By vertex, how many transactions away it is, in which search, and by
-    /// which edge.
+    /// By vertex, the last search that reached it.
     reached: Vec<BfsEntry>,
     searches: u32,
     visited: u64,
@@ -275,7 +293,7 @@ impl<'a> CycleSearch<'a> {
         ranks.is_none_or(|ranks| ranks[from as usize] < ranks[to as usize])
     }
 
-    /// How many transactions the shortest cycle with this edge has, if fewer.
+    /// The number of transactions in the shortest cycle with this edge, if it is below `fewer`.
     fn cycle_length(&mut self, closing: &Edge, fewer: u32) -> Option<u32> {
         self.searches += 1;
         self.reach(closing.to, self.weight(closing.to), u32::MAX);
@@ -307,7 +325,7 @@ impl<'a> CycleSearch<'a> {
         None
     }
 
-    /// Transactions count, what lies between them does not.
+    /// Only transactions count towards the length of a cycle, and junctions do not.
     fn weight(&self, vertex: u32) -> u32 {
         u32::from(self.graph.is_transaction(vertex))
     }

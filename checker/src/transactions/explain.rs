@@ -22,7 +22,7 @@ pub(super) fn evidence(all: &Transactions, graph: &TxnGraph, cycle: &[u32]) -> E
     of_steps(all, classify(graph, cycle), &steps)
 }
 
-/// The same of steps that are known.
+/// The evidence for a cycle whose steps are known.
 pub(super) fn of_steps(all: &Transactions, anomaly: Anomaly, steps: &[CycleStep]) -> Evidence {
     let count = steps.len();
     let explained = (0..).zip(steps).map(|(place, step)| {
@@ -48,7 +48,7 @@ impl Evidence {
         }) + 1
     }
 
-    /// Adds why each transaction on a way stands before the next, unless that is said already.
+    /// Adds the reason for each step of a path, unless the evidence already has it.
     pub(super) fn add_path(&mut self, all: &Transactions, graph: &TxnGraph, edges: &[Edge]) {
         for step in between_transactions(graph, edges) {
             let (one, other) = (self.label(step[0].from), self.label(step[1].to));
@@ -66,8 +66,8 @@ fn between_transactions(graph: &TxnGraph, edges: &[Edge]) -> Vec<CycleStep> {
     edges.chunk_by(is_over).filter_map(ends).collect()
 }
 
-/// The same with one step where several go from version to version of one key:
-/// who comes before the next one comes before all after that.
+/// Merges steps that go from version to version of one key. A transaction that precedes one version
+/// also precedes all later ones.
 fn merge_steps(all: &Transactions, mut steps: Vec<CycleStep>) -> Vec<CycleStep> {
     let key = |place: u32| all.micros[place as usize].key;
     let is_any = |kind: EdgeMask, of: EdgeMask| kind & of != 0;
@@ -76,10 +76,13 @@ fn merge_steps(all: &Transactions, mut steps: Vec<CycleStep>) -> Vec<CycleStep> 
             && is_any(other[0].kind, WW | UW)
             && key(one[1].back) == key(other[0].front)
     };
+
+    // Begin with a step that does not continue the one before it.
     let count = steps.len();
     let begins = |place: &usize| !continues(&steps[(place + count - 1) % count], &steps[*place]);
     let first = (0..count).find(begins);
     steps.rotate_left(first.unwrap_or(0));
+
     let mut shorter: Vec<CycleStep> = Vec::new();
     for step in steps {
         match shorter.last_mut() {
@@ -91,55 +94,74 @@ fn merge_steps(all: &Transactions, mut steps: Vec<CycleStep>) -> Vec<CycleStep> 
     shorter
 }
 
-/// The edge that a step is, and why it is there.
+/// The link that a step is, and a sentence that says why it exists.
 fn explain(
     all: &Transactions,
     [front, back]: &CycleStep,
     from: usize,
     to: usize,
 ) -> (Link, String) {
+    let kind = kind_name(front.kind);
     let mut link = Link {
         from,
         to,
-        kind: match front.kind {
-            RT => "real-time",
-            SO => "session",
-            WR => "wr",
-            kind if kind & (WW | UW) != 0 => "ww",
-            _ => "rw",
-        },
+        kind,
         key: None,
         micros: None,
     };
-    match link.kind {
-        "real-time" => return (link, format!("T{from} completed before T{to} began")),
-        "session" => {
-            let why = format!("T{from} came before T{to} in the same session");
-            return (link, why);
+    let why = match front.kind {
+        RT => format!("T{from} completed before T{to} began"),
+        SO => format!("T{from} came before T{to} in the same session"),
+        kind => {
+            let places = [front.front, back.back];
+            let in_txn = |place| place - all.micros_of(all.txn_of(place)).start;
+            link.micros = Some(places.map(in_txn));
+            link.key = Some(all.name(all.micros[front.front as usize].key));
+            describe_dependency(all, kind, places, from, to)
         }
-        _ => {}
+    };
+    (link, why)
+}
+
+fn kind_name(kind: EdgeMask) -> &'static str {
+    match kind {
+        RT => "real-time",
+        SO => "session",
+        WR => "wr",
+        _ if kind & (WW | UW) != 0 => "ww",
+        _ => "rw",
     }
-    let places = [front.front, back.back];
-    let key = all.micros[front.front as usize].key;
+}
+
+/// Describes the dependency between the micro-operations at two places, which use the same key.
+fn describe_dependency(
+    all: &Transactions,
+    kind: EdgeMask,
+    places: [u32; 2],
+    from: usize,
+    to: usize,
+) -> String {
+    let key = all.micros[places[0] as usize].key;
     let name = all.name(key);
     let is_list = all.is_list(key);
     let wrote = if is_list { "appended" } else { "wrote" };
     let [first, second] = places.map(|place| show_write(all, place));
-    let why = match link.kind {
-        "wr" => format!("T{from} {wrote} {first} to key {name}, and T{to} read it"),
-        "ww" => format!("T{from} {wrote} {first} to key {name} before T{to} {wrote} {second}"),
-        _ => {
-            let seen = match all.shown(front.front) {
-                Value::List(mut micro) if !is_list => {
-                    format!("{} from ", brief(&micro.pop().unwrap_or_default()))
-                }
-                _ => String::new(),
-            };
-            format!("T{from} read {seen}key {name} and missed {second}, which T{to} {wrote}")
+
+    if kind == WR {
+        return format!("T{from} {wrote} {first} to key {name}, and T{to} read it");
+    }
+    if kind & (WW | UW) != 0 {
+        return format!("T{from} {wrote} {first} to key {name} before T{to} {wrote} {second}");
+    }
+
+    let read = match all.shown(places[0]) {
+        Value::List(mut micro) if !is_list => {
+            format!(
+                "{} from key {name}",
+                brief(&micro.pop().unwrap_or_default())
+            )
         }
+        _ => format!("key {name}"),
     };
-    let begins = |place| all.micros_of(all.txn_of(place)).start;
-    link.micros = Some(places.map(|place| place - begins(place)));
-    link.key = Some(name);
-    (link, why)
+    format!("T{from} read {read} and missed {second}, which T{to} {wrote}")
 }

@@ -1,10 +1,12 @@
-//! Which transaction must stand before which, as a graph.
+//! The dependency graph: an edge says that one transaction must precede another.
 //!
-//! Where each of many must stand before each of many others, they meet in a
-//! vertex between them, which is no transaction, so that the edges stay few:
-//! in real time one after each run of completions, of which each leads to the
-//! next; of a key one between those that read or wrote its last version that
-//! anybody read and those that wrote a later one.
+//! If many transactions must each precede many others, their edges meet in a *junction*, a vertex
+//! that is not a transaction. For example, 100 readers that missed 100 appends need 200 edges, not
+//! 10,000.
+//!
+//! For real time, a junction follows each run of completions, and leads to the next junction. For a
+//! key, one lies between the readers and the writer of the last version that was read, and the
+//! writers of later ones.
 
 use std::ops::Range;
 
@@ -139,9 +141,9 @@ impl BareGraph {
     }
 }
 
-/// The vertices in an order that edges of these kinds agree with, and otherwise as the transactions
-/// are in `txns`. What lies between transactions comes as soon as it can. Cycles are left out, with
-/// what follows them. The first graph has all vertices.
+/// Sorts the vertices along the edges of these kinds, and otherwise as in `txns`. Junctions come as
+/// early as they can. Cycles are left out, with all that follows them. The first graph has all
+/// vertices.
 pub(super) fn toposort(txns: &[u32], graphs: &[&BareGraph], along: EdgeMask) -> Vec<u32> {
     let leads = |vertex: u32| {
         let graphs = graphs.iter().filter(move |graph| vertex < graph.vertices());
@@ -153,6 +155,8 @@ pub(super) fn toposort(txns: &[u32], graphs: &[&BareGraph], along: EdgeMask) -> 
     for to in (0..vertices).flat_map(leads) {
         before[to as usize] += 1;
     }
+
+    // A vertex is placed once its turn has come and all its predecessors are placed.
     let mut order = Vec::with_capacity(before.len());
     let mut is_due = vec![false; before.len()];
     let mut ready = Vec::new();

@@ -1,13 +1,16 @@
-//! Updates that were overtaken: somebody wrote a key between a transaction's read of it and its
-//! write (Adya 1999, G-cursor, of every read).
+//! Finds an update that was overtaken: another transaction wrote a key between a transaction's read
+//! of it and its write (Adya 1999, G-cursor, for every read).
+//!
+//! For example, T1 reads an empty list and appends 1, T2 appends 2, and a later read returns `[2,
+//! 1]`.
 
 use super::anomaly::{Anomaly, CycleKind, Evidence};
 use super::explain;
 use super::graph::{Edge, RW, WW};
 use super::versions::VersionIndex;
 
-/// An update of a list that was overtaken. Of registers the order of versions that shows one is
-/// known only from updates, and those that read the same version are found before.
+/// Finds an overtaken update of a list. In a register, only two updates of the same version can
+/// show one, and `versions` reports those.
 pub(super) fn find(versions: &VersionIndex<'_>) -> Option<Evidence> {
     let all = versions.all;
     let mut overtaken = versions.reads.iter().filter_map(|read| {
@@ -16,6 +19,7 @@ pub(super) fn find(versions: &VersionIndex<'_>) -> Option<Evidence> {
         (next.position < mine.position).then_some((read, mine, next))
     });
     let (read, mine, next) = overtaken.next()?;
+
     let theirs = (next.txn, next.place);
     let missed = Edge::new(RW, (read.txn, read.place), theirs);
     let overtaken = Edge::new(WW, theirs, (mine.txn, mine.place));

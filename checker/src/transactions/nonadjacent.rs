@@ -1,9 +1,10 @@
-//! Cycles in which not every edge may follow every other.
+//! Finds cycles in which not every edge may follow every other.
 //!
-//! Snapshot isolation allows a cycle of several read-write edges only where two
-//! of them are adjacent (Fekete et al. 2005, §2.3). One without is a closed way
-//! through a graph that has every vertex twice: as one that is entered by a
-//! read-write edge, from which no other leads on, and as one that is not.
+//! Snapshot isolation allows a cycle with several read-write edges only if two of them are adjacent
+//! (Fekete et al. 2005, §2.3). For example, it allows `rw, rw, wr`, and forbids `rw, wr, rw, wr`.
+//!
+//! A forbidden cycle is a cycle in a graph that has every vertex twice. Read-write edges enter the
+//! one copy, and none leaves it. All other edges enter the other.
 
 use super::cycles::shortest;
 use super::graph::{Edge, EdgeMask, RW, SccMap, TxnGraph, WalkRule};
@@ -31,8 +32,9 @@ fn product_graph(graph: &TxnGraph, whole: &SccMap, walk: &WalkRule) -> (TxnGraph
         for state in 0..walk.states {
             for at in graph.edges_from(vertex) {
                 let edge = graph.edges[at as usize];
-                let next = walk.after(state, edge.kind);
-                if let Some(next) = next.filter(|_| whole.same_scc(edge.from, edge.to)) {
+                if let Some(next) = walk.after(state, edge.kind)
+                    && whole.same_scc(edge.from, edge.to)
+                {
                     let from = walk.states * edge.from + state;
                     let to = walk.states * edge.to + next;
                     edges.push(Edge { from, to, ..edge });

@@ -1,29 +1,24 @@
-//! Looks for an order of transactions where the versions of registers have none
-//! that is known.
+//! Decides whether transactions have an order if the order of the versions of registers is unknown.
 //!
-//! | module | holds |
+//! | module | content |
 //! |---|---|
-//! | `incremental_toposort` | an order that agrees with a graph while edges come and go |
-//! | `solver` | which of two comes first, for many pairs at once |
-//! | `implied` | what follows from reads before anything is decided |
+//! | `incremental_toposort` | a topological order of a graph whose edges come and go |
+//! | `solver` | the order of many pairs at once |
+//! | `implied` | the edges that follow from reads before anything is decided |
 //! | `snapshot_split` | snapshot isolation: a transaction reads first, and writes later |
-//! | `refuted` | the few transactions that have no order, and why |
+//! | `refuted` | the few transactions that have no order, and the reason |
 //!
-//! Whoever read a version stands between who wrote it and who wrote the next one:
-//! of a read, the write that it saw, and any other write of the key, that one comes
-//! before both or after both (a polygraph: Papadimitriou 1979, §3). Where nobody
-//! says which, a solver decides.
+//! Take a read and the write that it returned. Any other write of the key comes before both or
+//! after both (a polygraph: Papadimitriou 1979, §3). For example, T1 writes x=1, T2 writes x=2, and
+//! T3 reads x=1. The orders T2, T1, T3 and T1, T3, T2 both work, and a solver chooses between them.
 //!
-//! Most of that follows from who is known to come first anyway, and is said beforehand. Of the
-//! rest the solver is told only what matters. An order that agrees with all that is known is
-//! carried out; where a read finds something else than it saw, it is the solver's to
-//! put that write elsewhere, and the next order is tried. What nobody reads is never
-//! asked about, so that blind writes cost nothing, and a valid verdict rests on an
-//! order that was carried out.
+//! Most of these choices follow from the known edges, and are made beforehand. The solver receives
+//! the others only when they matter. Its order is replayed, and a read that would return another
+//! value becomes a clause that moves the offending write. So blind writes that are never read cost
+//! nothing, and a valid verdict rests on an order that was replayed.
 //!
-//! To decide this is NP-complete (Papadimitriou 1979, §4). What makes it hard is
-//! many writes without reads to keys that are read in other transactions, all at
-//! once, and values that are written again and again.
+//! The problem is NP-complete (Papadimitriou 1979, §4). It is hard with many concurrent blind
+//! writes to keys that other transactions read, and with values that are written many times.
 
 mod implied;
 mod incremental_toposort;
@@ -40,15 +35,14 @@ use crate::linearizability::budget::Budget;
 use crate::linearizability::limiter::MayRun;
 use implied::ImpliedEdges;
 use incremental_toposort::TopoOrder;
-use solver::{Literal, SatResult, SatSolver};
+use solver::{Literal, SatResult, SatSolver, not};
 
 const ALL: EdgeMask = WW | WR | RW | RT | ON | SO | UW;
 
-/// So many writes are told to the solver at a time that stand between a read and
-/// what it saw.
+/// The maximum number of offending writes for which one read or write adds clauses in one round.
 const BETWEEN_MAX: usize = 8;
 
-/// So many times it is asked whether to go on with an order that keeps to time as well.
+/// The number of checks of the budget after which the search with an extra order gives up.
 const CHECKS_MAX: u32 = 4_000;
 
 pub(super) enum OrderResult {
@@ -61,31 +55,15 @@ pub(super) enum OrderResult {
     Unknown,
 }
 
-/// Looks for an order of the transactions that agrees with all that is known, in which
-/// there is no cycle that the level forbids.
+/// Searches for an order of the transactions. Their graph has no cycle that the level forbids.
 pub(super) fn find(versions: &VersionIndex<'_>, level: Level, budget: &Budget<'_>) -> OrderResult {
     let in_real_time = level.keeps_to == ExtraOrder::Time;
     let mut share = budget.share();
     let mut may_run = |bytes: usize| share.resize(bytes);
-    // Most stores keep to the order of time or of sessions as well, by which an order is found
-    // soon.
-    for (keeps_to, kind) in [(ExtraOrder::Time, RT), (ExtraOrder::Sessions, SO)] {
-        if keeps_to <= level.keeps_to {
-            break;
-        }
-        let poly = Polygraph::new(versions, keeps_to, level);
-        let mut checks_left = CHECKS_MAX;
-        let mut is_soon = |bytes| {
-            checks_left = checks_left.saturating_sub(1);
-            checks_left > 0 && may_run(bytes)
-        };
-        if poly.graph.edges.iter().any(|edge| edge.kind == kind)
-            && !poly.graph.components(ALL).has_cycle
-            && let PolyResult::Order(order) = poly.solve(&mut is_soon)
-        {
-            return OrderResult::Order(order);
-        }
+    if let Some(order) = find_with_extra_order(versions, level, &mut may_run) {
+        return OrderResult::Order(order);
     }
+
     let all = versions.all;
     let poly = Polygraph::new(versions, level.keeps_to, level);
     match poly.solve(&mut may_run) {
@@ -99,7 +77,35 @@ pub(super) fn find(versions: &VersionIndex<'_>, level: Level, budget: &Budget<'_
     }
 }
 
-/// Transactions, what stands before what, and reads that want to see what they saw.
+/// Searches briefly for an order that also follows real time or sessions, though the level does not
+/// require it. Most stores have one, and the additional edges leave few choices.
+fn find_with_extra_order(
+    versions: &VersionIndex<'_>,
+    level: Level,
+    may_run: &mut MayRun<'_>,
+) -> Option<Vec<u32>> {
+    for (keeps_to, kind) in [(ExtraOrder::Time, RT), (ExtraOrder::Sessions, SO)] {
+        if keeps_to <= level.keeps_to {
+            break;
+        }
+
+        let poly = Polygraph::new(versions, keeps_to, level);
+        let mut checks_left = CHECKS_MAX;
+        let mut is_soon = |bytes| {
+            checks_left = checks_left.saturating_sub(1);
+            checks_left > 0 && may_run(bytes)
+        };
+        if poly.graph.edges.iter().any(|edge| edge.kind == kind)
+            && !poly.graph.components(ALL).has_cycle
+            && let PolyResult::Order(order) = poly.solve(&mut is_soon)
+        {
+            return Some(order);
+        }
+    }
+    None
+}
+
+/// A dependency graph, with the reads and writes of registers that an order must also explain.
 struct Polygraph {
     /// The transactions are its first vertices.
     graph: TxnGraph,
@@ -110,20 +116,20 @@ struct Polygraph {
     level: Level,
 }
 
-/// What a transaction saw of a register.
+/// A read of a register.
 #[derive(Clone, Debug)]
 struct PolyRead {
     txn: u32,
     /// Its micro-operation.
     place: u32,
     key: u32,
-    /// Who can have written it.
+    /// Its possible writers.
     writers: Vec<u32>,
-    /// Whether it can have been there at first.
+    /// True if it may have returned the initial value.
     may_be_first: bool,
 }
 
-/// What a transaction left in a register.
+/// The last write of a transaction to a register.
 #[derive(Clone, Copy, Debug)]
 struct PolyWrite {
     txn: u32,
@@ -150,64 +156,77 @@ impl Polygraph {
             writes: Vec::new(),
             level,
         };
-        let writer = |number: u32| versions.writes[number as usize].txn;
         let keys = 0..versions.all.keys.len() as u32;
         for key in keys.filter(|key| !versions.all.is_list(*key)) {
-            let reads = versions.reads[versions.reads_of(key)].iter();
-            // One that was repeated says no more.
-            let mut last = None;
-            for read in reads.filter(|read| read.is_sound) {
-                if last.replace((read.txn, read.version)) == Some((read.txn, read.version)) {
-                    continue;
-                }
-                let version = Some(read.version).filter(|&it| it != INITIAL);
-                poly.reads.push(PolyRead {
-                    txn: read.txn,
-                    place: read.place,
-                    key,
-                    writers: version.map(writer).into_iter().collect(),
-                    may_be_first: version.is_none(),
-                });
-            }
-            for read in versions.ambiguous(key) {
-                poly.reads.push(PolyRead {
-                    txn: read.txn,
-                    place: read.place,
-                    key,
-                    writers: read.writes.iter().map(|&number| writer(number)).collect(),
-                    may_be_first: read.may_be_first,
-                });
-            }
-            let writes = versions.writes[versions.writes_of(key)].iter();
-            let last = writes.filter(|it| it.is_final && versions.took_effect[it.txn as usize]);
-            poly.writes.extend(last.map(|write| PolyWrite {
-                txn: write.txn,
-                place: write.place,
-                key,
-                since: write.txn,
-            }));
+            poly.add_reads(versions, key);
+            poly.add_writes(versions, key);
         }
-        match poly.is_split() {
-            true => poly.split(versions),
-            false => poly,
+        if poly.is_split() {
+            poly.split(versions)
+        } else {
+            poly
         }
     }
 
-    /// Whether none stands before another that had completed when it began.
+    fn add_reads(&mut self, versions: &VersionIndex<'_>, key: u32) {
+        let writer = |number: u32| versions.writes[number as usize].txn;
+        let reads = versions.reads[versions.reads_of(key)].iter();
+        let mut last = None;
+        for read in reads.filter(|read| read.is_sound) {
+            // A repeated read adds no constraint.
+            if last.replace((read.txn, read.version)) == Some((read.txn, read.version)) {
+                continue;
+            }
+            let version = Some(read.version).filter(|&version| version != INITIAL);
+            self.reads.push(PolyRead {
+                txn: read.txn,
+                place: read.place,
+                key,
+                writers: version.map(writer).into_iter().collect(),
+                may_be_first: version.is_none(),
+            });
+        }
+
+        for read in versions.ambiguous(key) {
+            self.reads.push(PolyRead {
+                txn: read.txn,
+                place: read.place,
+                key,
+                writers: read.writes.iter().map(|&number| writer(number)).collect(),
+                may_be_first: read.may_be_first,
+            });
+        }
+    }
+
+    fn add_writes(&mut self, versions: &VersionIndex<'_>, key: u32) {
+        for write in &versions.writes[versions.writes_of(key)] {
+            if write.is_final && versions.took_effect[write.txn as usize] {
+                self.writes.push(PolyWrite {
+                    txn: write.txn,
+                    place: write.place,
+                    key,
+                    since: write.txn,
+                });
+            }
+        }
+    }
+
+    /// Returns true if no transaction comes before another that had completed when it began.
     fn agrees_with_time(&self, versions: &VersionIndex<'_>, order: &[u32]) -> bool {
         let mut began_last = 0;
         order.iter().all(|&vertex| {
-            let (txn, begins, ends) = match self.is_split() {
-                true => (vertex / 2, vertex % 2 == 0, vertex % 2 == 1),
-                false => (vertex, true, true),
+            let (txn, begins, ends) = if self.is_split() {
+                (vertex / 2, vertex % 2 == 0, vertex % 2 == 1)
+            } else {
+                (vertex, true, true)
             };
-            // What took no effect stands anywhere.
+            // A transaction without effect may come anywhere.
             if !versions.took_effect[txn as usize] {
                 return true;
             }
             let txn = &versions.all.txns[txn as usize];
-            let completed = super::commit_event(txn).filter(|_| ends);
-            let agrees = completed.is_none_or(|completed| completed > began_last);
+            let agrees =
+                !ends || super::commit_event(txn).is_none_or(|completed| completed > began_last);
             if begins {
                 began_last = began_last.max(txn.invoked);
             }
@@ -215,39 +234,25 @@ impl Polygraph {
         })
     }
 
-    /// Whether each transaction is two vertices, one that reads and one that writes.
+    /// Returns true if each transaction is two vertices, one that reads and one that writes.
     fn is_split(&self) -> bool {
         self.level.guarantee.has_snapshots()
     }
 
+    /// Replays the orders of the solver, and adds clauses, until one explains all reads.
     fn solve(&self, may_run: &mut MayRun<'_>) -> PolyResult {
         let (implied, cycle) = ImpliedEdges::infer(self, may_run);
-        let whole = |vertices| PolyResult::Refuted(implied.with_causes(vertices));
+        let refuted = |vertices| PolyResult::Refuted(implied.with_causes(vertices));
         if let Some(cycle) = cycle {
-            return whole(cycle);
+            return refuted(cycle);
         }
+
         let graph = implied.graph(self);
-        let ranks = topo_ranks(&graph, ALL);
-        let mut search = PolySearch {
-            poly: self,
-            solver: SatSolver::new(TopoOrder::new(&graph, ranks)),
-            choices: vec![Vec::new(); self.reads.len()],
-            reads: vec![Vec::new(); self.graph.transactions as usize],
-            writes: vec![Vec::new(); self.graph.transactions as usize],
-            keys: 0,
-        };
-        for (place, read) in (0..).zip(&self.reads) {
-            search.reads[read.txn as usize].push(place);
-            search.keys = search.keys.max(read.key as usize + 1);
-        }
-        for (place, write) in (0..).zip(&self.writes) {
-            search.writes[write.txn as usize].push(place);
-            search.keys = search.keys.max(write.key as usize + 1);
-        }
+        let mut search = PolySearch::new(self, &graph);
         loop {
             match search.solver.solve(may_run) {
                 SatResult::Ended => return PolyResult::Unknown,
-                SatResult::Refuted => return whole(search.solver.blamed()),
+                SatResult::Refuted => return refuted(search.solver.blamed()),
                 SatResult::Solved => {}
             }
             let order = search.order();
@@ -264,44 +269,71 @@ impl Polygraph {
 struct PolySearch<'a> {
     poly: &'a Polygraph,
     solver: SatSolver,
-    /// By read, which of the writers it saw, and at last whether it saw none; nothing
-    /// as long as that is of no interest.
+    /// By read, a choice for each possible writer, and then one for the initial value. Empty until
+    /// the read has a conflict.
     choices: Vec<Vec<Literal>>,
-    /// What each transaction reads and writes, by place.
+    /// By transaction, the positions of its reads and writes in the polygraph.
     reads: Vec<Vec<u32>>,
     writes: Vec<Vec<u32>>,
     keys: usize,
 }
 
-/// Whose write a read saw, if anybody's, and the choice that says so, if there was one to make.
-type ChosenWriter = (Option<u32>, Option<Literal>);
+/// The write that a read is taken to have seen.
+struct ChosenWriter {
+    /// `None` for the initial value.
+    writer: Option<u32>,
+    /// The choice of the solver, if the read has several possible writers.
+    choice: Option<Literal>,
+}
 
-/// What cannot be as an order has it.
+/// A reason why an order does not explain the history.
 enum OrderConflict {
-    /// A read finds something else than it saw.
+    /// A read would return another value.
     Read {
         read: u32,
-        /// Who wrote the register before it, the last ones.
+        /// The last writers of the register before it.
         before: Vec<u32>,
     },
     /// Two writes of a key overlap.
     Writes(u32, u32),
 }
 
-impl PolySearch<'_> {
-    /// The transactions as they stand.
+impl<'a> PolySearch<'a> {
+    /// Prepares a search. `graph` is that of the polygraph with all implied edges.
+    fn new(poly: &'a Polygraph, graph: &TxnGraph) -> Self {
+        let ranks = topo_ranks(graph, ALL);
+        let mut search = PolySearch {
+            poly,
+            solver: SatSolver::new(TopoOrder::new(graph, ranks)),
+            choices: vec![Vec::new(); poly.reads.len()],
+            reads: vec![Vec::new(); poly.graph.transactions as usize],
+            writes: vec![Vec::new(); poly.graph.transactions as usize],
+            keys: 0,
+        };
+
+        for (place, read) in (0..).zip(&poly.reads) {
+            search.reads[read.txn as usize].push(place);
+            search.keys = search.keys.max(read.key as usize + 1);
+        }
+        for (place, write) in (0..).zip(&poly.writes) {
+            search.writes[write.txn as usize].push(place);
+            search.keys = search.keys.max(write.key as usize + 1);
+        }
+        search
+    }
+
+    /// The transactions in the solver's current order.
     fn order(&self) -> Vec<u32> {
         let mut order: Vec<u32> = (0..self.poly.graph.transactions).collect();
         order.sort_unstable_by_key(|&txn| self.solver.topology.rank(txn));
         order
     }
 
-    /// Whether every read finds what it saw; else the solver is told what is in the
-    /// way.
+    /// Returns true if the order explains every read. Otherwise, adds clauses for its conflicts.
     fn explains(&mut self, order: &[u32]) -> bool {
         let wrong = self.find_conflicts(order);
         let is_explained = wrong.is_empty();
-        // What was chosen is forgotten with the first clause that is new.
+        // A new clause resets the solver's choices, so they are all read first.
         let chosen = |wrong: &OrderConflict| match wrong {
             OrderConflict::Read { read, .. } => self.chosen_writer(*read),
             OrderConflict::Writes(..) => None,
@@ -338,6 +370,7 @@ impl PolySearch<'_> {
                     wrong.push(OrderConflict::Read { read, before });
                 }
             }
+
             for &write in &self.writes[txn as usize] {
                 let PolyWrite { key, since, .. } = self.poly.writes[write as usize];
                 let before = &mut held[key as usize];
@@ -351,18 +384,30 @@ impl PolySearch<'_> {
         wrong
     }
 
-    /// What a read is taken to have seen: a writer, or what was there at first; and
-    /// the choice that says so, if there is one.
+    /// The writer that a read is taken to have seen; `None` if the solver has not chosen one.
     fn chosen_writer(&self, read: u32) -> Option<ChosenWriter> {
         let seen = &self.poly.reads[read as usize];
         match (seen.writers.as_slice(), seen.may_be_first) {
-            (&[only], false) => return Some((Some(only), None)),
-            ([], _) => return Some((None, None)),
+            (&[only], false) => {
+                return Some(ChosenWriter {
+                    writer: Some(only),
+                    choice: None,
+                });
+            }
+            ([], _) => {
+                return Some(ChosenWriter {
+                    writer: None,
+                    choice: None,
+                });
+            }
             _ => {}
         }
         let choices = &self.choices[read as usize];
         let place = choices.iter().position(|&it| self.solver.holds(it))?;
-        Some((seen.writers.get(place).copied(), Some(choices[place])))
+        Some(ChosenWriter {
+            writer: seen.writers.get(place).copied(),
+            choice: Some(choices[place]),
+        })
     }
 
     /// Lets the solver choose what a read saw.
@@ -374,28 +419,31 @@ impl PolySearch<'_> {
         for (&choice, &writer) in choices.iter().zip(&seen.writers) {
             let comes_first = self.solver.before(writer, seen.txn);
             self.solver
-                .add(vec![choice ^ 1, comes_first], about.clone());
+                .add(vec![not(choice), comes_first], about.clone());
         }
         self.solver.add(choices.clone(), about);
         self.choices[read as usize] = choices;
     }
 
-    /// Says that who wrote a register after what a read saw did so after the read, or
-    /// in truth before.
-    fn constrain_read(&mut self, read: u32, (seen, choice): ChosenWriter, before: &[u32]) {
+    /// Requires each write between a read and its writer to come before both or after both.
+    fn constrain_read(&mut self, read: u32, chosen: ChosenWriter, before: &[u32]) {
+        let ChosenWriter {
+            writer: seen,
+            choice,
+        } = chosen;
         let after = before.iter().rev().take_while(|&&it| Some(it) != seen);
         let reader = self.poly.reads[read as usize].txn;
         for &writer in after {
             let mut literals = vec![self.solver.before(reader, writer)];
             literals.extend(seen.map(|seen| self.solver.before(writer, seen)));
-            literals.extend(choice.map(|choice| choice ^ 1));
+            literals.extend(choice.map(not));
             let mut about = self.poly.reads[read as usize].vertices();
             about.push(writer);
             self.solver.add(literals, about);
         }
     }
 
-    /// Says that one of two transactions that write a key begins after the other.
+    /// Requires one of two writers of a key to begin after the other has committed.
     fn constrain_writes(&mut self, one: u32, other: u32) {
         let [one, other] = [one, other].map(|write| self.poly.writes[write as usize]);
         let literals = vec![
@@ -408,7 +456,7 @@ impl PolySearch<'_> {
 }
 
 impl PolyRead {
-    /// Who read it, and who can have written it.
+    /// The possible writers and the reader.
     fn vertices(&self) -> Vec<u32> {
         [&self.writers[..], &[self.txn]].concat()
     }

@@ -1,12 +1,12 @@
-//! The versions of each key: who wrote and who read them, and what that says of the order
-//! of transactions.
+//! The versions of each key, with their writers and readers, and the order of transactions that
+//! follows from them.
 //!
-//! | module | holds |
+//! | module | content |
 //! |---|---|
-//! | `index` | writes and reads, key by key, and what contradicts its own transaction |
+//! | `index` | the writes and reads of each key, and reads that contradict their own transaction |
 //! | `lists` | the order of a list's versions |
-//! | `registers` | which version of a register was read |
-//! | `dependencies` | who must stand before whom |
+//! | `registers` | the version that each read of a register returned |
+//! | `dependencies` | the edges of the dependency graph |
 
 mod dependencies;
 mod index;
@@ -26,7 +26,7 @@ use super::level::{Guarantee, Level};
 use crate::brief;
 use crate::sort::sort_by_u64;
 
-/// No write: what was there before all.
+/// The version of a key before all writes.
 pub(super) const INITIAL: u32 = u32::MAX;
 
 /// A micro-operation of a transaction.
@@ -35,10 +35,10 @@ pub(super) type TxnOp = (u32, u32);
 /// The last write of each value to a key.
 type ByValue = FxHashMap<Atom, u32>;
 
-/// What is known of the versions of every key.
+/// The versions of every key.
 pub(super) struct VersionIndex<'a> {
     pub(super) all: &'a Transactions,
-    /// The meaning of a read of nothing.
+    /// The meaning of a read of nil.
     nil: Nil,
     /// Key by key, and of each in the order of transactions.
     pub(super) writes: Vec<KeyWrite>,
@@ -46,12 +46,10 @@ pub(super) struct VersionIndex<'a> {
     pub(super) reads: Vec<KeyRead>,
     /// One more than there are keys, to say where the last one ends.
     keys: Vec<KeyVersions>,
-    /// Which transactions took effect: those that committed, and those that
-    /// somebody read.
+    /// By transaction, true if it committed, or if its outcome is unknown and it was read.
     pub(super) took_effect: Vec<bool>,
     pub(super) findings: AnomalyList,
-    /// Whether the reads contradict each other so that no order of versions
-    /// can be made of them.
+    /// True if the reads contradict each other, so that the versions have no order.
     pub(super) is_broken: bool,
 }
 
@@ -60,20 +58,20 @@ pub(super) struct VersionIndex<'a> {
 pub(super) struct KeyWrite {
     pub(super) txn: u32,
     pub(super) place: u32,
-    /// How many writes of the same key its transaction made before.
+    /// The number of earlier writes of its transaction to the same key.
     ordinal: u32,
     /// Of a list, its place among those that were read; else the last write before it of the
     /// same value.
     pub(super) position: u32,
     pub(super) is_final: bool,
-    /// Whether somebody read it.
+    /// True if a transaction read it.
     is_read: bool,
 }
 
 /// No position.
 const UNREAD: u32 = u32::MAX;
 
-/// What a transaction saw of a key that it had not made itself.
+/// A read of a version that is not from the reader's own earlier writes.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct KeyRead {
     pub(super) txn: u32,
@@ -83,9 +81,9 @@ pub(super) struct KeyRead {
     pub(super) length: u32,
     /// The write that it saw, or [`INITIAL`].
     pub(super) version: u32,
-    /// Whether the transaction writes the key, too.
+    /// True if the transaction also writes the key.
     updates: bool,
-    /// Whether it saw what can be seen, and it is known which version that is.
+    /// True if it returned a possible version, and that version is known.
     pub(super) is_sound: bool,
 }
 
@@ -96,7 +94,7 @@ struct KeyVersions {
     reads: u32,
     /// The versions of a list that were read, in order.
     order: Vec<u32>,
-    /// Whether two transactions updated the same version.
+    /// True if two transactions updated the same version.
     loses_updates: bool,
     /// Reads of a register that saw one of several versions, which are alike.
     ambiguous: Vec<AmbiguousRead>,
@@ -108,7 +106,7 @@ pub(super) struct AmbiguousRead {
     pub(super) place: u32,
     /// Those that were written.
     pub(super) writes: Vec<u32>,
-    /// Whether it can be what was there at first.
+    /// True if it may have returned the initial value.
     pub(super) may_be_first: bool,
 }
 
@@ -118,9 +116,10 @@ impl<'a> VersionIndex<'a> {
     pub(super) fn new(all: &'a Transactions, nil: Nil) -> Result<Self, DuplicateAppend> {
         let mut versions = VersionIndex::index(all, nil);
         for key in 0..all.keys.len() as u32 {
-            match all.is_list(key) {
-                true => versions.order_list(key)?,
-                false => versions.find_versions(key),
+            if all.is_list(key) {
+                versions.order_list(key)?;
+            } else {
+                versions.find_versions(key);
             }
             versions.find_lost_updates(key);
         }
@@ -139,38 +138,34 @@ impl<'a> VersionIndex<'a> {
         &self.keys[key as usize].ambiguous
     }
 
-    /// Whether it is not known of some read what it saw.
+    /// Returns true if the version of some read is unknown.
     pub(super) fn is_ambiguous(&self) -> bool {
         self.keys.iter().any(|key| !key.ambiguous.is_empty())
     }
 
-    /// Whether the order of a key's versions is not known where the level asks for it. Of a
-    /// register two or more begin a line of known successors then, since whoever wrote them
-    /// had not read the key, or nobody knows what they read, or somebody read a value that was
-    /// written twice. Of a list several appended to it what nobody read.
+    /// Returns true if the level depends on an order of the key's versions that is unknown.
     fn is_unordered(&self, key: u32, level: Level) -> bool {
         use Guarantee::*;
-        match self.all.is_list(key) {
-            // The weaker ones let nobody care for the order of what nobody read.
-            true => {
-                let guarantee = level.guarantee;
-                matches!(guarantee, SnapshotIsolation | ParallelSnapshotIsolation)
-                    && self.unread_appends(key).len() > 1
-            }
-            false => {
-                let it = &self.keys[key as usize];
-                it.loses_updates || !it.ambiguous.is_empty() || self.count_chains(key) > 1
-            }
+        if self.all.is_list(key) {
+            // Only these levels care about the order of appends that no transaction read.
+            return matches!(
+                level.guarantee,
+                SnapshotIsolation | ParallelSnapshotIsolation
+            ) && self.unread_appends(key).len() > 1;
         }
+
+        let register = &self.keys[key as usize];
+        register.loses_updates || !register.ambiguous.is_empty() || self.count_chains(key) > 1
     }
 
-    /// How many keys have versions of which the order is not known.
+    /// The number of keys whose version order is unknown.
     pub(super) fn unordered_keys(&self, level: Level) -> usize {
         let keys = 0..self.all.keys.len() as u32;
         keys.filter(|&key| self.is_unordered(key, level)).count()
     }
 
-    /// How many lines of known successors the versions of a register form.
+    /// The number of chains of known successors among a register's versions. A chain begins with
+    /// each writer that is not known to have read another write.
     fn count_chains(&self, key: u32) -> usize {
         let reads = self.reads[self.reads_of(key)].iter();
         let follows = |read: &&KeyRead| read.updates && read.is_sound && read.version != INITIAL;
@@ -255,8 +250,8 @@ impl<'a> VersionIndex<'a> {
         });
     }
 
-    /// Whether a read saw the end of what another transaction wrote; `mine` is
-    /// a write of its own that it saw before it was made.
+    /// Reports a future or intermediate read, and returns true if the read is sound. `mine` is a
+    /// write of its own transaction that it saw before that write was made.
     fn check_read(&mut self, read: &KeyRead, mine: Option<u32>) -> bool {
         let (all, key) = (self.all, read.key);
         if let Some(mine) = mine {
@@ -270,6 +265,7 @@ impl<'a> VersionIndex<'a> {
         if read.version == INITIAL {
             return true;
         }
+
         let write = self.writes[read.version as usize];
         if !write.is_final {
             let named = &[read.txn, write.txn];
@@ -293,10 +289,12 @@ impl<'a> VersionIndex<'a> {
             u64::from(version.wrapping_add(1)) << 32 | u64::from(txn)
         });
         updates.dedup();
+
         let lost = updates.windows(2).find(|pair| pair[0].0 == pair[1].0);
         let Some(&[(version, one), (_, other)]) = lost else {
             return;
         };
+
         self.keys[key as usize].loses_updates = true;
         let (all, writes) = (self.all, &self.writes);
         self.findings.add(Anomaly::LostUpdate, &[one, other], &|| {
@@ -322,7 +320,7 @@ impl<'a> VersionIndex<'a> {
         writers
     }
 
-    /// Who appended to a list what nobody read.
+    /// The transactions with an append to a list that no read returned.
     pub(super) fn unread_appends(&self, key: u32) -> Vec<TxnOp> {
         self.writers(key, &|write| !write.is_read)
     }
@@ -336,7 +334,7 @@ impl<'a> VersionIndex<'a> {
         (writes[place].txn == txn).then_some((range.start + place) as u32)
     }
 
-    /// Whether a read of a list found all that was ever appended to it and took effect.
+    /// Returns true if a read of a list returned every append to it.
     pub(super) fn is_newest(&self, read: &KeyRead) -> bool {
         let key = &self.keys[read.key as usize];
         let is_last = read.length as usize == key.order.len() && self.all.is_list(read.key);

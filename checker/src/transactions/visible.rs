@@ -1,16 +1,19 @@
-//! What a transaction must see once it has seen something else: monotonic atomic view, read
-//! atomic and causal consistency.
+//! Decides monotonic atomic view, read atomic and causal consistency: the levels at which a
+//! transaction that has seen one thing must also see another.
 //!
-//! Of a read of a key, and of a transaction that is visible to the reader and wrote the key:
-//! that write is the version that was read, or an older one (Biswas & Enea 2019, fig. 3). Where
-//! the order of versions is known it must be so. Of others it follows, and what follows makes
-//! no cycle with all that is known, exactly if there is an order that fits. Such an order is
-//! guessed (`total_order`), and what it contradicts is taken into the next guess.
+//! For example, T1 writes x=1 and y=1, and T2 reads x=1 and then y=nil. T1 is visible to T2, so the
+//! second read violates all three. With the reads in the other order, monotonic atomic view holds.
 //!
-//! Visible is who wrote what the reader saw (and under monotonic atomic view saw before), and,
-//! if sessions or times count, who came before. Causality goes on from there. What comes before
-//! is known by the last transaction of each session; some sessions are looked at in one pass, so
-//! that memory stays small.
+//! If a visible transaction wrote a key, a read of that key returns that version or a newer one
+//! (Biswas & Enea 2019, fig. 3). Where the order of versions is known, this is checked. Elsewhere
+//! it implies an order of two writes, and the level holds exactly if these edges close no cycle
+//! with the known ones. The check guesses a total order (`total_order`), and keeps only the edges
+//! that contradict it for the next guess.
+//!
+//! A transaction is visible to those that read its writes (under monotonic atomic view, from that
+//! read on), and to later ones if sessions or real time count. Causal consistency makes this
+//! transitive. Vector clocks over the sessions track it, for a few sessions at a time so that
+//! memory stays small.
 
 mod total_order;
 
@@ -26,13 +29,13 @@ use super::versions::{INITIAL, KeyRead, VersionIndex, show_write};
 use crate::sort::bucket_sort;
 use total_order::TotalOrder;
 
-/// How many numbers one pass over the sessions may hold.
+/// The maximum size of all clocks in one pass over the sessions: 128 MiB.
 const CLOCK_ENTRIES_MAX: usize = 1 << 25;
 
-/// After so many steps it is given up to look who saw whom, where no session helps.
+/// The number of steps after which the check gives up if it has no sessions to use.
 const STEPS_MAX: usize = 50_000_000;
 
-/// After so many guesses, all that follows is taken into the next one.
+/// The number of guesses after which all implied edges are kept, so that the guessing ends.
 const GUESSES_MAX: usize = 16;
 
 /// A write, and before it where its transaction stands in its session: searching that asks for
@@ -51,7 +54,7 @@ struct MissedWrite {
     write: u32,
 }
 
-/// Looks whether every transaction saw all that was visible to it. The history has no cycle of
+/// Checks that every transaction saw all that was visible to it. The history has no cycle of
 /// dependencies.
 pub(super) fn find(versions: &VersionIndex<'_>, outline: &BareGraph, level: Level) -> LevelResult {
     let mut check = VisibilityCheck::new(versions, level);
@@ -64,6 +67,7 @@ pub(super) fn find(versions: &VersionIndex<'_>, outline: &BareGraph, level: Leve
         };
         check.order = order;
         check.trusts_order = guess < GUESSES_MAX;
+
         let known = check.follows.len();
         let is_known = check.check_all(outline, extra);
         if let Some(missed) = check.missed {
@@ -120,7 +124,7 @@ impl<'a, 'b> VisibilityCheck<'a, 'b> {
         }
     }
 
-    /// Looks at all transactions; whether that came to an end.
+    /// Checks all transactions. Returns false if it gave up.
     fn check_all(&mut self, outline: &BareGraph, extra: EdgeMask) -> bool {
         let is_transitive = self.level.guarantee == Guarantee::Causal;
         let has_sessions = self.level.keeps_to != ExtraOrder::Nothing;
@@ -145,13 +149,14 @@ impl<'a, 'b> VisibilityCheck<'a, 'b> {
         self.versions.reads[self.reads[at] as usize]
     }
 
-    /// A write that is visible to a reader is what it read, or older.
+    /// Requires a read to return a visible write, or a newer one.
     fn must_see(&mut self, read: KeyRead, write: u32) {
         let versions = self.versions;
         let seen = versions.writes[write as usize];
         if read.version == write || seen.txn == read.txn || self.missed.is_some() {
             return;
         }
+
         let missed = MissedWrite {
             read: read.place,
             write: seen.place,
@@ -173,8 +178,8 @@ impl<'a, 'b> VisibilityCheck<'a, 'b> {
         }
     }
 
-    /// Looks whether a transaction saw what another wrote that is visible to it; `since` is the
-    /// read that shows so, where only later ones count.
+    /// Requires the reads of a transaction to see all writes of a visible `writer`. With `since`,
+    /// only the reads after that one count.
     fn must_see_all(&mut self, txn: u32, writer: u32, since: Option<u32>) {
         let all = self.versions.all;
         let counts = |read: &KeyRead| since.is_none_or(|since| since < read.place);
@@ -184,13 +189,15 @@ impl<'a, 'b> VisibilityCheck<'a, 'b> {
         if self.reads_again || places.len() > 4 * reads.len() {
             for at in reads {
                 let read = self.read(at);
-                let write = self.versions.final_write(read.key, writer);
-                if let Some(write) = write.filter(|_| counts(&read)) {
+                if counts(&read)
+                    && let Some(write) = self.versions.final_write(read.key, writer)
+                {
                     self.must_see(read, write);
                 }
             }
             return;
         }
+
         for place in places {
             let key = all.micros[place as usize].key;
             let (reader, number) = self.read_of[key as usize];
@@ -198,8 +205,9 @@ impl<'a, 'b> VisibilityCheck<'a, 'b> {
                 continue;
             }
             let read = self.versions.reads[number as usize];
-            let write = self.versions.final_write(key, writer);
-            if let Some(write) = write.filter(|_| counts(&read)) {
+            if counts(&read)
+                && let Some(write) = self.versions.final_write(key, writer)
+            {
                 self.must_see(read, write);
             }
         }
@@ -216,7 +224,7 @@ impl<'a, 'b> VisibilityCheck<'a, 'b> {
         }
     }
 
-    /// Looks at who wrote what each transaction saw.
+    /// Checks each transaction against the writers of the versions that it read.
     fn check_writers(&mut self) {
         let is_monotonic = self.level.guarantee == Guarantee::MonotonicAtomicView;
         for txn in 0..self.versions.all.txns.len() as u32 {
@@ -235,8 +243,8 @@ impl<'a, 'b> VisibilityCheck<'a, 'b> {
         }
     }
 
-    /// Looks at all that each transaction can have heard of, one after the other; whether that
-    /// came to an end.
+    /// Checks each transaction against all that it transitively read from. Returns false if it gave
+    /// up.
     fn check_ancestors(&mut self) -> bool {
         let count = self.versions.all.txns.len();
         let mut visited = vec![NOWHERE; count];
@@ -246,10 +254,13 @@ impl<'a, 'b> VisibilityCheck<'a, 'b> {
             if self.missed.is_some() {
                 break;
             }
+
+            // No transaction before the first write that it may have missed can matter.
             let first = |at| self.order.first_missed(self.versions, &self.read(at));
             let Some(first) = self.reads_of(txn).filter_map(first).min() else {
                 continue;
             };
+
             self.index_reads(txn);
             back.push(txn);
             while let Some(reader) = back.pop() {
@@ -275,13 +286,14 @@ impl<'a, 'b> VisibilityCheck<'a, 'b> {
         true
     }
 
-    /// Looks at the last transactions of each session that stand before each transaction, along
-    /// edges of these kinds.
+    /// Checks each transaction against its predecessors in each session, along edges of these
+    /// kinds.
     fn check_sessions(&mut self, outline: &BareGraph, along: EdgeMask) {
         let (sessions, vertices) = (self.versions.all.clients.len() as u32, outline.vertices());
         let at_once = (CLOCK_ENTRIES_MAX as u32 / vertices.max(1)).clamp(1, sessions.max(1));
         let mut known = vec![0_u32; (vertices * at_once) as usize];
         let mut mine = vec![0; at_once as usize];
+
         for first in (0..sessions).step_by(at_once as usize) {
             known.fill(0);
             for place in 0..vertices as usize {
@@ -298,6 +310,8 @@ impl<'a, 'b> VisibilityCheck<'a, 'b> {
                         *mine = vertex + 1;
                     }
                 }
+
+                // Pass the clock on to the successors.
                 for (to, kind) in outline.edges_from(vertex).map(|at| outline.link(at)) {
                     if kind & along != 0 {
                         for (theirs, &mine) in known[row(to)].iter_mut().zip(&mine) {
@@ -309,7 +323,7 @@ impl<'a, 'b> VisibilityCheck<'a, 'b> {
         }
     }
 
-    /// Looks at the reads of a transaction that has heard of so much of each session.
+    /// Checks the reads of a transaction with its clock, which begins at the session `first`.
     fn check_txn(&mut self, txn: u32, first: u32, known: &[u32]) {
         let versions = self.versions;
         for at in self.reads_of(txn) {
@@ -358,9 +372,10 @@ impl<'a, 'b> VisibilityCheck<'a, 'b> {
     fn writes_by_session(&self) -> Vec<SessionWrite> {
         let versions = self.versions;
         let theirs = |(write, txn): (u32, u32)| {
-            let session = match versions.took_effect[txn as usize] {
-                true => versions.all.txns[txn as usize].process,
-                false => u32::MAX,
+            let session = if versions.took_effect[txn as usize] {
+                versions.all.txns[txn as usize].process
+            } else {
+                u32::MAX
             };
             (in_session(session, txn + 1), write)
         };
@@ -390,8 +405,9 @@ impl<'a, 'b> VisibilityCheck<'a, 'b> {
         };
         let mut evidence = explain::evidence(self.versions.all, &graph, &edges);
         for edge in edges.iter().map(|&at| graph.edges[at as usize]) {
-            let missed = self.follows.get(&(edge.from, edge.to));
-            if let Some(missed) = missed.filter(|_| edge.kind == WW) {
+            if edge.kind == WW
+                && let Some(missed) = self.follows.get(&(edge.from, edge.to))
+            {
                 self.explain_edge(*missed, &mut evidence);
             }
         }

@@ -17,7 +17,8 @@ use tribunal_histories::transactions::{Transactions, TxnOutcome};
 use super::Witness;
 use crate::{ClientNames, brief};
 
-/// Of more transactions than these the last ones of a cycle are left out, but for the very last.
+/// The maximum number of transactions in a drawing. A longer cycle keeps its first ones and its
+/// last.
 const DRAWN_MAX: usize = 8;
 const MICROS_SHOWN: usize = 12;
 const WIDTH: usize = 80;
@@ -70,7 +71,8 @@ impl WitnessTxn {
         }
     }
 
-    /// What it is and what it did, in lines; the first has a beginning of its own.
+    /// Adds the transaction and its micro-operations. `first` and `rest` are the prefixes of the
+    /// lines.
     fn draw(
         &self,
         text: &mut String,
@@ -86,10 +88,13 @@ impl WitnessTxn {
             _ => ", outcome unknown",
         };
         *text += &format!("{first}T{number}  {client}, event {index}{ended}\n");
+
         let shown = self.value.iter().take(MICROS_SHOWN);
         let mut did: Vec<String> = shown.filter_map(show_micro).collect();
         let more = self.value.len().saturating_sub(MICROS_SHOWN);
-        did.extend((more > 0).then(|| format!("and {more} more")));
+        if more > 0 {
+            did.push(format!("and {more} more"));
+        }
         let inner = format!("{rest}    ");
         wrap_text(text, [&inner, &inner], &did.join(", "));
     }
@@ -129,11 +134,13 @@ impl Witness {
             let name = self.anomaly;
             text = format!("{name}, a cycle: each transaction must come before the next.\n\n");
         }
+
         for place in 0..self.operations.len() {
             let is_last = place + 1 == count;
             if place + 1 >= DRAWN_MAX && !is_last {
                 continue;
             }
+
             let bar = if place < count { "  │   " } else { "  " };
             let is_first = place == 0 && count > 0;
             let begin = if is_first { "  ┌─> " } else { bar };
@@ -145,12 +152,15 @@ impl Witness {
             }
             if let Some(link) = self.links.get(place) {
                 let why = format!("{}: {}", link.kind, self.why[place]);
-                match is_last {
-                    true => wrap_text(&mut text, ["  └───┘ ", "        "], &why),
-                    false => wrap_text(&mut text, ["  │   │ ", "  │   │ "], &(why + "\n  │   v")),
+                if is_last {
+                    wrap_text(&mut text, ["  └───┘ ", "        "], &why);
+                } else {
+                    wrap_text(&mut text, ["  │   │ ", "  │   │ "], &(why + "\n  │   v"));
                 }
             }
         }
+
+        // Any further sentences justify the edges that were inferred.
         if count > 0 && count < self.why.len() {
             let why = self.why[count..].join("\n  ");
             text += &format!("\nThe order of the writes follows from this:\n  {why}\n");

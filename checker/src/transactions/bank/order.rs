@@ -1,22 +1,27 @@
-//! Whether there is an order of transfers and reads that agrees with their times, and
-//! in which every read finds what all transfers before it left.
+//! Decides whether transfers and reads have an order that agrees with real time, and in which every
+//! read returns the balances that the transfers before it left.
 //!
-//! What accounts hold says which transfers were carried out, but for few that make up
-//! for each other. So the search goes from read to read: nothing is decided before an
-//! operation completes that has no place yet, and then which read is next, and which
-//! of the transfers that may have happened lead to it. Transfers commute, so their
-//! order between two reads is of no interest, and what leads nowhere is left for
-//! later. Of equal transfers the one that completes first is taken.
+//! For example, two accounts hold 10 each, and transfers of 3 and of 4 from the first to the second
+//! are both open. A read of 6 and 14 puts the transfer of 4 before it, and leaves the other for
+//! later. A read of 5 and 15 is refuted, because no set of these transfers moves 5.
 //!
-//! Transfers of unknown outcome may take effect at any time, or never. Few do between
-//! two reads: at first at most one may, then more. Where there are many they can make
-//! up for nearly everything, and to refute that takes too long.
+//! Balances reveal which transfers took effect, except for the few that cancel out. So the search
+//! goes from read to read. It decides nothing until an operation completes that has no place yet.
+//! Then it chooses the next read, and the open transfers that lead to it (`subsets`). Transfers
+//! commute, so their order between two reads does not matter, and those that cancel out are left
+//! for later. Of equal transfers, it takes the one that completes first.
 //!
-//! Where no account may be overdrawn, transfers commute no more: one may have to wait for the
-//! money that another brings. Then one is also carried out for that alone. If no order is found
-//! soon, it is first asked whether there is one at all, and only then is every order tried.
+//! Transfers of unknown outcome may take effect at any time, or never. Few do between two reads, so
+//! the search first allows one, and then more. Many of them can explain nearly any read, and a
+//! refutation then takes too long.
 //!
-//! The cost grows with the transfers that are open at a time, exponentially at worst.
+//! If no account may be overdrawn, transfers no longer commute: one may have to wait for the money
+//! that another brings. The search then also places a transfer only for that purpose. If it finds
+//! no order soon, it checks that there is one with overdrafts before it tries every order.
+//!
+//! The cost grows with the number of transfers that are open at a time, exponentially at worst.
+
+mod subsets;
 
 use std::cmp::Reverse;
 use std::ops::Range;
@@ -26,12 +31,17 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use crate::heap_size;
 use crate::linearizability::engines::pending_set::{UsedSet, UsedSets};
 use crate::linearizability::limiter::MayRun;
+use subsets::{Available, Outcomes, SubsetSearch, Supply, difference};
+
+/// An amount or a balance. Those of a history have 64 bits, and it has fewer than 2^32 operations,
+/// so no sum or difference of them overflows.
+pub(super) type Money = i128;
 
 /// A transfer or a read.
 #[derive(Clone, Debug)]
 pub(super) struct TimedOp {
     pub(super) invoked: u64,
-    /// Nothing if its outcome is not known.
+    /// `None` if its outcome is unknown.
     pub(super) completed: Option<u64>,
     pub(super) kind: BankKind,
 }
@@ -39,8 +49,8 @@ pub(super) struct TimedOp {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum BankKind {
     Transfer(Transfer),
-    /// What it found in every account.
-    Read(Vec<i64>),
+    /// The balance that it returned for each account.
+    Read(Vec<Money>),
 }
 
 /// Money that goes from one account to another.
@@ -48,31 +58,27 @@ pub(super) enum BankKind {
 pub(super) struct Transfer {
     pub(super) from: u32,
     pub(super) to: u32,
-    pub(super) amount: i64,
+    pub(super) amount: Money,
 }
 
 impl Transfer {
-    pub(super) fn apply(&self, balances: &mut [i64], times: i64) {
-        // Amounts may be as large as numbers get.
-        let amount = times.wrapping_mul(self.amount);
-        for (account, by) in [(self.from, amount.wrapping_neg()), (self.to, amount)] {
-            let balance = &mut balances[account as usize];
-            *balance = balance.wrapping_add(by);
-        }
+    pub(super) fn apply(&self, balances: &mut [Money], times: Money) {
+        balances[self.from as usize] -= times * self.amount;
+        balances[self.to as usize] += times * self.amount;
     }
 
-    fn is_covered(&self, balances: &[i64]) -> bool {
+    fn is_covered(&self, balances: &[Money]) -> bool {
         balances[self.from as usize] >= self.amount
     }
 }
 
-/// Which orders are tried.
+/// The orders that a search tries.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Strategy {
     /// Those that may overdraw accounts.
     Overdrafts,
-    /// Those that overdraw none, as long as that leads on; where it does not, all of them among
-    /// the last events, at most so many.
+    /// The likely ones that overdraw no account. Where the search is stuck, it tries all of them
+    /// within a window of at most this many events.
     Likely(u32),
     /// All that overdraw none.
     All,
@@ -83,71 +89,88 @@ pub(super) enum BankResult {
     Order,
     /// There is none.
     None(StuckAt),
-    /// None was found before the search was told to end. What it had not explained by
-    /// then may have an explanation.
+    /// The search reached a limit, so there may still be an order.
     Ended,
 }
 
-/// How far orders come.
+/// The operation that no order gets past.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct StuckAt {
-    /// The read that none accounts for, or the transfer that would overdraw an account.
-    pub(super) read: usize,
-    /// A transfer that it lacks, which had completed when it began, if that is all.
+    /// The read that no order explains, or the transfer that would overdraw an account.
+    pub(super) op: usize,
+    /// A transfer that had completed when the read began, if missing it explains the read.
     pub(super) missing: Option<usize>,
 }
 
-/// Looks for an order of the operations, which stand in the order of invocation, as
-/// long as `may_run` says so; it is told how many bytes are held.
+/// The widest windows of `Strategy::Likely`, before and after an order with overdrafts is known.
+const NARROW_WINDOW: u32 = 1 << 7;
+const WIDE_WINDOW: u32 = 1 << 11;
+
+/// Searches for an order of the operations, which are sorted by invocation. `may_run` receives the
+/// size of the search in bytes, and can end it.
 pub(super) fn find(
-    initial: &[i64],
+    initial: &[Money],
     operations: &[TimedOp],
     may_overdraw: bool,
     may_run: &mut MayRun<'_>,
 ) -> BankResult {
     let bank = BankEvents::new(operations);
-    let mut search = |strategy| {
-        let mut search = BankSearch::new(&bank, initial, 0, strategy);
-        let mut progress = search.run(may_run);
-        if matches!(progress, BankStatus::Paused) && search.is_cut {
-            search = BankSearch::new(&bank, initial, EFFORTS.len() - 1, strategy);
-            progress = search.run(may_run);
-        }
-        match progress {
-            BankStatus::Explained => BankResult::Order,
-            BankStatus::Refuted => BankResult::None(search.stuck_at(may_run)),
-            BankStatus::Paused | BankStatus::Ended => BankResult::Ended,
-        }
-    };
+    let mut search = |strategy| search_with(&bank, initial, strategy, may_run);
     if may_overdraw {
         return search(Strategy::Overdrafts);
     }
-    if matches!(search(Strategy::Likely(1 << 7)), BankResult::Order) {
+
+    // Most valid histories end here.
+    if search(Strategy::Likely(NARROW_WINDOW)) == BankResult::Order {
         return BankResult::Order;
     }
-    match search(Strategy::Overdrafts) {
-        BankResult::Order => match search(Strategy::Likely(1 << 11)) {
-            BankResult::Order => BankResult::Order,
-            _ => search(Strategy::All),
-        },
-        found => found,
+
+    // A refutation is much cheaper with overdrafts, because transfers then commute.
+    let with_overdrafts = search(Strategy::Overdrafts);
+    if with_overdrafts != BankResult::Order {
+        return with_overdrafts;
+    }
+
+    if search(Strategy::Likely(WIDE_WINDOW)) == BankResult::Order {
+        return BankResult::Order;
+    }
+    search(Strategy::All)
+}
+
+/// Searches with growing effort, and then again without limits if they may have hidden an order.
+fn search_with(
+    bank: &BankEvents<'_>,
+    initial: &[Money],
+    strategy: Strategy,
+    may_run: &mut MayRun<'_>,
+) -> BankResult {
+    let mut search = BankSearch::new(bank, initial, 0, strategy);
+    let mut progress = search.run(may_run);
+    if matches!(progress, BankStatus::Paused) && search.is_cut {
+        search = BankSearch::new(bank, initial, EFFORTS.len() - 1, strategy);
+        progress = search.run(may_run);
+    }
+
+    match progress {
+        BankStatus::Explained => BankResult::Order,
+        BankStatus::Refuted => BankResult::None(search.stuck_at(may_run)),
+        BankStatus::Paused | BankStatus::Ended => BankResult::Ended,
     }
 }
 
-/// What is tried of the transfers of unknown outcome that may take effect between two
-/// reads.
+/// The limits on transfers of unknown outcome between two reads.
 #[derive(Clone, Copy)]
 struct Effort {
-    /// So many at a time.
+    /// The maximum number of them between two reads.
     unknown: usize,
-    /// So many ways to take some.
+    /// The maximum number of sets that lead to a read.
     ways: usize,
-    /// So many steps to find them.
+    /// The maximum number of steps to find these sets.
     steps: u32,
 }
 
-/// Mostly few take effect at a time, and after a time without answers many do. More is
-/// tried where that leads nowhere; the last is everything.
+/// The efforts in the order in which they are tried. Usually few such transfers take effect at a
+/// time, but many do after an outage. The last effort has no limits.
 const EFFORTS: [Effort; 5] = [
     Effort::new(1, usize::MAX, u32::MAX),
     Effort::new(3, 16, 1 << 14),
@@ -166,37 +189,41 @@ impl Effort {
     }
 }
 
-/// So many events have one effort.
+/// The number of consecutive events that share an effort.
 const REGION: u32 = 256;
 
-/// After so many steps that lead no further more is tried.
+/// The number of steps without progress after which the effort is raised.
 const IDLE_MAX: u32 = 1 << 17;
 
-/// After so many such steps, all transfers are tried at any time among the last events: at first
-/// so many of them, then four times as many.
+/// The number of steps without progress after which `Strategy::Likely` widens its window.
 const LIKELY_IDLE_MAX: u32 = 1 << 12;
+
+/// The first size of that window. It grows fourfold while the search is stuck at the same event.
 const NEAR_EVENTS: u32 = 32;
 
 enum BankStatus {
     Explained,
     Refuted,
-    /// More is to be tried.
+    /// The search needs more effort, or another strategy.
     Paused,
-    /// It was told to end.
+    /// The search reached a limit.
     Ended,
 }
 
-/// What happens, and which transfers are equal.
+/// The invocations and completions in order, with the transfers grouped into kinds of equal ones.
 struct BankEvents<'a> {
     operations: &'a [TimedOp],
     events: Vec<BankEvent>,
     /// The different transfers.
     kinds: Vec<Transfer>,
-    /// By operation, which of them it is; nothing of a read.
+    /// By operation, its position in `kinds`; [`NO_KIND`] for a read.
     kind_of: Vec<usize>,
-    /// By kind, when those of unknown outcome began.
+    /// By kind, the invocations of the transfers of unknown outcome.
     unknown: Vec<Vec<u64>>,
 }
+
+/// The kind of a read.
+const NO_KIND: usize = usize::MAX;
 
 #[derive(Clone, Copy)]
 struct BankEvent {
@@ -214,10 +241,11 @@ impl<'a> BankEvents<'a> {
             kind_of: Vec::with_capacity(operations.len()),
             unknown: Vec::new(),
         };
+
         let mut numbers: FxHashMap<Transfer, usize> = FxHashMap::default();
         for (number, operation) in (0..).zip(operations) {
             let kind = match operation.kind {
-                BankKind::Read(_) => usize::MAX,
+                BankKind::Read(_) => NO_KIND,
                 BankKind::Transfer(transfer) => *numbers.entry(transfer).or_insert_with(|| {
                     bank.kinds.push(transfer);
                     bank.unknown.push(Vec::new());
@@ -225,6 +253,8 @@ impl<'a> BankEvents<'a> {
                 }),
             };
             bank.kind_of.push(kind);
+
+            // Only operations that completed have events, because the others need no place.
             let event = |at, ends| BankEvent {
                 at,
                 operation: number,
@@ -235,15 +265,21 @@ impl<'a> BankEvents<'a> {
                     let ends = [event(operation.invoked, false), event(completed, true)];
                     bank.events.extend(ends);
                 }
-                None if kind != usize::MAX => bank.unknown[kind].push(operation.invoked),
+                None if kind != NO_KIND => bank.unknown[kind].push(operation.invoked),
                 None => {}
             }
         }
+
         bank.events.sort_unstable_by_key(|event| event.at);
         bank
     }
 
-    fn balances_read(&self, operation: u32) -> Option<&[i64]> {
+    /// The kind of a transfer; `None` for a read.
+    fn transfer_kind(&self, operation: u32) -> Option<usize> {
+        Some(self.kind_of[operation as usize]).filter(|&kind| kind != NO_KIND)
+    }
+
+    fn balances_read(&self, operation: u32) -> Option<&[Money]> {
         match &self.operations[operation as usize].kind {
             BankKind::Read(found) => Some(found),
             BankKind::Transfer(_) => None,
@@ -251,7 +287,7 @@ impl<'a> BankEvents<'a> {
     }
 }
 
-/// What an order so far has come to. What the accounts hold follows from it.
+/// The state after a partial order. It determines the balances.
 #[derive(Clone, PartialEq, Eq, Hash)]
 struct BankState {
     /// The next event that is not accounted for.
@@ -271,29 +307,39 @@ impl BankState {
 }
 
 struct BankFrame {
-    config: BankState,
-    balances: Vec<i64>,
-    /// What is left to try, the best at the end.
+    state: BankState,
+    balances: Vec<Money>,
+    /// The moves that are left to try, the best last.
     choices: Vec<BankMove>,
-    /// How many bytes it held beside itself when they were counted.
+    /// Its bytes on the heap when they were last counted.
     heap: usize,
-    /// What is listed next.
+    /// The list that follows `choices`.
     next: NextChoices,
 }
 
 /// The choices of a frame, one list after the other.
 #[derive(Clone, Copy)]
 enum NextChoices {
-    /// What can be decided without transfers of unknown outcome.
+    /// Moves without transfers of unknown outcome.
     Known,
-    /// What can with some.
+    /// Moves with some.
     Unknown,
     /// Single transfers, which bring money for others.
     Single,
     Nothing,
 }
 
-/// Transfers, by kind, and the read that finds what they leave.
+/// The result of asking a frame for more choices.
+enum Listing {
+    /// The frame has its next list, which may be empty.
+    Listed,
+    /// The frame has no more lists.
+    Exhausted,
+    /// The search reached a limit.
+    Ended,
+}
+
+/// Transfers, by kind, and the read that returns the balances after them.
 struct BankMove {
     transfers: Vec<usize>,
     read: Option<u32>,
@@ -306,10 +352,9 @@ impl BankMove {
 }
 
 impl BankFrame {
-    /// How many bytes it holds beside itself.
     fn heap_bytes(&self) -> usize {
         let choices = self.choices.iter().map(|it| vec_bytes(&it.transfers));
-        let own = vec_bytes(&self.config.waiting) + vec_bytes(&self.balances);
+        let own = vec_bytes(&self.state.waiting) + vec_bytes(&self.balances);
         own + vec_bytes(&self.choices) + choices.sum::<usize>()
     }
 }
@@ -321,33 +366,34 @@ fn vec_bytes<T>(list: &Vec<T>) -> usize {
 
 struct BankSearch<'a> {
     bank: &'a BankEvents<'a>,
-    initial: &'a [i64],
+    initial: &'a [Money],
     strategy: Strategy,
-    /// By region, which effort is made.
+    /// By region, a position in [`EFFORTS`].
     efforts: Vec<usize>,
-    /// Steps since an order came further than all before.
+    /// The number of steps since an order last got further than all others.
     idle: u32,
-    /// Whether more could have been tried.
+    /// True if a limit of the effort left moves out.
     is_cut: bool,
     used_sets: UsedSets,
     seen: FxHashSet<BankState>,
     frames: Vec<BankFrame>,
-    /// How many bytes what was seen holds beside itself.
+    /// The bytes that the states in `seen` have on the heap.
     seen_heap: usize,
-    /// How many bytes the frames hold beside themselves.
+    /// The bytes that the frames have on the heap.
     frames_heap: usize,
-    /// Where no order goes on, and what the accounts hold there.
-    furthest: (BankState, Vec<i64>),
-    /// Transfers, by kind, that found no money there: they may have come before others.
+    /// The state of the order that got furthest.
+    furthest: BankState,
+    furthest_balances: Vec<Money>,
+    /// Transfers, by kind, that lacked money there, and so may have to come earlier.
     late: Vec<usize>,
-    /// The events among which all transfers are tried.
+    /// The window of events in which all open transfers are tried.
     near: Range<u32>,
 }
 
 impl<'a> BankSearch<'a> {
     fn new(
         bank: &'a BankEvents<'a>,
-        initial: &'a [i64],
+        initial: &'a [Money],
         effort: usize,
         strategy: Strategy,
     ) -> Self {
@@ -363,7 +409,8 @@ impl<'a> BankSearch<'a> {
             frames_heap: 0,
             initial,
             strategy,
-            furthest: (BankState::START, initial.to_vec()),
+            furthest: BankState::START,
+            furthest_balances: initial.to_vec(),
             late: Vec::new(),
             near: 0..0,
         };
@@ -375,7 +422,7 @@ impl<'a> BankSearch<'a> {
         self.enter(BankState::START, self.initial.to_vec());
     }
 
-    /// Goes on until it is known whether there is an order, or it is told to end.
+    /// Searches depth first until the answer is known, or a limit is reached.
     fn run(&mut self, may_run: &mut MayRun<'_>) -> BankStatus {
         let mut steps = 0_u32;
         loop {
@@ -383,6 +430,7 @@ impl<'a> BankSearch<'a> {
             if steps.is_multiple_of(16) && !may_run(self.bytes()) {
                 return BankStatus::Ended;
             }
+
             self.idle += 1;
             let is_over = match self.strategy {
                 Strategy::Likely(most) => self.is_unlikely(most) && !self.widen_window(most),
@@ -391,37 +439,38 @@ impl<'a> BankSearch<'a> {
             if is_over || self.is_stuck() && !self.try_harder() {
                 return BankStatus::Paused;
             }
+
             let Some(frame) = self.frames.last_mut() else {
                 return BankStatus::Refuted;
             };
-            if frame.config.at as usize == self.bank.events.len() {
+            if frame.state.at as usize == self.bank.events.len() {
                 return BankStatus::Explained;
             }
             let Some(choice) = frame.choices.pop() else {
                 match self.list_choices(may_run) {
-                    Some(true) => {}
-                    Some(false) => self.pop_frame(),
-                    None => return BankStatus::Ended,
+                    Listing::Listed => {}
+                    Listing::Exhausted => self.pop_frame(),
+                    Listing::Ended => return BankStatus::Ended,
                 }
                 continue;
             };
-            let (config, balances) = (frame.config.clone(), frame.balances.clone());
-            self.apply_move(config, balances, &choice);
+            let (state, balances) = (frame.state.clone(), frame.balances.clone());
+            self.apply_move(state, balances, &choice);
         }
     }
 
-    /// Whether it is to be expected that more has to be tried before an order goes on.
+    /// Returns true if the search probably needs more effort to get further.
     fn is_stuck(&self) -> bool {
         let is_all = self.efforts.iter().all(|&it| it + 1 == EFFORTS.len());
-        let furthest = self.furthest.0.at;
-        let here = self.frames.last().map(|frame| frame.config.at);
+        let furthest = self.furthest.at;
+        let here = self.frames.last().map(|frame| frame.state.at);
         let is_far_behind = here.is_none_or(|here| here + REGION < furthest);
         self.is_cut && !is_all && (self.idle > IDLE_MAX || is_far_behind)
     }
 
-    /// Tries more around the place that no order goes past, if there is more.
+    /// Raises the effort around the furthest event. Returns false if only the last effort is left.
     fn try_harder(&mut self) -> bool {
-        let region = self.furthest.0.at / REGION;
+        let region = self.furthest.at / REGION;
         let first = region.saturating_sub(1);
         let efforts = &mut self.efforts[first as usize..=region as usize];
         if efforts.iter().any(|&it| it + 2 >= EFFORTS.len()) {
@@ -432,32 +481,37 @@ impl<'a> BankSearch<'a> {
         true
     }
 
-    /// Whether the search has made no progress for too long.
+    /// Returns true if the search has made no progress for too long.
     fn is_unlikely(&self, most: u32) -> bool {
-        let is_near = self.near.contains(&self.furthest.0.at);
+        let is_near = self.near.contains(&self.furthest.at);
         let extra = if is_near { 64 * most } else { 0 };
         self.frames.is_empty() || self.idle > LIKELY_IDLE_MAX + extra
     }
 
-    /// Tries all transfers at any time among the events before the place that no order goes past,
-    /// unless these are more than `most`.
+    /// Tries all open transfers in a wider window before the furthest event. Returns false if the
+    /// window cannot grow, or would have more than `most` events.
     fn widen_window(&mut self, most: u32) -> bool {
-        let at = self.furthest.0.at;
-        let events = match self.near.end == at + 1 {
-            true if self.near.start == 0 => return false,
-            true => 4 * self.near.len() as u32,
-            false => NEAR_EVENTS,
+        let at = self.furthest.at;
+        let is_same_event = self.near.end == at + 1;
+        if is_same_event && self.near.start == 0 {
+            return false;
+        }
+
+        let events = if is_same_event {
+            4 * self.near.len() as u32
+        } else {
+            NEAR_EVENTS
         };
         self.near = at.saturating_sub(events)..at + 1;
         self.backtrack(self.near.start);
         events <= most
     }
 
-    /// Begins again with the last frame that is not behind an event.
+    /// Restarts from the last frame at or before an event.
     fn backtrack(&mut self, event: u32) {
         while self.frames.len() > 1
             && let Some(frame) = self.frames.last()
-            && frame.config.at > event
+            && frame.state.at > event
         {
             self.pop_frame();
         }
@@ -485,48 +539,51 @@ impl<'a> BankSearch<'a> {
         self.frames_heap -= self.frames.pop().map_or(0, |frame| frame.heap);
     }
 
-    fn apply_move(&mut self, mut config: BankState, mut balances: Vec<i64>, choice: &BankMove) {
+    fn apply_move(&mut self, mut state: BankState, mut balances: Vec<Money>, choice: &BankMove) {
         for &kind in &choice.transfers {
             self.bank.kinds[kind].apply(&mut balances, 1);
             let completes = |&place: &usize| {
-                let operation = config.waiting[place];
+                let operation = state.waiting[place];
                 self.bank.operations[operation as usize].completed
             };
-            let equal = (0..config.waiting.len())
-                .filter(|&place| self.bank.kind_of[config.waiting[place] as usize] == kind);
+            let equal = (0..state.waiting.len())
+                .filter(|&place| self.bank.kind_of[state.waiting[place] as usize] == kind);
             match equal.min_by_key(completes) {
-                Some(place) => drop(config.waiting.remove(place)),
-                None => config.used = self.used_sets.add(config.used, kind as u32),
+                Some(place) => drop(state.waiting.remove(place)),
+                None => state.used = self.used_sets.add(state.used, kind as u32),
             }
         }
-        config.waiting.retain(|&it| Some(it) != choice.read);
-        self.enter(config, balances);
+        state.waiting.retain(|&it| Some(it) != choice.read);
+        self.enter(state, balances);
     }
 
-    /// Does all that needs no decision, and begins to look from there if nobody has.
-    fn enter(&mut self, mut config: BankState, balances: Vec<i64>) {
+    /// Advances past the events that need no decision, and pushes a frame if the state is new.
+    fn enter(&mut self, mut state: BankState, balances: Vec<Money>) {
         let bank = self.bank;
         let finds = |operation: u32| bank.balances_read(operation) == Some(&balances);
-        config.waiting.retain(|&operation| !finds(operation));
-        while let Some(event) = bank.events.get(config.at as usize) {
-            let is_waiting = event.ends && config.waiting.contains(&event.operation);
+        state.waiting.retain(|&operation| !finds(operation));
+        while let Some(event) = bank.events.get(state.at as usize) {
+            let is_waiting = event.ends && state.waiting.contains(&event.operation);
             if is_waiting {
                 break;
             }
             if !event.ends && !finds(event.operation) {
-                config.waiting.push(event.operation);
+                state.waiting.push(event.operation);
             }
-            config.at += 1;
+            state.at += 1;
         }
-        if config.at > self.furthest.0.at {
-            self.furthest = (config.clone(), balances.clone());
+
+        if state.at > self.furthest.at {
+            self.furthest = state.clone();
+            self.furthest_balances = balances.clone();
             self.idle = 0;
             self.late.clear();
         }
-        if self.seen.insert(config.clone()) {
-            self.seen_heap += heap_size::allocated(size_of_val(&config.waiting[..]));
+
+        if self.seen.insert(state.clone()) {
+            self.seen_heap += heap_size::allocated(size_of_val(&state.waiting[..]));
             let mut frame = BankFrame {
-                config,
+                state,
                 balances,
                 choices: Vec::new(),
                 heap: 0,
@@ -538,127 +595,193 @@ impl<'a> BankSearch<'a> {
         }
     }
 
-    /// Lists the next choices; whether there are more to list. Nothing if it was told to end.
-    fn list_choices(&mut self, may_run: &mut MayRun<'_>) -> Option<bool> {
-        let mut bytes = self.bytes();
-        let Some(frame) = self.frames.last_mut() else {
-            return Some(false);
+    /// Gives the top frame its next list of choices.
+    fn list_choices(&mut self, may_run: &mut MayRun<'_>) -> Listing {
+        // The frame leaves the stack meanwhile, so that the steps below can change both.
+        let bytes = self.bytes();
+        let Some(mut frame) = self.frames.pop() else {
+            return Listing::Exhausted;
         };
-        let with_unknown = match frame.next {
-            NextChoices::Known => false,
-            NextChoices::Unknown => true,
+
+        let listing = match frame.next {
+            NextChoices::Known => {
+                frame.next = NextChoices::Unknown;
+                self.list_moves(&mut frame, Outcomes::Known, bytes, may_run)
+            }
+            NextChoices::Unknown => {
+                frame.next = match self.strategy {
+                    Strategy::Overdrafts => NextChoices::Nothing,
+                    Strategy::Likely(_) | Strategy::All => NextChoices::Single,
+                };
+                self.list_moves(&mut frame, Outcomes::Any, bytes, may_run)
+            }
             NextChoices::Single => {
                 frame.next = NextChoices::Nothing;
-                self.list_single(&mut |more| may_run(bytes + more));
-                return Some(true);
+                frame.choices = self.single_moves(&frame);
+                self.add_cancelling_moves(&mut frame, &mut |more| may_run(bytes + more));
+                Listing::Listed
             }
-            NextChoices::Nothing => return Some(false),
+            NextChoices::Nothing => Listing::Exhausted,
         };
-        frame.next = match (with_unknown, self.strategy) {
-            (false, _) => NextChoices::Unknown,
-            (true, Strategy::Overdrafts) => NextChoices::Nothing,
-            (true, _) => NextChoices::Single,
+
+        self.frames.push(frame);
+        listing
+    }
+
+    /// Lists the moves that lead to a waiting read, or that place the transfer which ends now.
+    fn list_moves(
+        &mut self,
+        frame: &mut BankFrame,
+        outcomes: Outcomes,
+        bytes: usize,
+        may_run: &mut MayRun<'_>,
+    ) -> Listing {
+        let due = self.bank.events[frame.state.at as usize].operation;
+        let due_kind = self.bank.transfer_kind(due);
+        // A read that sees the transfer which ends now can be placed after it, by a later move.
+        let supply = Available::new(self.bank, &frame.state, &self.used_sets, due_kind, outcomes);
+        let effort = match outcomes {
+            Outcomes::Known => None,
+            Outcomes::Any if !supply.has_unknown() => return Listing::Listed,
+            Outcomes::Any => Some(EFFORTS[self.efforts[(frame.state.at / REGION) as usize]]),
         };
-        let config = &frame.config;
-        let effort = EFFORTS[self.efforts[(config.at / REGION) as usize]];
-        let ends = self.bank.events[config.at as usize].operation;
-        // A read that does not see a transfer which ends now comes before it.
-        let is_transfer = self.bank.balances_read(ends).is_none();
-        let but = is_transfer.then_some(ends);
-        let supply = Available::new(self.bank, config, &self.used_sets, but, with_unknown);
-        if with_unknown && supply.kinds.iter().all(|&(.., unknown)| unknown == 0) {
-            return Some(true);
+        let Some(mut moves) = self.moves_to_reads(frame, &supply, effort, bytes, may_run) else {
+            return Listing::Ended;
+        };
+
+        // The last move is tried first: the nearest read, and of those the one that ends now.
+        moves.sort_by_key(|choice| Reverse((choice.transfers.len(), choice.read != Some(due))));
+        if let (Some(kind), Outcomes::Known) = (due_kind, outcomes) {
+            moves.insert(0, BankMove::new(vec![kind], None));
         }
-        let mut choices = Vec::new();
+        if self.strategy != Strategy::Overdrafts {
+            self.retain_covered(&mut moves, &frame.balances);
+        }
+
+        frame.choices = moves;
+        self.frames_heap -= frame.heap;
+        frame.heap = frame.heap_bytes();
+        self.frames_heap += frame.heap;
+        Listing::Listed
+    }
+
+    /// The sets of transfers that lead to each waiting read; `None` if a limit was reached.
+    fn moves_to_reads(
+        &mut self,
+        frame: &BankFrame,
+        supply: &Available,
+        effort: Option<Effort>,
+        mut bytes: usize,
+        may_run: &mut MayRun<'_>,
+    ) -> Option<Vec<BankMove>> {
         let is_read = |read: &u32| self.bank.balances_read(*read).is_some();
-        let completes = |read: &u32| self.bank.operations[*read as usize].completed;
-        let mut reads: Vec<u32> = config.waiting.iter().copied().filter(is_read).collect();
-        if with_unknown && effort.steps < u32::MAX && reads.len() > 1 {
-            // The next that has to be right is the likeliest.
-            self.is_cut = true;
+        let mut reads: Vec<u32> = frame
+            .state
+            .waiting
+            .iter()
+            .copied()
+            .filter(is_read)
+            .collect();
+        if effort.is_some_and(|effort| effort.steps < u32::MAX) && reads.len() > 1 {
+            // The read that completes first is the likeliest to be next.
+            let completes = |read: &u32| self.bank.operations[*read as usize].completed;
             reads = Vec::from_iter(reads.into_iter().min_by_key(completes));
+            self.is_cut = true;
         }
+
+        let mut moves = Vec::new();
         for read in reads {
             let Some(found) = self.bank.balances_read(read) else {
                 continue;
             };
-            let mut ways = SubsetSearch::new(self.bank, &supply, with_unknown.then_some(effort));
+            let mut ways = SubsetSearch::new(self.bank, supply, effort);
             ways.find(difference(found, &frame.balances), &mut |more| {
                 may_run(bytes + more)
             });
             if ways.is_ended {
                 return None;
             }
+
             self.is_cut |= ways.is_cut;
+            // A step among subsets is much cheaper than one of this search.
             self.idle += ways.steps >> 6;
             bytes += ways.bytes();
             let found = ways.found.into_iter();
-            choices.extend(found.map(|transfers| BankMove::new(transfers, Some(read))));
+            moves.extend(found.map(|transfers| BankMove::new(transfers, Some(read))));
         }
-        // The nearest read first, and of those the one that has to be now.
-        choices.sort_by_key(|choice| {
-            let is_due = choice.read == Some(ends);
-            Reverse((choice.transfers.len(), !is_due))
-        });
-        if is_transfer && !with_unknown {
-            let alone = BankMove::new(vec![self.bank.kind_of[ends as usize]], None);
-            choices.insert(0, alone);
-        }
-        if self.strategy != Strategy::Overdrafts {
-            let (kinds, held) = (&self.bank.kinds, &frame.balances);
-            choices.retain_mut(|it| {
-                let is_covered = order_covered(kinds, held, &mut it.transfers, &mut 0);
-                for kind in it.transfers.iter().filter(|_| !is_covered) {
-                    if !kinds[*kind].is_covered(held) && !self.late.contains(kind) {
-                        self.late.push(*kind);
-                    }
-                }
-                is_covered
-            });
-        }
-        frame.choices = choices;
-        self.frames_heap -= frame.heap;
-        frame.heap = frame.heap_bytes();
-        self.frames_heap += frame.heap;
-        Some(true)
+        Some(moves)
     }
 
-    /// Lists transfers that are made only for the sake of others: those that pay for the one that ends
-    /// now, and those that lack money later; or all.
-    fn list_single(&mut self, may_run: &mut MayRun<'_>) {
-        let Some(frame) = self.frames.last_mut() else {
-            return;
-        };
-        let ends = self.bank.events[frame.config.at as usize].operation;
+    /// Keeps the moves that overdraw no account, and notes the transfers that lacked money.
+    fn retain_covered(&mut self, moves: &mut Vec<BankMove>, balances: &[Money]) {
         let kinds = &self.bank.kinds;
-        let due = kinds.get(self.bank.kind_of[ends as usize]);
-        let due = due.filter(|due| !due.is_covered(&frame.balances));
-        let is_near = self.near.contains(&frame.config.at);
-        let supply = Available::new(self.bank, &frame.config, &self.used_sets, None, true);
-        let helps = |&&(kind, open, _): &&(usize, usize, usize)| {
-            let pays = due.is_some_and(|due| due.from == kinds[kind].to);
+        moves.retain_mut(|choice| {
+            if order_covered(kinds, balances, &mut choice.transfers, &mut 0) {
+                return true;
+            }
+            for &kind in &choice.transfers {
+                if !kinds[kind].is_covered(balances) && !self.late.contains(&kind) {
+                    self.late.push(kind);
+                }
+            }
+            false
+        });
+    }
+
+    /// The moves of one transfer that no read asks for: those that pay for the transfer which ends
+    /// now, those that lack money later, and any others that the strategy tries.
+    fn single_moves(&self, frame: &BankFrame) -> Vec<BankMove> {
+        let kinds = &self.bank.kinds;
+        let due = self.bank.events[frame.state.at as usize].operation;
+        let due = self.bank.transfer_kind(due).map(|kind| kinds[kind]);
+        let unpaid = due.filter(|due| !due.is_covered(&frame.balances));
+        let is_near = self.near.contains(&frame.state.at);
+
+        let supply = Available::new(
+            self.bank,
+            &frame.state,
+            &self.used_sets,
+            None,
+            Outcomes::Any,
+        );
+        let mut single = supply.kinds;
+        single.retain(|&Supply { kind, open, .. }| {
+            let pays = unpaid.is_some_and(|unpaid| unpaid.from == kinds[kind].to);
             let is_tried = self.strategy == Strategy::All || is_near && open > 0;
             let may_help = pays || is_tried || self.late.contains(&kind);
             may_help && kinds[kind].is_covered(&frame.balances)
-        };
-        let mut single: Vec<_> = supply.kinds.iter().filter(helps).collect();
+        });
+
         // The last choice is tried first: a transfer that is known to have taken effect.
-        single.sort_by_key(|(_, open, _)| *open > 0);
-        let choice = |&(kind, ..): &(usize, usize, usize)| BankMove::new(vec![kind], None);
-        frame.choices = single.into_iter().map(choice).collect();
-        // A transfer that lacks money later may have it now. Together with others that cancel it out, it
-        // leaves the balances as the reads found them.
-        for &operation in &frame.config.waiting {
+        single.sort_by_key(|supply| supply.open > 0);
+        single
+            .iter()
+            .map(|supply| BankMove::new(vec![supply.kind], None))
+            .collect()
+    }
+
+    /// A transfer that lacks money later may have it now. Adds the moves that place it together
+    /// with others that cancel it out, so that the balances stay as the reads found them.
+    fn add_cancelling_moves(&self, frame: &mut BankFrame, may_run: &mut MayRun<'_>) {
+        let kinds = &self.bank.kinds;
+        for &operation in &frame.state.waiting {
             let kind = self.bank.kind_of[operation as usize];
             if !self.late.contains(&kind) {
                 continue;
             }
-            let (config, but) = (&frame.config, Some(operation));
-            let supply = Available::new(self.bank, config, &self.used_sets, but, false);
+
+            let others = Available::new(
+                self.bank,
+                &frame.state,
+                &self.used_sets,
+                Some(kind),
+                Outcomes::Known,
+            );
             let mut wanted = vec![0; frame.balances.len()];
             kinds[kind].apply(&mut wanted, -1);
-            let mut ways = SubsetSearch::new(self.bank, &supply, None);
+            let mut ways = SubsetSearch::new(self.bank, &others, None);
             ways.find(wanted, may_run);
+
             for mut transfers in ways.found {
                 transfers.push(kind);
                 if order_covered(kinds, &frame.balances, &mut transfers, &mut 0) {
@@ -668,32 +791,40 @@ impl<'a> BankSearch<'a> {
         }
     }
 
-    /// Where no order goes on.
+    /// The evidence after a refutation.
     fn stuck_at(&self, may_run: &mut MayRun<'_>) -> StuckAt {
-        let read = self.bank.events[self.furthest.0.at as usize].operation;
-        let may_miss = self.strategy == Strategy::Overdrafts;
-        let missing = may_miss.then(|| self.find_missing(read, may_run));
+        let op = self.bank.events[self.furthest.at as usize].operation;
+        let missing = match self.strategy {
+            Strategy::Overdrafts => self.find_missing(op, may_run),
+            Strategy::Likely(_) | Strategy::All => None,
+        };
         StuckAt {
-            read: read as usize,
-            missing: missing.flatten(),
+            op: op as usize,
+            missing,
         }
     }
 
-    /// The last transfer without which a read were right, if it had completed when
-    /// that began.
+    /// Finds the last transfer that had completed when a read began, and without which the read
+    /// would be right.
     fn find_missing(&self, read: u32, may_run: &mut MayRun<'_>) -> Option<usize> {
-        let (config, balances) = &self.furthest;
         let found = self.bank.balances_read(read)?;
         let began = self.bank.operations[read as usize].invoked;
         let had_completed = |place: &usize| {
             let completed = self.bank.operations[*place].completed;
-            self.bank.kind_of[*place] != usize::MAX && completed.is_some_and(|at| at < began)
+            self.bank.kind_of[*place] != NO_KIND && completed.is_some_and(|at| at < began)
         };
-        let supply = Available::new(self.bank, config, &self.used_sets, None, false);
+
+        let supply = Available::new(
+            self.bank,
+            &self.furthest,
+            &self.used_sets,
+            None,
+            Outcomes::Known,
+        );
         let bytes = self.bytes();
         let mut earlier = (0..read as usize).rev().filter(had_completed);
         earlier.find(|&place| {
-            let mut wanted = difference(found, balances);
+            let mut wanted = difference(found, &self.furthest_balances);
             self.bank.kinds[self.bank.kind_of[place]].apply(&mut wanted, 1);
             let mut ways = SubsetSearch::new(self.bank, &supply, None);
             ways.find(wanted, &mut |more| may_run(bytes + more));
@@ -705,7 +836,7 @@ impl<'a> BankSearch<'a> {
 /// Puts transfers into an order that overdraws no account, if one is found soon.
 fn order_covered(
     kinds: &[Transfer],
-    balances: &[i64],
+    balances: &[Money],
     transfers: &mut [usize],
     steps: &mut u32,
 ) -> bool {
@@ -724,175 +855,4 @@ fn order_covered(
         }
     }
     transfers.is_empty()
-}
-
-/// The transfers that may be next.
-struct Available {
-    /// By kind, how many are open, and how many more may have taken effect.
-    kinds: Vec<(usize, usize, usize)>,
-}
-
-impl Available {
-    /// Those that wait in a configuration, but not the one that is `ending`.
-    fn new(
-        bank: &BankEvents<'_>,
-        config: &BankState,
-        used: &UsedSets,
-        ending: Option<u32>,
-        with_unknown: bool,
-    ) -> Available {
-        let at = bank.events[config.at as usize].at;
-        let mut kinds: Vec<(usize, usize, usize)> = Vec::new();
-        // Of those that are equal it would be the first to be taken.
-        let but = ending.map(|ending| bank.kind_of[ending as usize]);
-        for &operation in &config.waiting {
-            let kind = bank.kind_of[operation as usize];
-            if kind == usize::MAX || Some(kind) == but {
-                continue;
-            }
-            match kinds.iter_mut().find(|it| it.0 == kind) {
-                Some((_, open, _)) => *open += 1,
-                None => kinds.push((kind, 1, 0)),
-            }
-        }
-        let unknown = (0..).zip(&bank.unknown).filter(|_| with_unknown);
-        for (kind, began) in unknown.filter(|(kind, _)| Some(*kind) != but) {
-            let begun = began.partition_point(|&began| began < at);
-            let left = begun - used.count(config.used, kind as u32) as usize;
-            match kinds.iter_mut().find(|it| it.0 == kind) {
-                _ if left == 0 => {}
-                Some((_, _, unknown)) => *unknown = left,
-                None => kinds.push((kind, 0, left)),
-            }
-        }
-        // All that concern one account are decided before the next.
-        kinds.sort_unstable_by_key(|&(kind, ..)| {
-            let Transfer { from, to, .. } = bank.kinds[kind];
-            (from.min(to), from.max(to), kind)
-        });
-        Available { kinds }
-    }
-}
-
-/// What has to be added to get from what is held to what was found.
-fn difference(found: &[i64], held: &[i64]) -> Vec<i64> {
-    let pairs = found.iter().zip(held);
-    pairs.map(|(found, held)| found - held).collect()
-}
-
-/// The transfers that make up for a difference. Whether each is among them is decided
-/// one after the other, as long as the rest can still make up for every account.
-#[derive(Default)]
-struct SubsetSearch<'a> {
-    kinds: &'a [Transfer],
-    supply: &'a [(usize, usize, usize)],
-    /// Of those of unknown outcome there are some; without it none.
-    effort: Option<Effort>,
-    /// By account, what is still to be made up for.
-    wanted: Vec<i64>,
-    /// How many accounts that is not nothing of.
-    wrong: usize,
-    /// By account, how much what is not decided can take away and add.
-    bounds: Vec<(i64, i64)>,
-    taken: Vec<usize>,
-    /// How many of these are of unknown outcome.
-    unknown: usize,
-    found: Vec<Vec<usize>>,
-    /// How many bytes these hold beside themselves.
-    heap: usize,
-    steps: u32,
-    /// Whether there may be more.
-    is_cut: bool,
-    /// Whether it was told to end.
-    is_ended: bool,
-}
-
-impl<'a> SubsetSearch<'a> {
-    fn new(bank: &'a BankEvents<'a>, supply: &'a Available, effort: Option<Effort>) -> Self {
-        SubsetSearch {
-            kinds: &bank.kinds,
-            supply: &supply.kinds,
-            effort,
-            ..SubsetSearch::default()
-        }
-    }
-
-    fn find(&mut self, wanted: Vec<i64>, may_run: &mut MayRun<'_>) {
-        self.bounds = vec![(0, 0); wanted.len()];
-        for &(kind, open, more) in self.supply {
-            let Transfer { from, to, amount } = self.kinds[kind];
-            let all = (open + more) as i64 * amount;
-            self.bounds[from as usize].0 -= all;
-            self.bounds[to as usize].1 += all;
-        }
-        self.wrong = wanted.iter().filter(|&&wanted| wanted != 0).count();
-        self.wanted = wanted;
-        if (0..self.wanted.len() as u32).all(|account| self.is_within(account)) {
-            self.search_from(0, may_run);
-        }
-    }
-
-    fn bytes(&self) -> usize {
-        heap_size::list(&self.found) + self.heap
-    }
-
-    /// Decides about the kind at this place, and all after it.
-    fn search_from(&mut self, place: usize, may_run: &mut MayRun<'_>) {
-        self.steps += 1;
-        self.is_ended |= self.steps.is_multiple_of(1 << 12) && !may_run(self.bytes());
-        let is_spent = |it: Effort| self.steps > it.steps || self.found.len() >= it.ways;
-        let is_enough = self.effort.is_some_and(is_spent);
-        self.is_cut |= is_enough;
-        if self.is_ended || is_enough {
-            return;
-        }
-        // What makes up for itself is left for later.
-        if self.wrong == 0 {
-            if (self.unknown > 0) == self.effort.is_some() {
-                self.heap += heap_size::allocated(size_of_val(&self.taken[..]));
-                self.found.push(self.taken.clone());
-            }
-            return;
-        }
-        let Some(&(kind, open, more)) = self.supply.get(place) else {
-            return;
-        };
-        let Transfer { from, to, amount } = self.kinds[kind];
-        let all = (open + more) as i64 * amount;
-        self.bounds[from as usize].0 += all;
-        self.bounds[to as usize].1 -= all;
-        let (taken, unknown) = (self.taken.len(), self.unknown);
-        for count in 0..=open + more {
-            if count > 0 {
-                self.add_wanted(from, amount);
-                self.add_wanted(to, -amount);
-                self.taken.push(kind);
-            }
-            self.unknown = unknown + count.saturating_sub(open);
-            if self.effort.is_some_and(|it| self.unknown > it.unknown) {
-                self.is_cut = true;
-            } else if self.is_within(from) && self.is_within(to) {
-                self.search_from(place + 1, may_run);
-            }
-        }
-        self.add_wanted(from, -all);
-        self.add_wanted(to, all);
-        self.taken.truncate(taken);
-        self.unknown = unknown;
-        self.bounds[from as usize].0 -= all;
-        self.bounds[to as usize].1 += all;
-    }
-
-    fn add_wanted(&mut self, account: u32, more: i64) {
-        let wanted = &mut self.wanted[account as usize];
-        self.wrong -= usize::from(*wanted != 0);
-        *wanted += more;
-        self.wrong += usize::from(*wanted != 0);
-    }
-
-    /// Whether what is not decided can make up for what is wanted of an account.
-    fn is_within(&self, account: u32) -> bool {
-        let (least, most) = self.bounds[account as usize];
-        (least..=most).contains(&self.wanted[account as usize])
-    }
 }

@@ -2,7 +2,7 @@
 
 use rustc_hash::FxHashSet;
 
-use super::order::{BankKind, BankResult, TimedOp, Transfer, find};
+use super::order::{BankKind, BankResult, Money, TimedOp, Transfer, find};
 
 /// Numbers that look random, always the same.
 struct Random(u64);
@@ -28,7 +28,7 @@ struct Shape {
     /// One read in so many finds what was there some reads ago, or lacks a transfer.
     wrong_one_in: u64,
     /// What each account holds at first; a transfer that would overdraw one only looks.
-    balance: i64,
+    balance: Money,
 }
 
 /// A history of clients that each do one thing at a time.
@@ -47,7 +47,7 @@ fn history(shape: &Shape, random: &mut Random) -> Vec<TimedOp> {
             if done.len() < shape.operations {
                 let from = random.below(shape.accounts) as u32;
                 let to = (from + 1 + random.below(shape.accounts - 1) as u32) % accounts as u32;
-                let amount = 1 + random.below(3) as i64;
+                let amount = 1 + random.below(3) as Money;
                 let does = match random.below(2) {
                     0 if !is_out => BankKind::Read(Vec::new()),
                     _ => BankKind::Transfer(Transfer { from, to, amount }),
@@ -108,7 +108,7 @@ fn history(shape: &Shape, random: &mut Random) -> Vec<TimedOp> {
 fn brute_force(
     operations: &[TimedOp],
     placed: u32,
-    balances: &[i64],
+    balances: &[Money],
     may_overdraw: bool,
     seen: &mut FxHashSet<u32>,
 ) -> bool {
@@ -145,7 +145,7 @@ fn verdicts_agree_with_brute_force(part: u32) {
             info_one_in: random.below(4),
             has_outages: false,
             wrong_one_in: 2 + random.below(6),
-            balance: random.below(12) as i64,
+            balance: random.below(12) as Money,
         };
         let may_overdraw = random.below(2) == 0;
         let operations = history(&shape, &mut random);
@@ -237,7 +237,7 @@ fn what_is_left_to_try_is_told_as_held() {
         amount,
     };
     let transfers =
-        (1..=20).map(|at| operation(at, 100 + at, BankKind::Transfer(transfer(at as i64))));
+        (1..=20).map(|at| operation(at, 100 + at, BankKind::Transfer(transfer(at as Money))));
     let read = operation(30, 31, BankKind::Read(vec![940, 60]));
     let operations: Vec<TimedOp> = transfers.chain([read]).collect();
     let mut most = 0;

@@ -1,13 +1,14 @@
-//! What must stand before what because of what was read.
+//! Infers the edges that follow from reads, before the solver decides anything.
 //!
-//! Of a read, the write that it saw, and another write of the key: if that one stands
-//! before the read it stands before the write, and if it stands after the write it stands
-//! after the read. Each edge that follows makes others follow, until nothing does. That
-//! settles nearly all of what a store's histories leave open (as PolySI's pruning: Huang et
-//! al. 2023, §4.3); the solver decides the rest.
+//! Take a read, the write that it returned, and another write of the key. If that one precedes the
+//! read, it precedes the write. If it follows the write, it follows the read. For example, T1 and
+//! then T2 write x in one session, and T3 reads the x of T1. Then T3 precedes T2.
 //!
-//! Who stands before whom is known by chains, as sessions are: of each, how many stand before
-//! a vertex. Only what is new since the last round is looked at.
+//! Each new edge can imply others, until nothing follows. This settles nearly all that the
+//! histories of a real store leave open (like the pruning of PolySI: Huang et al. 2023, §4.3).
+//!
+//! Reachability is kept in vector clocks over chains of transactions, which play the role of
+//! sessions. Each round looks only at the changes since the last one.
 
 use std::ops::Range;
 
@@ -23,10 +24,10 @@ use crate::linearizability::limiter::MayRun;
 /// No vertex, edge or write.
 const NONE: u32 = u32::MAX;
 
-/// So many chains are kept, the longest ones.
+/// The maximum number of chains. Each vertex has two clocks with an entry for each.
 const CHAINS_MAX: usize = 64;
 
-/// After so many vertices it is asked whether there is time.
+/// The number of vertices between two checks of the budget.
 const VERTICES_AT_ONCE: usize = 1 << 12;
 
 /// Edges that follow from a polygraph's reads.
@@ -38,18 +39,32 @@ pub(super) struct ImpliedEdges {
     reasons: Vec<EdgeCause>,
 }
 
+/// The first and the last vertex of an edge or a path.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+struct Ends {
+    from: u32,
+    to: u32,
+}
+
+/// An edge that follows from a path, and from a read if `reader` is not [`NONE`].
+struct Inference {
+    edge: Ends,
+    path: Ends,
+    reader: u32,
+}
+
 #[derive(Clone, Copy)]
 struct EdgeCause {
-    /// The way that there is between these.
-    path: (u32, u32),
-    /// Who read what is at one of its ends, if that matters.
+    /// The ends of the path that implies the edge.
+    path: Ends,
+    /// The transaction whose read implies the edge, or [`NONE`].
     reader: u32,
     /// So many edges were known when it was found.
     known: usize,
 }
 
 impl ImpliedEdges {
-    /// All that follows, as far as there is time; the vertices of a cycle that it makes.
+    /// Infers edges while there is time. Also returns the vertices of a cycle, if they close one.
     pub(super) fn infer(poly: &Polygraph, may_run: &mut MayRun<'_>) -> (Self, Option<Vec<u32>>) {
         let mut links = Digraph::new(poly.graph.vertices() as usize);
         for edge in &poly.graph.edges {
@@ -76,12 +91,12 @@ impl ImpliedEdges {
         }
     }
 
-    /// Adds all that follows as far as these chains tell.
+    /// Adds all edges that these chains reveal. The error has the vertices of a cycle.
     fn propagate(
         &mut self,
         poly: &Polygraph,
         chains: &ChainCover,
-        seen_edges: &mut FxHashSet<(u32, u32)>,
+        seen_edges: &mut FxHashSet<Ends>,
         may_run: &mut MayRun<'_>,
     ) -> Result<(), Vec<u32>> {
         let keys = KeyIndex::new(poly, chains);
@@ -89,22 +104,28 @@ impl ImpliedEdges {
         loop {
             clocks.update(&self.links)?;
             let known = self.links.edges.len();
+
             let changed = std::mem::take(&mut clocks.changed);
             for some in changed.chunks(VERTICES_AT_ONCE) {
-                keys.infer_edges(&mut clocks, some, &mut |edge: (u32, u32), path, reader| {
-                    if seen_edges.insert(edge) {
-                        self.links.add(edge.0, edge.1, ());
-                        self.reasons.push(EdgeCause {
-                            path,
-                            reader,
-                            known,
-                        });
-                    }
-                });
+                keys.infer_edges(
+                    &mut clocks,
+                    some,
+                    &mut |Inference { edge, path, reader }| {
+                        if seen_edges.insert(edge) {
+                            self.links.add(edge.from, edge.to, ());
+                            self.reasons.push(EdgeCause {
+                                path,
+                                reader,
+                                known,
+                            });
+                        }
+                    },
+                );
                 if !may_run(clocks.bytes() + self.bytes()) {
                     return Ok(());
                 }
             }
+
             if self.links.edges.len() == known {
                 return Ok(());
             }
@@ -123,11 +144,13 @@ impl ImpliedEdges {
         TxnGraph::new(poly.graph.transactions, poly.graph.vertices(), edges)
     }
 
-    /// These vertices, and all that the edges between them are due to.
+    /// These vertices, and all on which the inferred edges between them depend.
     pub(super) fn with_causes(&self, vertices: Vec<u32>) -> Vec<u32> {
         let mut known: FxHashSet<u32> = FxHashSet::default();
         let mut handled: FxHashSet<u32> = FxHashSet::default();
         let mut new = vertices;
+
+        // A cause adds vertices, between which there may be more inferred edges.
         while !new.is_empty() {
             known.extend(&new);
             let mut more = Vec::new();
@@ -139,8 +162,12 @@ impl ImpliedEdges {
                     if !known.contains(&to) || !handled.insert(number) {
                         continue;
                     }
+
                     let reason = self.reasons[place];
-                    let (first, last) = reason.path;
+                    let Ends {
+                        from: first,
+                        to: last,
+                    } = reason.path;
                     let path = self.links.shortest_path(first, last, reason.known as u32);
                     more.extend(sources(&self.links, path.unwrap_or_default()));
                     more.extend([last, reason.reader]);
@@ -149,6 +176,7 @@ impl ImpliedEdges {
             more.retain(|vertex| *vertex != NONE && !known.contains(vertex));
             new = more;
         }
+
         let mut all: Vec<u32> = known.into_iter().collect();
         all.sort_unstable();
         all
@@ -161,7 +189,24 @@ fn sources(links: &Digraph<()>, edges: Vec<u32>) -> Vec<u32> {
     edges.into_iter().map(from).collect()
 }
 
-/// Chains of transactions, each of which stands before the next.
+/// By transaction, its predecessors, each after its nearness. Its own first half is the nearest,
+/// and the last transaction of its session is next.
+fn predecessors(graph: &TxnGraph) -> Vec<Vec<(u8, u32)>> {
+    let mut before = vec![Vec::new(); graph.transactions as usize];
+    for edge in &graph.edges {
+        if graph.is_transaction(edge.from) && graph.is_transaction(edge.to) {
+            let nearness = match edge.kind {
+                ON => 2,
+                SO => 1,
+                _ => 0,
+            };
+            before[edge.to as usize].push((nearness, edge.from));
+        }
+    }
+    before
+}
+
+/// Chains of transactions, in which each precedes the next.
 struct ChainCover {
     count: u32,
     /// By vertex of a transaction, its chain and its place there, if that is kept.
@@ -170,23 +215,14 @@ struct ChainCover {
 }
 
 impl ChainCover {
-    /// Each vertex comes behind one that leads to it: its transaction's beginning, else its
-    /// client's last one, else any that is the end of a chain.
+    /// Covers the transactions greedily: each extends the chain that ends with its nearest
+    /// predecessor. If that gives too many chains, only the longest are kept.
     fn new(graph: &TxnGraph) -> Self {
         let ranks = topo_ranks(graph, ALL);
         let mut order: Vec<u32> = (0..graph.transactions).collect();
         order.sort_unstable_by_key(|&vertex| ranks[vertex as usize]);
-        let mut before: Vec<Vec<(u8, u32)>> = vec![Vec::new(); order.len()];
-        for edge in &graph.edges {
-            if graph.is_transaction(edge.from) && graph.is_transaction(edge.to) {
-                let nearness = match edge.kind {
-                    ON => 2,
-                    SO => 1,
-                    _ => 0,
-                };
-                before[edge.to as usize].push((nearness, edge.from));
-            }
-        }
+        let before = predecessors(graph);
+
         let mut lengths: Vec<u32> = Vec::new();
         let mut of = vec![(NONE, NONE); order.len()];
         let mut is_last = vec![false; order.len()];
@@ -208,6 +244,7 @@ impl ChainCover {
             *length += 1;
             is_last[vertex as usize] = true;
         }
+
         if lengths.len() <= CHAINS_MAX {
             return ChainCover {
                 count: lengths.len() as u32,
@@ -218,14 +255,13 @@ impl ChainCover {
         ChainCover::longest(graph, &ranks)
     }
 
-    /// The longest chains, one after the other; what stands in one of them counts no more for
-    /// the next.
+    /// Takes the longest chain among the remaining transactions, again and again.
     fn longest(graph: &TxnGraph, ranks: &[u32]) -> Self {
         let mut order: Vec<u32> = (0..graph.vertices()).collect();
         order.sort_unstable_by_key(|&vertex| ranks[vertex as usize]);
         let mut of = vec![(NONE, NONE); graph.transactions as usize];
         for chain in 0..CHAINS_MAX as u32 {
-            // By vertex, how many can stand up to it, and who is before it then.
+            // By vertex, the length of the longest chain up to it, and its predecessor there.
             let mut best = vec![(0_u32, NONE); order.len()];
             let counts = |vertex: u32| of.get(vertex as usize).is_some_and(|it| it.0 == NONE);
             for &vertex in &order {
@@ -238,6 +274,8 @@ impl ChainCover {
                     }
                 }
             }
+
+            // Walk back from the end of the longest chain.
             let last = order.iter().max_by_key(|vertex| best[**vertex as usize].0);
             let mut next = last.copied();
             while let Some(vertex) = next {
@@ -294,7 +332,7 @@ impl<'a> ChainClocks<'a> {
         vertex as usize * width..(vertex as usize + 1) * width
     }
 
-    /// Lets them know of all edges; the vertices of a cycle if there is one.
+    /// Brings the clocks up to date with all edges. The error has the vertices of a cycle.
     fn update(&mut self, links: &Digraph<()>) -> Result<(), Vec<u32>> {
         let is_first = self.known == 0;
         let mut is_changed = vec![is_first; links.vertices()];
@@ -331,14 +369,14 @@ impl<'a> ChainClocks<'a> {
         count - u32::from(self.chains.places[vertex as usize].0 == chain)
     }
 
-    /// Whether a transaction's vertex is known to stand before another, or is it.
+    /// Returns true if a transaction's vertex is known to precede another, or is the same.
     fn reaches(&self, from: u32, to: u32) -> bool {
         let (chain, place) = self.chains.places[from as usize];
         chain != NONE && self.counts[self.row(to).start + chain as usize] > place
     }
 }
 
-/// Who wrote and read which key.
+/// The writers and readers of each key.
 struct KeyIndex {
     /// The writers of each key, chain by chain.
     writers: Vec<KeyWriter>,
@@ -359,13 +397,22 @@ struct KeyIndex {
     may_overlap: bool,
 }
 
-/// Who wrote a key.
+/// A writer of a key.
 #[derive(Clone, Copy)]
 struct KeyWriter {
     txn: u32,
     since: u32,
     /// The number of its key among those that are written.
     key: u32,
+}
+
+/// The writers of a key in a chain, of which more precede a vertex than in the last round.
+struct NewWriters {
+    group: Range<u32>,
+    /// The number of the chain's vertices that preceded it in the last round.
+    before: u32,
+    /// The number of those that precede it now, without itself.
+    now: u32,
 }
 
 impl KeyIndex {
@@ -384,6 +431,7 @@ impl KeyIndex {
             writes: vec![Vec::new(); chains.places.len()],
             may_overlap: poly.level.guarantee != Guarantee::SnapshotIsolation,
         };
+
         let mut numbers = FxHashMap::default();
         let mut last = (NONE, NONE);
         for (number, write) in (0..).zip(writes) {
@@ -395,6 +443,7 @@ impl KeyIndex {
                 keys.groups.push((number, chain));
             }
             last = (write.key, chain);
+
             keys.writers.push(KeyWriter {
                 txn: write.txn,
                 since: write.since,
@@ -406,8 +455,11 @@ impl KeyIndex {
             keys.writes[write.txn as usize].push(number);
             numbers.insert((write.key, write.txn), number);
         }
+        // These mark the ends of the last key and of the last group.
         keys.keys.push(keys.groups.len() as u32);
         keys.groups.push((numbers.len() as u32, NONE));
+
+        // An ambiguous read implies nothing.
         for read in &poly.reads {
             if let ([writer], false) = (&read.writers[..], read.may_be_first)
                 && let Some(&number) = numbers.get(&(read.key, *writer))
@@ -419,13 +471,12 @@ impl KeyIndex {
         keys
     }
 
-    /// Tells all edges that follow from what is new and are not there: each with the way and
-    /// the reader that it is due to.
+    /// Emits the missing edges that follow from the changed clocks.
     fn infer_edges(
         &self,
         clocks: &mut ChainClocks<'_>,
         changed: &[u32],
-        emit: &mut impl FnMut((u32, u32), (u32, u32), u32),
+        emit: &mut impl FnMut(Inference),
     ) {
         for &vertex in changed {
             for &number in &self.reads[vertex as usize] {
@@ -442,14 +493,13 @@ impl KeyIndex {
         }
     }
 
-    /// The writers of a key in a chain, for each chain in which somebody new stands before
-    /// `vertex`; with how many of the chain did before, and do now, itself not among them.
+    /// The writers of a key, for each chain in which `vertex` has new predecessors.
     fn new_writers<'a>(
         &'a self,
         clocks: &'a ChainClocks<'_>,
         vertex: u32,
         key: u32,
-    ) -> impl Iterator<Item = (Range<u32>, u32, u32)> {
+    ) -> impl Iterator<Item = NewWriters> {
         let groups = self.keys[key as usize] as usize..=self.keys[key as usize + 1] as usize;
         let handled = clocks.row(vertex).start;
         let kept = self.groups[groups].windows(2).filter(|it| it[0].1 != NONE);
@@ -457,47 +507,58 @@ impl KeyIndex {
             let (begin, chain) = group[0];
             let now = clocks.before(vertex, chain);
             let before = clocks.handled[handled + chain as usize];
-            (now > before).then_some((begin..group[1].0, before, now))
+            if now <= before {
+                return None;
+            }
+            let group = begin..group[1].0;
+            Some(NewWriters { group, before, now })
         })
     }
 
-    /// The last writer of a group but for one that has its place, of these, before `now`; none if
-    /// it stood there `before`.
+    /// The last writer other than `except` among the new predecessors, going by these `places`.
     fn newest(
         &self,
         places: &[u32],
-        (group, before, now): (Range<u32>, u32, u32),
+        NewWriters { group, before, now }: NewWriters,
         except: u32,
     ) -> Option<KeyWriter> {
         let mut earlier = group.start..group_end(places, &group, now);
         let last = earlier.rfind(|&it| it != except)? as usize;
-        (places[last] >= before).then(|| self.writers[last])
+        if places[last] < before {
+            return None;
+        }
+        Some(self.writers[last])
     }
 
-    /// Whoever wrote a key before it was read, but not what was read, wrote before that.
+    /// A writer of a key that precedes a read also precedes the writer whose version was read.
     fn infer_ww(
         &self,
         clocks: &ChainClocks<'_>,
         reader: u32,
         number: u32,
-        emit: &mut impl FnMut((u32, u32), (u32, u32), u32),
+        emit: &mut impl FnMut(Inference),
     ) {
         let seen = self.writers[number as usize];
         let news = self.new_writers(clocks, reader, seen.key);
         for last in news.filter_map(|news| self.newest(&self.places, news, number)) {
             if !clocks.reaches(last.txn, seen.since) {
-                emit((last.txn, seen.since), (last.txn, reader), reader);
+                emit(Inference {
+                    edge: Ends {
+                        from: last.txn,
+                        to: seen.since,
+                    },
+                    path: Ends {
+                        from: last.txn,
+                        to: reader,
+                    },
+                    reader,
+                });
             }
         }
     }
 
-    /// Whoever read what was written before this write, but not this, read before it.
-    fn infer_rw(
-        &self,
-        clocks: &ChainClocks<'_>,
-        number: u32,
-        emit: &mut impl FnMut((u32, u32), (u32, u32), u32),
-    ) {
+    /// The readers of a version precede every writer that follows that version.
+    fn infer_rw(&self, clocks: &ChainClocks<'_>, number: u32, emit: &mut impl FnMut(Inference)) {
         let write = self.writers[number as usize];
         // Those before its own chain's last write of the key have been told of that.
         let chain_of = |txn: u32| clocks.chains.places[txn as usize].0;
@@ -505,7 +566,8 @@ impl KeyIndex {
         let chain = Some(chain_of(write.txn)).filter(|chain| *chain != NONE);
         let previous = previous.filter(|it| it.key == write.key && Some(chain_of(it.txn)) == chain);
         let previous = previous.map(|it| it.txn);
-        for (group, before, now) in self.new_writers(clocks, write.txn, write.key) {
+
+        for NewWriters { group, before, now } in self.new_writers(clocks, write.txn, write.key) {
             let chain = chain_of(self.writers[group.start as usize].txn);
             let handled = previous.map_or(0, |it| clocks.before(it, chain));
             for number in group_end(&self.places, &group, before.max(handled))
@@ -517,25 +579,45 @@ impl KeyIndex {
                     let is_other =
                         reader != write.since && reader != write.txn && chain_of(reader) != NONE;
                     if is_other && !clocks.reaches(reader, write.txn) {
-                        emit((reader, write.txn), (seen.txn, write.txn), reader);
+                        emit(Inference {
+                            edge: Ends {
+                                from: reader,
+                                to: write.txn,
+                            },
+                            path: Ends {
+                                from: seen.txn,
+                                to: write.txn,
+                            },
+                            reader,
+                        });
                     }
                 }
             }
         }
     }
 
-    /// Whoever wrote the same key, and began before this one ended, ended before it began.
+    /// Another writer of the key that began before this one ended also ended before this one began.
     fn infer_disjoint(
         &self,
         clocks: &ChainClocks<'_>,
         number: u32,
-        emit: &mut impl FnMut((u32, u32), (u32, u32), u32),
+        emit: &mut impl FnMut(Inference),
     ) {
         let write = self.writers[number as usize];
         let news = self.new_writers(clocks, write.txn, write.key);
         for last in news.filter_map(|news| self.newest(&self.begun, news, number)) {
             if !clocks.reaches(last.txn, write.since) {
-                emit((last.txn, write.since), (last.since, write.txn), NONE);
+                emit(Inference {
+                    edge: Ends {
+                        from: last.txn,
+                        to: write.since,
+                    },
+                    path: Ends {
+                        from: last.since,
+                        to: write.txn,
+                    },
+                    reader: NONE,
+                });
             }
         }
     }

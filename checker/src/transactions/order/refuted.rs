@@ -1,10 +1,12 @@
-//! Why transactions have no order: as few of them as can be, and the cycle that
-//! they make once it is said what follows from their reads.
+//! Explains why transactions have no order. It finds a minimal set of them, and the cycle that
+//! their reads imply.
 //!
-//! Of a read, the write that it saw, and another write of the key: if that one comes
-//! after the write it comes after the read, and if it comes before the read it comes
-//! before the write. These edges mostly close a cycle. Where they do not, whatever
-//! comes first is wrong, and that is all that is said.
+//! Take a read, the write that it returned, and another write of the key. If that one follows the
+//! write, it follows the read. If it precedes the read, it precedes the write. For example, T3
+//! reads the x of T1 and the y of T2, and both wrote both keys. T2 precedes the read of x, so it
+//! precedes T1. The read of y gives the opposite edge.
+//!
+//! These edges usually close a cycle. If they do not, the witness only says that there is no order.
 
 use std::collections::VecDeque;
 
@@ -19,7 +21,7 @@ use super::{PolyRead, PolyResult, PolyWrite, Polygraph, snapshot_split};
 use crate::digraph::Digraph;
 use crate::linearizability::limiter::MayRun;
 
-/// Of more vertices than these no cycle is looked for.
+/// The maximum number of vertices among which a cycle is sought. Each inferred edge costs a search.
 const VERTICES_MAX: u32 = 256;
 
 /// The evidence that some of the `blamed` vertices show, which have no order.
@@ -35,11 +37,17 @@ pub(super) fn evidence(
     }
     let few = poly.restrict_to(&vertices);
     let halves = if poly.is_split() { 2 } else { 1 };
-    // Where time ran out there may be far too many to go on.
-    let is_small = few.graph.vertices() <= VERTICES_MAX;
-    let closed = is_small.then(|| CycleFinder::new(all, &few).cycle());
+
+    // If the time ran out before the set was minimal, it may be far too large to go on.
+    let cycle = if few.graph.vertices() <= VERTICES_MAX {
+        CycleFinder::new(all, &few).cycle()
+    } else {
+        None
+    };
     let unordered = || Evidence::without_order((0..few.graph.transactions / halves).collect());
-    let mut evidence = closed.flatten().unwrap_or_else(unordered);
+    let mut evidence = cycle.unwrap_or_else(unordered);
+
+    // Translate the numbers among the few back to those of the history.
     for txn in &mut evidence.transactions {
         *txn = vertices[(*txn * halves) as usize] / halves;
     }
@@ -69,8 +77,8 @@ fn minimize(poly: &Polygraph, mut left: Vec<u32>, may_run: &mut MayRun<'_>) -> V
 }
 
 impl Polygraph {
-    /// The same of some vertices alone, in their order. Reads of what is left out say
-    /// nothing any more.
+    /// The polygraph of some vertices, which are sorted. A read is left out with any of its
+    /// writers.
     fn restrict_to(&self, vertices: &[u32]) -> Polygraph {
         let place = |vertex: u32| vertices.binary_search(&vertex).ok().map(|it| it as u32);
         let mut edges = Vec::new();
@@ -81,6 +89,7 @@ impl Polygraph {
             }
         }
         let transactions = vertices.partition_point(|&it| self.graph.is_transaction(it));
+
         let reads = self.reads.iter().filter_map(|read| {
             let writers = read.writers.iter().map(|&writer| place(writer));
             Some(PolyRead {
@@ -98,6 +107,7 @@ impl Polygraph {
                 ..*write
             })
         });
+
         Polygraph {
             reads: reads.collect(),
             writes: writes.collect(),
@@ -107,7 +117,7 @@ impl Polygraph {
     }
 }
 
-/// A polygraph whose edges become more until they close a cycle.
+/// Adds the implied edges to a polygraph until they close a cycle.
 struct CycleFinder<'a> {
     all: &'a Transactions,
     poly: &'a Polygraph,
@@ -180,8 +190,8 @@ impl<'a> CycleFinder<'a> {
         None
     }
 
-    /// Says of two that write a key that one reads after the other has written, where
-    /// it cannot be the other way round; whether that closes a cycle.
+    /// Orders the writers of a key that can only avoid an overlap one way round. Returns true if
+    /// that closes a cycle.
     fn order_writers(&mut self) -> bool {
         let writes = &self.poly.writes;
         writes.iter().any(|one| {
@@ -194,7 +204,8 @@ impl<'a> CycleFinder<'a> {
         })
     }
 
-    /// Adds an edge that is new if there is a way; whether it closes a cycle.
+    /// Adds a `new` edge if there is a path between two vertices. Returns true if it closes a
+    /// cycle.
     fn add_implied(&mut self, (from, to): (u32, u32), new: Edge, read: Option<Edge>) -> bool {
         if self.graph.edges_from(new.from).any(|(_, to)| to == new.to) {
             return false;
@@ -209,21 +220,25 @@ impl<'a> CycleFinder<'a> {
     }
 
     fn shortest_path(&self, from: u32, to: u32) -> Option<Vec<Edge>> {
-        let path = match from == to {
-            true => Vec::new(),
-            false => self.graph.shortest_path(from, to, u32::MAX)?,
+        let path = if from == to {
+            Vec::new()
+        } else {
+            self.graph.shortest_path(from, to, u32::MAX)?
         };
         let label = |at: u32| self.graph.edges[at as usize].label;
         Some(path.into_iter().map(label).collect())
     }
 
-    /// The cycle in words, and then why its edges are there where no read shows it.
+    /// The cycle in words, followed by the reasons for its inferred edges.
     fn explain_cycle(&self) -> Option<Evidence> {
         let halves = if self.poly.is_split() { 2 } else { 1 };
-        // Whole transactions are easier to tell of.
-        let whole = |edge: &Edge| match self.poly.is_split() {
-            true => snapshot_split::join_halves(edge),
-            false => Some(*edge),
+        // A witness shows whole transactions.
+        let whole = |edge: &Edge| {
+            if self.poly.is_split() {
+                snapshot_split::join_halves(edge)
+            } else {
+                Some(*edge)
+            }
         };
         let edges = self.graph.edges.iter().map(|edge| &edge.label);
         let given = self.poly.graph.edges.len();
@@ -234,16 +249,20 @@ impl<'a> CycleFinder<'a> {
         let CycleResult::Cycle(cycle) = cycles::find(&graph, self.poly.level) else {
             return None;
         };
+
+        // The path that justifies an edge may itself have inferred edges.
         let mut evidence = explain::evidence(self.all, &graph, &cycle);
         let mut left: VecDeque<Edge> = cycle.iter().map(|&at| graph.edges[at as usize]).collect();
         let ends = |edge: Edge| (edge.from, edge.to, edge.kind);
         let mut done = Vec::new();
         while let Some(edge) = left.pop_front().map(ends) {
             let cause = causes.clone().find(|(it, _)| it.map(ends) == Some(edge));
-            let Some((_, cause)) = cause.filter(|_| !done.contains(&edge)) else {
+            let Some((_, cause)) = cause else { continue };
+            if done.contains(&edge) {
                 continue;
-            };
+            }
             done.push(edge);
+
             let read = cause.read.as_ref().and_then(whole);
             let way: Vec<Edge> = cause.way.iter().filter_map(whole).collect();
             evidence.add_path(self.all, &graph, read.as_slice());

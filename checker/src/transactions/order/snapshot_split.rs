@@ -1,17 +1,19 @@
-//! Snapshot isolation as a question of order.
+//! Reduces snapshot isolation to the search for an order.
 //!
-//! A transaction is two vertices there: one that reads everything, and a later one
-//! that writes everything. Whoever reads or overwrites what another wrote reads after
-//! that one has written; whoever missed a write reads before it. So a cycle goes
-//! through these vertices exactly if no two read-write edges in it follow each other.
+//! Each transaction becomes two vertices: one that reads everything, and a later one that writes
+//! everything. A transaction that reads or overwrites a version reads after its writer has written.
+//! One that missed a write reads before it. So a cycle survives the split exactly if no two of its
+//! read-write edges are adjacent.
 //!
-//! Of two transactions that write the same key, one reads after the other has written.
-//! For versions that were read the graph says which. For all others the solver decides:
-//! that is more than the other levels ask, where nobody cares for the order of writes
-//! that nobody reads.
+//! For example, T1 and T2 each miss the write of the other, which is a cycle. After the split, both
+//! can read before either writes.
 //!
-//! Where updates may be lost (prefix) those that write the same key may overlap: one only
-//! writes after the other.
+//! Of two transactions that write the same key, one reads after the other has written. The graph
+//! says which if the versions were read, and otherwise the solver decides. Other levels do not care
+//! about the order of writes that are never read.
+//!
+//! If updates may be lost (prefix), writers of the same key may overlap: one only writes after the
+//! other.
 
 use super::super::graph::{Edge, NOWHERE, ON, RT, RW, TxnGraph, UW, WW};
 use super::super::level::Guarantee;
@@ -35,6 +37,8 @@ impl Polygraph {
                 *writer = half(*writer, WRITES);
             }
         }
+
+        // Appends that were never read have no edges, but must not overlap either.
         let may_overlap = self.level.guarantee == Guarantee::Prefix;
         let keys = 0..versions.all.keys.len() as u32;
         for key in keys.filter(|key| versions.all.is_list(*key) && !may_overlap) {
@@ -46,11 +50,13 @@ impl Polygraph {
                 since: txn,
             }));
         }
+
         for write in &mut self.writes {
             write.txn = half(write.txn, WRITES);
-            write.since = match may_overlap {
-                true => write.txn,
-                false => half(write.since, READS),
+            write.since = if may_overlap {
+                write.txn
+            } else {
+                half(write.since, READS)
             };
         }
         self.graph = split_graph(&self.graph, may_overlap);

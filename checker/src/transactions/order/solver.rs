@@ -1,13 +1,15 @@
-//! Which of two vertices comes first, decided for many pairs at once so that some
-//! order agrees with all of it.
+//! Decides for many pairs of vertices which comes first, so that all clauses hold and there is no
+//! cycle.
 //!
-//! Clauses say that one of some things holds: that one vertex stands before
-//! another, or a plain choice. They are solved by learning from conflicts
-//! (Marques-Silva & Sakallah 1999), with cycles as conflicts besides (as Cobra has
-//! it: Tan et al. 2020, §3). What is not decided follows the order that there is,
-//! so that a good one is kept.
+//! A clause requires one of its literals. A literal says that one vertex precedes another, or is a
+//! plain choice. For example, take the edge a → b, and the clauses "b before c" and "c before a, or
+//! d before a". "c before a" would close a cycle, so d comes first.
 //!
-//! Exponential at worst, in the pairs that clauses are about.
+//! The solver learns from conflicts (Marques-Silva & Sakallah 1999), and a cycle is also a conflict
+//! (as in Cobra: Tan et al. 2020, §3). Decisions follow the current order, so that a good one is
+//! kept.
+//!
+//! The time is exponential at worst, in the number of pairs that clauses mention.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -17,20 +19,20 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use super::incremental_toposort::{FIXED, HalfEdge, TopoOrder};
 use crate::linearizability::limiter::MayRun;
 
-/// A variable that holds, twice its number, or does not, and one more.
+/// Twice the number of a variable, plus one if it is negated.
 pub(super) type Literal = u32;
 
-const fn not(literal: Literal) -> Literal {
+pub(super) const fn not(literal: Literal) -> Literal {
     literal ^ 1
 }
 
 /// No clause.
 const NONE: u32 = u32::MAX;
 
-/// After so many conflicts it begins anew, at first.
+/// The number of conflicts before the first restart. Later intervals grow.
 const CONFLICTS_MIN: u64 = 64;
 
-/// What is to be decided, and how that stands.
+/// The clauses, and the current partial assignment.
 #[derive(Default)]
 pub(super) struct SatSolver {
     pub(super) topology: TopoOrder,
@@ -42,8 +44,7 @@ pub(super) struct SatSolver {
     watches: Vec<Vec<u32>>,
     /// What was decided, in order.
     trail: Vec<Literal>,
-    /// Where the decisions are in it, and how many edges there were.
-    decisions: Vec<(usize, usize)>,
+    decisions: Vec<Decision>,
     /// What follows from the trail before is known.
     propagated: usize,
     /// What is undecided, by how often it was in a conflict.
@@ -53,6 +54,22 @@ pub(super) struct SatSolver {
     length: usize,
     /// The clause that cannot hold, once it is known that not all can.
     broken: Option<u32>,
+}
+
+/// The state before a decision, to which the solver can backtrack.
+#[derive(Clone, Copy)]
+struct Decision {
+    /// The length of the trail.
+    length: usize,
+    /// The number of edges that were added to the topology.
+    edges: usize,
+}
+
+/// A clause that follows from a conflict.
+struct LearnedClause {
+    /// The first one is the only one from the level of the conflict.
+    literals: Vec<Literal>,
+    origin: ClauseOrigin,
 }
 
 struct SatVariable {
@@ -98,7 +115,7 @@ impl SatSolver {
         }
     }
 
-    /// That one vertex stands before another.
+    /// The literal that says that one vertex precedes another.
     pub(super) fn before(&mut self, one: u32, other: u32) -> Literal {
         let pair = (one.min(other), one.max(other));
         let variable = match self.pairs.get(&pair) {
@@ -117,13 +134,12 @@ impl SatSolver {
         2 * self.new_variable(None)
     }
 
-    /// Whether a literal is known to hold.
+    /// Returns true if a literal is known to hold.
     pub(super) fn holds(&self, literal: Literal) -> bool {
         self.value(literal) == Some(true)
     }
 
-    /// Adds that one of these holds, for a reason that is `about` some vertices. It
-    /// begins anew.
+    /// Adds a clause whose reason is `about` some vertices, and takes back all decisions.
     pub(super) fn add(&mut self, mut literals: Vec<Literal>, about: Vec<u32>) {
         self.backtrack(0);
         literals.sort_unstable();
@@ -137,8 +153,7 @@ impl SatSolver {
         self.watch_clause(number);
     }
 
-    /// Decides everything, as long as `may_run` says so; it is told how many bytes
-    /// are held.
+    /// Assigns all variables. `may_run` receives the size of the solver in bytes, and can end it.
     pub(super) fn solve(&mut self, may_run: &mut MayRun<'_>) -> SatResult {
         let mut restart_at = CONFLICTS_MIN;
         let mut looked_at = 0;
@@ -152,6 +167,7 @@ impl SatSolver {
                     return SatResult::Ended;
                 }
             }
+
             if let Some(conflict) = self.propagate() {
                 self.learn(conflict);
                 if self.conflicts > restart_at {
@@ -269,7 +285,7 @@ impl SatSolver {
         self.trail.push(literal);
     }
 
-    /// Decides one thing more, as the order has it; whether there was one.
+    /// Decides one more variable as the current order has it. Returns false if none is left.
     fn decide(&mut self) -> bool {
         while let Some((_, Reverse(number))) = self.open.pop() {
             let variable = &self.variables[number as usize];
@@ -279,15 +295,15 @@ impl SatSolver {
             let rank = |vertex: u32| self.topology.rank(vertex);
             let holds = variable.pair.is_some_and(|it| rank(it.0) < rank(it.1));
             let edges = self.topology.added();
-            self.decisions.push((self.trail.len(), edges));
+            let length = self.trail.len();
+            self.decisions.push(Decision { length, edges });
             self.assume(2 * number + u32::from(!holds), NONE);
             return true;
         }
         false
     }
 
-    /// Draws all conclusions from what was decided; a clause that cannot hold, if
-    /// there is one.
+    /// Draws all conclusions from the trail. Returns a clause that cannot hold, if there is one.
     fn propagate(&mut self) -> Option<u32> {
         while let Some(&literal) = self.trail.get(self.propagated) {
             if let Some((from, to)) = self.edge(literal)
@@ -303,7 +319,7 @@ impl SatSolver {
         None
     }
 
-    /// That not all edges of a cycle can be there.
+    /// Stores the clause that forbids a cycle.
     fn cycle_clause(&mut self, closing: Literal, from: u32, to: u32, way: &[HalfEdge]) -> u32 {
         let mut literals = vec![not(closing)];
         let due = way.iter().filter(|way| way.due_to != FIXED);
@@ -312,7 +328,8 @@ impl SatSolver {
         self.store_clause(literals, ClauseOrigin::Cycle(vertices))
     }
 
-    /// Looks at the clauses that wait for a literal which does not hold.
+    /// Visits the clauses that watch a literal which has become false. Returns one that cannot
+    /// hold.
     fn visit_watches(&mut self, gone: Literal) -> Option<u32> {
         let mut waiting = std::mem::take(&mut self.watches[gone as usize]);
         let mut conflict = None;
@@ -323,6 +340,8 @@ impl SatSolver {
             if literals[0] == gone {
                 literals.swap(0, 1);
             }
+
+            // Unless the clause holds already, it watches another literal that may still hold.
             let first = literals[0];
             let other = match self.value(first) {
                 Some(true) => None,
@@ -336,6 +355,8 @@ impl SatSolver {
                 place += 1;
             }
             self.clauses[number as usize].literals = literals;
+
+            // Without one, the first literal has to hold.
             match self.value(first) {
                 _ if other.is_some() => {}
                 Some(true) => {}
@@ -347,29 +368,52 @@ impl SatSolver {
         conflict
     }
 
-    /// Learns from a conflict what can be learned where it was last decided wrongly
-    /// (its first unique implication point), and goes back to where that tells.
+    /// Learns a clause from a conflict, and backtracks to where that clause forces a literal.
     fn learn(&mut self, conflict: u32) {
         self.conflicts += 1;
-        let levels = self.clauses[conflict as usize].literals.iter();
-        let levels = levels.map(|&it| self.variables[it as usize / 2].level);
-        let level = levels.max().unwrap_or(0);
+        let literals = self.clauses[conflict as usize].literals.iter();
+        let level = literals
+            .map(|&literal| self.level_of(literal))
+            .max()
+            .unwrap_or(0);
         if level == 0 {
             self.broken = Some(conflict);
             return;
         }
-        // It can be older than the last decision.
+
+        // The conflict can be older than the last decision.
         self.backtrack(level);
+        let LearnedClause {
+            mut literals,
+            origin,
+        } = self.analyze(conflict, level);
+
+        // The second watch is the literal that was assigned last among the others.
+        let second = (1..literals.len()).max_by_key(|&place| self.level_of(literals[place]));
+        let back = second.map_or(0, |place| self.level_of(literals[place]));
+        if let Some(place) = second {
+            literals.swap(1, place);
+        }
+        self.backtrack(back);
+        let number = self.store_clause(literals, origin);
+        self.watch_clause(number);
+    }
+
+    /// Replaces the literals of a conflict by their reasons, the latest first, until only one of
+    /// its `level` is left: the first unique implication point.
+    fn analyze(&mut self, conflict: u32, level: u32) -> LearnedClause {
         let mut seen: FxHashSet<u32> = FxHashSet::default();
-        let (mut from, mut facts) = (Vec::new(), Vec::new());
-        let mut learned = vec![0];
-        let mut left = 0;
+        let mut from = Vec::new();
+        let mut facts = Vec::new();
+        // The first literal is filled in at the end.
+        let mut literals = vec![0];
+        let mut left_in_level = 0;
         let mut clause = conflict;
         let mut place = self.trail.len();
-        let first = loop {
+
+        loop {
             from.push(clause);
-            for at in 0..self.clauses[clause as usize].literals.len() {
-                let literal = self.clauses[clause as usize].literals[at];
+            for &literal in &self.clauses[clause as usize].literals {
                 let number = literal / 2;
                 if !seen.insert(number) {
                     continue;
@@ -379,39 +423,33 @@ impl SatSolver {
                 variable.weight += self.conflicts;
                 match variable.level {
                     0 => facts.push(number),
-                    it if it == level => left += 1,
-                    _ => learned.push(literal),
+                    same if same == level => left_in_level += 1,
+                    _ => literals.push(literal),
                 }
             }
-            let literal = loop {
+
+            place -= 1;
+            while !seen.contains(&(self.trail[place] / 2)) {
                 place -= 1;
-                let literal = self.trail[place];
-                if seen.contains(&(literal / 2)) {
-                    break literal;
-                }
-            };
-            left -= 1;
-            if left == 0 {
-                break not(literal);
             }
-            clause = self.variables[literal as usize / 2].reason;
-        };
-        learned[0] = first;
-        let level = |literal: Literal| self.variables[literal as usize / 2].level;
-        let others = 1..learned.len();
-        let second = others.max_by_key(|&place| level(learned[place]));
-        let back = second.map_or(0, |place| level(learned[place]));
-        if let Some(place) = second {
-            learned.swap(1, place);
+            let latest = self.trail[place];
+            left_in_level -= 1;
+            if left_in_level == 0 {
+                literals[0] = not(latest);
+                let origin = ClauseOrigin::Learned(from, facts);
+                return LearnedClause { literals, origin };
+            }
+            clause = self.variables[latest as usize / 2].reason;
         }
-        self.backtrack(back);
-        let number = self.store_clause(learned, ClauseOrigin::Learned(from, facts));
-        self.watch_clause(number);
     }
 
-    /// Takes back all decisions but the first, so many.
+    fn level_of(&self, literal: Literal) -> u32 {
+        self.variables[literal as usize / 2].level
+    }
+
+    /// Takes back all decisions after the first `level` ones.
     fn backtrack(&mut self, level: u32) {
-        let Some(&(length, edges)) = self.decisions.get(level as usize) else {
+        let Some(&Decision { length, edges }) = self.decisions.get(level as usize) else {
             return;
         };
         for literal in self.trail.drain(length..) {

@@ -1,4 +1,12 @@
-//! Who must stand before whom.
+//! Derives the edges of the dependency graph from the versions of each key.
+//!
+//! For example, T1 appends 1 to a list, T2 appends 2, T3 reads `[1]`, and T4 reads `[1, 2]`:
+//!
+//! ```text
+//! T1 --ww--> T2    T2 wrote the next version
+//! T1 --wr--> T3    T3 read the version of T1, and likewise T4 that of T2
+//! T3 --rw--> T2    T3 missed the next version
+//! ```
 
 use super::{INITIAL, KeyRead, TxnOp, VersionIndex};
 use crate::sort::sort_by_u64;
@@ -8,18 +16,18 @@ use crate::transactions::graph::{
 use crate::transactions::level::{ExtraOrder, Level};
 
 impl VersionIndex<'_> {
-    /// The graph of who must stand before whom.
+    /// The dependency graph.
     pub(in super::super) fn graph(&self, keeps_to: ExtraOrder) -> TxnGraph {
         EdgeSink::graph(self.all.txns.len(), &|sink| self.relate_all(keeps_to, sink))
     }
 
-    /// The same without what shows it.
+    /// The same graph without the micro-operations that cause its edges.
     pub(in super::super) fn outline(&self, keeps_to: ExtraOrder) -> BareGraph {
         EdgeSink::outline(self.all.txns.len(), &|sink| self.relate_all(keeps_to, sink))
     }
 
-    /// Tells who must stand before whom if versions of which nobody knows the order came in
-    /// that of time: most stores keep to it. It must be known which of them were read.
+    /// Adds all edges, and guesses that versions of unknown order follow real time, as they do in
+    /// most stores. No read may be ambiguous.
     pub(in super::super) fn relate_guessed(&self, level: Level, sink: &mut EdgeSink) {
         self.relate_all(level.keeps_to, sink);
         let keys = 0..self.all.keys.len() as u32;
@@ -30,9 +38,12 @@ impl VersionIndex<'_> {
 
     fn relate_by_guess(&self, key: u32, sink: &mut EdgeSink) {
         let is_list = self.all.is_list(key);
-        let mut writers = self.writers(key, &|write| match is_list {
-            true => !write.is_read,
-            false => write.is_final,
+        let mut writers = self.writers(key, &|write| {
+            if is_list {
+                !write.is_read
+            } else {
+                write.is_final
+            }
         });
         sort_by_u64(&mut writers, |&(txn, _)| {
             let txn = &self.all.txns[txn as usize];
@@ -44,6 +55,8 @@ impl VersionIndex<'_> {
         if is_list {
             return;
         }
+
+        // Each read of a register missed the version that is guessed to be next.
         let mut places: Vec<(u32, usize)> = writers.iter().map(|op| op.0).zip(0..).collect();
         places.sort_unstable();
         let reads = self.reads[self.reads_of(key)].iter();
@@ -57,12 +70,13 @@ impl VersionIndex<'_> {
         }
     }
 
-    /// Tells who must stand before whom, and whose order counts beside.
+    /// Adds the edges of all keys, and those of sessions and real time as far as they count.
     pub(in super::super) fn relate_all(&self, keeps_to: ExtraOrder, sink: &mut EdgeSink) {
         for key in 0..self.all.keys.len() as u32 {
-            match self.all.is_list(key) {
-                true => self.relate_list(key, sink),
-                false => self.relate_register(key, sink),
+            if self.all.is_list(key) {
+                self.relate_list(key, sink);
+            } else {
+                self.relate_register(key, sink);
             }
         }
         if keeps_to >= ExtraOrder::Sessions {
@@ -89,6 +103,7 @@ impl VersionIndex<'_> {
         for pair in order.windows(2) {
             self.add_edge(sink, WW, self.write_op(pair[0]), self.write_op(pair[1]));
         }
+
         let mut last = Vec::new();
         let reads = self.reads[self.reads_of(key)].iter();
         for read in reads.filter(|read| read.is_sound) {
@@ -101,6 +116,7 @@ impl VersionIndex<'_> {
                 None => last.push(op),
             }
         }
+
         let unread = self.unread_appends(key);
         let wrote = order.last().map(|&it| self.write_op(it));
         self.precede(sink, wrote, &last, &unread);
@@ -117,10 +133,12 @@ impl VersionIndex<'_> {
                 self.precede(sink, None, &readers, &writers);
                 continue;
             }
+
             let version = self.write_op(same[0].version);
             for &reader in &readers {
                 self.add_edge(sink, WR, version, reader);
             }
+
             let updating = same.iter().filter(|read| read.updates);
             let writers = updating.filter_map(|read| self.final_write(key, read.txn));
             let mut writers: Vec<TxnOp> = writers.map(|write| self.write_op(write)).collect();
@@ -143,12 +161,13 @@ impl VersionIndex<'_> {
         }
     }
 
-    /// Whoever wrote or read a version stands before those who wrote any later
-    /// one.
+    /// Puts the writer and the readers of a version before the writers of all `later` ones.
     fn precede(&self, sink: &mut EdgeSink, wrote: Option<TxnOp>, read: &[TxnOp], later: &[TxnOp]) {
         if later.is_empty() {
             return;
         }
+
+        // All edges to the later writers pass through one junction.
         let place_of = |txn: u32| later.binary_search_by_key(&txn, |op| op.0).ok();
         let between = sink.add_junction();
         let has_effect = |op: &TxnOp| self.took_effect[op.0 as usize];
@@ -161,6 +180,7 @@ impl VersionIndex<'_> {
             Some(wrote) => sink.add(WW, wrote, between),
             None => {}
         }
+
         let (mut both, readers): (Vec<TxnOp>, Vec<TxnOp>) =
             read.iter().partition(|op| place_of(op.0).is_some());
         both.dedup_by_key(|op| op.0);
@@ -170,19 +190,28 @@ impl VersionIndex<'_> {
         for &writer in later {
             sink.add(ON, between, writer);
         }
-        // Who read the version and wrote a later one stands before all others that did, and not
-        // before itself.
-        if both.len() > 1 {
-            self.precede_each_other(sink, &both, later);
+        self.precede_as_updaters(sink, &both, later);
+    }
+
+    /// Puts `both`, which read a version and wrote a later one, before all other later writers.
+    /// They need junctions of their own, or each would come before itself.
+    fn precede_as_updaters(&self, sink: &mut EdgeSink, both: &[TxnOp], later: &[TxnOp]) {
+        if both.is_empty() {
+            return;
         }
-        let Some(&first) = both.first() else { return };
+        if both.len() > 1 {
+            self.precede_each_other(sink, both, later);
+        }
+
         let behind = sink.add_junction();
-        for &op in &both {
+        for &op in both {
             sink.add(RW, op, behind);
         }
-        // Unless its update may be lost, nobody else can have written the next one, so that it
-        // wrote before them, too.
-        if let ([_], Some(write)) = (both.as_slice(), place_of(first.0)) {
+        // Unless its update may be lost, a single updater wrote the next version, and so also wrote
+        // before the others.
+        if let [(txn, _)] = both
+            && let Ok(write) = later.binary_search_by_key(txn, |op| op.0)
+        {
             sink.add(UW, later[write], behind);
         }
         for &writer in later {
@@ -192,7 +221,8 @@ impl VersionIndex<'_> {
         }
     }
 
-    /// Each of some that read a version stands before all others among them, which wrote later ones.
+    /// Puts each of `both`, which read a version and wrote a later one, before all the others. One
+    /// chain of junctions in each direction keeps the number of edges linear.
     fn precede_each_other(&self, sink: &mut EdgeSink, both: &[TxnOp], later: &[TxnOp]) {
         let wrote = |txn: u32| later[later.partition_point(|op| op.0 < txn)];
         for is_forward in [true, false] {

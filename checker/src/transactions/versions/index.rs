@@ -1,4 +1,8 @@
-//! Writes and reads, key by key.
+//! Sorts writes and reads by key, and finds reads that contradict their own transaction.
+//!
+//! A read is indexed with the part that it saw of other transactions. For example, a transaction
+//! appends 3 to a list and then reads it. If it reads `[1, 2, 3]`, it saw `[1, 2]` of others. If it
+//! reads `[1, 2]`, it missed its own append, which is an `internal` anomaly.
 
 use rustc_hash::FxHashMap;
 use smallvec::SmallVec;
@@ -11,7 +15,7 @@ use crate::sort::bucket_sort;
 use crate::transactions::anomaly::{Anomaly, AnomalyList};
 
 impl<'a> VersionIndex<'a> {
-    /// All writes and reads, and what of them contradicts its own transaction.
+    /// Indexes all writes and reads, and reports internal anomalies.
     pub(super) fn index(all: &'a Transactions, nil: Nil) -> Self {
         let fates = all.txns.iter().map(|txn| txn.fate);
         let mut versions = VersionIndex {
@@ -46,6 +50,8 @@ impl<'a> VersionIndex<'a> {
             })
         });
         let (begins, mut writes) = bucket_sort(all.keys.len(), writes);
+
+        // The sort is stable, so the writes of a transaction to a key are adjacent and in order.
         for range in begins.windows(2) {
             let of_key = &mut writes[range[0] as usize..range[1] as usize];
             for own in of_key.chunk_by_mut(|one, next| one.txn == next.txn) {
@@ -55,6 +61,7 @@ impl<'a> VersionIndex<'a> {
                 }
             }
         }
+
         let key = |writes| KeyVersions {
             writes,
             ..KeyVersions::default()
@@ -78,18 +85,20 @@ impl<'a> VersionIndex<'a> {
         self.reads = reads;
     }
 
-    /// What a transaction saw of others, and whether that fits what it did
-    /// itself.
+    /// Adds the reads of a transaction, and checks them against its own earlier operations.
     fn read_by(&mut self, txn: u32, reads: &mut Vec<KeyRead>) {
         let all = self.all;
         let begin = reads.len();
         let mut own: FxHashMap<u32, KeyUse> = FxHashMap::default();
         for place in all.micros_of(txn) {
             let key = all.micros[place as usize].key;
-            let is_list = all.is_list(key);
             let seen = match all.does(place) {
                 MicroEffect::Writes(value) => {
-                    let value = if is_list { value } else { self.value(place) };
+                    let value = if all.is_list(key) {
+                        value
+                    } else {
+                        self.value(place)
+                    };
                     own.entry(key).or_default().written.push(value);
                     continue;
                 }
@@ -97,57 +106,87 @@ impl<'a> VersionIndex<'a> {
                 MicroEffect::Reads(ReadResult::Nothing) if self.nil == Nil::Unknown => continue,
                 MicroEffect::Reads(seen) => seen,
             };
+
             let mine = own.entry(key).or_default();
-            // What it shows of others; a length alone where that is a register.
-            let others = match (is_list, seen) {
-                (true, ReadResult::List(list)) => {
-                    let others = list.len().checked_sub(mine.written.len());
-                    others.filter(|&others| list[others..] == mine.written[..])
+            let is_consistent = match self.view_of_others(key, place, seen, &mine.written) {
+                ReadView::Others { length } => {
+                    let read = KeyRead {
+                        txn,
+                        place,
+                        key,
+                        length: length as u32,
+                        version: INITIAL,
+                        updates: false,
+                        is_sound: true,
+                    };
+                    self.add_read(read, mine, reads)
                 }
-                (true, ReadResult::Nothing) => Some(0).filter(|_| mine.written.is_empty()),
-                (true, _) => None,
-                (false, _) => match mine.written.last() {
-                    None => Some(1),
-                    // Only its own value is right.
-                    Some(&own) if self.value(place) == own => continue,
-                    Some(_) => None,
-                },
+                ReadView::OwnWrite => true,
+                ReadView::Contradiction => false,
             };
-            let has_written = !mine.written.is_empty();
-            let Some(length) = others else {
-                self.report_internal(txn, place, has_written);
-                continue;
-            };
-            let read = KeyRead {
-                txn,
-                place,
-                key,
-                length: length as u32,
-                version: INITIAL,
-                updates: false,
-                is_sound: true,
-            };
-            let Some(first) = mine.read else {
-                mine.read = Some(reads.len());
-                reads.push(read);
-                continue;
-            };
-            let is_same = |before: &KeyRead| match is_list {
-                true => self.list_seen(before) == self.list_seen(&read),
-                false => self.value(before.place) == self.value(place),
-            };
-            let is_as_first = is_same(&reads[first]);
-            // What it had seen of others meanwhile counts for this one as well.
-            let says_more = |last: &KeyRead| last.key != key || !is_same(last);
-            if reads.last().is_some_and(says_more) {
-                reads.push(read);
-            }
-            if !is_as_first {
-                self.report_internal(txn, place, has_written);
+            if !is_consistent {
+                self.report_internal(txn, place, !mine.written.is_empty());
             }
         }
+
         for read in &mut reads[begin..] {
             read.updates = !own[&read.key].written.is_empty();
+        }
+    }
+
+    /// Separates the result of a read from the values that its transaction has `written` to the
+    /// key.
+    fn view_of_others(
+        &self,
+        key: u32,
+        place: u32,
+        seen: ReadResult<'_>,
+        written: &[Atom],
+    ) -> ReadView {
+        if !self.all.is_list(key) {
+            return match written.last() {
+                None => ReadView::Others { length: 1 },
+                Some(&own) if self.value(place) == own => ReadView::OwnWrite,
+                Some(_) => ReadView::Contradiction,
+            };
+        }
+
+        match seen {
+            ReadResult::List(list) if list.ends_with(written) => ReadView::Others {
+                length: list.len() - written.len(),
+            },
+            ReadResult::Nothing if written.is_empty() => ReadView::Others { length: 0 },
+            _ => ReadView::Contradiction,
+        }
+    }
+
+    /// Adds a read, unless it only repeats the last one. Returns false if it differs from its
+    /// transaction's first read of the key.
+    fn add_read(&self, read: KeyRead, mine: &mut KeyUse, reads: &mut Vec<KeyRead>) -> bool {
+        let Some(first) = mine.read else {
+            mine.read = Some(reads.len());
+            reads.push(read);
+            return true;
+        };
+
+        // After a read of another key, even the same result matters: more may be visible by now.
+        if reads
+            .last()
+            .is_some_and(|last| !self.is_same_read(last, &read))
+        {
+            reads.push(read);
+        }
+        self.is_same_read(&reads[first], &read)
+    }
+
+    /// Returns true if two reads saw the same of other transactions, at the same key.
+    fn is_same_read(&self, one: &KeyRead, other: &KeyRead) -> bool {
+        if one.key != other.key {
+            false
+        } else if self.all.is_list(one.key) {
+            self.list_seen(one) == self.list_seen(other)
+        } else {
+            self.value(one.place) == self.value(other.place)
         }
     }
 
@@ -160,19 +199,30 @@ impl<'a> VersionIndex<'a> {
                 return String::new();
             };
             let (name, value) = (&micro[1], &micro[2]);
-            let how = match has_written {
-                true => ", which contradicts its own earlier operations",
-                false => " after another value, and had not written the key",
+            let how = if has_written {
+                ", which contradicts its own earlier operations"
+            } else {
+                " after another value, and had not written the key"
             };
             format!("T1 read {value} from key {name}{how}")
         });
     }
 }
 
-/// What one transaction has done with a key so far.
+/// The part of a read's result that is from other transactions.
+enum ReadView {
+    /// This many elements of a list, or the one value of a register.
+    Others { length: usize },
+    /// Nothing: it returned the transaction's own last write to a register.
+    OwnWrite,
+    /// The result contradicts the transaction's own writes.
+    Contradiction,
+}
+
+/// The operations of one transaction on a key so far.
 #[derive(Default)]
 struct KeyUse {
-    /// Its first read of what others made.
+    /// The position of its first indexed read.
     read: Option<usize>,
     written: SmallVec<[Atom; 2]>,
 }

@@ -1,8 +1,11 @@
-//! The order of a list's versions.
+//! Finds the order of a list's versions.
 //!
-//! Every read shows all versions up to the one that it saw, so that the longest one shows the
-//! order of all that were ever read (Kingsbury & Alvaro 2020, §3). What nobody read was
+//! A read shows all versions up to the one that it returned, so the longest read shows the order of
+//! all that were ever read (Kingsbury & Alvaro 2020, §3). An element that no read returned was
 //! appended later, or never.
+//!
+//! For example, reads of `[1]` and `[1, 2, 3]` give the order 1, 2, 3. Another read of `[1, 3]` is
+//! not a prefix of the longest, which is an `incompatible-order`.
 
 use rustc_hash::{FxBuildHasher, FxHashMap, FxHashSet};
 use tribunal_histories::transactions::TxnOutcome;
@@ -12,9 +15,31 @@ use crate::transactions::DuplicateAppend;
 use crate::transactions::anomaly::Anomaly;
 
 impl VersionIndex<'_> {
+    /// Finds the order of a list's versions, and the version that each read returned.
     pub(super) fn order_list(&mut self, key: u32) -> Result<(), DuplicateAppend> {
+        let by_value = self.appends_by_value(key)?;
+        let reads = self.reads[self.reads_of(key)].iter();
+        let Some(&longest) = reads.max_by_key(|read| read.length) else {
+            return Ok(());
+        };
+
+        let order = self.order_shown(&longest, &by_value);
+        for (place, &number) in (0..).zip(&order) {
+            self.writes[number as usize].position = place;
+        }
+
+        self.find_forks(&longest, &by_value);
+        if !self.is_broken {
+            self.assign_versions(key, &order);
+        }
+        self.find_dirty_update(&order);
+        self.keys[key as usize].order = order;
+        Ok(())
+    }
+
+    fn appends_by_value(&self, key: u32) -> Result<ByValue, DuplicateAppend> {
         let range = self.writes_of(key);
-        let by_value = &mut ByValue::with_capacity_and_hasher(range.len(), FxBuildHasher);
+        let mut by_value = ByValue::with_capacity_and_hasher(range.len(), FxBuildHasher);
         for number in range {
             let write = &self.writes[number];
             let value = self.appended(write.place);
@@ -23,38 +48,37 @@ impl VersionIndex<'_> {
                 return Err(DuplicateAppend { index });
             }
         }
-        let reads = self.reads_of(key);
-        let of_key = self.reads[reads.clone()].iter();
-        let Some(&longest) = of_key.max_by_key(|read| read.length) else {
-            return Ok(());
-        };
-        let order = self.order_shown(&longest, by_value);
-        for (place, &number) in (0..).zip(&order) {
-            self.writes[number as usize].position = place;
-        }
-        let all_seen = self.list_seen(&longest);
-        for at in reads.clone() {
+        Ok(by_value)
+    }
+
+    /// Reports the reads that are not a prefix of the longest one.
+    fn find_forks(&mut self, longest: &KeyRead, by_value: &ByValue) {
+        let all_seen = self.list_seen(longest);
+        for at in self.reads_of(longest.key) {
             let read = self.reads[at];
             let seen = self.list_seen(&read);
             // Most are the beginning of the same list in memory.
             if seen.as_ptr() != all_seen.as_ptr() && !all_seen.starts_with(seen) {
                 self.order_shown(&read, by_value);
-                self.report_fork(&read, &longest);
+                self.report_fork(&read, longest);
             }
         }
-        if !self.is_broken {
-            for at in reads {
-                let mut read = self.reads[at];
-                let ends_with = (read.length as usize).checked_sub(1);
-                read.version = ends_with.map_or(INITIAL, |at| order[at]);
-                let mine = read.updates.then(|| self.own_write_seen(&read)).flatten();
-                read.is_sound = self.check_read(&read, mine);
-                self.reads[at] = read;
-            }
+    }
+
+    /// Gives each read its version: the append of its last element.
+    fn assign_versions(&mut self, key: u32, order: &[u32]) {
+        for at in self.reads_of(key) {
+            let mut read = self.reads[at];
+            let ends_with = (read.length as usize).checked_sub(1);
+            read.version = ends_with.map_or(INITIAL, |at| order[at]);
+            let mine = if read.updates {
+                self.own_write_seen(&read)
+            } else {
+                None
+            };
+            read.is_sound = self.check_read(&read, mine);
+            self.reads[at] = read;
         }
-        self.find_dirty_update(&order);
-        self.keys[key as usize].order = order;
-        Ok(())
     }
 
     /// A write of the reader's own that it saw before it was made.
@@ -69,7 +93,7 @@ impl VersionIndex<'_> {
         Some(number as u32)
     }
 
-    /// The writes that a read shows, and what is wrong with them.
+    /// Returns the appends that a read shows, and reports the anomalies among them.
     fn order_shown(&mut self, read: &KeyRead, by_value: &ByValue) -> Vec<u32> {
         let (all, key) = (self.all, read.key);
         let seen = self.list_seen(read);
@@ -91,12 +115,14 @@ impl VersionIndex<'_> {
                 });
                 continue;
             }
+
             order.push(number);
             let write = self.mark_read(number);
             if self.has_fate(TxnOutcome::Aborted, write.txn) {
                 self.report_aborted(key, read.txn, number);
             }
-            // Most transactions append once to a key.
+
+            // A transaction's appends must appear in their order. Most append only once to a key.
             if write.ordinal == 0 && write.is_final {
                 continue;
             }
@@ -132,7 +158,7 @@ impl VersionIndex<'_> {
         });
     }
 
-    /// Somebody who committed appended to what somebody left who failed.
+    /// Reports an append that follows one of an aborted transaction.
     fn find_dirty_update(&mut self, order: &[u32]) {
         let is_aborted =
             |number: &&u32| self.has_fate(TxnOutcome::Aborted, self.writes[**number as usize].txn);

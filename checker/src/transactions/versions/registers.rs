@@ -1,7 +1,10 @@
-//! Which version of a register was read.
+//! Finds the version that each read of a register returned.
 //!
-//! That a version came directly before another is known only where somebody read the one and
-//! wrote the other, and of the initial one that it came before all.
+//! The initial version comes before all others. Apart from that, one version is known to follow
+//! another only if a transaction read the one and wrote the other.
+//!
+//! For example, T1 writes 1, and T2 and T3 both write 2. A read of 1 returned the version of T1. A
+//! read of 2 is ambiguous, so a search has to choose its version. A read of 3 is garbage.
 
 use rustc_hash::FxBuildHasher;
 use tribunal_histories::transactions::TxnOutcome;
@@ -9,62 +12,77 @@ use tribunal_histories::transactions::atoms::Atom;
 
 use super::{AmbiguousRead, ByValue, INITIAL, KeyRead, KeyWrite, UNREAD, VersionIndex};
 
+enum ReadVersion {
+    Known(u32),
+    Ambiguous(AmbiguousRead),
+}
+
 impl VersionIndex<'_> {
-    /// The version that each read of a register saw.
+    /// Finds the version that each read of a register returned.
     pub(super) fn find_versions(&mut self, key: u32) {
+        // The writes of the same value form a linked list, from the last to the first.
         let range = self.writes_of(key);
-        let by_value = &mut ByValue::with_capacity_and_hasher(range.len(), FxBuildHasher);
+        let mut by_value = ByValue::with_capacity_and_hasher(range.len(), FxBuildHasher);
         for number in range {
             let value = self.value(self.writes[number].place);
             let same = by_value.insert(value, number as u32);
             self.writes[number].position = same.unwrap_or(UNREAD);
         }
+
         for at in self.reads_of(key) {
             let mut read = self.reads[at];
             let value = self.value(read.place);
-            match self.versions_of(&read, value, by_value) {
-                Ok(version) => read.version = version,
-                Err(ambiguous) => {
-                    self.reads[at].is_sound = false;
+            match self.versions_of(&read, value, &by_value) {
+                ReadVersion::Known(version) => {
+                    read.version = version;
+                    read.is_sound = self.check_version(&read, value);
+                }
+                ReadVersion::Ambiguous(ambiguous) => {
+                    read.is_sound = false;
                     for &number in &ambiguous.writes {
                         self.mark_read(number);
                     }
                     self.keys[key as usize].ambiguous.push(ambiguous);
-                    continue;
                 }
-            }
-            if read.version == INITIAL {
-                if value != self.all.initial {
-                    read.is_sound = false;
-                    self.report_garbage(key, read.txn, value);
-                }
-            } else {
-                let write = self.mark_read(read.version);
-                if self.has_fate(TxnOutcome::Aborted, write.txn) {
-                    self.report_aborted(key, read.txn, read.version);
-                }
-                let mine = Some(read.version).filter(|_| write.txn == read.txn);
-                read.is_sound = self.check_read(&read, mine);
             }
             self.reads[at] = read;
         }
     }
 
-    /// The version of a register that a read of `value` saw, or those that it can have
-    /// seen. If it can have seen none, one that was written all the same.
-    fn versions_of(
-        &self,
-        read: &KeyRead,
-        value: Atom,
-        by_value: &ByValue,
-    ) -> Result<u32, AmbiguousRead> {
+    /// Reports the anomalies of a read whose version is known, and returns true if it is sound.
+    fn check_version(&mut self, read: &KeyRead, value: Atom) -> bool {
+        if read.version == INITIAL {
+            let is_initial = value == self.all.initial;
+            if !is_initial {
+                self.report_garbage(read.key, read.txn, value);
+            }
+            return is_initial;
+        }
+
+        let write = self.mark_read(read.version);
+        if self.has_fate(TxnOutcome::Aborted, write.txn) {
+            self.report_aborted(read.key, read.txn, read.version);
+        }
+        let mine = if write.txn == read.txn {
+            Some(read.version)
+        } else {
+            None
+        };
+        self.check_read(read, mine)
+    }
+
+    /// The versions that a read of `value` may have returned. If no write of the value was visible
+    /// to it, the result is the last of them, so that the caller can name the anomaly.
+    fn versions_of(&self, read: &KeyRead, value: Atom, by_value: &ByValue) -> ReadVersion {
         let last = by_value.get(&value).copied();
         let write = |number: u32| self.writes[number as usize];
         let same = |number: u32| Some(write(number).position).filter(|&it| it != UNREAD);
         let is_initial = value == self.all.initial;
         let Some(number) = last.filter(|&last| is_initial || same(last).is_some()) else {
-            return Ok(last.unwrap_or(INITIAL));
+            return ReadVersion::Known(last.unwrap_or(INITIAL));
         };
+
+        // Only a value that the register held more than once gets here.
         let all = std::iter::successors(Some(number), |&number| same(number));
         let can_be_seen = |&number: &u32| {
             let KeyWrite { is_final, txn, .. } = write(number);
@@ -72,10 +90,10 @@ impl VersionIndex<'_> {
         };
         let writes: Vec<u32> = all.filter(can_be_seen).collect();
         match writes.as_slice() {
-            [] if is_initial => Ok(INITIAL),
-            [] => Ok(number),
-            [only] if !is_initial => Ok(*only),
-            _ => Err(AmbiguousRead {
+            [] if is_initial => ReadVersion::Known(INITIAL),
+            [] => ReadVersion::Known(number),
+            [only] if !is_initial => ReadVersion::Known(*only),
+            _ => ReadVersion::Ambiguous(AmbiguousRead {
                 txn: read.txn,
                 place: read.place,
                 writes,

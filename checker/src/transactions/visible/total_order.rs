@@ -1,8 +1,8 @@
-//! Transactions in one line that agrees with all that is known of their order.
+//! Guesses a total order of the transactions that agrees with all known edges.
 //!
-//! Most stores wrote their registers in the order in which the history tells of it. Where a
-//! line already has the versions as a read wants them, nothing more must be known of them:
-//! what came late is looked at alone, and that is little.
+//! Most stores write their registers in the order of the history. If the guess has no other write
+//! between a read and its version, that read needs no further check. So only the few reads that are
+//! late in the guess cost anything.
 
 use tribunal_histories::transactions::Transactions;
 
@@ -34,6 +34,7 @@ impl TotalOrder {
         if order.len() < graphs[0].vertices() as usize {
             return None;
         }
+
         let mut total = TotalOrder {
             places: positions(&order, order.len()),
             vertices: order,
@@ -42,12 +43,14 @@ impl TotalOrder {
         };
         for write in &versions.writes {
             let counts = write.is_final && versions.took_effect[write.txn as usize];
-            let place = match counts {
-                true => total.place(write.txn),
-                false => NOWHERE,
+            let place = if counts {
+                total.place(write.txn)
+            } else {
+                NOWHERE
             };
             total.writes.push((place, total.writes.len() as u32));
         }
+
         for key in 0..versions.all.keys.len() as u32 {
             if versions.all.is_list(key) {
                 let unread = versions.unread_appends(key).into_iter();

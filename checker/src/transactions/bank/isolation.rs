@@ -1,0 +1,298 @@
+//! Decides whether the reads and transfers of a bank are strictly serializable, or whether the
+//! reads at least return snapshots.
+//!
+//! `order` searches from known initial balances, for reads that return current balances. This
+//! module reduces the other cases to that one:
+//!
+//! - If the initial balances are not declared, it tries all that can lead to the first read. For
+//!   example, if that read returns 6 and 14 and overlaps a transfer of 4 from the first account to
+//!   the second, the accounts began with 6 and 14, or with 10 and 10.
+//! - A read that may return an old snapshot is treated as if it had begun earlier.
+
+use rustc_hash::{FxHashMap, FxHashSet};
+use tribunal_histories::{Operation, Outcome};
+
+use super::order::{self, BankKind, BankResult, Money, StuckAt, TimedOp, Transfer};
+use super::{BankAnomaly, BankHistory, BankRead, TRANSFER, TransferOp, Witness};
+use crate::Verdict;
+use crate::linearizability::budget::Budget;
+use crate::linearizability::limiter::MayRun;
+use crate::sort::sort_by_u64;
+use crate::specification::parse::as_int;
+use crate::verdict::Limit;
+
+/// The maximum number of guesses of the initial balances. Each costs a search, and twelve different
+/// transfers that overlap the first read can give this many.
+const STARTS_MAX: usize = 1 << 12;
+
+/// The ages of snapshots that are tried in turn, in events. Most snapshots are recent, and older
+/// ones make the search wider. The last age allows any snapshot.
+const AGES: [u64; 3] = [64, 1024, u64::MAX];
+
+/// The balances that a read may return.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Freshness {
+    /// Those of a moment while it ran.
+    Current,
+    /// Those of any moment before it ended.
+    Snapshot,
+}
+
+/// A request to search for an order.
+#[derive(Clone, Copy)]
+pub(super) struct OrderSearch<'a> {
+    pub(super) freshness: Freshness,
+    pub(super) budget: &'a Budget<'a>,
+}
+
+/// The operations that need a place in the order, by invocation.
+struct Timeline<'a> {
+    ops: Vec<TimedOp>,
+    /// The same operations as the history has them.
+    originals: Vec<&'a Operation>,
+}
+
+impl TransferOp<'_> {
+    /// The transfer with a positive amount; `None` if it certainly changes no balance.
+    fn effect(&self, accounts: &FxHashMap<&str, u32>) -> Option<Transfer> {
+        if self.operation.outcome == Outcome::Fail || self.amount == 0 || self.from == self.to {
+            return None;
+        }
+        let (from, to) = (accounts[&*self.from], accounts[&*self.to]);
+        let (from, to) = if self.amount > 0 {
+            (from, to)
+        } else {
+            (to, from)
+        };
+        let amount = self.amount.abs();
+        Some(Transfer { from, to, amount })
+    }
+}
+
+impl<'a> BankHistory<'a> {
+    /// Searches for an order of reads and transfers. Each read must be right by itself.
+    pub(super) fn check_order(&self, search: OrderSearch<'_>) -> Verdict<Witness> {
+        let OrderSearch { freshness, budget } = search;
+        let Timeline { ops, originals } = self.timeline();
+        let starts = if self.is_initial_declared {
+            vec![self.initial.values().copied().map(Money::from).collect()]
+        } else if let Some(first) = self.reads.first() {
+            self.initial_guesses(first, &ops, freshness)
+        } else {
+            return Verdict::Valid;
+        };
+
+        let mut share = budget.share();
+        let mut may_run = |bytes| share.resize(bytes);
+        let mut first_stuck = None;
+        for start in &starts {
+            let found = match freshness {
+                Freshness::Current => order::find(start, &ops, self.may_overdraw, &mut may_run),
+                Freshness::Snapshot => self.snapshot_order(start, &ops, &mut may_run),
+            };
+            match found {
+                BankResult::Order => return Verdict::Valid,
+                BankResult::None(stuck) => first_stuck = first_stuck.or(Some(stuck)),
+                BankResult::Ended => return Verdict::Unknown(Limit::reached(budget)),
+            }
+        }
+
+        // The right guess may be among those that were left out.
+        if starts.len() >= STARTS_MAX {
+            return Verdict::unknown("too many transfers overlap the first read");
+        }
+        Verdict::Invalid(match first_stuck {
+            Some(stuck) => order_witness(&originals, &stuck),
+            None => self.no_start_witness(),
+        })
+    }
+
+    fn timeline(&self) -> Timeline<'a> {
+        let names = self.initial.keys().map(String::as_str);
+        let accounts: FxHashMap<&str, u32> = names.zip(0..).collect();
+        let mut kinds: Vec<(&Operation, BankKind)> = Vec::new();
+        for transfer in &self.transfers {
+            if let Some(effect) = transfer.effect(&accounts) {
+                kinds.push((transfer.operation, BankKind::Transfer(effect)));
+            }
+        }
+        for read in &self.reads {
+            kinds.push((read.operation, BankKind::Read(self.balances_of(read))));
+        }
+        sort_by_u64(&mut kinds, |(operation, _)| operation.invoked);
+
+        let timed = kinds.into_iter().map(|(operation, kind)| {
+            let completed = match operation.outcome {
+                Outcome::Ok(_) => operation.completed,
+                Outcome::Fail | Outcome::Info => None,
+            };
+            let invoked = operation.invoked;
+            (
+                operation,
+                TimedOp {
+                    invoked,
+                    completed,
+                    kind,
+                },
+            )
+        });
+        let (originals, ops) = timed.unzip();
+        Timeline { ops, originals }
+    }
+
+    /// The balances that a read returned, by account. An account that it omits is empty.
+    fn balances_of(&self, read: &BankRead<'_>) -> Vec<Money> {
+        let balance = |name| read.balances.get(name).and_then(as_int).unwrap_or(0);
+        self.initial.keys().map(balance).map(Money::from).collect()
+    }
+
+    /// The witness for a history in which every guess of the initial balances has a negative one.
+    fn no_start_witness(&self) -> Witness {
+        let why = "whatever the accounts held at first, the transfers before the first read \
+                   overdrew one";
+        let first = self.reads.first().map(|read| read.operation);
+        Witness::new(
+            BankAnomaly::NegativeValue,
+            why.to_owned(),
+            first.into_iter(),
+        )
+    }
+
+    /// The initial balances that can lead to the first read that completed, the likeliest first.
+    fn initial_guesses(
+        &self,
+        first: &BankRead<'_>,
+        all: &[TimedOp],
+        freshness: Freshness,
+    ) -> Vec<Vec<Money>> {
+        // Most likely, the read saw exactly the transfers that had completed when it began.
+        let mut start = self.balances_of(first);
+        let first = first.operation;
+        let mut others = Vec::new();
+        for operation in all {
+            let BankKind::Transfer(transfer) = operation.kind else {
+                continue;
+            };
+            let is_over = operation.completed.is_some_and(|at| at < first.invoked);
+            if is_over {
+                transfer.apply(&mut start, -1);
+            }
+            if is_over && freshness == Freshness::Snapshot {
+                others.push((transfer, 1));
+            } else if !is_over && Some(operation.invoked) < first.completed {
+                others.push((transfer, -1));
+            }
+        }
+
+        // Each transfer for which this may be wrong doubles the guesses.
+        let mut starts = vec![start];
+        let mut seen: FxHashSet<Vec<Money>> = starts.iter().cloned().collect();
+        for (transfer, times) in others {
+            for place in 0..starts.len() {
+                let mut start = starts[place].clone();
+                transfer.apply(&mut start, times);
+                if starts.len() < STARTS_MAX && seen.insert(start.clone()) {
+                    starts.push(start);
+                }
+            }
+        }
+
+        // A full list stays full, so that the caller sees that it was cut.
+        if !self.may_overdraw && starts.len() < STARTS_MAX {
+            starts.retain(|start| start.iter().all(|balance| *balance >= 0));
+        }
+        starts
+    }
+
+    /// Searches for an order of transfers in which each read returns the balances of some moment
+    /// before it ended.
+    fn snapshot_order(
+        &self,
+        start: &[Money],
+        all: &[TimedOp],
+        may_run: &mut MayRun<'_>,
+    ) -> BankResult {
+        let may_overdraw = self.may_overdraw;
+        let mut found = order::find(start, all, may_overdraw, may_run);
+        for age in AGES {
+            let BankResult::None(StuckAt { op: stuck, .. }) = found else {
+                break;
+            };
+
+            // A read of balances that never existed is refuted faster without the other reads.
+            if matches!(all[stuck].kind, BankKind::Read(_)) {
+                let alone = with_old_reads(start, all, OldReads::Only(stuck), true, may_run);
+                if matches!(alone, BankResult::None(_)) {
+                    return alone;
+                }
+            }
+            found = with_old_reads(start, all, OldReads::All { age }, may_overdraw, may_run);
+        }
+        found
+    }
+}
+
+/// The reads of a search that allows old snapshots.
+#[derive(Clone, Copy)]
+enum OldReads {
+    /// All reads, each of which may return the balances of up to `age` events before it began.
+    All { age: u64 },
+    /// Only the read at this position, which may return a snapshot of any age.
+    Only(usize),
+}
+
+/// Searches for an order after moving the invocations of reads back in time.
+fn with_old_reads(
+    start: &[Money],
+    all: &[TimedOp],
+    reads: OldReads,
+    may_overdraw: bool,
+    may_run: &mut MayRun<'_>,
+) -> BankResult {
+    let older = |(place, operation): (usize, &TimedOp)| {
+        let age = match (&operation.kind, reads) {
+            (BankKind::Transfer(_), _) => 0,
+            (BankKind::Read(_), OldReads::All { age }) => age,
+            (BankKind::Read(_), OldReads::Only(read)) if read == place => u64::MAX,
+            (BankKind::Read(_), OldReads::Only(_)) => return None,
+        };
+        let mut operation = operation.clone();
+        operation.invoked = operation.invoked.saturating_sub(age);
+        Some((place, operation))
+    };
+    let mut older: Vec<(usize, TimedOp)> = all.iter().enumerate().filter_map(older).collect();
+    sort_by_u64(&mut older, |(_, operation)| operation.invoked);
+    let (places, older): (Vec<usize>, Vec<TimedOp>) = older.into_iter().unzip();
+
+    match order::find(start, &older, may_overdraw, may_run) {
+        BankResult::None(stuck) => BankResult::None(StuckAt {
+            op: places[stuck.op],
+            missing: None,
+        }),
+        found => found,
+    }
+}
+
+/// The witness for the read or the transfer that no order gets past.
+fn order_witness(operations: &[&Operation], stuck: &StuckAt) -> Witness {
+    let last = operations[stuck.op];
+    let missing = stuck.missing.map(|place| operations[place]);
+    let transfer = &missing.unwrap_or(last).argument;
+    let (anomaly, why) = match missing {
+        Some(_) => (
+            BankAnomaly::MissingTransfer,
+            format!("a read missed the transfer {transfer}, which had completed before it began"),
+        ),
+        None if last.f == TRANSFER => (
+            BankAnomaly::NegativeValue,
+            format!(
+                "the transfer {transfer} succeeded, but no order leaves enough money in the account"
+            ),
+        ),
+        None => (
+            BankAnomaly::NoOrder,
+            "no order of the transfers explains the balances that a read found".to_owned(),
+        ),
+    };
+    Witness::new(anomaly, why, std::iter::once(last).chain(missing))
+}
