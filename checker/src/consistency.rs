@@ -137,13 +137,13 @@ pub struct Report {
     pub verdict: Verdict<Box<Witness>>,
 }
 
-/// What is concluded of a property.
+/// The result of the checker of one property.
 enum Finding {
     Valid,
     Invalid(Box<Witness>),
-    /// A limit was met.
+    /// The check reached a limit.
     GaveUp,
-    /// Reads do not tell which write they saw: so many.
+    /// This many reads do not reveal which write they saw. The others are fine.
     Ambiguous(usize),
 }
 
@@ -161,6 +161,8 @@ pub fn check(
     let operations = history.operations()?;
     let nil = options.nil.unwrap_or(history.header.nil);
     let ops = OpTable::new(history, &operations, nil)?;
+
+    // Linearizability implies every property, so it can settle what a search would have to.
     let mut staleness = None;
     let found = match property {
         Property::KAtomicity => {
@@ -175,6 +177,7 @@ pub fn check(
             found => found,
         },
     };
+
     let limited =
         budget.reason().is_some() && !matches!(found, Finding::Valid | Finding::Invalid(_));
     let is_ok = |operation: &&Operation| matches!(operation.outcome, Outcome::Ok(_));
@@ -189,7 +192,7 @@ pub fn check(
     })
 }
 
-/// Decides a property by its own checker alone; of `k-atomicity` that k is 1.
+/// Decides a property with its own checker only. For `k-atomicity`, k is 1.
 fn decide(ops: &OpTable<'_>, property: Property, budget: &Budget<'_>) -> Finding {
     let judge: fn(&ReadsFrom, &Budget<'_>) -> PatternResult = match property {
         Property::Sequential => return sequential::check(ops, property, budget),
@@ -230,8 +233,8 @@ fn with_sources(
     })
 }
 
-/// Whether a search shows a stronger property. This settles a history whose operations do not
-/// tell what they saw.
+/// Returns true if a search shows a stronger property. This settles a history whose reads do not
+/// reveal which write they saw.
 fn has_stronger(ops: &OpTable<'_>, property: Property, budget: &Budget<'_>) -> bool {
     let stronger = match property {
         Property::MonotonicReads | Property::ReadYourWrites => Property::PerKeySequential,
@@ -240,9 +243,8 @@ fn has_stronger(ops: &OpTable<'_>, property: Property, budget: &Budget<'_>) -> b
     budget.allows(0) && matches!(decide(ops, stronger, budget), Finding::Valid)
 }
 
-/// Whether the history is linearizable, if that shows within half of the time
-/// that is left: what is, has every weaker property, and the engines for it are
-/// the stronger ones.
+/// Returns true if the history is shown to be linearizable within half of the remaining time. That
+/// implies every property here, and the engines for it are faster.
 fn is_linearizable(history: &History, nil: Nil, budget: &Budget<'_>) -> Result<bool, HistoryError> {
     if !budget.allows(0) {
         return Ok(false);

@@ -1,4 +1,7 @@
 //! A directed graph that grows, with topological orders, shortest paths and short cycles.
+//!
+//! With the edges 0 → 1 and 1 → 2, the order is 0, 1, 2. After another edge 2 → 1 there is no order,
+//! and the two edges between 1 and 2 are the proof.
 
 use std::collections::VecDeque;
 
@@ -69,6 +72,8 @@ impl<R> Digraph<R> {
         for edge in &self.edges {
             before[edge.to as usize] += 1;
         }
+
+        // A vertex joins the order once all its predecessors have.
         let is_free = |vertex: &u32| before[*vertex as usize] == 0;
         let mut order: Vec<u32> = (0..before.len() as u32).filter(is_free).collect();
         let mut done = 0;
@@ -81,6 +86,7 @@ impl<R> Digraph<R> {
                 }
             }
         }
+
         match before.iter().position(|&count| count > 0) {
             None => Ok(order),
             Some(first) => Err(self.find_cycle(first as u32, &before)),
@@ -94,11 +100,14 @@ impl<R> Digraph<R> {
         for edge in edges.filter(|edge| left[edge.from as usize] > 0) {
             before[edge.to as usize] = edge.from;
         }
+
         // Going backwards, the first repeated vertex is on a cycle.
         let mut seen = vec![false; left.len()];
         while !std::mem::replace(&mut seen[vertex as usize], true) {
             vertex = before[vertex as usize];
         }
+
+        // That cycle may be long, so look for a shorter one through each of its vertices.
         let previous = |&start: &u32| Some(before[start as usize]).filter(|&it| it != vertex);
         let starts = std::iter::successors(Some(vertex), previous).take(CYCLES_MAX);
         let cycles = starts.filter_map(|start| self.shortest_path(start, start, NONE));
@@ -111,6 +120,7 @@ impl<R> Digraph<R> {
         let mut by = vec![0; self.vertices()];
         let mut open = VecDeque::from([from]);
         let mut leaving = Vec::new();
+
         while by[to as usize] == 0 {
             leaving.extend(self.edges_from(open.pop_front()?));
             for (edge, next) in leaving.drain(..).rev() {
@@ -120,12 +130,15 @@ impl<R> Digraph<R> {
                 }
             }
         }
-        let previous = |&edge: &u32| {
-            let vertex = self.edges[edge as usize].from;
-            (vertex != from).then(|| by[vertex as usize] - 1)
-        };
-        let mut path: Vec<u32> =
-            std::iter::successors(Some(by[to as usize] - 1), previous).collect();
+
+        // Follow the edges back to the start.
+        let mut path = Vec::new();
+        let mut vertex = to;
+        while path.is_empty() || vertex != from {
+            let edge = by[vertex as usize] - 1;
+            path.push(edge);
+            vertex = self.edges[edge as usize].from;
+        }
         path.reverse();
         Some(path)
     }

@@ -1,5 +1,7 @@
 //! Servers that must return what they are sent, as in Maelstrom's workload `echo`.
 //!
+//! A history is invalid if `echo "a"` returns `"b"`, and valid if it fails or times out.
+//!
 //! | operation | argument | answer |
 //! |---|---|---|
 //! | `echo` | a value | the same value |
@@ -19,7 +21,9 @@ pub const ECHO: &str = "echo";
 /// If an operation has another name.
 pub fn check(history: &History) -> Result<ValueReport, HistoryError> {
     let operations = history.operations()?;
-    let (mut verdict, mut echoes) = (Verdict::Valid, 0);
+    let mut verdict = Verdict::Valid;
+    let mut echoes = 0;
+
     for operation in &operations {
         if operation.f != ECHO {
             let expected = format!("`{ECHO}`, which answers with its argument");
@@ -28,6 +32,7 @@ pub fn check(history: &History) -> Result<ValueReport, HistoryError> {
         let Outcome::Ok(answer) = &operation.outcome else {
             continue;
         };
+
         echoes += 1;
         if *answer != operation.argument && verdict == Verdict::Valid {
             let why = format!("{} was sent, and {answer} came back", operation.argument);

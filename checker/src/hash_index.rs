@@ -27,7 +27,10 @@ impl HashIndex {
         while number != NONE && !is_it(number) {
             number = self.previous[number as usize];
         }
-        (number != NONE).then_some(number)
+        if number == NONE {
+            return None;
+        }
+        Some(number)
     }
 
     /// Assigns the next number to a new value with this `hash`.

@@ -1,9 +1,9 @@
-//! How many bytes are held, as far as limits go.
+//! Estimates of the memory that data structures hold, for the limits of a check.
 
 use tribunal_histories::Value;
 
-/// The bytes that an allocation of `bytes` takes: allocators keep a word beside
-/// it and give out multiples of two.
+/// The bytes that an allocation of `bytes` takes: allocators keep a word next to
+/// it, and round up to two words.
 pub(crate) const fn allocated(bytes: usize) -> usize {
     const WORD: usize = size_of::<usize>();
     match bytes {
@@ -15,7 +15,7 @@ pub(crate) const fn allocated(bytes: usize) -> usize {
 /// The bytes of a hash table that holds `len` entries of type `T` and has room
 /// for `capacity`.
 pub(crate) fn table<T>(capacity: usize, len: usize) -> usize {
-    // An eighth of the buckets stays free, and each has a byte beside it.
+    // An eighth of the buckets stays free, and each has a control byte.
     let buckets = match capacity {
         0 => 0,
         _ => (capacity * 8).div_ceil(7).next_power_of_two(),
@@ -33,7 +33,7 @@ pub(crate) fn list<T>(list: &Vec<T>) -> usize {
     list.capacity() * size_of::<T>() * if is_full { 2 } else { 1 }
 }
 
-/// The bytes of a value beside itself.
+/// The bytes that a value holds on the heap.
 pub(crate) fn value(it: &Value) -> usize {
     match it {
         Value::Null | Value::Bool(_) | Value::Int(_) => 0,
@@ -46,7 +46,7 @@ pub(crate) fn value(it: &Value) -> usize {
     }
 }
 
-/// The bytes of a list of values beside itself.
+/// The bytes that a list of values holds on the heap.
 pub(crate) fn values<'a>(list: impl IntoIterator<Item = &'a Value>) -> usize {
     let (mut count, mut beside) = (0, 0);
     for it in list {
@@ -57,7 +57,7 @@ pub(crate) fn values<'a>(list: impl IntoIterator<Item = &'a Value>) -> usize {
 }
 
 /// The bytes of a tree that holds `len` entries of type `T`, in nodes that have
-/// room for eleven each and are two thirds full, about.
+/// room for eleven each and are about two thirds full.
 pub(crate) fn tree<T>(len: usize) -> usize {
     let nodes = match len {
         0 => 0,

@@ -10,6 +10,14 @@
 //! | is not in the order | goes to the end, if necessary after one other open operation; or to an earlier position that it overlaps |
 //! | fits nowhere | [`crate::small`] searches for another order of all operations |
 //!
+//! For a register that holds 0:
+//!
+//! | event | the order afterwards |
+//! |---|---|
+//! | `write 1` begins | empty |
+//! | a read begins, and returns 1 | `write 1`, `read 1` |
+//! | the write fails | none: the history is invalid |
+//!
 //! Every order that is kept was replayed from the initial state, with all known answers. If none is
 //! kept, the search has shown that none exists. So after each event, the verdict is that of
 //! [`crate::is_linearizable_small`] on the history so far.
@@ -37,13 +45,13 @@ use crate::specification::Specification;
 #[derive(Clone, Debug)]
 pub struct Incremental<S: Specification> {
     specification: S,
-    /// By their indices; those between that were never invoked, too.
+    /// The operations by index; `None` for one that was not invoked.
     operations: SmallVec<[Option<TrackedOp<S>>; 4]>,
-    /// Those that completed.
+    /// The set of completed operations.
     completed: u64,
-    /// Those that failed, and are left out.
+    /// The set of failed operations, which no order contains.
     failed: u64,
-    /// All that completed, and some that are open, if an order explains them.
+    /// A linearization of all completed operations and some open ones, if there is one.
     order: Option<OpOrder>,
 }
 
@@ -51,7 +59,7 @@ pub struct Incremental<S: Specification> {
 struct TrackedOp<S: Specification> {
     call: S::Call,
     returned: Option<S::Return>,
-    /// Those that had completed when it was invoked.
+    /// The set of operations that had completed when this one was invoked.
     before: u64,
 }
 
@@ -88,10 +96,11 @@ impl<S: Specification> Incremental<S> {
         assert!(index < OPERATIONS_MAX, "there are {OPERATIONS_MAX} at most");
         if self.failed >> index & 1 == 1 {
             self.failed &= !(1 << index);
-            // With what may have taken effect after all there may be an order.
+            // The operation may take effect after all, which can explain other answers.
             self.order = self.order.or_else(|| self.find_order());
             return;
         }
+
         assert!(!self.knows(index), "operation {index} is invoked twice");
         if self.operations.len() <= index {
             self.operations.resize(index + 1, None);
@@ -113,14 +122,15 @@ impl<S: Specification> Incremental<S> {
         let operation = self.operations[index].as_mut();
         operation.expect("it was invoked").returned = Some(returned);
         self.completed |= 1 << index;
-        self.update_order(|judge, mut order| {
+
+        self.update_order(|checker, mut order| {
             if order.places().any(|placed| placed == index) {
-                if judge.is_legal(&order) {
+                if checker.is_legal(&order) {
                     return Some(order);
                 }
                 order.remove(index);
             }
-            judge.insert_op(&order, index)
+            checker.insert_op(&order, index)
         })
     }
 
@@ -133,16 +143,19 @@ impl<S: Specification> Incremental<S> {
     pub fn fail(&mut self, index: usize) -> bool {
         self.assert_open(index);
         self.failed |= 1 << index;
-        self.update_order(|judge, mut order| {
-            let stood = order.remove(index);
-            (!stood || judge.is_legal(&order)).then_some(order)
+        self.update_order(|checker, mut order| {
+            let was_placed = order.remove(index);
+            if was_placed && !checker.is_legal(&order) {
+                return None;
+            }
+            Some(order)
         })
     }
 
-    /// Makes do with the order as `adapt` changes it, or searches for another one.
-    /// So it does where there was none: of a call that does more with its answer
-    /// than without, as an acquire of [`crate::specification::Lease`] may, an answer
-    /// can explain what nothing explained.
+    /// Repairs the order with `adapt`, or else searches for another one.
+    ///
+    /// It also searches if there was no order. Some calls do more with their answer than without,
+    /// such as an acquire of [`crate::specification::Lease`], so an answer can make a history valid.
     fn update_order(&mut self, adapt: impl FnOnce(&Self, OpOrder) -> Option<OpOrder>) -> bool {
         let adapted = self.order.and_then(|order| adapt(self, order));
         self.order = adapted.or_else(|| self.find_order());
@@ -158,7 +171,7 @@ impl<S: Specification> Incremental<S> {
         self.operations[index].as_ref().expect("it was invoked")
     }
 
-    /// All that may have taken effect.
+    /// The set of operations that may have taken effect.
     fn live_ops(&self) -> u64 {
         let invoked = (0..self.operations.len()).filter(|index| self.knows(*index));
         invoked.fold(0, |all, index| all | 1 << index) & !self.failed
@@ -169,7 +182,7 @@ impl<S: Specification> Incremental<S> {
         self.specification.step(state, call, returned.as_ref())
     }
 
-    /// What the operations leave behind, if they can take effect like this.
+    /// The state after these operations, if the specification allows them in this order.
     fn replay(&self, state: S::State, mut places: impl Iterator<Item = usize>) -> Option<S::State> {
         places.try_fold(state, |state, index| self.step(&state, index))
     }
@@ -179,7 +192,7 @@ impl<S: Specification> Incremental<S> {
         self.replay(initial, order.places()).is_some()
     }
 
-    /// The order with one operation more, which has completed.
+    /// Inserts a completed operation into the order. Tries the cheapest ways first.
     fn insert_op(&self, order: &OpOrder, index: usize) -> Option<OpOrder> {
         let end = self.replay(self.specification.initial(), order.places())?;
         self.at_end(order, index, &end)
@@ -194,7 +207,7 @@ impl<S: Specification> Incremental<S> {
         Some(order)
     }
 
-    /// At the end, behind another one that is open.
+    /// Appends an open operation whose effect this one needs, and then this one.
     fn after_open(&self, order: &OpOrder, index: usize, end: &S::State) -> Option<OpOrder> {
         let placed = order.places().fold(0, |placed, index| placed | 1 << index);
         set_bits(self.live_ops() & !self.completed & !placed).find_map(|open| {
@@ -205,15 +218,15 @@ impl<S: Specification> Incremental<S> {
         })
     }
 
-    /// Before others that it overlaps: as few as it may be.
+    /// Inserts the operation before others that it overlaps, as late as possible.
     fn before_end(&self, order: &OpOrder, index: usize) -> Option<OpOrder> {
+        // It must follow the operations that had completed when it was invoked.
         let before = self.operation(index).before;
+        let last_before = order.places().rposition(|other| before >> other & 1 == 1);
+        let first = last_before.map_or(0, |last| last + 1);
+
         let mut state = self.specification.initial();
         let mut found = None;
-        // What had completed when it was invoked stands before it.
-        let precedes = |other: usize| before >> other & 1 == 1;
-        let first = order.places().rposition(precedes);
-        let first = first.map_or(0, |last| last + 1);
         for (place, next) in order.places().enumerate() {
             if place >= first
                 && let Some(left) = self.step(&state, index)
@@ -223,6 +236,7 @@ impl<S: Specification> Incremental<S> {
             }
             state = self.step(&state, next)?;
         }
+
         let mut order = *order;
         order.insert(found?, index);
         Some(order)
@@ -237,7 +251,11 @@ impl<S: Specification> Incremental<S> {
         for index in set_bits(all) {
             search.before[index] = self.operation(index).before;
         }
-        search.find_order().then_some(search.order)
+
+        if !search.find_order() {
+            return None;
+        }
+        Some(search.order)
     }
 }
 
@@ -263,7 +281,7 @@ mod tests {
     /// What clients do, judged event by event and each time as a whole.
     struct Told<S: Specification> {
         specification: S,
-        judge: Incremental<S>,
+        checker: Incremental<S>,
         operations: Vec<TimedCallOf<S>>,
         failed: Vec<bool>,
         events: u32,
@@ -274,7 +292,7 @@ mod tests {
     impl<S: Specification> Told<S> {
         fn new(specification: S) -> Self {
             Told {
-                judge: Incremental::new(specification.clone()),
+                checker: Incremental::new(specification.clone()),
                 specification,
                 operations: Vec::new(),
                 failed: Vec::new(),
@@ -285,7 +303,7 @@ mod tests {
 
         fn invoke(&mut self, call: &S::Call) -> usize {
             let index = self.operations.len();
-            self.judge.invoke(index, call.clone());
+            self.checker.invoke(index, call.clone());
             self.operations.push(TimedCall {
                 call: call.clone(),
                 invoked: self.events,
@@ -298,22 +316,22 @@ mod tests {
 
         fn complete(&mut self, index: usize, returned: &S::Return) {
             self.operations[index].completed = Some((self.events, returned.clone()));
-            let said = self.judge.complete(index, returned.clone());
-            assert_eq!(said, self.judge.is_linearizable());
+            let said = self.checker.complete(index, returned.clone());
+            assert_eq!(said, self.checker.is_linearizable());
             self.compare();
         }
 
         fn fail(&mut self, index: usize) {
             self.failed[index] = true;
-            let said = self.judge.fail(index);
-            assert_eq!(said, self.judge.is_linearizable());
+            let said = self.checker.fail(index);
+            assert_eq!(said, self.checker.is_linearizable());
             self.compare();
         }
 
         fn retry(&mut self, index: usize) {
             self.failed[index] = false;
             let call = self.operations[index].call.clone();
-            self.judge.invoke(index, call);
+            self.checker.invoke(index, call);
             self.compare();
         }
 
@@ -324,7 +342,7 @@ mod tests {
                 .map(|(operation, _)| operation.clone())
                 .collect();
             let whole = is_linearizable_small(&self.specification, &left);
-            assert_eq!(self.judge.is_linearizable(), whole, "{left:?}");
+            assert_eq!(self.checker.is_linearizable(), whole, "{left:?}");
             self.events += 1;
             self.verdicts[usize::from(!whole)] += 1;
         }
@@ -504,12 +522,12 @@ mod tests {
         let cas = RegisterCall::Cas { from: 0, to: 1 };
         let (read, one) = (RegisterCall::Read, RegisterReturn::Value(1));
         let begun = || {
-            let mut judge = Incremental::new(Register { initial: 0 });
-            judge.invoke(0, cas);
-            judge.invoke(1, RegisterCall::Write(1));
-            judge.invoke(2, read);
-            assert!(judge.complete(2, one));
-            judge
+            let mut checker = Incremental::new(Register { initial: 0 });
+            checker.invoke(0, cas);
+            checker.invoke(1, RegisterCall::Write(1));
+            checker.invoke(2, read);
+            assert!(checker.complete(2, one));
+            checker
         };
         let mut refused = begun();
         assert!(refused.complete(0, RegisterReturn::Mismatch));
@@ -523,22 +541,22 @@ mod tests {
 
     #[test]
     fn what_failed_and_is_tried_again_has_been_open_all_the_time() {
-        let mut judge = Incremental::new(Register { initial: 0 });
-        judge.invoke(0, RegisterCall::Write(1));
-        assert!(judge.fail(0));
-        judge.invoke(1, RegisterCall::Read);
-        assert!(!judge.complete(1, RegisterReturn::Value(1)));
-        judge.invoke(0, RegisterCall::Write(1));
-        assert!(judge.is_linearizable());
-        assert!(!judge.fail(0));
+        let mut checker = Incremental::new(Register { initial: 0 });
+        checker.invoke(0, RegisterCall::Write(1));
+        assert!(checker.fail(0));
+        checker.invoke(1, RegisterCall::Read);
+        assert!(!checker.complete(1, RegisterReturn::Value(1)));
+        checker.invoke(0, RegisterCall::Write(1));
+        assert!(checker.is_linearizable());
+        assert!(!checker.fail(0));
     }
 
     #[test]
     #[should_panic(expected = "is not open")]
     fn nothing_is_answered_twice() {
-        let mut judge = Incremental::new(Register { initial: 0 });
-        judge.invoke(0, RegisterCall::Write(1));
-        judge.complete(0, RegisterReturn::Done);
-        judge.complete(0, RegisterReturn::Done);
+        let mut checker = Incremental::new(Register { initial: 0 });
+        checker.invoke(0, RegisterCall::Write(1));
+        checker.complete(0, RegisterReturn::Done);
+        checker.complete(0, RegisterReturn::Done);
     }
 }

@@ -1,7 +1,7 @@
 //! Interning: values as small numbers, so that a search compares and copies four bytes.
 //!
 //! A list is stored as its last element and the list before it. So an append costs one look-up,
-//! however long the list is.
+//! however long the list is. For example, `[1, 2]` is the pair of the symbols of `[1]` and `2`.
 
 use rustc_hash::FxHashMap;
 use tribunal_histories::Value;
@@ -23,12 +23,12 @@ impl Symbol {
         self.0
     }
 
-    /// The symbol with this number, which is one.
+    /// The symbol with this number. An interner must have assigned it.
     pub(crate) const fn numbered(number: u32) -> Symbol {
         Symbol(number)
     }
 
-    /// The name of the empty list in every table.
+    /// The symbol of the empty list in every interner.
     const EMPTY: Symbol = Symbol(1);
 }
 
@@ -36,9 +36,9 @@ impl Symbol {
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct InternerSize {
     pub(crate) count: usize,
-    /// How many bytes the values take that are beside the tables.
+    /// The bytes that the values hold outside the tables.
     pub(crate) heap: usize,
-    /// How many bytes all take.
+    /// The bytes of the tables and the values together.
     pub(crate) bytes: usize,
 }
 
@@ -46,12 +46,12 @@ pub(crate) struct InternerSize {
 #[derive(Clone, Debug)]
 pub struct Interner {
     entries: Vec<Interned>,
-    /// The numbers of small whole numbers.
+    /// The symbols of small whole numbers.
     small: Vec<Option<Symbol>>,
     plain: FxHashMap<Value, Symbol>,
     lists: FxHashMap<(Symbol, Symbol), Symbol>,
     texts: FxHashMap<(Symbol, Symbol), Symbol>,
-    /// How many bytes the plain values hold on the heap.
+    /// The bytes that the plain values hold on the heap.
     heap: usize,
 }
 
@@ -63,7 +63,7 @@ enum Interned {
 }
 
 impl InternerSize {
-    /// Whether there was this one.
+    /// Returns true if the symbol existed at that time.
     pub(crate) fn includes(&self, symbol: Symbol) -> bool {
         (symbol.0 as usize) < self.count
     }
@@ -91,6 +91,7 @@ impl Interner {
                 self.push(front, last)
             });
         }
+
         let small = match *value {
             Value::Int(number) => usize::try_from(number).ok(),
             _ => None,
@@ -101,9 +102,11 @@ impl Interner {
         if let Some(&symbol) = self.plain.get(value) {
             return symbol;
         }
+
         let symbol = self.add(Interned::Plain(value.clone()));
         self.heap += heap_size::value(value);
-        // As long as the table stays about as large as what it holds.
+
+        // A number goes into `small` only if that table stays in proportion to all entries.
         match small.filter(|&place| place < SMALL_INTS + 4 * self.entries.len()) {
             Some(place) => {
                 if self.small.len() <= place {
@@ -123,7 +126,7 @@ impl Interner {
         self.entries.len()
     }
 
-    /// What there is of them now.
+    /// The current size, to which [`Interner::truncate`] can return.
     pub(crate) fn size(&self) -> InternerSize {
         InternerSize {
             count: self.entries.len(),
@@ -132,11 +135,12 @@ impl Interner {
         }
     }
 
-    /// Forgets all that came since; nobody may know one of their numbers any more.
+    /// Forgets all values that were added since. The caller must hold none of their symbols.
     pub(crate) fn truncate(&mut self, known: InternerSize) {
         if self.entries.len() == known.count {
             return;
         }
+
         let is_known = |symbol: Symbol| known.includes(symbol);
         self.entries.truncate(known.count);
         self.entries.shrink_to_fit();
@@ -173,7 +177,7 @@ impl Interner {
         }
     }
 
-    /// The text that it stands for, if it does for one.
+    /// The text that a symbol stands for, if its value is a text.
     pub(crate) fn text(&self, symbol: Symbol) -> Option<&str> {
         match &self.entries[symbol.0 as usize] {
             Interned::Plain(Value::Text(text)) => Some(text),
@@ -191,8 +195,8 @@ impl Interner {
         matches!(entry, Interned::EmptyList | Interned::List { .. })
     }
 
-    /// All lists but the empty one, each with what it is without its last element,
-    /// those that came last first; then the empty one, with nothing.
+    /// Each list, paired with the same list without its last element, the newest first. The empty
+    /// list comes last, paired with null.
     pub(crate) fn list_prefixes(&self) -> impl Iterator<Item = (Symbol, Symbol)> {
         let all = self.entries.iter().enumerate().rev();
         let fronts = all.filter_map(|(number, entry)| match *entry {
@@ -217,14 +221,14 @@ impl Interner {
             _ if let Some(&symbol) = self.texts.get(&(state, last)) => return Some(symbol),
             _ => {}
         }
+
         let text = format!("{}{}", self.text(state)?, self.text(last)?);
         let symbol = self.name(&Value::Text(text));
         self.texts.insert((state, last), symbol);
         Some(symbol)
     }
 
-    /// The list that `front` is with `last` added, if it has a number; `front` is a
-    /// list or nothing.
+    /// The symbol of `front` with `last` appended, if it has one. `front` is a list or null.
     pub(crate) fn find_pushed(&self, front: Symbol, last: Symbol) -> Option<Symbol> {
         let front = match front {
             Symbol::NULL => Symbol::EMPTY,

@@ -8,6 +8,14 @@
 //! - **Session Order**: the positions that one client receives never decrease.
 //! - **Write Order**: positions of writes are distinct, and agree with real time.
 //!
+//! This history is valid, although the read is stale. With position 7 it would be invalid.
+//!
+//! ```text
+//! client 1    set a    ok [a, 3]
+//! client 1    set b    ok [b, 7]
+//! client 2    get      ok [a, 5]
+//! ```
+//!
 //! # The histories
 //!
 //! `set` writes a value that no other operation writes to its key. `get` reads. Both complete with
@@ -66,12 +74,15 @@ pub fn check(history: &History) -> Result<Report, HistoryError> {
         let malformed = || history.malformed(operation.invoked, expected());
         ops.push(LocalOp::parse(operation).ok_or_else(malformed)?);
     }
+
     let keys = index_keys(&ops).map_err(|repeated| {
         let expected = "a value that nothing else writes to its key".to_owned();
         history.malformed(repeated, expected)
     })?;
-    let found = write_order(&ops).or_else(|| session_order(&ops, ClientNames::NONE));
-    let found = found.or_else(|| local_reads(&keys));
+
+    let found = write_order(&ops)
+        .or_else(|| session_order(&ops, ClientNames::NONE))
+        .or_else(|| local_reads(&keys));
     Ok(Report {
         verdict: found.map_or(Verdict::Valid, Verdict::Invalid),
         operations: ops.len(),
@@ -99,7 +110,7 @@ struct LocalOp<'a> {
     has_failed: bool,
     /// The value that it writes, or that it read if it has a position.
     value: &'a Value,
-    /// The position that the client was told, if the operation succeeded.
+    /// The position that the client received, if the operation succeeded.
     position: Option<i64>,
 }
 
@@ -112,6 +123,7 @@ impl<'a> LocalOp<'a> {
             Outcome::Ok(_) => return None,
             Outcome::Fail | Outcome::Info => None,
         };
+
         Some(LocalOp {
             process: operation.process,
             key: operation.key.as_ref()?,
@@ -130,12 +142,16 @@ impl<'a> LocalOp<'a> {
 }
 
 /// A position, and the operation that reported it.
-type PlacedOp<'a> = (i64, &'a LocalOp<'a>);
+#[derive(Clone, Copy)]
+struct PlacedOp<'a> {
+    position: i64,
+    op: &'a LocalOp<'a>,
+}
 
 /// The operations on a key.
 #[derive(Default)]
 struct KeyOps<'a> {
-    /// The writes that are known to stand somewhere, in that order.
+    /// The writes with a known position, sorted by it.
     placed: Vec<PlacedOp<'a>>,
     /// Every write, by its value.
     written: FxHashMap<&'a Value, &'a LocalOp<'a>>,
@@ -144,50 +160,56 @@ struct KeyOps<'a> {
 }
 
 impl<'a> KeyOps<'a> {
-    /// The writes that are known to stand at a position or before.
+    /// The writes with a known position up to this one.
     fn until(&self, position: i64) -> &[PlacedOp<'a>] {
-        let count = self.placed.partition_point(|(at, _)| *at <= position);
+        let count = self
+            .placed
+            .partition_point(|write| write.position <= position);
         &self.placed[..count]
     }
 
     /// The number of reads that missed the next write, which had completed when they began.
     fn count_stale(&self) -> usize {
-        let is_stale = |&&(position, read): &&PlacedOp<'_>| {
-            let next = self.placed.get(self.until(position).len());
-            let completed = next.and_then(|(_, write)| write.completed);
-            completed.is_some_and(|at| at < read.invoked)
+        let is_stale = |read: &&PlacedOp<'_>| {
+            let next = self.placed.get(self.until(read.position).len());
+            let completed = next.and_then(|write| write.op.completed);
+            completed.is_some_and(|at| at < read.op.invoked)
         };
         self.reads.iter().filter(is_stale).count()
     }
 
-    /// Puts the operations in order; of two writes in one place the last that began stays.
+    /// Sorts the operations by position. Of two writes with the same one, keeps the later.
     fn sort(&mut self) {
         self.placed.reverse();
-        sort_by_u64(&mut self.placed, |&(at, _)| to_unsigned(at));
-        self.placed.dedup_by_key(|(at, _)| *at);
-        sort_by_u64(&mut self.reads, |&(at, _)| to_unsigned(at));
+        sort_by_u64(&mut self.placed, |placed| to_unsigned(placed.position));
+        self.placed.dedup_by_key(|placed| placed.position);
+        sort_by_u64(&mut self.reads, |placed| to_unsigned(placed.position));
     }
 }
 
+/// Maps positions to unsigned numbers in the same order.
 fn to_unsigned(position: i64) -> u64 {
     position.cast_unsigned() ^ 1 << 63
 }
 
 type OpsByKey<'a> = FxHashMap<&'a Value, KeyOps<'a>>;
 
-/// The operations on each key; the beginning of a write that repeats a value
-/// if there is one.
+/// Groups the operations by key. The error is the invocation of a write that repeats a value.
 fn index_keys<'a>(ops: &'a [LocalOp<'a>]) -> Result<OpsByKey<'a>, u64> {
     let mut keys = OpsByKey::default();
     for op in ops {
         let key = keys.entry(op.key).or_default();
-        let placed = op.position.map(|position| (position, op));
-        match op.is_write {
-            true if key.written.insert(op.value, op).is_some() => return Err(op.invoked),
-            true => key.placed.extend(placed),
-            false => key.reads.extend(placed),
+        let placed = op.position.map(|position| PlacedOp { position, op });
+        if op.is_write {
+            if key.written.insert(op.value, op).is_some() {
+                return Err(op.invoked);
+            }
+            key.placed.extend(placed);
+        } else {
+            key.reads.extend(placed);
         }
     }
+
     keys.values_mut().for_each(KeyOps::sort);
     Ok(keys)
 }
@@ -196,27 +218,31 @@ fn witness<const N: usize>(property: &'static str, why: String, ops: [&LocalOp<'
     Witness::new(property, &Value::Null, why, ops.iter().map(|op| op.invoked))
 }
 
-/// A write that completed before another began stands before it.
+/// Write Order: positions are distinct, and a write that completed before another began has the
+/// lower one.
 fn write_order(ops: &[LocalOp<'_>]) -> Option<Witness> {
     let is_placed = |op: &&LocalOp<'_>| op.is_write && op.position.is_some();
     let begun: Vec<&LocalOp<'_>> = ops.iter().filter(is_placed).collect();
     let mut ended = begun.clone();
     sort_by_u64(&mut ended, |op| op.completed.map_or(0, |at| at + 1));
     let mut ended = ended.into_iter().peekable();
-    let mut last: Option<&LocalOp<'_>> = None;
-    let mut at: FxHashMap<i64, &LocalOp<'_>> = FxHashMap::default();
+
+    // The write with the highest position among those that have completed.
+    let mut highest: Option<&LocalOp<'_>> = None;
+    let mut by_position: FxHashMap<i64, &LocalOp<'_>> = FxHashMap::default();
     for write in begun {
         while let Some(before) = ended.next_if(|op| op.completed < Some(write.invoked)) {
-            if last.is_none_or(|last| last.position < before.position) {
-                last = Some(before);
+            if highest.is_none_or(|highest| highest.position < before.position) {
+                highest = Some(before);
             }
         }
+
         let position = write.position?;
-        if let Some(other) = at.insert(position, write) {
+        if let Some(other) = by_position.insert(position, write) {
             let why = format!("two writes report position {position}");
             return Some(witness("Write Order", why, [other, write]));
         }
-        if let Some(before) = last.filter(|before| before.position > Some(position)) {
+        if let Some(before) = highest.filter(|before| before.position > Some(position)) {
             let why = format!(
                 "a write reports position {position}, and one that had completed before it began {}",
                 before.position?
@@ -227,11 +253,12 @@ fn write_order(ops: &[LocalOp<'_>]) -> Option<Witness> {
     None
 }
 
-/// The positions that a client is told never fall.
+/// Session Order: the positions that a client receives never decrease.
 fn session_order(ops: &[LocalOp<'_>], names: ClientNames<'_>) -> Option<Witness> {
     let mut latest: FxHashMap<u64, &LocalOp<'_>> = FxHashMap::default();
     let mut ended: Vec<&LocalOp<'_>> = ops.iter().filter(|op| op.position.is_some()).collect();
     sort_by_u64(&mut ended, |op| op.completed.map_or(0, |at| at + 1));
+
     for op in ended {
         let Some(before) = latest.insert(op.process, op) else {
             continue;
@@ -246,96 +273,183 @@ fn session_order(ops: &[LocalOp<'_>], names: ClientNames<'_>) -> Option<Witness>
     None
 }
 
-/// A read returns what all writes up to its position made.
+/// Local Reads: a read returns the result of all writes up to its position.
 fn local_reads(keys: &OpsByKey<'_>) -> Option<Witness> {
     let mut keys: Vec<_> = keys.iter().collect();
     sort_with(&mut keys, |one, other| one.0.cmp(other.0));
     keys.into_iter().find_map(|(_, key)| check_key(key))
 }
 
-/// Judges the reads of a key in the order of their positions: each value is
-/// there from its write to the next one, and never again.
+/// The reason why a read is wrong, and the operation that it contradicts.
+struct Conflict<'a> {
+    why: String,
+    with: &'a LocalOp<'a>,
+}
+
+/// Checks the reads of a key in the order of their positions. Each value is visible from its write
+/// to the next one, and never again.
 fn check_key(key: &KeyOps<'_>) -> Option<Witness> {
-    let mut over: FxHashSet<&Value> = FxHashSet::default();
-    let (mut since, mut first) = *key.reads.first()?;
-    let mut before: Option<PlacedOp<'_>> = None;
-    for &(position, read) in &key.reads {
-        let value = read.value;
-        if first.value != value {
-            over.insert(first.value);
-            (since, first) = (position, read);
+    let mut replaced: FxHashSet<&Value> = FxHashSet::default();
+    // The first read of the current value.
+    let mut first = *key.reads.first()?;
+    let mut previous: Option<PlacedOp<'_>> = None;
+
+    for &read in &key.reads {
+        if first.op.value != read.op.value {
+            replaced.insert(first.op.value);
+            first = read;
         }
-        let found = match before.filter(|(_, before)| before.value != value) {
-            Some((at, before)) if at == position => {
-                let (value, other) = (brief(value), brief(before.value));
-                let why = format!("reads at position {position} returned {value} and {other}");
-                Some((why, before))
-            }
-            Some((at, before)) if over.contains(value) || *value == Value::Null => {
-                let (value, other) = (brief(value), brief(before.value));
-                let why = format!(
-                    "a read at position {position} returned {value}, though one at {at} had returned {other}"
-                );
-                Some((why, before))
-            }
-            before => check_read(key, (position, read), since, before),
-        };
-        if let Some((why, other)) = found {
-            return Some(witness("Local Reads", why, [other, first, read]));
+
+        let changed_from = previous.filter(|previous| previous.op.value != read.op.value);
+        let conflict = changed_from
+            .and_then(|previous| check_change(previous, read, &replaced))
+            .or_else(|| check_read(key, read, first.position, changed_from));
+        if let Some(Conflict { why, with }) = conflict {
+            return Some(witness("Local Reads", why, [with, first.op, read.op]));
         }
-        before = Some((position, read));
+        previous = Some(read);
     }
     None
 }
 
-/// What is wrong with a read, seen beside what is known to be written, the
-/// position `since` which its value is read, and the last read of another one.
+/// Checks two successive reads of different values. The position must grow, and the value be new.
+fn check_change<'a>(
+    previous: PlacedOp<'a>,
+    read: PlacedOp<'a>,
+    replaced: &FxHashSet<&Value>,
+) -> Option<Conflict<'a>> {
+    let (at, position) = (previous.position, read.position);
+    let is_old = replaced.contains(read.op.value) || *read.op.value == Value::Null;
+    if at != position && !is_old {
+        return None;
+    }
+
+    let value = brief(read.op.value);
+    let other = brief(previous.op.value);
+    let why = if at == position {
+        format!("reads at position {position} returned {value} and {other}")
+    } else {
+        format!(
+            "a read at position {position} returned {value}, though one at {at} had returned {other}"
+        )
+    };
+    Some(Conflict {
+        why,
+        with: previous.op,
+    })
+}
+
+/// Checks a read against the writes. Its value was first read at the position `since`.
+/// `changed_from` is the previous read, if that returned another value.
 fn check_read<'a>(
     key: &KeyOps<'a>,
-    (position, read): PlacedOp<'a>,
+    read: PlacedOp<'a>,
     since: i64,
-    before: Option<PlacedOp<'a>>,
-) -> Option<(String, &'a LocalOp<'a>)> {
-    let (value, last) = (brief(read.value), key.until(position).last().copied());
-    if *read.value == Value::Null {
-        let (at, write) = last?;
+    changed_from: Option<PlacedOp<'a>>,
+) -> Option<Conflict<'a>> {
+    let PlacedOp { position, op } = read;
+    let last_write = key.until(position).last().copied();
+    if *op.value == Value::Null {
+        let PlacedOp {
+            position: at,
+            op: with,
+        } = last_write?;
         let why = format!("a read at position {position} returned nil, though a write was at {at}");
-        return Some((why, write));
+        return Some(Conflict { why, with });
     }
-    let Some(write) = key.written.get(read.value).copied() else {
-        let why = format!("a read returned {value}, which was never written");
-        return Some((why, read));
+
+    let Some(&write) = key.written.get(op.value) else {
+        let why = format!(
+            "a read returned {}, which was never written",
+            brief(op.value)
+        );
+        return Some(Conflict { why, with: op });
     };
-    if read.completed < Some(write.invoked) {
-        let why = format!("a read returned {value} before its write began");
-        return Some((why, write));
-    }
-    if write.has_failed {
-        let why = format!("a read returned {value}, whose write had failed");
-        return Some((why, write));
-    }
-    if let Some(at) = write.position.filter(|at| *at > position) {
-        let why = format!("a read at position {position} returned {value}, written at {at}");
-        return Some((why, write));
-    }
-    // Where its write can stand at the latest.
-    let most = write.position.unwrap_or(since);
-    let is_later = |(at, other): &(i64, &LocalOp<'_>)| !std::ptr::eq(*other, write) && *at >= most;
-    if let Some((at, other)) = last.filter(is_later) {
+
+    // A write of unknown outcome lies at or before the first read of its value.
+    let write = PlacedOp {
+        position: write.position.unwrap_or(since),
+        op: write,
+    };
+    check_visible(write, read).or_else(|| check_current(write, read, last_write, changed_from))
+}
+
+/// Checks that the write of a value can have taken effect before its read.
+fn check_visible<'a>(write: PlacedOp<'a>, read: PlacedOp<'a>) -> Option<Conflict<'a>> {
+    let value = || brief(read.op.value);
+    let why = if read.op.completed < Some(write.op.invoked) {
+        format!("a read returned {} before its write began", value())
+    } else if write.op.has_failed {
+        format!("a read returned {}, whose write had failed", value())
+    } else if write.position > read.position {
+        format!(
+            "a read at position {} returned {}, written at {}",
+            read.position,
+            value(),
+            write.position
+        )
+    } else {
+        return None;
+    };
+    Some(Conflict {
+        why,
+        with: write.op,
+    })
+}
+
+/// Checks that the write of a value can be the last one up to its read. `write` has its latest
+/// possible position, which must lie above those of `last_write` and `changed_from`, and above 0.
+fn check_current<'a>(
+    write: PlacedOp<'a>,
+    read: PlacedOp<'a>,
+    last_write: Option<PlacedOp<'a>>,
+    changed_from: Option<PlacedOp<'a>>,
+) -> Option<Conflict<'a>> {
+    let value = || brief(read.op.value);
+    let latest = write.position;
+
+    if let Some(other) = last_write
+        && !std::ptr::eq(other.op, write.op)
+        && other.position >= latest
+    {
         let why = format!(
-            "a read at position {position} returned {value}, though a write had replaced it at {at}"
+            "a read at position {} returned {}, though a write had replaced it at {}",
+            read.position,
+            value(),
+            other.position
         );
-        return Some((why, other));
+        return Some(Conflict {
+            why,
+            with: other.op,
+        });
     }
-    if let Some((at, before)) = before.filter(|(at, _)| *at >= most) {
+
+    if let Some(other) = changed_from
+        && other.position >= latest
+    {
         let why = format!(
-            "{value} was written by position {most}, and replaced when a read at {at} returned {}",
-            brief(before.value)
+            "{} was written by position {latest}, and replaced when a read at {} returned {}",
+            value(),
+            other.position,
+            brief(other.op.value)
         );
-        return Some((why, before));
+        return Some(Conflict {
+            why,
+            with: other.op,
+        });
     }
-    let why = || format!("a read at position {most} returned {value}, before any write");
-    (most <= 0).then(|| (why(), write))
+
+    if latest <= 0 {
+        let why = format!(
+            "a read at position {latest} returned {}, before any write",
+            value()
+        );
+        return Some(Conflict {
+            why,
+            with: write.op,
+        });
+    }
+    None
 }
 
 #[cfg(test)]

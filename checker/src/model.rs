@@ -17,12 +17,14 @@
 //! | `interface` | the trait [`Model`], and its types |
 //! | `memo` | the steps that a model has taken, and the checks of its replies |
 //! | `keys` | a history as calls of a model on each key |
+//! | `class_key` | a call with its answer, as the history has it |
 //! | `steps` | the states and steps of one key |
 //! | `guesses` | the answers that an operation with unknown outcome may have had |
 //! | `numbered` | ids such as `job-17`, whose form a guess must keep |
 //! | `numbers` | arithmetic on numbers of any size, for guesses |
 //! | `describe` | calls, states and refutations in words |
 
+mod class_key;
 pub(crate) mod describe;
 mod guesses;
 mod interface;

@@ -1,5 +1,17 @@
 //! Logs with offsets, such as those of Kafka, Redpanda and Maelstrom.
 //!
+//! Decides whether every message stays at one offset, and reaches the consumers in order. This
+//! history is invalid, because the poll skips `b`:
+//!
+//! ```text
+//! send a          ok 0
+//! send b          ok 1
+//! send c          ok 3
+//! poll from 0     ok [[0, a], [3, c]]
+//! ```
+//!
+//! With `[1, b]` in the answer it would be valid: nothing shows that offset 2 holds a message.
+//!
 //! | operation | argument | answer |
 //! |---|---|---|
 //! | `send` | the message | its offset; null or true if the offset is unknown |
@@ -34,94 +46,21 @@
 //!
 //! Source: `jepsen.tests.kafka`.
 
-use std::collections::BTreeMap;
-use std::slice;
+mod key_log;
+mod parse;
+mod replay;
 
-use rustc_hash::FxHashMap;
-use tribunal_histories::{History, HistoryError, Operation, Outcome, Value};
+use tribunal_histories::{History, HistoryError};
 
+use self::key_log::LOST;
+use self::replay::{Replay, SendAnswers};
 use crate::Verdict;
-use crate::specification::parse::as_int;
 use crate::verdict::{ValueReport, Witness};
 
 /// The operation that adds a message.
 pub const SEND: &str = "send";
 /// The operation that returns messages.
 pub const POLL: &str = "poll";
-
-/// The property that a lost message breaks.
-const LOST: &str = "lost";
-
-/// The contents of an offset.
-struct LogSlot<'a> {
-    message: &'a Value,
-    /// The first operation that shows it.
-    by: &'a Operation,
-    was_polled: bool,
-}
-
-/// The offsets between two messages that a client received in a row.
-struct OffsetGap<'a> {
-    after: i64,
-    before: i64,
-    by: &'a Operation,
-}
-
-/// The messages of a key.
-#[derive(Default)]
-struct KeyLog<'a> {
-    /// For each message, an operation that sent it, and how many did.
-    sent: FxHashMap<&'a Value, (&'a Operation, usize)>,
-    places: BTreeMap<i64, LogSlot<'a>>,
-    /// The offsets of a message.
-    offsets: FxHashMap<&'a Value, Vec<i64>>,
-    polled: FxHashMap<&'a Value, &'a Operation>,
-    gaps: Vec<OffsetGap<'a>>,
-    /// The last offset that was polled by clients that do not name offsets.
-    reached: Option<(i64, &'a Operation)>,
-}
-
-/// A violation: the property, the explanation, and the operations that prove it.
-type LogViolation<'a> = (&'static str, String, Vec<&'a Operation>);
-
-/// The position of a client.
-#[derive(Default)]
-struct LogClient<'a> {
-    mode: ConsumerMode,
-    /// The last offset that it polled, for each key whose next poll must follow.
-    at: FxHashMap<String, i64>,
-    /// The offset of its last `send`, for each key.
-    sent: FxHashMap<String, (i64, &'a Operation)>,
-}
-
-/// How a client got its keys.
-#[derive(Default, PartialEq)]
-enum ConsumerMode {
-    #[default]
-    Unknown,
-    /// It chose them.
-    Assigned,
-    /// They can change at any time.
-    Subscribed,
-}
-
-/// All logs and clients.
-#[derive(Default)]
-struct LogChecker<'a> {
-    keys: BTreeMap<String, KeyLog<'a>>,
-    clients: FxHashMap<u64, LogClient<'a>>,
-    /// Whether a `send` that answers with its own message has an unknown offset.
-    repeats: bool,
-    /// Whether a `send` answered with another number than its message.
-    has_offsets: bool,
-    /// The end of the last `send`.
-    sends_end: u64,
-    /// Whether a poll of unknown outcome may have returned messages.
-    is_open: bool,
-    /// Whether a poll without an offset found nothing after the last `send`.
-    found_nothing: bool,
-    violation: Option<(String, LogViolation<'a>)>,
-}
 
 /// Checks that no message is lost, duplicated, moved or read out of order.
 ///
@@ -130,391 +69,57 @@ struct LogChecker<'a> {
 /// If an operation is not one that the module describes.
 pub fn check(history: &History) -> Result<ValueReport, HistoryError> {
     let operations = history.operations()?;
-    let (report, has_offsets) = check_logs(history, &operations, false)?;
-    let may_repeat = matches!(&report.verdict, Verdict::Invalid(it) if it.property != LOST);
-    match may_repeat && !has_offsets {
-        true => Ok(check_logs(history, &operations, true)?.0),
-        false => Ok(report),
+    let mut replay = Replay::run(history, &operations, SendAnswers::Offsets)?;
+    let mut verdict = judge(&replay);
+
+    // Messages that are mistaken for offsets contradict the polls, so try the other reading.
+    let is_contradiction = matches!(&verdict, Verdict::Invalid(found) if found.property != LOST);
+    if is_contradiction && !replay.has_offsets {
+        drop(replay);
+        replay = Replay::run(history, &operations, SendAnswers::RepeatedMessages)?;
+        verdict = judge(&replay);
     }
+
+    let keys = replay.logs.len();
+    let polled = replay.logs.values().map(|log| log.count_polled()).sum();
+    Ok(ValueReport::new(verdict, &operations, keys, polled))
 }
 
-/// Also returns [`LogChecker::has_offsets`].
-fn check_logs(
-    history: &History,
-    operations: &[Operation],
-    repeats: bool,
-) -> Result<(ValueReport, bool), HistoryError> {
-    let sends = operations.iter().filter(|it| it.f != POLL);
-    let mut logs = LogChecker {
-        repeats,
-        sends_end: sends.filter_map(|it| it.completed).max().unwrap_or(0),
-        ..LogChecker::default()
-    };
-    for operation in operations {
-        logs.add_op(operation)
-            .map_err(|expected| history.malformed(operation.invoked, expected))?;
+/// Judges the complete logs. Certain violations come first, so that a doubt cannot hide one.
+fn judge(replay: &Replay<'_>) -> Verdict<Witness> {
+    if let Some(witness) = &replay.first_violation {
+        return Verdict::Invalid(witness.clone());
     }
-    let keys = || logs.keys.iter();
-    let wrong = logs.violation.take().or_else(|| {
-        keys().find_map(|(key, log)| {
-            let wrong = log.find_unexpected().or_else(|| log.find_skipped())?;
-            Some((key.clone(), wrong))
-        })
-    });
-    let unread = || keys().find_map(|(key, log)| Some((key.clone(), log.find_unpolled()?)));
-    let tail = || keys().find_map(|(key, log)| Some((key, log.unpolled_tail()?)));
-    let is_certain = wrong.is_some() || !logs.is_open;
-    let verdict = match wrong.or_else(unread) {
-        Some(wrong) if is_certain => Verdict::Invalid(witness(wrong)),
-        Some((key, (_, why, _))) => Verdict::unknown(format!(
-            "key {key}: {why}; polls of unknown outcome may have returned it"
-        )),
-        None if logs.found_nothing
-            && let Some((key, message)) = tail() =>
+    for (key, log) in &replay.logs {
+        if let Some(breach) = log.find_contradiction() {
+            return Verdict::Invalid(breach.into_witness(&key.to_value()));
+        }
+    }
+
+    for (key, log) in &replay.logs {
+        let Some(breach) = log.find_unpolled() else {
+            continue;
+        };
+        if replay.has_unanswered_poll {
+            return Verdict::unknown(format!(
+                "key {key}: {}; polls of unknown outcome may have returned it",
+                breach.why
+            ));
+        }
+        return Verdict::Invalid(breach.into_witness(&key.to_value()));
+    }
+
+    // A poll that names no offset does not say where it looked, so its empty answer proves no loss.
+    for (key, log) in &replay.logs {
+        if replay.has_empty_final_poll
+            && let Some(message) = log.unpolled_tail()
         {
-            Verdict::unknown(format!(
+            return Verdict::unknown(format!(
                 "key {key}: {message} was acknowledged and never polled, and the last polls found nothing"
-            ))
-        }
-        None => Verdict::Valid,
-    };
-    let polled = logs.keys.values().map(|log| log.polled.len()).sum();
-    let report = ValueReport::new(verdict, operations, logs.keys.len(), polled);
-    Ok((report, logs.has_offsets))
-}
-
-fn witness((key, (property, why, ops)): (String, LogViolation<'_>)) -> Witness {
-    let key = match &*key {
-        "" => Value::Null,
-        key => key.parse().map_or_else(|_| key.into(), Value::Int),
-    };
-    Witness::new(property, &key, why, ops.into_iter().map(|op| op.invoked))
-}
-
-/// A key as a map names it.
-fn key_name(key: Option<&Value>) -> String {
-    match key {
-        None | Some(Value::Null) => String::new(),
-        Some(Value::Text(key)) => key.clone(),
-        Some(key) => key.to_string(),
-    }
-}
-
-/// The parts of `["send", key, message]` or `["poll", …]`.
-fn micro_op(value: &Value) -> Option<&[Value]> {
-    let Value::List(parts) = value else {
-        return None;
-    };
-    match parts.first() {
-        Some(Value::Text(f)) if f == SEND && parts.len() == 3 || f == POLL => Some(parts),
-        _ => None,
-    }
-}
-
-impl<'a> LogChecker<'a> {
-    fn add_op(&mut self, op: &'a Operation) -> Result<(), String> {
-        let answer = match &op.outcome {
-            Outcome::Ok(answer) => Some(answer),
-            Outcome::Fail | Outcome::Info => None,
-        };
-        let (asked, answers) = match (&*op.f, &op.argument) {
-            ("debug-topic-partitions", _) => return Ok(()),
-            ("assign" | "subscribe" | "crash", _) => {
-                let client = self.clients.entry(op.process).or_default();
-                *client = LogClient::default();
-                client.mode = match &*op.f {
-                    "assign" => ConsumerMode::Assigned,
-                    "subscribe" => ConsumerMode::Subscribed,
-                    _ => ConsumerMode::Unknown,
-                };
-                return Ok(());
-            }
-            (SEND | POLL | "txn", asked) if micro_op(asked).is_some() => {
-                (slice::from_ref(asked), answer.map(slice::from_ref))
-            }
-            (SEND | POLL | "txn", Value::List(all))
-                if !all.is_empty() && all.iter().all(|it| micro_op(it).is_some()) =>
-            {
-                match answer {
-                    Some(Value::List(answers)) if answers.len() == all.len() => {
-                        (&all[..], Some(&answers[..]))
-                    }
-                    None => (&all[..], None),
-                    Some(other) => return Err(format!("{} answers, found {other}", all.len())),
-                }
-            }
-            (SEND, message) => {
-                let offset = match answer {
-                    Some(Value::Int(offset)) => Some(*offset),
-                    Some(Value::Null | Value::Bool(true)) | None => None,
-                    Some(other) if other == message => None,
-                    Some(other) => return Err(format!("an offset, a whole number, found {other}")),
-                };
-                self.send(key_name(op.key.as_ref()), message, offset, op);
-                return Ok(());
-            }
-            (POLL, from) => return self.poll(from, answer, op),
-            _ => {
-                let all = tribunal_histories::objects::OFFSET_LOG.join(", ");
-                return Err(format!("an operation ({all}), found {:?}", op.f));
-            }
-        };
-        for (place, asked) in asked.iter().enumerate() {
-            let answers = answers.map(|all| micro_op(&all[place]).ok_or("the same, completed"));
-            let answers = answers.transpose()?;
-            match micro_op(asked) {
-                Some([_, key, message]) => {
-                    let offset = match answers.and_then(|answers| answers.get(2)) {
-                        Some(Value::Int(offset)) => Some(*offset),
-                        Some(Value::List(pair)) if pair.get(1) == Some(message) => as_int(&pair[0]),
-                        _ => None,
-                    };
-                    self.send(key_name(Some(key)), message, offset, op);
-                }
-                // Maelstrom's `history.edn` can lack the answers of its final polls.
-                _ if matches!(answers, Some([_])) => self.poll(&Value::Null, None, op)?,
-                _ => {
-                    let polled = answers.map(|answers| answers.get(1).unwrap_or(&Value::Null));
-                    self.poll(&Value::Null, polled, op)?;
-                }
-            }
-        }
-        if let Some(client) = self.clients.get_mut(&op.process)
-            && client.mode != ConsumerMode::Assigned
-        {
-            client.at.clear();
-        }
-        Ok(())
-    }
-
-    fn send(&mut self, key: String, message: &'a Value, offset: Option<i64>, op: &'a Operation) {
-        let log = self.keys.entry(key.clone()).or_default();
-        let sent = log.sent.entry(message).or_insert((op, 0));
-        if op.outcome == Outcome::Fail {
-            return;
-        }
-        // Prefer one that did not fail.
-        if sent.1 == 0 {
-            sent.0 = op;
-        }
-        sent.1 += 1;
-        let is_repeated = |offset: &i64| *message == Value::Int(*offset);
-        self.has_offsets |= offset.is_some_and(|offset| !is_repeated(&offset));
-        let offset = offset.filter(|offset| !(self.repeats && is_repeated(offset)));
-        let Some(offset) = offset else { return };
-        let mut wrong = log.record(offset, message, op, false);
-        let client = self.clients.entry(op.process).or_default();
-        let before = client.sent.insert(key.clone(), (offset, op));
-        if let Some((last, before)) = before.filter(|(last, _)| *last > offset) {
-            let why = format!("a client sent to offset {last}, and then to {offset}");
-            wrong.get_or_insert(("backwards", why, vec![before, op]));
-        }
-        self.report(&key, wrong);
-    }
-
-    fn report(&mut self, key: &str, wrong: Option<LogViolation<'a>>) {
-        if let Some(wrong) = wrong {
-            self.violation.get_or_insert((key.to_owned(), wrong));
+            ));
         }
     }
-
-    /// Adds the answer of a poll: a list for one key, or a map for several.
-    fn poll(
-        &mut self,
-        from: &Value,
-        answer: Option<&'a Value>,
-        op: &'a Operation,
-    ) -> Result<(), String> {
-        let expected = |found: &Value| format!("a list of [offset, message], found {found}");
-        let Some(answer) = answer else {
-            self.is_open |= *from == Value::Null;
-            // Its position is unknown now.
-            if let Some(client) = self.clients.get_mut(&op.process) {
-                client.at.clear();
-            }
-            return Ok(());
-        };
-        let mut all: Vec<(String, &[Value])> = match answer {
-            Value::Map(all) => {
-                let list = |(key, list): (&String, &'a Value)| match list {
-                    Value::List(list) => Ok((key.clone(), &list[..])),
-                    other => Err(expected(other)),
-                };
-                all.iter().map(list).collect::<Result<_, _>>()?
-            }
-            Value::List(list) => vec![(key_name(op.key.as_ref()), list)],
-            Value::Null if matches!(from, Value::Int(_)) => vec![(key_name(op.key.as_ref()), &[])],
-            Value::Null => Vec::new(),
-            other => return Err(expected(other)),
-        };
-        if let Value::Map(asked) = from {
-            for key in asked.keys() {
-                if all.iter().all(|(it, _)| it != key) {
-                    all.push((key.clone(), &[]));
-                }
-            }
-        }
-        let is_last = *from == Value::Null && op.invoked > self.sends_end;
-        self.found_nothing |= is_last && all.iter().all(|(_, list)| list.is_empty());
-        for (key, list) in all {
-            let from = match from {
-                Value::Map(from) => from.get(&key),
-                from => Some(from),
-            };
-            self.add_polled(key, from.and_then(as_int), list, op)
-                .map_err(expected)?;
-        }
-        Ok(())
-    }
-
-    fn add_polled(
-        &mut self,
-        key: String,
-        from: Option<i64>,
-        list: &'a [Value],
-        op: &'a Operation,
-    ) -> Result<(), &'a Value> {
-        let log = self.keys.entry(key.clone()).or_default();
-        let client = self.clients.entry(op.process).or_default();
-        let mut last = match from {
-            Some(from) => Some(from.saturating_sub(1)),
-            None => client.at.get(&key).copied(),
-        };
-        let mut wrong = None;
-        for pair in list {
-            let (offset, message) = match pair {
-                Value::List(pair) if pair.len() == 2 => {
-                    (as_int(&pair[0]).ok_or(&pair[0])?, &pair[1])
-                }
-                other => return Err(other),
-            };
-            wrong = wrong.or_else(|| log.record(offset, message, op, true));
-            log.polled.entry(message).or_insert(op);
-            match last {
-                Some(last) if offset <= last => {
-                    let why = format!("a client polled offset {last}, and then {offset}");
-                    wrong.get_or_insert(("backwards", why, vec![op]));
-                }
-                Some(after) if offset > after.saturating_add(1) => log.gaps.push(OffsetGap {
-                    after,
-                    before: offset,
-                    by: op,
-                }),
-                _ => {}
-            }
-            last = Some(offset);
-        }
-        if op.invoked > self.sends_end && !list.is_empty() {
-            // Earlier polls met a copy that was only behind.
-            log.gaps.retain(|it| {
-                it.before != i64::MAX || it.by.node != op.node || Some(it.after) >= last
-            });
-        }
-        match (from, last) {
-            (None, Some(last)) => {
-                if client.mode != ConsumerMode::Subscribed {
-                    client.at.insert(key.clone(), last);
-                }
-                if log.reached.is_none_or(|(reached, _)| reached < last) {
-                    log.reached = Some((last, op));
-                }
-            }
-            (Some(from), _) if list.is_empty() && op.invoked > self.sends_end => {
-                log.gaps.push(OffsetGap {
-                    after: from.saturating_sub(1),
-                    before: i64::MAX,
-                    by: op,
-                })
-            }
-            _ => {}
-        }
-        self.report(&key, wrong);
-        Ok(())
-    }
-}
-
-impl<'a> KeyLog<'a> {
-    /// Records that an offset holds a message. Returns the violation if it held another one.
-    fn record(
-        &mut self,
-        offset: i64,
-        message: &'a Value,
-        by: &'a Operation,
-        was_polled: bool,
-    ) -> Option<LogViolation<'a>> {
-        let place = self.places.entry(offset).or_insert_with(|| {
-            self.offsets.entry(message).or_default().push(offset);
-            LogSlot {
-                message,
-                by,
-                was_polled,
-            }
-        });
-        place.was_polled |= was_polled;
-        (place.message != message).then(|| {
-            let why = format!("offset {offset} holds {} and {message}", place.message);
-            ("inconsistent-offset", why, vec![place.by, by])
-        })
-    }
-
-    /// Finds a message that was polled but not sent, or that is at too many offsets.
-    fn find_unexpected(&self) -> Option<LogViolation<'a>> {
-        let mut polled: Vec<_> = self.polled.iter().collect();
-        polled.sort_unstable_by_key(|(_, poll)| poll.invoked);
-        let unsent = polled.into_iter().find_map(|(message, poll)| {
-            let (why, ops) = match self.sent.get(*message) {
-                None => ("but never sent", vec![*poll]),
-                Some((send, 0)) => ("though it had failed to be sent", vec![*send, *poll]),
-                Some((send, _)) if poll.completed < Some(send.invoked) => {
-                    ("before it was sent", vec![*send, *poll])
-                }
-                Some(_) => return None,
-            };
-            Some(("unexpected", format!("{message} was polled, {why}"), ops))
-        });
-        let duplicate = |&LogSlot { message, .. }| {
-            let offsets = &self.offsets[message];
-            let (_, times) = self.sent.get(message)?;
-            (offsets.len() > *times).then(|| {
-                let why = format!(
-                    "{message} is at the offsets {} and {}",
-                    offsets[0], offsets[1]
-                );
-                let ops = offsets.iter().map(|offset| self.places[offset].by);
-                ("duplicate", why, ops.collect())
-            })
-        };
-        unsent.or_else(|| self.places.values().find_map(duplicate))
-    }
-
-    /// Finds a message that a client skipped.
-    fn find_skipped(&self) -> Option<LogViolation<'a>> {
-        self.gaps.iter().find_map(|gap| {
-            let (offset, place) = self.places.range(gap.after + 1..gap.before).next()?;
-            let end = match gap.before {
-                i64::MAX => format!("found nothing from offset {} on", gap.after + 1),
-                before => format!("went on to offset {before}"),
-            };
-            let why = format!("{} is at offset {offset}, but a poll {end}", place.message);
-            Some((LOST, why, vec![place.by, gap.by]))
-        })
-    }
-
-    /// The last message, if nobody polled it.
-    fn unpolled_tail(&self) -> Option<&'a Value> {
-        let (_, last) = self.places.last_key_value()?;
-        (!last.was_polled).then_some(last.message)
-    }
-
-    /// Finds a message that nobody polled, although a later one was polled.
-    fn find_unpolled(&self) -> Option<LogViolation<'a>> {
-        let (reached, by) = self.reached?;
-        let mut before = self.places.range(..reached);
-        let (offset, place) = before.find(|(_, place)| !place.was_polled)?;
-        let what = format!("{} was acknowledged at offset {offset}", place.message);
-        let why = format!("{what} and never polled, but offset {reached} was");
-        Some((LOST, why, vec![place.by, by]))
-    }
+    Verdict::Valid
 }
 
 #[cfg(test)]
@@ -596,6 +201,18 @@ mod tests {
         };
         assert_eq!(repeated("9"), "valid");
         assert!(repeated("2").starts_with("duplicate: "));
+    }
+
+    #[test]
+    fn the_highest_offset_is_an_offset_like_any_other() {
+        let max = i64::MAX;
+        let sent = format!(r#"send "a" ok 0; send "b" ok 1; send "c" ok {max}"#);
+
+        assert_eq!(
+            judged(&format!(r#"{sent}; poll 0 ok [[0,"a"],[{max},"c"]]"#)),
+            format!(r#"lost: "b" is at offset 1, but a poll went on to offset {max}"#)
+        );
+        assert!(judged(&format!("{sent}; poll 2 ok []")).starts_with("lost: "));
     }
 
     #[test]

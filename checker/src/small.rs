@@ -3,6 +3,16 @@
 //! A model checker calls this in every state that it visits. A bounded cluster produces a dozen
 //! operations at most. The check allocates only if it has to backtrack.
 //!
+//! The search is depth first: it appends any operation whose predecessors in real time are placed
+//! and that the specification allows. For a register that holds 0, it finds the order read, write,
+//! read in this history. With the two answers exchanged there is none.
+//!
+//! ```text
+//! 0..9   write 1
+//! 1..2   read -> 0
+//! 3..4   read -> 1
+//! ```
+//!
 //! Its time is exponential in the number of concurrent operations. For recorded histories, use
 //! [`crate::linearizability`].
 
@@ -11,7 +21,7 @@ use rustc_hash::FxHashSet;
 use crate::linearizability::{Limits, Order, check_calls};
 use crate::specification::{Specification, TimedCallOf};
 
-/// Up to so many operations are small.
+/// The number of operations that a search supports: a set of them is a `u64`.
 pub(crate) const OPERATIONS_MAX: usize = 64;
 
 /// Returns true if the operations on one object are linearizable: they have an order that `spec`
@@ -30,11 +40,14 @@ pub fn is_linearizable_small<S: Specification>(spec: &S, operations: &[TimedCall
             Order::Unknown(limit) => panic!("nothing limits it: {limit}"),
         };
     }
+
     let all = u64::MAX.unbounded_shr(64 - operations.len() as u32);
     let mut search = SmallSearch::new(spec, all, |place| {
         let operation = &operations[place];
         (&operation.call, operation.returned())
     });
+
+    // An operation precedes all those that began after it had completed.
     for (place, operation) in operations.iter().enumerate() {
         let Some((completed, _)) = operation.completed else {
             continue;
@@ -43,16 +56,16 @@ pub fn is_linearizable_small<S: Specification>(spec: &S, operations: &[TimedCall
             search.before[other] |= u64::from(completed < later.invoked) << place;
         }
     }
+
     search.find_order()
 }
 
 /// The search for an order of a few operations.
 pub(crate) struct SmallSearch<'a, S: Specification, F> {
     specification: &'a S,
-    /// What was asked and answered, by the operation's place.
+    /// Returns the call and the answer of the operation at a place.
     call_at: F,
-    /// By operation, the set of those that must stand before it. Nothing, until it
-    /// is given.
+    /// For each operation, the set of those that must precede it. The caller fills it in.
     pub(crate) before: [u64; OPERATIONS_MAX],
     /// The operations that may be placed.
     all: u64,
@@ -60,9 +73,9 @@ pub(crate) struct SmallSearch<'a, S: Specification, F> {
     required: u64,
     /// The operations that change no state.
     read_only: u64,
-    /// From where no order is left: what was placed, and the state it led to.
+    /// Dead ends: a set of placed operations, and the state after them.
     refuted: FxHashSet<(u64, S::State)>,
-    /// What was placed, in order.
+    /// The placed operations, in order.
     pub(crate) order: OpOrder,
 }
 
@@ -70,8 +83,7 @@ impl<'a, S: Specification, F> SmallSearch<'a, S, F>
 where
     F: Fn(usize) -> (&'a S::Call, Option<&'a S::Return>),
 {
-    /// A search among the operations in the places that are set in `all`; those
-    /// that were answered must be placed.
+    /// A search among the operations in the set `all`. Those with an answer must be placed.
     pub(crate) fn new(specification: &'a S, all: u64, call_at: F) -> Self {
         let mut search = SmallSearch {
             specification,
@@ -92,12 +104,12 @@ where
         search
     }
 
-    /// Whether there is an order, which `order` is then.
+    /// Returns true if there is an order, and leaves it in `order`.
     pub(crate) fn find_order(&mut self) -> bool {
         self.explains_rest(0, self.specification.initial())
     }
 
-    /// Whether the operations that are not in `placed` can follow `state`.
+    /// Returns true if the operations that are not in `placed` can follow `state`.
     fn explains_rest(&mut self, placed: u64, state: S::State) -> bool {
         let placed = self.place_reads(placed, &state);
         if self.required & !placed == 0 {
@@ -106,6 +118,7 @@ where
         if !self.refuted.is_empty() && self.refuted.contains(&(placed, state.clone())) {
             return false;
         }
+
         let length = self.order.length;
         for place in set_bits(self.all & !self.read_only & !placed) {
             if !self.may_be_next(place, placed) {
@@ -114,22 +127,24 @@ where
             let Some(next) = self.step(place, &state) else {
                 continue;
             };
-            let idle = self.required >> place & 1 == 0 && next == state;
-            if idle {
+            // An optional operation that changes nothing cannot help.
+            if self.required >> place & 1 == 0 && next == state {
                 continue;
             }
+
             self.order.push(place);
             if self.explains_rest(placed | 1 << place, next) {
                 return true;
             }
             self.order.length = length;
         }
+
         self.refuted.insert((placed, state));
         false
     }
 
-    /// What changes nothing and is possible now can only be in the way later:
-    /// it is placed for good.
+    /// Places all reads that are possible now. They change no state, so placing them early loses no
+    /// order, and the search never takes them back.
     fn place_reads(&mut self, mut placed: u64, state: &S::State) -> u64 {
         loop {
             let before = placed;
@@ -172,13 +187,13 @@ impl Default for OpOrder {
 }
 
 impl OpOrder {
-    /// One more, behind all others.
+    /// Appends an operation.
     pub(crate) fn push(&mut self, place: usize) {
         self.places[usize::from(self.length)] = place as u8;
         self.length += 1;
     }
 
-    /// One more, so that so many stand before it.
+    /// Inserts an operation after `at` others.
     pub(crate) fn insert(&mut self, at: usize, place: usize) {
         let length = usize::from(self.length);
         self.places.copy_within(at..length, at + 1);
@@ -186,7 +201,7 @@ impl OpOrder {
         self.length += 1;
     }
 
-    /// All but this one. Says whether it was there.
+    /// Removes an operation. Returns true if it was in the order.
     pub(crate) fn remove(&mut self, place: usize) -> bool {
         let Some(at) = self.places().position(|other| other == place) else {
             return false;
@@ -197,16 +212,20 @@ impl OpOrder {
         true
     }
 
-    /// All of them, in order.
+    /// The operations, in order.
     pub(crate) fn places(&self) -> impl DoubleEndedIterator<Item = usize> + ExactSizeIterator {
         let placed = &self.places[..usize::from(self.length)];
         placed.iter().map(|place| usize::from(*place))
     }
 }
 
+/// The members of a set, in ascending order.
 pub(crate) fn set_bits(mut set: u64) -> impl Iterator<Item = usize> {
     std::iter::from_fn(move || {
-        let place = (set != 0).then(|| set.trailing_zeros() as usize)?;
+        if set == 0 {
+            return None;
+        }
+        let place = set.trailing_zeros() as usize;
         set &= set - 1;
         Some(place)
     })

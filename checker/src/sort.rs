@@ -1,22 +1,23 @@
-//! Sorting by numbers: one sort is compiled for things of all types.
+//! Sorts that are compiled once for items of all types, to keep builds short. They sort indices, and
+//! then move the items.
 
 use std::cmp::Ordering;
 
-/// Sorts by a number of each. Those with equal numbers stay as they stand.
+/// A stable sort by the number of each item.
 pub(crate) fn sort_by_u64<T: Clone>(items: &mut Vec<T>, number: impl Fn(&T) -> u64) {
     if let Some(keys) = sorted_keys(items.len(), &|place| number(&items[place])) {
         *items = permute(items, &keys);
     }
 }
 
-/// Sorts by what `compare` says of two. Those that are equal stay as they stand.
+/// A stable sort by comparison.
 pub(crate) fn sort_with<T: Clone>(items: &mut Vec<T>, compare: impl Fn(&T, &T) -> Ordering) {
     let mut keys: Vec<SortKey> = (0..items.len() as u32).map(|place| (0, place)).collect();
     sort_keys(&mut keys, &|one, other| compare(&items[one], &items[other]));
     *items = permute(items, &keys);
 }
 
-/// The places of so many things in the order of their numbers.
+/// The indices below `count`, sorted by their numbers.
 pub(crate) fn argsort(count: usize, number: &dyn Fn(usize) -> u64) -> Vec<u32> {
     match sorted_keys(count, number) {
         Some(keys) => keys.iter().map(|&(_, place)| place).collect(),
@@ -24,8 +25,8 @@ pub(crate) fn argsort(count: usize, number: &dyn Fn(usize) -> u64) -> Vec<u32> {
     }
 }
 
-/// Sorts things by their groups, which are numbered below `groups`, in linear time. Returns where
-/// each group begins and the last one ends, and the things.
+/// Sorts items by their groups, which are numbered below `groups`, in linear time. Returns where
+/// each group begins and the last one ends, and the items.
 pub(crate) fn bucket_sort<T>(
     groups: usize,
     items: impl Iterator<Item = (u32, T)> + Clone,
@@ -39,6 +40,7 @@ pub(crate) fn bucket_sort<T>(
     for group in 0..groups {
         begins[group + 1] += begins[group];
     }
+
     let mut next = begins.clone();
     for (group, item) in items {
         sorted[next[group as usize] as usize] = item;
@@ -47,10 +49,10 @@ pub(crate) fn bucket_sort<T>(
     (begins, sorted)
 }
 
-/// A number, and the place of what has it.
+/// The number of an item, and its index.
 type SortKey = (u64, u32);
 
-/// The keys of so many things, sorted; none if they were.
+/// The sorted keys of `count` items; `None` if the items are already in order.
 fn sorted_keys(count: usize, number: &dyn Fn(usize) -> u64) -> Option<Vec<SortKey>> {
     let keys = (0..count).map(|place| (number(place), place as u32));
     let mut keys: Vec<SortKey> = keys.collect();

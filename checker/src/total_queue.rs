@@ -3,6 +3,15 @@
 //! Many queues promise no order, or keep none under faults. This checker only requires that no
 //! message is lost or delivered twice (Jepsen's `total-queue`).
 //!
+//! This history is invalid, because `a` is lost. That `b` overtook it does not matter.
+//!
+//! ```text
+//! enqueue a    ok
+//! enqueue b    ok
+//! dequeue      ok b
+//! dequeue      ok nil
+//! ```
+//!
 //! | operation | argument | answer |
 //! |---|---|---|
 //! | `enqueue` | an element that no other operation enqueues | ignored |
@@ -23,14 +32,14 @@ use tribunal_histories::{History, HistoryError, Operation, Outcome, Value};
 
 use crate::Verdict;
 pub use crate::verdict::Witness;
-use crate::verdict::{LISTED_MAX, list_values};
+use crate::verdict::{Breach, LISTED_MAX, count_ok, list_values};
 
 /// The operation that adds an element.
 pub const ENQUEUE: &str = "enqueue";
 /// The operation that removes an element.
 pub const DEQUEUE: &str = "dequeue";
 
-/// The operation that takes out all there is.
+/// The operation that removes all remaining elements.
 const DRAIN: &str = "drain";
 
 /// The result of a check of unordered queues.
@@ -48,27 +57,6 @@ pub struct Report {
     pub keys: usize,
 }
 
-/// What became of the elements of one queue.
-#[derive(Default)]
-struct QueueOps<'a> {
-    put: FxHashMap<&'a Value, &'a Operation>,
-    taken: FxHashMap<&'a Value, &'a Operation>,
-    /// The latest beginning of a dequeue that found nothing.
-    found_empty: Option<&'a Operation>,
-    /// Dequeues of unknown outcome.
-    open: usize,
-}
-
-impl<'a> QueueOps<'a> {
-    /// Nothing was left when this operation had ended.
-    fn mark_empty(&mut self, operation: &'a Operation) {
-        let is_later = |other: &Operation| other.invoked < operation.invoked;
-        if self.found_empty.is_none_or(is_later) {
-            self.found_empty = Some(operation);
-        }
-    }
-}
-
 /// Checks that no element is lost, invented or delivered twice.
 ///
 /// # Errors
@@ -77,114 +65,181 @@ impl<'a> QueueOps<'a> {
 pub fn check(history: &History) -> Result<Report, HistoryError> {
     let operations = history.operations()?;
     let mut queues: FxHashMap<&Value, QueueOps<'_>> = FxHashMap::default();
-    let mut found = None;
-    for operation in &operations {
-        let key = operation.key.as_ref().unwrap_or(&Value::Null);
+    let mut doubled = None;
+    for op in &operations {
+        let key = op.key.as_ref().unwrap_or(&Value::Null);
         let queue = queues.entry(key).or_default();
-        let mut take = |element| {
-            if let Some(before) = queue.taken.insert(element, operation) {
-                let why = format!("{element} was delivered twice");
-                found.get_or_insert(witness("doubled", key, why, &[before, operation]));
-            }
-        };
-        match (&*operation.f, &operation.outcome) {
-            (ENQUEUE, _) => {
-                if queue.put.insert(&operation.argument, operation).is_some() {
-                    let expected = "an element that nothing else puts in".to_owned();
-                    return Err(history.malformed(operation.invoked, expected));
-                }
-            }
-            (DEQUEUE | DRAIN, Outcome::Fail) => {}
-            (DRAIN, Outcome::Ok(Value::List(elements))) => {
-                elements.iter().for_each(take);
-                queue.mark_empty(operation);
-            }
-            (DEQUEUE | DRAIN, Outcome::Ok(Value::Null)) => queue.mark_empty(operation),
-            (DEQUEUE, Outcome::Info) => queue.open += 1,
-            // It may have taken everything with it.
-            (DRAIN, Outcome::Info) => queue.open = usize::MAX / 2,
-            (DEQUEUE, Outcome::Ok(element)) => take(element),
-            _ => {
-                let expected =
-                    format!("`{ENQUEUE}`, `{DEQUEUE}` or `{DRAIN}`, which answers with a list");
-                return Err(history.malformed(operation.invoked, expected));
-            }
-        }
+        queue
+            .add(op)
+            .map_err(|expected| history.malformed(op.invoked, expected))?;
+        doubled = doubled.or_else(|| Some(queue.doubled.take()?.into_witness(key)));
     }
-    let mut keys = Vec::from_iter(&queues);
-    keys.sort_unstable_by_key(|(key, _)| *key);
-    let unexpected = || keys.iter().find_map(|(key, it)| find_unexpected(key, it));
-    let mut unknown = None;
-    let mut all = keys.iter();
-    let lost = || all.find_map(|(key, queue)| find_lost(key, queue, &mut unknown));
-    let verdict = match (found.or_else(unexpected).or_else(lost), unknown) {
-        (Some(found), _) => Verdict::Invalid(found),
-        (None, Some(reason)) => Verdict::unknown(reason),
-        (None, None) => Verdict::Valid,
-    };
-    let is_ok = |operation: &&Operation| matches!(operation.outcome, Outcome::Ok(_));
+
     Ok(Report {
-        verdict,
+        verdict: doubled.map_or_else(|| judge(&queues), Verdict::Invalid),
         operations: operations.len(),
-        completed_ok: operations.iter().filter(is_ok).count(),
-        delivered: queues.values().map(|queue| queue.taken.len()).sum(),
+        completed_ok: count_ok(&operations),
+        delivered: queues.values().map(|queue| queue.deliveries.len()).sum(),
         keys: queues.len(),
     })
 }
 
-fn witness(property: &'static str, key: &Value, why: String, ops: &[&Operation]) -> Witness {
-    Witness::new(property, key, why, ops.iter().map(|op| op.invoked))
+/// Judges the complete queues. Violations come first, so that a doubt cannot hide one.
+fn judge(queues: &FxHashMap<&Value, QueueOps<'_>>) -> Verdict<Witness> {
+    let mut queues = Vec::from_iter(queues);
+    queues.sort_unstable_by_key(|(key, _)| *key);
+
+    for (key, queue) in &queues {
+        if let Some(breach) = queue.find_unexpected() {
+            return Verdict::Invalid(breach.into_witness(key));
+        }
+    }
+
+    let mut doubt = None;
+    for (key, queue) in &queues {
+        let undelivered = queue.undelivered();
+        if let Some(breach) = queue.find_lost(&undelivered) {
+            return Verdict::Invalid(breach.into_witness(key));
+        }
+        doubt = doubt.or_else(|| queue.describe_doubt(key, &undelivered));
+    }
+    doubt.map_or(Verdict::Valid, Verdict::unknown)
 }
 
-/// An element that came out and was not in.
-fn find_unexpected(key: &Value, queue: &QueueOps<'_>) -> Option<Witness> {
-    let mut taken: Vec<(&&Value, &&Operation)> = queue.taken.iter().collect();
-    taken.sort_unstable_by_key(|(_, op)| op.invoked);
-    taken.into_iter().find_map(|(element, out)| {
-        let (how, ops) = match queue.put.get(*element) {
-            None => (", but never enqueued", vec![*out]),
-            Some(put) if put.outcome == Outcome::Fail => {
-                (", though its enqueue had failed", vec![*put, *out])
-            }
-            Some(put) if out.completed < Some(put.invoked) => {
-                (" before it was enqueued", vec![*put, *out])
-            }
-            Some(_) => return None,
-        };
-        let why = format!("{element} was delivered{how}");
-        Some(witness("unexpected", key, why, &ops))
-    })
+/// The operations on one queue.
+#[derive(Default)]
+struct QueueOps<'a> {
+    enqueues: FxHashMap<&'a Value, &'a Operation>,
+    deliveries: FxHashMap<&'a Value, &'a Operation>,
+    /// The first element that was delivered twice.
+    doubled: Option<Breach<'a>>,
+    /// The last operation to begin among those that found or left the queue empty.
+    found_empty: Option<&'a Operation>,
+    /// The number of dequeues of unknown outcome. Each may have taken one element.
+    pending_dequeues: usize,
+    /// True if a drain has an unknown outcome. It may have taken all elements.
+    has_pending_drain: bool,
 }
 
-/// Elements that were acknowledged and are gone; or why that is not known.
-fn find_lost(key: &Value, queue: &QueueOps<'_>, unknown: &mut Option<String>) -> Option<Witness> {
-    let is_left = |(element, put): &(&&Value, &&Operation)| {
-        matches!(put.outcome, Outcome::Ok(_)) && !queue.taken.contains_key(**element)
-    };
-    let mut left: Vec<(&&Value, &&Operation)> = queue.put.iter().filter(is_left).collect();
-    left.sort_unstable_by_key(|(_, put)| put.invoked);
-    let empty = queue.found_empty;
-    let is_gone = |put: &Operation| empty.is_some_and(|it| put.completed < Some(it.invoked));
-    let gone: Vec<&(&&Value, &&Operation)> = left.iter().filter(|(_, put)| is_gone(put)).collect();
-    if gone.len() > queue.open {
-        let listed = list_values(gone.iter().map(|(element, _)| **element));
+impl<'a> QueueOps<'a> {
+    /// The error says what was expected.
+    fn add(&mut self, op: &'a Operation) -> Result<(), String> {
+        match (&*op.f, &op.outcome) {
+            (ENQUEUE, _) => {
+                if self.enqueues.insert(&op.argument, op).is_some() {
+                    return Err("an element that nothing else puts in".to_owned());
+                }
+            }
+            (DEQUEUE | DRAIN, Outcome::Fail) => {}
+            (DEQUEUE | DRAIN, Outcome::Ok(Value::Null)) => self.mark_empty(op),
+            (DEQUEUE, Outcome::Ok(element)) => self.deliver(element, op),
+            (DEQUEUE, Outcome::Info) => self.pending_dequeues += 1,
+            (DRAIN, Outcome::Ok(Value::List(elements))) => {
+                for element in elements {
+                    self.deliver(element, op);
+                }
+                self.mark_empty(op);
+            }
+            (DRAIN, Outcome::Info) => self.has_pending_drain = true,
+            _ => {
+                return Err(format!(
+                    "`{ENQUEUE}`, `{DEQUEUE}` or `{DRAIN}`, which answers with a list"
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    fn deliver(&mut self, element: &'a Value, op: &'a Operation) {
+        if let Some(before) = self.deliveries.insert(element, op) {
+            let why = format!("{element} was delivered twice");
+            self.doubled
+                .get_or_insert(Breach::new("doubled", why, vec![before, op]));
+        }
+    }
+
+    fn mark_empty(&mut self, op: &'a Operation) {
+        if self
+            .found_empty
+            .is_none_or(|other| other.invoked < op.invoked)
+        {
+            self.found_empty = Some(op);
+        }
+    }
+
+    /// Unexpected: an element was delivered that no enqueue can have added by then.
+    fn find_unexpected(&self) -> Option<Breach<'a>> {
+        let mut deliveries = Vec::from_iter(&self.deliveries);
+        deliveries.sort_unstable_by_key(|(_, delivery)| delivery.invoked);
+
+        deliveries.into_iter().find_map(|(&element, &delivery)| {
+            let (how, ops) = match self.enqueues.get(element).copied() {
+                None => (", but never enqueued", vec![delivery]),
+                Some(enqueue) if enqueue.outcome == Outcome::Fail => {
+                    (", though its enqueue had failed", vec![enqueue, delivery])
+                }
+                Some(enqueue) if delivery.completed < Some(enqueue.invoked) => {
+                    (" before it was enqueued", vec![enqueue, delivery])
+                }
+                Some(_) => return None,
+            };
+            let why = format!("{element} was delivered{how}");
+            Some(Breach::new("unexpected", why, ops))
+        })
+    }
+
+    /// The acknowledged enqueues whose elements were never delivered, sorted by invocation.
+    fn undelivered(&self) -> Vec<&'a Operation> {
+        let mut enqueues: Vec<&Operation> = self
+            .enqueues
+            .values()
+            .copied()
+            .filter(|enqueue| matches!(enqueue.outcome, Outcome::Ok(_)))
+            .filter(|enqueue| !self.deliveries.contains_key(&enqueue.argument))
+            .collect();
+        enqueues.sort_unstable_by_key(|enqueue| enqueue.invoked);
+        enqueues
+    }
+
+    fn was_empty_after(&self, enqueue: &Operation) -> bool {
+        self.found_empty
+            .is_some_and(|empty| enqueue.completed < Some(empty.invoked))
+    }
+
+    /// Lost: more elements are gone than operations of unknown outcome can have taken.
+    fn find_lost(&self, undelivered: &[&'a Operation]) -> Option<Breach<'a>> {
+        let mut gone = undelivered.to_vec();
+        gone.retain(|enqueue| self.was_empty_after(enqueue));
+        if self.has_pending_drain || gone.len() <= self.pending_dequeues {
+            return None;
+        }
+
+        let listed = list_values(gone.iter().map(|enqueue| &enqueue.argument));
         let why =
             format!("acknowledged, but not delivered by the time the queue was empty: {listed}");
-        let mut ops: Vec<&Operation> = gone.iter().take(LISTED_MAX).map(|(_, put)| **put).collect();
-        ops.extend(queue.found_empty);
-        return Some(witness("lost", key, why, &ops));
+        let ops = gone.into_iter().take(LISTED_MAX).chain(self.found_empty);
+        Some(Breach::new("lost", why, ops.collect()))
     }
-    if !left.is_empty() {
-        let but = match gone.len() {
-            0 => ", but no dequeue found it empty",
-            _ => "; dequeues of unknown outcome may have taken them",
+
+    /// Explains why undelivered elements do not count as lost, if there are any.
+    fn describe_doubt(&self, key: &Value, undelivered: &[&Operation]) -> Option<String> {
+        if undelivered.is_empty() {
+            return None;
+        }
+
+        let but = if undelivered
+            .iter()
+            .any(|enqueue| self.was_empty_after(enqueue))
+        {
+            "; dequeues of unknown outcome may have taken them"
+        } else {
+            ", but no dequeue found it empty"
         };
-        let count = left.len();
-        unknown.get_or_insert(format!(
+        let count = undelivered.len();
+        Some(format!(
             "{count} elements of queue {key} were not delivered{but}"
-        ));
+        ))
     }
-    None
 }
 
 #[cfg(test)]

@@ -1,5 +1,7 @@
 //! Generators of ids, which must never return an id twice.
 //!
+//! If three operations return 4, 9 and 4, the history is invalid, whether or not they overlap.
+//!
 //! | operation | argument | answer |
 //! |---|---|---|
 //! | `generate` | ignored | the id, of any type |
@@ -26,6 +28,7 @@ pub fn check(history: &History) -> Result<ValueReport, HistoryError> {
     let mut given: FxHashMap<(&Value, &Value), u64> = FxHashMap::default();
     let mut keys = FxHashSet::default();
     let mut verdict = Verdict::Valid;
+
     for operation in &operations {
         let key = operation.key.as_ref().unwrap_or(&Value::Null);
         keys.insert(key);
@@ -37,6 +40,7 @@ pub fn check(history: &History) -> Result<ValueReport, HistoryError> {
                 return Err(history.malformed(operation.invoked, expected));
             }
         };
+
         if let Some(before) = given.insert((key, id), operation.invoked)
             && verdict == Verdict::Valid
         {
@@ -45,6 +49,7 @@ pub fn check(history: &History) -> Result<ValueReport, HistoryError> {
             verdict = Verdict::Invalid(Witness::new("duplicate-id", key, why, both));
         }
     }
+
     let (keys, ids) = (keys.len(), given.len());
     Ok(ValueReport::new(verdict, &operations, keys, ids))
 }

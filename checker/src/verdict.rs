@@ -20,7 +20,7 @@ pub enum Verdict<W> {
 }
 
 impl<W> Verdict<W> {
-    /// Nothing is known, and more time or memory would not help.
+    /// An unknown verdict that more time or memory would not change.
     pub(crate) fn unknown(reason: impl Into<String>) -> Self {
         Verdict::Unknown(Limit {
             reason: reason.into(),
@@ -64,7 +64,7 @@ impl fmt::Display for Conclusion {
     }
 }
 
-/// The one of this name, or else the names that there are.
+/// Finds the item with this name. The error lists all names.
 pub(crate) fn parse_name<T: Copy + fmt::Display>(all: &[T], name: &str) -> Result<T, String> {
     let found = all.iter().find(|it| it.to_string() == name);
     found.copied().ok_or_else(|| {
@@ -79,7 +79,8 @@ pub fn brief(value: &Value) -> String {
         Value::Null => "nil".to_owned(),
         other => escape::brief(other),
     };
-    // Of a long list, the first element that is left may have lost its beginning.
+
+    // A long list is cut at its front, perhaps in the middle of an element. Leave that one out.
     match (value, text.split_once(',')) {
         (Value::List(_), Some((first, rest))) if first.starts_with("..") => format!("[…,{rest}"),
         _ => text,
@@ -116,6 +117,32 @@ impl Witness {
     }
 }
 
+/// A violation that was found in the operations on one key.
+pub(crate) struct Breach<'a> {
+    pub(crate) property: &'static str,
+    /// The violation in one sentence.
+    pub(crate) why: String,
+    /// The operations that prove it.
+    ops: Vec<&'a Operation>,
+}
+
+impl<'a> Breach<'a> {
+    pub(crate) fn new(property: &'static str, why: String, ops: Vec<&'a Operation>) -> Self {
+        Breach { property, why, ops }
+    }
+
+    pub(crate) fn into_witness(self, key: &Value) -> Witness {
+        let invocations = self.ops.iter().map(|op| op.invoked);
+        Witness::new(self.property, key, self.why, invocations)
+    }
+}
+
+/// Counts the operations that certainly took effect.
+pub(crate) fn count_ok(operations: &[Operation]) -> usize {
+    let is_ok = |operation: &&Operation| matches!(operation.outcome, Outcome::Ok(_));
+    operations.iter().filter(is_ok).count()
+}
+
 /// The result of a checker that compares returned values: ids, echoes or the messages of logs.
 #[derive(Clone, Debug)]
 pub struct ValueReport {
@@ -138,11 +165,10 @@ impl ValueReport {
         keys: usize,
         values: usize,
     ) -> ValueReport {
-        let is_ok = |operation: &&Operation| matches!(operation.outcome, Outcome::Ok(_));
         ValueReport {
             verdict,
             operations: operations.len(),
-            completed_ok: operations.iter().filter(is_ok).count(),
+            completed_ok: count_ok(operations),
             keys,
             values,
         }
@@ -165,6 +191,7 @@ pub(crate) fn began_at(operations: &[u64]) -> String {
     format!("(operations that began at index {})", indices.join(", "))
 }
 
+/// The number of values that a sentence lists.
 pub(crate) const LISTED_MAX: usize = 8;
 
 /// The first of some values, and how many more there are.
@@ -198,7 +225,13 @@ pub struct Limit {
 }
 
 impl Limit {
-    /// What was met before anything was established; `otherwise` is the reason if nothing was.
+    /// The limit at which `budget` has stopped a check, before any operation was found valid.
+    pub(crate) fn reached(budget: &Budget<'_>) -> Limit {
+        Limit::from_budget(budget, "a limit was met")
+    }
+
+    /// Like [`Limit::reached`], for a check that can also give up within its limits. Then the
+    /// reason is `otherwise`.
     pub(crate) fn from_budget(budget: &Budget<'_>, otherwise: &str) -> Limit {
         Limit {
             reason: budget.reason().unwrap_or_else(|| otherwise.to_owned()),

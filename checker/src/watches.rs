@@ -1,5 +1,15 @@
 //! Stores that number their changes, and whose clients watch keys, such as etcd.
 //!
+//! Decides whether revisions only grow, and whether watches return each change once and in order.
+//! This history of one key is invalid, because the watch misses revision 3:
+//!
+//! ```text
+//! store a         ok 2
+//! store b         ok 3
+//! store c         ok 5
+//! watch from 2    ok [[2, a], [5, c]]
+//! ```
+//!
 //! | operation | argument | answer |
 //! |---|---|---|
 //! | `store` | the new value of the key | the revision of the change |
@@ -40,8 +50,13 @@ pub const WATCH: &str = "watch";
 /// The operation that discards the changes before a revision.
 pub const COMPACT: &str = "compact";
 
-/// A key, and its new value. That of an erasure is null.
-type Change<'a> = (&'a Value, &'a Value);
+/// A key, and its new value.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+struct Change<'a> {
+    key: &'a Value,
+    /// Null for an erasure.
+    value: &'a Value,
+}
 
 /// A change with its revision, and the operation whose answer says so.
 #[derive(Clone, Copy)]
@@ -62,7 +77,7 @@ struct Watch<'a> {
 struct Facts<'a> {
     acknowledged: Vec<Sighting<'a>>,
     watches: Vec<Watch<'a>>,
-    /// How many operations may have made each change.
+    /// The number of operations that may have made each change.
     attempts: FxHashMap<Change<'a>, usize>,
     /// For each key, the highest revision that a watch named as the oldest one.
     oldest: FxHashMap<&'a Value, i64>,
@@ -96,8 +111,8 @@ impl<'a> Facts<'a> {
     fn add(&mut self, operation: &'a Operation) -> Result<(), &'static str> {
         let key = operation.key.as_ref().unwrap_or(&Value::Null);
         match &*operation.f {
-            STORE => self.add_change(operation, (key, &operation.argument)),
-            ERASE => self.add_change(operation, (key, &Value::Null)),
+            STORE => self.add_change(operation, key, &operation.argument),
+            ERASE => self.add_change(operation, key, &Value::Null),
             WATCH => self
                 .add_watch(operation, key)
                 .ok_or("a `watch` from a revision, which answers with a list of [revision, value] or with a later revision"),
@@ -106,7 +121,13 @@ impl<'a> Facts<'a> {
         }
     }
 
-    fn add_change(&mut self, by: &'a Operation, change: Change<'a>) -> Result<(), &'static str> {
+    fn add_change(
+        &mut self,
+        by: &'a Operation,
+        key: &'a Value,
+        value: &'a Value,
+    ) -> Result<(), &'static str> {
+        let change = Change { key, value };
         match by.outcome {
             Outcome::Fail => return Ok(()),
             Outcome::Ok(Value::Null) if by.f == ERASE => return Ok(()),
@@ -132,7 +153,11 @@ impl<'a> Facts<'a> {
             Outcome::Ok(Value::Int(oldest)) => {
                 let known = self.oldest.entry(key).or_insert(*oldest);
                 *known = (*known).max(*oldest);
-                return (*oldest > from).then_some(());
+                // Only a revision before the oldest one can have been compacted.
+                if *oldest <= from {
+                    return None;
+                }
+                return Some(());
             }
             Outcome::Ok(answer) => answer.as_list()?,
         };
@@ -140,7 +165,7 @@ impl<'a> Facts<'a> {
         let read_event = |event: &'a Value| match event.as_list()? {
             [Value::Int(revision), value] => Some(Sighting {
                 revision: *revision,
-                change: (key, value),
+                change: Change { key, value },
                 by,
             }),
             _ => None,
@@ -163,7 +188,9 @@ impl<'a> Facts<'a> {
         let changes = self.changes_by_revision()?;
         self.check_origins(&changes)?;
 
-        let by_key = changes.values().map(|it| ((it.change.0, it.revision), it));
+        let by_key = changes
+            .values()
+            .map(|seen| ((seen.change.key, seen.revision), seen));
         let by_key = by_key.collect();
         for watch in &self.watches {
             watch.check_order()?;
@@ -175,17 +202,18 @@ impl<'a> Facts<'a> {
     /// Checks that each change is above every revision that a client had seen when it began.
     fn check_growth(&self) -> Result<(), Witness> {
         let mut by_end: Vec<&Sighting<'_>> = self.sightings().collect();
-        by_end.sort_by_key(|it| it.by.completed);
+        by_end.sort_by_key(|seen| seen.by.completed);
         let mut by_end = by_end.into_iter().peekable();
 
         let mut highest: Option<&Sighting<'_>> = None;
         for later in &self.acknowledged {
-            while let Some(seen) = by_end.next_if(|it| it.by.completed < Some(later.by.invoked)) {
-                highest = highest
-                    .filter(|it| it.revision >= seen.revision)
-                    .or(Some(seen));
+            while let Some(seen) = by_end.next_if(|seen| seen.by.completed < Some(later.by.invoked))
+            {
+                if highest.is_none_or(|highest| highest.revision < seen.revision) {
+                    highest = Some(seen);
+                }
             }
-            if let Some(earlier) = highest.filter(|it| it.revision >= later.revision) {
+            if let Some(earlier) = highest.filter(|seen| seen.revision >= later.revision) {
                 let why = format!(
                     "{} got revision {}, although a client had seen revision {} before it began",
                     later.describe(),
@@ -223,7 +251,7 @@ impl<'a> Facts<'a> {
     fn check_origins(&self, changes: &BTreeMap<i64, Sighting<'a>>) -> Result<(), Witness> {
         // Only an event can be one too many, so the acknowledgements are counted first.
         let mut in_turn: Vec<&Sighting<'_>> = changes.values().collect();
-        in_turn.sort_by_key(|it| it.by.f == WATCH);
+        in_turn.sort_by_key(|seen| seen.by.f == WATCH);
 
         let mut counted: FxHashMap<Change<'_>, (usize, &Sighting<'_>)> = FxHashMap::default();
         for seen in in_turn {
@@ -248,9 +276,9 @@ impl<'a> Facts<'a> {
     /// The acknowledged change with the highest revision, for each key.
     fn last_changes(&self) -> BTreeMap<&'a Value, &Sighting<'a>> {
         let mut in_order: Vec<&Sighting<'a>> = self.acknowledged.iter().collect();
-        in_order.sort_by_key(|it| it.revision);
+        in_order.sort_by_key(|seen| seen.revision);
         let mut last = BTreeMap::new();
-        last.extend(in_order.into_iter().map(|it| (it.change.0, it)));
+        last.extend(in_order.into_iter().map(|seen| (seen.change.key, seen)));
         last
     }
 
@@ -262,10 +290,10 @@ impl<'a> Facts<'a> {
             unseen.retain(|key, last| Some(&last.revision) >= self.oldest.get(key));
         }
         for event in self.events() {
-            let key = event.change.0;
+            let key = event.change.key;
             if unseen
                 .get(key)
-                .is_some_and(|it| it.revision <= event.revision)
+                .is_some_and(|seen| seen.revision <= event.revision)
             {
                 unseen.remove(key);
             }
@@ -312,7 +340,7 @@ impl<'a> Watch<'a> {
         let Some(first) = self.events.first() else {
             return Ok(());
         };
-        let due = changes.range((first.change.0, self.from)..);
+        let due = changes.range((first.change.key, self.from)..);
         for (event, (_, due)) in self.events.iter().zip(due) {
             if event.revision != due.revision {
                 let why = format!(
@@ -331,15 +359,16 @@ impl<'a> Watch<'a> {
 
 impl Sighting<'_> {
     fn describe(&self) -> String {
-        match self.change {
-            (key, Value::Null) => format!("the erasure of key {key}"),
-            (key, value) => format!("the value {value} of key {key}"),
+        let Change { key, value } = self.change;
+        match value {
+            Value::Null => format!("the erasure of key {key}"),
+            _ => format!("the value {value} of key {key}"),
         }
     }
 
     fn witness(&self, property: &'static str, why: String, other: &Sighting<'_>) -> Witness {
         let both = [self.by.invoked, other.by.invoked];
-        Witness::new(property, self.change.0, why, both.into_iter())
+        Witness::new(property, self.change.key, why, both.into_iter())
     }
 }
 

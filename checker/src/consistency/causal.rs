@@ -11,6 +11,14 @@
 //! - `causal-convergence` (CCv): a single order of all writes explains all reads.
 //!
 //! The last two are stronger than the first, and neither implies the other.
+//!
+//! For example, these sessions disagree on the order of two concurrent writes. CC and CM allow
+//! that, and CCv does not:
+//!
+//! ```text
+//! session 1: write x=1, read x=2
+//! session 2: write x=2, read x=1
+//! ```
 
 use std::ops::Range;
 
@@ -22,6 +30,7 @@ use super::sessions::{
 };
 use crate::linearizability::budget::Budget;
 
+/// The graph of the order of each session, and of each write before its reads.
 pub(super) fn causal_order(sources: &ReadsFrom) -> OpGraph {
     let mut graph = read_from(sources);
     for nodes in &sources.sessions {
@@ -38,6 +47,7 @@ pub(super) fn check_causal(sources: &ReadsFrom, budget: &Budget<'_>) -> PatternR
     let graph = causal_order(sources);
     let clocks = Clocks::new(sources, &graph, &|_| true, budget)?;
     let places = KeyPositions::new(sources, &|node| SeenVia::Writes.includes(node));
+
     for (read, source) in sources.reads() {
         if !budget.allows_move(|| clocks.bytes()) {
             return Err(EarlyExit::Limit);
@@ -64,36 +74,52 @@ pub(super) fn check_convergence(sources: &ReadsFrom, budget: &Budget<'_>) -> Pat
 /// and no read of the initial value after a write in that order (WriteHBInitRead).
 pub(super) fn check_memory(sources: &ReadsFrom, budget: &Budget<'_>) -> PatternResult {
     let places = KeyPositions::new(sources, &|node| SeenVia::Writes.includes(node));
-    let first = causal_order(sources);
-    let is_read = |node| sources.node(node).kind != NodeKind::Write;
-    let reads = |nodes: &&Range<u32>| (nodes.start..nodes.end).any(is_read);
-    for nodes in sources.sessions.iter().filter(reads) {
-        let mut graph = first.clone();
-        loop {
-            let clocks = Clocks::new(sources, &graph, &|_| true, budget)?;
-            let known = graph.edges.len();
-            for read in nodes.clone() {
-                let NodeKind::Read(source) = sources.node(read).kind else {
-                    continue;
-                };
-                if !budget.allows_move(|| clocks.bytes()) {
-                    return Err(EarlyExit::Limit);
-                }
-                for write in last_seen(sources, &clocks, &places, read) {
-                    let Some(source) = source else {
-                        return Err(EarlyExit::Broken(Pattern::Initial(graph, write, read)));
-                    };
-                    if write != source && !precedes(sources, &clocks, write, source) {
-                        graph.add(write, source, Reason::Seen(read));
-                    }
-                }
-            }
-            if graph.edges.len() == known {
-                break;
-            }
+    let causal = causal_order(sources);
+    for nodes in &sources.sessions {
+        let has_read = nodes
+            .clone()
+            .any(|node| sources.node(node).kind != NodeKind::Write);
+        if has_read {
+            check_session(sources, &places, nodes, causal.clone(), budget)?;
         }
     }
     Ok(())
+}
+
+/// Adds the order of writes that the reads of one session imply, until nothing new follows.
+fn check_session(
+    sources: &ReadsFrom,
+    places: &KeyPositions,
+    nodes: &Range<u32>,
+    mut graph: OpGraph,
+    budget: &Budget<'_>,
+) -> PatternResult {
+    loop {
+        // This also finds a cycle that the last round closed.
+        let clocks = Clocks::new(sources, &graph, &|_| true, budget)?;
+        let known = graph.edges.len();
+
+        for read in nodes.clone() {
+            let NodeKind::Read(source) = sources.node(read).kind else {
+                continue;
+            };
+            if !budget.allows_move(|| clocks.bytes()) {
+                return Err(EarlyExit::Limit);
+            }
+            for write in last_seen(sources, &clocks, places, read) {
+                let Some(source) = source else {
+                    return Err(EarlyExit::Broken(Pattern::Initial(graph, write, read)));
+                };
+                if write != source && !precedes(sources, &clocks, write, source) {
+                    graph.add(write, source, Reason::Seen(read));
+                }
+            }
+        }
+
+        if graph.edges.len() == known {
+            return Ok(());
+        }
+    }
 }
 
 pub(super) fn precedes(sources: &ReadsFrom, clocks: &Clocks, one: u32, other: u32) -> bool {

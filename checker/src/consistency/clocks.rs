@@ -5,6 +5,9 @@ use super::reads_from::{OpNode, ReadsFrom};
 use super::sessions::{EarlyExit, toposort};
 use crate::linearizability::budget::Budget;
 
+/// The number of vertices between two checks of the budget, which cost more than a vertex does.
+const BUDGET_INTERVAL: usize = 4096;
+
 /// By node and session, the length of the shortest prefix that contains all earlier nodes.
 pub(super) struct Clocks {
     sessions: usize,
@@ -25,21 +28,25 @@ impl Clocks {
         if !budget.allows(size.saturating_mul(size_of::<u32>())) {
             return Err(EarlyExit::Limit);
         }
+
+        // In topological order, a clock is complete before it is passed on.
         let mut clocks = Clocks {
             sessions,
             counts: vec![0; size],
         };
         let mut own = vec![0_u32; sessions];
         for (done, &vertex) in order.iter().enumerate() {
-            if done % 4096 == 0 && !budget.allows(0) {
+            if done % BUDGET_INTERVAL == 0 && !budget.allows(0) {
                 return Err(EarlyExit::Limit);
             }
+
             own.copy_from_slice(clocks.before(vertex));
             let node = sources.node(vertex);
             if counts(&node) {
                 let count = &mut own[node.session as usize];
                 *count = (*count).max(node.place + 1);
             }
+
             for (_, to) in graph.edges_from(vertex) {
                 let later = &mut clocks.counts[to as usize * sessions..][..sessions];
                 for (later, own) in later.iter_mut().zip(&own) {

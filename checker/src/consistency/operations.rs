@@ -129,6 +129,7 @@ impl<'a> OpTable<'a> {
 
     /// The operations of each key, as if there were no other.
     pub(super) fn by_key(&self) -> Vec<OpTable<'a>> {
+        // Each part numbers its slots from 0.
         let mut local = vec![0; self.key_of.len()];
         let empty = |_| OpTable::empty(self.operations);
         let mut parts: Vec<OpTable<'a>> = (0..self.keys()).map(empty).collect();
@@ -137,6 +138,7 @@ impl<'a> OpTable<'a> {
             local[slot] = part.key_of.len() as ValueId;
             part.key_of.push(0);
         }
+
         for (&slot, part) in self.initial.iter().zip(&mut parts) {
             part.initial.push(local[slot as usize]);
         }
@@ -145,6 +147,8 @@ impl<'a> OpTable<'a> {
             let failed = &mut parts[key as usize].failed;
             failed.insert(local[slot as usize], operation);
         }
+
+        // A part has only the sessions that use its key.
         let mut renamed: FxHashMap<(u32, u32), u32> = FxHashMap::default();
         for op in &self.list {
             let part = &mut parts[op.key as usize];
@@ -179,6 +183,7 @@ impl<'a> OpsBuilder<'a> {
         let Some(kind) = self.kind_of(key, operation)? else {
             return Ok(());
         };
+
         let completed = match (&operation.outcome, kind.writes()) {
             (Outcome::Info, _) => None,
             (Outcome::Fail, Some(slot)) => {
@@ -187,6 +192,7 @@ impl<'a> OpsBuilder<'a> {
             }
             _ => operation.completed,
         };
+
         let op = self.ops.list.len() as u32;
         self.ops.sessions[session as usize].push(op);
         self.ops.list.push(SessionOp {
@@ -207,7 +213,8 @@ impl<'a> OpsBuilder<'a> {
             let expected = format!("{known}, found {:?}", operation.f);
             return Err(DecodeError::InCall(expected));
         };
-        let asked = RawCall {
+
+        let raw_call = RawCall {
             process: operation.process,
             f,
             argument: &operation.argument,
@@ -217,9 +224,10 @@ impl<'a> OpsBuilder<'a> {
             Outcome::Fail => RawAnswer::Failed,
             Outcome::Info => RawAnswer::Unknown,
         };
-        let Some((KvCall::Register(call), returned)) = self.parser.parse(asked, answer)? else {
+        let Some((KvCall::Register(call), returned)) = self.parser.parse(raw_call, answer)? else {
             return Ok(None);
         };
+
         let mut slot = |symbol| self.slot(key, symbol);
         Ok(Some(match (call, returned) {
             (RegisterCall::Read, Some(RegisterReturn::Value(seen))) => RwKind::Read(slot(seen)),

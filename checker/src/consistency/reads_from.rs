@@ -3,6 +3,9 @@
 //! A value identifies its write if it is written once to its key, and is not the initial value.
 //! Reads of other values are left out, and so is a cas that failed on any value other than the
 //! expected one. If the rest is refuted, so is the whole history.
+//!
+//! For example, after `write x=1, write x=2, write x=2`, a read of 1 has the first write as its
+//! source, a read of 2 is left out, and a read of 3 is unexplained.
 
 use std::ops::Range;
 
@@ -98,10 +101,11 @@ impl ValueWriters {
 impl ReadsFrom {
     pub(super) fn new(ops: &OpTable<'_>) -> Self {
         let writers = ValueWriters::new(ops);
+
         // An operation happened if it completed, or if an operation that happened saw its write.
         let mut happened = vec![false; ops.list.len()];
-        let sure = (0..).zip(&ops.list).filter(|(_, op)| op.is_certain());
-        let mut open: Vec<u32> = sure.map(|(number, _)| number).collect();
+        let certain = (0..).zip(&ops.list).filter(|(_, op)| op.is_certain());
+        let mut open: Vec<u32> = certain.map(|(number, _)| number).collect();
         for &number in &open {
             happened[number as usize] = true;
         }
@@ -122,6 +126,7 @@ impl ReadsFrom {
                 _ => {}
             }
         }
+
         let mut sources = ReadsFrom {
             nodes: Vec::new(),
             sessions: Vec::new(),
@@ -133,6 +138,7 @@ impl ReadsFrom {
         sources
     }
 
+    /// Adds the nodes of the operations that happened, session by session.
     fn add_nodes(&mut self, ops: &OpTable<'_>, writers: &ValueWriters, happened: &[bool]) {
         let mut written_by = vec![NONE; ops.list.len()];
         for (session, list) in (0..).zip(&ops.sessions) {
@@ -146,6 +152,7 @@ impl ReadsFrom {
                     _ => None,
                 };
                 let write = op.kind.writes().map(|_| NodeKind::Write);
+
                 for kind in read.into_iter().chain(write) {
                     if kind == NodeKind::Write {
                         written_by[number as usize] = self.nodes.len() as u32;
@@ -161,6 +168,8 @@ impl ReadsFrom {
             }
             self.sessions.push(first..self.nodes.len() as u32);
         }
+
+        // Now every write has its node.
         for node in &mut self.nodes {
             if let NodeKind::Read(Some(write)) = &mut node.kind {
                 *write = written_by[*write as usize];
@@ -168,6 +177,7 @@ impl ReadsFrom {
         }
     }
 
+    /// All reads, each with the write that it returned; `None` for the initial value.
     pub(super) fn reads(&self) -> impl Iterator<Item = (u32, Option<u32>)> {
         let nodes = (0..).zip(&self.nodes);
         nodes.filter_map(|(number, node)| match node.kind {

@@ -11,8 +11,17 @@
 //! A write with unknown outcome never ends: it overlaps every read that ends after it began. So a
 //! safe register promises nothing after such a write. A successful cas is a write, and also a read
 //! that its own write does not overlap. A read need not identify its write.
+//!
+//! For example, this history is regular, though the second read returns an older value than the
+//! first. If the write had ended before the second read began, it would not even be safe.
+//!
+//! ```text
+//! |------------ write 1 ------------|
+//!    |- read 1 -|   |- read nil -|
+//! ```
 
 use super::operations::{OpTable, RwKind, SessionOp, ValueId};
+use super::witness::Overwrite;
 use super::{Finding, Property, witness};
 use crate::sort::sort_by_u64;
 
@@ -23,8 +32,8 @@ pub(super) fn check(ops: &OpTable<'_>, property: Property) -> Finding {
             if !op.is_certain() || writes.allows(number, op, property) {
                 continue;
             }
-            let between = writes.find_overwrite(op);
-            return Finding::Invalid(witness::overwritten(ops, property, number, between));
+            let overwrite = writes.find_overwrite(op);
+            return Finding::Invalid(witness::overwritten(ops, property, number, overwrite));
         }
     }
     Finding::Valid
@@ -34,6 +43,8 @@ pub(super) fn check(ops: &OpTable<'_>, property: Property) -> Finding {
 const NEVER: u64 = u64::MAX;
 /// The end of the write of the initial value. The events are counted from 1 here.
 const BEGINNING: u64 = 0;
+/// The number of the write of the initial value, which is not in the history.
+const INITIAL_OP: u32 = u32::MAX;
 
 #[derive(Clone, Copy)]
 struct TimedWrite {
@@ -59,7 +70,7 @@ struct WriteIndex {
 impl WriteIndex {
     fn new(ops: &OpTable<'_>) -> Self {
         let first = TimedWrite {
-            op: u32::MAX,
+            op: INITIAL_OP,
             slot: ops.initial[0],
             invoked: BEGINNING,
             completed: BEGINNING,
@@ -73,6 +84,7 @@ impl WriteIndex {
             })
         });
         let all: Vec<TimedWrite> = std::iter::once(first).chain(written).collect();
+
         let mut by_slot: Vec<Vec<(TimedWrite, u64)>> = vec![Vec::new(); ops.key_of.len()];
         let mut latest = [None; 2];
         let mut begun = Vec::with_capacity(all.len());
@@ -83,21 +95,28 @@ impl WriteIndex {
             latest = add_latest(latest, (write.completed, write.slot));
             begun.push((write, latest));
         }
-        let mut ended: Vec<TimedWrite> = all.into_iter().skip(1).collect();
+
+        WriteIndex {
+            by_slot,
+            begun,
+            ended: Self::by_completion(first, &all[1..]),
+        }
+    }
+
+    /// Sorts the writes that ended, and pairs each with the write up to it that began last.
+    fn by_completion(initial: TimedWrite, writes: &[TimedWrite]) -> Vec<(TimedWrite, TimedWrite)> {
+        let mut ended = writes.to_vec();
         ended.retain(|write| write.completed != NEVER);
         sort_by_u64(&mut ended, |write| write.completed);
-        let mut last = first;
-        let ended = ended.into_iter().map(|write| {
+
+        let mut last = initial;
+        let pairs = ended.into_iter().map(|write| {
             if write.invoked > last.invoked {
                 last = write;
             }
             (write, last)
         });
-        WriteIndex {
-            by_slot,
-            begun,
-            ended: ended.collect(),
-        }
+        pairs.collect()
     }
 
     /// The write that began last among those that ended before `op` began.
@@ -111,12 +130,14 @@ impl WriteIndex {
             .partition_point(|(write, _)| write.completed < op.invoked + 1)
     }
 
-    /// Whether the value that an operation returned is allowed.
+    /// Returns true if the property allows the value that an operation returned.
     fn allows(&self, number: u32, op: &SessionOp, property: Property) -> bool {
         let Some(completed) = op.completed.map(|at| at + 1) else {
             return true;
         };
         let has_begun = |write: &TimedWrite| write.invoked < completed;
+
+        // A safe register may return anything to a read that overlaps a write.
         if property == Property::Safe {
             // Without the write of the initial value.
             let begun = self.begun.partition_point(|(write, _)| has_begun(write)) - 1;
@@ -125,6 +146,7 @@ impl WriteIndex {
                 return true;
             }
         }
+
         // Writes that ended before this time were overwritten before the read began.
         let least = self.last_before(op).map_or(BEGINNING, |last| last.invoked);
         match op.kind {
@@ -148,30 +170,33 @@ impl WriteIndex {
     }
 
     /// A write that `op` may have returned, and one that overwrote it before `op` began.
-    fn find_overwrite(&self, op: &SessionOp) -> (Option<u32>, Option<u32>) {
+    fn find_overwrite(&self, op: &SessionOp) -> Overwrite {
         let completed = op.completed.map_or(NEVER, |at| at + 1);
         let source = op.kind.reads().and_then(|slot| {
             let writes = self.by_slot[slot as usize].iter().map(|(write, _)| *write);
-            let begun = writes.filter(|it| it.invoked < completed && it.op != u32::MAX);
+            let begun = writes.filter(|it| it.invoked < completed && it.op != INITIAL_OP);
             begun.max_by_key(|write| write.completed)
         });
         let last = self.last_before(op).map(|last| last.op);
-        let last = last.filter(|&last| last != u32::MAX);
-        (source.map(|write| write.op), last)
+        let last = last.filter(|&last| last != INITIAL_OP);
+        Overwrite {
+            source: source.map(|write| write.op),
+            later: last,
+        }
     }
 }
 
+/// Adds a completion, and keeps the two slots different.
 fn add_latest([first, second]: LatestTwo, new: (u64, ValueId)) -> LatestTwo {
-    let is_same = |it: Option<(u64, ValueId)>| it.is_some_and(|it| it.1 == new.1);
+    let is_same = |latest: Option<(u64, ValueId)>| latest.is_some_and(|(_, slot)| slot == new.1);
     if is_same(first) {
         return [first.max(Some(new)), second];
     }
-    let second = match is_same(second) {
-        true => second.max(Some(new)),
-        false => Some(new).max(second),
-    };
-    match second > first && is_same(second) {
-        true => [second, first],
-        false => [first, second],
+
+    let second = second.max(Some(new));
+    if second > first && is_same(second) {
+        [second, first]
+    } else {
+        [first, second]
     }
 }

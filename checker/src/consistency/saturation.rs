@@ -4,6 +4,9 @@
 //! If one side is excluded, the other follows. This continues until nothing new follows (Gibbons
 //! and Korach, "Testing Shared Memories", 1997, §5, have the rules). A cycle refutes the history,
 //! and `sequential` searches the rest. No write comes between the two parts of a cas.
+//!
+//! For example, a session writes 1 and then 2, and another reads 1. The write of 2 cannot come
+//! before the write of 1, so it comes after the read.
 
 use super::causal::{causal_order, precedes};
 use super::clocks::Clocks;

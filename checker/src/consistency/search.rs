@@ -6,6 +6,9 @@
 //! - A read that is possible now is placed at once, because it changes nothing.
 //! - A value that a later operation must read becomes too old only if it will be written again.
 //! - The write that completed first is tried first.
+//!
+//! For example, `write 1, write 2, read 1`, one after the other, is refuted for k = 1 as soon as
+//! the second write is placed. For k = 2, the search finds an order.
 
 use super::Property;
 use super::operations::{OpTable, RwKind, ValueId};
@@ -24,19 +27,19 @@ pub(super) struct SearchOp {
     pub(super) kind: RwKind,
     pub(super) invoked: u64,
     pub(super) completed: u64,
-    /// Whether it must be in the order.
+    /// True if it must be in the order.
     pub(super) needed: bool,
 }
 
 impl SearchOp {
     pub(super) fn from_history(history: &OpTable<'_>) -> Vec<SearchOp> {
-        let ops = (0..).zip(&history.list).map(|(number, act)| SearchOp {
+        let ops = (0..).zip(&history.list).map(|(number, op)| SearchOp {
             id: number,
-            key: act.key as usize,
-            kind: act.kind,
-            invoked: act.invoked,
-            completed: act.completed.unwrap_or(NEVER),
-            needed: act.is_certain(),
+            key: op.key as usize,
+            kind: op.kind,
+            invoked: op.invoked,
+            completed: op.completed.unwrap_or(NEVER),
+            needed: op.is_certain(),
         });
         ops.collect()
     }
@@ -46,7 +49,7 @@ impl SearchOp {
 pub(super) trait Precedence {
     /// The remaining operations that may be next.
     fn candidates(&self) -> Vec<u32>;
-    /// Whether everything that is known to come before a candidate is placed.
+    /// Returns true if everything that is known to come before a candidate is placed.
     fn is_ready(&self, _op: u32) -> bool {
         true
     }
@@ -81,8 +84,9 @@ pub(super) struct StaleSearch<'a> {
     readers: Vec<u32>,
     /// By slot, the number of remaining operations that may write it.
     writers: Vec<u32>,
-    /// Whether a cas failed, so that a value without reads may matter.
-    any: bool,
+    /// True if a cas failed, so that a value without reads may matter.
+    has_failed_cas: bool,
+    /// The number of remaining operations that must be in the order.
     needed: usize,
     /// For each number of placed operations, the staleness of their stalest read.
     stalest: Vec<usize>,
@@ -120,18 +124,21 @@ impl<'a> StaleSearch<'a> {
             replaced: Vec::new(),
             readers: vec![0; slots],
             writers: vec![0; slots],
-            any: ops.iter().any(|op| matches!(op.kind, RwKind::ReadOther(_))),
+            has_failed_cas: ops.iter().any(|op| matches!(op.kind, RwKind::ReadOther(_))),
             needed: ops.iter().filter(|op| op.needed).count(),
             stalest: vec![1],
             seen: VisitedSet::default(),
             furthest: 0,
             stuck: Vec::new(),
         };
+
         for &slot in &history.initial {
             search.latest[slot as usize] = Some(0);
         }
         for op in ops {
-            if let (Some(slot), true) = (op.kind.reads(), op.needed) {
+            if op.needed
+                && let Some(slot) = op.kind.reads()
+            {
                 search.readers[slot as usize] += 1;
             }
             if let Some(slot) = op.kind.writes() {
@@ -156,6 +163,7 @@ impl<'a> StaleSearch<'a> {
                 frames.pop();
                 continue;
             };
+
             if made >= moves || !budget.allows_move(|| base + self.bytes(&frames)) {
                 return StaleStatus::Paused;
             }
@@ -189,11 +197,13 @@ impl<'a> StaleSearch<'a> {
         if !self.seen.insert(&state) {
             return None;
         }
+
         if self.placed.len() >= self.furthest && self.needed > 0 {
             self.furthest = self.placed.len();
             let needed = next.iter().map(|&op| self.op(op)).filter(|op| op.needed);
             self.stuck = needed.map(|op| op.id).collect();
         }
+
         next.retain(|&op| self.may_write(self.op(op)) && self.precedence.is_ready(op));
         sort_by_u64(&mut next, |&op| (!op).into());
         sort_by_u64(&mut next, |&op| !self.op(op).completed);
@@ -241,7 +251,7 @@ impl<'a> StaleSearch<'a> {
         op.kind.writes().is_some() && is_possible && !is_useless
     }
 
-    /// Whether a value of `key` is now too old for an operation that must still see it.
+    /// Returns true if a value of `key` is now too old for an operation that must still see it.
     fn has_lost_a_value(&self, key: usize) -> bool {
         let Some(place) = self.values[key].len().checked_sub(self.k.saturating_add(1)) else {
             return false;
@@ -260,7 +270,7 @@ impl<'a> StaleSearch<'a> {
         for values in &self.values {
             let newest = values.iter().rev().take(ages).enumerate();
             state.extend(newest.map(|(age, &slot)| {
-                let is_seen = self.any || age == 0 || self.readers[slot as usize] > 0;
+                let is_seen = self.has_failed_cas || age == 0 || self.readers[slot as usize] > 0;
                 if is_seen { slot } else { NONE }
             }));
             while state.pop_if(|slot| *slot == NONE).is_some() {}
@@ -276,7 +286,9 @@ impl<'a> StaleSearch<'a> {
         let stalest = self.stalest.last().copied().unwrap_or(1);
         self.stalest
             .push(stalest.max(self.staleness(op).unwrap_or(1)));
-        if let (Some(slot), true) = (op.kind.reads(), op.needed) {
+        if op.needed
+            && let Some(slot) = op.kind.reads()
+        {
             self.readers[slot as usize] -= 1;
         }
         if let Some(slot) = op.kind.writes() {
@@ -296,7 +308,9 @@ impl<'a> StaleSearch<'a> {
             self.precedence.undo(number);
             self.needed += usize::from(op.needed);
             self.stalest.pop();
-            if let (Some(slot), true) = (op.kind.reads(), op.needed) {
+            if op.needed
+                && let Some(slot) = op.kind.reads()
+            {
                 self.readers[slot as usize] += 1;
             }
             if let Some(slot) = op.kind.writes() {

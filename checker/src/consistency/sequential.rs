@@ -4,6 +4,14 @@
 //! This is NP-complete, even for one key if values repeat (Gibbons and Korach 1997; Cantin, Lipasti
 //! and Smith 2003). So everything that can be inferred is inferred first (`saturation`), which
 //! decides a single key with distinct values. Then, `search` tries orders session by session.
+//!
+//! For example, each read here must come before the other session's write, so there is no order.
+//! Each key by itself has one.
+//!
+//! ```text
+//! session 1: write x=1, read y=nil
+//! session 2: write y=1, read x=nil
+//! ```
 
 use super::clocks::Clocks;
 use super::operations::OpTable;

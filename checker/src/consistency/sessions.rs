@@ -26,6 +26,12 @@
 //! decided exactly. Take for each read the minimal set that it must see. A write in this set to the
 //! read's key comes before the write that the read returned. There is an order exactly if this
 //! relation has no cycle together with the guarantee's own rules.
+//!
+//! For example, this history violates read-your-writes and keeps the other three guarantees:
+//!
+//! ```text
+//! session 1: write x=1, read x=nil
+//! ```
 
 use rustc_hash::FxHashMap;
 
@@ -34,6 +40,7 @@ use super::graph::{OpGraph, Reason};
 use super::reads_from::{KeyPositions, NodeKind, OpNode, ReadsFrom};
 use crate::linearizability::budget::Budget;
 
+/// A violation, with the graph that proves it.
 pub(super) enum Pattern {
     /// Nodes that each come before the next, as edges of the graph.
     Cycle(OpGraph, Vec<u32>),
@@ -43,6 +50,7 @@ pub(super) enum Pattern {
     Overwritten(OpGraph, [u32; 3]),
 }
 
+/// The reason why a check ends before it has shown its property.
 pub(super) enum EarlyExit {
     Limit,
     Broken(Pattern),
@@ -65,6 +73,7 @@ impl SeenVia {
     }
 }
 
+/// Checks that successive reads of a key in a session agree with one order of the writes.
 pub(super) fn monotonic_reads(sources: &ReadsFrom) -> PatternResult {
     let mut graph = read_from(sources);
     let mut seen = Vec::new();
@@ -79,6 +88,7 @@ pub(super) fn monotonic_reads(sources: &ReadsFrom) -> PatternResult {
                 continue;
             };
             graph.add(before, number, Reason::Session);
+
             let NodeKind::Read(Some(write)) = sources.node(before).kind else {
                 continue;
             };
@@ -89,6 +99,7 @@ pub(super) fn monotonic_reads(sources: &ReadsFrom) -> PatternResult {
             }
         }
     }
+
     for (write, source, read) in seen {
         graph.add(write, source, Reason::Seen(read));
     }
@@ -96,42 +107,62 @@ pub(super) fn monotonic_reads(sources: &ReadsFrom) -> PatternResult {
     toposort(&graph).map(drop)
 }
 
+/// Checks that no read returns a write that comes before an earlier write of its session.
 pub(super) fn read_your_writes(sources: &ReadsFrom) -> PatternResult {
     let mut graph = OpGraph::new(sources.nodes.len());
     for nodes in &sources.sessions {
-        // The session's writes to each key, each with a vertex after it and all earlier ones.
-        let mut own: FxHashMap<u32, Vec<(u32, u32)>> = FxHashMap::default();
+        let mut by_key: FxHashMap<u32, Vec<OwnWrite>> = FxHashMap::default();
         for number in nodes.clone() {
             let OpNode { key, kind, .. } = sources.node(number);
-            let own = own.entry(key).or_default();
-            let last = own.last().copied();
+            let own = by_key.entry(key).or_default();
             let NodeKind::Read(source) = kind else {
-                let all = graph.add_vertex();
-                graph.add(number, all, Reason::Session);
-                if let Some((_, before)) = last {
-                    graph.add(before, all, Reason::Session);
-                }
-                own.push((number, all));
+                own.push(OwnWrite::add(&mut graph, number, own.last()));
                 continue;
             };
-            let Some((write, all)) = last else { continue };
-            graph.add(all, number, Reason::Session);
+            let Some(last) = own.last() else { continue };
+
+            graph.add(last.prefix, number, Reason::Session);
             let Some(source) = source else {
-                return Err(EarlyExit::Broken(Pattern::Initial(graph, write, number)));
+                return Err(EarlyExit::Broken(Pattern::Initial(
+                    graph, last.node, number,
+                )));
             };
-            let place = own.iter().rposition(|(write, _)| *write == source);
-            let later = place.map_or(&[][..], |place| &own[place + 1..]);
-            let before = match place {
-                None => Some(all),
-                Some(place) => place.checked_sub(1).map(|place| own[place].1),
-            };
-            for from in later.iter().map(|(write, _)| *write).chain(before) {
+            for from in all_except(own, source) {
                 graph.add(from, source, Reason::Seen(number));
             }
         }
     }
+
     add_own_writes(sources, &mut graph);
     toposort(&graph).map(drop)
+}
+
+/// One of a session's writes to a key.
+struct OwnWrite {
+    node: u32,
+    /// A vertex after this write and all earlier ones, so that one edge can stand for all of them.
+    prefix: u32,
+}
+
+impl OwnWrite {
+    fn add(graph: &mut OpGraph, node: u32, previous: Option<&OwnWrite>) -> Self {
+        let prefix = graph.add_vertex();
+        graph.add(node, prefix, Reason::Session);
+        if let Some(previous) = previous {
+            graph.add(previous.prefix, prefix, Reason::Session);
+        }
+        OwnWrite { node, prefix }
+    }
+}
+
+/// The vertices that stand for all of a session's writes except `source`.
+fn all_except(own: &[OwnWrite], source: u32) -> impl Iterator<Item = u32> {
+    let (earlier, later) = match own.iter().rposition(|write| write.node == source) {
+        Some(place) => (&own[..place], &own[place + 1..]),
+        None => (own, &[][..]),
+    };
+    let earlier = earlier.last().map(|write| write.prefix);
+    later.iter().map(|write| write.node).chain(earlier)
 }
 
 pub(super) fn monotonic_writes(sources: &ReadsFrom, budget: &Budget<'_>) -> PatternResult {
@@ -169,7 +200,7 @@ pub(super) fn read_from(sources: &ReadsFrom) -> OpGraph {
     graph
 }
 
-/// Whether a single order of writes explains all reads. A read sees everything before it in
+/// Checks that a single order of writes explains all reads. A read sees everything before it in
 /// `graph`. The order contains the writes of a session to the same key in their order.
 pub(super) fn check_arbitration(
     sources: &ReadsFrom,
@@ -191,6 +222,7 @@ pub(super) fn check_arbitration(
             }
         }
     }
+
     add_own_writes(sources, &mut graph);
     toposort(&graph).map(drop)
 }

@@ -12,6 +12,9 @@
 //!
 //! If a search reaches a limit, the result is an interval. A cas must find the newest value
 //! whatever k is. A failed cas must find one of the k newest values, except its expected one.
+//!
+//! For example, in `write 1, write 2, write 3, read 1`, one after the other, two writes lie between
+//! the read and its write. The smallest k is 3.
 
 use std::fmt;
 
@@ -55,14 +58,22 @@ impl fmt::Display for Staleness {
     }
 }
 
-/// The bounds for all keys, with the proof of the lower one.
+/// The bounds for one key or for all, with the proof of the lower one.
 pub(super) struct StaleBounds {
     pub(super) staleness: Staleness,
     proof: Option<Box<Witness>>,
 }
 
 impl StaleBounds {
-    /// Whether reads are at most as stale as allowed.
+    /// The bounds of a history for which no k is large enough.
+    fn unbounded(proof: Box<Witness>) -> Self {
+        StaleBounds {
+            staleness: Staleness::between(None, None),
+            proof: Some(proof),
+        }
+    }
+
+    /// Decides whether reads are at most as stale as allowed.
     pub(super) fn conclude(self, allowed: usize) -> Finding {
         let Staleness { at_least, at_most } = self.staleness;
         if at_most.is_some_and(|most| most <= allowed) {
@@ -87,12 +98,14 @@ pub(super) fn measure(history: &OpTable<'_>, is_atomic: bool, budget: &Budget<'_
     if is_atomic {
         return all;
     }
+
+    // The stalest key decides.
     for part in &history.by_key() {
         if !budget.allows(0) {
             all.staleness.at_most = None;
             break;
         }
-        let (staleness, proof) = KeyStaleness::new(part).measure(budget);
+        let StaleBounds { staleness, proof } = KeyStaleness::new(part).measure(budget);
         let most = all.staleness.at_most.zip(staleness.at_most);
         all.staleness.at_most = most.map(|(one, other)| one.max(other));
         let is_staler = |known| staleness.at_least.is_none_or(|least| least > known);
@@ -101,18 +114,28 @@ pub(super) fn measure(history: &OpTable<'_>, is_atomic: bool, budget: &Budget<'_
             all.proof = proof;
         }
     }
+
     if all.staleness.at_least.is_none() {
         all.staleness.at_most = None;
     }
     all
 }
 
+/// A read and the write that it returned, as positions among the operations of a search.
+#[derive(Clone, Copy)]
+struct ReadWithSource {
+    read: usize,
+    /// `None` for the initial value.
+    source: Option<usize>,
+}
+
+/// The operations of one key, prepared for searches.
 struct KeyStaleness<'a> {
     history: &'a OpTable<'a>,
     /// A write ends with the first read that returned it, at the latest.
     ops: Vec<SearchOp>,
     /// The reads that reveal their write, with it.
-    sources: Vec<(usize, Option<usize>)>,
+    sources: Vec<ReadWithSource>,
     /// An operation that returned a value that no operation can have written.
     impossible: Option<u32>,
 }
@@ -120,74 +143,48 @@ struct KeyStaleness<'a> {
 impl<'a> KeyStaleness<'a> {
     fn new(history: &'a OpTable<'a>) -> Self {
         let known = ReadsFrom::new(history);
-        let mut ops = SearchOp::from_history(history);
         let op_of = |node: u32| known.node(node).op as usize;
-        let as_ops = |(read, source): (u32, Option<u32>)| (op_of(read), source.map(op_of));
-        let mut sources: Vec<(usize, Option<usize>)> = known.reads().map(as_ops).collect();
-        // Late reads first, so that a series of cas with unknown outcome is shortened from its end.
-        loop {
-            let mut is_new = false;
-            for &(read, source) in sources.iter().rev() {
-                let Some(source) = source else { continue };
-                let end = ops[read].completed;
-                let write = &mut ops[source];
-                is_new |= !write.needed || end < write.completed;
-                write.needed = true;
-                write.completed = write.completed.min(end);
-            }
-            if !is_new {
-                break;
-            }
-        }
-        let early = sources.iter().find(|(read, source)| {
-            source.is_some_and(|source| ops[*read].completed < ops[source].invoked)
+        let sources = known.reads().map(|(read, source)| ReadWithSource {
+            read: op_of(read),
+            source: source.map(op_of),
         });
-        let early = early.map(|(read, _)| *read as u32);
-        // An operation with unknown outcome is unnecessary if no read can have seen it.
-        let mut seen = vec![false; history.key_of.len()];
-        for slot in ops.iter().filter_map(|op| op.kind.reads()) {
-            seen[slot as usize] = true;
-        }
-        let any = ops.iter().any(|op| matches!(op.kind, RwKind::ReadOther(_)));
-        let is_seen = |slot| any || seen[slot as usize];
-        let mut places = vec![0; ops.len()];
-        let mut kept = Vec::with_capacity(ops.len());
-        for (place, op) in ops.iter().enumerate() {
-            places[place] = kept.len();
-            if op.needed || op.kind.writes().is_none_or(is_seen) {
-                kept.push(*op);
-            }
-        }
-        for (read, source) in &mut sources {
-            *read = places[*read];
-            *source = source.map(|source| places[source]);
-        }
+        let mut sources: Vec<ReadWithSource> = sources.collect();
+
+        let mut ops = SearchOp::from_history(history);
+        shorten_writes(&mut ops, &sources);
+        let impossible = known.unexplained.or(find_early_read(&ops, &sources));
+        let ops = without_unseen_writes(history, &ops, &mut sources);
         KeyStaleness {
             history,
-            ops: kept,
+            ops,
             sources,
-            impossible: known.unexplained.or(early),
+            impossible,
         }
     }
 
-    fn measure(&self, budget: &Budget<'_>) -> (Staleness, Option<Box<Witness>>) {
-        let none = Staleness::between(None, None);
+    /// Narrows the bounds in rounds, so that one hard search cannot use up the budget.
+    fn measure(&self, budget: &Budget<'_>) -> StaleBounds {
         if let Some(op) = self.impossible {
             let proof = witness::thin_air_or_early(self.history, Property::KAtomicity, op);
-            return (none, Some(proof));
+            return StaleBounds::unbounded(proof);
         }
+
         let (mut least, mut proof) = self.lower_bound(budget);
         let mut most = None;
         let mut moves = MOVES_IN_FIRST_ROUND;
         loop {
+            // Any order gives an upper bound.
             if most.is_none() {
                 let mut search = self.search(usize::MAX);
                 match search.run(moves, 0, budget) {
                     StaleStatus::Found(stale) => most = Some(stale.max(least)),
-                    StaleStatus::Refuted => return (none, Some(no_order_witness(&search, None))),
+                    StaleStatus::Refuted => {
+                        return StaleBounds::unbounded(no_order_witness(&search, None));
+                    }
                     StaleStatus::Paused => {}
                 }
             }
+
             let mut k = least;
             while most.is_none_or(|most| k < most) && k <= self.ops.len() && budget.allows(0) {
                 let mut search = self.search(k);
@@ -201,8 +198,10 @@ impl<'a> KeyStaleness<'a> {
                 }
                 k += 1;
             }
+
             if most == Some(least) || !budget.allows(0) || moves == u64::MAX {
-                return (Staleness::between(Some(least), most), proof);
+                let staleness = Staleness::between(Some(least), most);
+                return StaleBounds { staleness, proof };
             }
             moves = moves.saturating_mul(8);
         }
@@ -218,9 +217,10 @@ impl<'a> KeyStaleness<'a> {
         let is_write = |op: &&SearchOp| op.needed && op.kind.writes().is_some();
         let mut ended: Vec<&SearchOp> = self.ops.iter().filter(is_write).collect();
         sort_by_u64(&mut ended, |op| op.completed);
+
         let mut least = 1;
         let mut proof = None;
-        for &(read, source) in &self.sources {
+        for &ReadWithSource { read, source } in &self.sources {
             if !budget.allows(0) {
                 break;
             }
@@ -231,6 +231,7 @@ impl<'a> KeyStaleness<'a> {
             let lately = ended[..before].iter().rev();
             let lately = lately.take_while(|op| op.completed >= after);
             let between = lately.filter(|op| op.invoked >= after);
+
             let count = between.clone().count();
             if count >= least {
                 least = count + 1;
@@ -241,6 +242,63 @@ impl<'a> KeyStaleness<'a> {
         }
         (least, proof)
     }
+}
+
+/// Makes each write that a read returned necessary, and ends it with that read at the latest.
+fn shorten_writes(ops: &mut [SearchOp], sources: &[ReadWithSource]) {
+    loop {
+        let mut has_changed = false;
+        // Late reads first, so that a series of cas with unknown outcome is shortened from its end.
+        for &ReadWithSource { read, source } in sources.iter().rev() {
+            let Some(source) = source else { continue };
+            let end = ops[read].completed;
+            let write = &mut ops[source];
+            has_changed |= !write.needed || end < write.completed;
+            write.needed = true;
+            write.completed = write.completed.min(end);
+        }
+        if !has_changed {
+            return;
+        }
+    }
+}
+
+/// Finds a read that ended before its write began.
+fn find_early_read(ops: &[SearchOp], sources: &[ReadWithSource]) -> Option<u32> {
+    let early = sources.iter().find(|&&ReadWithSource { read, source }| {
+        source.is_some_and(|source| ops[read].completed < ops[source].invoked)
+    })?;
+    Some(early.read as u32)
+}
+
+/// Leaves out the writes of unknown outcome that no read can have seen, and renumbers `sources`.
+fn without_unseen_writes(
+    history: &OpTable<'_>,
+    ops: &[SearchOp],
+    sources: &mut [ReadWithSource],
+) -> Vec<SearchOp> {
+    let mut is_read = vec![false; history.key_of.len()];
+    for slot in ops.iter().filter_map(|op| op.kind.reads()) {
+        is_read[slot as usize] = true;
+    }
+    // A failed cas may have seen any value.
+    let has_failed_cas = ops.iter().any(|op| matches!(op.kind, RwKind::ReadOther(_)));
+    let is_seen = |slot| has_failed_cas || is_read[slot as usize];
+
+    let mut places = vec![0; ops.len()];
+    let mut kept = Vec::with_capacity(ops.len());
+    for (place, op) in ops.iter().enumerate() {
+        places[place] = kept.len();
+        if op.needed || op.kind.writes().is_none_or(is_seen) {
+            kept.push(*op);
+        }
+    }
+
+    for ReadWithSource { read, source } in sources {
+        *read = places[*read];
+        *source = source.map(|source| places[source]);
+    }
+    kept
 }
 
 /// The evidence that there is no order in which reads return one of the `k` newest values, or any.
@@ -370,7 +428,7 @@ mod tests {
         let operations = history.operations().expect("a history");
         let acts = OpTable::new(&history, &operations, Nil::Initial).expect("of registers");
         let budget = Budget::new(limits);
-        let judged = KeyStaleness::new(&acts).measure(&budget).0;
+        let judged = KeyStaleness::new(&acts).measure(&budget).staleness;
         (judged, budget.moves())
     }
 

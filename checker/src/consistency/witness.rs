@@ -116,7 +116,10 @@ impl InvolvedOp {
         };
         let is_read =
             matches!(operation.f.as_str(), "read" | "get") || operation.argument == Value::Null;
-        let value = seen.filter(|_| is_read).unwrap_or(&operation.argument);
+        let value = match seen {
+            Some(seen) if is_read => seen,
+            _ => &operation.argument,
+        };
         InvolvedOp {
             process: operation.process,
             f: operation.f.clone(),
@@ -129,6 +132,7 @@ impl InvolvedOp {
     }
 }
 
+/// The names O1, O2, … of the operations in a witness.
 struct OpLabels<'a> {
     operations: &'a [Operation],
     /// By invocation.
@@ -145,11 +149,10 @@ impl<'a> OpLabels<'a> {
         }
     }
 
+    /// The name of an operation, which must be one of those involved.
     fn name(&self, operation: u32) -> String {
-        match self.involved.binary_search(&operation) {
-            Ok(place) => format!("O{}", place + 1),
-            Err(_) => String::new(),
-        }
+        let place = self.involved.partition_point(|&other| other < operation);
+        format!("O{}", place + 1)
     }
 
     fn witness(&self, property: Property, why: String) -> Box<Witness> {
@@ -179,14 +182,25 @@ pub(super) fn thin_air(ops: &OpTable<'_>, property: Property, op: u32) -> Box<Wi
     let failed = slot.and_then(|slot| ops.failed.get(&slot).copied());
     let involved = std::iter::once(read.operation).chain(failed);
     let labels = OpLabels::new(ops.operations, involved.collect());
+
     let seen = labels.name(read.operation);
     let why = match failed.map(|failed| labels.name(failed)) {
         Some(by) => format!("{seen} read a value that only {by} wrote, and that write failed"),
         None => format!("{seen} read a value that was never written to its key"),
     };
     let mut witness = labels.witness(property, why);
-    witness.pattern = is_causal(property).then_some("ThinAirRead");
+    if is_causal(property) {
+        witness.pattern = Some("ThinAirRead");
+    }
     witness
+}
+
+/// The writes that show that a read is too old.
+pub(super) struct Overwrite {
+    /// A write of the value that the read returned.
+    pub(super) source: Option<u32>,
+    /// The write that began last among those that ended before the read began.
+    pub(super) later: Option<u32>,
 }
 
 /// A read returned a value that was overwritten, or not written yet.
@@ -194,32 +208,35 @@ pub(super) fn overwritten(
     ops: &OpTable<'_>,
     property: Property,
     op: u32,
-    (source, later): (Option<u32>, Option<u32>),
+    overwrite: Overwrite,
 ) -> Box<Witness> {
-    let operation = |op: u32| ops.list[op as usize].operation;
     let read = ops.list[op as usize];
-    let [source, later] = [source, later].map(|op| op.map(operation));
-    let is_other = matches!(read.kind, RwKind::ReadOther(_));
-    let is_initial = read.kind.reads() == Some(ops.initial[0]);
-    let later = later.filter(|_| is_other || is_initial || source.is_some());
-    if later.is_none() && !is_other {
-        return thin_air_or_early(ops, property, op);
-    }
+    let operation = |op: u32| ops.list[op as usize].operation;
+    let source = overwrite.source.map(operation);
+    let later = overwrite.later.map(operation);
     let involved = std::iter::once(read.operation).chain(source).chain(later);
     let labels = OpLabels::new(ops.operations, involved.collect());
+
     let seen = labels.name(read.operation);
-    let by = later.map_or_else(String::new, |later| labels.name(later));
-    let why = match source.map(|source| labels.name(source)) {
-        _ if is_other => {
-            let last = later.map(|_| format!(" after {by}, the last write that ended before"));
-            let last = last.unwrap_or_default();
-            format!("{seen} failed, though the key must have held its old value{last}")
+    let [source, later] = [source, later].map(|write| write.map(|write| labels.name(write)));
+    let is_failed_cas = matches!(read.kind, RwKind::ReadOther(_));
+    let is_initial = read.kind.reads() == Some(ops.initial[0]);
+    let why = match (source, later) {
+        (_, None) if is_failed_cas => {
+            format!("{seen} failed, though the key must have held its old value")
         }
-        None => format!("{seen} read the initial value, but {by} had overwritten it before"),
-        Some(source) => format!(
-            "{seen} read the value of {source}, but {by} had overwritten it before: it began after \
-             {source} and ended before {seen}"
+        (_, Some(later)) if is_failed_cas => format!(
+            "{seen} failed, though the key must have held its old value after {later}, the last \
+             write that ended before"
         ),
+        (None, Some(later)) if is_initial => {
+            format!("{seen} read the initial value, but {later} had overwritten it before")
+        }
+        (Some(source), Some(later)) => format!(
+            "{seen} read the value of {source}, but {later} had overwritten it before: it began \
+             after {source} and ended before {seen}"
+        ),
+        _ => return thin_air_or_early(ops, property, op),
     };
     labels.witness(property, why)
 }
@@ -281,8 +298,10 @@ pub(super) fn stale_read(
     labels.witness(Property::KAtomicity, why)
 }
 
+/// The longest list of operations in a witness. This and its proof should fit on a screen.
 const INVOLVED_MAX: usize = 16;
 
+/// The number of steps after which a proof stops justifying its edges.
 const STEPS_MAX: usize = 24;
 
 /// A violation that a graph proves.
@@ -292,89 +311,90 @@ pub(super) fn bad_pattern(
     property: Property,
     broken: &Pattern,
 ) -> Box<Witness> {
-    let (Pattern::Cycle(graph, _) | Pattern::Initial(graph, ..) | Pattern::Overwritten(graph, _)) =
-        broken;
-    let mut proof = ProofBuilder {
-        graph,
-        nodes: sources.nodes.len() as u32,
-        steps: Vec::new(),
-    };
-    // The nodes that the violation names, each of which comes before the next.
-    let ends = match broken {
-        Pattern::Cycle(_, cycle) => {
-            proof.add(cycle);
-            vec![]
-        }
-        Pattern::Initial(_, write, read) => vec![*write, *read],
-        Pattern::Overwritten(_, nodes) => nodes.to_vec(),
-    };
-    for pair in ends.windows(2) {
-        proof.add_path(pair[0], pair[1], graph.edges.len() as u32);
-    }
-    let claimed = proof.steps.len();
-    let (steps, is_cut) = proof.finish();
+    let proof = Proof::new(broken, sources.nodes.len() as u32);
     let operation = |node: u32| ops.list[sources.node(node).op as usize].operation;
-    let of_edge = |edge: &OpEdge| {
-        let third = match edge.label {
-            Reason::Seen(node) | Reason::Overwritten(node) => Some(node),
-            Reason::Session | Reason::ReadFrom | Reason::Initial => None,
-        };
-        [edge.from, edge.to].into_iter().chain(third)
-    };
-    let nodes = steps.iter().flat_map(of_edge).chain(ends);
+    let nodes = proof
+        .steps
+        .iter()
+        .flat_map(nodes_of)
+        .chain(chain_of(broken));
     let labels = OpLabels::new(ops.operations, nodes.map(operation).collect());
     let name = |node: u32| labels.name(operation(node));
-    let is_plain = |steps: &[OpEdge]| {
-        let mut steps = steps.iter();
-        steps.all(|it| matches!(it.label, Reason::Session | Reason::ReadFrom))
+
+    let mut witness = labels.witness(property, describe_pattern(broken, &proof, &name));
+    if is_causal(property) {
+        witness.pattern = Some(pattern_name(broken, &proof, property));
+    }
+
+    for edge in &proof.steps {
+        // It is obvious that the read of a cas comes before its write.
+        if operation(edge.from) != operation(edge.to) {
+            witness.steps.push(describe_edge(edge, &name));
+        }
+    }
+    if proof.is_cut {
+        witness.steps.push("(more steps are not shown)".to_owned());
+    }
+    witness
+}
+
+/// The nodes that the description of an edge mentions.
+fn nodes_of(edge: &OpEdge) -> impl Iterator<Item = u32> + use<> {
+    let third = match edge.label {
+        Reason::Seen(node) | Reason::Overwritten(node) => Some(node),
+        Reason::Session | Reason::ReadFrom | Reason::Initial => None,
     };
-    let (why, patterns) = match broken {
+    [edge.from, edge.to].into_iter().chain(third)
+}
+
+/// The violation in one sentence.
+fn describe_pattern(broken: &Pattern, proof: &Proof, name: &dyn Fn(u32) -> String) -> String {
+    match broken {
         Pattern::Cycle(..) => {
-            let cycle = &steps[..claimed];
-            let mut names: Vec<String> = cycle.iter().map(|edge| name(edge.from)).collect();
+            let mut names: Vec<String> = proof.claim().iter().map(|edge| name(edge.from)).collect();
+            // Both nodes of a cas have the same name.
             names.dedup();
-            let why = match names.as_slice() {
+            match names.as_slice() {
                 [one] => format!("{one} would have to come before itself"),
                 names => format!(
                     "{} form a cycle in which each must come before the next",
                     names.join(", ")
                 ),
-            };
-            let derived = match property {
-                Property::CausalMemory => "CyclicHB",
-                _ => "CyclicCF",
-            };
-            (why, if is_plain(cycle) { "CyclicCO" } else { derived })
+            }
         }
         Pattern::Initial(_, write, read) => {
             let [write, read] = [*write, *read].map(name);
-            let why = format!(
+            format!(
                 "{read} read the initial value of its key, though {write} had to come before it"
-            );
-            match is_plain(&steps) {
-                true => (why, "WriteCOInitRead"),
-                false => (why, "WriteHBInitRead"),
-            }
+            )
         }
         Pattern::Overwritten(_, nodes) => {
             let [first, second, read] = nodes.map(name);
-            let why = format!(
+            format!(
                 "{read} read the value of {first}, though {second} overwrote it and has to come \
                  between them"
-            );
-            (why, "WriteCORead")
+            )
         }
-    };
-    let mut witness = labels.witness(property, why);
-    witness.pattern = is_causal(property).then_some(patterns);
-    // It is obvious that the read of a cas comes before its write.
-    let is_telling = |edge: &&OpEdge| operation(edge.from) != operation(edge.to);
-    let steps = steps.iter().filter(is_telling);
-    witness.steps = steps.map(|edge| describe_edge(edge, &name)).collect();
-    if is_cut {
-        witness.steps.push("(more steps are not shown)".to_owned());
     }
-    witness
+}
+
+/// The name of a bad pattern in the paper that `causal` follows.
+fn pattern_name(broken: &Pattern, proof: &Proof, property: Property) -> &'static str {
+    match broken {
+        Pattern::Cycle(..) if is_in_causal_order(proof.claim()) => "CyclicCO",
+        Pattern::Cycle(..) if property == Property::CausalMemory => "CyclicHB",
+        Pattern::Cycle(..) => "CyclicCF",
+        Pattern::Initial(..) if is_in_causal_order(&proof.steps) => "WriteCOInitRead",
+        Pattern::Initial(..) => "WriteHBInitRead",
+        Pattern::Overwritten(..) => "WriteCORead",
+    }
+}
+
+/// Returns true if none of the edges was inferred.
+fn is_in_causal_order(edges: &[OpEdge]) -> bool {
+    edges
+        .iter()
+        .all(|edge| matches!(edge.label, Reason::Session | Reason::ReadFrom))
 }
 
 fn describe_edge(edge: &OpEdge, name: &dyn Fn(u32) -> String) -> String {
@@ -395,7 +415,52 @@ fn describe_edge(edge: &OpEdge, name: &dyn Fn(u32) -> String) -> String {
     format!("{from} before {to}: {why}")
 }
 
-/// Edges, each followed by those that justify it.
+/// The nodes that a violation names, each of which comes before the next. A cycle has none.
+fn chain_of(broken: &Pattern) -> Vec<u32> {
+    match broken {
+        Pattern::Cycle(..) => Vec::new(),
+        Pattern::Initial(_, write, read) => vec![*write, *read],
+        Pattern::Overwritten(_, nodes) => nodes.to_vec(),
+    }
+}
+
+/// The edges of a violation, followed by those that justify them.
+struct Proof {
+    steps: Vec<OpEdge>,
+    /// The number of steps that are the violation itself.
+    claimed: usize,
+    /// True if more steps were left out.
+    is_cut: bool,
+}
+
+impl Proof {
+    /// Proves a violation in a graph whose first `nodes` vertices are reads and writes.
+    fn new(broken: &Pattern, nodes: u32) -> Self {
+        let (Pattern::Cycle(graph, _)
+        | Pattern::Initial(graph, ..)
+        | Pattern::Overwritten(graph, _)) = broken;
+        let mut builder = ProofBuilder {
+            graph,
+            nodes,
+            steps: Vec::new(),
+        };
+
+        if let Pattern::Cycle(_, cycle) = broken {
+            builder.add(cycle);
+        }
+        for pair in chain_of(broken).windows(2) {
+            builder.add_path(pair[0], pair[1], graph.edges.len() as u32);
+        }
+        builder.finish()
+    }
+
+    /// The edges of the violation, without their justification.
+    fn claim(&self) -> &[OpEdge] {
+        &self.steps[..self.claimed]
+    }
+}
+
+/// Collects the edges of a proof, each only once.
 struct ProofBuilder<'a> {
     graph: &'a OpGraph,
     nodes: u32,
@@ -404,6 +469,7 @@ struct ProofBuilder<'a> {
 }
 
 impl ProofBuilder<'_> {
+    /// Adds a shortest path among the first `bound` edges of the graph.
     fn add_path(&mut self, from: u32, to: u32, bound: u32) {
         if let Some(path) = self.graph.shortest_path(from, to, bound) {
             self.add(&path);
@@ -418,6 +484,7 @@ impl ProofBuilder<'_> {
         let mut edges: Vec<(OpEdge, u32)> = edges.collect();
         let first = edges.iter().position(|(edge, _)| is_node(edge.from));
         edges.rotate_left(first.unwrap_or(0));
+
         let mut from = None;
         for (mut edge, place) in edges {
             edge.from = from.take().unwrap_or(edge.from);
@@ -432,11 +499,14 @@ impl ProofBuilder<'_> {
         }
     }
 
-    /// The steps so far and those that justify them, and whether more were left out.
-    fn finish(mut self) -> (Vec<OpEdge>, bool) {
-        let most = self.steps.len().max(STEPS_MAX);
+    /// Justifies the steps so far, and then their justifications. An edge is justified only by
+    /// earlier edges, so the proof is not circular.
+    fn finish(mut self) -> Proof {
+        let claimed = self.steps.len();
+        let most = claimed.max(STEPS_MAX);
         let mut steps = Vec::new();
-        while let Some(&(edge, place)) = self.steps.get(steps.len()).filter(|_| steps.len() < most)
+        while steps.len() < most
+            && let Some(&(edge, place)) = self.steps.get(steps.len())
         {
             steps.push(edge);
             match edge.label {
@@ -445,7 +515,13 @@ impl ProofBuilder<'_> {
                 Reason::Session | Reason::ReadFrom | Reason::Initial => {}
             }
         }
-        (steps, self.steps.len() > most)
+
+        let is_cut = self.steps.len() > most;
+        Proof {
+            steps,
+            claimed,
+            is_cut,
+        }
     }
 }
 

@@ -6,8 +6,9 @@ use std::sync::Arc;
 
 use tribunal_histories::Value;
 
+use super::class_key::{Answer, ClassKey};
 use super::memo::Reply;
-use super::steps::{Answer, ClassKey, Doubt};
+use super::steps::Doubt;
 use super::{Access, AnswerPart, ModelOperation, ModelState};
 use crate::interrupt;
 use crate::linearizability::calls::encode::KeyHistory;
@@ -142,11 +143,15 @@ pub(crate) fn hardest_key<'a>(undecided: impl Iterator<Item = &'a KeyHistory>) -
     let of_model = undecided.filter(|key| key.spec.model().is_some());
     let key = of_model.max_by_key(|key| unknown_calls(key))?;
 
-    let (name, count) = (key.key.as_ref()?, unknown_calls(key));
+    let name = key.key.as_ref()?;
+    let count = unknown_calls(key);
+    if count <= 1 {
+        return None;
+    }
     let name = value_text(name);
-    (count > 1).then(|| {
-        format!("key {name} is undecided, and has {count} changes with an unknown outcome")
-    })
+    Some(format!(
+        "key {name} is undecided, and has {count} changes with an unknown outcome"
+    ))
 }
 
 /// An answer that the model gives in none of the possible states.
@@ -158,8 +163,14 @@ pub(super) struct Refusal<'a> {
     pub(super) states: &'a [Arc<ModelState>],
     /// Whether an earlier state could have answered.
     pub(super) is_stale: bool,
-    /// The call before which the answer was last possible, with its position in the longest order.
-    pub(super) turning_point: Option<(usize, &'a ClassKey)>,
+    pub(super) turning_point: Option<TurningPoint<'a>>,
+}
+
+/// The call before which a refused answer was last possible.
+pub(super) struct TurningPoint<'a> {
+    /// Its position in the longest order, counted from 1.
+    pub(super) number: usize,
+    pub(super) class: &'a ClassKey,
 }
 
 impl Refusal<'_> {
@@ -199,9 +210,9 @@ impl fmt::Display for Refusal<'_> {
         if self.operations[self.class.call.operation].access == Access::StaleRead {
             write!(f, ". It was a final read, which must be current")?;
         }
-        if let Some((position, class)) = self.turning_point {
+        if let Some(TurningPoint { number, class }) = self.turning_point {
             let call = self.call_text(class);
-            write!(f, ". That answer was possible until `{call}` (#{position})")?;
+            write!(f, ". That answer was possible until `{call}` (#{number})")?;
         }
         Ok(())
     }

@@ -7,16 +7,20 @@
 //! Each guess is one more possible state. So a search first leaves out the values that other
 //! operations have received. Only if that refutes the key does it try all of them, and then only
 //! those up to the point of the refutation.
+//!
+//! For example, `create()` returns an id. One call returned 3, a second timed out, and a later
+//! `list()` returned `[3, 7]`. The guesses for the second call are 7, which was seen and which no
+//! other `create()` returned, and the unseen numbers right above 0, 3 and 7.
 
 use std::collections::BTreeSet;
 use std::mem::{Discriminant, discriminant};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use rustc_hash::FxHashMap;
 use tribunal_histories::{History, Kind, Value};
 
-use super::memo::lock;
-use super::steps::{Answer, ClassKey};
+use super::class_key::{Answer, ClassKey};
 use super::{ModelSpec, ModelState};
 use super::{numbered, numbers};
 
@@ -30,6 +34,29 @@ const GAP_WIDTH: i64 = 8;
 /// The distance of made-up numbers from real ones. It gives them enough digits to be found in the
 /// text of a state.
 const FAR: i64 = 1_000_000;
+
+/// The effort that the steps of a key spend on guesses, and on checking the model.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub(super) enum Scrutiny {
+    /// Until a first refutation, the guesses leave out values that other operations have received.
+    Quick,
+    /// Every value of the first `classes` is guessed, and every reply of the model is confirmed.
+    Thorough { classes: usize },
+}
+
+impl Scrutiny {
+    pub(super) fn is_thorough(self) -> bool {
+        self != Scrutiny::Quick
+    }
+
+    /// Whether every value of the first `count` classes is guessed.
+    pub(super) fn covers(self, count: usize) -> bool {
+        match self {
+            Scrutiny::Quick => count == 0,
+            Scrutiny::Thorough { classes } => count <= classes,
+        }
+    }
+}
 
 /// Some answers of each operation, on any key.
 pub(super) struct AnswerSamples(Vec<BTreeSet<Value>>);
@@ -56,12 +83,18 @@ impl AnswerSamples {
 pub(super) struct Guesses {
     /// Values of the history.
     pub(super) seen: BTreeSet<Value>,
-    /// For each form that the part may have: values next to the seen ones, in ascending order.
-    pub(super) gaps: Vec<(Form, Vec<Value>)>,
+    /// One entry for each form that the part may have.
+    pub(super) gaps: Vec<Gaps>,
+}
+
+/// Unseen values of one form, next to the seen ones.
+pub(super) struct Gaps {
+    form: Form,
+    pub(super) ascending: Vec<Value>,
 }
 
 #[derive(Clone, Copy)]
-pub(super) enum Form {
+enum Form {
     Number,
     Text,
     /// A text that ends with a number, such as `job-17` or `1700000000000-3`. A model may parse it.
@@ -86,16 +119,50 @@ impl Guesses {
     /// For each form: a value above all others, which the state does not contain.
     pub(super) fn made_up(&self, state: &ModelState) -> Vec<Value> {
         let mut values = Vec::new();
-        for (form, gaps) in &self.gaps {
-            let mut candidates = (0..FAR).map_while(|count| form.far_above(gaps.last()?, count));
+        for Gaps { form, ascending } in &self.gaps {
+            let mut candidates =
+                (0..FAR).map_while(|count| form.far_above(ascending.last()?, count));
             values.extend(candidates.find(|it| !state.text().contains(&it.to_text())));
         }
         values
     }
 }
 
-/// The operation, the path of the part, and the number of classes whose values are all guessed.
-type Question = (usize, Vec<Value>, usize);
+/// A request for the guesses for one part of an answer.
+#[derive(PartialEq, Eq, Hash)]
+pub(super) struct Question {
+    pub(super) operation: usize,
+    pub(super) path: Vec<Value>,
+    pub(super) scrutiny: Scrutiny,
+}
+
+/// The values that one part has in the sampled answers. A guess must look like them.
+struct PartSamples<'a>(Vec<&'a Value>);
+
+impl<'a> PartSamples<'a> {
+    fn at(path: &[Value], answers: &'a BTreeSet<Value>) -> Self {
+        PartSamples(answers.iter().map(|answer| part_at(answer, path)).collect())
+    }
+
+    fn has_collection(&self) -> bool {
+        let mut parts = self.0.iter();
+        parts.any(|part| matches!(part, Value::List(_) | Value::Map(_)))
+    }
+
+    /// Whether the part may have the type of this value. Samples that are all nil exclude no type.
+    fn allow_type_of(&self, value: &Value) -> bool {
+        self.0.iter().all(|part| **part == Value::Null)
+            || self.0.iter().any(|part| type_of(part) == type_of(value))
+    }
+
+    fn first_numbered(&self) -> Option<&'a Value> {
+        self.0.iter().copied().find(|part| is_numbered(part))
+    }
+
+    fn are_all_numbered(&self) -> bool {
+        !self.0.is_empty() && self.0.iter().all(|part| is_numbered(part))
+    }
+}
 
 /// The numbers and texts in the history of one key.
 pub(super) struct KeyValues {
@@ -134,78 +201,96 @@ impl KeyValues {
         }
     }
 
-    /// The guesses are the values that were seen but that no change has returned, and all values of
-    /// the `thorough` classes.
-    ///
     /// Returns `None` if the part may be a list or an object, of which there are too many.
     pub(super) fn guesses(
         &self,
-        operation: usize,
-        path: &[Value],
+        question: Question,
         samples: &BTreeSet<Value>,
-        thorough: &[ClassKey],
+        classes: &[ClassKey],
     ) -> Option<Arc<Guesses>> {
-        let mut known = lock(&self.known);
-        let entry = known.entry((operation, path.to_vec(), thorough.len()));
-        let find = || self.find_guesses(path, samples, thorough).map(Arc::new);
-        entry.or_insert_with(find).clone()
+        let mut known = self.known.lock();
+        let guesses = known.entry(question).or_insert_with_key(|question| {
+            self.find_guesses(question, samples, classes).map(Arc::new)
+        });
+        guesses.clone()
     }
 
     fn find_guesses(
         &self,
-        path: &[Value],
+        question: &Question,
         samples: &BTreeSet<Value>,
-        thorough: &[ClassKey],
+        classes: &[ClassKey],
     ) -> Option<Guesses> {
-        let parts: Vec<&Value> = samples.iter().map(|it| part_at(it, path)).collect();
-        if parts
-            .iter()
-            .any(|it| matches!(it, Value::List(_) | Value::Map(_)))
-        {
+        let parts = PartSamples::at(&question.path, samples);
+        if parts.has_collection() {
             return None;
         }
-        let is_type_known = parts.iter().any(|part| **part != Value::Null);
-        let has_type_of = |value: &Value| {
-            let mut types = parts.iter().map(|part| type_of(part));
-            !is_type_known || types.any(|it| it == type_of(value))
+
+        let mut seen = self.seen_values(question, classes);
+        seen.retain(|value| parts.allow_type_of(value));
+
+        // A value that is only returned after the thorough classes is unseen for them.
+        let known = match question.scrutiny {
+            Scrutiny::Quick => &self.from_server,
+            Scrutiny::Thorough { .. } => &seen,
         };
+        let mut gaps = self.gaps_by_form(&parts, question.scrutiny);
+        gaps.retain_mut(|Gaps { ascending, .. }| {
+            ascending.retain(|value| !known.contains(value));
+            ascending
+                .first()
+                .is_some_and(|value| parts.allow_type_of(value))
+        });
+        Some(Guesses { seen, gaps })
+    }
+
+    /// Nil, the booleans, the server's values that no change has returned as this part, and all
+    /// values of the thorough classes.
+    fn seen_values(&self, question: &Question, classes: &[ClassKey]) -> BTreeSet<Value> {
+        let mut seen = BTreeSet::from([Value::Null, Value::Bool(false), Value::Bool(true)]);
 
         let answers = self.change_answers.iter();
-        let taken: BTreeSet<&Value> = answers.map(|it| part_at(it, path)).collect();
-        let free = self.from_server.iter().filter(|it| !taken.contains(it));
-
-        let mut seen = BTreeSet::from([Value::Null, Value::Bool(false), Value::Bool(true)]);
+        let taken: BTreeSet<&Value> = answers
+            .map(|answer| part_at(answer, &question.path))
+            .collect();
+        let free = self
+            .from_server
+            .iter()
+            .filter(|value| !taken.contains(value));
         seen.extend(free.cloned());
-        for class in thorough {
-            seen.extend(atoms(&class.call.argument));
-            if let Answer::Known(answer) = &class.answer {
-                seen.extend(atoms(answer));
+
+        if let Scrutiny::Thorough { classes: count } = question.scrutiny {
+            for class in &classes[..count] {
+                seen.extend(atoms(&class.call.argument));
+                if let Answer::Known(answer) = &class.answer {
+                    seen.extend(atoms(answer));
+                }
             }
         }
-        seen.retain(has_type_of);
+        seen
+    }
 
-        let mut gaps = vec![(Form::Number, self.number_gaps())];
-        let is_numbered = |part: &Value| as_text(part).is_some_and(numbered::is_numbered);
-        let numbered = parts.iter().copied().find(|part| is_numbered(part));
-        let are_all_numbered = numbered.is_some() && parts.iter().all(|part| is_numbered(part));
-        if let Some(example) = numbered {
-            gaps.push((Form::NumberedText, self.numbered_gaps(&example.to_text())));
-        }
-        if !are_all_numbered || !thorough.is_empty() {
-            gaps.push((Form::Text, self.text_gaps()));
+    fn gaps_by_form(&self, parts: &PartSamples<'_>, scrutiny: Scrutiny) -> Vec<Gaps> {
+        let mut gaps = vec![Gaps {
+            form: Form::Number,
+            ascending: self.number_gaps(),
+        }];
+        if let Some(example) = parts.first_numbered() {
+            gaps.push(Gaps {
+                form: Form::NumberedText,
+                ascending: self.numbered_gaps(&example.to_text()),
+            });
         }
 
-        // A value that is only returned after the `thorough` classes is unseen for them.
-        let known = if thorough.is_empty() {
-            &self.from_server
-        } else {
-            &seen
-        };
-        for (_, values) in &mut gaps {
-            values.retain(|value| !known.contains(value));
+        // If all samples are numbered, other texts are unlikely, but a refutation must exclude
+        // them.
+        if !parts.are_all_numbered() || scrutiny.is_thorough() {
+            gaps.push(Gaps {
+                form: Form::Text,
+                ascending: self.text_gaps(),
+            });
         }
-        gaps.retain(|(_, values)| values.first().is_some_and(has_type_of));
-        Some(Guesses { seen, gaps })
+        gaps
     }
 
     /// 0, and the numbers that come right after it or after one of the history.
@@ -259,6 +344,10 @@ fn type_of(value: &Value) -> Discriminant<Value> {
         Some(_) => discriminant(&Value::Int(0)),
         None => discriminant(value),
     }
+}
+
+fn is_numbered(value: &Value) -> bool {
+    as_text(value).is_some_and(numbered::is_numbered)
 }
 
 fn as_text(value: &Value) -> Option<&str> {

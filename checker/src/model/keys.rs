@@ -7,9 +7,10 @@ use std::time::{Duration, Instant};
 use rustc_hash::FxHashMap;
 use tribunal_histories::{History, HistoryError, Kind, Pair, Process, Value};
 
+use super::class_key::{Answer, ClassKey};
 use super::guesses::AnswerSamples;
 use super::memo::ModelCall;
-use super::steps::{Answer, CheckContext, ClassKey, KeySteps};
+use super::steps::{CheckContext, KeySteps};
 use super::{ModelSpec, OWN_WORKLOAD};
 use crate::Limits;
 use crate::linearizability::calls::decoder::{Decoded, OpClass, OpDecoder, RawAnswer};
@@ -151,10 +152,11 @@ impl ModelDecoder {
         }
 
         let operation = &self.context.model.operations()[key.call.operation];
-        let mut effect = Effect::Other;
-        if operation.access.is_read() {
-            effect = Effect::Observe(None);
-        }
+        let effect = if operation.access.is_read() {
+            Effect::Observe(None)
+        } else {
+            Effect::Other
+        };
         let class = self.classes.len() as u32;
         self.classes.push(CallClass {
             effect,

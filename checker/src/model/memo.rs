@@ -4,9 +4,10 @@
 //! in the same state, and a live check goes through the same steps again and again, so all searches
 //! share one memory.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use parking_lot::Mutex;
 use rustc_hash::FxHashMap;
 use tribunal_histories::Value;
 
@@ -89,22 +90,22 @@ struct KnownReply {
 impl StepMemo {
     /// Keeps the first mistake. Later ones often follow from it.
     pub(super) fn fail(&self, why: String) -> ModelFailed {
-        lock(&self.failure).get_or_insert(why);
+        self.failure.lock().get_or_insert(why);
         self.has_failed.store(true, Relaxed);
         ModelFailed
     }
 
     pub(super) fn failure(&self) -> Option<String> {
-        lock(&self.failure).clone()
+        self.failure.lock().clone()
     }
 
     pub(super) fn take_failure(&self) -> Option<String> {
         self.has_failed.store(false, Relaxed);
-        lock(&self.failure).take()
+        self.failure.lock().take()
     }
 
     fn remember(&self, step: &Step, known: KnownReply) {
-        let mut steps = lock(&self.steps);
+        let mut steps = self.steps.lock();
         if steps.bytes > BYTES_MAX {
             *steps = KnownSteps::default();
         }
@@ -121,7 +122,7 @@ impl ModelSpec {
         }
 
         // The lock is free while the model works, so that other threads can go on.
-        let known = lock(&self.memo.steps).replies.get(step).cloned();
+        let known = self.memo.steps.lock().replies.get(step).cloned();
         let (reply, is_confirmed) = match known {
             Some(known) if known.is_confirmed || !must_confirm => return Ok(known.reply),
             Some(known) => (known.reply, true),
@@ -242,9 +243,4 @@ fn bytes_of(step: &Step, reply: &Reply) -> usize {
         }
     }
     bytes
-}
-
-/// Ignores poisoning: no critical section leaves its data half changed.
-pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

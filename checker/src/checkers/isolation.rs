@@ -1,0 +1,237 @@
+//! Runs the checkers of transactions and of banks, and reports their results.
+
+use tribunal_histories::transactions::Transactions;
+use tribunal_histories::{History, HistoryError, Nil, Value};
+
+use super::follow_up_limits;
+use super::report::{CheckerReport, Summary, count_keys, describe_ops};
+use crate::linearizability::budget::Budget;
+use crate::transactions::{self, Level, Levels, bank};
+use crate::{ClientNames, Conclusion, Limits, Verdict};
+
+pub(super) fn check_level(
+    history: &History,
+    level: Level,
+    nil: Option<Nil>,
+    limits: &Limits,
+    names: ClientNames<'_>,
+) -> Result<CheckerReport, HistoryError> {
+    let all = Transactions::of(history)?;
+    of_transactions_with_names(&all, level, nil, limits, names)
+        .map_err(|repeated| repeated.into_error(history))
+}
+
+/// Checks transactions at an isolation level. Unless they satisfy it, the report also lists the
+/// levels that they do satisfy.
+///
+/// # Errors
+///
+/// If a transaction appends a value to the same list a second time.
+pub fn of_transactions(
+    all: &Transactions,
+    level: Level,
+    nil: Option<Nil>,
+    limits: &Limits,
+) -> Result<CheckerReport, transactions::DuplicateAppend> {
+    of_transactions_with_names(all, level, nil, limits, ClientNames::NONE)
+}
+
+/// Like [`of_transactions`], but the text in [`CheckerReport::witness`] has the names of clients
+/// for process numbers. The rest of the report is the same.
+///
+/// # Errors
+///
+/// The same as for [`of_transactions`].
+pub fn of_transactions_with_names(
+    all: &Transactions,
+    level: Level,
+    nil: Option<Nil>,
+    limits: &Limits,
+    names: ClientNames<'_>,
+) -> Result<CheckerReport, transactions::DuplicateAppend> {
+    let budget = Budget::new(limits);
+    let LevelCheck {
+        mut report,
+        analysis,
+    } = at_level(all, level, nil, limits, names)?;
+    let Some(analysis) = analysis else {
+        return Ok(report);
+    };
+    let known: &[_] = match report.verdict {
+        Conclusion::Valid => return Ok(report),
+        Conclusion::Invalid => &[(level, false)],
+        Conclusion::Unknown => &[],
+    };
+    let levels = analysis.levels(known, &follow_up_limits(&budget));
+
+    // An undecided level may follow from a stronger one, or a weaker one may be violated already.
+    if report.verdict == Conclusion::Unknown {
+        if levels.holds(level) == Some(true) {
+            report.verdict = Conclusion::Valid;
+            report.reason = None;
+            report.limited = false;
+            report.ran_out = None;
+        } else if let Some(&weaker) = levels.broken.iter().find(|&&broken| level.implies(broken)) {
+            let refuted = at_level(all, weaker, nil, &follow_up_limits(&budget), names)?.report;
+            if refuted.verdict == Conclusion::Invalid {
+                let about = report.about;
+                report = CheckerReport { about, ..refuted };
+            }
+        }
+    }
+
+    report.levels = Some(levels);
+    Ok(report)
+}
+
+/// The result of a check of one isolation level.
+pub(super) struct LevelCheck<'a> {
+    pub(super) report: CheckerReport,
+    /// The analysis of the transactions, from which other levels can be decided.
+    analysis: Option<transactions::Analysis<'a>>,
+}
+
+/// Checks transactions at one level, and tries no other.
+pub(super) fn at_level<'a>(
+    all: &'a Transactions,
+    level: Level,
+    nil: Option<Nil>,
+    limits: &Limits,
+    names: ClientNames<'_>,
+) -> Result<LevelCheck<'a>, transactions::DuplicateAppend> {
+    let options = transactions::Options { level, nil };
+    let (judged, analysis) = transactions::analyze(all, &options, &Budget::new(limits))?;
+
+    let keys = count_keys(judged.keys);
+    let about = format!(
+        "{} transactions on {keys}, {} reads, {level}",
+        judged.operations, judged.reads
+    );
+    let summary = Summary {
+        about,
+        operations: judged.operations,
+        completed_ok: judged.completed_ok,
+        keys: judged.keys,
+    };
+    let describe = |witness: &_| describe_anomalies(witness, &judged, names);
+    let mut report = CheckerReport::new(&judged.verdict, describe, summary);
+
+    if let Some(reason) = &mut report.reason
+        && judged.unordered_keys > 0
+    {
+        let keys = count_keys(judged.unordered_keys);
+        *reason += &format!("; no anomaly was found without the order of the writes to {keys}");
+    }
+    // A higher limit only helps if the check reached one.
+    report.limited = report.ran_out.is_some();
+    report.levels = Some(match report.verdict {
+        Conclusion::Valid => Levels::from_known(&[(level, true)]),
+        Conclusion::Invalid => Levels::from_known(&[(level, false)]),
+        Conclusion::Unknown => Levels::from_known(&[]),
+    });
+    Ok(LevelCheck { report, analysis })
+}
+
+/// Describes a witness, and names the other anomalies that were found.
+fn describe_anomalies(
+    witness: &transactions::Witness,
+    judged: &transactions::Report,
+    names: ClientNames<'_>,
+) -> String {
+    let others: Vec<&str> = judged
+        .anomalies
+        .iter()
+        .filter(|&&anomaly| anomaly != witness.anomaly)
+        .map(|anomaly| anomaly.name())
+        .collect();
+
+    let mut text = witness.describe_with_names(names);
+    if !others.is_empty() {
+        text += &format!("\nOther anomalies: {}\n", others.join(", "));
+    }
+    text
+}
+
+/// Checks a bank by its totals, and by the order of reads and transfers.
+pub(super) fn check_bank(
+    history: &History,
+    overdrafts: bool,
+    snapshots: bool,
+    limits: &Limits,
+    names: ClientNames<'_>,
+) -> Result<CheckerReport, HistoryError> {
+    let budget = Budget::new(limits);
+    let options = bank::Options {
+        negative_balances: overdrafts,
+        initial: None,
+    };
+    let (level, judged) = if snapshots {
+        (
+            Level::SnapshotIsolation,
+            bank::decide_snapshots(history, &options, limits)?,
+        )
+    } else {
+        (
+            Level::StrictSerializable,
+            bank::decide(history, &options, limits)?,
+        )
+    };
+
+    // If only the order is wrong, the user may have asked for more than the system claims.
+    let mut hint = describe_wrong_totals(&judged);
+    if let Verdict::Invalid(witness) = &judged.verdict
+        && witness.anomaly.is_of_order()
+        && !snapshots
+    {
+        let weaker = bank::decide_snapshots(history, &options, &follow_up_limits(&budget))?;
+        if weaker.verdict == Verdict::Valid {
+            hint = Some(format!(
+                "\nEvery read found a consistent snapshot, which is enough for --level {}.\n",
+                Level::SnapshotIsolation
+            ));
+        }
+    }
+
+    let describe = |witness: &bank::Witness| {
+        let mut text = describe_ops(history, &witness.operations, names);
+        text.extend(hint);
+        text
+    };
+    let summary = summarize_bank(history, &judged, level);
+    let mut report = CheckerReport::new(&judged.verdict, describe, summary);
+    if let Some(reason) = &mut report.reason {
+        *reason += " during the search for an order; every total is right";
+        report.limited = true;
+    }
+    Ok(report)
+}
+
+/// A line that lists the wrong totals that reads found, if there are any.
+fn describe_wrong_totals(judged: &bank::Report) -> Option<String> {
+    if judged.wrong_totals.is_empty() {
+        return None;
+    }
+
+    let totals: Vec<String> = judged
+        .wrong_totals
+        .iter()
+        .map(|(total, reads)| format!("{total} ({reads}×)"))
+        .collect();
+    Some(format!("\nWrong totals: {}\n", totals.join(", ")))
+}
+
+fn summarize_bank(history: &History, judged: &bank::Report, level: Level) -> Summary {
+    let source = match history.header.initial {
+        Value::Null => " according to the first read",
+        _ => "",
+    };
+    Summary {
+        about: format!(
+            "{} reads of {} accounts, {} in all{source}, {level}",
+            judged.reads, judged.accounts, judged.total
+        ),
+        operations: judged.operations,
+        completed_ok: judged.completed_ok,
+        keys: judged.accounts,
+    }
+}

@@ -1,0 +1,124 @@
+//! Runs the checker of linearizability, and reports its result.
+
+use tribunal_histories::transactions::Transactions;
+use tribunal_histories::{History, HistoryError, PackedHistory, Value};
+
+use super::follow_up_limits;
+use super::isolation::at_level;
+use super::report::{CheckerReport, Summary, count_keys, to_json};
+use crate::linearizability::budget::Budget;
+use crate::linearizability::counterexample::witness::Witness;
+use crate::transactions::Level;
+use crate::{ClientNames, Conclusion, Options, Prepared, Report, Spec, Verdict, check};
+
+pub(super) fn check_order(
+    history: &History,
+    options: &Options,
+    names: ClientNames<'_>,
+) -> Result<CheckerReport, HistoryError> {
+    match (options.spec, options.engine) {
+        (Spec::MultiRegister, None) => check_registers(history, options, names),
+        _ => search_order(history, options, names),
+    }
+}
+
+fn search_order(
+    history: &History,
+    options: &Options,
+    names: ClientNames<'_>,
+) -> Result<CheckerReport, HistoryError> {
+    Ok(order_report(check(history, options)?, options, names))
+}
+
+/// Like [`judge`](super::Checker::judge) for [`Order`](super::Checker::Order), in a small part of the memory. `None` in place of
+/// an error, which only the whole history can describe.
+pub fn of_packed(history: &PackedHistory, options: &Options) -> Option<CheckerReport> {
+    let judged = Prepared::of_packed(history, options)?.check(options);
+    Some(order_report(judged, options, ClientNames::NONE))
+}
+
+fn order_report(judged: Report, options: &Options, names: ClientNames<'_>) -> CheckerReport {
+    let (operations, keys) = (judged.operations, count_keys(judged.keys));
+    let about = format!("{operations} operations on {keys}, {}", options.spec);
+    let summary = Summary {
+        about,
+        operations: judged.operations,
+        completed_ok: judged.completed_ok,
+        keys: judged.keys,
+    };
+
+    let describe = |witness: &Witness| {
+        let mut text = witness.drawn_with_names(names).to_string();
+        text.extend(describe_others(&judged));
+        text
+    };
+    let mut report = CheckerReport::new(&judged.verdict, |witness| describe(witness), summary);
+
+    report.others = judged.others.iter().map(to_json).collect();
+    report.broken = judged.broken;
+    report.limited = report.verdict == Conclusion::Unknown;
+    if let Verdict::Invalid(witness) = judged.verdict {
+        report.unordered = Some(witness);
+    }
+    report
+}
+
+/// Checks a multi-register as strictly serializable transactions. That is the same question, and
+/// the dependencies between transactions often answer it without a search.
+fn check_registers(
+    history: &History,
+    options: &Options,
+    names: ClientNames<'_>,
+) -> Result<CheckerReport, HistoryError> {
+    // The specification decides which histories are malformed.
+    drop(Prepared::new(history, options)?);
+
+    // Only the search supports a different initial value for each register.
+    if matches!(history.header.initial, Value::Map(_)) {
+        return search_order(history, options, names);
+    }
+
+    let budget = Budget::new(&options.limits);
+    let Some(report) = check_as_transactions(history, options, names) else {
+        return search_order(history, options, names);
+    };
+    if report.verdict != Conclusion::Invalid {
+        return Ok(report);
+    }
+
+    // Prefer a witness of linearizability, if a short search finds one.
+    let mut follow_up = options.clone();
+    follow_up.limits = follow_up_limits(&budget);
+    let searched = search_order(history, &follow_up, names)?;
+    Ok(match searched.verdict {
+        Conclusion::Invalid => searched,
+        Conclusion::Valid | Conclusion::Unknown => report,
+    })
+}
+
+/// Returns `None` if the checker of transactions cannot read the history.
+fn check_as_transactions(
+    history: &History,
+    options: &Options,
+    names: ClientNames<'_>,
+) -> Option<CheckerReport> {
+    let all = Transactions::of(history).ok()?;
+    let level = Level::StrictSerializable;
+    let checked = at_level(&all, level, options.nil, &options.limits, names).ok()?;
+    Some(checked.report)
+}
+
+/// A line that names the other objects that are not linearizable, if there are any.
+fn describe_others(judged: &Report) -> Option<String> {
+    if judged.others.is_empty() {
+        return None;
+    }
+
+    let named: Vec<String> = judged.others.iter().map(Witness::object_name).collect();
+    let mut list = named.join(", ");
+    let unnamed = judged.broken.len().saturating_sub(1 + named.len());
+    if unnamed > 0 {
+        list += &format!(" and {unnamed} more");
+    }
+    Some(format!("\nAlso without an order: {list}.\n"))
+}

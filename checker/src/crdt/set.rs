@@ -1,0 +1,249 @@
+//! The convergence of one set.
+//!
+//! Each element is judged by its own adds and removes. After `add 1; remove 1; add 1`, one after the
+//! other, a final read must have 1. If the remove overlaps the second add, it may have 1 or not.
+
+use std::collections::BTreeSet;
+
+use rustc_hash::{FxHashMap, FxHashSet};
+use tribunal_histories::{Operation, Outcome, Value};
+
+use super::{Crdt, FinalReads, ParsedOp, may_count};
+use crate::Specification;
+use crate::specification::Set;
+use crate::specification::elements::{ElementsCall, ElementsReturn};
+use crate::verdict::{Breach, LISTED_MAX, list_values};
+
+/// Returns true if `one` was certainly over before `other` began.
+fn is_before(one: &Operation, other: &Operation) -> bool {
+    one.outcome != Outcome::Info && one.completed.is_some_and(|end| end < other.invoked)
+}
+
+/// The adds and removes of one element that may have taken effect.
+#[derive(Default)]
+struct ElementOps<'a> {
+    added: Vec<&'a Operation>,
+    removed: Vec<&'a Operation>,
+    /// The first remove that found the element.
+    taken: Option<&'a Operation>,
+    was_seen: bool,
+}
+
+impl<'a> ElementOps<'a> {
+    /// The first add that certainly took effect, and began after all removes had ended.
+    fn lasting_add(&self) -> Option<&'a Operation> {
+        self.added.iter().copied().find(|add| {
+            let is_certain = self.was_seen || matches!(add.outcome, Outcome::Ok(_));
+            is_certain && self.removed.iter().all(|remove| is_before(remove, add))
+        })
+    }
+}
+
+/// The elements that a read found.
+fn elements_read<'a>(call: &'a ElementsCall, returned: Option<&'a ElementsReturn>) -> &'a [Value] {
+    match (call, returned) {
+        (ElementsCall::Read, Some(ElementsReturn::All(all))) => all,
+        (ElementsCall::Contains(it), Some(ElementsReturn::Whether(true))) => {
+            std::slice::from_ref(it)
+        }
+        _ => &[],
+    }
+}
+
+impl Crdt for Set {
+    fn is_update(call: &ElementsCall) -> bool {
+        matches!(call, ElementsCall::Add(_) | ElementsCall::Remove(_))
+    }
+
+    fn is_read(call: &ElementsCall) -> bool {
+        matches!(call, ElementsCall::Read | ElementsCall::Contains(_))
+    }
+
+    fn check_key<'a>(&self, ops: &[ParsedOp<'a, Self>], finals: &FinalReads) -> Option<Breach<'a>> {
+        let initial: FxHashSet<Value> = self.initial().into_iter().collect();
+        let set = SetHistory::new(&initial, ops, finals);
+
+        ops.iter().filter_map(SetRead::parse).find_map(|read| {
+            set.find_unexpected(&read)
+                .or_else(|| set.find_undone(&read))
+                .or_else(|| set.find_lost(&read))
+        })
+    }
+}
+
+/// A read of a set that was answered.
+struct SetRead<'a, 'v> {
+    op: &'a Operation,
+    /// The element of a `contains`; `None` for a read of the whole set.
+    asked: Option<&'v Value>,
+    seen: &'v [Value],
+}
+
+impl<'a, 'v> SetRead<'a, 'v> {
+    fn parse(ParsedOp { op, call, returned }: &'v ParsedOp<'a, Set>) -> Option<Self> {
+        let asked = match call {
+            ElementsCall::Contains(element) => Some(element),
+            ElementsCall::Read => None,
+            _ => return None,
+        };
+        let seen = elements_read(call, Some(returned.as_ref()?));
+        Some(SetRead { op, asked, seen })
+    }
+}
+
+/// The operations on one set, and the elements that they leave in it.
+struct SetHistory<'a, 'v> {
+    initial: &'v FxHashSet<Value>,
+    ops: &'v [ParsedOp<'a, Set>],
+    finals: &'v FinalReads,
+    elements: FxHashMap<&'v Value, ElementOps<'a>>,
+    /// The elements that a final read must have, each with its add, unless it is an initial one.
+    kept: FxHashMap<&'v Value, Option<&'a Operation>>,
+    /// The elements that a final read must not have, each with its remove.
+    gone: FxHashMap<&'v Value, &'a Operation>,
+}
+
+impl<'a, 'v> SetHistory<'a, 'v> {
+    fn new(
+        initial: &'v FxHashSet<Value>,
+        ops: &'v [ParsedOp<'a, Set>],
+        finals: &'v FinalReads,
+    ) -> Self {
+        let mut elements = index_elements(ops);
+        for element in initial {
+            elements.entry(element).or_default();
+        }
+
+        let mut kept = FxHashMap::default();
+        let mut gone = FxHashMap::default();
+        for (&element, updates) in &elements {
+            let is_initial = initial.contains(element);
+            let times_added = updates.added.len() + usize::from(is_initial);
+            if let Some(add) = updates.lasting_add() {
+                kept.insert(element, Some(add));
+            } else if updates.removed.is_empty() && is_initial {
+                kept.insert(element, None);
+            } else if let Some(remove) = updates.taken
+                && times_added == 1
+            {
+                // After several adds, the remove may have seen only one of them.
+                gone.insert(element, remove);
+            }
+        }
+
+        SetHistory {
+            initial,
+            ops,
+            finals,
+            elements,
+            kept,
+            gone,
+        }
+    }
+
+    /// Unexpected: a read returns an element that no add had begun to add when the read ended.
+    fn find_unexpected(&self, read: &SetRead<'a, '_>) -> Option<Breach<'a>> {
+        let is_in_time = |add: &&Operation| Some(add.invoked) < read.op.completed;
+        let element = read.seen.iter().find(|element| {
+            !self.initial.contains(*element) && !self.adds_of(element).iter().any(is_in_time)
+        })?;
+
+        let why = if self.adds_of(element).is_empty() {
+            format!("a read returned {element}, which was never added")
+        } else {
+            format!("a read returned {element} before it was added")
+        };
+        Some(Breach::new("unexpected", why, vec![read.op]))
+    }
+
+    /// Undone: a final read returns an element that was certainly removed.
+    fn find_undone(&self, read: &SetRead<'a, '_>) -> Option<Breach<'a>> {
+        if !self.finals.contains(&read.op.invoked) {
+            return None;
+        }
+
+        let mut seen = read.seen.iter();
+        let (element, &remove) = seen.find_map(|element| self.gone.get_key_value(element))?;
+        let why = format!("{element} was removed, but is in a final read");
+        Some(Breach::new("undone", why, vec![remove, read.op]))
+    }
+
+    /// Lost: a final read misses an element that was certainly added, and not removed since.
+    fn find_lost(&self, read: &SetRead<'a, '_>) -> Option<Breach<'a>> {
+        if !self.finals.contains(&read.op.invoked) {
+            return None;
+        }
+
+        let seen: FxHashSet<&Value> = read.seen.iter().collect();
+        let mut lost = match read.asked {
+            Some(asked) => Vec::from_iter(self.kept.get_key_value(asked)),
+            None => Vec::from_iter(&self.kept),
+        };
+        lost.retain(|(element, _)| !seen.contains(*element));
+        lost.sort_unstable_by_key(|(element, add)| (add.map(|add| add.invoked), *element));
+        let (first, _) = lost.first()?;
+
+        let listed = list_values(lost.iter().map(|(element, _)| **element));
+        let mut why = format!("added successfully, but missing from a final read: {listed}");
+        let nodes = self.nodes_without(first).join(", ");
+        if !nodes.is_empty() {
+            why += &format!("; {first} is missing at {nodes}");
+        }
+
+        let adds = lost
+            .iter()
+            .filter_map(|(_, add)| **add)
+            .take(LISTED_MAX - 1);
+        Some(Breach::new(
+            "lost",
+            why,
+            std::iter::once(read.op).chain(adds).collect(),
+        ))
+    }
+
+    fn adds_of(&self, element: &Value) -> &[&'a Operation] {
+        self.elements
+            .get(element)
+            .map_or(&[], |updates| &updates.added)
+    }
+
+    /// The nodes at which a final read of the whole set misses an element, sorted by name.
+    fn nodes_without(&self, element: &Value) -> Vec<&'a str> {
+        let mut nodes = BTreeSet::new();
+        for read in self.ops.iter().filter_map(SetRead::parse) {
+            let is_final = self.finals.contains(&read.op.invoked);
+            if is_final && read.asked.is_none() && !read.seen.contains(element) {
+                nodes.extend(read.op.node.as_deref());
+            }
+        }
+        Vec::from_iter(nodes)
+    }
+}
+
+/// The updates of each element that may have taken effect, and whether a read saw the element.
+fn index_elements<'a, 'v>(ops: &'v [ParsedOp<'a, Set>]) -> FxHashMap<&'v Value, ElementOps<'a>> {
+    let mut elements: FxHashMap<&Value, ElementOps<'a>> = FxHashMap::default();
+    for ParsedOp { op, call, returned } in ops.iter().filter(|parsed| may_count(parsed.op)) {
+        match call {
+            ElementsCall::Add(element) => elements.entry(element).or_default().added.push(op),
+            // A remove that found nothing removed nothing.
+            ElementsCall::Remove(element) if *returned != Some(ElementsReturn::Whether(false)) => {
+                let updates = elements.entry(element).or_default();
+                updates.removed.push(op);
+                if *returned == Some(ElementsReturn::Whether(true)) {
+                    updates.taken.get_or_insert(op);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    for ParsedOp { call, returned, .. } in ops {
+        for element in elements_read(call, returned.as_ref()) {
+            if let Some(updates) = elements.get_mut(element) {
+                updates.was_seen = true;
+            }
+        }
+    }
+    elements
+}

@@ -1,0 +1,167 @@
+//! Asks a model for the outcomes of one call in one state.
+//!
+//! Instead of outcomes, the model may reply with a question for a part of the answer, such as the
+//! id that `create()` returned. It is then asked again with that part. If the history has no
+//! answer, it is asked once for each guess, and the outcomes of all guesses are possible.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+
+use tribunal_histories::Value;
+
+use super::{CheckContext, Doubt, KeySteps, POSSIBLE_MAX};
+use crate::model::class_key::{Answer, ClassKey};
+use crate::model::describe::EVERY_STATE;
+use crate::model::guesses::{Guesses, KeyValues, Question, part_at};
+use crate::model::memo::{Outcome, Reply, Step};
+use crate::model::{AnswerPart, ModelState};
+
+/// The number of unseen values that are tried one by one, if bisection finds none.
+const GAPS_TRIED: usize = 64;
+
+/// A model that asks for more parts of one answer probably asks forever.
+const PARTS_MAX: usize = 64;
+
+impl KeySteps {
+    /// All outcomes of a call in a state, including those with another answer than the recorded
+    /// one.
+    pub(super) fn outcomes(
+        &self,
+        state: &Arc<ModelState>,
+        class: &ClassKey,
+    ) -> Result<Vec<Outcome>, Doubt> {
+        let mut step = Step {
+            state: Arc::clone(state),
+            call: Arc::clone(&class.call),
+            parts: Vec::new(),
+        };
+        let mut outcomes = Vec::new();
+        self.add_outcomes(&mut step, &class.answer, &mut outcomes)?;
+        Ok(outcomes)
+    }
+
+    /// Asks the model, and supplies the parts of the answer that it asks for.
+    fn add_outcomes(
+        &self,
+        step: &mut Step,
+        answer: &Answer,
+        outcomes: &mut Vec<Outcome>,
+    ) -> Result<(), Doubt> {
+        if self.context.is_out_of_time() {
+            return Err(Doubt::OutOfTime);
+        }
+
+        self.model_steps.fetch_add(1, Relaxed);
+        let model = self.context.model;
+        let is_guess = !step.parts.is_empty() && !matches!(answer, Answer::Known(_));
+        match &*model.reply(step, self.scrutiny().is_thorough())? {
+            Reply::Outcomes(all) => outcomes.extend_from_slice(all),
+            // A guess may have a form that no real answer has.
+            Reply::Error(_) if is_guess => {}
+            Reply::Error(error) => {
+                let what = format!("failed: {}\n  {EVERY_STATE}", error.text);
+                return Err(model.fail_at(step, error.place.as_deref(), &what).into());
+            }
+            Reply::Ask(_) if step.parts.len() == PARTS_MAX => {
+                let what = format!("asked for more than {PARTS_MAX} parts of its answer");
+                return Err(model.fail_at(step, None, &what).into());
+            }
+            Reply::Ask(path) => match answer {
+                Answer::Known(whole) => {
+                    self.try_part(step, path, part_at(whole, path), answer, outcomes)?;
+                }
+                Answer::Echo | Answer::Unknown => self.guess_part(step, path, outcomes)?,
+            },
+        }
+        Ok(())
+    }
+
+    /// Returns whether the model accepts the part.
+    fn try_part(
+        &self,
+        step: &mut Step,
+        path: &[Value],
+        value: &Value,
+        answer: &Answer,
+        outcomes: &mut Vec<Outcome>,
+    ) -> Result<bool, Doubt> {
+        let known = outcomes.len();
+        step.parts.push(AnswerPart {
+            path: path.to_vec(),
+            value: value.clone(),
+        });
+        let added = self.add_outcomes(step, answer, outcomes);
+        step.parts.pop();
+
+        added?;
+        if outcomes.len() > POSSIBLE_MAX {
+            return Err(Doubt::TooManyStates);
+        }
+        Ok(outcomes.len() > known)
+    }
+
+    /// Adds the outcomes for every value that a part of an unknown answer may have had.
+    fn guess_part(
+        &self,
+        step: &mut Step,
+        path: &[Value],
+        outcomes: &mut Vec<Outcome>,
+    ) -> Result<(), Doubt> {
+        let guesses = self.guesses(step, path).ok_or(Doubt::CannotGuess)?;
+        for value in guesses.seen.iter().chain(&guesses.made_up(&step.state)) {
+            self.try_part(step, path, value, &Answer::Unknown, outcomes)?;
+        }
+
+        for gaps in &guesses.gaps {
+            outcomes.extend(self.smallest_accepted(step, path, &gaps.ascending)?);
+        }
+        Ok(())
+    }
+
+    /// The outcomes for the smallest of these values that the model accepts. If values must grow,
+    /// that one leaves the most room for later ones.
+    fn smallest_accepted(
+        &self,
+        step: &mut Step,
+        path: &[Value],
+        ascending: &[Value],
+    ) -> Result<Vec<Outcome>, Doubt> {
+        let mut smallest = Vec::new();
+        let (mut low, mut high) = (0, ascending.len());
+        while low < high {
+            let middle = low + (high - low) / 2;
+            let mut found = Vec::new();
+            if self.try_part(step, path, &ascending[middle], &Answer::Unknown, &mut found)? {
+                high = middle;
+                smallest = found;
+            } else {
+                low = middle + 1;
+            }
+        }
+
+        // Bisection can miss values that have an upper bound too.
+        if smallest.is_empty() && self.scrutiny().is_thorough() {
+            for value in ascending.iter().take(GAPS_TRIED) {
+                if self.try_part(step, path, value, &Answer::Unknown, &mut smallest)? {
+                    break;
+                }
+            }
+        }
+        Ok(smallest)
+    }
+
+    fn guesses(&self, step: &Step, path: &[Value]) -> Option<Arc<Guesses>> {
+        let CheckContext { model, samples, .. } = &*self.context;
+        let samples = samples.as_ref()?.of(step.call.operation);
+        let values = self
+            .values
+            .get_or_init(|| KeyValues::collect(&self.classes, model));
+
+        let question = Question {
+            operation: step.call.operation,
+            path: path.to_vec(),
+            scrutiny: self.scrutiny(),
+        };
+        values.guesses(question, samples, &self.classes)
+    }
+}

@@ -1,0 +1,99 @@
+//! Follows an order of calls through the states of a model.
+//!
+//! A replay first carries all possible states along, which needs no backtracking. If they become
+//! too many, it begins again and follows one state at a time.
+
+use rustc_hash::FxHashSet;
+
+use super::KeySteps;
+use crate::linearizability::calls::object::{DeadEnd, DynSteps, StateId};
+
+/// An order is replayed with all its possible states, as long as there are at most this many.
+const REPLAYED_MAX: usize = 64;
+
+/// The number of earlier states in which a refuted call is tried. That takes about a second.
+const LOOKED_BACK_MAX: usize = 5_000;
+
+/// The result of a replay with all possible states.
+enum Replayed {
+    Reached(StateId),
+    /// One of the calls is possible in none of the states.
+    Impossible,
+    TooManyStates,
+}
+
+impl KeySteps {
+    /// A state after these calls; `None` if they are impossible in this order.
+    pub(super) fn replay_order(&self, start: StateId, classes: &[u32]) -> Option<StateId> {
+        match self.replay_all(start, classes) {
+            Replayed::Reached(state) => Some(state),
+            Replayed::Impossible => None,
+            Replayed::TooManyStates => self.replay_one(start, classes),
+        }
+    }
+
+    fn replay_all(&self, mut state: StateId, classes: &[u32]) -> Replayed {
+        for class in classes {
+            if self.states(state).len() > REPLAYED_MAX {
+                return Replayed::TooManyStates;
+            }
+            match self.step(state, *class) {
+                Some(next) => state = next,
+                None => return Replayed::Impossible,
+            }
+        }
+        Replayed::Reached(state)
+    }
+
+    /// One possible state after these calls, by a depth-first search through the choices.
+    fn replay_one(&self, start: StateId, classes: &[u32]) -> Option<StateId> {
+        let mut visited = FxHashSet::default();
+        let mut open = vec![(0, start)];
+        while let Some((position, state)) = open.pop() {
+            if !visited.insert((position, state)) {
+                continue;
+            }
+
+            // A set of several states is split before the next call, so that sets stay small.
+            let choices = self.choices(state);
+            if !choices.is_empty() {
+                open.extend(choices.into_iter().map(|choice| (position, choice)));
+                continue;
+            }
+
+            let Some(class) = classes.get(position) else {
+                return Some(state);
+            };
+            open.extend(self.step(state, *class).map(|next| (position + 1, next)));
+        }
+        None
+    }
+
+    /// The position in the longest order of the call that has made the refuted one impossible: that
+    /// call was possible before it, and in no later state.
+    pub(super) fn turning_point(&self, dead_end: &DeadEnd<'_>) -> Option<usize> {
+        let states = self.states_along(dead_end.order)?;
+
+        let mut latest_first = (0..states.len()).rev().take(LOOKED_BACK_MAX);
+        let position = latest_first.find(|&position| {
+            let next = self.step(states[position], dead_end.class);
+            next.is_some_and(|next| next != KeySteps::ANY)
+        });
+
+        // No call follows the last state.
+        position.filter(|position| *position < dead_end.order.len())
+    }
+
+    /// The states before each call of an order, and after the last. `None` if they are too many.
+    fn states_along(&self, order: &[u32]) -> Option<Vec<StateId>> {
+        let mut states = vec![KeySteps::INITIAL];
+        for class in order {
+            let last = *states.last()?;
+            if self.states(last).len() > REPLAYED_MAX {
+                return None;
+            }
+            states.push(self.step(last, *class)?);
+        }
+        Some(states)
+    }
+}

@@ -1,0 +1,257 @@
+//! The log of one key, as sends and polls have shown it.
+
+use std::collections::BTreeMap;
+
+use rustc_hash::FxHashMap;
+use tribunal_histories::{Operation, Outcome, Value};
+
+use super::parse::PolledMessage;
+use crate::verdict::Breach;
+
+/// The property that a lost message breaks.
+pub(super) const LOST: &str = "lost";
+/// The property that decreasing offsets break.
+pub(super) const BACKWARDS: &str = "backwards";
+
+/// An offset, and the operation that returned it.
+#[derive(Clone, Copy)]
+pub(super) struct OffsetSeen<'a> {
+    pub(super) offset: i64,
+    pub(super) by: &'a Operation,
+}
+
+/// The contents of an offset.
+struct LogSlot<'a> {
+    message: &'a Value,
+    /// The first operation that shows it.
+    by: &'a Operation,
+    was_polled: bool,
+}
+
+/// Offsets that a poll passed over, so they must hold no message.
+struct OffsetGap<'a> {
+    after: i64,
+    /// The next offset that the poll returned; `None` if it found nothing.
+    before: Option<i64>,
+    by: &'a Operation,
+}
+
+/// The operations that sent one message.
+struct MessageSends<'a> {
+    /// The first one that did not fail, or else the first one.
+    first: &'a Operation,
+    /// The number of those that did not fail.
+    count: usize,
+}
+
+/// The messages of a key.
+#[derive(Default)]
+pub(super) struct KeyLog<'a> {
+    sends: FxHashMap<&'a Value, MessageSends<'a>>,
+    slots: BTreeMap<i64, LogSlot<'a>>,
+    /// The offsets of each message.
+    offsets: FxHashMap<&'a Value, Vec<i64>>,
+    /// The first poll of each message.
+    polled: FxHashMap<&'a Value, &'a Operation>,
+    gaps: Vec<OffsetGap<'a>>,
+    /// The highest offset that was polled by clients that do not name offsets.
+    reached: Option<OffsetSeen<'a>>,
+}
+
+impl<'a> KeyLog<'a> {
+    pub(super) fn count_send(&mut self, message: &'a Value, send: &'a Operation) {
+        let sends = self.sends.entry(message).or_insert(MessageSends {
+            first: send,
+            count: 0,
+        });
+        if send.outcome == Outcome::Fail {
+            return;
+        }
+
+        if sends.count == 0 {
+            sends.first = send;
+        }
+        sends.count += 1;
+    }
+
+    /// Records the offset that a `send` returned. Returns the violation if it held another message.
+    pub(super) fn record_sent(
+        &mut self,
+        offset: i64,
+        message: &'a Value,
+        send: &'a Operation,
+    ) -> Option<Breach<'a>> {
+        let slot = LogSlot {
+            message,
+            by: send,
+            was_polled: false,
+        };
+        self.fill_slot(offset, slot)
+    }
+
+    /// Records the answer of a poll, and moves `position`, the last offset that the client has
+    /// passed. Returns the first violation; the error says what was expected.
+    pub(super) fn record_polled(
+        &mut self,
+        entries: &'a [Value],
+        position: &mut Option<i64>,
+        poll: &'a Operation,
+    ) -> Result<Option<Breach<'a>>, String> {
+        let mut breach = None;
+        for entry in entries {
+            let PolledMessage { offset, message } = PolledMessage::parse(entry)?;
+            let slot = LogSlot {
+                message,
+                by: poll,
+                was_polled: true,
+            };
+            breach = breach.or_else(|| self.fill_slot(offset, slot));
+            self.polled.entry(message).or_insert(poll);
+
+            let Some(last) = position.replace(offset) else {
+                continue;
+            };
+            if offset <= last {
+                let why = format!("a client polled offset {last}, and then {offset}");
+                breach.get_or_insert(Breach::new(BACKWARDS, why, vec![poll]));
+            } else if offset > last.saturating_add(1) {
+                // A later operation may still show a message in between.
+                self.gaps.push(OffsetGap {
+                    after: last,
+                    before: Some(offset),
+                    by: poll,
+                });
+            }
+        }
+        Ok(breach)
+    }
+
+    /// Inconsistent offset: the offset already holds another message.
+    fn fill_slot(&mut self, offset: i64, new: LogSlot<'a>) -> Option<Breach<'a>> {
+        let slot = self.slots.entry(offset).or_insert_with(|| {
+            self.offsets.entry(new.message).or_default().push(offset);
+            LogSlot { ..new }
+        });
+        slot.was_polled |= new.was_polled;
+        if slot.message == new.message {
+            return None;
+        }
+
+        let why = format!("offset {offset} holds {} and {}", slot.message, new.message);
+        Some(Breach::new(
+            "inconsistent-offset",
+            why,
+            vec![slot.by, new.by],
+        ))
+    }
+
+    /// Records that a final poll found nothing after this offset.
+    pub(super) fn record_empty_poll(&mut self, after: i64, poll: &'a Operation) {
+        self.gaps.push(OffsetGap {
+            after,
+            before: None,
+            by: poll,
+        });
+    }
+
+    /// Forgets the empty polls at the node of `poll` that stopped short of the offset that it
+    /// reached. Their replica was only behind.
+    pub(super) fn excuse_empty_polls(&mut self, reached: i64, poll: &Operation) {
+        self.gaps
+            .retain(|gap| gap.before.is_some() || gap.by.node != poll.node || gap.after >= reached);
+    }
+
+    /// Records the position of a client that does not name offsets.
+    pub(super) fn record_progress(&mut self, offset: i64, poll: &'a Operation) {
+        if self.reached.is_none_or(|reached| reached.offset < offset) {
+            self.reached = Some(OffsetSeen { offset, by: poll });
+        }
+    }
+
+    /// Counts the distinct messages that polls returned.
+    pub(super) fn count_polled(&self) -> usize {
+        self.polled.len()
+    }
+
+    /// Finds a violation that no poll of unknown outcome can explain.
+    pub(super) fn find_contradiction(&self) -> Option<Breach<'a>> {
+        self.find_unexpected()
+            .or_else(|| self.find_duplicate())
+            .or_else(|| self.find_skipped())
+    }
+
+    /// Unexpected: a poll returned a message that no `send` can have added by then.
+    fn find_unexpected(&self) -> Option<Breach<'a>> {
+        let mut polled: Vec<_> = self.polled.iter().collect();
+        polled.sort_unstable_by_key(|(_, poll)| poll.invoked);
+
+        polled.into_iter().find_map(|(&message, &poll)| {
+            let (but, ops) = match self.sends.get(message) {
+                None => ("but never sent", vec![poll]),
+                Some(sends) if sends.count == 0 => {
+                    ("though it had failed to be sent", vec![sends.first, poll])
+                }
+                Some(sends) if poll.completed < Some(sends.first.invoked) => {
+                    ("before it was sent", vec![sends.first, poll])
+                }
+                Some(_) => return None,
+            };
+            let why = format!("{message} was polled, {but}");
+            Some(Breach::new("unexpected", why, ops))
+        })
+    }
+
+    /// Duplicate: a message is at more offsets than it was sent. Requires that no message is
+    /// unexpected, so that each was sent at least once.
+    fn find_duplicate(&self) -> Option<Breach<'a>> {
+        self.slots.values().find_map(|&LogSlot { message, .. }| {
+            let offsets = &self.offsets[message];
+            if offsets.len() <= self.sends.get(message)?.count {
+                return None;
+            }
+
+            let why = format!(
+                "{message} is at the offsets {} and {}",
+                offsets[0], offsets[1]
+            );
+            let ops = offsets.iter().map(|offset| self.slots[offset].by);
+            Some(Breach::new("duplicate", why, ops.collect()))
+        })
+    }
+
+    /// Lost: a poll passed over an offset that holds a message.
+    fn find_skipped(&self) -> Option<Breach<'a>> {
+        self.gaps.iter().find_map(|gap| {
+            let (&offset, slot) = self.slots.range(gap.after + 1..).next()?;
+            let end = match gap.before {
+                Some(before) if before <= offset => return None,
+                Some(before) => format!("went on to offset {before}"),
+                None => format!("found nothing from offset {} on", gap.after + 1),
+            };
+            let why = format!("{} is at offset {offset}, but a poll {end}", slot.message);
+            Some(Breach::new(LOST, why, vec![slot.by, gap.by]))
+        })
+    }
+
+    /// Lost: no client polled a message, although a later one was polled.
+    pub(super) fn find_unpolled(&self) -> Option<Breach<'a>> {
+        let reached = self.reached?;
+        let mut earlier = self.slots.range(..reached.offset);
+        let (offset, slot) = earlier.find(|(_, slot)| !slot.was_polled)?;
+
+        let why = format!(
+            "{} was acknowledged at offset {offset} and never polled, but offset {} was",
+            slot.message, reached.offset
+        );
+        Some(Breach::new(LOST, why, vec![slot.by, reached.by]))
+    }
+
+    /// The last message, if no client polled it.
+    pub(super) fn unpolled_tail(&self) -> Option<&'a Value> {
+        let (_, last) = self.slots.last_key_value()?;
+        if last.was_polled {
+            return None;
+        }
+        Some(last.message)
+    }
+}

@@ -1,0 +1,254 @@
+//! Replays the operations of a history, to follow each client and fill in each log.
+
+use std::collections::BTreeMap;
+use std::slice;
+
+use rustc_hash::FxHashMap;
+use tribunal_histories::{History, HistoryError, Operation, Outcome, Value};
+
+use super::key_log::{BACKWARDS, KeyLog, OffsetSeen};
+use super::parse::{self, Batch, LogKey, micro_op};
+use super::{POLL, SEND};
+use crate::verdict::{Breach, Witness};
+
+/// The meaning of a number that a `send` returns, if the number is also its message.
+#[derive(Clone, Copy, Default, PartialEq)]
+pub(super) enum SendAnswers {
+    #[default]
+    Offsets,
+    /// The recorder repeated the message, so the offset is unknown.
+    RepeatedMessages,
+}
+
+/// The position of a client.
+#[derive(Default)]
+struct LogClient<'a> {
+    mode: ConsumerMode,
+    /// The last offset that it polled, for each key whose next poll must follow.
+    last_polled: FxHashMap<LogKey, i64>,
+    /// The offset of its last `send`, for each key.
+    last_sent: FxHashMap<LogKey, OffsetSeen<'a>>,
+}
+
+/// The way in which a client got its keys.
+#[derive(Default, PartialEq)]
+enum ConsumerMode {
+    #[default]
+    Unknown,
+    /// The client chose its keys.
+    Assigned,
+    /// A rebalance can change its keys at any time.
+    Subscribed,
+}
+
+/// All logs and clients, after the operations so far.
+#[derive(Default)]
+pub(super) struct Replay<'a> {
+    pub(super) logs: BTreeMap<LogKey, KeyLog<'a>>,
+    /// The first violation that shows before the logs are complete.
+    pub(super) first_violation: Option<Witness>,
+    /// True if a `send` answered with another number than its message.
+    pub(super) has_offsets: bool,
+    /// True if a poll of unknown outcome may have returned messages.
+    pub(super) has_unanswered_poll: bool,
+    /// True if a final poll without an offset found nothing.
+    pub(super) has_empty_final_poll: bool,
+    clients: FxHashMap<u64, LogClient<'a>>,
+    send_answers: SendAnswers,
+    /// The last completion of any operation but a poll. Polls that begin later are *final*.
+    sends_end: u64,
+}
+
+impl<'a> Replay<'a> {
+    pub(super) fn run(
+        history: &History,
+        operations: &'a [Operation],
+        send_answers: SendAnswers,
+    ) -> Result<Self, HistoryError> {
+        let sends = operations.iter().filter(|op| op.f != POLL);
+        let mut replay = Replay {
+            send_answers,
+            sends_end: sends.filter_map(|op| op.completed).max().unwrap_or(0),
+            ..Replay::default()
+        };
+
+        for op in operations {
+            replay
+                .add_op(op)
+                .map_err(|expected| history.malformed(op.invoked, expected))?;
+        }
+        Ok(replay)
+    }
+
+    /// Adds an operation in any of its forms. The error says what was expected.
+    fn add_op(&mut self, op: &'a Operation) -> Result<(), String> {
+        let answer = match &op.outcome {
+            Outcome::Ok(answer) => Some(answer),
+            Outcome::Fail | Outcome::Info => None,
+        };
+
+        match (&*op.f, &op.argument) {
+            ("debug-topic-partitions", _) => {}
+            ("assign", _) => self.reset_client(op.process, ConsumerMode::Assigned),
+            ("subscribe", _) => self.reset_client(op.process, ConsumerMode::Subscribed),
+            ("crash", _) => self.reset_client(op.process, ConsumerMode::Unknown),
+            (SEND | POLL | "txn", request) if micro_op(request).is_some() => {
+                self.add_micro_ops(slice::from_ref(request), answer.map(slice::from_ref), op)?;
+            }
+            (SEND | POLL | "txn", Value::List(requests)) if parse::are_micro_ops(requests) => {
+                let answers = answer.map(|answer| parse::micro_answers(answer, requests.len()));
+                self.add_micro_ops(requests, answers.transpose()?, op)?;
+            }
+            (SEND, message) => {
+                let offset = parse::sent_offset(message, answer)?;
+                self.add_send(LogKey::new(op.key.as_ref()), message, offset, op);
+            }
+            (POLL, from) => self.add_poll(from, answer, op)?,
+            _ => {
+                let all = tribunal_histories::objects::OFFSET_LOG.join(", ");
+                return Err(format!("an operation ({all}), found {:?}", op.f));
+            }
+        }
+        Ok(())
+    }
+
+    fn reset_client(&mut self, process: u64, mode: ConsumerMode) {
+        let client = LogClient {
+            mode,
+            ..LogClient::default()
+        };
+        self.clients.insert(process, client);
+    }
+
+    /// Adds an operation in Jepsen's form. `answers` has one entry for each request.
+    fn add_micro_ops(
+        &mut self,
+        requests: &'a [Value],
+        answers: Option<&'a [Value]>,
+        op: &'a Operation,
+    ) -> Result<(), String> {
+        for (index, request) in requests.iter().enumerate() {
+            let answer = match answers {
+                Some(answers) => Some(micro_op(&answers[index]).ok_or("the same, completed")?),
+                None => None,
+            };
+            if let Some([_, key, message]) = micro_op(request) {
+                let offset = answer.and_then(|answer| parse::micro_sent_offset(message, answer));
+                self.add_send(LogKey::new(Some(key)), message, offset, op);
+            } else {
+                // Maelstrom's `history.edn` can lack the answers of its final polls.
+                let polled = answer.and_then(|answer| answer.get(1));
+                self.add_poll(&Value::Null, polled, op)?;
+            }
+        }
+
+        // A rebalance may move the client before its next operation.
+        if let Some(client) = self.clients.get_mut(&op.process)
+            && client.mode != ConsumerMode::Assigned
+        {
+            client.last_polled.clear();
+        }
+        Ok(())
+    }
+
+    fn add_send(
+        &mut self,
+        key: LogKey,
+        message: &'a Value,
+        offset: Option<i64>,
+        op: &'a Operation,
+    ) {
+        let log = self.logs.entry(key.clone()).or_default();
+        log.count_send(message, op);
+
+        // Only an acknowledged `send` has an offset.
+        let Some(offset) = offset else { return };
+        if *message != Value::Int(offset) {
+            self.has_offsets = true;
+        } else if self.send_answers == SendAnswers::RepeatedMessages {
+            return;
+        }
+        let mut breach = log.record_sent(offset, message, op);
+
+        let client = self.clients.entry(op.process).or_default();
+        let sent = OffsetSeen { offset, by: op };
+        if let Some(last) = client.last_sent.insert(key.clone(), sent)
+            && last.offset > offset
+        {
+            let why = format!(
+                "a client sent to offset {}, and then to {offset}",
+                last.offset
+            );
+            breach.get_or_insert(Breach::new(BACKWARDS, why, vec![last.by, op]));
+        }
+        self.report(&key, breach);
+    }
+
+    fn add_poll(
+        &mut self,
+        from: &Value,
+        answer: Option<&'a Value>,
+        op: &'a Operation,
+    ) -> Result<(), String> {
+        let names_no_offset = *from == Value::Null;
+        let Some(answer) = answer else {
+            // The poll may have moved the client past messages that the history does not show.
+            self.has_unanswered_poll |= names_no_offset;
+            if let Some(client) = self.clients.get_mut(&op.process) {
+                client.last_polled.clear();
+            }
+            return Ok(());
+        };
+
+        let batches = parse::batches(from, answer, op)?;
+        let is_empty = batches.iter().all(|batch| batch.entries.is_empty());
+        self.has_empty_final_poll |= names_no_offset && is_empty && self.is_final(op);
+
+        for batch in batches {
+            self.add_batch(batch, op)?;
+        }
+        Ok(())
+    }
+
+    fn add_batch(&mut self, batch: Batch<'a>, op: &'a Operation) -> Result<(), String> {
+        let Batch { key, from, entries } = batch;
+        let is_final = self.is_final(op);
+        let log = self.logs.entry(key.clone()).or_default();
+        let client = self.clients.entry(op.process).or_default();
+
+        let mut position = match from {
+            Some(from) => Some(from.saturating_sub(1)),
+            None => client.last_polled.get(&key).copied(),
+        };
+        let breach = log.record_polled(entries, &mut position, op)?;
+
+        if let Some(position) = position {
+            if is_final && !entries.is_empty() {
+                log.excuse_empty_polls(position, op);
+            } else if is_final && from.is_some() {
+                log.record_empty_poll(position, op);
+            }
+
+            // A client that names its offsets may start anywhere, so it has no position to keep.
+            if from.is_none() {
+                log.record_progress(position, op);
+                if client.mode != ConsumerMode::Subscribed {
+                    client.last_polled.insert(key.clone(), position);
+                }
+            }
+        }
+
+        self.report(&key, breach);
+        Ok(())
+    }
+
+    fn is_final(&self, poll: &Operation) -> bool {
+        poll.invoked > self.sends_end
+    }
+
+    fn report(&mut self, key: &LogKey, breach: Option<Breach<'a>>) {
+        if self.first_violation.is_none() {
+            self.first_violation = breach.map(|breach| breach.into_witness(&key.to_value()));
+        }
+    }
+}
