@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use glob::Pattern;
 
+use super::synced::DeviceInode;
 use crate::vocabulary::DiskCall;
 
 #[derive(Clone, Copy, Debug)]
@@ -15,8 +16,8 @@ pub(crate) enum FileCall {
     Sync(Option<OpenFile>),
     Write(WriteCall),
     Read(OpenFile),
-    /// The file with this device and inode is about to be cut off at this length.
-    Truncate(u64, u64, u64),
+    /// This file is about to be cut off at this length.
+    Truncate(DeviceInode, u64),
     /// No call: from now on the process can sync without being intercepted.
     Unseen(&'static str),
     /// One that neither syncs nor writes.
@@ -135,11 +136,13 @@ impl OpenFile {
 impl WriteCall {
     /// Where it begins in the file.
     pub fn offset(self) -> Option<u64> {
-        let place = self.at.or_else(|| {
-            let (flags, position) = self.open.flags_and_position()?;
-            (flags & libc::O_APPEND == 0).then_some(position)
-        });
-        place.or_else(|| Some(self.open.metadata()?.len()))
+        if self.at.is_some() {
+            return self.at;
+        }
+        match self.open.flags_and_position() {
+            Some((flags, position)) if flags & libc::O_APPEND == 0 => Some(position),
+            _ => Some(self.open.metadata()?.len()),
+        }
     }
 
     fn needs_room(self) -> bool {
@@ -154,9 +157,10 @@ impl WriteCall {
 impl CallFilter {
     /// The least number of syncs before the one that matters, given the number of matching calls.
     pub(super) fn syncs_left(&self, left: u64) -> u64 {
-        match self.are_any_syncs() {
-            true => left,
-            false => left.max(1),
+        if self.are_any_syncs() {
+            left
+        } else {
+            left.max(1)
         }
     }
 
@@ -180,14 +184,15 @@ impl CallFilter {
         if self.are_any_syncs() {
             return true;
         }
+
         let path = open.path().unwrap_or_default();
         let Ok(name) = path.strip_prefix(folder) else {
             return false;
         };
         // The file name is enough, unless several files share it.
         let last = Path::new(name.file_name().unwrap_or_default());
-        let is_meant = |it: &Pattern| it.matches_path(name) || it.matches_path(last);
-        self.file.as_ref().is_none_or(is_meant)
+        let pattern = self.file.as_ref();
+        pattern.is_none_or(|pattern| pattern.matches_path(name) || pattern.matches_path(last))
     }
 }
 

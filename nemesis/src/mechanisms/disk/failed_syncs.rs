@@ -4,17 +4,23 @@
 //! program still reads its data from the cache, but no later sync writes it to the disk, unless the
 //! program writes to that page again. So a power loss takes it away, however many syncs have
 //! succeeded since.
+//!
+//! ```text
+//!   write page 0, failed sync, write page 1, sync    the disk has only page 1
+//!   write page 0, failed sync, write page 0, sync    the disk has page 0
+//! ```
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
-use std::fs::{self, File};
+use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
 use super::calls::{OpenFile, WriteCall};
+use super::mappings::read_maps;
 use super::pages::{EMPTY, PAGE};
-use super::synced::{FileId, LostData, id_and_length, list_files};
+use super::synced::{DeviceInode, FileId, LostData, list_files};
 
 /// What the disk holds for some pages of a file, by page number.
 type DiskPages = BTreeMap<u64, Vec<u8>>;
@@ -40,23 +46,24 @@ impl FailedSyncs {
         if self.0.is_empty() && !may_fail {
             return;
         }
-        let Some((id, length)) = write.open.metadata().as_ref().map(id_and_length) else {
+        let Some(about) = write.open.metadata() else {
             return;
         };
+        let id = FileId::of(&about);
         if !may_fail && !self.0.contains_key(&id) {
             return;
         }
 
         let file = self.0.entry(id).or_default();
-        if file.mark_dirty(write, length).is_none() {
+        if file.mark_dirty(write, about.len()).is_none() {
             // The write may repair any page. In doubt, nothing is lost.
             self.0.remove(&id);
         }
     }
 
-    pub fn before_truncate(&mut self, (device, inode): (u64, u64), length: u64) {
+    pub fn before_truncate(&mut self, inode: DeviceInode, length: u64) {
         let files = self.0.iter_mut();
-        for (_, file) in files.filter(|(id, _)| (id.0, id.1) == (device, inode)) {
+        for (_, file) in files.filter(|(id, _)| id.inode == inode) {
             // The kernel writes the page at the cut again.
             file.dirty.split_off(&(length / PAGE));
             file.dropped.split_off(&(length / PAGE));
@@ -84,7 +91,7 @@ impl FailedSyncs {
         };
 
         // A write through memory could repair a page unseen.
-        if is_mapped_for_writes(open.process, id.1) {
+        if is_mapped_for_writes(open.process, id.inode.number) {
             self.0.remove(&id);
         } else if let Some(file) = self.0.get_mut(&id) {
             file.dropped.append(&mut file.dirty);
@@ -100,17 +107,17 @@ impl FailedSyncs {
     pub fn drop_cache(&self, folder: &Path) -> io::Result<Vec<LostData>> {
         let mut lost = Vec::new();
         for (path, about) in list_files(folder) {
-            let (id, length) = id_and_length(&about);
+            let id = FileId::of(&about);
             let Some(file) = self.0.get(&id).filter(|file| file.has_failed) else {
                 continue;
             };
 
-            let bytes = file.restore(&path, length)?;
+            let bytes = file.restore(&path, about.len())?;
             if bytes > 0 {
                 lost.push(LostData {
                     file: path.strip_prefix(folder).unwrap_or(&path).to_owned(),
                     bytes,
-                    of: length,
+                    of: about.len(),
                 });
             }
         }
@@ -169,20 +176,22 @@ impl CachedFile {
 }
 
 fn file_id(open: OpenFile) -> Option<FileId> {
-    Some(id_and_length(&open.metadata()?).0)
+    Some(FileId::of(&open.metadata()?))
 }
 
 fn is_mapped_for_writes(process: u32, inode: u64) -> bool {
-    let mappings = fs::read_to_string(format!("/proc/{process}/maps")).unwrap_or_default();
-    mappings.lines().any(|line| {
-        let fields = Vec::from_iter(line.split(' ').take(5));
-        matches!(fields[..], [_, "rw-s", _, _, mapped] if mapped.parse() == Ok(inode))
-    })
+    let mut mappings = read_maps(process).into_iter();
+    mappings.any(|mapping| mapping.inode == inode && mapping.is_writable && mapping.is_shared)
 }
 
 #[cfg(all(test, target_os = "linux"))]
 mod tests {
+    use std::fs;
     use std::os::fd::AsRawFd;
+    use std::os::unix::fs::MetadataExt;
+    use std::ptr::null_mut;
+
+    use nix::sys::memfd::{MFdFlags, memfd_create};
 
     use super::*;
 
@@ -239,5 +248,33 @@ mod tests {
         assert_eq!(pages_after("a0 sync b0 fail"), "ax");
         assert_eq!(pages_after("a0 fail b0 fail sync"), "xx");
         assert_eq!(pages_after("a0 b2"), "axb");
+    }
+
+    #[test]
+    fn every_shared_mapping_that_allows_writes_is_found() {
+        use libc::{MAP_PRIVATE, MAP_SHARED, PROT_EXEC, PROT_READ, PROT_WRITE};
+
+        // A temporary folder may forbid executable mappings.
+        let file = File::from(memfd_create("db", MFdFlags::MFD_CLOEXEC).unwrap());
+        let inode = file.metadata().unwrap().ino();
+        let length = PAGE as usize;
+
+        for (permissions, protection, flags, expected) in [
+            ("rw-s", PROT_READ | PROT_WRITE, MAP_SHARED, true),
+            ("rwxs", PROT_READ | PROT_WRITE | PROT_EXEC, MAP_SHARED, true),
+            ("-w-s", PROT_WRITE, MAP_SHARED, true),
+            ("r--s", PROT_READ, MAP_SHARED, false),
+            ("rw-p", PROT_READ | PROT_WRITE, MAP_PRIVATE, false),
+        ] {
+            // SAFETY: the kernel chooses a free address.
+            let address =
+                unsafe { libc::mmap(null_mut(), length, protection, flags, file.as_raw_fd(), 0) };
+            assert_ne!(address, libc::MAP_FAILED, "{permissions}");
+            let is_found = is_mapped_for_writes(std::process::id(), inode);
+            // SAFETY: nothing refers to the mapping.
+            unsafe { libc::munmap(address, length) };
+
+            assert_eq!(is_found, expected, "{permissions}");
+        }
     }
 }

@@ -16,16 +16,19 @@
 
 use std::collections::BTreeMap;
 use std::io;
+use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Condvar, LazyLock, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, LazyLock};
 use std::thread;
 use std::time::{Duration, SystemTime};
 
+use parking_lot::{Condvar, Mutex, MutexGuard};
 use tokio::sync::watch;
 
 mod calls;
 pub mod crash;
 mod failed_syncs;
+mod mappings;
 mod pages;
 pub(crate) mod retry;
 #[cfg_attr(not(target_os = "linux"), path = "unsupported.rs")]
@@ -35,16 +38,15 @@ mod torn;
 mod write_through;
 
 pub use calls::CallFilter;
-use calls::FileCall;
+use calls::{FileCall, OpenFile};
 use crash::CallRecorder;
 use failed_syncs::FailedSyncs;
 pub(crate) use seccomp::SeccompFilter;
 pub use synced::LostData;
-use synced::SyncedData;
+use synced::{DeviceInode, SyncedData};
 use torn::TornWrite;
 use write_through::{WriteThroughFiles, WrittenThrough};
 
-use crate::lock;
 use crate::rng::FaultRng;
 use crate::vocabulary::DiskCall;
 
@@ -74,20 +76,21 @@ pub(crate) enum CallReply {
     /// The call returns this value without reaching the kernel.
     #[cfg_attr(not(target_os = "linux"), allow(dead_code))]
     Return(i64),
-    /// None: the caller waits until it is killed.
+    /// No reply: the caller waits until it is killed.
     Hang,
-    /// None yet: another thread will answer, because it can wait.
+    /// No reply yet: another thread will answer, because it can wait.
     Wait(CallPhase),
 }
 
-/// When an answer is asked for.
+/// The occasion on which a call is answered. Only the first must not wait.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum CallPhase {
-    /// As soon as the call comes.
+    /// The call has just arrived.
+    #[cfg_attr(not(target_os = "linux"), allow(dead_code))]
     First,
-    /// Where it can wait for the fault that holds it back.
+    /// The call has its own thread, which waits for the fault that holds it back.
     Held,
-    /// Where it can be late.
+    /// The call has its own thread, which can delay it.
     Late,
 }
 
@@ -100,8 +103,15 @@ pub struct FaultyDisk {
     changed: Condvar,
     /// Whether a process has reached the call that must never begin.
     reached: watch::Sender<bool>,
-    /// With this and the node's position, calls are recorded instead.
-    recorder: Option<(Arc<CallRecorder>, usize)>,
+    /// If given, calls are recorded, and no rule applies to them.
+    recorded: Option<RecordedNode>,
+}
+
+#[derive(Debug)]
+struct RecordedNode {
+    recorder: Arc<CallRecorder>,
+    /// The position of the node in the recording.
+    node: usize,
 }
 
 /// A call that is held back until this is dropped, or for [`HELD_MAX`].
@@ -159,8 +169,12 @@ struct AwaitedCall {
     reached: watch::Sender<bool>,
 }
 
+// The locks of `parking_lot` lack these traits, which users of this type may rely on.
+impl RefUnwindSafe for FaultyDisk {}
+impl UnwindSafe for FaultyDisk {}
+
 impl FaultyDisk {
-    /// The disk of a node with this data folder. With `asks` for writes, the node also asks before
+    /// The disk of a node with this data folder. If it `intercepts` writes, it also intercepts
     /// syncs, and a busy node becomes slower.
     pub fn new(data: PathBuf, intercepts: DiskCall) -> FaultyDisk {
         FaultyDisk {
@@ -169,26 +183,26 @@ impl FaultyDisk {
             state: Mutex::default(),
             changed: Condvar::new(),
             reached: watch::Sender::new(false),
-            recorder: None,
+            recorded: None,
         }
     }
 
     /// A disk without faults, which reports the calls of the node at this position.
     pub fn recorded(recorder: Arc<CallRecorder>, node: usize) -> FaultyDisk {
         FaultyDisk {
-            recorder: Some((recorder, node)),
+            recorded: Some(RecordedNode { recorder, node }),
             ..FaultyDisk::new(PathBuf::new(), DiskCall::Write)
         }
     }
 
     /// Its recorder, if it has one.
     pub fn recorder(&self) -> Option<Arc<CallRecorder>> {
-        Some(Arc::clone(&self.recorder.as_ref()?.0))
+        Some(Arc::clone(&self.recorded.as_ref()?.recorder))
     }
 
     /// Answers the node's calls until all its processes have ended.
     pub(crate) fn serve(self: &Arc<Self>) -> io::Result<SeccompFilter> {
-        let (filter, server) = match self.recorder {
+        let (filter, server) = match self.recorded {
             Some(_) => SeccompFilter::for_recorder()?,
             None => SeccompFilter::new(self.intercepts)?,
         };
@@ -197,8 +211,8 @@ impl FaultyDisk {
         self.lock().failed_syncs = FailedSyncs::default();
 
         let disk = Arc::clone(self);
-        let serve = move || match &disk.recorder {
-            Some((recorder, node)) => server.record(recorder, *node),
+        let serve = move || match &disk.recorded {
+            Some(RecordedNode { recorder, node }) => server.record(recorder, *node),
             None => server.serve(
                 &disk.data,
                 &|call, phase| disk.answer(call, phase),
@@ -215,6 +229,7 @@ impl FaultyDisk {
     pub fn set(&self, rule: DiskRule, calls: CallFilter) {
         // Calls must wait here: one that completes after the files were read would not count.
         let mut state = self.lock();
+
         // The held call now follows this rule.
         let is_at_call = std::mem::take(&mut state.is_held);
         let synced = match rule {
@@ -223,6 +238,7 @@ impl FaultyDisk {
             DiskRule::Never(_) => SyncedData::lengths(&self.data),
             _ => SyncedData::default(),
         };
+
         match rule {
             DiskRule::Fail { error, once } => {
                 state.error = Some(CallError {
@@ -235,8 +251,14 @@ impl FaultyDisk {
             DiskRule::Never(_) => {}
             DiskRule::Done | DiskRule::Late(_) => state.error = None,
         }
-        (state.rule, state.calls, state.synced) = (rule, calls, synced);
-        (state.matched, state.affected, state.torn) = (0, 0, None);
+
+        state.rule = rule;
+        state.calls = calls;
+        state.synced = synced;
+        state.matched = 0;
+        state.affected = 0;
+        state.torn = None;
+
         self.reached.send_replace(false);
         self.changed.notify_all();
     }
@@ -290,6 +312,7 @@ impl FaultyDisk {
         } else if state.awaited.is_empty() {
             state.synced_before = SyncedData::lengths(&self.data);
         }
+
         state.last_hold += 1;
         let number = state.last_hold;
         let (sender, reached) = watch::channel(false);
@@ -320,7 +343,8 @@ impl FaultyDisk {
     /// Removes unsynced data from a dead node's files, in some only partly, and ends the fault.
     pub(crate) fn drop_unsynced(&self, rng: &mut FaultRng) -> io::Result<Vec<LostData>> {
         let mut state = self.lock();
-        let (mut synced, torn) = (std::mem::take(&mut state.synced), state.torn.take());
+        let mut synced = std::mem::take(&mut state.synced);
+        let torn = state.torn.take();
         let mut failed_syncs = std::mem::take(&mut state.failed_syncs);
         synced.write_through = state.write_through.all().clone();
         drop(state);
@@ -342,41 +366,54 @@ impl FaultyDisk {
         Ok(lost)
     }
 
+    /// Decides what happens to a call. Faults that hold it back come first, then the rule.
     fn answer(&self, call: FileCall, phase: CallPhase) -> CallReply {
         let mut state = self.lock();
-        if let FileCall::Unseen(why) = call {
-            state.unseen = Some(why);
-            return CallReply::Continue;
-        }
-        if let FileCall::Truncate(device, inode, length) = call {
-            state.failed_syncs.before_truncate((device, inode), length);
-            if matches!(state.rule, DiskRule::Never(_)) {
-                state.synced.before_truncate((device, inode), length);
+        match call {
+            FileCall::Unseen(why) => {
+                state.unseen = Some(why);
+                return CallReply::Continue;
             }
-            if !state.awaited.is_empty() {
-                state.synced_before.before_truncate((device, inode), length);
+            FileCall::Truncate(file, length) => {
+                state.before_truncate(file, length);
+                return CallReply::Continue;
             }
-            return CallReply::Continue;
-        }
-        if phase == CallPhase::First {
-            if state.count_call(call, &self.data) {
-                return CallReply::Wait(CallPhase::Held);
-            }
-            if matches!(state.rule, DiskRule::Late(_)) && state.calls.matches(call, &self.data) {
-                return CallReply::Wait(CallPhase::Late);
-            }
-        }
-        if phase == CallPhase::Held {
-            let is_held = |state: &mut DiskState| state.is_held;
-            let waited = self.changed.wait_timeout_while(state, HELD_MAX, is_held);
-            (state, _) = waited.unwrap_or_else(PoisonError::into_inner);
-            let is_kept = |state: &mut DiskState| state.is_held && state.is_signal_due;
-            let waited = self.changed.wait_timeout_while(state, SIGNAL_MAX, is_kept);
-            (state, _) = waited.unwrap_or_else(PoisonError::into_inner);
-            // After the time limit, a held call is done like any other.
-            (state.is_held, state.is_signal_due) = (false, false);
+            _ => {}
         }
 
+        match phase {
+            CallPhase::First => {
+                if state.count_call(call, &self.data) {
+                    return CallReply::Wait(CallPhase::Held);
+                }
+                if matches!(state.rule, DiskRule::Late(_)) && state.calls.matches(call, &self.data)
+                {
+                    return CallReply::Wait(CallPhase::Late);
+                }
+            }
+            CallPhase::Held => self.await_release(&mut state),
+            CallPhase::Late => {}
+        }
+
+        self.apply_rule(state, call)
+    }
+
+    /// Waits until the fault that holds a call back lets it go.
+    fn await_release(&self, state: &mut MutexGuard<'_, DiskState>) {
+        let changed = &self.changed;
+        changed.wait_while_for(state, |state| state.is_held, HELD_MAX);
+        changed.wait_while_for(
+            state,
+            |state| state.is_held && state.is_signal_due,
+            SIGNAL_MAX,
+        );
+
+        // After the time limit, a held call is done like any other.
+        state.is_held = false;
+        state.is_signal_due = false;
+    }
+
+    fn apply_rule(&self, mut state: MutexGuard<'_, DiskState>, call: FileCall) -> CallReply {
         let is_matched = state.rule != DiskRule::Done && state.calls.matches(call, &self.data);
         state.matched += u64::from(is_matched);
         if is_matched && matches!(state.rule, DiskRule::Never(after) if state.matched > after) {
@@ -390,7 +427,7 @@ impl FaultyDisk {
         if is_matched && let DiskRule::Late(by) = state.rule {
             state.affected += 1;
             let is_late = |state: &mut DiskState| state.rule == DiskRule::Late(by);
-            drop(self.changed.wait_timeout_while(state, by, is_late));
+            self.changed.wait_while_for(&mut state, is_late, by);
         }
         CallReply::Continue
     }
@@ -408,7 +445,7 @@ impl FaultyDisk {
     }
 
     fn lock(&self) -> MutexGuard<'_, DiskState> {
-        lock(&self.state)
+        self.state.lock()
     }
 }
 
@@ -436,46 +473,65 @@ impl DiskState {
     fn before_success(&mut self, call: FileCall, is_matched: bool, data: &Path) {
         match call {
             FileCall::Write(write) => {
-                let sync = FileCall::Sync(Some(write.open));
-                // A fault that waits for a sync may be the error of that sync.
-                let awaited = self.awaited.values().map(|awaited| &awaited.calls);
-                let mut failing = self.error.iter().map(|error| &error.calls).chain(awaited);
-                let may_fail = failing.any(|calls| calls.matches(sync, data))
-                    && write.open.path().is_some_and(|path| path.starts_with(data));
+                let may_fail = self.may_fail_sync(write.open, data);
                 self.failed_syncs.before_write(write, may_fail);
             }
-            FileCall::Sync(open) => {
-                self.failed_syncs.before_sync(open);
-                if let Some(left) = self.awaited.values().map(AwaitedCall::syncs_left).min() {
-                    self.synced_before.before_sync(data, open, left);
-                }
-                if let DiskRule::Never(after) = self.rule {
-                    let left = if is_matched {
-                        self.calls.syncs_left(after - self.matched)
-                    } else {
-                        1
-                    };
-                    self.synced.before_sync(data, open, left);
-                }
-            }
+            FileCall::Sync(open) => self.before_sync(open, is_matched, data),
             _ => {}
+        }
+    }
+
+    /// Whether the next sync of this file may fail.
+    fn may_fail_sync(&self, open: OpenFile, data: &Path) -> bool {
+        let sync = FileCall::Sync(Some(open));
+        // A fault that waits for a sync may be the error of that sync.
+        let awaited = self.awaited.values().map(|awaited| &awaited.calls);
+        let mut failing = self.error.iter().map(|error| &error.calls).chain(awaited);
+        failing.any(|calls| calls.matches(sync, data))
+            && open.path().is_some_and(|path| path.starts_with(data))
+    }
+
+    fn before_sync(&mut self, open: Option<OpenFile>, is_matched: bool, data: &Path) {
+        self.failed_syncs.before_sync(open);
+
+        if let Some(left) = self.awaited.values().map(AwaitedCall::syncs_left).min() {
+            self.synced_before.before_sync(data, open, left);
+        }
+
+        if let DiskRule::Never(after) = self.rule {
+            let left = if is_matched {
+                self.calls.syncs_left(after - self.matched)
+            } else {
+                1
+            };
+            self.synced.before_sync(data, open, left);
+        }
+    }
+
+    fn before_truncate(&mut self, file: DeviceInode, length: u64) {
+        self.failed_syncs.before_truncate(file, length);
+        if matches!(self.rule, DiskRule::Never(_)) {
+            self.synced.before_truncate(file, length);
+        }
+        if !self.awaited.is_empty() {
+            self.synced_before.before_truncate(file, length);
         }
     }
 
     /// Counts a call for every waiting fault, and returns whether one of them waited for it.
     fn count_call(&mut self, call: FileCall, data: &Path) -> bool {
-        let mut is_it = false;
+        let mut is_awaited = false;
         for awaited in self.awaited.values_mut() {
             if awaited.left > 0 && awaited.calls.matches(call, data) {
                 awaited.left -= 1;
                 if awaited.left == 0 {
                     awaited.reached.send_replace(true);
-                    is_it = true;
+                    is_awaited = true;
                 }
             }
         }
-        self.is_held |= is_it;
-        is_it
+        self.is_held |= is_awaited;
+        is_awaited
     }
 }
 

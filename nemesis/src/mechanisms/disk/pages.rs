@@ -27,13 +27,15 @@ impl FilePages {
         let file = File::open(path)?;
         for _ in 0..READS_MAX {
             let length = file.metadata()?.len();
-            let (mut pages, mut end) = (BTreeMap::new(), 0);
+            let mut pages = BTreeMap::new();
+            let mut end = 0;
             for_each_page(&file, length, |index, page| {
                 end = index * PAGE + page.len() as u64;
                 if *page != EMPTY[..page.len()] {
                     pages.insert(index, page.to_vec());
                 }
             })?;
+
             if end == length && file.metadata()?.len() >= length {
                 return Ok((FilePages(pages), length));
             }
@@ -42,32 +44,37 @@ impl FilePages {
     }
 
     /// Restores overwritten pages, with `may_stay` sometimes except the first few. Returns the
-    /// number of bytes, and whether none stayed overwritten.
+    /// number of bytes that it takes back.
     pub fn restore(
         &self,
         path: &Path,
         length: u64,
         may_stay: bool,
         rng: &mut FaultRng,
-    ) -> io::Result<(u64, bool)> {
+    ) -> io::Result<u64> {
         let file = File::options().read(true).write(true).open(path)?;
-        let was = |index: &u64| self.0.get(index).map_or(&EMPTY[..], Vec::as_slice);
         let mut written = Vec::new();
         for_each_page(&file, length, |index, page| {
-            if *page != was(&index)[..page.len()] {
+            if *page != self.page(index)[..page.len()] {
                 written.push((index, page.len()));
             }
         })?;
+
         let stay = match rng.below(2) {
             1 if may_stay => rng.below(written.len() as u64 + 1) as usize,
             _ => 0,
         };
+
         let mut lost = 0;
-        for (index, length) in &written[stay..] {
-            file.write_all_at(&was(index)[..*length], index * PAGE)?;
-            lost += *length as u64;
+        for &(index, length) in &written[stay..] {
+            file.write_all_at(&self.page(index)[..length], index * PAGE)?;
+            lost += length as u64;
         }
-        Ok((lost, stay == written.len()))
+        Ok(lost)
+    }
+
+    fn page(&self, index: u64) -> &[u8] {
+        self.0.get(&index).map_or(&EMPTY, Vec::as_slice)
     }
 }
 

@@ -1,4 +1,7 @@
-//! The synced content of the files in a folder.
+//! The synced content of the files in a folder, and what a power loss leaves of the rest.
+//!
+//! A file that was synced with one page, and has three now, keeps one, two or all three. If that
+//! page was overwritten too, it may get its old content back, and then the file keeps no other.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File, Metadata};
@@ -11,9 +14,20 @@ use super::calls::OpenFile;
 use super::pages::{FilePages, PAGE};
 use crate::rng::FaultRng;
 
-/// The device and inode of a file, which survive a rename, and the time of its creation: a new file
-/// often gets the inode of a deleted one.
-pub(super) type FileId = (u64, u64, Option<SystemTime>);
+/// The device and inode of a file, which survive a rename.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct DeviceInode {
+    device: u64,
+    pub number: u64,
+}
+
+/// The identity of a file over time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct FileId {
+    pub inode: DeviceInode,
+    /// A new file often gets the inode of a deleted one.
+    pub created: Option<SystemTime>,
+}
 
 /// A file without a write for this long is not being overwritten.
 const RECENT: Duration = Duration::from_secs(5);
@@ -33,24 +47,38 @@ pub struct LostData {
 pub(super) struct SyncedData {
     lengths: BTreeMap<FileId, u64>,
     pages: BTreeMap<FileId, FilePages>,
-    /// The shortest length to which each file was cut off since then, by device and inode. What is
-    /// written after that is never on the disk together with what was there before.
-    cut_off: BTreeMap<(u64, u64), u64>,
+    /// The shortest length to which each file was cut off since then. What is written
+    /// after that is never on the disk together with what was there before.
+    cut_off: BTreeMap<DeviceInode, u64>,
     /// The files that lose nothing.
     pub write_through: BTreeSet<FileId>,
 }
 
-pub(super) fn id_and_length(about: &Metadata) -> (FileId, u64) {
-    let identity = (about.dev(), about.ino(), about.created().ok());
-    (identity, about.len())
+impl DeviceInode {
+    pub fn of(about: &Metadata) -> DeviceInode {
+        DeviceInode {
+            device: about.dev(),
+            number: about.ino(),
+        }
+    }
+}
+
+impl FileId {
+    pub fn of(about: &Metadata) -> FileId {
+        FileId {
+            inode: DeviceInode::of(about),
+            created: about.created().ok(),
+        }
+    }
 }
 
 impl SyncedData {
     /// Treats all files as synced, without reading them.
     pub fn lengths(folder: &Path) -> SyncedData {
         let files = list_files(folder).into_iter();
+        let lengths = files.map(|(_, about)| (FileId::of(&about), about.len()));
         SyncedData {
-            lengths: files.map(|(_, about)| id_and_length(&about)).collect(),
+            lengths: lengths.collect(),
             ..SyncedData::default()
         }
     }
@@ -59,7 +87,9 @@ impl SyncedData {
     pub fn all(folder: &Path) -> SyncedData {
         let mut synced = SyncedData::default();
         for (path, about) in list_files(folder) {
-            let (identity, mut length) = id_and_length(&about);
+            let identity = FileId::of(&about);
+            let mut length = about.len();
+
             let since = about.modified().ok().and_then(|at| at.elapsed().ok());
             let is_recent = since.is_none_or(|since| since < RECENT);
             if is_recent && let Ok((pages, read)) = FilePages::read(&path) {
@@ -77,11 +107,12 @@ impl SyncedData {
             // The next sync will not happen, so the content matters now.
             _ if left == 0 => *self = SyncedData::all(folder),
             Some(file) => {
-                if let Some((identity, length)) = file.metadata().as_ref().map(id_and_length) {
-                    self.lengths.insert(identity, length);
+                if let Some(about) = file.metadata() {
+                    let identity = FileId::of(&about);
+                    self.lengths.insert(identity, about.len());
                     // The recorded content is outdated.
                     self.pages.remove(&identity);
-                    self.cut_off.remove(&(identity.0, identity.1));
+                    self.cut_off.remove(&identity.inode);
                 }
             }
             None => *self = SyncedData::lengths(folder),
@@ -89,7 +120,7 @@ impl SyncedData {
     }
 
     /// A file is about to be cut off at this length.
-    pub fn before_truncate(&mut self, file: (u64, u64), length: u64) {
+    pub fn before_truncate(&mut self, file: DeviceInode, length: u64) {
         let shortest = self.cut_off.entry(file).or_insert(length);
         *shortest = length.min(*shortest);
     }
@@ -98,41 +129,64 @@ impl SyncedData {
     pub fn drop_unsynced(&self, folder: &Path, rng: &mut FaultRng) -> io::Result<Vec<LostData>> {
         let mut lost = Vec::new();
         for (path, about) in list_files(folder) {
-            let (identity, mut length) = id_and_length(&about);
-            if self.write_through.contains(&identity) {
+            if self.write_through.contains(&FileId::of(&about)) {
                 continue;
             }
-            let mut synced = self.lengths.get(&identity).copied().unwrap_or(0);
-            let pages = self.pages.get(&identity);
-            let cut_off = self.cut_off.get(&(about.dev(), about.ino()));
-            let is_cut = cut_off.is_some();
-            if let Some(shortest) = cut_off.filter(|_| pages.is_some()) {
-                // The cut is on the disk, and what was written after it is not; or neither is.
-                synced = synced.min(rng.one_of(&[*shortest, synced]));
-                if length < synced {
-                    File::options().write(true).open(&path)?.set_len(synced)?;
-                    length = synced;
-                }
+            let mut of_file = self.drop_from_file(&path, &about, rng)?;
+            if of_file.bytes > 0 {
+                of_file.file = path.strip_prefix(folder).unwrap_or(&path).to_owned();
+                lost.push(of_file);
             }
-            let put_back =
-                pages.map(|pages| pages.restore(&path, synced.min(length), !is_cut, rng));
-            let (mut bytes, stays) = put_back.transpose()?.unwrap_or((0, true));
-            if length > synced {
-                // Earlier bytes reach the disk first, and only whole pages of what was appended.
-                let kept = match rng.below(2) {
-                    1 if stays && !is_cut => rng.between(synced, length) / PAGE * PAGE,
-                    _ => 0,
-                };
-                let kept = kept.max(synced);
-                File::options().write(true).open(&path)?.set_len(kept)?;
-                bytes += length - kept;
-            }
-            let file = path.strip_prefix(folder).unwrap_or(&path).to_owned();
-            let of = length;
-            lost.extend((bytes > 0).then_some(LostData { file, bytes, of }));
         }
         Ok(lost)
     }
+
+    fn drop_from_file(
+        &self,
+        path: &Path,
+        about: &Metadata,
+        rng: &mut FaultRng,
+    ) -> io::Result<LostData> {
+        let identity = FileId::of(about);
+        let mut length = about.len();
+        let mut synced = self.lengths.get(&identity).copied().unwrap_or(0);
+        let cut_off = self.cut_off.get(&identity.inode);
+
+        let mut overwritten = 0;
+        if let Some(pages) = self.pages.get(&identity) {
+            if let Some(shortest) = cut_off {
+                // The cut is on the disk, and what was written after it is not; or neither is.
+                synced = synced.min(rng.one_of(&[*shortest, synced]));
+                if length < synced {
+                    set_length(path, synced)?;
+                    length = synced;
+                }
+            }
+            overwritten = pages.restore(path, synced.min(length), cut_off.is_none(), rng)?;
+        }
+
+        let mut appended = 0;
+        if length > synced {
+            // Earlier bytes reach the disk first, and only whole pages of what was appended.
+            let may_stay = overwritten == 0 && cut_off.is_none();
+            let kept = match rng.below(2) {
+                1 if may_stay => synced.max(rng.between(synced, length) / PAGE * PAGE),
+                _ => synced,
+            };
+            set_length(path, kept)?;
+            appended = length - kept;
+        }
+
+        Ok(LostData {
+            file: path.to_owned(),
+            bytes: overwritten + appended,
+            of: length,
+        })
+    }
+}
+
+fn set_length(path: &Path, length: u64) -> io::Result<()> {
+    File::options().write(true).open(path)?.set_len(length)
 }
 
 /// All files in a folder and its subfolders, in order. Skips files that vanish in the meantime.

@@ -2,12 +2,12 @@
 //! call of its own, so a power loss leaves these files as they are.
 
 use std::collections::BTreeSet;
-use std::fs::{self, Metadata};
+use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use super::calls::{FileEvent, OpenFile};
-use super::synced::{FileId, id_and_length, list_files};
+use super::synced::{FileId, list_files};
 
 /// The files with such writes that changed during a fault, by their names in the data folder.
 #[derive(Debug, Default)]
@@ -40,7 +40,7 @@ impl WriteThroughFiles {
             }
             // Only this one write is synced.
             FileEvent::WriteThrough(file) => {
-                let id = file.metadata().as_ref().map(id_of);
+                let id = file.metadata().as_ref().map(FileId::of);
                 self.known.extend(id);
                 self.with_plain_writer.extend(id);
             }
@@ -53,7 +53,7 @@ impl WriteThroughFiles {
     fn find_announced(&mut self) {
         self.announced.retain(|path| {
             let about = fs::metadata(path);
-            self.known.extend(about.as_ref().map(id_of));
+            self.known.extend(about.as_ref().map(FileId::of));
             about.is_err()
         });
     }
@@ -67,7 +67,7 @@ impl WriteThroughFiles {
     pub fn find_plain_writers(&mut self) {
         let files = self.processes.iter().copied().flat_map(OpenFile::all_of);
         for file in files.filter(|file| writes_without_sync(*file)) {
-            let id = file.metadata().as_ref().map(id_of);
+            let id = file.metadata().as_ref().map(FileId::of);
             self.with_plain_writer.extend(id);
         }
     }
@@ -77,7 +77,7 @@ impl WriteThroughFiles {
         self.find_announced();
         let mut written = WrittenThrough::default();
         for (path, about) in list_files(folder) {
-            let id = id_of(&about);
+            let id = FileId::of(&about);
             if !self.known.contains(&id) || !about.modified().is_ok_and(|at| at >= time) {
                 continue;
             }
@@ -102,8 +102,4 @@ fn writes_without_sync(file: OpenFile) -> bool {
     flags.is_some_and(|flags| {
         flags & libc::O_ACCMODE != libc::O_RDONLY && flags & libc::O_DSYNC == 0
     })
-}
-
-fn id_of(about: &Metadata) -> FileId {
-    id_and_length(about).0
 }

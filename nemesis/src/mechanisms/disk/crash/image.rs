@@ -21,7 +21,10 @@ pub type InodeId = usize;
 
 /// The content of a page, and its hash.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Page(pub Arc<[u8]>, u64);
+pub struct Page {
+    pub bytes: Arc<[u8]>,
+    hash: u64,
+}
 
 /// A change that reaches the disk completely or not at all.
 #[derive(Debug)]
@@ -33,11 +36,19 @@ pub enum Change {
     /// A call set the file's size.
     Resize(u64),
     /// The new meaning of names in folders. A rename has two.
-    Names(Vec<(InodeId, OsString, Option<InodeId>)>),
+    Names(Vec<NameChange>),
     /// The new value of an extended attribute, or its removal.
     Attribute(CString, Option<Vec<u8>>),
     /// A sync of these bytes, which began after this many steps.
-    Sync(Range<u64>, usize),
+    Sync { bytes: Range<u64>, began: usize },
+}
+
+#[derive(Debug)]
+pub struct NameChange {
+    pub folder: InodeId,
+    pub name: OsString,
+    /// The file that has the name now, or `None` if the name is removed.
+    pub meaning: Option<InodeId>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -63,13 +74,16 @@ pub struct DiskImage {
 impl Page {
     pub fn new(bytes: &[u8]) -> Page {
         let hash = BuildHasherDefault::<DefaultHasher>::new().hash_one(bytes);
-        Page(bytes.into(), hash)
+        Page {
+            bytes: bytes.into(),
+            hash,
+        }
     }
 }
 
 impl Inode {
     pub fn page(&self, number: u64) -> &[u8] {
-        self.pages.get(&number).map_or(&EMPTY, |page| &page.0)
+        self.pages.get(&number).map_or(&EMPTY, |page| &page.bytes)
     }
 
     /// The page at `offset` after a write of these bytes, which must fit into it.
@@ -77,6 +91,15 @@ impl Inode {
         let mut page = self.page(offset / PAGE).to_vec();
         page[(offset % PAGE) as usize..][..bytes.len()].copy_from_slice(bytes);
         page
+    }
+
+    fn create_file(&self, path: &Path) -> io::Result<()> {
+        let file = File::create_new(path)?;
+        for (number, page) in &self.pages {
+            file.write_all_at(&page.bytes, number * PAGE)?;
+        }
+        file.set_len(self.size)?;
+        self.write_metadata(&file)
     }
 
     /// The permissions come last, because they may forbid a change of attributes.
@@ -91,11 +114,13 @@ impl Inode {
 
     /// Identifies what a program can see, which excludes data behind the end.
     fn fingerprint(&self) -> u64 {
-        let (mut hasher, last) = (DefaultHasher::new(), self.size / PAGE);
+        let last = self.size / PAGE;
         let tail = &self.page(last)[..(self.size % PAGE) as usize];
+
+        let mut hasher = DefaultHasher::new();
         (self.size, &self.target, &self.attributes, tail).hash(&mut hasher);
         for (number, page) in self.pages.range(..last) {
-            (number, page.1).hash(&mut hasher);
+            (number, page.hash).hash(&mut hasher);
         }
         hasher.finish()
     }
@@ -103,15 +128,19 @@ impl Inode {
 
 /// The pages of a file that hold more than zeros. Holes cost no time.
 pub fn read_pages(file: &File) -> io::Result<BTreeMap<u64, Vec<u8>>> {
-    let (mut pages, mut next) = (BTreeMap::new(), 0);
+    let mut pages = BTreeMap::new();
+    let mut next = 0;
     loop {
         let number = match lseek(file, (next * PAGE) as i64, Whence::SeekData) {
             Err(Errno::ENXIO) => return Ok(pages),
             offset => offset? as u64 / PAGE,
         };
+
         let mut page = EMPTY;
         file.read_at(&mut page, number * PAGE)?;
-        pages.extend((page != EMPTY).then(|| (number, page.to_vec())));
+        if page != EMPTY {
+            pages.insert(number, page.to_vec());
+        }
         next = number + 1;
     }
 }
@@ -129,11 +158,16 @@ impl DiskImage {
 
     /// Adds a file, or a folder with its content, without a name.
     pub(super) fn import(&mut self, path: &Path) -> io::Result<InodeId> {
-        let (about, mut inode) = (fs::symlink_metadata(path)?, Inode::default());
-        (inode.mode, inode.target) = (about.mode(), fs::read_link(path).ok());
+        let about = fs::symlink_metadata(path)?;
+        let mut inode = Inode {
+            mode: about.mode(),
+            target: fs::read_link(path).ok(),
+            ..Inode::default()
+        };
         if about.is_file() || about.is_dir() {
             inode.attributes = attributes::read(&File::open(path)?);
         }
+
         if about.is_file() {
             let pages = read_pages(&File::open(path)?)?.into_iter();
             inode.pages = pages.map(|(at, bytes)| (at, Page::new(&bytes))).collect();
@@ -143,10 +177,12 @@ impl DiskImage {
                 // Sockets and pipes hold no data.
                 let kind = entry.file_type()?;
                 if kind.is_file() || kind.is_dir() || kind.is_symlink() {
-                    (inode.entries).insert(entry.file_name(), self.import(&entry.path())?);
+                    let id = self.import(&entry.path())?;
+                    inode.entries.insert(entry.file_name(), id);
                 }
             }
         }
+
         self.inodes.push(inode);
         Ok(self.inodes.len() - 1)
     }
@@ -156,9 +192,12 @@ impl DiskImage {
         for folder in folders.iter().filter(|folder| folder.exists()) {
             fs::remove_dir_all(folder)?;
         }
+
         let mut written = BTreeMap::new();
         for (path, id) in self.list(folders) {
-            let (inode, first) = (&self.inodes[id], written.entry(id).or_insert(path.clone()));
+            let inode = &self.inodes[id];
+            // A file with several names is written under the first one.
+            let first = written.entry(id).or_insert(path.clone());
             if let Some(target) = &inode.target {
                 symlink(target, &path)?;
             } else if inode.is_folder() {
@@ -167,12 +206,7 @@ impl DiskImage {
             } else if *first != path {
                 fs::hard_link(first, &path)?;
             } else {
-                let file = File::create_new(&path)?;
-                for (number, page) in &inode.pages {
-                    file.write_all_at(&page.0, number * PAGE)?;
-                }
-                file.set_len(inode.size)?;
-                inode.write_metadata(&file)?;
+                inode.create_file(&path)?;
             }
         }
         Ok(())
@@ -180,8 +214,9 @@ impl DiskImage {
 
     /// Every path in these data folders, with a fingerprint of its content.
     pub fn fingerprints(&self, folders: &[PathBuf]) -> BTreeMap<PathBuf, u64> {
-        let fingerprint = |(path, id): (_, InodeId)| (path, self.inodes[id].fingerprint());
-        self.list(folders).into_iter().map(fingerprint).collect()
+        let paths = self.list(folders).into_iter();
+        let fingerprints = paths.map(|(path, id)| (path, self.inodes[id].fingerprint()));
+        fingerprints.collect()
     }
 
     /// Every path, each folder before its content.
@@ -199,19 +234,25 @@ impl DiskImage {
     pub(super) fn apply(&mut self, id: InodeId, change: &Change) {
         let inode = &mut self.inodes[id];
         match change {
-            Change::Page(range, page) if *page.0 == EMPTY => {
+            Change::Page(range, page) if *page.bytes == EMPTY => {
                 inode.pages.remove(&(range.start / PAGE));
             }
             Change::Page(range, page) => drop(inode.pages.insert(range.start / PAGE, page.clone())),
             Change::Grow(size) => inode.size = *size,
             Change::Resize(size) => {
+                // The rest of the last page holds zeros if the file grows again.
                 let last = inode.overwritten(*size, &EMPTY[(size % PAGE) as usize..]);
                 inode.size = *size;
                 inode.pages.split_off(&(size / PAGE));
                 self.apply(id, &Change::Page(*size..*size, Page::new(&last)));
             }
             Change::Names(names) => {
-                for (folder, name, meaning) in names {
+                for NameChange {
+                    folder,
+                    name,
+                    meaning,
+                } in names
+                {
                     let entries = &mut self.inodes[*folder].entries;
                     entries.remove(name);
                     entries.extend(meaning.map(|id| (name.clone(), id)));
@@ -221,7 +262,7 @@ impl DiskImage {
                 inode.attributes.insert(name.clone(), value.clone());
             }
             Change::Attribute(name, None) => drop(inode.attributes.remove(name)),
-            Change::Sync(..) => {}
+            Change::Sync { .. } => {}
         }
     }
 }

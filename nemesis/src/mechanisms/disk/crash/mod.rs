@@ -10,19 +10,23 @@
 #![cfg_attr(not(target_os = "linux"), allow(dead_code, unused_imports))]
 
 pub(crate) mod attributes;
+mod dependencies;
 mod image;
 #[cfg_attr(target_os = "linux", path = "machine/linux.rs")]
 #[cfg_attr(not(target_os = "linux"), path = "machine/unsupported.rs")]
 mod machine;
 mod plan;
 mod recorder;
+mod recording;
 mod summary;
 #[cfg(test)]
 mod tests;
 
+pub use dependencies::DiskModel;
 pub use image::DiskImage;
 pub(crate) use image::InodeId;
 pub use machine::PrivateMachine;
-pub use plan::{CrashPlan, CrashState, DiskModel};
-pub use recorder::{CallRecorder, RecordedCall, Recording};
+pub use plan::{CrashPlan, CrashState};
+pub use recorder::CallRecorder;
+pub use recording::{RecordedCall, Recording};
 pub use summary::UnsyncedFile;

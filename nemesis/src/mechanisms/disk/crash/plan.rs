@@ -1,36 +1,31 @@
-//! The rules for what a crash can lose, and the order in which such disks are tried.
+//! The order in which the disks that a crash can leave are tried.
 //!
-//! As in ALICE (Pillai et al. 2014, §3.2), a model is a set of dependencies between the smallest
-//! changes. A disk holds some of the unsynced changes, and all changes that these depend on.
+//! The time rarely suffices for all disks, so the plan takes turns: each crash point gets one disk,
+//! then each gets another. A point first loses all its unsynced changes, then singles out one change
+//! at a time, and ends with all combinations. After unsynced writes to the pages `a`, `b` and `c` of
+//! one file, it loses:
+//!
+//! ```text
+//!   a b c    everything
+//!   - b c    all but `a`, which comes first because it is the header
+//!   a - -    only `a`
+//!   …        the same for `c` and `b`, and then the remaining combinations
+//! ```
+//!
+//! [`Dependencies`] turns each selection into a possible disk, and no disk comes twice.
 
 use std::collections::{BTreeSet, HashMap, HashSet, VecDeque};
-use std::ffi::OsStr;
 use std::hash::{BuildHasher, RandomState};
 use std::ops::Range;
 
-use serde::{Deserialize, Serialize};
-
-use super::image::{Change, DiskImage, InodeId, Page};
-use super::recorder::{Recording, Step};
+use super::dependencies::{Dependencies, DiskModel};
+use super::image::{Change, DiskImage, Page};
+use super::recording::{Recording, Step};
 use crate::disk::pages::PAGE;
 use crate::rng::{FaultRng, stream};
 
-/// All combinations are tried for up to this many unsynced changes.
+/// All combinations are tried for up to this many unsynced changes, which makes 1,024 disks.
 const EXHAUSTIVE_MAX: usize = 10;
-
-/// What a crash can lose. Each model allows all disks of the earlier ones.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum DiskModel {
-    /// Nothing is lost.
-    Kill,
-    /// Names and sizes arrive in order, appended pages too, and other pages in any combination.
-    Ext4,
-    /// A file can also grow before its data arrives, and then holds zeros.
-    Zeros,
-    /// Only a sync of the same file or folder makes a change safe, and a write can be torn.
-    Posix,
-}
 
 /// A crash, and the changes that it loses.
 #[derive(Clone, Debug)]
@@ -66,25 +61,6 @@ impl CrashState {
     }
 }
 
-/// A model, applied to each step of a recording.
-struct Dependencies {
-    model: DiskModel,
-    /// The earlier steps without which it cannot be on the disk.
-    needs: Vec<Vec<usize>>,
-    /// The sync after which it is safe.
-    safe_after: Vec<usize>,
-}
-
-/// Changes that can only reach the disk in their order.
-#[derive(Clone, Copy, PartialEq, Eq, Hash)]
-enum Chain<'a> {
-    Metadata(usize),
-    Name(InodeId, &'a OsStr),
-    Size(Option<InodeId>),
-    Attributes(Option<InodeId>),
-    Page(Option<InodeId>, u64),
-}
-
 /// Yields one disk for each crash point, then another one for each, and so on.
 pub struct CrashPlan<'a> {
     /// The number of crash points.
@@ -92,53 +68,135 @@ pub struct CrashPlan<'a> {
     /// Whether the disks so far had few enough unsynced changes to try all combinations.
     pub is_exhaustive: bool,
     recording: &'a Recording,
+    /// The models up to the weakest one, in their order.
     models: Vec<Dependencies>,
-    /// The call of each point, a model, and the number of its next selection.
-    queue: VecDeque<(usize, usize, usize)>,
+    queue: VecDeque<PointProgress>,
     /// Hashes of the crashes so far.
     seen: HashSet<u64>,
     hasher: RandomState,
     rng: FaultRng,
 }
 
-/// Whether a sync of these bytes makes a step safe that came before it.
-fn covers(sync: &Step, bytes: &Range<u64>, earlier: &Step, is_ordered: bool) -> bool {
-    let is_same = sync.inode.is_none() || earlier.inode == sync.inode;
-    match &earlier.change {
-        _ if earlier.node != sync.node => false,
-        Change::Page(at, _) => is_same && at.start < bytes.end && bytes.start < at.end,
-        Change::Grow(_) => is_same,
-        Change::Names(names) if names.iter().any(|it| Some(it.0) == sync.inode) => true,
-        _ => is_same || is_ordered,
+/// A crash point that waits for its next disk under one model.
+struct PointProgress {
+    call: usize,
+    /// A position in `CrashPlan::models`.
+    model: usize,
+    /// The number of selections that it has had.
+    selections: usize,
+}
+
+/// The unsynced changes that a crash loses, before the rules of a model apply.
+#[derive(Clone, Copy)]
+enum Selection {
+    All,
+    /// Those that a variation chooses for this step.
+    SingledOut(usize, Variation),
+    /// One bit for each unsynced change.
+    Combination(usize),
+}
+
+/// A way to single out one change.
+#[derive(Clone, Copy)]
+enum Variation {
+    OnlyKept,
+    OnlyLost,
+    LastKept,
+    WholeFileLost,
+    FirstHalfKept,
+    SecondHalfKept,
+    /// Ignores the change. It reaches other combinations where there are too many to try all.
+    Random,
+}
+
+const VARIATIONS: [Variation; 7] = [
+    Variation::OnlyKept,
+    Variation::OnlyLost,
+    Variation::LastKept,
+    Variation::WholeFileLost,
+    Variation::FirstHalfKept,
+    Variation::SecondHalfKept,
+    Variation::Random,
+];
+
+impl Selection {
+    /// The selection with this number, if there are so many.
+    fn nth(number: usize, steps: &[Step], unsynced: &BTreeSet<usize>) -> Option<Selection> {
+        let Some(number) = number.checked_sub(1) else {
+            return Some(Selection::All);
+        };
+
+        let count = unsynced.len();
+        let Some(mask) = number.checked_sub(count * VARIATIONS.len()) else {
+            let step = singled_out(steps, unsynced)[number / VARIATIONS.len()];
+            let variation = VARIATIONS[number % VARIATIONS.len()];
+            return Some(Selection::SingledOut(step, variation));
+        };
+
+        if count > EXHAUSTIVE_MAX || mask >= 1 << count {
+            return None;
+        }
+        Some(Selection::Combination(mask))
+    }
+
+    fn lost(
+        self,
+        steps: &[Step],
+        unsynced: &BTreeSet<usize>,
+        rng: &mut FaultRng,
+    ) -> BTreeSet<usize> {
+        let changes = unsynced.iter().copied().enumerate();
+        let lost = changes.filter(|&(place, step)| match self {
+            Selection::All => true,
+            Selection::Combination(mask) => (mask >> place) & 1 == 1,
+            Selection::SingledOut(chosen, variation) => match variation {
+                Variation::OnlyKept => step != chosen,
+                Variation::OnlyLost => step == chosen,
+                Variation::LastKept => step > chosen,
+                Variation::WholeFileLost => steps[step].inode == steps[chosen].inode,
+                // The next step may be the new size. It arrives, so that the half can be seen.
+                Variation::FirstHalfKept => step == chosen || step > chosen + 1,
+                Variation::SecondHalfKept => step > chosen + 1,
+                Variation::Random => rng.below(4) == 0,
+            },
+        });
+        lost.map(|(_, step)| step).collect()
+    }
+
+    /// The write that it tears, under a model that allows that.
+    fn torn(self, steps: &[Step]) -> Option<usize> {
+        match self {
+            Selection::SingledOut(step, Variation::FirstHalfKept | Variation::SecondHalfKept)
+                if matches!(steps[step].change, Change::Page(..)) =>
+            {
+                Some(step)
+            }
+            _ => None,
+        }
     }
 }
 
-/// For each step that writes a page, the latest truncation that cut into that page or below it. The
-/// old data there is gone before the new data arrives. No page waits for a file to grow.
-fn truncations_before(recording: &Recording) -> HashMap<usize, usize> {
-    let mut sizes = Vec::from_iter(recording.first.inodes.iter().map(|inode| inode.size));
-    let mut cuts = HashMap::<InodeId, Vec<(usize, u64)>>::new();
-    let mut found = HashMap::new();
-    for (index, step) in recording.steps.iter().enumerate() {
-        let Some(id) = step.inode else { continue };
-        match &step.change {
-            Change::Grow(size) | Change::Resize(size) => {
-                if *size < sizes[id] {
-                    cuts.entry(id).or_default().push((index, *size));
-                }
-                sizes[id] = *size;
-            }
-            Change::Page(bytes, _) => {
-                let page_end = (bytes.start / PAGE + 1) * PAGE;
-                let mut earlier = cuts.get(&id).into_iter().flatten();
-                if let Some((cut, _)) = earlier.rfind(|(_, size)| *size < page_end) {
-                    found.insert(index, *cut);
-                }
-            }
-            _ => {}
-        }
+/// The calls before which a crash is tried, the unusual ones first.
+fn crash_points(recording: &Recording, calls: Range<usize>, weakest: DiskModel) -> Vec<usize> {
+    let points = calls.filter(|&place| {
+        let call = &recording.calls[place];
+        let is_wanted = weakest == DiskModel::Kill || call.is_sync || recording.is_phase_end(place);
+        is_wanted && call.time.is_some()
+    });
+    let mut points: Vec<_> = points.collect();
+
+    // Most points look alike. The others come first, because the time may not suffice for all.
+    let mut alike = HashMap::<usize, usize>::new();
+    for &call in &points {
+        *alike.entry(shape_of(recording, call)).or_default() += 1;
     }
-    found
+    points.sort_by_key(|&call| alike[&shape_of(recording, call)]);
+    points
+}
+
+/// Crash points look alike if the calls before them have the same number of steps.
+fn shape_of(recording: &Recording, call: usize) -> usize {
+    recording.calls[call.saturating_sub(1)].steps.len()
 }
 
 /// The unsynced changes in the order in which they are singled out: new sizes, then first pages, and
@@ -152,84 +210,6 @@ fn singled_out(steps: &[Step], unsynced: &BTreeSet<usize>) -> Vec<usize> {
         _ => 2,
     });
     order
-}
-
-impl Dependencies {
-    fn new(recording: &Recording, model: DiskModel) -> Dependencies {
-        let steps = &recording.steps;
-        let truncations = truncations_before(recording);
-        let (mut needs, mut safe_after) = (Vec::<Vec<_>>::new(), vec![usize::MAX; steps.len()]);
-        let (mut last, mut unsynced) = (HashMap::new(), Vec::<usize>::new());
-        let (is_ordered, is_prefix) = (model < DiskModel::Posix, model < DiskModel::Zeros);
-        for (index, step) in steps.iter().enumerate() {
-            let metadata = is_ordered.then_some(Chain::Metadata(step.node));
-            let size = Chain::Size(step.inode);
-            let page = |offset: u64| Chain::Page(step.inode, offset / PAGE);
-            // The chains that the step continues, and others that it waits for.
-            let (own, other): (Vec<_>, _) = match &step.change {
-                Change::Page(bytes, _) => (vec![Some(page(bytes.start))], vec![]),
-                Change::Grow(end) => {
-                    let data = is_prefix.then(|| page(end - 1));
-                    (vec![Some(size)], vec![metadata, data])
-                }
-                Change::Resize(_) => (vec![Some(size), metadata], vec![]),
-                Change::Attribute(..) => {
-                    (vec![Some(Chain::Attributes(step.inode)), metadata], vec![])
-                }
-                Change::Names(names) => {
-                    let names = names.iter().map(|it| Some(Chain::Name(it.0, &it.1)));
-                    (names.chain([metadata]).collect(), vec![])
-                }
-                Change::Sync(bytes, began) => {
-                    for &earlier in unsynced.iter().rev() {
-                        let is_covered = covers(step, bytes, &steps[earlier], is_ordered);
-                        if is_covered && earlier < *began || safe_after[earlier] == index {
-                            for safe in needs[earlier].iter().chain([&earlier]) {
-                                safe_after[*safe] = index.min(safe_after[*safe]);
-                            }
-                        }
-                    }
-                    unsynced.retain(|earlier| safe_after[*earlier] > index);
-                    (vec![], vec![])
-                }
-            };
-            let chains = own.iter().chain(&other).flatten();
-            let earlier = chains.filter_map(|it| last.get(it));
-            needs.push(earlier.chain(truncations.get(&index)).copied().collect());
-            last.extend(own.into_iter().flatten().map(|chain| (chain, index)));
-            match model == DiskModel::Kill || matches!(step.change, Change::Sync(..)) {
-                true => safe_after[index] = index,
-                false => unsynced.push(index),
-            }
-        }
-        Dependencies {
-            model,
-            needs,
-            safe_after,
-        }
-    }
-
-    /// The changes of a node that are not safe before a call.
-    fn unsynced(&self, recording: &Recording, call: usize) -> BTreeSet<usize> {
-        let (call, steps) = (&recording.calls[call], &recording.steps);
-        let end = call.steps.start;
-        let is_unsynced = |it: &usize| self.safe_after[*it] >= end && steps[*it].node == call.node;
-        (0..end).filter(is_unsynced).collect()
-    }
-
-    /// Makes a selection of lost changes possible: keeps those that others need, or loses the others.
-    fn close(&self, unsynced: &BTreeSet<usize>, lost: &mut BTreeSet<usize>, keeps_more: bool) {
-        for step in unsynced.iter().rev().filter(|_| keeps_more) {
-            if !lost.contains(step) {
-                self.needs[*step].iter().for_each(|it| _ = lost.remove(it));
-            }
-        }
-        for step in unsynced {
-            if self.needs[*step].iter().any(|it| lost.contains(it)) {
-                lost.insert(*step);
-            }
-        }
-    }
 }
 
 impl CrashPlan<'_> {
@@ -252,74 +232,78 @@ impl CrashPlan<'_> {
         seed: u64,
     ) -> CrashPlan<'_> {
         use DiskModel::*;
-        let calls = calls.map(|place| (place, &recording.calls[place]));
-        let points = calls.filter(|(_, call)| {
-            call.time.is_some() && (weakest == Kill || call.is_sync || call.text.is_empty())
-        });
-        let mut points: Vec<_> = points.map(|(call, _)| call).collect();
-        let models = [Kill, Ext4, Zeros, Posix].into_iter();
-        let models = models.filter(|it| *it <= weakest);
-        let apply = |model| Dependencies::new(recording, model);
-        let models: Vec<_> = models.map(apply).collect();
-        // Most points look alike. The others come first, because the time may not suffice for all.
-        let shape = |call: &usize| recording.calls[call.saturating_sub(1)].steps.len();
-        let mut alike = HashMap::<_, usize>::new();
-        for call in &points {
-            *alike.entry(shape(call)).or_default() += 1;
+        let points = crash_points(recording, calls, weakest);
+        let mut models = Vec::new();
+        for model in [Kill, Ext4, Zeros, Posix] {
+            if model <= weakest {
+                models.push(Dependencies::new(recording, model));
+            }
         }
-        points.sort_by_key(|call| alike[&shape(call)]);
-        let tried = (usize::from(weakest != Kill)..models.len()).rev();
-        let queue = tried.flat_map(|model| points.iter().map(move |call| (*call, model, 0)));
+
+        // The weakest model comes first. A kill gets no turn next to others, which include its disk.
+        let strongest = if weakest == Kill { 0 } else { 1 };
+        let mut queue = VecDeque::new();
+        for model in (strongest..models.len()).rev() {
+            queue.extend(points.iter().map(|&call| PointProgress {
+                call,
+                model,
+                selections: 0,
+            }));
+        }
+
         CrashPlan {
             points: points.len(),
             // Mapped memory has more states than the comparisons have seen.
             is_exhaustive: recording.calls.iter().all(|call| call.time.is_some()),
             recording,
             models,
-            queue: queue.collect(),
+            queue,
             seen: HashSet::new(),
             hasher: RandomState::new(),
             rng: FaultRng(stream(seed, "crashes")),
         }
     }
 
-    /// Fills in the `number`-th selection of lost changes, if there are so many. The first loses
-    /// all. The next ones single out each change. Then come all combinations.
-    fn select(&mut self, crash: &mut CrashState, number: usize) -> Option<()> {
-        const KINDS: usize = 7;
-        let (steps, count) = (&self.recording.steps, crash.unsynced.len());
-        let age = number.checked_sub(1).map(|it| it / KINDS);
-        let kind = (number + KINDS - 1) % KINDS;
-        let chosen = age.and_then(|age| singled_out(steps, &crash.unsynced).get(age).copied());
-        let mask = number.saturating_sub(count * KINDS + 1);
-        if number > 0 && chosen.is_none() && (count > EXHAUSTIVE_MAX || mask >> count > 0) {
-            return None;
+    /// The next disk of a point that has not been tried yet, under this model or another.
+    fn next_disk(&mut self, point: &mut PointProgress) -> Option<CrashState> {
+        let steps = &self.recording.steps;
+        let rules = &self.models[point.model];
+        let unsynced = rules.unsynced(self.recording, point.call);
+        self.is_exhaustive &= unsynced.len() <= EXHAUSTIVE_MAX;
+
+        loop {
+            let selection = Selection::nth(point.selections, steps, &unsynced)?;
+            point.selections += 1;
+
+            let mut lost = selection.lost(steps, &unsynced, &mut self.rng);
+            // Otherwise the one kept change would be lost with those that it needs.
+            if matches!(selection, Selection::SingledOut(_, Variation::OnlyKept)) {
+                rules.keep_needed(&unsynced, &mut lost);
+            }
+            rules.lose_dependents(&unsynced, &mut lost);
+            let torn = match rules.model {
+                DiskModel::Posix => selection.torn(steps),
+                _ => None,
+            };
+
+            let hash = self.hasher.hash_one((point.call, &lost, torn));
+            if self.seen.insert(hash) {
+                return Some(CrashState {
+                    call: point.call,
+                    model: rules.model,
+                    unsynced,
+                    lost,
+                    torn,
+                });
+            }
         }
-        let is_lost = |&(place, step): &(usize, usize)| match (chosen, kind) {
-            (None, _) => number == 0 || mask >> place & 1 == 1,
-            (Some(only_kept), 0) => step != only_kept,
-            (Some(only_lost), 1) => step == only_lost,
-            (Some(last_kept), 2) => step > last_kept,
-            (Some(file), 3) => steps[step].inode == steps[file].inode,
-            // The size arrives, so that the first half of the write can be seen.
-            (Some(torn), 4) => step == torn || step > torn + 1,
-            (Some(torn), 5) => step > torn + 1,
-            _ => self.rng.below(4) == 0,
-        };
-        let lost = crash.unsynced.iter().copied().enumerate().filter(is_lost);
-        crash.lost = lost.map(|(_, step)| step).collect();
-        let rules = &self.models[crash.model as usize];
-        let keeps_more = chosen.is_some() && kind == 0;
-        rules.close(&crash.unsynced, &mut crash.lost, keeps_more);
-        let may_tear = crash.model == DiskModel::Posix && matches!(kind, 4 | 5);
-        crash.torn = chosen.filter(|it| may_tear && matches!(steps[*it].change, Change::Page(..)));
-        Some(())
     }
 
+    /// Whether a model allows a disk without a torn write.
     fn is_allowed(&self, rules: &Dependencies, crash: &CrashState) -> bool {
         let unsynced = rules.unsynced(self.recording, crash.call);
         let mut lost = crash.lost.clone();
-        rules.close(&unsynced, &mut lost, false);
+        rules.lose_dependents(&unsynced, &mut lost);
         crash.torn.is_none() && lost == crash.lost && lost.is_subset(&unsynced)
     }
 }
@@ -329,24 +313,18 @@ impl Iterator for CrashPlan<'_> {
 
     fn next(&mut self) -> Option<CrashState> {
         loop {
-            let (call, model, mut number) = self.queue.pop_front()?;
-            let mut crash = CrashState {
-                call,
-                model: self.models[model].model,
-                unsynced: self.models[model].unsynced(self.recording, call),
-                lost: BTreeSet::new(),
-                torn: None,
+            let mut point = self.queue.pop_front()?;
+            let Some(mut crash) = self.next_disk(&mut point) else {
+                continue;
             };
-            self.is_exhaustive &= crash.unsynced.len() <= EXHAUSTIVE_MAX;
-            while self.select(&mut crash, number).is_some() {
-                number += 1;
-                if (self.seen).insert(self.hasher.hash_one((call, &crash.lost, crash.torn))) {
-                    self.queue.push_back((call, model, number));
-                    let first = self.models.iter().find(|it| self.is_allowed(it, &crash));
-                    crash.model = first.map_or(crash.model, |it| it.model);
-                    return Some(crash);
-                }
+            self.queue.push_back(point);
+
+            // A stronger model may allow the same disk, and a store is judged by that one.
+            let mut models = self.models.iter();
+            if let Some(rules) = models.find(|rules| self.is_allowed(rules, &crash)) {
+                crash.model = rules.model;
             }
+            return Some(crash);
         }
     }
 }
@@ -357,22 +335,29 @@ impl Recording {
         let mut image = self.first.clone();
         let steps = &self.steps[..self.calls[crash.call].steps.start];
         for (index, step) in steps.iter().enumerate() {
-            match (step.inode, &step.change) {
-                (Some(id), Change::Page(at, page)) if crash.torn == Some(index) => {
-                    let middle = at.start.midpoint(at.end);
-                    let kept = if crash.lost.contains(&index) {
-                        at.start..middle
-                    } else {
-                        middle..at.end
-                    };
-                    let half = &page.0[(kept.start % PAGE) as usize..][..kept.clone().count()];
-                    let page = Page::new(&image.inodes[id].overwritten(kept.start, half));
-                    image.apply(id, &Change::Page(at.clone(), page));
+            let Some(id) = step.inode else { continue };
+            match &step.change {
+                Change::Page(written, page) if crash.torn == Some(index) => {
+                    let kept = kept_half(written, crash);
+                    let bytes = &page.bytes[(kept.start % PAGE) as usize..];
+                    let bytes = &bytes[..(kept.end - kept.start) as usize];
+                    let page = Page::new(&image.inodes[id].overwritten(kept.start, bytes));
+                    image.apply(id, &Change::Page(written.clone(), page));
                 }
-                (Some(id), change) if !crash.lost.contains(&index) => image.apply(id, change),
+                change if !crash.lost.contains(&index) => image.apply(id, change),
                 _ => {}
             }
         }
         image
+    }
+}
+
+/// The half of its torn write that a crash leaves on the disk.
+fn kept_half(written: &Range<u64>, crash: &CrashState) -> Range<u64> {
+    let middle = written.start.midpoint(written.end);
+    if crash.has_torn_start() {
+        middle..written.end
+    } else {
+        written.start..middle
     }
 }

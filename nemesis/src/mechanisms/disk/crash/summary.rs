@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::image::{Change, InodeId};
 use super::plan::CrashState;
-use super::recorder::{RecordedCall, Recording};
+use super::recording::{RecordedCall, Recording};
 
 /// The writes to one file that were not safe at a crash.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -69,7 +69,7 @@ impl Recording {
         let call = &self.calls[call];
         self.steps[..call.steps.start].iter().any(|step| {
             let is_covered = step.node == call.node && step.inode.is_none_or(|synced| synced == id);
-            is_covered && matches!(step.change, Change::Sync(..))
+            is_covered && matches!(step.change, Change::Sync { .. })
         })
     }
 }

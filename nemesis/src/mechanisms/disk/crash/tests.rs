@@ -42,7 +42,7 @@ fn disks(script: &str) -> String {
         }
     }
     recorder.end_start();
-    recorder.lock().begin_call(0, String::new());
+    recorder.lock().add_phase_end(0);
     let recording = recorder.finish();
     let mut found = BTreeSet::new();
     for crash in CrashPlan::new(&recording, DiskModel::Posix, 1) {
@@ -180,7 +180,7 @@ fn either_half_of_a_write_can_arrive_alone_under_posix() {
         let id = recording.find(0, &path).unwrap();
         recording.begin_call(0, "write".into());
         recording.write(id, 0, b"abcd");
-        recording.begin_call(0, String::new());
+        recording.add_phase_end(0);
     }
     let recording = recorder.finish();
 

@@ -9,13 +9,26 @@ mod names;
 mod synced_files;
 mod writes;
 
-use std::path::Path;
-use std::sync::MutexGuard;
+use std::fs::{self, File};
+use std::io;
+use std::os::fd::{AsRawFd, FromRawFd};
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::thread;
+use std::time::{Duration, Instant};
 
+use nix::errno::Errno;
 use nix::libc::*;
+use parking_lot::MutexGuard;
 
+use self::writes::GrowingFile;
+use super::filter::{SYNCS, SYNCS_AT_ONCE, Uses, WRITES, WatchedCall};
 use super::syncs::SyncScope;
-use super::*;
+use super::system_call::{CWD, LEGACY, ON_NAMES, PARTS_MAX, SystemCall, proc_field};
+use super::{SeccompFilter, SeccompServer};
+use crate::disk::CallReply;
+use crate::disk::calls::{OpenFile, read_memory};
 use crate::disk::crash::{CallRecorder, InodeId, Recording};
 
 /// How long a sync takes. An answer that does not wait for it reaches its client meanwhile.
@@ -47,8 +60,7 @@ struct NodeCall<'a> {
     call: SystemCall,
     node: usize,
     recording: MutexGuard<'a, Recording>,
-    /// A file that the call makes longer, with the new size.
-    grown: Option<(File, u64)>,
+    growing: Option<GrowingFile>,
 }
 
 impl SeccompFilter {
@@ -73,14 +85,18 @@ impl SeccompServer {
                     call: SystemCall::of(&notice),
                     node,
                     recording: recorder.lock(),
-                    grown: None,
+                    growing: None,
                 };
                 current.recording.end_copies_of(notice.pid);
 
                 let Some(scope) = current.call.sync_scope() else {
                     listener.respond(&notice, current.record().unwrap_or(CallReply::Continue));
-                    return current.grown.into_iter().for_each(writes::await_size);
+                    if let Some(file) = &current.growing {
+                        file.await_size();
+                    }
+                    return;
                 };
+
                 let reply = reply_to_sync(&scope, recorder);
                 let Some(sync) = current.begin_sync(scope) else {
                     return listener.respond(&notice, reply);
@@ -133,12 +149,15 @@ impl NodeCall<'_> {
 
     /// Records any call but a sync. Without a reply, the call continues.
     fn record(&mut self) -> Option<CallReply> {
-        let (call, file) = (self.call, self.call.file(0));
+        let call = self.call;
+        let file = call.file(0);
         if [SYS_io_uring_setup, SYS_io_setup].contains(&call.number) {
             self.recording.note_refusal();
             return Some(CallReply::Fail(ENOSYS));
         }
-        self.recording.folders.first()?;
+        if self.recording.is_idle() {
+            return None;
+        }
         if let Some((_, verb, folders)) = ON_NAMES.iter().find(|it| it.0 == call.number) {
             return self.change_names(verb, folders);
         }
@@ -204,13 +223,15 @@ impl NodeCall<'_> {
     }
 
     fn open(&mut self) -> Option<()> {
-        let (flags, mode) = (self.call.open_option(0)? as i32, self.call.open_option(1)?);
+        let flags = self.call.open_flags()?;
+        let mode = self.call.open_mode()?;
         let path = self.call.resolved_path(0)?;
         let path = path.canonicalize().unwrap_or(path);
         let name = self.recording.name_of(self.node, &path)?.display();
+
         match self.recording.find(self.node, &path) {
             None if flags & O_CREAT != 0 && !path.exists() => {
-                let mode = mode as u32 & 0o777 & !self.call.umask()?;
+                let mode = mode & 0o777 & !self.call.umask()?;
                 self.begin(format!("create {name}"));
                 let id = self.recording.create(mode);
                 self.recording.set_names(self.node, &[(&path, Some(id))]);

@@ -8,8 +8,9 @@ use std::path::{Path, PathBuf};
 use nix::libc;
 use nix::unistd::{SysconfVar, gettid, sysconf};
 
-use super::{SystemCall, proc_field};
+use super::system_call::{SystemCall, proc_field};
 use crate::disk::calls::OpenFile;
+use crate::disk::mappings::{FileMapping, read_smaps};
 use crate::disk::pages::PAGE;
 
 /// The files that a call asks to sync.
@@ -23,7 +24,7 @@ pub(super) enum SyncScope {
     Everything,
 }
 
-/// A part of a file that is mapped into memory.
+/// The part of a mapped file that a call syncs.
 pub(super) struct MappedRange {
     /// The name under which the file was opened. It may be gone.
     pub path: PathBuf,
@@ -59,8 +60,9 @@ impl SystemCall {
         }
 
         let to = from.checked_add(length.checked_next_multiple_of(page_size)?)?;
-        let mappings = fs::read_to_string(format!("/proc/{}/smaps", self.process)).ok()?;
-        Some(shared_ranges(&mappings, from..to))
+        let mappings = read_smaps(self.process).into_iter();
+        let ranges = mappings.filter_map(|mapping| synced_part(mapping, from..to));
+        Some(ranges.collect())
     }
 }
 
@@ -75,44 +77,19 @@ fn can_sync(file: OpenFile) -> bool {
     about.is_some_and(|about| about.is_file() || about.is_dir()) && is_opened(file)
 }
 
-/// The parts of files that are mapped as shared at these addresses, from the text of `smaps`.
-fn shared_ranges(mappings: &str, addresses: Range<u64>) -> Vec<MappedRange> {
-    let mut ranges = Vec::new();
-    let mut current = None;
-    for line in mappings.lines() {
-        if let Some(flags) = line.strip_prefix("VmFlags:") {
-            // A shared mapping of a read-only descriptor lacks this flag, and `msync` skips it.
-            let is_shared = flags.split(' ').any(|flag| flag == "sh");
-            if let Some(range) = current.take()
-                && is_shared
-            {
-                ranges.push(range);
-            }
-        } else if let Some(range) = parse_mapping(line, &addresses) {
-            current = Some(range);
-        }
-    }
-    ranges
-}
-
-/// Parses `START-END PERMISSIONS OFFSET DEVICE INODE PATH`, if it overlaps these addresses.
-fn parse_mapping(line: &str, addresses: &Range<u64>) -> Option<MappedRange> {
-    let mut fields = line.split(' ');
-    let (start, end) = fields.next()?.split_once('-')?;
-    let start = u64::from_str_radix(start, 16).ok()?;
-    let end = u64::from_str_radix(end, 16).ok()?;
-    let permissions = fields.next()?;
-    let offset = u64::from_str_radix(fields.next()?, 16).ok()?;
-
+/// The part of a mapped file that an `msync` of these addresses writes back.
+fn synced_part(mapping: FileMapping, addresses: Range<u64>) -> Option<MappedRange> {
+    let Range { start, end } = mapping.addresses;
     let overlap = addresses.start.max(start)..addresses.end.min(end);
-    if overlap.is_empty() {
+    if !mapping.is_shared || overlap.is_empty() {
         return None;
     }
+
     Some(MappedRange {
-        path: line[line.find('/')?..].into(),
-        inode: fields.nth(1)?.parse().ok()?,
-        bytes: overlap.start - start + offset..overlap.end - start + offset,
-        is_writable: permissions.contains('w'),
+        path: mapping.path,
+        inode: mapping.inode,
+        bytes: overlap.start - start + mapping.offset..overlap.end - start + mapping.offset,
+        is_writable: mapping.is_writable,
     })
 }
 

@@ -49,7 +49,10 @@ impl PendingSync {
 impl NodeCall<'_> {
     /// `None` if there is nothing to record.
     pub(super) fn begin_sync(&mut self, scope: SyncScope) -> Option<PendingSync> {
-        self.recording.folders.first()?;
+        if self.recording.is_idle() {
+            return None;
+        }
+
         let ranges = match scope {
             SyncScope::File(file) => vec![self.synced_file(file)?],
             SyncScope::Mapped(ranges) => {
@@ -72,7 +75,7 @@ impl NodeCall<'_> {
             ranges,
             began: self.recording.begin_sync(),
             generation: self.recording.generation,
-            takes_time: self.recording.start_calls.is_some(),
+            takes_time: self.recording.is_serving(),
         })
     }
 

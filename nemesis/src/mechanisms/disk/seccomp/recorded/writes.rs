@@ -21,6 +21,12 @@ struct NodeWrite {
     flags: c_int,
 }
 
+/// A file that a write of the node is about to make longer.
+pub(super) struct GrowingFile {
+    file: File,
+    size: u64,
+}
+
 impl WritePart {
     fn read(process: u32, address: u64, length: u64) -> Option<WritePart> {
         let bytes = read_memory(process, address, length)?;
@@ -90,7 +96,8 @@ impl NodeCall<'_> {
     /// Performs a write, and records the part that the kernel accepted. Where the harness cannot
     /// use the node's descriptor, the call continues, and is assumed to succeed.
     pub(super) fn write(&mut self) -> Option<CallReply> {
-        let (file, id) = (self.call.file(0), self.find_open()?);
+        let file = self.call.file(0);
+        let id = self.find_open()?;
         let write = NodeWrite::read(self.call)?;
         let name = self.name(&file.path()?);
         if self.recording.may_have_answered() {
@@ -129,6 +136,7 @@ impl NodeCall<'_> {
         } else {
             self.recording.write(id, offset, &bytes);
         }
+
         if open_flags & O_DSYNC != 0 || write.flags & SYNCS_AT_ONCE != 0 {
             let began = self.recording.begin_sync();
             self.begin(format!("sync that write to {name}"));
@@ -136,7 +144,10 @@ impl NodeCall<'_> {
         }
 
         if result.is_none() && self.recording.size(id) > size_before {
-            self.grown = Some((File::open(file.proc_link()).ok()?, self.recording.size(id)));
+            self.growing = Some(GrowingFile {
+                file: File::open(file.proc_link()).ok()?,
+                size: self.recording.size(id),
+            });
         }
         result.map(reply_with)
     }
@@ -189,10 +200,17 @@ impl SystemCall {
     }
 }
 
-/// Waits until a write has made its file this long, so that appends happen in the recorded order.
-pub(super) fn await_size((file, size): (File, u64)) {
-    let began = Instant::now();
-    while file.metadata().is_ok_and(|about| about.len() < size) && began.elapsed() < WRITE_MAX {
-        thread::sleep(Duration::from_micros(50));
+impl GrowingFile {
+    /// Waits until the file has its new size, so that appends happen in the recorded order.
+    pub fn await_size(&self) {
+        let began = Instant::now();
+        while self.is_shorter() && began.elapsed() < WRITE_MAX {
+            thread::sleep(Duration::from_micros(50));
+        }
+    }
+
+    fn is_shorter(&self) -> bool {
+        let about = self.file.metadata();
+        about.is_ok_and(|about| about.len() < self.size)
     }
 }

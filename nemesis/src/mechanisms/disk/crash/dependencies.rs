@@ -1,0 +1,259 @@
+//! The rules for what a crash can lose.
+//!
+//! As in ALICE (Pillai et al. 2014, §3.2), a model is a set of dependencies between the smallest
+//! changes. A disk holds some of the unsynced changes, and all changes that these depend on.
+//!
+//! A node appends the pages `a` and `b` to a file, and the power fails before it syncs:
+//!
+//! ```text
+//!   step           needs, under ext4   under zeros
+//!   0  page a
+//!   1  size 4096   0
+//!   2  page b
+//!   3  size 8192   1 and 2             1
+//! ```
+//!
+//! So `ext4` leaves nothing, `a` or `ab`. With `zeros`, a size can also arrive without its page.
+
+use std::collections::{BTreeSet, HashMap};
+use std::ffi::OsStr;
+use std::ops::Range;
+
+use serde::{Deserialize, Serialize};
+
+use super::image::{Change, InodeId, NameChange};
+use super::recording::{Recording, Step};
+use crate::disk::pages::PAGE;
+
+/// What a crash can lose. Each model allows all disks of the earlier ones.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum DiskModel {
+    /// Nothing is lost.
+    Kill,
+    /// Names and sizes arrive in order, appended pages too, and other pages in any combination.
+    Ext4,
+    /// A file can also grow before its data arrives, and then holds zeros.
+    Zeros,
+    /// Only a sync of the same file or folder makes a change safe, and a write can be torn.
+    Posix,
+}
+
+impl DiskModel {
+    /// Whether names, sizes and attributes share one journal, which any sync commits.
+    fn has_journal(self) -> bool {
+        self < DiskModel::Posix
+    }
+
+    /// Whether a file grows only after the appended data has arrived.
+    fn writes_data_first(self) -> bool {
+        self < DiskModel::Zeros
+    }
+}
+
+/// A model, applied to each step of a recording.
+pub(super) struct Dependencies {
+    pub model: DiskModel,
+    /// For each step, the earlier ones without which it cannot be on the disk.
+    needs: Vec<Vec<usize>>,
+    /// For each step, the one after which it is safe. `None` if it never is.
+    safe_after: Vec<Option<usize>>,
+}
+
+/// Changes that can only reach the disk in their order.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+enum Chain<'a> {
+    /// The journal of a node.
+    Journal(usize),
+    /// One name in a folder.
+    Name(InodeId, &'a OsStr),
+    Size(Option<InodeId>),
+    Attributes(Option<InodeId>),
+    /// The page of a file with this number.
+    Page(Option<InodeId>, u64),
+}
+
+/// The place of a step in the chains.
+#[derive(Default)]
+struct ChainLinks<'a> {
+    /// The step waits for the last one of these chains, and takes its place.
+    continued: Vec<Chain<'a>>,
+    /// The step waits for the last one of these chains, but they go on without it.
+    awaited: Vec<Chain<'a>>,
+}
+
+impl ChainLinks<'_> {
+    fn of(step: &Step, model: DiskModel) -> ChainLinks<'_> {
+        let mut journal = None;
+        if model.has_journal() {
+            journal = Some(Chain::Journal(step.node));
+        }
+
+        let ChainLinks {
+            mut continued,
+            mut awaited,
+        } = ChainLinks::default();
+        match &step.change {
+            Change::Page(bytes, _) => continued.push(Chain::Page(step.inode, bytes.start / PAGE)),
+            // Blocks are allocated late, so a later rename can overtake an append.
+            Change::Grow(end) => {
+                continued.push(Chain::Size(step.inode));
+                awaited.extend(journal);
+                if model.writes_data_first() {
+                    awaited.push(Chain::Page(step.inode, (end - 1) / PAGE));
+                }
+            }
+            Change::Resize(_) => {
+                continued.push(Chain::Size(step.inode));
+                continued.extend(journal);
+            }
+            Change::Attribute(..) => {
+                continued.push(Chain::Attributes(step.inode));
+                continued.extend(journal);
+            }
+            Change::Names(changes) => {
+                for NameChange { folder, name, .. } in changes {
+                    continued.push(Chain::Name(*folder, name));
+                }
+                continued.extend(journal);
+            }
+            Change::Sync { .. } => {}
+        }
+        ChainLinks { continued, awaited }
+    }
+}
+
+/// For each step, the earlier ones without which it cannot be on the disk.
+fn find_needs(recording: &Recording, model: DiskModel) -> Vec<Vec<usize>> {
+    let truncations = truncations_before(recording);
+    let mut last_of_chain = HashMap::new();
+    let mut needs = Vec::new();
+    for (index, step) in recording.steps.iter().enumerate() {
+        let links = ChainLinks::of(step, model);
+        let chains = links.continued.iter().chain(&links.awaited);
+        let earlier = chains.filter_map(|chain| last_of_chain.get(chain));
+        needs.push(earlier.chain(truncations.get(&index)).copied().collect());
+
+        for chain in links.continued {
+            last_of_chain.insert(chain, index);
+        }
+    }
+    needs
+}
+
+/// For each step, the first sync that covers it or a step that needs it.
+fn find_safe_points(steps: &[Step], needs: &[Vec<usize>], model: DiskModel) -> Vec<Option<usize>> {
+    let mut safe_after = vec![None; steps.len()];
+    let mut unsynced = Vec::<usize>::new();
+    for (index, step) in steps.iter().enumerate() {
+        let Change::Sync { bytes, began } = &step.change else {
+            if model == DiskModel::Kill {
+                safe_after[index] = Some(index);
+            } else {
+                unsynced.push(index);
+            }
+            continue;
+        };
+        safe_after[index] = Some(index);
+
+        // A step needs only earlier ones, so one pass from the latest back reaches them all.
+        for &earlier in unsynced.iter().rev() {
+            let is_covered = earlier < *began && covers(step, bytes, &steps[earlier], model);
+            let is_needed = safe_after[earlier].is_some();
+            if is_covered || is_needed {
+                for &safe in needs[earlier].iter().chain([&earlier]) {
+                    safe_after[safe].get_or_insert(index);
+                }
+            }
+        }
+        unsynced.retain(|earlier| safe_after[*earlier].is_none());
+    }
+    safe_after
+}
+
+/// Whether a sync of these bytes makes a step safe that came before it.
+fn covers(sync: &Step, bytes: &Range<u64>, earlier: &Step, model: DiskModel) -> bool {
+    if earlier.node != sync.node {
+        return false;
+    }
+
+    let is_same_file = sync.inode.is_none() || earlier.inode == sync.inode;
+    match &earlier.change {
+        Change::Page(at, _) => is_same_file && at.start < bytes.end && bytes.start < at.end,
+        Change::Grow(_) => is_same_file,
+        // A sync of either folder makes a rename safe.
+        Change::Names(changes) if changes.iter().any(|it| Some(it.folder) == sync.inode) => true,
+        _ => is_same_file || model.has_journal(),
+    }
+}
+
+/// For each step that writes a page, the latest truncation that cut into that page or below it. The
+/// old data there is gone before the new data arrives. No page waits for a file to grow.
+fn truncations_before(recording: &Recording) -> HashMap<usize, usize> {
+    let mut sizes = Vec::from_iter(recording.first.inodes.iter().map(|inode| inode.size));
+    let mut cuts = HashMap::<InodeId, Vec<(usize, u64)>>::new();
+    let mut found = HashMap::new();
+    for (index, step) in recording.steps.iter().enumerate() {
+        let Some(id) = step.inode else { continue };
+        match &step.change {
+            Change::Grow(size) | Change::Resize(size) => {
+                if *size < sizes[id] {
+                    cuts.entry(id).or_default().push((index, *size));
+                }
+                sizes[id] = *size;
+            }
+            Change::Page(bytes, _) => {
+                let page_end = (bytes.start / PAGE + 1) * PAGE;
+                let mut earlier = cuts.get(&id).into_iter().flatten();
+                if let Some((cut, _)) = earlier.rfind(|(_, size)| *size < page_end) {
+                    found.insert(index, *cut);
+                }
+            }
+            _ => {}
+        }
+    }
+    found
+}
+
+impl Dependencies {
+    pub fn new(recording: &Recording, model: DiskModel) -> Dependencies {
+        let needs = find_needs(recording, model);
+        let safe_after = find_safe_points(&recording.steps, &needs, model);
+        Dependencies {
+            model,
+            needs,
+            safe_after,
+        }
+    }
+
+    /// The changes of a node that are not safe before a call.
+    pub fn unsynced(&self, recording: &Recording, call: usize) -> BTreeSet<usize> {
+        let call = &recording.calls[call];
+        let end = call.steps.start;
+        let unsynced = (0..end).filter(|&step| {
+            let is_safe = self.safe_after[step].is_some_and(|sync| sync < end);
+            !is_safe && recording.steps[step].node == call.node
+        });
+        unsynced.collect()
+    }
+
+    /// Makes a selection of lost changes possible: keeps every change that a kept one needs.
+    pub fn keep_needed(&self, unsynced: &BTreeSet<usize>, lost: &mut BTreeSet<usize>) {
+        for step in unsynced.iter().rev() {
+            if !lost.contains(step) {
+                for needed in &self.needs[*step] {
+                    lost.remove(needed);
+                }
+            }
+        }
+    }
+
+    /// Makes a selection of lost changes possible: loses every change that needs a lost one.
+    pub fn lose_dependents(&self, unsynced: &BTreeSet<usize>, lost: &mut BTreeSet<usize>) {
+        for step in unsynced {
+            if self.needs[*step].iter().any(|needed| lost.contains(needed)) {
+                lost.insert(*step);
+            }
+        }
+    }
+}

@@ -1,0 +1,355 @@
+//! Records the calls of all nodes in one order, and splits each into its smallest changes.
+//!
+//! A *call* is what a node does, and a *step* is a change that reaches the disk completely or not
+//! at all. A crash happens between two calls, and loses steps. For a new file `log`:
+//!
+//! ```text
+//!   call                           steps
+//!   create log                     the name `log`
+//!   write 5000 bytes at 0 of log   page 0, size 4096, page 1, size 5000
+//!   sync log                       a sync of the five steps above
+//! ```
+
+mod watched;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::CString;
+use std::fs;
+use std::ops::Range;
+use std::os::unix::fs::{FileExt, MetadataExt};
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use self::watched::WatchedFile;
+use super::image::{Change, DiskImage, Inode, InodeId, NameChange, Page};
+use crate::disk::calls::OpenFile;
+use crate::disk::pages::PAGE;
+use crate::disk::synced::FileId;
+
+pub(super) const REFUSED: &str =
+    "Tribunal refused io_uring or Linux AIO with ENOSYS, because it cannot record their writes";
+
+/// A node that makes no call for this long may be answering a client.
+const QUIET_MIN: Duration = Duration::from_millis(1);
+
+/// The changes to the data folders of all nodes.
+#[derive(Debug, Default)]
+pub struct Recording {
+    /// The data folder of each node.
+    pub folders: Vec<PathBuf>,
+    /// The calls in their order, and the ends of phases: see [`Recording::is_phase_end`].
+    pub calls: Vec<RecordedCall>,
+    /// The number of calls before the cluster served.
+    pub start_calls: Option<usize>,
+    /// Limits of the recording, for the user: each sentence with the first file that it concerns.
+    pub notes: BTreeMap<&'static str, Option<PathBuf>>,
+    /// The call that met a file whose content had arrived without recorded calls.
+    pub unexplained_call: Option<String>,
+    /// The file that `unexplained_call` met.
+    pub(super) unexplained_file: Option<PathBuf>,
+    pub(super) stage: RecordingStage,
+    /// The positions in `calls` that stand for the end of a phase.
+    pub(super) phase_ends: BTreeSet<usize>,
+    /// The files that a call on names has met: an open file may have lost its name since.
+    pub(super) met: BTreeMap<FileId, InodeId>,
+    pub(super) steps: Vec<Step>,
+    /// The folders before the first call, and later files as they were created.
+    pub(super) first: DiskImage,
+    /// The folders after all steps so far.
+    pub(super) latest: DiskImage,
+    pub(super) watched: BTreeMap<InodeId, WatchedFile>,
+    /// The number of recordings that its recorder has ended before.
+    pub(crate) generation: u64,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum RecordingStage {
+    /// Calls only pass through, as they do between two recordings.
+    #[default]
+    Idle,
+    /// The nodes are starting. No client waits for an answer, so calls need no delay.
+    Starting,
+    Serving,
+}
+
+/// A call of a node, or changes that were found in a mapped file.
+#[derive(Debug)]
+pub struct RecordedCall {
+    /// The position of the node.
+    pub node: usize,
+    /// The call in words. The end of a phase has none.
+    pub text: String,
+    /// Its changes.
+    pub steps: Range<usize>,
+    /// The earlier calls hold all changes before the first moment, and none after the second.
+    /// `None` if the moment of the call is unknown.
+    pub time: Option<Range<Instant>>,
+    /// Whether it is a sync.
+    pub is_sync: bool,
+}
+
+/// One of the smallest changes that a call makes.
+#[derive(Debug)]
+pub(super) struct Step {
+    pub node: usize,
+    /// For a sync, `None` means all files.
+    pub inode: Option<InodeId>,
+    pub change: Change,
+}
+
+impl Recording {
+    /// Returns whether this position in `calls` stands for the end of the workload or of a node. It
+    /// changes nothing, but a crash can happen before it.
+    pub fn is_phase_end(&self, call: usize) -> bool {
+        self.phase_ends.contains(&call)
+    }
+
+    pub(crate) fn is_idle(&self) -> bool {
+        self.stage == RecordingStage::Idle
+    }
+
+    pub(crate) fn is_serving(&self) -> bool {
+        self.stage == RecordingStage::Serving
+    }
+
+    /// The name of a path within the data folder of a node.
+    pub(crate) fn name_of<'a>(&self, node: usize, path: &'a Path) -> Option<&'a Path> {
+        path.strip_prefix(self.folders.get(node)?).ok()
+    }
+
+    /// The recorded file or folder that a path names now.
+    pub(crate) fn find(&self, node: usize, path: &Path) -> Option<InodeId> {
+        let relative = self.name_of(node, path)?;
+        let mut id = self.latest.roots[node];
+        for name in relative {
+            id = *self.latest.inodes[id].entries.get(name)?;
+        }
+        Some(id)
+    }
+
+    /// The recorded file behind a descriptor. Adds a file of the data folder that has no name yet.
+    pub(crate) fn find_open(&mut self, node: usize, file: OpenFile) -> Option<InodeId> {
+        let path = file.path()?;
+        if let Some(id) = self.find(node, &path) {
+            return Some(id);
+        }
+        let about = file.metadata()?;
+        let identity = FileId::of(&about);
+        if let Some(id) = self.met.get(&identity) {
+            return Some(*id);
+        }
+
+        // `O_TMPFILE` shows no file when it is opened, so the file's first use does.
+        self.name_of(node, &path)?;
+        if !about.is_file() || about.nlink() > 0 || about.len() > 0 {
+            return None;
+        }
+        let id = self.create(about.mode());
+        self.met.insert(identity, id);
+        Some(id)
+    }
+
+    /// The recorded file behind a mapping, which shows only an inode and the file's first name.
+    pub(crate) fn find_mapped(&self, node: usize, path: &Path, inode: u64) -> Option<InodeId> {
+        self.name_of(node, path)?;
+        // The mapping keeps the inode in use, so no later file can have the same one.
+        let same_inode = self
+            .met
+            .iter()
+            .filter(|(identity, _)| identity.inode.number == inode);
+        let newest = same_inode.max_by_key(|(identity, _)| identity.created);
+        self.find(node, path).or(newest.map(|(_, id)| *id))
+    }
+
+    /// Notes if a call meets a file in the data folder that no recorded call has created.
+    pub(crate) fn check_is_known(&mut self, node: usize, path: &Path, call: &str) {
+        let is_unknown = self.name_of(node, path).is_some() && self.find(node, path).is_none();
+        if is_unknown && path.is_file() {
+            self.note_unexplained(path, call.to_owned());
+        }
+    }
+
+    /// Files of the start are exempt: they count as synced.
+    fn note_unexplained(&mut self, path: &Path, call: String) {
+        if self.is_serving() && self.unexplained_file.is_none() {
+            self.unexplained_file = Some(path.to_owned());
+            self.unexplained_call = Some(call);
+        }
+    }
+
+    pub(crate) fn note_refusal(&mut self) {
+        self.notes.insert(REFUSED, None);
+    }
+
+    /// Remembers a file that is about to lose or change its name.
+    pub(crate) fn meet(&mut self, node: usize, path: &Path) -> Option<InodeId> {
+        let id = self.find(node, path)?;
+        if let Ok(about) = fs::symlink_metadata(path) {
+            self.met.insert(FileId::of(&about), id);
+        }
+        Some(id)
+    }
+
+    /// Whether the next write may follow an answer, which then needs time to reach its client.
+    pub(crate) fn may_have_answered(&self) -> bool {
+        if !self.is_serving() {
+            return false;
+        }
+        let Some(last) = self.calls.last() else {
+            return true;
+        };
+        last.is_sync || matches!(&last.time, Some(time) if time.end.elapsed() > QUIET_MIN)
+    }
+
+    pub(crate) fn size(&self, id: InodeId) -> u64 {
+        self.latest.inodes[id].size
+    }
+
+    /// Begins a call, to which the next changes belong. Returns the number of earlier steps.
+    pub(crate) fn begin_call(&mut self, node: usize, text: String) -> usize {
+        let time = self.catch_up();
+        self.add_call(node, text, Some(time));
+        self.steps.len()
+    }
+
+    /// Adds a crash point after all calls of a node so far.
+    pub(super) fn add_phase_end(&mut self, node: usize) {
+        self.begin_call(node, String::new());
+        self.phase_ends.insert(self.calls.len() - 1);
+    }
+
+    /// Records the changes of watched files, and returns the time for a call that begins now.
+    pub(crate) fn catch_up(&mut self) -> Range<Instant> {
+        let began = Instant::now();
+        self.compare_watched();
+        began..Instant::now()
+    }
+
+    pub(crate) fn add_call(&mut self, node: usize, text: String, time: Option<Range<Instant>>) {
+        self.calls.push(RecordedCall {
+            node,
+            text,
+            steps: self.steps.len()..self.steps.len(),
+            time,
+            is_sync: false,
+        });
+    }
+
+    fn add_step(&mut self, inode: Option<InodeId>, change: Change) {
+        let call = self.calls.last_mut().expect("a call has begun");
+        call.steps.end += 1;
+        call.is_sync = matches!(change, Change::Sync { .. });
+
+        if let Some(id) = inode {
+            self.latest.apply(id, &change);
+        }
+        self.steps.push(Step {
+            node: call.node,
+            inode,
+            change,
+        });
+    }
+
+    /// Records a write that the node is about to make.
+    pub(crate) fn write(&mut self, id: InodeId, offset: u64, bytes: &[u8]) {
+        // Otherwise the next comparison could come before the write, and take it back. A write
+        // at the end is awaited instead, because it must not happen twice.
+        let is_inside = offset + bytes.len() as u64 <= self.size(id);
+        if let Some(watched) = self.watched.get(&id)
+            && is_inside
+        {
+            let _ = watched.file.write_all_at(bytes, offset);
+        }
+        self.add_pages(id, offset, bytes);
+    }
+
+    /// Records a write that has happened.
+    pub(crate) fn add_pages(&mut self, id: InodeId, mut offset: u64, mut bytes: &[u8]) {
+        while !bytes.is_empty() {
+            let part = bytes.len().min((PAGE - offset % PAGE) as usize);
+            let (in_page, rest) = bytes.split_at(part);
+            self.add_page(id, offset, in_page);
+
+            offset += part as u64;
+            bytes = rest;
+        }
+    }
+
+    /// Records a write within one page. Its data and the new size can be lost separately.
+    fn add_page(&mut self, id: InodeId, offset: u64, bytes: &[u8]) {
+        let end = offset + bytes.len() as u64;
+        let inode = &self.latest.inodes[id];
+        let page = inode.overwritten(offset, bytes);
+
+        if page != inode.page(offset / PAGE) {
+            self.add_step(Some(id), Change::Page(offset..end, Page::new(&page)));
+        }
+        if end > self.size(id) {
+            self.add_step(Some(id), Change::Grow(end));
+        }
+    }
+
+    pub(crate) fn resize(&mut self, id: InodeId, size: u64) {
+        // As for a write, the next comparison must not find the old size.
+        if let Some(watched) = self.watched.get(&id) {
+            let _ = watched.file.set_len(size);
+        }
+        self.add_step(Some(id), Change::Resize(size));
+    }
+
+    pub(crate) fn set_attribute(&mut self, id: InodeId, name: CString, value: Option<Vec<u8>>) {
+        self.add_step(Some(id), Change::Attribute(name, value));
+    }
+
+    /// The number of changes so far, which a sync that begins now will cover.
+    pub(crate) fn begin_sync(&mut self) -> usize {
+        self.compare_watched();
+        self.steps.len()
+    }
+
+    /// Records a sync of one file or of all, which covers the first `began` steps.
+    pub(crate) fn sync(&mut self, id: Option<InodeId>, bytes: Range<u64>, began: usize) {
+        self.add_step(id, Change::Sync { bytes, began });
+    }
+
+    /// Adds an empty file without a name.
+    pub(crate) fn create(&mut self, mode: u32) -> InodeId {
+        let inode = Inode {
+            mode,
+            ..Inode::default()
+        };
+        self.first.inodes.push(inode.clone());
+        self.latest.inodes.push(inode);
+        self.latest.inodes.len() - 1
+    }
+
+    /// Adds what has appeared at this path, without a name. During the start, it counts as synced.
+    pub(crate) fn import(&mut self, path: &Path) -> Option<InodeId> {
+        let id = self.latest.import(path);
+        let new = &self.latest.inodes[self.first.inodes.len()..];
+        let has_data = new.iter().any(|inode| inode.size > 0);
+        self.first.inodes.extend_from_slice(new);
+
+        if has_data {
+            let call = self.calls.last().map(|call| call.text.clone());
+            self.note_unexplained(path, call.unwrap_or_default());
+        }
+        id.ok()
+    }
+
+    /// Gives paths a new meaning, all at once.
+    pub(crate) fn set_names(&mut self, node: usize, paths: &[(&Path, Option<InodeId>)]) {
+        let changes = paths.iter().filter_map(|(path, meaning)| {
+            Some(NameChange {
+                folder: self.find(node, path.parent()?)?,
+                name: path.file_name()?.to_owned(),
+                meaning: *meaning,
+            })
+        });
+        let changes: Vec<_> = changes.collect();
+
+        if let Some(first) = changes.first() {
+            self.add_step(Some(first.folder), Change::Names(changes));
+        }
+    }
+}

@@ -1,0 +1,150 @@
+//! Finds the changes whose data no call shows: writes to mapped memory, and copies by the kernel.
+//!
+//! Such a file is compared with the recording before every call of any node. Each page that differs
+//! becomes a call of its own, whose moment is unknown, so no crash is planned there.
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::mem::replace;
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+use std::time::Instant;
+
+use super::Recording;
+use crate::disk::crash::image::{InodeId, read_pages};
+use crate::disk::pages::{EMPTY, PAGE, READS_MAX};
+
+/// A file that changes without a call that shows the data.
+#[derive(Debug)]
+pub(crate) struct WatchedFile {
+    node: usize,
+    name: String,
+    pub(super) file: File,
+    /// A file without a name can get one only if it never had one (`O_TMPFILE`).
+    had_name: bool,
+    /// The threads that are copying into it with `O_DSYNC`, and since when.
+    synced_copies: BTreeMap<u32, Instant>,
+}
+
+/// The new content of a page, up to the end of its file.
+#[derive(PartialEq)]
+struct ChangedPage {
+    offset: u64,
+    bytes: Vec<u8>,
+}
+
+impl Recording {
+    /// Compares a file with the recording before every call from now on. `path` leads to it now.
+    pub(crate) fn watch(
+        &mut self,
+        node: usize,
+        id: InodeId,
+        name: String,
+        path: &Path,
+    ) -> Option<()> {
+        let file = File::options().read(true).write(true).open(path).ok()?;
+        self.watched.entry(id).or_insert(WatchedFile {
+            node,
+            name,
+            file,
+            had_name: false,
+            synced_copies: BTreeMap::new(),
+        });
+        Some(())
+    }
+
+    /// Counts the changes of a watched file as synced, until this thread makes its next call.
+    pub(crate) fn begin_synced_copy(&mut self, id: InodeId, thread: u32) {
+        let time = self.catch_up();
+        if let Some(watched) = self.watched.get_mut(&id) {
+            watched.synced_copies.insert(thread, time.start);
+        }
+    }
+
+    /// A thread makes a call, so its earlier copies have returned.
+    pub(crate) fn end_copies_of(&mut self, thread: u32) {
+        let mut files = self.watched.values();
+        if !files.any(|watched| watched.synced_copies.contains_key(&thread)) {
+            return;
+        }
+
+        self.compare_watched();
+        for watched in self.watched.values_mut() {
+            watched.synced_copies.remove(&thread);
+        }
+    }
+
+    /// Records the changes of all watched files, and forgets the deleted ones.
+    pub(crate) fn compare_watched(&mut self) {
+        let mut all = std::mem::take(&mut self.watched);
+        all.retain(|id, watched| {
+            self.record_changes(*id, watched);
+
+            let has_name = watched.file.metadata().is_ok_and(|about| about.nlink() > 0);
+            watched.had_name |= has_name;
+            has_name || !watched.had_name
+        });
+        self.watched = all;
+    }
+
+    fn record_changes(&mut self, id: InodeId, watched: &WatchedFile) {
+        let WatchedFile { node, name, .. } = watched;
+        let pages = self.settled_changes(id, &watched.file);
+        for ChangedPage { offset, bytes } in &pages {
+            let length = bytes.len();
+            let text = format!("change {length} bytes at {offset} of {name}, in memory");
+            self.add_call(*node, text, None);
+            self.add_pages(id, *offset, bytes);
+        }
+
+        if let Some(copy_began) = watched.synced_copies.values().min()
+            && let (Some(first), Some(last)) = (pages.first(), pages.last())
+        {
+            let time = *copy_began..Instant::now();
+            self.add_call(*node, format!("sync that copy to {name}"), Some(time));
+            self.sync(Some(id), first.offset..last.offset + PAGE, self.steps.len());
+        }
+    }
+
+    /// Reads the changed pages until two reads are equal. These show one moment, although other
+    /// threads keep running.
+    fn settled_changes(&self, id: InodeId, file: &File) -> Vec<ChangedPage> {
+        let mut pages = self.changed_pages(id, file);
+        for _ in 0..READS_MAX {
+            if pages.is_empty() {
+                break;
+            }
+            let before = replace(&mut pages, self.changed_pages(id, file));
+            if before == pages {
+                break;
+            }
+        }
+        pages
+    }
+
+    /// The pages of a file that differ from the recording, in their order.
+    fn changed_pages(&self, id: InodeId, file: &File) -> Vec<ChangedPage> {
+        let recorded = &self.latest.inodes[id];
+        let mut pages = read_pages(file).unwrap_or_default();
+        let size = file.metadata().map_or(0, |about| about.len());
+
+        // The last page of a file that has grown carries the new size, even if it is all zeros.
+        let mut new_last = None;
+        if size > recorded.size {
+            new_last = Some((size - 1) / PAGE);
+        }
+
+        // `read_pages` leaves out zeros, which may have replaced data.
+        for number in recorded.pages.keys().copied().chain(new_last) {
+            pages.entry(number).or_insert_with(|| EMPTY.to_vec());
+        }
+        pages.retain(|number, page| page != recorded.page(*number) || Some(*number) == new_last);
+
+        let changed = pages.into_iter().map(|(number, mut bytes)| {
+            let offset = number * PAGE;
+            bytes.truncate(size.saturating_sub(offset) as usize);
+            ChangedPage { offset, bytes }
+        });
+        changed.collect()
+    }
+}
