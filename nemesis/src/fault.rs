@@ -1,11 +1,10 @@
-//! The definition of a fault: everything that a schedule needs. `inject` carries it out.
+//! The definition of a fault: everything that a schedule needs. `faults/` has all of them.
 
 use std::sync::LazyLock;
 
 use serde::Serialize;
 use tribunal_adapter::Capability;
 
-use crate::faults::FAULTS;
 use crate::rng::FaultRng;
 use crate::schedule::{ScheduleOptions, ScheduledFault};
 pub use crate::vocabulary::*;
@@ -49,7 +48,7 @@ pub struct FaultInfo {
     #[serde(skip)]
     pub ends: ExitEffect,
     /// What its nodes are all the time that it lasts, in words such as `paused`, if the others hear
-    /// nothing of them; otherwise empty.
+    /// nothing of them; otherwise empty. Prefer [`FaultKind::silent_state`].
     #[serde(skip)]
     pub nodes_were: &'static str,
 }
@@ -93,21 +92,30 @@ pub enum ExitEffect {
 /// Every built-in fault.
 pub fn faults() -> &'static [FaultInfo] {
     static ALL: LazyLock<Vec<FaultInfo>> =
-        LazyLock::new(|| FAULTS.iter().map(|fault| fault.info).collect());
+        LazyLock::new(|| FaultKind::ALL.iter().map(|kind| *kind.info()).collect());
     &ALL
 }
 
-/// One fault. `faults/` has all of them.
+/// The definition of one fault. Its row in the list of faults adds `info.fault` and `info.options`.
 pub(crate) struct FaultDef {
     pub info: FaultInfo,
     /// Whether it always hits the same node, while no other node is away.
     pub is_exclusive: bool,
-    /// Checks its options in a schedule for this number of nodes, and fills in defaults.
-    pub check: fn(&mut ScheduledFault, usize) -> Result<(), String>,
-    /// Draws its options.
-    pub draw: fn(&mut ScheduledFault, &mut FaultRng, &ScheduleOptions),
-    /// The calls on files that the harness must intercept for it, if any.
-    pub calls: fn(&ScheduledFault) -> Option<DiskCall>,
+    /// For a fault on disks, the calls on files that the harness must intercept.
+    pub calls: Option<fn(&ScheduledFault) -> DiskCall>,
+}
+
+/// The options that only some kinds of fault have, as a type that holds valid ones.
+pub(crate) trait KindOptions: Sized {
+    /// Their names in a schedule.
+    const NAMES: &[&str];
+
+    /// Reads them from a schedule for this number of nodes. Fills in the defaults that a saved
+    /// schedule shows.
+    fn read(written: &mut ScheduledFault, nodes: usize) -> Result<Self, String>;
+
+    /// Draws them for a fault that already has its time and its targets.
+    fn draw(fault: &mut ScheduledFault, rng: &mut FaultRng, options: &ScheduleOptions);
 }
 
 /// The defaults of built-in faults, and the definition of those from a system's description.
@@ -129,17 +137,10 @@ pub(crate) const BASE: FaultDef = FaultDef {
         nodes_were: "",
     },
     is_exclusive: false,
-    check: |_, _| Ok(()),
-    draw: |_, _, _| (),
-    calls: |_| None,
+    calls: None,
 };
 
 impl FaultKind {
-    pub(crate) fn def(self) -> &'static FaultDef {
-        let mut all = FAULTS.iter().copied();
-        all.find(|fault| fault.info.fault == self).unwrap_or(&BASE)
-    }
-
     /// What is known about it.
     pub fn info(self) -> &'static FaultInfo {
         &self.def().info
@@ -148,6 +149,11 @@ impl FaultKind {
     /// The possible targets; empty for a partition, which has shapes instead.
     pub fn targets(self) -> &'static [Target] {
         self.info().targets
+    }
+
+    /// The state of its nodes, such as `paused`, if the others hear nothing of them while it lasts.
+    pub fn silent_state(self) -> Option<&'static str> {
+        Some(self.info().nodes_were).filter(|state| !state.is_empty())
     }
 
     /// The range of random strengths, if the fault has a strength.

@@ -5,8 +5,8 @@
 //! |---|---|
 //! | [`vocabulary`] | the names of nodes, faults and their options |
 //! | [`mechanisms`] | control of processes, links, packets, clocks and disks |
-//! | [`fault`] | the definition of a fault; `faults/` has all of them |
-//! | `inject` | installs, observes and heals faults |
+//! | [`fault`] | the definition of a fault; `faults/` lists, defines and injects each one |
+//! | `inject` | the steps that all injections share |
 //! | [`schedule`] | the faults of a run with their times and targets, drawn from the seed in advance |
 //! | [`nemesis`] | carries out a schedule |
 //! | [`cluster`] | the interface between a nemesis and a cluster |
@@ -46,8 +46,6 @@ mod rng;
 pub mod schedule;
 pub mod vocabulary;
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
-
 pub use mechanisms::netns;
 #[cfg(target_os = "linux")]
 pub use mechanisms::switch;
@@ -67,11 +65,6 @@ pub use fault::{
 #[cfg(unix)]
 pub use nemesis::Nemesis;
 pub use report::{Edge, Evidence, FaultReport, Healing, Notice, Outcome, Times};
-
-/// A panic cannot leave the data half written, so poisoning is ignored.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
 
 #[cfg(unix)]
 #[doc(hidden)] // former names

@@ -16,9 +16,8 @@ const CLIENT_FAULT: FaultInfo = FaultInfo {
     ..BASE.info
 };
 
-pub(super) static CLIENT_CUT: FaultDef = FaultDef {
+pub(super) const CLIENT_CUT: FaultDef = FaultDef {
     info: FaultInfo {
-        fault: FaultKind::ClientCut,
         about: on_clients!("cuts all clients off from some nodes"),
         install: "no packet passes between the clients and each target. Requests on open \
             connections wait, and arrive after the heal, when their clients may have given up",
@@ -28,10 +27,8 @@ pub(super) static CLIENT_CUT: FaultDef = FaultDef {
     ..BASE
 };
 
-pub(super) static LATE_ANSWERS: FaultDef = FaultDef {
+pub(super) const LATE_ANSWERS: FaultDef = FaultDef {
     info: FaultInfo {
-        fault: FaultKind::LateAnswers,
-        options: &["strength"],
         strengths: Some((Strength::Late(100), Strength::Late(1000))),
         about: on_clients!("delays the answers of some nodes to their clients"),
         install: "each packet from a target to a client waits for 100 to 1000 ms (or the time in \
@@ -41,10 +38,8 @@ pub(super) static LATE_ANSWERS: FaultDef = FaultDef {
     ..BASE
 };
 
-pub(super) static LOST_ANSWERS: FaultDef = FaultDef {
+pub(super) const LOST_ANSWERS: FaultDef = FaultDef {
     info: FaultInfo {
-        fault: FaultKind::LostAnswers,
-        options: &["strength"],
         strengths: Some((Strength::Percent(5), Strength::Percent(30))),
         about: on_clients!("loses answers of some nodes, after the requests have taken effect"),
         install: "5 to 30% of the TCP packets with data from a target to a client (or the share in \

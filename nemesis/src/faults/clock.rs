@@ -1,13 +1,10 @@
 //! Nodes see a wrong time of day.
 
 use super::*;
-use crate::vocabulary::ClockChange;
 
-pub(super) static CLOCK: FaultDef = FaultDef {
+pub(super) const CLOCK: FaultDef = FaultDef {
     info: FaultInfo {
-        fault: FaultKind::Clock,
         strikes: FaultScope::Clocks,
-        options: &["clock"],
         takes_nodes_away: false,
         about: summary!(
             "the time of day that nodes see jumps, drifts or strobes",
@@ -21,25 +18,29 @@ pub(super) static CLOCK: FaultDef = FaultDef {
         heal: "processes read the true time again, verified when one of them next does",
         ..BASE.info
     },
-    check: |fault, _| match fault.clock {
-        Some(_) => Ok(()),
-        None => Err("expected `clock`, a change such as \"jump +90s\"".to_owned()),
-    },
-    draw: |fault, dice, options| {
-        fault.clock = Some(match &*options.clocks {
-            [] => {
-                let drawn = draw(dice);
-                let within = |most| within_limit(drawn, most, fault.lasts);
-                options.budget.clocks.map_or(drawn, within)
-            }
-            some => dice.one_of(some),
-        });
-    },
     ..BASE
 };
 
+impl KindOptions for ClockChange {
+    const NAMES: &[&str] = &["clock"];
+
+    fn read(written: &mut ScheduledFault, _nodes: usize) -> Result<Self, String> {
+        let expected = "expected `clock`, a change such as \"jump +90s\"";
+        written.clock.ok_or_else(|| expected.to_owned())
+    }
+
+    fn draw(fault: &mut ScheduledFault, rng: &mut FaultRng, options: &ScheduleOptions) {
+        let change = match (&*options.clocks, options.budget.clocks) {
+            ([], None) => draw_change(rng),
+            ([], Some(most)) => within_limit(draw_change(rng), most, fault.lasts),
+            (allowed, _) => rng.one_of(allowed),
+        };
+        fault.clock = Some(change);
+    }
+}
+
 /// Draws a change. Small and large ones are equally likely, up to an hour.
-fn draw(rng: &mut FaultRng) -> ClockChange {
+fn draw_change(rng: &mut FaultRng) -> ClockChange {
     const DOUBLED: u64 = 14;
     let kind = rng.weighted([3, 1, 1].into_iter());
     let least = 200 << rng.below(DOUBLED + 1);
@@ -94,7 +95,7 @@ mod tests {
     fn a_drawn_change_is_read_as_it_is_written() {
         let mut rng = FaultRng(stream(1, "test"));
         for _ in 0..200 {
-            let text = draw(&mut rng).to_string();
+            let text = draw_change(&mut rng).to_string();
             let read = text.parse::<ClockChange>().map(|change| change.to_string());
             assert_eq!(read, Ok(text));
         }

@@ -2,9 +2,8 @@
 
 use super::*;
 
-pub(super) static MEMBERSHIP: FaultDef = FaultDef {
+pub(super) const MEMBERSHIP: FaultDef = FaultDef {
     info: FaultInfo {
-        fault: FaultKind::Membership,
         strikes: FaultScope::Cluster,
         targets: &[Target::One, Target::Leader],
         needs: Some(Capability::Membership),
@@ -26,9 +25,8 @@ pub(super) static MEMBERSHIP: FaultDef = FaultDef {
     ..BASE
 };
 
-pub(super) static TRANSFER: FaultDef = FaultDef {
+pub(super) const TRANSFER: FaultDef = FaultDef {
     info: FaultInfo {
-        fault: FaultKind::Transfer,
         strikes: FaultScope::Cluster,
         targets: &[Target::One],
         needs: Some(Capability::Transfer),
@@ -44,9 +42,8 @@ pub(super) static TRANSFER: FaultDef = FaultDef {
     ..BASE
 };
 
-pub(super) static COMPACT: FaultDef = FaultDef {
+pub(super) const COMPACT: FaultDef = FaultDef {
     info: FaultInfo {
-        fault: FaultKind::Compact,
         strikes: FaultScope::Cluster,
         needs: Some(Capability::Compaction),
         takes_nodes_away: false,

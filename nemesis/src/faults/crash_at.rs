@@ -1,13 +1,11 @@
 //! Nodes that end themselves between two outputs.
 
 use super::*;
-use crate::vocabulary::{CrashAfter, CrashChoice, CrashPlace};
+use crate::vocabulary::{CrashAfter, CrashChoice};
 
-pub(super) static CRASH_AT: FaultDef = FaultDef {
+pub(super) const CRASH_AT: FaultDef = FaultDef {
     info: FaultInfo {
-        fault: FaultKind::CrashAt,
         strikes: FaultScope::Processes,
-        options: &["crash"],
         ends: ExitEffect::Always,
         about: summary!(
             "a node ends itself between two outputs and restarts later with the same data",
@@ -24,22 +22,33 @@ pub(super) static CRASH_AT: FaultDef = FaultDef {
         heal: "as for kill; a request that a node has not carried out in time is withdrawn",
         ..BASE.info
     },
-    check: |fault, _| match &fault.crash {
-        Some(place) if place.ordinal > 0 => Ok(()),
-        _ => {
-            let known: Vec<&str> = CrashAfter::ALL.iter().map(|after| after.name()).collect();
-            Err(format!(
-                "expected `crash` with an `ordinal` of 1 or more, and `after` as one of {}",
-                known.join(", ")
-            ))
-        }
-    },
-    draw: |fault, dice, options| fault.crash = Some(draw(dice, options)),
     ..BASE
 };
 
+impl KindOptions for CrashPlace {
+    const NAMES: &[&str] = &["crash"];
+
+    fn read(written: &mut ScheduledFault, _nodes: usize) -> Result<Self, String> {
+        if let Some(place) = &written.crash
+            && place.ordinal > 0
+        {
+            return Ok(place.clone());
+        }
+
+        let known: Vec<&str> = CrashAfter::ALL.iter().map(|after| after.name()).collect();
+        Err(format!(
+            "expected `crash` with an `ordinal` of 1 or more, and `after` as one of {}",
+            known.join(", ")
+        ))
+    }
+
+    fn draw(fault: &mut ScheduledFault, rng: &mut FaultRng, options: &ScheduleOptions) {
+        fault.crash = Some(draw_place(rng, options));
+    }
+}
+
 /// Draws the place of a crash. Early ones are more likely to be reached in time.
-fn draw(rng: &mut FaultRng, options: &ScheduleOptions) -> CrashPlace {
+fn draw_place(rng: &mut FaultRng, options: &ScheduleOptions) -> CrashPlace {
     const ORDINALS_LOG: u64 = 6;
     let all = CrashChoice::any();
     let choices = match options.crash_after.is_empty() {

@@ -1,13 +1,11 @@
 //! Faults on the syncs, writes and files of nodes.
 
 use super::*;
-use crate::vocabulary::{Damage, DiskCall, DiskError};
+use crate::vocabulary::{DiskCall, DiskError};
 
-pub(super) static DISK_ERROR: FaultDef = FaultDef {
+pub(super) const DISK_ERROR: FaultDef = FaultDef {
     info: FaultInfo {
-        fault: FaultKind::DiskError,
         strikes: FaultScope::Disks,
-        options: &["error", "call"],
         ends: ExitEffect::Maybe,
         about: summary!(
             "one or all syncs, writes or reads fail, as on a broken (EIO) or full (ENOSPC) disk",
@@ -20,28 +18,45 @@ pub(super) static DISK_ERROR: FaultDef = FaultDef {
         heal: "the calls work again; a node that has exited is restarted, as after a kill",
         ..BASE.info
     },
-    check: |fault, _| {
-        let error = fault.error.get_or_insert(DiskError::Eio);
-        let is_full = matches!(error, DiskError::Enospc | DiskError::EnospcOnce);
-        if is_full && fault.call == Some(DiskCall::Read) {
-            return Err(format!("expected eio or eio-once for reads, found {error}"));
-        }
-        Ok(())
-    },
-    draw: |fault, dice, _| {
-        fault.error = Some(dice.one_of(DiskError::ALL));
-        // Most stores read only when they start, so failing reads would rarely take effect.
-        fault.call = Some(dice.one_of(&[DiskCall::Sync, DiskCall::Write]));
-    },
-    calls: |fault| Some(fault.call.unwrap_or_default()),
+    calls: Some(failing_call),
     ..BASE
 };
 
-pub(super) static SLOW_DISK: FaultDef = FaultDef {
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct DiskErrorOptions {
+    pub error: DiskError,
+    /// The kind of calls that fail.
+    pub call: DiskCall,
+}
+
+impl KindOptions for DiskErrorOptions {
+    const NAMES: &[&str] = &["error", "call"];
+
+    fn read(written: &mut ScheduledFault, _nodes: usize) -> Result<Self, String> {
+        let error = *written.error.get_or_insert(DiskError::Eio);
+        let call = failing_call(written);
+
+        let is_full = matches!(error, DiskError::Enospc | DiskError::EnospcOnce);
+        if is_full && call == DiskCall::Read {
+            return Err(format!("expected eio or eio-once for reads, found {error}"));
+        }
+        Ok(DiskErrorOptions { error, call })
+    }
+
+    fn draw(fault: &mut ScheduledFault, rng: &mut FaultRng, _options: &ScheduleOptions) {
+        fault.error = Some(rng.one_of(DiskError::ALL));
+        // Most stores read only when they start, so failing reads would rarely take effect.
+        fault.call = Some(rng.one_of(&[DiskCall::Sync, DiskCall::Write]));
+    }
+}
+
+fn failing_call(written: &ScheduledFault) -> DiskCall {
+    written.call.unwrap_or(DiskCall::Sync)
+}
+
+pub(super) const SLOW_DISK: FaultDef = FaultDef {
     info: FaultInfo {
-        fault: FaultKind::SlowDisk,
         strikes: FaultScope::Disks,
-        options: &["strength"],
         strengths: Some((Strength::Late(20), Strength::Late(500))),
         takes_nodes_away: false,
         about: summary!("syncs take longer", "for nodes on Linux"),
@@ -51,13 +66,12 @@ pub(super) static SLOW_DISK: FaultDef = FaultDef {
         heal: "syncs begin at once again",
         ..BASE.info
     },
-    calls: |_| Some(DiskCall::Sync),
+    calls: Some(|_| DiskCall::Sync),
     ..BASE
 };
 
-pub(super) static FULL_DISK: FaultDef = FaultDef {
+pub(super) const FULL_DISK: FaultDef = FaultDef {
     info: FaultInfo {
-        fault: FaultKind::FullDisk,
         strikes: FaultScope::Disks,
         ends: ExitEffect::Maybe,
         about: summary!(
@@ -70,15 +84,13 @@ pub(super) static FULL_DISK: FaultDef = FaultDef {
         heal: "writes work again; a node that has exited is restarted, as after a kill",
         ..BASE.info
     },
-    calls: |_| Some(DiskCall::Write),
+    calls: Some(|_| DiskCall::Write),
     ..BASE
 };
 
-pub(super) static POWER_LOSS: FaultDef = FaultDef {
+pub(super) const POWER_LOSS: FaultDef = FaultDef {
     info: FaultInfo {
-        fault: FaultKind::PowerLoss,
         strikes: FaultScope::Disks,
-        options: &["sync"],
         ends: ExitEffect::Always,
         nodes_were: "without power",
         about: summary!(
@@ -93,36 +105,54 @@ pub(super) static POWER_LOSS: FaultDef = FaultDef {
         heal: "as for kill",
         ..BASE.info
     },
-    check: |fault, _| {
-        if fault.sync == Some(0) {
-            return Err("expected a `sync` of 1 or more, found 0".to_owned());
-        }
-        // A power loss at a call needs no other sync.
-        if fault.waits_for_call().is_none() {
-            fault.sync.get_or_insert(1);
-        }
-        Ok(())
-    },
-    draw: |fault, dice, _| {
-        const SYNCS_LOG: u64 = 5;
-        let most = 1 << dice.below(SYNCS_LOG);
-        fault.sync = Some(dice.between(1, most));
-    },
-    calls: |fault| {
-        // The power fails at the call that the fault has waited for.
-        let is_there = fault.sync.is_none_or(|sync| sync == 1);
-        let awaited = fault.waits_for_call().filter(|_| is_there);
-        Some(awaited.unwrap_or_default())
-    },
+    calls: Some(fatal_call),
     ..BASE
 };
 
-pub(super) static DAMAGE: FaultDef = FaultDef {
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct PowerLossOptions {
+    /// The kind of call at which the power fails.
+    pub call: DiskCall,
+    /// The number of that call, from 1, counted from the start of the fault.
+    pub ordinal: u64,
+}
+
+impl KindOptions for PowerLossOptions {
+    const NAMES: &[&str] = &["sync"];
+
+    fn read(written: &mut ScheduledFault, _nodes: usize) -> Result<Self, String> {
+        let ordinal = written.sync.unwrap_or(1);
+        if ordinal == 0 {
+            return Err("expected a `sync` of 1 or more, found 0".to_owned());
+        }
+
+        // A power loss at a call needs no other sync.
+        if written.waits_for_call().is_none() {
+            written.sync = Some(ordinal);
+        }
+        let call = fatal_call(written);
+        Ok(PowerLossOptions { call, ordinal })
+    }
+
+    fn draw(fault: &mut ScheduledFault, rng: &mut FaultRng, _options: &ScheduleOptions) {
+        const SYNCS_LOG: u64 = 5;
+        let most = 1 << rng.below(SYNCS_LOG);
+        fault.sync = Some(rng.between(1, most));
+    }
+}
+
+/// The power fails at the call that the fault has waited for, unless it names a later sync.
+fn fatal_call(written: &ScheduledFault) -> DiskCall {
+    match (written.waits_for_call(), written.sync) {
+        (Some(awaited), None | Some(1)) => awaited,
+        _ => DiskCall::Sync,
+    }
+}
+
+pub(super) const DAMAGE: FaultDef = FaultDef {
     info: FaultInfo {
-        fault: FaultKind::Damage,
         strikes: FaultScope::Processes,
         targets: &[Target::One],
-        options: &["damage"],
         ends: ExitEffect::Always,
         about: "damages a file of a node while the node is down: flips bits, cuts off the end, or \
             deletes the file; target one, the same throughout a run. A contract can allow a \
@@ -135,14 +165,19 @@ pub(super) static DAMAGE: FaultDef = FaultDef {
         ..BASE.info
     },
     is_exclusive: true,
-    check: |fault, _| {
-        fault.damage.get_or_insert(Damage::Flip);
-        Ok(())
-    },
-    draw: |fault, dice, options| {
-        let mut all = Damage::ALL.to_vec();
-        all.retain(|damage| *damage != Damage::Wipe || options.can_lose_disks);
-        fault.damage = Some(dice.one_of(&all));
-    },
     ..BASE
 };
+
+impl KindOptions for Damage {
+    const NAMES: &[&str] = &["damage"];
+
+    fn read(written: &mut ScheduledFault, _nodes: usize) -> Result<Self, String> {
+        Ok(*written.damage.get_or_insert(Damage::Flip))
+    }
+
+    fn draw(fault: &mut ScheduledFault, rng: &mut FaultRng, options: &ScheduleOptions) {
+        let mut allowed = Damage::ALL.to_vec();
+        allowed.retain(|damage| *damage != Damage::Wipe || options.can_lose_disks);
+        fault.damage = Some(rng.one_of(&allowed));
+    }
+}

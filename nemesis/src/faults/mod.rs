@@ -1,14 +1,22 @@
-//! The definition of each fault: its name, its description, its options and how they are drawn.
-//! `inject/faults/` carries them out.
+//! The list of all faults. A new fault needs:
+//!
+//! 1. a row in the list below, and its arms in `injection`;
+//! 2. a definition in this folder: its description, and a type for its options if it has new ones;
+//! 3. a function in `injection/` that installs, observes and heals it;
+//! 4. a row in `docs/faults.md`.
 
 use std::time::Duration;
 
 use tribunal_adapter::Capability;
 
-use crate::fault::{BASE, ExitEffect, FaultDef, FaultInfo, FaultScope};
+pub(crate) use self::disk::{DiskErrorOptions, PowerLossOptions};
+use self::list::fault_list;
+use self::partition::PartitionOptions;
+pub(crate) use self::processes::KillOptions;
+use crate::fault::{BASE, ExitEffect, FaultDef, FaultInfo, FaultScope, KindOptions};
 use crate::rng::FaultRng;
 use crate::schedule::{ScheduleOptions, ScheduledFault};
-use crate::vocabulary::{FaultKind, Strength, Target};
+use crate::vocabulary::{ClockChange, CrashPlace, Damage, OwnFault, Strength, Target, words};
 
 /// The summary of a fault that may hit any target: what it does, the targets, and a note.
 macro_rules! summary {
@@ -24,39 +32,209 @@ macro_rules! summary {
 mod clients;
 mod clock;
 mod cluster;
+mod consistency;
 mod crash_at;
 mod disk;
+mod list;
 mod packets;
 mod partition;
 mod processes;
+mod strength;
 
-/// Every built-in fault, in the order of [`FaultKind::ALL`].
-pub(crate) static FAULTS: &[&FaultDef] = &[
-    &processes::KILL,
-    &processes::PAUSE,
-    &partition::PARTITION,
-    &crash_at::CRASH_AT,
-    &cluster::MEMBERSHIP,
-    &cluster::TRANSFER,
-    &cluster::COMPACT,
-    &packets::DELAY,
-    &packets::LOSS,
-    &packets::DUPLICATE,
-    &packets::REORDER,
-    &packets::RATE,
-    &packets::CORRUPT,
-    &disk::DAMAGE,
-    &processes::TERMINATE,
-    &clock::CLOCK,
-    &disk::POWER_LOSS,
-    &disk::DISK_ERROR,
-    &disk::SLOW_DISK,
-    &processes::RESTART_STORM,
-    &processes::STARVE,
-    &processes::FEW_FILES,
-    &disk::FULL_DISK,
-    &processes::UPGRADE,
-    &clients::CLIENT_CUT,
-    &clients::LATE_ANSWERS,
-    &clients::LOST_ANSWERS,
-];
+// A row is `Variant(type of its options) = "name" => definition`. Add new rows at the end, because
+// schedules are drawn in this order.
+fault_list! {
+    /// SIGKILL, and a later restart with the same data.
+    Kill(KillOptions) = "kill" => processes::KILL,
+    /// SIGSTOP, and later SIGCONT.
+    Pause = "pause" => processes::PAUSE,
+    /// The links between two groups of nodes are cut.
+    Partition(PartitionOptions) = "partition" => partition::PARTITION,
+    /// A node ends itself between two outputs.
+    CrashAt(CrashPlace) = "crash-at" => crash_at::CRASH_AT,
+    /// A member is removed from the cluster, and added again later.
+    Membership = "membership" => cluster::MEMBERSHIP,
+    /// Leadership moves to another node.
+    Transfer = "transfer" => cluster::TRANSFER,
+    /// Nodes compact their logs.
+    Compact = "compact" => cluster::COMPACT,
+    /// Packets are delayed.
+    Delay(Strength) = "delay" => packets::DELAY,
+    /// Packets are lost.
+    Loss(Strength) = "loss" => packets::LOSS,
+    /// Packets are duplicated.
+    Duplicate(Strength) = "duplicate" => packets::DUPLICATE,
+    /// Packets are reordered.
+    Reorder(Strength) = "reorder" => packets::REORDER,
+    /// The bandwidth is limited.
+    Rate(Strength) = "rate" => packets::RATE,
+    /// Packets are corrupted.
+    Corrupt(Strength) = "corrupt" => packets::CORRUPT,
+    /// A file of a node is damaged while the node is down.
+    Damage(Damage) = "damage" => disk::DAMAGE,
+    /// SIGTERM, and a later restart with the same data.
+    Terminate = "terminate" => processes::TERMINATE,
+    /// A node sees a wrong time of day.
+    Clock(ClockChange) = "clock" => clock::CLOCK,
+    /// A node dies at a sync, and loses unsynced data.
+    PowerLoss(PowerLossOptions) = "power-loss" => disk::POWER_LOSS,
+    /// Syncs or writes of a node fail.
+    DiskError(DiskErrorOptions) = "disk-error" => disk::DISK_ERROR,
+    /// Syncs of a node are slow.
+    SlowDisk(Strength) = "slow-disk" => disk::SLOW_DISK,
+    /// SIGKILL again and again, sometimes before the node is ready.
+    RestartStorm = "restart-storm" => processes::RESTART_STORM,
+    /// A node runs only for a small part of the time.
+    Starve(Strength) = "starve" => processes::STARVE,
+    /// A node cannot open any more files or sockets.
+    FewFiles = "few-files" => processes::FEW_FILES,
+    /// A node's files cannot grow.
+    FullDisk = "full-disk" => disk::FULL_DISK,
+    /// A node restarts with another version of the system.
+    Upgrade = "upgrade" => processes::UPGRADE,
+    /// Clients are cut off from nodes.
+    ClientCut = "client-cut" => clients::CLIENT_CUT,
+    /// The answers of nodes reach their clients late.
+    LateAnswers(Strength) = "late-answers" => clients::LATE_ANSWERS,
+    /// Connections are reset in place of an answer.
+    LostAnswers(Strength) = "lost-answers" => clients::LOST_ANSWERS,
+}
+
+impl FaultKind {
+    /// The default faults of a campaign. They work for every system whose processes and links the
+    /// harness controls.
+    pub const DEFAULT: &'static [FaultKind] =
+        &[FaultKind::Kill, FaultKind::Pause, FaultKind::Partition];
+
+    #[doc(hidden)] // former name
+    pub const USUAL: &'static [FaultKind] = FaultKind::DEFAULT;
+
+    /// The faults on nodes, but not on their links or the cluster.
+    pub const ON_NODES: &'static [FaultKind] = &[
+        FaultKind::Kill,
+        FaultKind::Pause,
+        FaultKind::CrashAt,
+        FaultKind::Terminate,
+        FaultKind::RestartStorm,
+        FaultKind::Starve,
+        FaultKind::FewFiles,
+        FaultKind::PowerLoss,
+        FaultKind::DiskError,
+        FaultKind::FullDisk,
+        FaultKind::SlowDisk,
+        FaultKind::Clock,
+    ];
+
+    /// The old name of [`FaultKind::ON_NODES`].
+    pub const ON_PROCESSES: &'static [FaultKind] = FaultKind::ON_NODES;
+
+    /// Names for several faults, and alternative names, as in Jepsen's packages.
+    pub const PACKAGES: [(&'static str, &'static [FaultKind]); 2] = [
+        ("packet", FaultKind::ON_PACKETS),
+        ("file-corruption", &[FaultKind::Damage]),
+    ];
+
+    /// The faults on packets, for networks whose packets the harness forwards.
+    pub const ON_PACKETS: &'static [FaultKind] = &[
+        FaultKind::Delay,
+        FaultKind::Loss,
+        FaultKind::Duplicate,
+        FaultKind::Reorder,
+        FaultKind::Rate,
+        FaultKind::Corrupt,
+    ];
+}
+
+/// Installs, observes and heals each fault. The files do not know each other.
+#[cfg(unix)]
+pub(crate) mod injection {
+    use std::time::{Duration, Instant};
+
+    use tribunal_histories::Value;
+
+    use super::Fault;
+    use crate::cluster::BoxFuture;
+    use crate::inject::{HealResult, Injection, first, join_all, within};
+    use crate::nemesis::NemesisCore;
+    use crate::vocabulary::*;
+
+    mod clients;
+    mod clock;
+    mod compact;
+    mod crash_at;
+    mod custom;
+    mod damage;
+    mod disk;
+    mod fd_exhaustion;
+    mod member_commands;
+    mod membership;
+    mod packets;
+    mod partition;
+    mod power_loss;
+    mod restart_storm;
+    mod signals;
+    mod starve;
+    mod transfer;
+    mod upgrade;
+
+    pub use damage::PUT_BACK;
+    pub(crate) use partition::heal::CutClaims;
+
+    /// Carries out a fault on these nodes, from the claim to the check of its heal.
+    pub(crate) fn inject<'a>(
+        it: &'a mut Injection,
+        fault: Fault,
+        nodes: &'a [Node],
+    ) -> BoxFuture<'a, HealResult> {
+        match fault {
+            Fault::Kill(options) => Box::pin(signals::kill(it, nodes, options)),
+            Fault::Pause => Box::pin(signals::pause(it, nodes)),
+            Fault::Partition(options) => Box::pin(partition::inject(it, nodes, options)),
+            Fault::CrashAt(place) => Box::pin(crash_at::inject(it, nodes, place)),
+            Fault::Membership => match it.cluster().member_changes() {
+                Some(changes) => Box::pin(member_commands::inject(it, changes, nodes[0])),
+                None => Box::pin(membership::inject(it, nodes[0])),
+            },
+            Fault::Transfer => Box::pin(transfer::inject(it, nodes[0])),
+            Fault::Compact => Box::pin(compact::inject(it, nodes)),
+            Fault::Delay(strength)
+            | Fault::Loss(strength)
+            | Fault::Duplicate(strength)
+            | Fault::Reorder(strength)
+            | Fault::Rate(strength)
+            | Fault::Corrupt(strength) => Box::pin(packets::inject(it, nodes, strength)),
+            Fault::Damage(damage) => Box::pin(damage::inject(it, nodes[0], damage)),
+            Fault::Terminate => Box::pin(signals::terminate(it, nodes)),
+            Fault::Clock(change) => Box::pin(clock::inject(it, nodes, change)),
+            Fault::PowerLoss(options) => Box::pin(power_loss::inject(it, nodes, options)),
+            Fault::DiskError(options) => Box::pin(disk::fail_calls(it, nodes, options)),
+            Fault::SlowDisk(delay) => Box::pin(disk::delay_syncs(it, nodes, delay)),
+            Fault::RestartStorm => Box::pin(restart_storm::inject(it, nodes)),
+            Fault::Starve(share) => Box::pin(starve::inject(it, nodes, share)),
+            Fault::FewFiles => Box::pin(fd_exhaustion::inject(it, nodes)),
+            Fault::FullDisk => Box::pin(disk::refuse_growth(it, nodes)),
+            Fault::Upgrade => Box::pin(upgrade::inject(it, nodes[0])),
+            Fault::ClientCut => Box::pin(clients::cut_off(it, nodes)),
+            Fault::LateAnswers(delay) => Box::pin(clients::delay_answers(it, nodes, delay)),
+            Fault::LostAnswers(share) => Box::pin(clients::lose_answers(it, nodes, share)),
+            Fault::Own(fault) => Box::pin(custom::inject(it, nodes, fault)),
+        }
+    }
+
+    /// Heals a fault again at the end of a run, after its own heal failed. `None` for faults that
+    /// count as healed once their nodes run again.
+    pub(crate) async fn heal_again(it: &mut Injection<'_>, nodes: &[Node]) -> Option<bool> {
+        use FaultKind::*;
+        match it.report.fault {
+            Partition => Some(partition::all_links_carry(it).await),
+            FewFiles => Some(fd_exhaustion::heal_again(it, nodes).await),
+            // Its commands have been repeated until their time was up.
+            Membership if it.cluster().member_changes().is_some() => Some(false),
+            Own(fault) => Some(custom::heal(it, nodes, fault, it.core.limits.settle).await),
+            Kill | Pause | CrashAt | Membership | Transfer | Compact | Delay | Loss | Duplicate
+            | Reorder | Rate | Corrupt | Damage | Terminate | Clock | PowerLoss | DiskError
+            | SlowDisk | RestartStorm | Starve | FullDisk | Upgrade | ClientCut | LateAnswers
+            | LostAnswers => None,
+        }
+    }
+}

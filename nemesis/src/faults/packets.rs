@@ -9,45 +9,39 @@ macro_rules! on_packets {
     };
 }
 
-pub(super) static DELAY: FaultDef = packet_fault(
-    FaultKind::Delay,
+pub(super) const DELAY: FaultDef = packet_fault(
     (Strength::Late(20), Strength::Late(200)),
     on_packets!("delays packets between the targets and all other nodes"),
     "each packet waits for 20 to 200 ms (or the time in --strength), plus or minus half of that; \
         packets stay in order",
 );
 
-pub(super) static LOSS: FaultDef = packet_fault(
-    FaultKind::Loss,
+pub(super) const LOSS: FaultDef = packet_fault(
     percent(5, 40),
     on_packets!("drops packets between the targets and all other nodes"),
     "5 to 40% of the packets (or the share in --strength) are dropped; TCP sends them again",
 );
 
-pub(super) static DUPLICATE: FaultDef = packet_fault(
-    FaultKind::Duplicate,
+pub(super) const DUPLICATE: FaultDef = packet_fault(
     percent(20, 80),
     on_packets!("duplicates packets between the targets and all other nodes"),
     "20 to 80% of the packets (or the share in --strength) are delivered twice",
 );
 
-pub(super) static REORDER: FaultDef = packet_fault(
-    FaultKind::Reorder,
+pub(super) const REORDER: FaultDef = packet_fault(
     percent(20, 80),
     on_packets!("reorders packets between the targets and all other nodes"),
     "20 to 80% of the packets (or the share in --strength) wait for 5 ms, while later ones pass",
 );
 
-pub(super) static RATE: FaultDef = packet_fault(
-    FaultKind::Rate,
+pub(super) const RATE: FaultDef = packet_fault(
     (Strength::Speed(50), Strength::Speed(500)),
     on_packets!("limits the bandwidth between the targets and all other nodes"),
     "each link carries 50 to 500 kB/s (or the rate in --strength); a packet that would wait for \
         more than 200 ms is dropped",
 );
 
-pub(super) static CORRUPT: FaultDef = packet_fault(
-    FaultKind::Corrupt,
+pub(super) const CORRUPT: FaultDef = packet_fault(
     percent(5, 30),
     on_packets!("corrupts packets between the targets and all other nodes"),
     "one bit is flipped in 5 to 30% of the TCP packets with data (or the share in --strength); the \
@@ -55,16 +49,13 @@ pub(super) static CORRUPT: FaultDef = packet_fault(
 );
 
 const fn packet_fault(
-    fault: FaultKind,
     strengths: (Strength, Strength),
     about: &'static str,
     install: &'static str,
 ) -> FaultDef {
     FaultDef {
         info: FaultInfo {
-            fault,
             strikes: FaultScope::Packets,
-            options: &["strength"],
             strengths: Some(strengths),
             nodes_min: 2,
             takes_nodes_away: false,

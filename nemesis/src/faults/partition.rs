@@ -4,13 +4,11 @@ use super::*;
 use crate::schedule::{NodePair, Targets, plural};
 use crate::vocabulary::{Cut, Shape};
 
-pub(super) static PARTITION: FaultDef = FaultDef {
+pub(super) const PARTITION: FaultDef = FaultDef {
     info: FaultInfo {
-        fault: FaultKind::Partition,
         strikes: FaultScope::Links,
         targets: &[],
         nodes_min: 2,
-        options: &["shape", "cut", "links"],
         nodes_were: "cut off",
         about: "cuts all links between two groups of nodes; shapes isolate-one, majority-minority, \
             halves, bridge, on request majorities-ring, in a schedule links, and for roles that \
@@ -29,20 +27,60 @@ pub(super) static PARTITION: FaultDef = FaultDef {
             node does not read",
         ..BASE.info
     },
-    check: |fault, nodes| {
-        let Some(shape) = fault.shape else {
+    ..BASE
+};
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct PartitionOptions {
+    pub links: CutLinks,
+    pub cut: Cut,
+}
+
+/// The links that a partition cuts.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum CutLinks {
+    /// Those between the targets and all other nodes.
+    AroundTargets,
+    /// Those between the two halves that the target connects.
+    BesideBridge,
+    /// Those between nodes that are far apart in a ring.
+    AcrossRing,
+    /// Those between the ends of each pair.
+    Listed(Vec<NodePair>),
+}
+
+impl KindOptions for PartitionOptions {
+    const NAMES: &[&str] = &["shape", "cut", "links"];
+
+    fn read(written: &mut ScheduledFault, nodes: usize) -> Result<Self, String> {
+        let Some(shape) = written.shape else {
             let known: Vec<&str> = Shape::ALL.iter().map(|shape| shape.name()).collect();
             let expected = "expected the `shape` of the partition";
             return Err(format!("{expected}, one of {}", known.join(", ")));
         };
-        fault.cut.get_or_insert(Cut::Hold);
-        if shape == Shape::Links || !fault.links.is_empty() {
-            return check_links(shape, &fault.links);
+        if shape == Shape::Links || !written.links.is_empty() {
+            check_links(shape, &written.links)?;
+        } else {
+            check_side(shape, &written.targets, nodes)?;
         }
-        check_side(shape, &fault.targets, nodes)
-    },
-    ..BASE
-};
+
+        let links = match shape {
+            Shape::IsolateOne
+            | Shape::IsolateLeader
+            | Shape::IsolateCoordinator
+            | Shape::MajorityMinority
+            | Shape::Halves => CutLinks::AroundTargets,
+            Shape::Bridge => CutLinks::BesideBridge,
+            Shape::MajoritiesRing => CutLinks::AcrossRing,
+            Shape::Links => CutLinks::Listed(written.links.clone()),
+        };
+        let cut = *written.cut.get_or_insert(Cut::Hold);
+        Ok(PartitionOptions { links, cut })
+    }
+
+    /// The targets depend on the shape, so the schedule has drawn shape and cut before them.
+    fn draw(_: &mut ScheduledFault, _: &mut FaultRng, _: &ScheduleOptions) {}
+}
 
 fn check_links(shape: Shape, links: &[NodePair]) -> Result<(), String> {
     if shape != Shape::Links {

@@ -3,13 +3,11 @@
 use super::*;
 use crate::schedule::Targets;
 
-pub(super) static KILL: FaultDef = FaultDef {
+pub(super) const KILL: FaultDef = FaultDef {
     info: FaultInfo {
-        fault: FaultKind::Kill,
         strikes: FaultScope::Processes,
         ends: ExitEffect::Always,
         nodes_were: "killed",
-        options: &["quiet", "main-process"],
         about: summary!(
             "kills nodes with SIGKILL and restarts them with the same data",
             "rolling, one node after the other"
@@ -24,24 +22,42 @@ pub(super) static KILL: FaultDef = FaultDef {
             readiness check; a node that exits again is not healed",
         ..BASE.info
     },
-    draw: draw_kill,
     ..BASE
 };
 
-/// Some nodes are back before another one can take their place, and some leave processes behind.
-fn draw_kill(fault: &mut ScheduledFault, rng: &mut FaultRng, options: &ScheduleOptions) {
-    let [is_quiet, is_main_process, is_brief] = [2, 4, 4].map(|in_all| rng.below(in_all) == 0);
-    let is_rolling = fault.targets == Targets::Rolling;
-    fault.quiet = is_quiet || is_rolling;
-    fault.main_process = is_main_process;
-    if is_brief && !is_rolling && !options.has_length(fault.fault) {
-        fault.lasts = Duration::ZERO;
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct KillOptions {
+    /// Whether clients first pause, so that the last acknowledged write is known.
+    pub is_quiet: bool,
+    /// Whether the other processes of each node stay alive.
+    pub is_main_only: bool,
+}
+
+impl KindOptions for KillOptions {
+    const NAMES: &[&str] = &["quiet", "main-process"];
+
+    fn read(written: &mut ScheduledFault, _nodes: usize) -> Result<Self, String> {
+        Ok(KillOptions {
+            is_quiet: written.quiet,
+            is_main_only: written.main_process,
+        })
+    }
+
+    /// Some nodes are back before another one can take their place, and some leave processes behind.
+    fn draw(fault: &mut ScheduledFault, rng: &mut FaultRng, options: &ScheduleOptions) {
+        let [is_quiet, is_main_only, is_brief] = [2, 4, 4].map(|in_all| rng.below(in_all) == 0);
+        let is_rolling = fault.targets == Targets::Rolling;
+
+        fault.quiet = is_quiet || is_rolling;
+        fault.main_process = is_main_only;
+        if is_brief && !is_rolling && !options.has_length(fault.fault) {
+            fault.lasts = Duration::ZERO;
+        }
     }
 }
 
-pub(super) static PAUSE: FaultDef = FaultDef {
+pub(super) const PAUSE: FaultDef = FaultDef {
     info: FaultInfo {
-        fault: FaultKind::Pause,
         strikes: FaultScope::Processes,
         nodes_were: "paused",
         about: summary!("stops nodes with SIGSTOP and continues them later"),
@@ -55,9 +71,8 @@ pub(super) static PAUSE: FaultDef = FaultDef {
     ..BASE
 };
 
-pub(super) static TERMINATE: FaultDef = FaultDef {
+pub(super) const TERMINATE: FaultDef = FaultDef {
     info: FaultInfo {
-        fault: FaultKind::Terminate,
         strikes: FaultScope::Processes,
         ends: ExitEffect::Always,
         nodes_were: "shut down",
@@ -75,9 +90,8 @@ pub(super) static TERMINATE: FaultDef = FaultDef {
     ..BASE
 };
 
-pub(super) static UPGRADE: FaultDef = FaultDef {
+pub(super) const UPGRADE: FaultDef = FaultDef {
     info: FaultInfo {
-        fault: FaultKind::Upgrade,
         strikes: FaultScope::Processes,
         ends: ExitEffect::Always,
         nodes_were: "upgraded",
@@ -94,9 +108,8 @@ pub(super) static UPGRADE: FaultDef = FaultDef {
     ..BASE
 };
 
-pub(super) static RESTART_STORM: FaultDef = FaultDef {
+pub(super) const RESTART_STORM: FaultDef = FaultDef {
     info: FaultInfo {
-        fault: FaultKind::RestartStorm,
         strikes: FaultScope::Processes,
         ends: ExitEffect::Always,
         about: summary!(
@@ -111,11 +124,9 @@ pub(super) static RESTART_STORM: FaultDef = FaultDef {
     ..BASE
 };
 
-pub(super) static STARVE: FaultDef = FaultDef {
+pub(super) const STARVE: FaultDef = FaultDef {
     info: FaultInfo {
-        fault: FaultKind::Starve,
         strikes: FaultScope::Means,
-        options: &["strength"],
         strengths: Some((Strength::Percent(5), Strength::Percent(30))),
         about: summary!("nodes get little processor time"),
         install: "SIGSTOP and SIGCONT in turn: of every 100 ms, the node runs for 5 to 30% (or the \
@@ -128,9 +139,8 @@ pub(super) static STARVE: FaultDef = FaultDef {
     ..BASE
 };
 
-pub(super) static FEW_FILES: FaultDef = FaultDef {
+pub(super) const FEW_FILES: FaultDef = FaultDef {
     info: FaultInfo {
-        fault: FaultKind::FewFiles,
         strikes: FaultScope::Files,
         ends: ExitEffect::Maybe,
         about: summary!(

@@ -1,4 +1,4 @@
-//! Carries out faults. All of them take the same steps:
+//! The steps that all faults take. `faults/injection/` has the rest of each fault.
 //!
 //! ```text
 //!   claim its nodes ──> begin ── install ── evidence ──┐
@@ -9,7 +9,6 @@
 //!
 //! | module | holds |
 //! |---|---|
-//! | `faults` | the injection of each fault |
 //! | `processes` | ends, pauses and restarts nodes |
 //! | `cluster` | requests to the cluster, and the status of its nodes |
 //! | `deadlines` | time limits, stopping early |
@@ -24,16 +23,15 @@ use crate::disk::{CallFilter, FaultyDisk};
 pub(crate) use crate::mechanisms::join::{first, join_all};
 use crate::nemesis::NemesisCore;
 use crate::report::{FaultReport, Outcome};
-use crate::schedule::{ScheduledFault, Targets};
+use crate::schedule::{FaultPlan, Targets};
 use crate::vocabulary::{DiskCall, Edge, FaultKind, Node, node_name};
 
 mod cluster;
 mod deadlines;
-pub(crate) mod faults;
 mod processes;
 
 pub(crate) use deadlines::{FaultTiming, RetryUntil, within};
-pub(crate) use processes::RestartInfo;
+pub(crate) use processes::{EndNodes, RestartInfo};
 
 pub(crate) type NodeDisks = Vec<(Node, Arc<FaultyDisk>)>;
 
@@ -43,7 +41,7 @@ pub(crate) type HealResult = Result<bool, String>;
 /// A fault that is being carried out.
 pub(crate) struct Injection<'a> {
     pub core: &'a NemesisCore,
-    pub plan: ScheduledFault,
+    pub plan: FaultPlan,
     pub report: FaultReport,
     pub timing: FaultTiming,
     pub heal_at: Instant,
@@ -52,12 +50,12 @@ pub(crate) struct Injection<'a> {
 }
 
 impl<'a> Injection<'a> {
-    pub fn new(core: &'a NemesisCore, id: u64, plan: ScheduledFault) -> Self {
+    pub fn new(core: &'a NemesisCore, report: FaultReport, plan: FaultPlan) -> Self {
         let now = Instant::now();
         Injection {
-            report: FaultReport::new(id, &plan, core.now_ns()),
             core,
             plan,
+            report,
             timing: FaultTiming {
                 end: now,
                 last_call: now,
@@ -68,13 +66,16 @@ impl<'a> Injection<'a> {
         }
     }
 
-    /// A fault whose heal failed, to be healed again.
+    /// A fault that will not be installed: it is invalid, or its heal failed and is repeated.
     pub fn from_report(core: &'a NemesisCore, report: FaultReport) -> Self {
-        let plan = ScheduledFault::new(report.fault, Duration::ZERO, Duration::ZERO, Targets::All);
-        Injection {
-            report,
-            ..Injection::new(core, 0, plan)
-        }
+        let plan = FaultPlan {
+            at: Duration::ZERO,
+            after: None,
+            lasts: Duration::ZERO,
+            targets: Targets::All,
+            file: None,
+        };
+        Injection::new(core, report, plan)
     }
 
     pub fn cluster(&self) -> &'a dyn Cluster {
@@ -83,12 +84,6 @@ impl<'a> Injection<'a> {
 
     pub fn processes(&self) -> &'a dyn Processes {
         self.core.cluster.processes()
-    }
-
-    /// The calls on files that the fault affects.
-    pub fn calls(&self) -> CallFilter {
-        let call = (self.plan.fault.def().calls)(&self.plan);
-        call_filter(&self.plan, call.unwrap_or_default())
     }
 
     /// Adds an observation for people.
@@ -219,11 +214,10 @@ fn add_clause(text: &mut String, clause: &str) {
 }
 
 /// Selects calls of this kind on the files that a fault names.
-pub(crate) fn call_filter(fault: &ScheduledFault, call: DiskCall) -> CallFilter {
+pub(crate) fn call_filter(plan: &FaultPlan, call: DiskCall) -> CallFilter {
     CallFilter {
         call,
-        // Schedules with an invalid pattern are refused.
-        file: fault.file.as_ref().and_then(|file| file.parse().ok()),
+        file: plan.file.clone(),
         only_longer: false,
     }
 }

@@ -34,11 +34,17 @@ pub(crate) type EndNodes =
 
 impl Injection<'_> {
     /// Claims nodes, ends them, and restarts them when the fault's time is over. A rolling fault
-    /// takes one after the other, and restarts each at once.
-    pub async fn end_and_restart(&mut self, nodes: &[Node], end: EndNodes) -> HealResult {
+    /// takes one after the other, and restarts each at once. Before a quiet end, clients pause.
+    pub async fn end_and_restart(
+        &mut self,
+        nodes: &[Node],
+        is_quiet: bool,
+        end: EndNodes,
+    ) -> HealResult {
         let nodes = self.claim(nodes)?;
         let is_rolling = self.plan.targets == Targets::Rolling;
         let together = if is_rolling { 1 } else { nodes.len() };
+
         let mut healed = true;
         for nodes in nodes.chunks(together) {
             if is_rolling && (self.core.is_stopping() || !healed) {
@@ -48,11 +54,12 @@ impl Injection<'_> {
                 self.report.targets.truncate(hit.unwrap_or(0));
                 break;
             }
+
             self.begin_maintenance(nodes).await;
-            let quiet = match self.plan.quiet {
-                true => self.cluster().quiet_period(nodes).await,
-                false => None,
-            };
+            let mut quiet = None;
+            if is_quiet {
+                quiet = self.cluster().quiet_period(nodes).await;
+            }
             let hit = end(self, nodes).await;
             if quiet.as_ref().is_some_and(|quiet| quiet.is_acknowledged) {
                 let names = hit.iter().map(|node| Value::Text(node_name(*node)));
@@ -63,12 +70,15 @@ impl Injection<'_> {
             if !self.report.effective {
                 self.took_effect(!hit.is_empty());
             }
-            match is_rolling {
-                true => self.begin_heal(),
-                false => self.await_heal().await,
+
+            if is_rolling {
+                self.begin_heal();
+            } else {
+                self.await_heal().await;
             }
             healed = self.restart(nodes).await;
             self.reads.extend(read_back.map(tokio::spawn));
+
             // Other faults need not wait for the rest.
             let mut state = self.core.lock();
             state.claims.retain(|node, _| !nodes.contains(node));
@@ -92,34 +102,38 @@ impl Injection<'_> {
     pub(super) fn claim_running(&mut self, nodes: &[Node]) -> Vec<Node> {
         let mut taken = Vec::new();
         for node in nodes.iter().copied() {
-            let name = node_name(node);
-            let mut state = self.core.lock();
-            // The disk error may have ended the node, and its cache can still be lost.
-            if self.report.fault == FaultKind::PowerLoss && state.failing_disks.remove(&node) {
-                state
-                    .claims
-                    .insert(node, (self.report.id, self.report.fault));
-                taken.push(node);
-                continue;
+            match self.claim_if_running(node) {
+                Ok(()) => taken.push(node),
+                Err(why) => self.because(why),
             }
-            let why = match (state.claims.get(&node), self.processes().state(node)) {
-                (Some((id, fault)), _) => format!("{name} is under fault {id} ({fault})"),
-                (None, ProcessState::Running { .. }) => {
-                    let claim = (self.report.id, self.report.fault);
-                    state.claims.insert(node, claim);
-                    taken.push(node);
-                    continue;
-                }
-                (None, ProcessState::Stopped { .. }) => {
-                    format!("{name} is stopped, but not by a fault")
-                }
-                (None, ProcessState::Exited { exit, .. }) => format!("{name} was down: it {exit}"),
-                (None, ProcessState::Absent) => format!("{name} was never started"),
-            };
-            drop(state);
-            self.because(why);
         }
         taken
+    }
+
+    /// Claims one node, or says why this fault cannot have it.
+    fn claim_if_running(&self, node: Node) -> Result<(), String> {
+        let name = node_name(node);
+        let claim = (self.report.id, self.report.fault);
+        let mut state = self.core.lock();
+
+        // The disk error may have ended the node, and its cache can still be lost.
+        if self.report.fault == FaultKind::PowerLoss && state.failing_disks.remove(&node) {
+            state.claims.insert(node, claim);
+            return Ok(());
+        }
+
+        match (state.claims.get(&node), self.processes().state(node)) {
+            (Some((id, fault)), _) => Err(format!("{name} is under fault {id} ({fault})")),
+            (None, ProcessState::Running { .. }) => {
+                state.claims.insert(node, claim);
+                Ok(())
+            }
+            (None, ProcessState::Stopped { .. }) => {
+                Err(format!("{name} is stopped, but not by a fault"))
+            }
+            (None, ProcessState::Exited { exit, .. }) => Err(format!("{name} was down: it {exit}")),
+            (None, ProcessState::Absent) => Err(format!("{name} was never started")),
+        }
     }
 
     /// A call that the fault has waited for must not complete before the signal arrives.
@@ -131,12 +145,17 @@ impl Injection<'_> {
     /// Kills nodes, and returns those that died.
     pub async fn kill(&mut self, nodes: &[Node]) -> Vec<Node> {
         self.extend_holds(nodes);
-        let (processes, is_main) = (self.processes(), self.plan.main_process);
-        let kill = |node| match is_main {
-            true => processes.kill_main(node),
-            false => processes.kill(node),
-        };
-        self.end_each("killed", nodes, kill).await
+        let processes = self.processes();
+        self.end_each("killed", nodes, |node| processes.kill(node))
+            .await
+    }
+
+    /// Kills only the main process of each node, and returns the nodes that died.
+    pub async fn kill_main(&mut self, nodes: &[Node]) -> Vec<Node> {
+        self.extend_holds(nodes);
+        let processes = self.processes();
+        self.end_each("killed", nodes, |node| processes.kill_main(node))
+            .await
     }
 
     /// Shuts down nodes, and returns those that ended.

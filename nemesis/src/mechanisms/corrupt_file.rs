@@ -133,36 +133,8 @@ fn apply_damage(
 ) -> io::Result<(Undo, String)> {
     let length = fs::metadata(file)?.len();
     Ok(match how {
-        Damage::Flip => {
-            let most = (length / SPACING).clamp(1, BITS_MAX);
-            // One flip is as likely as thousands.
-            let count = 1_u64 << rng.between(0, most.ilog2().into());
-            let bits: BTreeSet<u64> = (0..count).map(|_| rng.below(length * 8)).collect();
-            let opened = File::open(file)?;
-            let mut bytes = BTreeMap::new();
-            for bit in &bits {
-                let was = byte_at(&opened, bit / 8)?;
-                let (_, now) = bytes.entry(bit / 8).or_insert((was, was));
-                *now ^= 1 << (bit % 8);
-            }
-            write_bytes(file, bytes.iter().map(|(at, (_, now))| (*at, *now)))?;
-            let first = bits.first().map_or(0, |bit| bit / 8);
-            let done = match bits.len() {
-                1 => format!("has a flipped bit in byte {first}"),
-                count => format!("has {count} flipped bits, the first in byte {first}"),
-            };
-            (Undo::Bytes(bytes), done)
-        }
-        Damage::Cut => {
-            let lost = 1 + rng.below(length.min(END_MAX));
-            let left = length - lost;
-            let mut end = vec![0; lost as usize];
-            let opened = File::options().read(true).write(true).open(file)?;
-            opened.read_exact_at(&mut end, left)?;
-            opened.set_len(left)?;
-            let done = format!("was cut to {left} of {length} bytes");
-            (Undo::End(left, end), done)
-        }
+        Damage::Flip => flip_bits(file, length, rng)?,
+        Damage::Cut => cut_end(file, length, rng)?,
         Damage::Delete => {
             let aside = place_aside(of);
             fs::rename(file, &aside)?;
@@ -175,6 +147,42 @@ fn apply_damage(
             (Undo::Emptied(aside), "was emptied".to_owned())
         }
     })
+}
+
+fn flip_bits(file: &Path, length: u64, rng: &mut FaultRng) -> io::Result<(Undo, String)> {
+    let most = (length / SPACING).clamp(1, BITS_MAX);
+    // One flip is as likely as thousands.
+    let count = 1_u64 << rng.between(0, most.ilog2().into());
+    let bits: BTreeSet<u64> = (0..count).map(|_| rng.below(length * 8)).collect();
+
+    let opened = File::open(file)?;
+    let mut bytes = BTreeMap::new();
+    for bit in &bits {
+        let was = byte_at(&opened, bit / 8)?;
+        let (_, now) = bytes.entry(bit / 8).or_insert((was, was));
+        *now ^= 1 << (bit % 8);
+    }
+    write_bytes(file, bytes.iter().map(|(at, (_, now))| (*at, *now)))?;
+
+    let first = bits.first().map_or(0, |bit| bit / 8);
+    let done = match bits.len() {
+        1 => format!("has a flipped bit in byte {first}"),
+        count => format!("has {count} flipped bits, the first in byte {first}"),
+    };
+    Ok((Undo::Bytes(bytes), done))
+}
+
+fn cut_end(file: &Path, length: u64, rng: &mut FaultRng) -> io::Result<(Undo, String)> {
+    let lost = 1 + rng.below(length.min(END_MAX));
+    let left = length - lost;
+
+    let mut end = vec![0; lost as usize];
+    let opened = File::options().read(true).write(true).open(file)?;
+    opened.read_exact_at(&mut end, left)?;
+    opened.set_len(left)?;
+
+    let done = format!("was cut to {left} of {length} bytes");
+    Ok((Undo::End(left, end), done))
 }
 
 /// Where deleted data waits until the node has accepted the loss.

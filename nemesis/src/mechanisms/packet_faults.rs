@@ -54,6 +54,7 @@ impl Netem {
             // Earlier ones may still be late.
             return (1, self.last.filter(|last| *last > Instant::now()));
         }
+
         let strength = |how| self.all.get(&how).map(|strength| strength.number());
         if self.hits(FaultKind::Loss, rng) {
             self.affected += 1;
@@ -61,6 +62,7 @@ impl Netem {
         }
         let twice = self.hits(FaultKind::Duplicate, rng);
         let overtaken = self.hits(FaultKind::Reorder, rng);
+
         let now = Instant::now();
         let mut due = now;
         if let Some(speed) = strength(FaultKind::Rate) {
@@ -76,12 +78,15 @@ impl Netem {
             let share = 0.5 + f64::from(rng.next_u32()) / f64::from(u32::MAX);
             due += Duration::from_millis(late.into()).mul_f64(share);
         }
+
+        // Only an overtaken packet may leave the order.
         if overtaken {
             due += REORDER_DELAY;
         } else {
             due = due.max(self.last.unwrap_or(now));
             self.last = Some(due);
         }
+
         self.affected += u64::from(twice || due > now);
         (1 + u32::from(twice), (due > now).then_some(due))
     }

@@ -14,17 +14,18 @@
 //! limit, and the report shows what was not observed in time.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 
 use crate::cluster::{BoxFuture, Cluster};
 use crate::disk::HeldCall;
-pub use crate::inject::faults::PUT_BACK;
-use crate::inject::{FaultTiming, HealResult, Injection, faults, join_all};
+pub use crate::faults::injection::PUT_BACK;
+use crate::faults::{Fault, injection};
+use crate::inject::{FaultTiming, HealResult, Injection, join_all};
 use crate::links::{Link, Probe};
-use crate::lock;
 use crate::process::ProcessState;
 use crate::report::{FaultReport, Healing, LATE, Notice, Outcome, SUSPENDED};
 use crate::schedule::{self, FaultWindow, Schedule, ScheduledFault, Targets};
@@ -106,7 +107,7 @@ pub(crate) struct NemesisCore {
     stop: watch::Sender<bool>,
     gate: FaultGate,
     /// The faults that cut each link.
-    pub cuts: watch::Sender<faults::CutClaims>,
+    pub cuts: watch::Sender<injection::CutClaims>,
     /// The task of each fault holds a receiver until it ends, even if it panics.
     running: watch::Sender<()>,
 }
@@ -230,13 +231,11 @@ impl Nemesis {
             let is_due = core.until_or_stop(begin + fault.at).await;
             let pass = core.gate.enter();
 
-            // Schedules that were not read from a file were not checked.
-            let checked = schedule::validate(fault.clone(), core.cluster.nodes().len());
-            let mut it = Injection::new(&core, id, checked.clone().unwrap_or(fault));
+            let (mut it, checked) = core.prepare(id, fault);
             let healed = match checked {
                 Ok(_) if !is_due => Err("the load ended before the fault was due".to_owned()),
                 Ok(_) if pass.is_none() => Err(SKIPPED_AT_GATE.to_owned()),
-                Ok(fault) => core.inject(&mut it, &fault, begin, latest).await,
+                Ok(fault) => core.inject(&mut it, fault, begin, latest).await,
                 Err(why) => Err(why),
             };
             if is_due && (pass.is_none() || core.gate.is_closed()) {
@@ -296,25 +295,47 @@ impl Nemesis {
 }
 
 impl NemesisCore {
+    /// Converts a fault for its injection. It can be invalid, if it was not read from a file.
+    fn prepare(&self, id: u64, written: ScheduledFault) -> (Injection<'_>, Result<Fault, String>) {
+        match schedule::validate(written.clone(), self.cluster.nodes().len()) {
+            Ok(checked) => {
+                let report = FaultReport::new(id, &checked.written, self.now_ns());
+                (
+                    Injection::new(self, report, checked.plan),
+                    Ok(checked.fault),
+                )
+            }
+            Err(why) => {
+                let report = FaultReport::new(id, &written, self.now_ns());
+                (Injection::from_report(self, report), Err(why))
+            }
+        }
+    }
+
     /// Waits for the event and the targets of a fault that is due, and injects it.
     async fn inject(
         &self,
         it: &mut Injection<'_>,
-        fault: &ScheduledFault,
+        fault: Fault,
         begin: Instant,
         latest: LatestStart,
     ) -> HealResult {
-        let (id, mut due, mut last_call) = (it.report.id, begin + fault.at, latest.usual);
-        if let Some(event) = fault.after {
-            let of = fault.file.iter().map(|file| format!(" of {file}"));
+        let (id, kind) = (it.report.id, it.report.fault);
+        let plan = it.plan.clone();
+        let mut due = begin + plan.at;
+        let mut last_call = latest.usual;
+
+        if let Some(event) = plan.after {
+            let of = plan.file.iter().map(|file| format!(" of {file}"));
             let after: String = [event.to_string()].into_iter().chain(of).collect();
-            if !self.await_event(event, id, fault, last_call).await? {
+            if !self.await_event(event, id, &plan, last_call).await? {
                 return Err(format!("waited in vain until {after}"));
             }
             due = Instant::now();
             it.fact("after", &*after);
         }
-        let nodes = match &fault.targets {
+
+        let nodes = match &plan.targets {
             Targets::Nodes(nodes) => nodes.clone(),
             Targets::All | Targets::Rolling => self.cluster.nodes(),
             Targets::Role(role) => {
@@ -323,32 +344,34 @@ impl NemesisCore {
                 vec![node]
             }
         };
+
         // An upgrade waits by its own rules.
-        let is_blocked = fault.fault.claims_nodes()
-            && fault.fault != FaultKind::Upgrade
-            && !self.are_free_by(&nodes, fault.fault, last_call).await;
-        if is_blocked && !self.lock().has_effect(fault.fault) {
+        let is_blocked = kind.claims_nodes()
+            && kind != FaultKind::Upgrade
+            && !self.are_free_by(&nodes, kind, last_call).await;
+        if is_blocked && !self.lock().has_effect(kind) {
             // The load lasts longer for it.
-            self.lock().requested.insert(id, fault.fault);
+            self.lock().requested.insert(id, kind);
             last_call = last_call.max(latest.if_only);
-            self.are_free_by(&nodes, fault.fault, last_call).await;
+            self.are_free_by(&nodes, kind, last_call).await;
         }
         if self.gate.is_closed() {
             return Err(SKIPPED_AT_GATE.to_owned());
         }
+
         let late = due.elapsed();
         if late >= LATE_MIN {
             it.fact(LATE, late.as_millis() as i64);
         }
         it.timing = FaultTiming {
-            end: due + fault.lasts,
+            end: due + plan.lasts,
             last_call,
-            in_place_for: fault.lasts / 2,
+            in_place_for: plan.lasts / 2,
         };
-        if fault.fault.is_asked_for() {
-            self.lock().requested.insert(id, fault.fault);
+        if kind.is_asked_for() {
+            self.lock().requested.insert(id, kind);
         }
-        faults::inject(it, &nodes).await
+        injection::inject(it, fault, &nodes).await
     }
 
     /// Ends a fault that has met the closed gate, and reports what the gate did to it.
@@ -425,7 +448,7 @@ impl NemesisCore {
             let mut hit = self.cluster.nodes();
             hit.retain(|node| report.targets.contains(&node_name(*node)));
             let mut it = Injection::from_report(self, report);
-            let healed = faults::heal_again(&mut it, &hit).await;
+            let healed = injection::heal_again(&mut it, &hit).await;
             if healed.unwrap_or_else(|| !hit.iter().any(|node| trouble.contains_key(node))) {
                 it.because("healed only at the end, with everything else");
                 it.set_healed(true);
@@ -507,6 +530,6 @@ impl NemesisCore {
     }
 
     pub(crate) fn lock(&self) -> MutexGuard<'_, NemesisState> {
-        lock(&self.state)
+        self.state.lock()
     }
 }

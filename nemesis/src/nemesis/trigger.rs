@@ -8,7 +8,7 @@ use super::roles::{LEADER_POLL, poll_pause};
 use crate::cluster::Leader;
 use crate::disk::{FaultyDisk, HeldCall};
 use crate::inject::{call_filter, first, within};
-use crate::schedule::{AwaitedLeader, ScheduledFault, Targets, TriggerEvent};
+use crate::schedule::{AwaitedLeader, FaultPlan, Targets, TriggerEvent};
 
 /// The time between two checks of fast counters. It misses at most a few operations.
 const COUNTER_POLL: Duration = Duration::from_millis(2);
@@ -20,20 +20,22 @@ impl NemesisCore {
         &self,
         event: TriggerEvent,
         id: u64,
-        fault: &ScheduledFault,
+        plan: &FaultPlan,
         last_call: Instant,
     ) -> Result<bool, String> {
         let Some((call, count)) = event.at_call() else {
             return Ok(self.poll_event(event, id, last_call).await);
         };
-        let nodes = match &fault.targets {
+
+        let nodes = match &plan.targets {
             Targets::Nodes(nodes) => nodes.clone(),
             _ => self.cluster.nodes(),
         };
         let processes = self.cluster.processes();
         let disks = nodes.iter().filter_map(|it| processes.disk(*it));
         let disks: Vec<Arc<FaultyDisk>> = disks.collect();
-        let calls = call_filter(fault, call);
+
+        let calls = call_filter(plan, call);
         let hold = move || {
             let hold = |disk: &Arc<FaultyDisk>| disk.hold(calls.clone(), count);
             disks.iter().map(hold).collect()
@@ -43,6 +45,7 @@ impl NemesisCore {
         if held.is_empty() {
             return Err("the harness cannot intercept the syncs of nodes".to_owned());
         }
+
         let (place, ()) = tokio::select! {
             reached = first(held.iter().map(HeldCall::reached)) => reached,
             _ = self.until(last_call) => return Ok(false),

@@ -31,7 +31,7 @@ use super::options::{DrawError, FaultPace, LASTS_MS_MIN, ScheduleOptions};
 use super::{Schedule, ScheduledFault, Targets};
 use crate::fault::{FaultOption, FaultScope};
 use crate::rng::{FaultRng, stream};
-use crate::vocabulary::{Cut, FaultKind, Node, Role, Shape, Strength, Target};
+use crate::vocabulary::{Cut, FaultKind, Node, Role, Shape, Target};
 
 /// The shortest fault on packets if time is scarce.
 const PACKETS_MS_MIN: u64 = 700;
@@ -63,24 +63,8 @@ fn draw_with(seed: u64, options: &ScheduleOptions, may_roll: bool) -> Result<Sch
     for kind in options.faults.iter().copied().collect::<BTreeSet<_>>() {
         kinds.push(KindDraw::new(kind, seed, options, may_roll)?);
     }
-    let mut slots = Vec::new();
-    let turn = options.turn_ms();
-    for (index, kind) in kinds.iter_mut().enumerate() {
-        if kind.fault == FaultKind::Upgrade {
-            slots.extend(upgrades::timeline(index, &mut kind.rng, options, kind.pace));
-        } else if turn.is_none() || !kind.fault.takes_turns() {
-            slots.extend(kind.timeline(index));
-        }
-    }
-    slots.extend(turn.map_or_else(Vec::new, |turn| turn_slots(seed, &kinds, turn)));
-    for slot in slots.iter_mut().filter(|slot| slot.sure) {
-        kinds[slot.kind].lengthen(slot);
-    }
-    // A slot with a fixed node has the fewest choices.
-    slots.sort_by_key(|slot| {
-        let at = if slot.sure { 0 } else { slot.at };
-        (!slot.sure, slot.node.is_none(), at, slot.kind)
-    });
+    let slots = draw_slots(seed, options, &mut kinds);
+
     let lengths = slots.iter().map(|slot| slot.lasts);
     let mut placed = Placement {
         faults: Vec::new(),
@@ -96,6 +80,7 @@ fn draw_with(seed: u64, options: &ScheduleOptions, may_roll: bool) -> Result<Sch
     for slot in slots {
         kinds[slot.kind].place(slot, &mut placed)?;
     }
+
     let mut faults: Vec<ScheduledFault> = placed.faults.into_iter().map(|(f, _)| f).collect();
     faults.sort_by_key(|fault| (fault.at, fault.fault));
     make_first_kills_quiet(&mut faults, options.nodes);
@@ -104,6 +89,33 @@ fn draw_with(seed: u64, options: &ScheduleOptions, may_roll: bool) -> Result<Sch
         faults,
         last: None,
     })
+}
+
+/// Draws the times of all faults, in the order in which they get their nodes.
+fn draw_slots(seed: u64, options: &ScheduleOptions, kinds: &mut [KindDraw]) -> Vec<TimeSlot> {
+    let mut slots = Vec::new();
+    let turn = options.turn_ms();
+    for (index, kind) in kinds.iter_mut().enumerate() {
+        if kind.fault == FaultKind::Upgrade {
+            slots.extend(upgrades::timeline(index, &mut kind.rng, options, kind.pace));
+        } else if turn.is_none() || !kind.fault.takes_turns() {
+            slots.extend(kind.timeline(index));
+        }
+    }
+    if let Some(turn) = turn {
+        slots.extend(turn_slots(seed, kinds, turn));
+    }
+
+    for slot in slots.iter_mut().filter(|slot| slot.sure) {
+        kinds[slot.kind].lengthen(slot);
+    }
+
+    // A slot with a fixed node has the fewest choices.
+    slots.sort_by_key(|slot| {
+        let at = if slot.sure { 0 } else { slot.at };
+        (!slot.sure, slot.node.is_none(), at, slot.kind)
+    });
+    slots
 }
 
 /// Every node is killed once when the last write is known, even if there is no time for a rolling
@@ -266,10 +278,35 @@ impl<'a> KindDraw<'a> {
         options: &'a ScheduleOptions,
         may_roll: bool,
     ) -> Result<Self, DrawError> {
-        let (nodes, most) = (options.nodes, options.budget.of(fault));
+        let choices = Self::possible_hits(fault, options, may_roll)?;
+        let mut rng = FaultRng(stream(seed, &format!("nemesis/{fault}")));
+        let mut only = None;
+        if fault.def().is_exclusive {
+            only = Some(draw_damaged_nodes(&mut rng, options));
+        }
+
+        Ok(KindDraw {
+            fault,
+            only,
+            rng,
+            coverage: Self::initial_coverage(fault, options, &choices),
+            choices,
+            pace: FaultPace::new(fault, options)?,
+            options,
+        })
+    }
+
+    /// The ways to choose targets that the options, the cluster's size and the budget allow.
+    fn possible_hits(
+        fault: FaultKind,
+        options: &ScheduleOptions,
+        may_roll: bool,
+    ) -> Result<Vec<HitKind>, DrawError> {
+        let nodes = options.nodes;
         let mut choices = HitKind::allowed(fault, options);
         let names: Vec<&str> = choices.iter().map(|hit| hit.name()).collect();
         let allowed = names.join(", ");
+
         let is_enough = nodes >= usize::from(fault.info().nodes_min);
         choices.retain(|hit| is_enough && hit.sizes(nodes).is_some());
         if choices.is_empty() {
@@ -279,6 +316,8 @@ impl<'a> KindDraw<'a> {
                 allowed,
             });
         }
+
+        let most = options.budget.of(fault);
         choices.retain(|hit| hit.least_nodes(fault, options) <= most);
         if choices.is_empty() {
             return Err(DrawError::Budget {
@@ -287,34 +326,34 @@ impl<'a> KindDraw<'a> {
                 allowed,
             });
         }
+
         // Whoever sets a length wants nodes to be away for that long.
         let may_roll = may_roll && !options.has_length(fault);
         if !may_roll && choices.iter().any(|hit| !hit.is_rolling()) {
             choices.retain(|hit| !hit.is_rolling());
         }
-        let mut rng = FaultRng(stream(seed, &format!("nemesis/{fault}")));
-        let is_alone = fault.def().is_exclusive;
+        Ok(choices)
+    }
+
+    fn initial_coverage(
+        fault: FaultKind,
+        options: &ScheduleOptions,
+        choices: &[HitKind],
+    ) -> NodeCoverage {
+        let nodes = options.nodes;
         let by_name = choices.iter().filter(|hit| hit.is_by_name());
         let sizes = by_name.map(|hit| hit.most_nodes(fault, options));
         let spares = sizes.filter(|size| 2 * size <= nodes.max(2));
+
         // With more kinds, there is no room for every node, and roles would never be drawn.
         let must_complete = match fault.info().strikes {
             // Moving faults of a given length would make more of them overlap.
-            _ if is_alone || options.has_length(fault) => false,
+            _ if fault.def().is_exclusive || options.has_length(fault) => false,
             FaultScope::Cluster => false,
             FaultScope::Links => true,
             _ => options.faults.iter().filter(|it| it.claims_nodes()).count() <= KINDS_FOR_ALL,
         };
-        let coverage = NodeCoverage::new(nodes, spares.max().unwrap_or(0), must_complete);
-        Ok(KindDraw {
-            fault,
-            only: is_alone.then(|| draw_damaged_nodes(&mut rng, options)),
-            rng,
-            choices,
-            coverage,
-            pace: FaultPace::new(fault, options)?,
-            options,
-        })
+        NodeCoverage::new(nodes, spares.max().unwrap_or(0), must_complete)
     }
 
     fn timeline(&mut self, kind: usize) -> Vec<TimeSlot> {
@@ -409,8 +448,8 @@ impl<'a> KindDraw<'a> {
         if let HitKind::Side(shape) = hit {
             fault.shape = Some(shape);
         }
-        fault.strength = self.draw_strength();
-        (self.fault.def().draw)(&mut fault, &mut self.rng, self.options);
+        fault.draw_options(&mut self.rng, self.options);
+
         let fits = !self.fault.claims_nodes() || placed.fits(slot, &fault);
         let fits = fits && placed.is_visible(slot, self.fault);
         let fits = fits && placed.in_budget(&fault, slot, self.options);
@@ -422,14 +461,6 @@ impl<'a> KindDraw<'a> {
             placed.faults.insert(place, (fault, slot.sure));
         }
         fits
-    }
-
-    fn draw_strength(&mut self) -> Option<Strength> {
-        let (least, most) = self.fault.strengths()?;
-        let (low, high) = (least.number(), most.number());
-        let drawn = self.rng.between(low.into(), high.into());
-        let given = self.options.strengths.get(&self.fault).copied();
-        Some(given.unwrap_or(least.with(drawn as u32)))
     }
 
     /// A sure fault avoids roles if it can name its nodes, and so does one that must hit some.
@@ -469,6 +500,7 @@ impl<'a> KindDraw<'a> {
         if let Some(role) = hit.role() {
             return Some(Targets::Role(role));
         }
+
         let mut free: Vec<Node> = (1..=nodes as Node).collect();
         if self.fault.claims_nodes() {
             placed.keep_free(slot, &mut free);
@@ -476,16 +508,21 @@ impl<'a> KindDraw<'a> {
         free.retain(|node| slot.node.is_none_or(|only| only == *node));
         free.retain(|node| self.only.as_ref().is_none_or(|only| only.contains(node)));
         match hit {
-            HitKind::Nodes(Target::All) => return (free.len() == nodes).then_some(Targets::All),
+            HitKind::Nodes(Target::All) if free.len() < nodes => return None,
+            HitKind::Nodes(Target::All) => return Some(Targets::All),
             HitKind::Side(Shape::MajoritiesRing) => return Some(Targets::All),
-            _ if hit.is_rolling() => return (free.len() == nodes).then_some(Targets::Rolling),
+            _ if hit.is_rolling() && free.len() < nodes => return None,
+            _ if hit.is_rolling() => return Some(Targets::Rolling),
             _ => {}
         }
+
         let most = free.len().min(self.options.budget.of(self.fault));
         let largest = (*sizes.end()).min(most);
         if largest < *sizes.start() {
             return None;
         }
+
+        // Nodes that this kind of fault has missed so far come first.
         let (missed, others) = self.coverage.split(free);
         let least = self.coverage.least().min(largest);
         if missed.len() < least && !slot.sure {

@@ -8,7 +8,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::ScheduledFault;
-use super::read::check_node;
+use super::check::check_node;
 use crate::as_typed;
 use crate::fault::{DiskCall, Node, Role, node_name, parse_node};
 

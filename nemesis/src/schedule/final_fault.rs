@@ -4,7 +4,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::Targets;
-use super::read::check_node;
+use super::check::check_node;
 #[cfg(unix)]
 use crate::fault::FaultOption;
 use crate::rng::{FaultRng, stream};

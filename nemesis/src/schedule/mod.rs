@@ -47,6 +47,7 @@ use crate::fault::{
 };
 
 mod budget;
+mod check;
 mod draw;
 mod event;
 mod final_fault;
@@ -56,6 +57,9 @@ mod read;
 
 pub use crate::rng::stream;
 pub use budget::Budget;
+#[cfg(unix)]
+pub(crate) use check::FaultPlan;
+pub(crate) use check::validate;
 pub use draw::draw;
 pub use event::{AwaitedLeader, TriggerEvent};
 pub use final_fault::LastFault;
@@ -63,8 +67,6 @@ pub(crate) use options::plural;
 pub use options::{DrawError, LASTS_MS_MIN, ScheduleOptions};
 pub use overlap::FaultOverlap;
 pub use read::ScheduleError;
-#[cfg(unix)]
-pub(crate) use read::validate;
 pub(crate) use tribunal_adapter::span;
 pub use tribunal_adapter::span::{Seconds, parse_span};
 
@@ -249,7 +251,7 @@ impl Schedule {
     #[cfg(unix)]
     pub fn asks(&self) -> Option<DiskCall> {
         let of_fault = |fault: &ScheduledFault| {
-            let own = (fault.fault.def().calls)(fault);
+            let own = fault.fault.def().calls.map(|calls| calls(fault));
             fault.waits_for_call().into_iter().chain(own)
         };
         let calls = self.faults.iter().flat_map(of_fault).max();
@@ -339,36 +341,38 @@ impl Serialize for Targets {
 
 impl<'de> Deserialize<'de> for Targets {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        struct Visitor;
-        impl<'de> serde::de::Visitor<'de> for Visitor {
-            type Value = Targets;
-            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                let roles: Vec<String> = Role::ALL.iter().map(|r| format!("\"{r}\"")).collect();
-                write!(f, "targets: {}, ", roles.join(", "))?;
-                f.write_str("\"all\" or a list of nodes such as [\"n1\"]")
-            }
-            fn visit_str<E: serde::de::Error>(self, word: &str) -> Result<Targets, E> {
-                let unknown = || E::invalid_value(serde::de::Unexpected::Str(word), &self);
-                match word {
-                    "all" => Ok(Targets::All),
-                    "rolling" => Ok(Targets::Rolling),
-                    role => role.parse().map(Targets::Role).map_err(|_| unknown()),
-                }
-            }
-            fn visit_seq<A: serde::de::SeqAccess<'de>>(
-                self,
-                mut names: A,
-            ) -> Result<Targets, A::Error> {
-                let mut nodes = Vec::new();
-                while let Some(name) = names.next_element::<String>()? {
-                    nodes.push(node_named(&name).map_err(serde::de::Error::custom)?);
-                }
-                nodes.sort_unstable();
-                nodes.dedup();
-                Ok(Targets::Nodes(nodes))
-            }
+        deserializer.deserialize_any(TargetsVisitor)
+    }
+}
+
+struct TargetsVisitor;
+
+impl<'de> serde::de::Visitor<'de> for TargetsVisitor {
+    type Value = Targets;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let roles: Vec<String> = Role::ALL.iter().map(|r| format!("\"{r}\"")).collect();
+        write!(f, "targets: {}, ", roles.join(", "))?;
+        f.write_str("\"all\" or a list of nodes such as [\"n1\"]")
+    }
+
+    fn visit_str<E: serde::de::Error>(self, word: &str) -> Result<Targets, E> {
+        let unknown = || E::invalid_value(serde::de::Unexpected::Str(word), &self);
+        match word {
+            "all" => Ok(Targets::All),
+            "rolling" => Ok(Targets::Rolling),
+            role => role.parse().map(Targets::Role).map_err(|_| unknown()),
         }
-        deserializer.deserialize_any(Visitor)
+    }
+
+    fn visit_seq<A: serde::de::SeqAccess<'de>>(self, mut names: A) -> Result<Targets, A::Error> {
+        let mut nodes = Vec::new();
+        while let Some(name) = names.next_element::<String>()? {
+            nodes.push(node_named(&name).map_err(serde::de::Error::custom)?);
+        }
+        nodes.sort_unstable();
+        nodes.dedup();
+        Ok(Targets::Nodes(nodes))
     }
 }
 

@@ -210,8 +210,10 @@ pub(super) struct FaultPace {
 
 impl FaultPace {
     pub fn new(kind: FaultKind, options: &ScheduleOptions) -> Result<Self, DrawError> {
-        let own = options.paces.get(&kind).copied().unwrap_or_default();
-        let given = (own.0.or(options.interval), own.1.or(options.lasts));
+        let (own_interval, own_lasts) = options.paces.get(&kind).copied().unwrap_or_default();
+        let given_interval = own_interval.or(options.interval);
+        let given_lasts = own_lasts.or(options.lasts);
+
         let ms = |span: Duration| span.as_millis() as u64;
         let duration = ms(options.duration);
         let start = options.start_ms();
@@ -225,8 +227,9 @@ impl FaultPace {
                 found: options.duration,
             });
         }
+
         let default = (duration / 5).clamp(1_000, 10_000);
-        let (interval, lasts) = match (given.0.map(ms), given.1.map(ms)) {
+        let (interval, lasts) = match (given_interval.map(ms), given_lasts.map(ms)) {
             (Some(interval), lasts) => (interval, lasts.unwrap_or(interval / 2)),
             (None, Some(lasts)) => (default.max(2 * lasts), lasts),
             (None, None) => (default, (default / 2).min((end - start) / 2)),
@@ -234,16 +237,17 @@ impl FaultPace {
         // They must not overlap, since they would hide each other.
         let on_links = options.faults.iter().filter(|kind| kind.is_on_links());
         let lasts = match on_links.count() as u64 {
-            several @ 3.. if kind.is_on_packets() && given.1.is_none() => {
+            several @ 3.. if kind.is_on_packets() && given_lasts.is_none() => {
                 lasts.min((end - start) / (2 * several))
             }
             _ => lasts,
         };
+
         let refuse = |what, limit: String, found_ms| {
             let found = Duration::from_millis(found_ms);
             Err(DrawError::Pace { what, limit, found })
         };
-        if given.1.is_some() && lasts > end - start {
+        if given_lasts.is_some() && lasts > end - start {
             let limit = format!("at most {}", shown(end - start));
             return refuse("a mean fault duration", limit, lasts);
         }
@@ -251,6 +255,7 @@ impl FaultPace {
             let limit = format!("more than the mean fault duration, {}", shown(lasts));
             return refuse("a mean interval between faults", limit, interval);
         }
+
         let turn = options.turn_ms();
         Ok(FaultPace {
             start,

@@ -2,18 +2,16 @@
 //!
 //! Faults are read one by one, so that an error names the line and column of its fault.
 
-use std::collections::BTreeSet;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
 use serde::Deserialize;
+use serde::de::DeserializeOwned;
 use serde_json::value::RawValue;
 use tribunal_adapter::toml_fields::line_and_column;
 
-use super::{LastFault, Schedule, ScheduledFault, Targets};
-use crate::fault::FaultOption;
-use crate::vocabulary::{FaultKind, Node, Shape, Target, node_name};
+use super::{LastFault, Schedule, validate};
 
 /// An error from reading a schedule.
 #[derive(Debug, thiserror::Error)]
@@ -53,6 +51,51 @@ struct ScheduleFile<'a> {
     last: Option<&'a RawValue>,
 }
 
+/// The text of a schedule, which gives errors their position.
+struct ScheduleSource<'a> {
+    path: &'a Path,
+    text: &'a str,
+}
+
+impl<'a> ScheduleSource<'a> {
+    fn parse_file(&self) -> Result<ScheduleFile<'a>, ScheduleError> {
+        if self.text.trim_start().starts_with('[') {
+            let expected = "expected {\"faults\": […]}, found only the list".to_owned();
+            return Err(self.malformed((1, 1), expected));
+        }
+        serde_json::from_str(self.text).map_err(|error| {
+            self.malformed(
+                (error.line(), error.column()),
+                explain("a schedule", &error),
+            )
+        })
+    }
+
+    fn parse_fault<T: DeserializeOwned>(&self, part: &RawValue) -> Result<T, ScheduleError> {
+        serde_json::from_str(part.get()).map_err(|error| {
+            self.malformed(
+                position(self.start_of(part), &error),
+                explain("a fault", &error),
+            )
+        })
+    }
+
+    /// Counting lines is slow, so only errors do it.
+    fn start_of(&self, part: &RawValue) -> (usize, usize) {
+        let offset = part.get().as_ptr() as usize - self.text.as_ptr() as usize;
+        line_and_column(self.text, offset)
+    }
+
+    fn malformed(&self, (line, column): (usize, usize), expected: String) -> ScheduleError {
+        ScheduleError::Malformed {
+            path: self.path.to_owned(),
+            line,
+            column,
+            expected,
+        }
+    }
+}
+
 impl Schedule {
     /// Reads a schedule for a cluster of `nodes` nodes.
     pub fn load(path: &Path, nodes: usize) -> Result<Self, ScheduleError> {
@@ -65,40 +108,26 @@ impl Schedule {
 
     /// Parses a schedule for a cluster of `nodes` nodes. Errors name the source as `path`.
     pub fn parse(path: &Path, text: &str, nodes: usize) -> Result<Self, ScheduleError> {
-        let malformed = |(line, column), expected| ScheduleError::Malformed {
-            path: path.to_owned(),
-            line,
-            column,
-            expected,
-        };
-        if text.trim_start().starts_with('[') {
-            let expected = "expected {\"faults\": […]}, found only the list".to_owned();
-            return Err(malformed((1, 1), expected));
-        }
-        let file: ScheduleFile = serde_json::from_str(text)
-            .map_err(|e| malformed((e.line(), e.column()), explain("a schedule", &e)))?;
-        // Counting lines is slow, so only errors do it.
-        let start = |part: &RawValue| {
-            line_and_column(text, part.get().as_ptr() as usize - text.as_ptr() as usize)
-        };
-        let unread = |part, error: serde_json::Error| {
-            malformed(position(start(part), &error), explain("a fault", &error))
-        };
+        let source = ScheduleSource { path, text };
+        let file = source.parse_file()?;
+
         let mut faults = Vec::new();
         for part in file.faults {
-            let fault = serde_json::from_str(part.get()).map_err(|error| unread(part, error))?;
-            let checked = validate(fault, nodes);
-            faults.push(checked.map_err(|expected| malformed(start(part), expected))?);
+            let checked = validate(source.parse_fault(part)?, nodes)
+                .map_err(|expected| source.malformed(source.start_of(part), expected))?;
+            faults.push(checked.written);
         }
         faults.sort_by_key(|fault| fault.at);
+
         let mut last = None;
         if let Some(part) = file.last {
-            let fault: LastFault =
-                serde_json::from_str(part.get()).map_err(|error| unread(part, error))?;
-            let checked = fault.check(nodes);
-            checked.map_err(|expected| malformed(start(part), expected))?;
+            let fault: LastFault = source.parse_fault(part)?;
+            fault
+                .check(nodes)
+                .map_err(|expected| source.malformed(source.start_of(part), expected))?;
             last = Some(fault);
         }
+
         Ok(Schedule {
             seed: file.seed,
             faults,
@@ -123,100 +152,13 @@ fn explain(what: &str, error: &serde_json::Error) -> String {
     }
 }
 
-/// Refuses a fault that is impossible with `nodes` nodes, and fills in defaults.
-pub(crate) fn validate(mut fault: ScheduledFault, nodes: usize) -> Result<ScheduledFault, String> {
-    if !fault.links.is_empty() && fault.fault.has_option(FaultOption::Shape) {
-        let ends: BTreeSet<Node> = fault.links.iter().flat_map(|it| [it.0, it.1]).collect();
-        fault.targets = Targets::Nodes(ends.into_iter().collect());
-        fault.shape.get_or_insert(Shape::Links);
-    }
-    if let Targets::Nodes(list) = &fault.targets {
-        if list.is_empty() {
-            return Err("expected at least one node in `targets`".to_owned());
-        }
-        list.iter().try_for_each(|node| check_node(*node, nodes))?;
-    }
-    super::event::check_trigger(&mut fault, nodes)?;
-    let kind = fault.fault;
-    if let Some(option) = fault.options().iter().find(|option| !kind.has(option)) {
-        let others = FaultKind::ALL.iter().filter(|other| other.has(option));
-        let others = Vec::from_iter(others.map(|other| other.name())).join(", ");
-        return Err(format!(
-            "expected no `{option}` in a {kind}; it applies to {others}"
-        ));
-    }
-    if let Some(file) = &fault.file {
-        let is_on_files = kind.is_on_disks() || fault.waits_for_call().is_some();
-        if !is_on_files {
-            return Err(format!(
-                "expected no `file` in a {kind} that does not wait for a sync or write"
-            ));
-        }
-        let is_outside = |part: &str| part.is_empty() || part == "..";
-        if file.split('/').any(is_outside) {
-            return Err(format!(
-                "expected `file` to name files in the node's data folder, such as \"wal/*\", found {file:?}"
-            ));
-        }
-        if let Err(error) = glob::Pattern::new(file) {
-            return Err(format!(
-                "expected `file` to be a pattern such as \"wal/*\", found {file:?}: {error}"
-            ));
-        }
-    }
-    if let Some((least, most)) = kind.strengths() {
-        let middle = least.with(least.number().midpoint(most.number()));
-        let given = *fault.strength.get_or_insert(middle);
-        if !given.fits(kind) {
-            return Err(format!(
-                "expected a `strength` such as {least} for a {kind}, found {given}"
-            ));
-        }
-    }
-    if !kind.has_option(FaultOption::Shape) {
-        check_targets(kind, &fault.targets)?;
-    }
-    (kind.def().check)(&mut fault, nodes)?;
-    Ok(fault)
-}
-
-pub(super) fn check_node(node: Node, nodes: usize) -> Result<(), String> {
-    let (found, last) = (node_name(node), node_name(nodes as Node));
-    match usize::from(node) <= nodes {
-        true => Ok(()),
-        false => Err(format!("expected a node from n1 to {last}, found {found}")),
-    }
-}
-
-fn check_targets(kind: FaultKind, targets: &Targets) -> Result<(), String> {
-    let may_be = |target| kind.targets().contains(&target);
-    let (fits, expected) = match targets {
-        Targets::Nodes(list) => (list.len() == 1 || may_be(Target::Minority), "one node"),
-        Targets::Rolling => (may_be(Target::Rolling), "nodes, \"all\" or a role"),
-        Targets::All => (may_be(Target::All), "one node"),
-        Targets::Role(role) => {
-            let is_it = |target: &Target| target.role() == Some(*role);
-            (kind.targets().iter().any(is_it), "one node")
-        }
-    };
-    let or_leader = match may_be(Target::Leader) && !may_be(Target::All) {
-        true => " or \"leader\"",
-        false => "",
-    };
-    match fits {
-        true => Ok(()),
-        false => Err(format!(
-            "expected {expected}{or_leader} as the target of a {kind}, found {targets}"
-        )),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::vocabulary::{Cut, Role};
+    use crate::schedule::Targets;
+    use crate::vocabulary::{Cut, FaultKind, Role, Shape};
 
     fn error(text: &str) -> String {
         Schedule::parse(Path::new("s.json"), text, 5)

@@ -1,6 +1,8 @@
 //! The words for nodes, faults and their options. They are the same in flags, campaign files,
 //! schedules, histories and reports.
 
+use tribunal_adapter::did_you_mean::did_you_mean;
+
 /// The number of a node: 1 is `n1`.
 pub type Node = u8;
 
@@ -27,7 +29,7 @@ pub enum Edge {
 
 /// An unknown word.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("expected {what}, one of {}; found {found:?}{}", known.join(", "), did_you_mean(nearest))]
+#[error("expected {what}, one of {}; found {found:?}{}", known.join(", "), format_hint(nearest))]
 pub struct UnknownWord {
     /// The expected kind of word, such as `a fault` or `a shape`.
     pub what: &'static str,
@@ -40,8 +42,8 @@ pub struct UnknownWord {
 }
 
 impl UnknownWord {
-    fn new(what: &'static str, found: &str, known: Vec<&'static str>) -> UnknownWord {
-        let nearest = tribunal_adapter::did_you_mean::did_you_mean(found, &known);
+    pub(crate) fn new(what: &'static str, found: &str, known: Vec<&'static str>) -> UnknownWord {
+        let nearest = did_you_mean(found, &known);
         let found = found.to_owned();
         UnknownWord {
             what,
@@ -52,7 +54,7 @@ impl UnknownWord {
     }
 }
 
-fn did_you_mean(nearest: &Option<&'static str>) -> String {
+fn format_hint(nearest: &Option<&'static str>) -> String {
     nearest.map_or_else(String::new, |word| format!(" (did you mean {word}?)"))
 }
 
@@ -118,20 +120,23 @@ macro_rules! words {
     };
 }
 
+pub(crate) use words;
+
 // They use the macro above.
 mod clock;
 mod crash;
 mod disk;
-mod fault_kind;
+mod own_fault;
 mod strength;
 mod targets;
 
 pub use self::clock::ClockChange;
 pub use self::crash::{Carrier, CrashAfter, CrashChoice, CrashOutput, CrashPlace};
 pub use self::disk::{Damage, DiskCall, DiskError};
-pub use self::fault_kind::{FaultKind, OwnFault};
+pub use self::own_fault::OwnFault;
 pub use self::strength::Strength;
 pub use self::targets::{Cut, Role, Shape, Target};
+pub use crate::faults::FaultKind;
 
 #[cfg(test)]
 mod tests {

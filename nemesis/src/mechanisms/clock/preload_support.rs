@@ -5,16 +5,16 @@ use std::io::{self, BufRead, BufReader};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
-/// Marks Go programs that contain their build information.
-const BUILT_BY_GO: &[u8] = b"\xff Go buildinf:";
+/// The name in the header of a Go program's build information (Go's package `debug/buildinfo`).
+const GO_HEADER_NAME: &[u8] = b" Go buildinf:";
 
 const INTERPRETER: u32 = 3;
 
 /// The reason why a program's clock cannot be changed, as far as its file shows.
 pub(super) fn why_no_preload(program: &Path) -> Option<String> {
     let name = program.file_name().unwrap_or_default().to_string_lossy();
-    // The mark is aligned to 16 bytes.
-    let is_by_go = |bytes: Vec<u8>| bytes.chunks(16).any(|it| it.starts_with(BUILT_BY_GO));
+    // The header is aligned to 16 bytes.
+    let is_by_go = |bytes: Vec<u8>| bytes.chunks(16).any(is_go_header);
     // Missing or unreadable files are reported elsewhere.
     let why = match find_loader(program).ok()? {
         None => "is linked statically, so it loads no library",
@@ -28,6 +28,15 @@ pub(super) fn why_no_preload(program: &Path) -> Option<String> {
         Some(_) => return None,
     };
     Some(format!("{name} {why} ({})", program.display()))
+}
+
+/// The name alone proves nothing: this program contains it too, and it runs the built-in nodes.
+fn is_go_header(bytes: &[u8]) -> bool {
+    match bytes {
+        // The size of a pointer and the flags follow the name.
+        [0xff, name @ .., 4 | 8, _flags] => name == GO_HEADER_NAME,
+        _ => false,
+    }
 }
 
 /// The loader of a program, or `None` if it needs none. A script uses the loader of its shell.
@@ -102,8 +111,11 @@ mod tests {
         assert!(why.unwrap().starts_with("static is linked statically"));
         let mut shell = fs::read("/bin/sh").unwrap();
         shell.resize(shell.len().next_multiple_of(16), 0);
-        let go = [&shell[..], BUILT_BY_GO].concat();
+        let go = [&shell[..], b"\xff", GO_HEADER_NAME, &[8, 2]].concat();
         let why = why_no_preload(&with("gone", &go)).unwrap();
         assert!(why.starts_with("gone is written in Go"), "{why}");
+
+        let mention = [&shell[..], b"\xff", GO_HEADER_NAME, b"is written in Go"].concat();
+        assert_eq!(why_no_preload(&with("mention", &mention)), None);
     }
 }

@@ -5,15 +5,15 @@
 //! write is in progress when a cut returns.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{oneshot, watch};
 use tokio::time::timeout;
 
 use super::messages::MessageLink;
 use super::{Counters, DrainResult, Probe};
-use crate::lock;
 use crate::mechanisms::packet_faults::Netem;
 use crate::vocabulary::Cut;
 
@@ -78,7 +78,7 @@ impl CutCounts {
 impl LinkGate {
     /// The faults on single messages, if these are known.
     pub fn netem(&self) -> Option<MutexGuard<'_, Netem>> {
-        Some(lock(&self.messages.as_ref()?.netem))
+        Some(self.messages.as_ref()?.netem.lock())
     }
 
     pub fn cut(&self) -> Option<Cut> {
@@ -105,7 +105,7 @@ impl LinkGate {
 
     /// The probe that came from this port, if its sender still waits.
     pub fn take_probe(&self, port: u16) -> Option<oneshot::Sender<Probe>> {
-        let mut probes = lock(&self.probes);
+        let mut probes = self.probes.lock();
         probes.remove(&port).filter(|answer| !answer.is_closed())
     }
 

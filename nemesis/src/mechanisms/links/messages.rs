@@ -10,9 +10,10 @@ use std::io::ErrorKind::WouldBlock;
 use std::io::Write;
 use std::net::SocketAddr;
 use std::path::Path;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
+use parking_lot::Mutex;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
 use serde::de::IgnoredAny;
@@ -22,7 +23,6 @@ use tokio::time::{sleep_until, timeout};
 
 use super::Link;
 use super::gate::{HeldBytes, LinkGate};
-use crate::lock;
 use crate::mechanisms::packet_faults::Netem;
 use crate::vocabulary::Cut;
 
@@ -115,12 +115,15 @@ impl MessageLink {
         let mut lines = BufReader::new(client);
         let mut line = Vec::new();
         let mut waiting: BinaryHeap<Reverse<QueuedLine>> = BinaryHeap::new();
-        let (mut number, mut is_open) = (0, true);
+        let mut number = 0;
+        let mut is_open = true;
         let mut ledger = HeldBytes::new(gate);
         let mut server = None;
+
         while is_open || !waiting.is_empty() {
             // In a flood, the next message is always ready, and clients would never get their turn.
             tokio::task::coop::consume_budget().await;
+
             let is_held = gate.cut() == Some(Cut::Hold) && !waiting.is_empty();
             if is_held {
                 ledger.hold(waiting.iter().map(|Reverse(it)| it.bytes.len()).sum());
@@ -132,6 +135,7 @@ impl MessageLink {
                     sleep_until(due.into()).await;
                 }
             };
+
             tokio::select! {
                 biased;
                 () = gate.until(|cuts| cuts.strongest() != Some(Cut::Hold)), if is_held => ledger.block(),
@@ -168,8 +172,8 @@ impl MessageLink {
         number: &mut u64,
         waiting: &mut BinaryHeap<Reverse<QueuedLine>>,
     ) {
-        let mut rng = lock(&self.rng);
-        let (times, due) = lock(&self.netem).decide(bytes.len(), &mut rng);
+        let mut rng = self.rng.lock();
+        let (times, due) = self.netem.lock().decide(bytes.len(), &mut rng);
         let sent = Instant::now();
         let queued = |number, is_copy| QueuedLine {
             due: due.unwrap_or(sent),

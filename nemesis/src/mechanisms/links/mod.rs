@@ -22,6 +22,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
+use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -198,6 +199,10 @@ struct LinkProxy {
     address: SocketAddr,
     gate: Arc<LinkGate>,
 }
+
+// The locks of `parking_lot` lack these traits, which users of this type may rely on.
+impl RefUnwindSafe for Links {}
+impl UnwindSafe for Links {}
 
 impl Links {
     /// Starts a proxy for every ordered pair of `nodes`, each given with its address for peers.

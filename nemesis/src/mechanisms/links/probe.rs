@@ -14,7 +14,6 @@ use tribunal_adapter::fd_exhaustion::track_fds;
 
 use super::Probe;
 use super::gate::LinkGate;
-use crate::lock;
 use crate::vocabulary::Cut;
 
 const DIAL_TIMEOUT: Duration = Duration::from_millis(500);
@@ -30,7 +29,7 @@ async fn try_send(gate: &LinkGate, address: SocketAddr) -> io::Result<Probe> {
     socket.bind((Ipv4Addr::LOCALHOST, 0).into())?;
     let (answer, mut answered) = oneshot::channel();
     let port = socket.local_addr()?.port();
-    lock(&gate.probes).insert(port, answer);
+    gate.probes.lock().insert(port, answer);
     match socket.connect(address).await {
         Ok(_connection) => answered.await.map_err(io::Error::other),
         // A reset can arrive before the connection counts as made, but the proxy always reports

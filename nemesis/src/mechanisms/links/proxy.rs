@@ -136,6 +136,7 @@ async fn pump(
                 break;
             }
         }
+
         match gate.pass(|| to.try_write(buffer.filled())) {
             Some(Ok(written)) => {
                 buffer.start += written;
@@ -155,6 +156,8 @@ async fn pump(
             }
         }
     }
+
+    // The end of a stream must not cross a cut either.
     gate.opened().await;
     to.shutdown().await
 }

@@ -6,13 +6,14 @@
 use std::io;
 use std::path::{Path, PathBuf};
 use std::process::ChildStdin;
-use std::sync::{Arc, Mutex, mpsc};
+use std::sync::{Arc, mpsc};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use nix::errno::Errno;
 use nix::sys::signal::{Signal, kill, killpg};
 use nix::unistd::Pid;
+use parking_lot::Mutex;
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::watch;
 use tribunal_adapter::log_tail::{lines_from, log_tail};
@@ -22,7 +23,6 @@ use super::inspect::ProcessTree;
 use super::spawn::SpawnedNode;
 use super::wait::{self, WaitEvent};
 use super::{Exit, ExitEvent, ExitRequest, ProcessState};
-use crate::lock;
 use crate::vocabulary::Node;
 
 const LAST_LINES: usize = 20;
@@ -80,27 +80,15 @@ impl NodeProcess {
             }),
             reaped: Mutex::new(reaped),
         });
+
         let watched = Arc::clone(&child);
         let wait = move || {
             let exit = watched.wait();
             guardian.iter().for_each(|guardian| guardian.release(pid));
-            let (asked, at) = (lock(&watched.inner).asked, Instant::now());
-            if !is_expected(asked, exit) {
-                // Without a listener, nobody needs the event.
-                let _ = events.send(ExitEvent {
-                    node,
-                    pid,
-                    exit,
-                    asked,
-                    last_lines: watched.last_lines(),
-                    log: watched.log.clone(),
-                    at,
-                });
-            }
-            let state = ProcessState::Exited { pid, exit };
-            watched.state.send_replace(state);
+            watched.report_exit(exit, &events);
             drop(until_reaped);
         };
+
         let waiter = thread::Builder::new().name(format!("wait-n{node}"));
         if let Err(error) = waiter.spawn(wait) {
             let _ = spawned.child.kill();
@@ -116,7 +104,7 @@ impl NodeProcess {
 
     /// Signals that a process can handle go to its group, others to all its descendants.
     pub fn signal(&self, signal: Signal, asked: Option<ExitRequest>) -> Result<(), Errno> {
-        let mut inner = lock(&self.inner);
+        let mut inner = self.inner.lock();
         if !inner.owned {
             return Err(Errno::ESRCH);
         }
@@ -144,7 +132,7 @@ impl NodeProcess {
 
     /// Kills the main process, and leaves the others a moment.
     pub fn kill_main(&self) -> Result<(), Errno> {
-        let mut inner = lock(&self.inner);
+        let mut inner = self.inner.lock();
         if !inner.owned {
             return Err(Errno::ESRCH);
         }
@@ -154,7 +142,7 @@ impl NodeProcess {
     }
 
     pub fn expect(&self, asked: ExitRequest) {
-        lock(&self.inner).asked = asked;
+        self.inner.lock().asked = asked;
     }
 
     pub async fn until(
@@ -177,7 +165,7 @@ impl NodeProcess {
     }
 
     pub fn join(&self, limit: Duration) {
-        let _ = lock(&self.reaped).recv_timeout(limit);
+        let _ = self.reaped.lock().recv_timeout(limit);
     }
 
     pub fn last_lines(&self) -> Vec<String> {
@@ -204,26 +192,51 @@ impl NodeProcess {
                     self.state.send_replace(state);
                 }
                 Ok(WaitEvent::Ended(_)) => {
-                    let until = Instant::now() + OUTLIVES_MAX;
-                    let is_only_main_killed = lock(&self.inner).is_only_main_killed;
-                    while is_only_main_killed
-                        && self.tree.census().processes > 0
-                        && Instant::now() < until
-                    {
-                        thread::sleep(Duration::from_millis(2));
-                    }
+                    self.await_orphans();
                     return self.reap();
                 }
                 Err(_) => {
-                    lock(&self.inner).owned = false;
+                    self.inner.lock().owned = false;
                     return Exit::Unknown;
                 }
             }
         }
     }
 
+    /// If only the main process was killed, gives the others time to end by themselves.
+    fn await_orphans(&self) {
+        let until = Instant::now() + OUTLIVES_MAX;
+        if !self.inner.lock().is_only_main_killed {
+            return;
+        }
+        while self.tree.census().processes > 0 && Instant::now() < until {
+            thread::sleep(Duration::from_millis(2));
+        }
+    }
+
+    /// Sends the event of an unexpected end, and only then publishes the new state.
+    fn report_exit(&self, exit: Exit, events: &UnboundedSender<ExitEvent>) {
+        let pid = self.pid;
+        let asked = self.inner.lock().asked;
+        let at = Instant::now();
+        if !is_expected(asked, exit) {
+            // Without a listener, nobody needs the event.
+            let _ = events.send(ExitEvent {
+                node: self.node,
+                pid,
+                exit,
+                asked,
+                last_lines: self.last_lines(),
+                log: self.log.clone(),
+                at,
+            });
+        }
+
+        self.state.send_replace(ProcessState::Exited { pid, exit });
+    }
+
     fn reap(&self) -> Exit {
-        let mut inner = lock(&self.inner);
+        let mut inner = self.inner.lock();
         // The dead leader still reserves the group's number, so this only reaches the processes
         // that it left.
         let _ = killpg(self.group(), Signal::SIGKILL);

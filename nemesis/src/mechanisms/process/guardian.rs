@@ -15,11 +15,9 @@ use std::io::{self, Write};
 use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::process::CommandExt;
 use std::process::{Child, ChildStdin, Command, Stdio};
-use std::sync::Mutex;
 
 use nix::sys::signal::{SigHandler, Signal, signal};
-
-use crate::lock;
+use parking_lot::Mutex;
 
 const SCRIPT: &str = r#"
 groups=' ' announced=
@@ -62,7 +60,7 @@ impl Guardian {
     }
 
     pub fn announcer(&self) -> Option<GuardianPipe> {
-        let pipe = lock(&self.pipe);
+        let pipe = self.pipe.lock();
         let copy = pipe.as_ref()?.as_fd().try_clone_to_owned();
         copy.ok().map(GuardianPipe)
     }
@@ -81,7 +79,7 @@ impl Guardian {
     }
 
     fn send(&self, sign: char, group: u32) {
-        let mut pipe = lock(&self.pipe);
+        let mut pipe = self.pipe.lock();
         let sent = pipe.as_mut().map(|pipe| writeln!(pipe, "{sign} {group}"));
         if let Some(Err(error)) = sent {
             tracing::warn!(group, %error, "the guardian is gone; processes that nodes start may outlive a killed harness");
@@ -109,7 +107,7 @@ impl GuardianPipe {
 
 impl Drop for Guardian {
     fn drop(&mut self) {
-        lock(&self.pipe).take();
+        self.pipe.lock().take();
         let _ = self.shell.wait();
     }
 }

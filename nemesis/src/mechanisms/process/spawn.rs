@@ -89,6 +89,7 @@ fn spawn(
         writeln!(&log, "{START_MARKER}")?;
     }
     let log_start = log.metadata()?.len();
+
     let mut builder = Command::new(&command.program);
     builder
         .args(&command.arguments)
@@ -107,6 +108,7 @@ fn spawn(
     if setup.disk.is_some() {
         retry::preload(&mut builder, &command.directory)?;
     }
+
     let announcer = guardian.and_then(Guardian::announcer);
     if announcer.is_none() && !ENDS_WITH_PARENT {
         return Err(io::Error::other("it could outlive the harness"));
@@ -127,6 +129,7 @@ fn spawn(
             }
         });
     }
+
     let child = track_fds(builder.spawn());
     if let Some(guardian) = guardian {
         match &child {

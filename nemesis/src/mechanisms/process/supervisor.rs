@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use nix::errno::Errno;
 use nix::sys::signal::Signal;
+use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout};
 use tribunal_adapter::log_files;
@@ -19,7 +20,6 @@ use super::{
     Exit, ExitEvent, ExitRequest, KillInfo, NodeCommand, NodeHost, NodeSetup, PauseInfo,
     ProcessError, ProcessState, ResumeInfo,
 };
-use crate::lock;
 use crate::mechanisms::clock::FakeClock;
 use crate::mechanisms::control::ProcessFuture;
 use crate::mechanisms::disk::FaultyDisk;
@@ -105,6 +105,7 @@ impl Supervisor {
         if let ProcessState::Running { pid } | ProcessState::Stopped { pid } = self.state(node) {
             return Err(ProcessError::Running { node, pid });
         }
+
         let failed = |source| ProcessError::Start {
             node,
             program: command.program.clone(),
@@ -116,13 +117,14 @@ impl Supervisor {
         let guardian = self.guardian.clone();
         let child =
             NodeProcess::watch(node, log, spawned, events, guardian, asked).map_err(failed)?;
+
         let pid = child.pid;
         let entry = NodeEntry {
             command,
             setup,
             child,
         };
-        lock(&self.nodes).insert(node, entry);
+        self.nodes.lock().insert(node, entry);
         Ok(pid)
     }
 
@@ -152,14 +154,14 @@ impl Supervisor {
         &self,
         grace: Duration,
     ) -> BoxFuture<'_, Vec<(Node, Result<Exit, ProcessError>)>> {
-        let nodes: Vec<Node> = lock(&self.nodes).keys().copied().collect();
+        let nodes: Vec<Node> = self.nodes.lock().keys().copied().collect();
         let stop = move |node| async move { (node, self.stop(node, grace).await) };
         join_all(nodes.into_iter().map(stop))
     }
 
     /// The last lines of output from the node's latest process.
     pub fn last_lines(&self, node: Node) -> Vec<String> {
-        let logs = lock(&self.nodes).get(&node).map(NodeEntry::newest_logs);
+        let logs = self.nodes.lock().get(&node).map(NodeEntry::newest_logs);
         let beside = logs.into_iter().flatten();
         let beside = beside.flat_map(|log| last_lines_of(&log, 0));
         let own = self.child(node).map(|child| child.last_lines());
@@ -167,20 +169,20 @@ impl Supervisor {
     }
 
     fn stop_signal(&self, node: Node) -> Signal {
-        let nodes = lock(&self.nodes);
+        let nodes = self.nodes.lock();
         let own = nodes.get(&node).and_then(|entry| entry.setup.stop);
         own.unwrap_or(Signal::SIGTERM)
     }
 
     async fn restart(&self, node: Node, asked: ExitRequest) -> Result<u32, ProcessError> {
         let known = |entry: &NodeEntry| (entry.command.clone(), entry.setup.clone());
-        let known = lock(&self.nodes).get(&node).map(known);
+        let known = self.nodes.lock().get(&node).map(known);
         let (command, setup) = known.ok_or(ProcessError::Absent { node })?;
         self.start_one(node, command, setup, asked).await
     }
 
     fn child(&self, node: Node) -> Result<Arc<NodeProcess>, ProcessError> {
-        let child = lock(&self.nodes).get(&node).map(|it| Arc::clone(&it.child));
+        let child = self.nodes.lock().get(&node).map(|it| Arc::clone(&it.child));
         child.ok_or(ProcessError::Absent { node })
     }
 
@@ -203,7 +205,7 @@ impl NodeHost for Supervisor {
     }
 
     fn set_command(&self, node: Node, command: NodeCommand) {
-        if let Some(entry) = lock(&self.nodes).get_mut(&node) {
+        if let Some(entry) = self.nodes.lock().get_mut(&node) {
             entry.command = command;
         }
     }
@@ -246,11 +248,11 @@ impl Processes for Supervisor {
     }
 
     fn clock(&self, node: Node) -> Option<Arc<FakeClock>> {
-        lock(&self.nodes).get(&node)?.setup.clock.clone()
+        self.nodes.lock().get(&node)?.setup.clock.clone()
     }
 
     fn disk(&self, node: Node) -> Option<Arc<FaultyDisk>> {
-        lock(&self.nodes).get(&node)?.setup.disk.clone()
+        self.nodes.lock().get(&node)?.setup.disk.clone()
     }
 
     fn run_for(&self, node: Node, time: Duration) -> ProcessFuture<'_, Duration> {
@@ -377,7 +379,7 @@ impl Processes for Supervisor {
 
 impl Drop for Supervisor {
     fn drop(&mut self) {
-        let nodes = std::mem::take(&mut *lock(&self.nodes));
+        let nodes = std::mem::take(&mut *self.nodes.lock());
         for entry in nodes.values() {
             let _ = entry.child.signal(Signal::SIGKILL, Some(ExitRequest::Kill));
         }

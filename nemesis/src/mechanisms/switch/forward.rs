@@ -5,10 +5,10 @@ use std::collections::binary_heap::PeekMut;
 use std::collections::{BTreeMap, BinaryHeap};
 use std::os::fd::AsFd;
 use std::os::unix::net::UnixStream;
-use std::sync::{Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use nix::poll::{PollFd, PollFlags, ppoll};
+use parking_lot::{Mutex, MutexGuard};
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
 
@@ -16,7 +16,6 @@ use super::device::{HEADER, Port};
 use super::packet;
 use super::rules::{LinkRules, PacketFate};
 use super::{HARNESS, PROBE_PORT};
-use crate::lock;
 use crate::mechanisms::links::{Link, LinkError, Probe};
 use crate::vocabulary::{Cut, Node};
 
@@ -224,6 +223,6 @@ impl SwitchFabric {
     }
 
     pub fn lock(&self) -> MutexGuard<'_, FabricState> {
-        lock(&self.state)
+        self.state.lock()
     }
 }

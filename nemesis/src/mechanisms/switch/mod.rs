@@ -103,6 +103,7 @@ impl Switch {
         let kind = device::usable()?;
         let far_side = device::far_side(kind)?;
         device::remove();
+
         let own = Port::open(kind, address_in(network, HARNESS), &far_side, false)?;
         let mut ports = BTreeMap::from([(HARNESS, own)]);
         let mut netns = BTreeMap::new();
@@ -121,6 +122,7 @@ impl Switch {
             }
             io::Result::Ok(())
         })?;
+
         let fabric = Arc::new(SwitchFabric::new(ports));
         let (stop, stopped) = UnixStream::pair()?;
         let shared = Arc::clone(&fabric);

@@ -4,7 +4,7 @@ use std::path::Path;
 use expect_test::expect;
 
 use super::*;
-use crate::vocabulary::{CrashChoice, Damage, Role};
+use crate::vocabulary::{CrashChoice, Damage, Role, Strength};
 
 /// The roles of a system that has a leader and nothing else.
 const LEADER: &[Role] = &[Role::Leader];

@@ -14,7 +14,6 @@ use std::io;
 use std::os::fd::{AsRawFd, FromRawFd, OwnedFd};
 use std::os::unix::fs::MetadataExt;
 use std::ptr;
-use std::sync::Mutex;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -23,9 +22,9 @@ use nix::libc;
 use nix::sys::signal::Signal;
 use nix::sys::stat::fstat;
 use nix::unistd::{SysconfVar, sysconf};
+use parking_lot::Mutex;
 
 use super::ThreadCounts;
-use crate::lock;
 use crate::mechanisms::process::mark::VARIABLE;
 
 #[derive(Debug)]
@@ -72,7 +71,7 @@ impl ProcessTree {
     }
 
     pub fn release(&self) {
-        lock(&self.state).released = true;
+        self.state.lock().released = true;
     }
 
     /// Records all present processes, so that they are known once the first one is gone.
@@ -134,7 +133,7 @@ impl ProcessTree {
     /// Prevents all processes from opening more files, and returns how many they have open.
     pub fn limit_files(&self) -> io::Result<usize> {
         let living = self.living();
-        let mut tree = lock(&self.state);
+        let mut tree = self.state.lock();
         if tree.files.is_empty() {
             // Record limits first, because a limited process passes its limit on to its children.
             for process in &living {
@@ -156,13 +155,13 @@ impl ProcessTree {
         while is_any_limited {
             is_any_limited = false;
             for process in self.living() {
-                if let Some(before) = lock(&self.state).old_limit(&process) {
+                if let Some(before) = self.state.lock().old_limit(&process) {
                     let freed = process.unless_ended(process.free_files(before))?;
                     is_any_limited |= freed == Some(true);
                 }
             }
         }
-        lock(&self.state).files.clear();
+        self.state.lock().files.clear();
         Ok(())
     }
 
@@ -171,7 +170,7 @@ impl ProcessTree {
         let pids = folders.filter_map(|entry| entry.file_name().to_str()?.parse::<u32>().ok());
         let all = pids.filter_map(|pid| ProcStat::read(&format!("/proc/{pid}")));
         let all: Vec<ProcStat> = all.collect();
-        let mut tree = lock(&self.state);
+        let mut tree = self.state.lock();
         let is_inside =
             |process: &ProcStat| self.shares_network(process.pid) || self.has_marked(process);
         let mut found = select_members(&all, self.first, &tree, is_inside);

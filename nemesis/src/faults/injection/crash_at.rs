@@ -9,8 +9,12 @@
 use super::*;
 use crate::process::{Exit, ProcessState};
 
-pub(super) async fn inject(it: &mut Injection<'_>, nodes: &[Node]) -> HealResult {
-    let (Some(code), Some(place)) = (it.cluster().crash_code(), it.plan.crash.clone()) else {
+pub(super) async fn inject(
+    it: &mut Injection<'_>,
+    nodes: &[Node],
+    place: CrashPlace,
+) -> HealResult {
+    let Some(code) = it.cluster().crash_code() else {
         return Err("nodes of this system cannot be asked to crash".into());
     };
     let nodes = it.claim(nodes)?;

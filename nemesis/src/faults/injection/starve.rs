@@ -5,9 +5,9 @@ use super::*;
 /// A node runs and stops once per period.
 const PERIOD: Duration = Duration::from_millis(100);
 
-pub(super) async fn inject(it: &mut Injection<'_>, nodes: &[Node]) -> HealResult {
+pub(super) async fn inject(it: &mut Injection<'_>, nodes: &[Node], share: Strength) -> HealResult {
     let nodes = it.claim(nodes)?;
-    let share = it.report.strength.map_or(0, Strength::number).min(100);
+    let runs = PERIOD * share.number() / 100;
     let processes = it.processes();
     let used = |node: &Node| processes.cpu_time(*node).unwrap_or_default();
     let began = Instant::now();
@@ -16,7 +16,7 @@ pub(super) async fn inject(it: &mut Injection<'_>, nodes: &[Node]) -> HealResult
     it.took_effect(!hit.is_empty());
     let turns = nodes.iter().map(|node| async {
         match hit.contains(node) {
-            true => throttle(it, *node, PERIOD * share / 100).await,
+            true => throttle(it, *node, runs).await,
             false => Duration::ZERO,
         }
     });

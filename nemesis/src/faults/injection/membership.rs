@@ -6,8 +6,10 @@ use crate::inject::RetryUntil;
 
 pub(super) async fn inject(it: &mut Injection<'_>, node: Node) -> HealResult {
     it.core.admin()?;
-    let (core, deadline, name) = (it.core, it.timing.deadline(), node_name(node));
+    let core = it.core;
+    let deadline = it.timing.deadline();
     core.retry(deadline, || may_remove(core, node)).await?;
+
     it.begin(&[node]);
     core.lock().removed.insert(node);
     let mut gone = core.retry(deadline, || remove(core, node)).await;
@@ -20,35 +22,47 @@ pub(super) async fn inject(it: &mut Injection<'_>, node: Node) -> HealResult {
             _ => {}
         }
     }
+
     match &gone {
-        Ok((leader, members)) => {
-            let (left, epoch) = (members.voters.len(), leader.epoch);
-            let leader = node_name(leader.node);
-            it.say(format!(
-                "{name} is no longer a member, as committed by {leader} in epoch {epoch}; {left} voters remain"
-            ));
-            it.fact("epoch", epoch as i64);
-            it.fact("voters_left", left as i64);
-            it.fact("said_by", &*leader);
-        }
+        Ok((leader, members)) => report_removal(it, node, leader, members),
         Err(why) => it.mark_unsure(why),
     }
     it.took_effect(gone.is_ok());
     if seen_in_time {
         core.until(it.timing.heal_at()).await;
     }
+
     it.begin_heal();
+    Ok(add_again(it, node).await)
+}
+
+fn report_removal(it: &mut Injection<'_>, node: Node, leader: &Leader, members: &Members) {
+    let name = node_name(node);
+    let left = members.voters.len();
+    let epoch = leader.epoch;
+    let leader = node_name(leader.node);
+
+    it.say(format!(
+        "{name} is no longer a member, as committed by {leader} in epoch {epoch}; {left} voters remain"
+    ));
+    it.fact("epoch", epoch as i64);
+    it.fact("voters_left", left as i64);
+    it.fact("said_by", &*leader);
+}
+
+/// Returns whether the node is a voter again.
+async fn add_again(it: &mut Injection<'_>, node: Node) -> bool {
+    let name = node_name(node);
     let began = Instant::now();
-    let back = core.rejoin(node).await;
-    match &back {
-        Ok(()) => {
-            let ms = began.elapsed().as_millis();
-            it.say(format!("{name} is a voter again after {ms} ms"));
-            it.fact("rejoined_after_ms", ms as i64);
-        }
-        Err(why) => it.because(format!("{name} did not rejoin: {why}")),
+    if let Err(why) = it.core.rejoin(node).await {
+        it.because(format!("{name} did not rejoin: {why}"));
+        return false;
     }
-    Ok(back.is_ok())
+
+    let ms = began.elapsed().as_millis();
+    it.say(format!("{name} is a voter again after {ms} ms"));
+    it.fact("rejoined_after_ms", ms as i64);
+    true
 }
 
 async fn may_remove(core: &NemesisCore, node: Node) -> Result<(), String> {
@@ -60,12 +74,12 @@ async fn may_remove(core: &NemesisCore, node: Node) -> Result<(), String> {
     let stay = members.voters.iter().filter(|voter| **voter != node);
     let fit = stay.clone().filter(|voter| core.is_healthy(**voter));
     let (fit, stay) = (fit.count(), stay.count());
-    match stay >= 2 && 2 * fit > stay {
-        true => Ok(()),
-        false => Err(format!(
+    if stay < 2 || 2 * fit <= stay {
+        return Err(format!(
             "without {name}, only {fit} of {stay} voters would be up"
-        )),
+        ));
     }
+    Ok(())
 }
 
 async fn remove(core: &NemesisCore, node: Node) -> Result<(Leader, Members), String> {

@@ -21,22 +21,48 @@ pub const PUT_BACK: &str = "put_back";
 /// How long a started node may take to notice a damaged file.
 const WATCH_TIME: Duration = Duration::from_millis(500);
 
-pub(super) async fn inject(it: &mut Injection<'_>, wanted: Node) -> HealResult {
+pub(super) async fn inject(it: &mut Injection<'_>, wanted: Node, how: Damage) -> HealResult {
     let found = pick_node(it, wanted);
     let (node, data) = found.ok_or("the system names no files that it can do without")?;
     let (core, cluster, deadline) = (it.core, it.cluster(), it.timing.deadline());
     core.retry(deadline, || cluster.may_damage()).await?;
+
     let nodes = it.claim(&[node])?;
     it.kill(&nodes).await;
+    let damaged = damage_files(it, node, data, how).await;
+    it.took_effect(damaged.is_some());
+
+    // Watching the node is part of the fault's time.
+    it.heal_at = it.heal_at.checked_sub(WATCH_TIME).unwrap_or(it.heal_at);
+    it.await_heal().await;
+    Ok(match damaged {
+        None => it.restart(&nodes).await,
+        Some(damaged) => {
+            let started = restart_damaged(it, node, how, &damaged).await;
+            it.report_restarts(vec![(node, started)])
+        }
+    })
+}
+
+/// Damages the files of a killed node, and reports the result.
+async fn damage_files(
+    it: &mut Injection<'_>,
+    node: Node,
+    data: DamageTargets,
+    how: Damage,
+) -> Option<DamagedFile> {
     let is_down = matches!(it.processes().state(node), ProcessState::Exited { .. });
-    let (how, seed) = (it.plan.damage.unwrap_or(Damage::Flip), it.seed());
-    let damaged = tokio::task::spawn_blocking(move || match is_down {
-        true => corrupt_file::damage(&data, how, seed),
-        false => Err("the node is not down".to_owned()),
+    let seed = it.seed();
+    let damaged = tokio::task::spawn_blocking(move || {
+        if !is_down {
+            return Err("the node is not down".to_owned());
+        }
+        corrupt_file::damage(&data, how, seed)
     });
     let damaged = damaged.await.unwrap_or_else(|error| Err(error.to_string()));
+
     let name = node_name(node);
-    let damaged = match damaged {
+    match damaged {
         Ok((damaged, done)) => {
             // The proof that the process was killed stays among the facts.
             it.report.evidence.says.clear();
@@ -48,18 +74,7 @@ pub(super) async fn inject(it: &mut Injection<'_>, wanted: Node) -> HealResult {
             it.because(format!("{name}: {why}"));
             None
         }
-    };
-    it.took_effect(damaged.is_some());
-    // Watching the node is part of the fault's time.
-    it.heal_at = it.heal_at.checked_sub(WATCH_TIME).unwrap_or(it.heal_at);
-    it.await_heal().await;
-    Ok(match damaged {
-        None => it.restart(&nodes).await,
-        Some(damaged) => {
-            let started = restart_damaged(it, node, &damaged).await;
-            it.report_restarts(vec![(node, started)])
-        }
-    })
+    }
 }
 
 /// The wanted node or the next one with files. Later faults use the same replacement.
@@ -84,9 +99,10 @@ fn pick_node(it: &Injection<'_>, wanted: Node) -> Option<(Node, DamageTargets)> 
 async fn restart_damaged(
     it: &mut Injection<'_>,
     node: Node,
+    how: Damage,
     damaged: &DamagedFile,
 ) -> Result<RestartInfo, String> {
-    if it.plan.damage == Some(Damage::Wipe) {
+    if how == Damage::Wipe {
         it.cluster().prepare_again(node).await?;
     }
     let why = match try_restart(it.core, node).await {

@@ -3,14 +3,24 @@
 use super::*;
 use crate::inject::RetryUntil;
 
+/// The positions up to which a node's log was compacted.
+struct Compaction {
+    before: u64,
+    after: u64,
+}
+
 pub(super) async fn inject(it: &mut Injection<'_>, nodes: &[Node]) -> HealResult {
     it.core.admin()?;
-    let (core, deadline) = (it.core, it.timing.deadline());
+    let core = it.core;
+    let deadline = it.timing.deadline();
     let up = core.retry(deadline, || async {
-        let is_up = nodes.iter().any(|node| core.is_healthy(*node));
-        is_up.then_some(()).ok_or("no target is up".to_owned())
+        if !nodes.iter().any(|node| core.is_healthy(*node)) {
+            return Err("no target is up".to_owned());
+        }
+        Ok(())
     });
     up.await?;
+
     it.begin(nodes);
     let tries = |deadline: RetryUntil| {
         let retry = move |&node| core.retry(deadline, move || compact(core, node));
@@ -22,11 +32,12 @@ pub(super) async fn inject(it: &mut Injection<'_>, nodes: &[Node]) -> HealResult
         let (place, result) = first(tries(deadline)).await;
         results[place] = result;
     }
+
     let is_done = results.iter().any(Result::is_ok);
     for (node, result) in nodes.iter().zip(results) {
         let name = node_name(*node);
         match result {
-            Ok((before, after)) => {
+            Ok(Compaction { before, after }) => {
                 it.say(format!(
                     "{name} compacted its log up to {after} (before: {before})"
                 ));
@@ -40,8 +51,8 @@ pub(super) async fn inject(it: &mut Injection<'_>, nodes: &[Node]) -> HealResult
     Ok(true)
 }
 
-/// The position up to which a node's log was compacted before, and is now.
-async fn compact(core: &NemesisCore, node: Node) -> Result<(u64, u64), String> {
+/// Asks a node to compact its log, and checks that it did.
+async fn compact(core: &NemesisCore, node: Node) -> Result<Compaction, String> {
     let position = || async {
         let statuses = core.statuses().await?;
         let status = statuses.get(&node).ok_or("it reports no status")?;
@@ -50,8 +61,8 @@ async fn compact(core: &NemesisCore, node: Node) -> Result<(u64, u64), String> {
     let before = position().await?;
     core.await_reply(core.admin()?.compact(node)).await?;
     let after = position().await?;
-    match after > before {
-        true => Ok((before, after)),
-        false => Err(format!("its log is still compacted up to {after}")),
+    if after <= before {
+        return Err(format!("its log is still compacted up to {after}"));
     }
+    Ok(Compaction { before, after })
 }

@@ -18,6 +18,7 @@ pub(super) async fn inject(it: &mut Injection<'_>, nodes: &[Node]) -> HealResult
     for node in &nodes {
         set_limit(it, *node, true).await;
     }
+
     // Cancelling this task midway could limit a node that was already healed.
     let keep = keep_limits(it.core, &nodes, it.heal_at);
     tokio::pin!(keep);
@@ -29,6 +30,7 @@ pub(super) async fn inject(it: &mut Injection<'_>, nodes: &[Node]) -> HealResult
         }
         () = &mut keep => None,
     };
+
     match &refused {
         Some((node, why)) => {
             let name = node_name(*node);
@@ -40,6 +42,7 @@ pub(super) async fn inject(it: &mut Injection<'_>, nodes: &[Node]) -> HealResult
     if refused.is_some() {
         keep.await;
     }
+
     it.begin_heal();
     let are_free = lift_limits(it, &nodes).await;
     let go_on = it.restart_ended(&nodes).await;

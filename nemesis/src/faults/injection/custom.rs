@@ -5,9 +5,9 @@
 use super::*;
 use crate::cluster::FaultCommand;
 
-pub(super) async fn inject(it: &mut Injection<'_>, nodes: &[Node]) -> HealResult {
+pub(super) async fn inject(it: &mut Injection<'_>, nodes: &[Node], fault: OwnFault) -> HealResult {
     let nodes = it.claim(nodes)?;
-    let name = it.report.fault.name();
+    let name = fault.name();
     let installed = it.cluster().own_fault(name, &nodes, Edge::Begin).await;
     let did = report_commands(it, "installed_by", installed);
     if !did {
@@ -17,11 +17,16 @@ pub(super) async fn inject(it: &mut Injection<'_>, nodes: &[Node]) -> HealResult
     it.await_heal().await;
     it.core.save_report(&it.report);
     // Even if the installation was not confirmed, part of it may exist.
-    Ok(heal(it, &nodes, it.core.limits.ready).await)
+    Ok(heal(it, &nodes, fault, it.core.limits.ready).await)
 }
 
-pub(super) async fn heal(it: &mut Injection<'_>, nodes: &[Node], limit: Duration) -> bool {
-    let name = it.report.fault.name();
+pub(super) async fn heal(
+    it: &mut Injection<'_>,
+    nodes: &[Node],
+    fault: OwnFault,
+    limit: Duration,
+) -> bool {
+    let name = fault.name();
     let healed = it.cluster().own_fault(name, nodes, Edge::End).await;
     if !report_commands(it, "healed_by", healed) {
         return false;

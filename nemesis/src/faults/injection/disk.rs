@@ -1,22 +1,53 @@
 //! Makes the syncs, writes or reads of nodes fail or wait.
 
 use super::*;
-use crate::ExitEffect;
-use crate::disk::{DiskRule, FaultyDisk};
-use crate::schedule::{ScheduledFault, plural};
+use crate::disk::{CallFilter, DiskRule, FaultyDisk};
+use crate::faults::DiskErrorOptions;
+use crate::inject::call_filter;
+use crate::schedule::plural;
 use nix::errno::Errno;
 use std::collections::BTreeMap;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-pub(super) async fn inject(it: &mut Injection<'_>, nodes: &[Node]) -> HealResult {
+pub(super) async fn fail_calls(
+    it: &mut Injection<'_>,
+    nodes: &[Node],
+    options: DiskErrorOptions,
+) -> HealResult {
+    let calls = call_filter(&it.plan, options.call);
+    inject(it, nodes, failure_rule(options.error), calls).await
+}
+
+pub(super) async fn refuse_growth(it: &mut Injection<'_>, nodes: &[Node]) -> HealResult {
+    let calls = CallFilter {
+        only_longer: true,
+        ..call_filter(&it.plan, DiskCall::Write)
+    };
+    inject(it, nodes, failure_rule(DiskError::Enospc), calls).await
+}
+
+pub(super) async fn delay_syncs(
+    it: &mut Injection<'_>,
+    nodes: &[Node],
+    delay: Strength,
+) -> HealResult {
+    let rule = DiskRule::Late(Duration::from_millis(delay.number().into()));
+    let calls = call_filter(&it.plan, DiskCall::Sync);
+    inject(it, nodes, rule, calls).await
+}
+
+async fn inject(
+    it: &mut Injection<'_>,
+    nodes: &[Node],
+    rule: DiskRule,
+    calls: CallFilter,
+) -> HealResult {
     let (nodes, disks) = it.claim_disks(nodes)?;
-    let fails = it.report.fault.info().ends == ExitEffect::Maybe;
+    let fails = matches!(rule, DiskRule::Fail { .. });
     if fails {
         it.may_end(&nodes);
     }
-    let (rule, mut calls) = (disk_rule(&it.plan), it.calls());
-    calls.only_longer = it.plan.fault == FaultKind::FullDisk;
     for (_, disk) in &disks {
         disk.set(rule, calls.clone());
     }
@@ -63,16 +94,12 @@ fn heal(it: &Injection<'_>, node: Node, disk: &FaultyDisk) -> bool {
     is_own
 }
 
-fn disk_rule(fault: &ScheduledFault) -> DiskRule {
-    if let Some(Strength::Late(ms)) = fault.strength {
-        return DiskRule::Late(Duration::from_millis(ms.into()));
-    }
-    let (error, once) = match fault.error {
-        Some(DiskError::Eio) => (Errno::EIO, false),
-        Some(DiskError::EioOnce) => (Errno::EIO, true),
-        Some(DiskError::EnospcOnce) => (Errno::ENOSPC, true),
-        // So does a full disk.
-        Some(DiskError::Enospc) | None => (Errno::ENOSPC, false),
+fn failure_rule(error: DiskError) -> DiskRule {
+    let (error, once) = match error {
+        DiskError::Eio => (Errno::EIO, false),
+        DiskError::EioOnce => (Errno::EIO, true),
+        DiskError::Enospc => (Errno::ENOSPC, false),
+        DiskError::EnospcOnce => (Errno::ENOSPC, true),
     };
     let error = error as i32;
     DiskRule::Fail { error, once }

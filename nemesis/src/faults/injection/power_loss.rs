@@ -7,6 +7,8 @@
 
 use super::*;
 use crate::disk::{DiskRule, FaultyDisk, LostData};
+use crate::faults::PowerLossOptions;
+use crate::inject::call_filter;
 use crate::process::ProcessState;
 use crate::rng::{FaultRng, stream};
 use std::path::PathBuf;
@@ -16,7 +18,11 @@ use std::time::SystemTime;
 /// The files whose loss the report names.
 const SHOWN_MAX: usize = 3;
 
-pub(super) async fn inject(it: &mut Injection<'_>, nodes: &[Node]) -> HealResult {
+pub(super) async fn inject(
+    it: &mut Injection<'_>,
+    nodes: &[Node],
+    options: PowerLossOptions,
+) -> HealResult {
     let unseen = |node: &Node| Some((*node, it.processes().disk(*node)?.unseen()?));
     if let Some((node, why)) = nodes.iter().find_map(unseen) {
         let name = node_name(node);
@@ -25,12 +31,13 @@ pub(super) async fn inject(it: &mut Injection<'_>, nodes: &[Node]) -> HealResult
     let (nodes, disks) = it.claim_disks(nodes)?;
     let began = SystemTime::now();
     it.begin_maintenance(&nodes).await;
-    let before = it.plan.sync.unwrap_or(1).saturating_sub(1);
-    let calls = it.calls();
-    let call = calls.call;
+
+    let PowerLossOptions { call, ordinal } = options;
+    let rule = DiskRule::Never(ordinal - 1);
+    let calls = call_filter(&it.plan, call);
     let watched: Vec<Arc<FaultyDisk>> = disks.iter().map(|(_, disk)| Arc::clone(disk)).collect();
     let watch = move || {
-        let never = |disk: &Arc<FaultyDisk>| disk.set(DiskRule::Never(before), calls.clone());
+        let never = |disk: &Arc<FaultyDisk>| disk.set(rule, calls.clone());
         watched.iter().for_each(never);
     };
     let _ = tokio::task::spawn_blocking(watch).await;
@@ -40,6 +47,7 @@ pub(super) async fn inject(it: &mut Injection<'_>, nodes: &[Node]) -> HealResult
         (place, ()) = first(disks.iter().map(|(_, disk)| disk.reached())) => Some(nodes[place]),
         _ = it.core.until(by) => None,
     };
+
     // A disk error may have ended some of them.
     let is_alive =
         |node: &Node| !matches!(it.processes().state(*node), ProcessState::Exited { .. });
@@ -49,11 +57,10 @@ pub(super) async fn inject(it: &mut Injection<'_>, nodes: &[Node]) -> HealResult
     }
     it.kill(&alive).await;
 
-    let number = before + 1;
     it.say(match at_sync.map(node_name) {
         Some(name) if call == DiskCall::Write => format!("{name} was about to write"),
-        Some(name) => format!("{name} was about to begin {call} {number}"),
-        None => format!("no target reached {call} {number}"),
+        Some(name) => format!("{name} was about to begin {call} {ordinal}"),
+        None => format!("no target reached {call} {ordinal}"),
     });
 
     let (mut files, mut has_untested_file) = (0, false);

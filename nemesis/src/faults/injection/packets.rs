@@ -5,35 +5,36 @@ use crate::links::{Link, Probe};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-pub(super) async fn inject(it: &mut Injection<'_>, nodes: &[Node]) -> HealResult {
-    let (how, strength) = (it.report.fault, it.report.strength);
+pub(super) async fn inject(
+    it: &mut Injection<'_>,
+    nodes: &[Node],
+    strength: Strength,
+) -> HealResult {
+    let how = it.report.fault;
     let links = links_of(nodes, &it.cluster().nodes());
     if links.is_empty() {
         return Err("there is no node on the other side".into());
     }
+
     it.begin(nodes);
     let network = it.cluster().network();
     let sum = || links.iter().map(|link| network.treated(*link)).sum::<u64>();
     let before = sum();
     for link in &links {
-        if let Err(error) = network.treat(*link, how, strength) {
+        if let Err(error) = network.treat(*link, how, Some(strength)) {
             it.mark_unsure(error.to_string());
         }
     }
     it.poll_until(POLL_INTERVAL, || sum() > before).await;
     it.took_effect(sum() > before);
+
     it.await_heal().await;
     for link in &links {
         // A link that refused the fault also refuses its heal.
         let _ = network.treat(*link, how, None);
     }
-    let affected = sum() - before;
-    let count = links.len();
-    it.say(format!("{affected} packets affected on {count} links"));
-    it.fact("packets", affected as i64);
-    if affected == 0 {
-        it.because("no packet passed that the fault could affect");
-    }
+    report_packets(it, sum() - before, links.len());
+
     // If the link is cut now, another fault did that and will heal it.
     let passes = |probe: &Probe| probe.carried() || probe.stopped();
     let healed = it.core.probe(&links).await.iter().all(passes);
@@ -41,6 +42,14 @@ pub(super) async fn inject(it: &mut Injection<'_>, nodes: &[Node]) -> HealResult
         it.because("a link does not carry data");
     }
     Ok(healed)
+}
+
+fn report_packets(it: &mut Injection<'_>, affected: u64, links: usize) {
+    it.say(format!("{affected} packets affected on {links} links"));
+    it.fact("packets", affected as i64);
+    if affected == 0 {
+        it.because("no packet passed that the fault could affect");
+    }
 }
 
 /// The links between `nodes` and all others in both directions, or all links if `nodes` are all.

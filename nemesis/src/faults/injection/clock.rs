@@ -17,34 +17,38 @@ struct SkewedClock {
 }
 
 impl SkewedClock {
+    /// Whether the node has read a changed time.
+    fn was_read(&self) -> bool {
+        self.reads().moved > 0
+    }
+
     fn reads(&self) -> ClockReads {
         self.clock.seen().unwrap_or_default().since(&self.before)
     }
 }
 
-pub(super) async fn inject(it: &mut Injection<'_>, nodes: &[Node]) -> HealResult {
-    let (core, change) = (it.core, it.plan.clock);
+pub(super) async fn inject(
+    it: &mut Injection<'_>,
+    nodes: &[Node],
+    change: ClockChange,
+) -> HealResult {
+    let core = it.core;
     let clocks = claim_clocks(it, nodes);
     if clocks.is_empty() {
         return Err("no target's clock could be changed".into());
     }
+
     let nodes: Vec<Node> = clocks.iter().map(|moved| moved.node).collect();
     it.begin(&nodes);
     for moved in &clocks {
-        set_clock(it, moved, change);
+        set_clock(it, moved, Some(change));
     }
-    let saw_skew = |moved: &SkewedClock| moved.reads().moved > 0;
-    while !clocks.iter().all(saw_skew) && Instant::now() < it.heal_at && !core.is_stopping() {
-        for moved in &clocks {
-            // The request makes the node read its clock.
-            let _ = within(POLL_INTERVAL, it.cluster().time_of_day(moved.node)).await;
-        }
-        core.until(it.heal_at.min(Instant::now() + POLL_INTERVAL))
-            .await;
-    }
-    it.took_effect(clocks.iter().any(saw_skew));
+    await_skewed_reads(it, &clocks).await;
+    it.took_effect(clocks.iter().any(SkewedClock::was_read));
+
     core.until(it.heal_at).await;
     report_offsets(it, &clocks).await;
+
     it.begin_heal();
     let mut healed = true;
     for moved in &clocks {
@@ -56,6 +60,22 @@ pub(super) async fn inject(it: &mut Injection<'_>, nodes: &[Node]) -> HealResult
     }
     core.lock().skewed.retain(|node| !nodes.contains(node));
     Ok(healed)
+}
+
+/// Waits until every node has read its changed clock, or until the heal is due.
+async fn await_skewed_reads(it: &mut Injection<'_>, clocks: &[SkewedClock]) {
+    let core = it.core;
+    while !clocks.iter().all(SkewedClock::was_read)
+        && Instant::now() < it.heal_at
+        && !core.is_stopping()
+    {
+        for moved in clocks {
+            // The request makes the node read its clock.
+            let _ = within(POLL_INTERVAL, it.cluster().time_of_day(moved.node)).await;
+        }
+        let next_poll = it.heal_at.min(Instant::now() + POLL_INTERVAL);
+        core.until(next_poll).await;
+    }
 }
 
 /// Claims the clocks of `nodes` that have one and that no other fault has claimed.

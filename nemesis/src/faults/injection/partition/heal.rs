@@ -64,6 +64,7 @@ pub(super) async fn verify(it: &mut Injection<'_>, links: &[Link]) -> bool {
     it.say(format!("{carry} links carry data again after {after}"));
     it.fact("heal_took_us", took_us as i64);
     it.fact("links_cut_by_others", others.len() as i64);
+
     if !others.is_empty() {
         wait_for_others(it, &mut check, others).await;
         let (carry, took_us) = (check.carry, begin.elapsed().as_micros());
@@ -71,7 +72,13 @@ pub(super) async fn verify(it: &mut Injection<'_>, links: &[Link]) -> bool {
         it.say(format!("all {carry} carry data again after {after}"));
         it.fact("heal_took_us_with_others", took_us as i64);
     }
-    let (down, waiting) = (check.down, check.waiting);
+
+    report_check(it, &check);
+    check.broken.is_empty()
+}
+
+fn report_check(it: &mut Injection<'_>, check: &HealCheck) {
+    let HealCheck { down, waiting, .. } = *check;
     if down > 0 {
         it.say(format!(
             "{down} of them lead to a node that accepts no connections"
@@ -82,13 +89,13 @@ pub(super) async fn verify(it: &mut Injection<'_>, links: &[Link]) -> bool {
             "{waiting} bytes still wait for a node that does not read"
         ));
     }
+
     it.fact("links_carrying", check.carry as i64);
     it.fact("links_to_nodes_down", down as i64);
     it.fact("bytes_waiting_for_nodes", waiting as i64);
     for why in &check.broken {
         it.because(why);
     }
-    check.broken.is_empty()
 }
 
 async fn wait_for_others(it: &mut Injection<'_>, check: &mut HealCheck, mut cut: Vec<Link>) {

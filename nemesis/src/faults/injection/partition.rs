@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use self::heal::CutClaim;
 use super::*;
+use crate::faults::partition::{CutLinks, PartitionOptions};
 use crate::links::{Counters, Link};
 use crate::schedule::{NodePair, plural};
 
@@ -11,19 +12,24 @@ pub(super) mod heal;
 
 /// Cuts the links between `side` and all other nodes. If `side` is a bridge, cuts those between the
 /// halves that it connects.
-pub(super) async fn inject(it: &mut Injection<'_>, side: &[Node]) -> HealResult {
+pub(super) async fn inject(
+    it: &mut Injection<'_>,
+    side: &[Node],
+    options: PartitionOptions,
+) -> HealResult {
     let (core, network) = (it.core, it.cluster().network());
     let nodes = it.cluster().nodes();
-    let how = it.report.cut.unwrap_or(Cut::Hold);
-    let links = match it.report.shape {
-        Some(Shape::Bridge) => beside_bridge(side, &nodes, how),
-        Some(Shape::MajoritiesRing) => links_of_pairs(&across_ring(&nodes), how),
-        Some(Shape::Links) => links_of_pairs(&it.plan.links, how),
-        _ => links_across(side, &nodes, how),
+    let how = options.cut;
+    let links = match &options.links {
+        CutLinks::AroundTargets => links_across(side, &nodes, how),
+        CutLinks::BesideBridge => beside_bridge(side, &nodes, how),
+        CutLinks::AcrossRing => links_of_pairs(&across_ring(&nodes), how),
+        CutLinks::Listed(pairs) => links_of_pairs(pairs, how),
     };
     if links.is_empty() {
         return Err("there is no node on the other side".into());
     }
+
     it.begin(side);
     let count = || links.iter().map(|link| network.counters(*link));
     let before: Vec<Counters> = count().collect();
@@ -38,13 +44,15 @@ pub(super) async fn inject(it: &mut Injection<'_>, side: &[Node]) -> HealResult 
     let probes = core.probe(&links).await;
     let stopped: Vec<bool> = probes.iter().map(|probe| probe.stopped()).collect();
     it.took_effect(stopped.contains(&true));
+
     it.await_heal().await;
     let kept: Vec<Counters> = before.iter().zip(count()).map(difference).collect();
     judge_effect(it, how, &stopped, &kept);
-    if matches!(it.report.shape, Some(Shape::MajoritiesRing | Shape::Links)) {
+    if matches!(options.links, CutLinks::AcrossRing | CutLinks::Listed(_)) {
         let names: Vec<String> = links.iter().map(Link::to_string).collect();
         it.say(format!("cut: {}", names.join(", ")));
     }
+
     for link in cut {
         if let Err(error) = network.heal(link, how) {
             it.because(error.to_string());
@@ -57,16 +65,15 @@ pub(super) async fn inject(it: &mut Injection<'_>, side: &[Node]) -> HealResult 
 /// A link counts as cut if its probe or other traffic was stopped. All links must be cut, and some
 /// traffic must have been stopped: nodes may reach each other in other ways.
 fn judge_effect(it: &mut Injection<'_>, how: Cut, stopped: &[bool], kept: &[Counters]) {
-    let shown = |(stopped, kept): (&bool, &Counters)| {
-        *stopped || kept.streams_held + kept.connections_reset > 0
-    };
     let links = stopped.len();
-    let cut = stopped.iter().zip(kept).filter(|pair| shown(*pair)).count();
     let probes = stopped.iter().filter(|stopped| **stopped).count();
     let sum = |of: fn(&Counters) -> u64| kept.iter().map(of).sum::<u64>();
-    let (bytes, streams) = (sum(|c| c.bytes_held), sum(|c| c.streams_held));
-    let resets = sum(|c| c.connections_reset);
-    let (connections, held_in) = (plural(resets, "connection"), plural(streams, "stream"));
+    let bytes = sum(|link| link.bytes_held);
+    let streams = sum(|link| link.streams_held);
+    let resets = sum(|link| link.connections_reset);
+
+    let connections = plural(resets, "connection");
+    let held_in = plural(streams, "stream");
     it.report.evidence.says = match how {
         Cut::Reset => format!("{probes} of {links} probes reset, {connections} reset"),
         _ => format!("{probes} of {links} probes held, {bytes} bytes held in {held_in}"),
@@ -76,18 +83,27 @@ fn judge_effect(it: &mut Injection<'_>, how: Cut, stopped: &[bool], kept: &[Coun
     it.fact("bytes_held", bytes as i64);
     it.fact("streams_held", streams as i64);
     it.fact("connections_reset", resets as i64);
+
+    let shown_cut = stopped
+        .iter()
+        .zip(kept)
+        .filter(|(stopped, link)| **stopped || link.streams_held + link.connections_reset > 0);
+    let cut = shown_cut.count();
     // Another partition may have held them before this one.
-    let has_traffic = bytes + streams + resets + sum(|c| c.bytes_held_now) > 0;
+    let has_traffic = bytes + streams + resets + sum(|link| link.bytes_held_now) > 0;
     if cut < links {
         let whole = links - cut;
         it.because(format!("{whole} of {links} links show no sign of the cut"));
     } else if !has_traffic {
         it.because("no node sent anything over the cut links");
     }
-    let seen = it.report.times.effective_ns;
+
     it.report.effective = cut == links && has_traffic;
-    let now = || it.core.now_ns();
-    it.report.times.effective_ns = it.report.effective.then(|| seen.unwrap_or_else(now));
+    if !it.report.effective {
+        it.report.times.effective_ns = None;
+    } else if it.report.times.effective_ns.is_none() {
+        it.report.times.effective_ns = Some(it.core.now_ns());
+    }
 }
 
 pub(super) async fn all_links_carry(it: &mut Injection<'_>) -> bool {

@@ -1,0 +1,35 @@
+//! The option of faults that can be weaker or stronger. Each has its own unit and range.
+
+use super::*;
+
+impl KindOptions for Strength {
+    const NAMES: &[&str] = &["strength"];
+
+    fn read(written: &mut ScheduledFault, _nodes: usize) -> Result<Self, String> {
+        let kind = written.fault;
+        let (least, most) = range_of(kind);
+        let middle = least.with(least.number().midpoint(most.number()));
+
+        let strength = *written.strength.get_or_insert(middle);
+        if !strength.fits(kind) {
+            return Err(format!(
+                "expected a `strength` such as {least} for a {kind}, found {strength}"
+            ));
+        }
+        Ok(strength)
+    }
+
+    fn draw(fault: &mut ScheduledFault, rng: &mut FaultRng, options: &ScheduleOptions) {
+        // Drawing even for a given strength keeps the rest of the schedule the same.
+        let (least, most) = range_of(fault.fault);
+        let drawn = rng.between(least.number().into(), most.number().into());
+
+        let given = options.strengths.get(&fault.fault).copied();
+        fault.strength = Some(given.unwrap_or(least.with(drawn as u32)));
+    }
+}
+
+fn range_of(kind: FaultKind) -> (Strength, Strength) {
+    kind.strengths()
+        .expect("the build checks that a fault with a strength has a range")
+}

@@ -1,0 +1,217 @@
+//! Converts a fault as it is written into one that can be carried out.
+//!
+//! A [`ScheduledFault`] has a field for every option of every fault, so it can describe a pause with
+//! a disk error. A [`Fault`] cannot. Each fault passes through [`validate`] before it is injected.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use glob::Pattern;
+
+use super::event::check_trigger;
+use super::{ScheduledFault, Targets, TriggerEvent};
+use crate::fault::{FaultOption, KindOptions};
+use crate::faults::Fault;
+use crate::vocabulary::{FaultKind, Node, Shape, Strength, Target, node_name};
+
+/// A fault that is possible in its cluster.
+pub(crate) struct CheckedFault {
+    /// The form for files and reports, with its defaults filled in.
+    pub written: ScheduledFault,
+    pub plan: FaultPlan,
+    pub fault: Fault,
+}
+
+/// The options that every kind of fault has.
+#[derive(Clone)]
+pub(crate) struct FaultPlan {
+    pub at: Duration,
+    pub after: Option<TriggerEvent>,
+    pub lasts: Duration,
+    pub targets: Targets,
+    /// The files whose calls count; all if not given.
+    pub file: Option<Pattern>,
+}
+
+/// Refuses a fault that is impossible with `nodes` nodes, and fills in defaults.
+pub(crate) fn validate(mut written: ScheduledFault, nodes: usize) -> Result<CheckedFault, String> {
+    let kind = written.fault;
+    let has_shape = kind.has_option(FaultOption::Shape);
+    if has_shape && !written.links.is_empty() {
+        infer_from_links(&mut written);
+    }
+
+    check_named_nodes(&written.targets, nodes)?;
+    check_trigger(&mut written, nodes)?;
+    refuse_foreign_options(&written)?;
+    let file = read_file_pattern(&written)?;
+
+    // A wrong strength is reported before wrong targets, and any other wrong option after them.
+    if kind.strengths().is_some() {
+        Strength::read(&mut written, nodes)?;
+    }
+    if !has_shape {
+        check_targets(kind, &written.targets)?;
+    }
+    let fault = Fault::read(&mut written, nodes)?;
+
+    let plan = FaultPlan {
+        at: written.at,
+        after: written.after,
+        lasts: written.lasts,
+        targets: written.targets.clone(),
+        file,
+    };
+    Ok(CheckedFault {
+        written,
+        plan,
+        fault,
+    })
+}
+
+/// Listed links imply the shape and the targets of a partition.
+fn infer_from_links(written: &mut ScheduledFault) {
+    let ends: BTreeSet<Node> = written.links.iter().flat_map(|it| [it.0, it.1]).collect();
+    written.targets = Targets::Nodes(ends.into_iter().collect());
+    written.shape.get_or_insert(Shape::Links);
+}
+
+fn check_named_nodes(targets: &Targets, nodes: usize) -> Result<(), String> {
+    let Targets::Nodes(named) = targets else {
+        return Ok(());
+    };
+    if named.is_empty() {
+        return Err("expected at least one node in `targets`".to_owned());
+    }
+    named.iter().try_for_each(|node| check_node(*node, nodes))
+}
+
+fn refuse_foreign_options(written: &ScheduledFault) -> Result<(), String> {
+    let kind = written.fault;
+    let options = written.options();
+    let Some(option) = options.iter().find(|option| !kind.has(option)) else {
+        return Ok(());
+    };
+
+    let others = FaultKind::ALL.iter().filter(|other| other.has(option));
+    let others = Vec::from_iter(others.map(|other| other.name())).join(", ");
+    Err(format!(
+        "expected no `{option}` in a {kind}; it applies to {others}"
+    ))
+}
+
+fn read_file_pattern(written: &ScheduledFault) -> Result<Option<Pattern>, String> {
+    let Some(file) = &written.file else {
+        return Ok(None);
+    };
+
+    let kind = written.fault;
+    if !kind.is_on_disks() && written.waits_for_call().is_none() {
+        return Err(format!(
+            "expected no `file` in a {kind} that does not wait for a sync or write"
+        ));
+    }
+    if file.split('/').any(|part| part.is_empty() || part == "..") {
+        return Err(format!(
+            "expected `file` to name files in the node's data folder, such as \"wal/*\", found {file:?}"
+        ));
+    }
+
+    match Pattern::new(file) {
+        Ok(pattern) => Ok(Some(pattern)),
+        Err(error) => Err(format!(
+            "expected `file` to be a pattern such as \"wal/*\", found {file:?}: {error}"
+        )),
+    }
+}
+
+pub(super) fn check_node(node: Node, nodes: usize) -> Result<(), String> {
+    let (found, last) = (node_name(node), node_name(nodes as Node));
+    match usize::from(node) <= nodes {
+        true => Ok(()),
+        false => Err(format!("expected a node from n1 to {last}, found {found}")),
+    }
+}
+
+fn check_targets(kind: FaultKind, targets: &Targets) -> Result<(), String> {
+    let may_be = |target| kind.targets().contains(&target);
+    let (fits, expected) = match targets {
+        Targets::Nodes(list) => (list.len() == 1 || may_be(Target::Minority), "one node"),
+        Targets::Rolling => (may_be(Target::Rolling), "nodes, \"all\" or a role"),
+        Targets::All => (may_be(Target::All), "one node"),
+        Targets::Role(role) => {
+            let is_it = |target: &Target| target.role() == Some(*role);
+            (kind.targets().iter().any(is_it), "one node")
+        }
+    };
+    let or_leader = match may_be(Target::Leader) && !may_be(Target::All) {
+        true => " or \"leader\"",
+        false => "",
+    };
+    match fits {
+        true => Ok(()),
+        false => Err(format!(
+            "expected {expected}{or_leader} as the target of a {kind}, found {targets}"
+        )),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::faults::{DiskErrorOptions, PowerLossOptions};
+    use crate::schedule::{ScheduleOptions, draw};
+    use crate::vocabulary::{Damage, DiskCall, DiskError, Role};
+
+    fn convert(fields: &str) -> Result<Fault, String> {
+        let text = format!(r#"{{"at":"1s","for":"1s","targets":["n1"],{fields}}}"#);
+        let checked = validate(serde_json::from_str(&text).unwrap(), 3)?;
+        Ok(checked.fault)
+    }
+
+    #[test]
+    fn a_converted_fault_has_all_of_its_options() {
+        let disk_error = |error, call| Fault::DiskError(DiskErrorOptions { error, call });
+        let power_loss = |call, ordinal| Fault::PowerLoss(PowerLossOptions { call, ordinal });
+        for (fields, expected) in [
+            (r#""fault":"pause""#, Fault::Pause),
+            (r#""fault":"damage""#, Fault::Damage(Damage::Flip)),
+            (r#""fault":"delay""#, Fault::Delay(Strength::Late(110))),
+            (
+                r#""fault":"disk-error""#,
+                disk_error(DiskError::Eio, DiskCall::Sync),
+            ),
+            (r#""fault":"power-loss""#, power_loss(DiskCall::Sync, 1)),
+            (
+                r#""fault":"power-loss","after":{"write":5}"#,
+                power_loss(DiskCall::Write, 1),
+            ),
+            (
+                r#""fault":"power-loss","after":{"write":5},"sync":2"#,
+                power_loss(DiskCall::Sync, 2),
+            ),
+        ] {
+            assert_eq!(convert(fields), Ok(expected), "{fields}");
+        }
+    }
+
+    #[test]
+    fn a_pause_cannot_have_a_disk_error() {
+        let error = convert(r#""fault":"pause","error":"eio""#).unwrap_err();
+        assert_eq!(
+            error,
+            "expected no `error` in a pause; it applies to disk-error"
+        );
+    }
+
+    #[test]
+    fn every_drawn_fault_is_valid_and_needs_no_default() {
+        for (seed, kind) in (0..).zip(FaultKind::ALL) {
+            let options = ScheduleOptions::new(&[*kind], Role::ALL, 5, Duration::from_secs(120));
+            for drawn in draw(seed, &options).unwrap().faults {
+                let checked = validate(drawn.clone(), 5).map(|checked| checked.written);
+                assert_eq!(checked, Ok(drawn));
+            }
+        }
+    }
+}
