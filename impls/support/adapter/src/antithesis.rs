@@ -15,6 +15,7 @@ use serde_json::Value as Json;
 
 use self::loose_json::{LooseObject, parse_value};
 use crate::manifest::Manifest;
+use crate::service::Service;
 
 /// The file that the SDKs write in an output folder.
 pub const FILE: &str = "sdk.jsonl";
@@ -78,12 +79,10 @@ pub fn supply_stop_faults(environment: &mut BTreeMap<String, String>, run: &Path
 pub fn variable_set_by(manifest: &Manifest) -> Option<&'static str> {
     let says = &manifest.says;
     let is_set = |name: &&str| {
-        says.program()
-            .is_some_and(|it| it.environment.contains_key(*name))
-            || says
-                .test
-                .iter()
-                .any(|it| it.environment.contains_key(*name))
+        let mut programs = says.services().filter_map(Service::program);
+        let mut tests = says.test.iter();
+        programs.any(|it| it.environment.contains_key(*name))
+            || tests.any(|it| it.environment.contains_key(*name))
             || says.client.environment.contains_key(*name)
     };
     [FILE_VARIABLE, FOLDER_VARIABLE].into_iter().find(is_set)

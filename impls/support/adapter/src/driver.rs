@@ -16,12 +16,14 @@
 use std::collections::{BTreeMap, HashMap};
 use std::fs::File;
 use std::io;
+use std::panic::UnwindSafe;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::process::{Child, ChildStdin, ChildStdout};
@@ -172,6 +174,9 @@ struct OpenRequests {
     ended: Option<String>,
 }
 
+// The locks of `parking_lot` lack this trait, which users of this type may rely on.
+impl UnwindSafe for Driver {}
+
 impl Driver {
     /// Creates up to `processes` drivers for a cluster. Each starts when it is needed, in `folder`,
     /// and writes its standard error to `log`.
@@ -212,7 +217,7 @@ impl Driver {
 
     /// Returns how often drivers were restarted, and the first reason.
     pub fn troubles(&self) -> Option<String> {
-        let ExitLog { count, first, .. } = &*lock(&self.exits);
+        let ExitLog { count, first, .. } = &*self.exits.lock();
         match count {
             0 => None,
             1 => Some(format!("the driver was restarted: it {first}")),
@@ -224,14 +229,14 @@ impl Driver {
 
     /// Describes the first answer that is missing from the history because it could not be read.
     pub fn unreadable_answer(&self) -> Option<String> {
-        let why = lock(&self.exits).unreadable.clone()?;
+        let why = self.exits.lock().unreadable.clone()?;
         Some(format!("an answer could not be read: the driver {why}"))
     }
 
     /// Like [`Driver::troubles`], if the driver keeps failing and never performed an operation.
     pub fn gives_up(&self) -> Option<String> {
         let is_hopeless = |troubles: &ExitLog| !troubles.has_served && troubles.count >= EXITS_MAX;
-        let hopeless = is_hopeless(&lock(&self.exits));
+        let hopeless = is_hopeless(&self.exits.lock());
         hopeless.then(|| self.troubles())?
     }
 
@@ -239,7 +244,7 @@ impl Driver {
     async fn session(&self, index: usize) -> Result<Arc<DriverProcess>, String> {
         let mut slot = self.slots[index].lock().await;
         if let Some(session) = &slot.session
-            && lock(&session.waiting).ended.is_none()
+            && session.waiting.lock().ended.is_none()
         {
             return Ok(Arc::clone(session));
         }
@@ -273,11 +278,13 @@ impl Driver {
         let mut child = command.stderr(log).spawn()?;
         let streams = child.stdin.take().zip(child.stdout.take());
         let (input, output) = streams.expect("both are piped");
+
         let (lines, to_write) = mpsc::unbounded_channel();
         let waiting = Arc::<Mutex<OpenRequests>>::default();
         let mut tasks = JoinSet::new();
         let writing: BoxFuture<'static, ()> = Box::pin(write_lines(input, to_write));
         tasks.spawn(writing);
+
         let (shared, troubles) = (Arc::clone(&waiting), Arc::clone(&self.exits));
         let log = self.log.clone();
         let reading: BoxFuture<'static, ()> = Box::pin(async move {
@@ -285,14 +292,15 @@ impl Driver {
                 Some(wrong) => wrong,
                 None => describe_exit(child, &log, from).await,
             };
-            lock(&troubles).add(&end);
-            let (mut waiting, why) = (lock(&shared), format!("the driver {}", end.why));
+            troubles.lock().add(&end);
+            let (mut waiting, why) = (shared.lock(), format!("the driver {}", end.why));
             for (_, sender) in waiting.senders.drain() {
                 let _ = sender.send(Err(why.clone()));
             }
             waiting.ended = Some(why);
         });
         tasks.spawn(reading);
+
         Ok(DriverProcess {
             lines,
             waiting,
@@ -361,6 +369,7 @@ fn handle_reply(line: &[u8], waiting: &Mutex<OpenRequests>) -> Result<(), String
     let of_client = || require(answer.client, "client").map(RequestKey::Open);
     let of_id = || require(answer.id, "id").map(RequestKey::Invoke);
     let error_or = |default: &str| answer.error.as_deref().unwrap_or(default).to_owned();
+
     let (key, completion) = match answer.kind.as_str() {
         "hello_ok" if answer.version == Some(VERSION) => {
             (RequestKey::Hello, Completion::Ok(Value::Null))
@@ -390,7 +399,8 @@ fn handle_reply(line: &[u8], waiting: &Mutex<OpenRequests>) -> Result<(), String
             return Err(wrote(problem));
         }
     };
-    let sender = lock(waiting).senders.remove(&key);
+
+    let sender = waiting.lock().senders.remove(&key);
     let sender =
         sender.ok_or_else(|| wrote("which answers no open request, or answers one twice"))?;
     // The client may have given up.
@@ -427,7 +437,7 @@ impl DriverProcess {
     async fn request(&self, key: RequestKey, request: &DriverRequest<'_>) -> DriverResult {
         let (answer, answered) = oneshot::channel();
         {
-            let mut waiting = lock(&self.waiting);
+            let mut waiting = self.waiting.lock();
             if let Some(why) = &waiting.ended {
                 return Err(why.clone());
             }
@@ -511,6 +521,7 @@ impl DriverClient {
                 }
             },
         };
+
         let id = self.driver.next_id.fetch_add(1, Ordering::Relaxed);
         let request = DriverRequest::Invoke {
             client: *client,
@@ -520,12 +531,13 @@ impl DriverClient {
             value: &invocation.value,
         };
         let reply = session.request(RequestKey::Invoke(id), &request);
+
         let is_ack = signature(&invocation.f).answer == AnswerKind::Ack;
         let keeps_argument =
             is_ack && invocation.value != Value::Null && !self.driver.has_own_operations;
         match tokio::time::timeout_at(deadline, reply).await {
             Ok(Ok(completion)) => {
-                lock(&self.driver.exits).has_served = true;
+                self.driver.exits.lock().has_served = true;
                 match completion {
                     Completion::Ok(_) if keeps_argument => Completion::Ok(Value::Null),
                     completion => completion,
@@ -548,11 +560,6 @@ impl Client for DriverClient {
     fn node(&self) -> NodeNumber {
         self.node
     }
-}
-
-/// Ignores poisoning: each critical section is a single insert, removal or assignment.
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

@@ -6,9 +6,11 @@
 //! | [`system`] | the traits [`System`] and [`Client`], and their types |
 //! | [`contract`] | the faults that a system promises to survive |
 //! | [`manifest`], [`manifest_schema`] | reads and checks a `system.toml`; its fields |
+//! | [`service`] | the services of a manifest: how their nodes are started, probed and stopped |
 //! | [`settings`] | the settings of a manifest that users can choose |
 //! | [`template`] | texts with placeholders, such as `{address}` |
 //! | [`readiness`] | checks whether a node is ready, or leads |
+//! | `http` | the requests and answers of HTTP, for probes and drivers |
 //! | [`manifest_system`] | implements the traits for the system of a manifest |
 //! | [`command`] | runs commands that control a node |
 //! | [`driver`] | runs a driver: a client program that exchanges lines of JSON |
@@ -38,6 +40,7 @@ pub mod contract;
 pub mod did_you_mean;
 pub mod driver;
 pub mod fd_exhaustion;
+mod http;
 pub mod log_files;
 pub mod log_tail;
 pub mod log_times;
@@ -52,6 +55,7 @@ mod python_helpers;
 mod python_modules;
 pub mod quantity;
 pub mod readiness;
+pub mod service;
 pub mod settings;
 pub mod shipped;
 pub mod skeleton;

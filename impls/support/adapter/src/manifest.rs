@@ -6,6 +6,7 @@ use std::fmt::Display;
 use std::path::{Path, PathBuf};
 
 use crate::manifest_schema::{Command, ManifestSchema};
+use crate::service::Service;
 use crate::settings::{Settings, apply_settings, check_chosen};
 use crate::shipped::{self, SYSTEMS};
 use crate::system::{Capability, CommandLine, NodePlan};
@@ -16,9 +17,6 @@ use crate::toml_fields::{self, TomlError, line_and_column};
 pub const FILE: &str = "system.toml";
 
 const VERSION: u32 = 1;
-
-/// The entry of `path` that stands for the folders of the environment variable.
-const USUAL_PATH: &str = "$PATH";
 
 /// The folder within a run that has the files of a built-in description.
 const SHIPPED_FOLDER: &str = "system";
@@ -95,11 +93,11 @@ impl Manifest {
     /// The optional capabilities of the system.
     pub fn capabilities(&self) -> &'static [Capability] {
         use Capability::{Leader, Membership, Upgrade};
-        let says = &self.says;
+        let services = || self.says.services();
         match (
-            says.node.leader.is_some(),
-            says.membership.is_some(),
-            says.upgrade.is_some(),
+            services().any(|service| service.leader.is_some()),
+            services().any(|service| service.membership().is_some()),
+            services().any(|service| service.upgrade.is_some()),
         ) {
             (false, false, false) => &[],
             (false, false, true) => &[Upgrade],
@@ -129,64 +127,71 @@ impl Manifest {
         TemplateContext {
             plan: Some(plan),
             here: &self.here,
-            nodes: Some(&self.says.nodes),
+            nodes: Some(self.says.service_of(plan.node).nodes),
         }
     }
 
     /// The path of a command's program, which may only depend on the manifest's folder.
     pub fn program_of(&self, command: &Command<Template>) -> Result<PathBuf, String> {
-        let name = command.0[0].fill_without_node(&self.here);
-        self.program(&name, &self.says.node.needs)
+        self.command_program(self.says.client_service(), command)
     }
 
-    /// A command with the placeholders of a node replaced. Its program is empty if
-    /// [`Manifest::program_of`] finds none.
+    /// Like [`Manifest::program_of`], for a command of this service.
+    pub(crate) fn command_program(
+        &self,
+        service: Service<'_>,
+        command: &Command<Template>,
+    ) -> Result<PathBuf, String> {
+        let name = command.0[0].fill_without_node(&self.here);
+        self.service_program(service, &name)
+    }
+
+    /// A command with the placeholders of a node replaced. Its program is empty if it is not found.
     pub fn command_line(&self, command: &Command<Template>, plan: &NodePlan) -> CommandLine {
+        let service = self.says.service_of(plan.node);
         let arguments = command.0[1..].iter();
         CommandLine {
-            program: self.program_of(command).unwrap_or_default(),
+            program: self.command_program(service, command).unwrap_or_default(),
             arguments: arguments
                 .map(|word| word.fill(self.context(plan)))
                 .collect(),
-            environment: self.path_variable().into_iter().collect(),
+            environment: service.path_variable().into_iter().collect(),
         }
     }
 
-    /// `PATH` and its value, if the manifest adds folders to it.
+    /// `PATH` and its value for drivers and tests, if the manifest adds folders to it.
     pub fn path_variable(&self) -> Option<(String, String)> {
-        self.says.program().filter(|it| !it.path.is_empty())?;
-        let path = std::env::join_paths(self.path()).ok()?;
-        Some(("PATH".to_owned(), path.to_string_lossy().into_owned()))
+        self.says.client_service().path_variable()
     }
 
-    /// The folders that are searched for programs: those in the manifest, with the newest version
-    /// first. `PATH` comes last, or where the manifest has `$PATH`.
+    /// The folders that are searched for the programs of drivers and tests: those in the manifest,
+    /// with the newest version first. `PATH` comes last, or where the manifest has `$PATH`.
     pub fn path(&self) -> Vec<PathBuf> {
-        let named = self.says.program().map_or(&[][..], |program| &program.path);
-        let usual = std::env::var_os("PATH").unwrap_or_default();
-
-        let mut folders = Vec::new();
-        for pattern in named {
-            if pattern == USUAL_PATH {
-                folders.extend(std::env::split_paths(&usual));
-                continue;
-            }
-            let found = glob::glob(pattern).into_iter().flatten().flatten();
-            let mut found: Vec<PathBuf> = found.collect();
-            found.sort_by_key(|folder| std::cmp::Reverse(version_numbers(folder)));
-            folders.extend(found);
-        }
-
-        if !named.iter().any(|pattern| pattern == USUAL_PATH) {
-            folders.extend(std::env::split_paths(&usual));
-        }
-        folders
+        self.says.client_service().search_path()
     }
 
     /// Finds the program of a command. A name with a slash is relative to the manifest's folder.
     /// The error for a missing program includes `needs`, the command that installs it.
     pub fn program(&self, name: &str, needs: &str) -> Result<PathBuf, String> {
-        let places = || self.path().into_iter().map(|folder| folder.join(name));
+        self.find_program(self.says.client_service(), name, needs)
+    }
+
+    /// Like [`Manifest::program`], with the folders and the `needs` of a service.
+    pub(crate) fn service_program(
+        &self,
+        service: Service<'_>,
+        name: &str,
+    ) -> Result<PathBuf, String> {
+        self.find_program(service, name, service.needs)
+    }
+
+    fn find_program(
+        &self,
+        service: Service<'_>,
+        name: &str,
+        needs: &str,
+    ) -> Result<PathBuf, String> {
+        let places = || service.search_path().into_iter().map(|it| it.join(name));
         let found = match name.contains('/') {
             true => Some(self.here.join(name)).filter(|path| path.exists()),
             false => places().find(|place| place.is_file()),
@@ -218,6 +223,7 @@ fn read(text: &str, chosen: &Settings) -> Result<ManifestSchema, TomlError> {
         what,
         at: field_offset(text, field),
     };
+
     if says.version != VERSION {
         let what = format!("expected version = {VERSION}, not {}", says.version);
         return Err(mistake(("version", what)));
@@ -226,18 +232,7 @@ fn read(text: &str, chosen: &Settings) -> Result<ManifestSchema, TomlError> {
     let has_count = field_offset(text, "nodes").is_some();
     says.name_nodes(has_count).map_err(mistake)?;
     says.check().map_err(mistake)?;
-    let has_damage = says.program().is_some_and(|it| !it.damage.is_empty());
-    let contract = &says.contract;
-    if !has_damage && (contract.loses_disks || contract.damaged_nodes.is_some()) {
-        let what = "`loses-disks` and `damaged-nodes` are about the fault `damage`, which needs files \
-                    under [node], as in damage = [\"wal/*\"]";
-        return Err(mistake(("contract", what.to_owned())));
-    }
-    if contract.damaged_nodes == Some(crate::Extent::None) {
-        let what = "expected `damaged-nodes` of \"one\", \"minority\" or \"all\"; for no damage, \
-                    write stands = { damage = \"none\" }";
-        return Err(mistake(("contract", what.to_owned())));
-    }
+
     says.text = text.to_owned();
     let promised = says.client.promises();
     says.level = says.level.or(promised.map(str::to_owned));
@@ -255,12 +250,6 @@ fn field_offset(text: &str, field: &str) -> Option<usize> {
         at += line.len();
     }
     None
-}
-
-fn version_numbers(path: &Path) -> Vec<u64> {
-    let text = path.to_string_lossy().into_owned();
-    let numbers = text.split(|c: char| !c.is_ascii_digit());
-    numbers.filter_map(|number| number.parse().ok()).collect()
 }
 
 #[cfg(test)]
@@ -523,6 +512,35 @@ command = ["sh", "driver"]
         ] {
             let error = read(text).unwrap_err();
             assert!(error.starts_with(expected), "{error}");
+        }
+    }
+
+    #[test]
+    fn each_key_of_the_other_kind_of_node_is_refused_by_its_name() {
+        for line in [
+            "advertises = false",
+            "messages = \"lines\"",
+            "environment = {}",
+            "files = {}",
+            "user = \"me\"",
+            "damage = []",
+            "programs = []",
+            "path = []",
+            "restarts = \"on-failure\"",
+            "prepare = []",
+            "log-never = []",
+            "log-sometimes = []",
+        ] {
+            let (key, _) = line.split_once(' ').unwrap();
+            let text = ELSEWHERE.replace("[node]", &format!("[node]\n{line}"));
+            let error = read(&text).unwrap_err();
+            assert!(error.ends_with(&format!("`{key}` needs it")), "{error}");
+        }
+
+        for key in ["start", "kill", "pause", "resume"] {
+            let text = WHOLE.replace("[node]", &format!("[node]\n{key} = [\"sh\"]"));
+            let error = read(&text).unwrap_err();
+            assert!(error.contains(&format!("no `{key}` next to")), "{error}");
         }
     }
 

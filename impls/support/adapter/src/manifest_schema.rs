@@ -2,6 +2,8 @@
 //!
 //! Nodes run on this machine or elsewhere. The harness starts and stops programs on this machine.
 //! For nodes that run elsewhere, it has their addresses, and commands that control them.
+//!
+//! These types follow the file. [`crate::service`] groups them by the nodes that they describe.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,7 +11,6 @@ use std::time::Duration;
 use serde::{Deserialize, Deserializer, de};
 
 use crate::contract::Contract;
-use crate::readiness::{NodeProbe, Pattern};
 use crate::settings::Settings;
 use crate::span::parse_span;
 use crate::system::NodeNumber;
@@ -18,11 +19,13 @@ use crate::toml_fields::parsed_from_text;
 
 mod client;
 mod cluster;
+mod node;
 mod test;
 mod workload;
 
 pub use client::ClientTable;
 pub use cluster::{ClusterTable, CommandList, HostName, MemberWord, MembershipTable, UpgradeTable};
+pub use node::{Commands, Deployment, NodeTable, Program, Restarts};
 pub use test::TestTable;
 pub use workload::{HISTORY, WorkloadTable, WorkloadWord};
 
@@ -102,95 +105,6 @@ pub struct NodeAddress {
     pub host: String,
     /// The port, if there is one.
     pub port: Option<u16>,
-}
-
-/// How a node runs.
-#[derive(Clone, Debug, PartialEq, Deserialize)]
-#[serde(try_from = "NodeFields")]
-pub struct NodeTable {
-    /// The ports for clients and peers; the clients' port comes first.
-    pub ports: Vec<u16>,
-    /// The check for whether it is ready.
-    pub ready: NodeProbe,
-    /// The check for whether it leads.
-    pub leader: Option<NodeProbe>,
-    /// Whether a node may refuse all clients while others serve.
-    pub standbys: bool,
-    /// The command that prints the version of its program.
-    pub version: Option<Command<Template>>,
-    /// The command that installs missing programs.
-    pub needs: String,
-    /// Where and how it runs.
-    pub runs: Deployment,
-}
-
-/// Where nodes run.
-#[derive(Clone, Debug, PartialEq)]
-pub enum Deployment {
-    /// On this machine, as processes of the harness.
-    Here(Box<Program>),
-    /// Elsewhere, controlled by commands.
-    Elsewhere(Box<Commands>),
-}
-
-/// A node's process.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Program {
-    /// The program and its arguments.
-    pub command: Command<Template>,
-    /// Whether nodes tell each other their own addresses, which rules out a proxy between them.
-    pub advertises: bool,
-    /// Whether every message between nodes is a line, so that single ones can be lost.
-    pub sends_lines: bool,
-    /// Additional environment variables.
-    pub environment: BTreeMap<String, Template>,
-    /// Files to write into its folder before it starts, by name.
-    pub files: BTreeMap<FileName, Template>,
-    /// The user that it sees instead of root.
-    pub user: Option<String>,
-    /// The signal that shuts it down.
-    pub stop: Option<StopSignal>,
-    /// When it is restarted after it has ended by itself.
-    pub restarts: Option<Restarts>,
-    /// Log files or patterns for them, in addition to its output.
-    pub logs: Vec<Template>,
-    /// Files in its data folder that it can do without.
-    pub damage: Vec<FilePattern>,
-    /// Other programs that the command starts.
-    pub programs: Vec<String>,
-    /// Folders that are searched for programs, before `PATH` unless `$PATH` is among them.
-    pub path: Vec<String>,
-    /// The commands that run before its first start.
-    pub prepare: CommandList,
-    /// Patterns that no line of its logs may match.
-    pub log_never: Vec<Pattern>,
-    /// Patterns that some line of the logs should match.
-    pub log_sometimes: Vec<Pattern>,
-}
-
-/// When a supervisor restarts a node.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Restarts {
-    /// After every end but an exit with 0.
-    OnFailure,
-}
-
-/// The commands that control a node that runs elsewhere.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Commands {
-    /// Starts it with its existing data.
-    pub start: Option<Command<Template>>,
-    /// Shuts it down.
-    pub stop: Option<Command<Template>>,
-    /// Kills it.
-    pub kill: Option<Command<Template>>,
-    /// Pauses it.
-    pub pause: Option<Command<Template>>,
-    /// Continues it.
-    pub resume: Option<Command<Template>>,
-    /// Prints its log.
-    pub logs: Option<Command<Template>>,
 }
 
 /// A fault that the manifest defines.
@@ -350,9 +264,14 @@ impl Nodes {
 
     /// The address of a node that runs elsewhere.
     pub fn place(&self, node: NodeNumber) -> Option<&NodeAddress> {
+        self.addresses().get(usize::from(node).checked_sub(1)?)
+    }
+
+    /// The addresses of the nodes that run elsewhere.
+    pub(crate) fn addresses(&self) -> &[NodeAddress] {
         match self {
-            Nodes::Count(_) | Nodes::Named(_) => None,
-            Nodes::Elsewhere(places) => places.get(usize::from(node).checked_sub(1)?),
+            Nodes::Count(_) | Nodes::Named(_) => &[],
+            Nodes::Elsewhere(places) => places,
         }
     }
 }
@@ -432,273 +351,39 @@ impl NodeAddress {
     }
 }
 
-#[derive(Clone, Copy, Deserialize)]
-#[serde(rename_all = "lowercase")]
-enum MessageFraming {
-    Lines,
-}
-
-/// All fields of `[node]`, for every kind of node.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields, rename_all = "kebab-case")]
-struct NodeFields {
-    ports: Option<Ports>,
-    ready: Option<NodeProbe>,
-    leader: Option<NodeProbe>,
-    #[serde(default)]
-    standbys: bool,
-    version: Option<Command<Template>>,
-    #[serde(default)]
-    needs: String,
-    command: Option<Command<Template>>,
-    advertises: Option<bool>,
-    messages: Option<MessageFraming>,
-    environment: Option<BTreeMap<String, Template>>,
-    files: Option<BTreeMap<FileName, Template>>,
-    user: Option<String>,
-    damage: Option<Vec<FilePattern>>,
-    programs: Option<Vec<String>>,
-    path: Option<Vec<String>>,
-    restarts: Option<Restarts>,
-    prepare: Option<CommandList>,
-    log_never: Option<Vec<Pattern>>,
-    log_sometimes: Option<Vec<Pattern>>,
-    /// A signal here, a command elsewhere.
-    stop: Option<StopField>,
-    /// Files here, a command elsewhere.
-    logs: Option<Vec<Template>>,
-    start: Option<Command<Template>>,
-    kill: Option<Command<Template>>,
-    pause: Option<Command<Template>>,
-    resume: Option<Command<Template>>,
-}
-
-enum StopField {
-    Signal(StopSignal),
-    Command(Command<Template>),
-}
-
-impl<'de> Deserialize<'de> for StopField {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        struct Visitor;
-        impl<'de> de::Visitor<'de> for Visitor {
-            type Value = StopField;
-
-            fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-                f.write_str("a signal, or a command if nodes run elsewhere")
-            }
-
-            fn visit_str<E: de::Error>(self, text: &str) -> Result<StopField, E> {
-                let signal = StopSignal::new(text.to_owned());
-                signal.map(StopField::Signal).map_err(E::custom)
-            }
-
-            fn visit_seq<A: de::SeqAccess<'de>>(self, words: A) -> Result<StopField, A::Error> {
-                let words = de::value::SeqAccessDeserializer::new(words);
-                Command::deserialize(words).map(StopField::Command)
-            }
-        }
-        deserializer.deserialize_any(Visitor)
-    }
-}
-
-impl TryFrom<NodeFields> for NodeTable {
-    type Error = String;
-
-    fn try_from(fields: NodeFields) -> Result<NodeTable, String> {
-        let is_here = fields.command.is_some();
-        let of_here = [
-            ("advertises", fields.advertises.is_some()),
-            ("messages", fields.messages.is_some()),
-            ("environment", fields.environment.is_some()),
-            ("files", fields.files.is_some()),
-            ("user", fields.user.is_some()),
-            ("damage", fields.damage.is_some()),
-            ("programs", fields.programs.is_some()),
-            ("path", fields.path.is_some()),
-            ("restarts", fields.restarts.is_some()),
-            ("prepare", fields.prepare.is_some()),
-            ("log-never", fields.log_never.is_some()),
-            ("log-sometimes", fields.log_sometimes.is_some()),
-        ];
-        let of_elsewhere = [
-            ("start", fields.start.is_some()),
-            ("kill", fields.kill.is_some()),
-            ("pause", fields.pause.is_some()),
-            ("resume", fields.resume.is_some()),
-        ];
-        let given = |names: &[(&'static str, bool)]| {
-            let mut names = names.iter().filter(|(_, given)| *given);
-            names.next().map(|(name, _)| *name)
-        };
-        if is_here && let Some(name) = given(&of_elsewhere) {
-            return Err(format!(
-                "expected no `{name}` next to `command`: it is for nodes that run elsewhere, \
-                 with their addresses in [nodes]"
-            ));
-        }
-        if !is_here && let Some(name) = given(&of_here) {
-            return Err(format!(
-                "missing field `command`, which starts a node here; `{name}` needs it"
-            ));
-        }
-        for (one, other) in [("pause", "resume"), ("resume", "pause"), ("kill", "start")] {
-            let has = |name| of_elsewhere.contains(&(name, true));
-            if has(one) && !has(other) {
-                return Err(format!("missing field `{other}`, which undoes `{one}`"));
-            }
-        }
-        let ports = fields.ports.map_or_else(Vec::new, |ports| ports.0);
-        let (stop_signal, stop_command) = match fields.stop {
-            Some(StopField::Signal(signal)) => (Some(signal), None),
-            Some(StopField::Command(words)) => (None, Some(words)),
-            None => (None, None),
-        };
-        let runs = match fields.command {
-            Some(_) if ports.is_empty() => return Err("missing field `ports`".to_owned()),
-            Some(_) if stop_command.is_some() => {
-                return Err("expected `stop` to be a signal such as \"SIGINT\"".to_owned());
-            }
-            None if stop_signal.is_some() => {
-                let why = "expected `stop` to be a command, because the nodes run elsewhere; \
-                           or is `command` missing, which starts a node here?";
-                return Err(why.to_owned());
-            }
-            Some(command) => Deployment::Here(Box::new(Program {
-                command,
-                advertises: fields.advertises.unwrap_or(false),
-                sends_lines: fields.messages.is_some(),
-                environment: fields.environment.unwrap_or_default(),
-                files: fields.files.unwrap_or_default(),
-                user: fields.user,
-                stop: stop_signal,
-                logs: fields.logs.unwrap_or_default(),
-                damage: fields.damage.unwrap_or_default(),
-                programs: fields.programs.unwrap_or_default(),
-                path: fields.path.unwrap_or_default(),
-                restarts: fields.restarts,
-                prepare: fields.prepare.unwrap_or_default(),
-                log_never: fields.log_never.unwrap_or_default(),
-                log_sometimes: fields.log_sometimes.unwrap_or_default(),
-            })),
-            None => Deployment::Elsewhere(Box::new(Commands {
-                start: fields.start,
-                stop: stop_command,
-                kill: fields.kill,
-                pause: fields.pause,
-                resume: fields.resume,
-                logs: fields.logs.filter(|words| !words.is_empty()).map(Command),
-            })),
-        };
-        Ok(NodeTable {
-            ports,
-            ready: fields.ready.unwrap_or(NodeProbe::Tcp(None)),
-            leader: fields.leader,
-            standbys: fields.standbys,
-            version: fields.version,
-            needs: fields.needs,
-            runs,
-        })
-    }
-}
-
 impl ManifestSchema {
     /// Finds fields that contradict each other. Returns one of them, and how to correct it.
     pub(crate) fn check(&self) -> Result<(), (&'static str, String)> {
         self.test.iter().try_for_each(TestTable::check)?;
         self.check_changes()?;
+        self.node.check(&self.nodes)?;
 
-        let places = match (&self.nodes, &self.node.runs) {
-            (Nodes::Count(_) | Nodes::Named(_), Deployment::Here(_)) => return Ok(()),
-            (Nodes::Count(_) | Nodes::Named(_), Deployment::Elsewhere(_)) => {
-                let what = "missing field `command`, which starts a node; if nodes run elsewhere, \
-                            list their addresses in [nodes]";
-                return Err(("node", what.to_owned()));
-            }
-            (Nodes::Elsewhere(_), Deployment::Here(_)) => {
-                let what = "expected no addresses: nodes that `command` starts here get their own; \
-                            for nodes that run elsewhere, use `start`, `kill` and so on instead";
-                return Err(("nodes", what.to_owned()));
-            }
-            (Nodes::Elsewhere(places), Deployment::Elsewhere(_)) => places,
-        };
-        let has_port = |place: &NodeAddress| place.port.is_some() || !self.node.ports.is_empty();
-        let without_port = places.iter().find(|place| !has_port(place));
-        let what = match (&self.node.ready, without_port) {
-            (
-                NodeProbe::Tcp(None) | NodeProbe::Http(None, _) | NodeProbe::Https(None, _),
-                Some(place),
-            ) => format!(
-                "expected `ports`, or a port in the address (\"{}:7000\"), to see when a node is ready",
-                place.text
-            ),
-            (NodeProbe::Log(_), _) => {
-                "expected `ready` to be tcp, http or command: nodes that run \
-                                       elsewhere have no log here"
-                    .to_owned()
-            }
-            _ => return Ok(()),
-        };
-        Err(("node", what))
-    }
-
-    /// All commands except those of the driver, of the tests and of `[membership]`.
-    pub(crate) fn commands(&self) -> Vec<&Command<Template>> {
-        let of_node: Vec<_> = match &self.node.runs {
-            Deployment::Here(program) => [&program.command]
-                .into_iter()
-                .chain(&program.prepare.0)
-                .collect(),
-            Deployment::Elsewhere(it) => {
-                let all = [
-                    &it.start, &it.stop, &it.kill, &it.pause, &it.resume, &it.logs,
-                ];
-                all.into_iter().flatten().collect()
-            }
-        };
-        let of_faults = self.faults.values();
-        let of_faults = of_faults.flat_map(|fault| [&fault.install, &fault.heal]);
-        let all = of_node.into_iter().chain(of_faults);
-        let all = all
-            .chain(&self.cluster.setup.0)
-            .chain(self.maintenance.values());
-        all.chain(&self.node.version).collect()
+        for service in self.services() {
+            service
+                .check_contract()
+                .map_err(|what| ("contract", what))?;
+        }
+        Ok(())
     }
 
     /// Whether nodes that run here must be reached by their host names.
     pub fn needs_host_names(&self) -> bool {
-        let Some(program) = self.program() else {
-            return false;
-        };
-        let tests = self.test.iter();
-        let of_tests = tests
-            .clone()
-            .flat_map(|it| it.command.iter().chain(&it.finally));
-        let commands = self.commands().into_iter().chain(of_tests);
-        let of_members = self.membership.iter();
-        let of_members = of_members.flat_map(|it| it.remove.0.iter().chain(&it.add.0));
-
-        let mut texts = commands
-            .flat_map(|command| &command.0)
-            .chain(of_members.flat_map(MemberWord::parts))
-            .chain(tests.flat_map(|it| it.environment.values()))
-            .chain(program.environment.values())
-            .chain(program.files.values());
-        matches!(self.nodes, Nodes::Named(_)) || texts.any(Template::has_host)
+        let is_used_by_tests = self.test.iter().any(TestTable::has_host);
+        let mut local = self.services().filter(|service| !service.is_remote());
+        local.any(|service| {
+            let is_named = matches!(service.nodes, Nodes::Named(_));
+            is_named || is_used_by_tests || service.inventory().has_host()
+        })
     }
 
     /// The fault that the manifest defines with this name.
     pub fn fault(&self, name: &str) -> Option<&FaultTable> {
-        let mut all = self.faults.iter();
-        all.find(|(own, _)| own.0 == name).map(|(_, fault)| fault)
+        self.services().find_map(|service| service.fault(name))
     }
 
-    /// The program that the harness starts for each node, if it does.
+    /// The program that the harness starts for each node that clients use, if it does.
     pub fn program(&self) -> Option<&Program> {
-        match &self.node.runs {
-            Deployment::Here(program) => Some(program),
-            Deployment::Elsewhere(_) => None,
-        }
+        self.client_service().program()
     }
 }
 

@@ -1,24 +1,28 @@
 //! Implements the traits for the system of a manifest.
 
 mod changes;
+mod node;
 
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use serde_json::json;
 use tokio::time::timeout;
 
 use self::changes::NodeManifests;
+use self::node::{ServiceNode, write_files};
 use crate::antithesis;
 use crate::command;
-use crate::driver::{Driver, DriverClient, lock};
+use crate::driver::{Driver, DriverClient};
 use crate::manifest::Manifest;
-use crate::manifest_schema::{Command, Deployment, FaultTable, Nodes};
-use crate::program_info::{ProgramInfo, ask_version, is_wrapper, main_file};
+use crate::manifest_schema::{FaultTable, Nodes};
+use crate::program_info::ProgramInfo;
 use crate::python_helpers;
 use crate::python_modules::find_python;
 use crate::readiness::{CURL, NodeProbe};
+use crate::service::{Placement, Service};
 use crate::shipped::protocols::{Access, VARIABLE};
 use crate::span::Seconds;
 use crate::system::{
@@ -26,7 +30,6 @@ use crate::system::{
     Completion, Invocation, MemberCommands, NodeNumber, NodePlan, NodeStatus, NodeTimeouts,
     ProcessOptions, System, Versions,
 };
-use crate::template::{Template, TemplateContext};
 
 const DRIVER_LOG: &str = "driver.log";
 
@@ -90,49 +93,18 @@ impl ManifestSystem {
         }
     }
 
-    fn context<'a>(&'a self, plan: &'a NodePlan) -> TemplateContext<'a> {
-        self.manifest.context(plan)
+    /// A node with its service, at the version that it runs now.
+    fn node<'a>(&'a self, plan: &'a NodePlan) -> ServiceNode<'a> {
+        ServiceNode::new(self.nodes.of(plan.node), plan)
     }
 
-    /// `new` has checked that the program exists.
-    fn command_line(&self, command: &Command<Template>, plan: &NodePlan) -> CommandLine {
-        self.nodes.of(plan.node).command_line(command, plan)
-    }
-
-    /// A command with the environment of a node.
-    fn node_command(&self, command: &Command<Template>, plan: &NodePlan) -> CommandLine {
-        let program = self.nodes.of(plan.node).says.program();
-        let variables = program.into_iter().flat_map(|it| &it.environment);
-        let variables =
-            variables.map(|(name, value)| (name.clone(), value.fill(self.context(plan))));
-
-        let mut line = self.command_line(command, plan);
-        line.environment.extend(variables);
-        line
-    }
-
-    /// The names and texts of the files in a node's folder.
-    fn files(&self, plan: &NodePlan) -> Vec<(String, String)> {
-        let program = self.nodes.of(plan.node).says.program();
-        let files = program.into_iter().flat_map(|it| &it.files);
-        let files = files.map(|(name, text)| (name.0.clone(), text.fill(self.context(plan))));
-        files.collect()
-    }
-
-    /// The time limit of a single probe. Connections are fast, but a program such as `rabbitmqctl`
-    /// takes a while to start.
-    fn probe_timeout(&self, probe: &NodeProbe) -> Duration {
-        let default = match probe {
-            NodeProbe::Tcp(_) | NodeProbe::Line(..) => Duration::from_secs(1),
-            _ => Duration::from_secs(5),
-        };
-        let given = self.manifest.says.limits.probe;
-        given.map_or(default, |limit| limit.0)
+    fn services(&self) -> impl Iterator<Item = Service<'_>> {
+        self.manifest.says.services()
     }
 
     async fn run_probe(&self, probe: &NodeProbe, plan: &NodePlan) -> Result<(), String> {
-        let limit = self.probe_timeout(probe);
-        let answer = timeout(limit, probe.ask(self.context(plan))).await;
+        let limit = probe_timeout(self.manifest.says.service_of(plan.node), probe);
+        let answer = timeout(limit, probe.ask(self.manifest.context(plan))).await;
         answer.unwrap_or_else(|_| {
             let file = self.manifest.path.display();
             Err(format!(
@@ -142,77 +114,96 @@ impl ManifestSystem {
         })
     }
 
-    /// The file that a node runs, if it runs here. Of the other programs that it starts, the one that
-    /// is asked for its version counts instead, or the first one if the command is only a wrapper.
-    fn main_program(&self, plan: &NodePlan, asked: Option<&CommandLine>) -> Option<PathBuf> {
-        let manifest = self.nodes.of(plan.node);
-        let others = manifest.says.program()?.programs.iter();
-        let others = others.flat_map(|name| manifest.program(name, ""));
-        let others: Vec<PathBuf> = others.collect();
-
-        if let Some(asked) = asked.filter(|line| others.contains(&line.program)) {
-            return Some(asked.program.clone());
-        }
-        let command = self.command(plan);
-        match others.first() {
-            Some(first) if is_wrapper(&command) => Some(first.clone()),
-            _ => Some(main_file(&command)),
-        }
-    }
-
     /// The address of a node for the driver. A certificate has the name that the manifest gives.
     fn address(&self, plan: &NodePlan) -> String {
-        if let nodes @ Nodes::Named(_) = &self.manifest.says.nodes {
+        if let nodes @ Nodes::Named(_) = self.manifest.says.service_of(plan.node).nodes {
             return nodes.host(plan.node);
         }
         let ip = plan.client_listen.ip();
-        self.context(plan).address(plan.node, ip)
+        self.manifest.context(plan).address(plan.node, ip)
+    }
+
+    /// Builds the command line of the driver. A user's driver also gets the helpers, in `folder`.
+    fn driver_command(&self, program: PathBuf, folder: &Path) -> Result<CommandLine, String> {
+        let table = &self.manifest.says.client;
+        let here = &self.manifest.here;
+        let arguments = table.command.0[1..].iter();
+        let environment = table.environment.iter();
+        let environment = environment.map(|(name, value)| (name.clone(), value.fill(here)));
+        let access = table.speaks.as_ref().map(|access| Access {
+            port: self.ports().first().copied(),
+            ..access.clone()
+        });
+        let access = access.map(|access| (VARIABLE.to_owned(), json!(access).to_string()));
+        let mut command = CommandLine {
+            program,
+            arguments: arguments.map(|word| word.fill(here)).collect(),
+            environment: environment.chain(access).collect(),
+        };
+
+        if table.speaks.is_none() {
+            let helpers = folder.join(HELPERS);
+            let supplied = python_helpers::supply(&mut command, &helpers);
+            supplied.map_err(|error| format!("cannot write {}: {error}", helpers.display()))?;
+
+            let output = antithesis::output_folder(folder, antithesis::DRIVER);
+            let supplied = antithesis::supply(&mut command.environment, &output);
+            supplied.map_err(|error| format!("cannot create {}: {error}", output.display()))?;
+            antithesis::supply_stop_faults(&mut command.environment, folder);
+        }
+        Ok(command)
     }
 }
 
 /// Checks that the programs of a manifest exist, except those of the driver and the tests.
 fn find_programs(manifest: &Manifest) -> Result<(), String> {
-    let schema = &manifest.says;
-    for command in schema.commands() {
-        manifest.program_of(command)?;
-    }
-    for name in schema.program().iter().flat_map(|node| &node.programs) {
-        manifest.program(name, &schema.node.needs)?;
-    }
+    for service in manifest.says.services() {
+        let inventory = service.inventory();
+        for command in inventory.commands {
+            manifest.command_program(service, command)?;
+        }
+        for name in inventory.programs {
+            manifest.service_program(service, name)?;
+        }
+        for command in inventory.member_commands {
+            let name = command.0[0].parts()[0].fill_without_node(&manifest.here);
+            manifest.service_program(service, &name)?;
+        }
 
-    for command in schema
-        .membership
-        .iter()
-        .flat_map(|it| [&it.remove, &it.add])
-    {
-        let name = command.0[0].parts()[0].fill_without_node(&manifest.here);
-        manifest.program(&name, &schema.node.needs)?;
-    }
-
-    let joined = schema.membership.iter().flat_map(|it| &it.joined);
-    let mut probes = [&schema.node.ready]
-        .into_iter()
-        .chain(&schema.node.leader)
-        .chain(joined);
-    if probes.any(|probe| matches!(probe, NodeProbe::Https(..))) {
-        manifest.program(CURL, "apt install curl, which asks `https` probes")?;
+        let mut probes = inventory.probes.into_iter();
+        if probes.any(|probe| matches!(probe, NodeProbe::Https(..))) {
+            manifest.program(CURL, "apt install curl, which asks `https` probes")?;
+        }
     }
     Ok(())
 }
 
-/// Creates the data folder of a node, and writes files next to it.
-fn write_files(plan: &NodePlan, files: Vec<(String, String)>) -> Result<(), String> {
-    let folder = plan.data.parent().unwrap_or(&plan.data);
-    let wrote = std::fs::create_dir_all(&plan.data);
-    wrote.map_err(|error| format!("cannot create {}: {error}", plan.data.display()))?;
+/// The time limit of a single probe. Connections are fast, but a program such as `rabbitmqctl`
+/// takes a while to start.
+fn probe_timeout(service: Service<'_>, probe: &NodeProbe) -> Duration {
+    let default = match probe {
+        NodeProbe::Tcp(_) | NodeProbe::Line(..) => Duration::from_secs(1),
+        _ => Duration::from_secs(5),
+    };
+    service.limits.probe.map_or(default, |limit| limit.0)
+}
 
-    for (name, text) in files {
-        let path = folder.join(name);
-        let wrote = std::fs::create_dir_all(path.parent().unwrap_or(folder))
-            .and_then(|()| std::fs::write(&path, text));
-        wrote.map_err(|error| format!("cannot write {}: {error}", path.display()))?;
+/// The time limits for the nodes of a service.
+fn node_timeouts(service: Service<'_>) -> NodeTimeouts {
+    let default = NodeTimeouts::default();
+    let restart = match service.placement {
+        Placement::Local(_) => default.start,
+        Placement::Remote(_) => command::LIMIT,
+    };
+    let probes = [service.ready].into_iter().chain(service.leader);
+    let probing: Duration = probes.map(|probe| probe_timeout(service, probe)).sum();
+
+    NodeTimeouts {
+        start: service.limits.start.map_or(default.start, |limit| limit.0),
+        restart: service.limits.restart.map_or(restart, |limit| limit.0),
+        // Each probe reports its own timeout, so this one must be longer.
+        status: default.status + probing,
     }
-    Ok(())
 }
 
 impl System for ManifestSystem {
@@ -221,54 +212,39 @@ impl System for ManifestSystem {
     }
 
     fn command(&self, plan: &NodePlan) -> CommandLine {
-        let Some(program) = self.nodes.of(plan.node).says.program() else {
-            unreachable!("nodes that run elsewhere are started by a deed")
-        };
-        self.node_command(&program.command, plan)
+        let command = self.node(plan).start_command();
+        command.expect("nodes that run elsewhere are started by a deed")
     }
 
     fn programs(&self) -> Vec<PathBuf> {
-        let Some(node) = self.manifest.says.program() else {
-            return Vec::new();
-        };
-        let needs = &self.manifest.says.node.needs;
-        let others = node.programs.iter();
-        let others = others.map(|name| self.manifest.program(name, needs));
-        let main = self.manifest.program_of(&node.command);
-        main.into_iter().chain(others.flatten()).collect()
+        let mut found = Vec::new();
+        for service in self.services() {
+            let Some(program) = service.program() else {
+                continue;
+            };
+            found.extend(self.manifest.command_program(service, &program.command));
+            for name in &program.programs {
+                found.extend(self.manifest.service_program(service, name));
+            }
+        }
+        found
     }
 
     fn program_info<'a>(&'a self, plan: &'a NodePlan) -> BoxFuture<'a, ProgramInfo> {
-        Box::pin(async move {
-            let command = self.nodes.of(plan.node).says.node.version.as_ref();
-            let line = command.map(|command| self.command_line(command, plan));
-            let path = self.main_program(plan, line.as_ref());
-            let Some(mut line) = line else {
-                return ProgramInfo {
-                    path,
-                    version: None,
-                };
-            };
-
-            if !self.is_elsewhere() {
-                line.environment = self.command(plan).environment;
-            }
-            let folder = self.context(plan).manifest_folder();
-            let version = Some(ask_version(&line, &folder).await);
-            ProgramInfo { path, version }
-        })
+        Box::pin(async move { self.node(plan).program_info().await })
     }
 
     fn status<'a>(&'a self, plan: &'a NodePlan) -> BoxFuture<'a, Result<NodeStatus, ClientError>> {
         Box::pin(async move {
-            let node = &self.nodes.of(plan.node).says.node;
-            let ready = self.run_probe(&node.ready, plan).await;
+            let service = self.node(plan).service;
+            let ready = self.run_probe(service.ready, plan).await;
             ready.map_err(ClientError::NotReady)?;
+
             let mut leads = false;
-            if let Some(leader) = &node.leader {
+            if let Some(leader) = service.leader {
                 let answer = self.run_probe(leader, plan).await;
                 leads = answer.is_ok();
-                let mut last = lock(&self.leader_probe);
+                let mut last = self.leader_probe.lock();
                 if *last != Some(Ok(())) {
                     *last = Some(answer.map_err(|why| format!("n{}: {why}", plan.node)));
                 }
@@ -285,7 +261,7 @@ impl System for ManifestSystem {
     }
 
     fn ports(&self) -> &[u16] {
-        &self.manifest.says.node.ports
+        self.manifest.says.client_service().ports
     }
 
     fn described_in(&self) -> Option<&Path> {
@@ -293,64 +269,28 @@ impl System for ManifestSystem {
     }
 
     fn manners(&self, plan: &NodePlan) -> ProcessOptions {
-        let context = self.context(plan);
-        let Some(program) = self.manifest.says.program() else {
-            return ProcessOptions::default();
-        };
-        let logs = program.logs.iter().map(|log| log.fill(context).into());
-        ProcessOptions {
-            stop: program.stop.as_ref().map(|signal| signal.0.clone()),
-            user: program.user.clone(),
-            logs: logs.collect(),
-            restarts: program.restarts.is_some(),
-        }
+        // These options stay those of the first version.
+        ServiceNode::new(&self.manifest, plan).process_options()
     }
 
     fn patience(&self) -> NodeTimeouts {
-        let default = NodeTimeouts::default();
-        let restart = match self.is_elsewhere() {
-            true => command::LIMIT,
-            false => default.start,
-        };
-        let (schema, node) = (&self.manifest.says.limits, &self.manifest.says.node);
-        let probes = [Some(&node.ready), node.leader.as_ref()];
-        let probes = probes.into_iter().flatten();
-        let probing: Duration = probes.map(|probe| self.probe_timeout(probe)).sum();
-        NodeTimeouts {
-            start: schema.start.map_or(default.start, |limit| limit.0),
-            restart: schema.restart.map_or(restart, |limit| limit.0),
-            // Each probe reports its own timeout, so this one must be longer.
-            status: default.status + probing,
-        }
+        node_timeouts(self.manifest.says.client_service())
     }
 
     fn is_elsewhere(&self) -> bool {
-        self.manifest.says.program().is_none()
+        self.services().all(Service::is_remote)
     }
 
     fn damageable(&self) -> Vec<String> {
-        let program = self.manifest.says.program();
-        let files = program.map_or(&[][..], |program| &program.damage);
-        files.iter().map(|file| file.0.clone()).collect()
+        let programs = self.services().filter_map(Service::program);
+        let files = programs.flat_map(|program| &program.damage);
+        files.map(|file| file.0.clone()).collect()
     }
 
     fn deed(&self, deed: AdminCommand<'_>, plan: &NodePlan) -> Option<CommandLine> {
-        let schema = &self.nodes.of(plan.node).says;
-        let commands = match &schema.node.runs {
-            Deployment::Elsewhere(commands) => Some(commands),
-            Deployment::Here(_) => None,
-        };
-        let command = match deed {
-            AdminCommand::Install(name) => Some(&schema.fault(name)?.install),
-            AdminCommand::Heal(name) => Some(&schema.fault(name)?.heal),
-            AdminCommand::Start => commands?.start.as_ref(),
-            AdminCommand::Stop => commands?.stop.as_ref(),
-            AdminCommand::Kill => commands?.kill.as_ref(),
-            AdminCommand::Pause => commands?.pause.as_ref(),
-            AdminCommand::Resume => commands?.resume.as_ref(),
-            AdminCommand::Logs => commands?.logs.as_ref(),
-        };
-        command.map(|command| self.command_line(command, plan))
+        let node = self.node(plan);
+        let command = node.service.admin_command(deed)?;
+        Some(node.command_line(command))
     }
 
     fn is_of_nodes(&self, fault: &str) -> bool {
@@ -365,42 +305,21 @@ impl System for ManifestSystem {
     ) -> BoxFuture<'a, Result<(), String>> {
         Box::pin(async move {
             self.manifest.supply_files(folder)?;
-            for plan in plans.iter().filter(|_| !self.is_elsewhere()) {
-                write_files(plan, self.files(plan))?;
+            for plan in plans {
+                let node = self.node(plan);
+                if !node.service.is_remote() {
+                    write_files(plan, node.files())?;
+                }
             }
             let Some(program) = self.driver.clone() else {
                 return Ok(());
             };
 
-            let table = &self.manifest.says.client;
-            let here = &self.manifest.here;
-            let arguments = table.command.0[1..].iter();
-            let environment = table.environment.iter();
-            let environment = environment.map(|(name, value)| (name.clone(), value.fill(here)));
-            let access = table.speaks.as_ref().map(|access| Access {
-                port: self.manifest.says.node.ports.first().copied(),
-                ..access.clone()
-            });
-            let access = access.map(|access| (VARIABLE.to_owned(), json!(access).to_string()));
-            let mut command = CommandLine {
-                program,
-                arguments: arguments.map(|word| word.fill(here)).collect(),
-                environment: environment.chain(access).collect(),
-            };
-            if table.speaks.is_none() {
-                let helpers = folder.join(HELPERS);
-                let supplied = python_helpers::supply(&mut command, &helpers);
-                supplied.map_err(|error| format!("cannot write {}: {error}", helpers.display()))?;
-
-                let output = antithesis::output_folder(folder, antithesis::DRIVER);
-                let supplied = antithesis::supply(&mut command.environment, &output);
-                supplied.map_err(|error| format!("cannot create {}: {error}", output.display()))?;
-                antithesis::supply_stop_faults(&mut command.environment, folder);
-            }
-
+            let command = self.driver_command(program, folder)?;
             let places = (folder.to_owned(), folder.join(DRIVER_LOG));
             let nodes = plans.iter().map(|plan| (plan.node, self.address(plan)));
-            let mut driver = Driver::new(command, places, nodes.collect(), table.processes.0);
+            let processes = self.manifest.says.client.processes.0;
+            let mut driver = Driver::new(command, places, nodes.collect(), processes);
             if self.has_own_operations {
                 driver = driver.with_own_operations();
             }
@@ -410,9 +329,7 @@ impl System for ManifestSystem {
     }
 
     fn prepare_commands(&self, plan: &NodePlan) -> Vec<CommandLine> {
-        let program = self.nodes.of(plan.node).says.program();
-        let commands = program.into_iter().flat_map(|it| &it.prepare.0);
-        commands.map(|it| self.node_command(it, plan)).collect()
+        self.node(plan).prepare_commands()
     }
 
     fn start_clients(&self) -> BoxFuture<'_, Result<(), String>> {
@@ -426,27 +343,30 @@ impl System for ManifestSystem {
 
     fn setup_commands(&self, plans: &[NodePlan]) -> Vec<CommandLine> {
         let first = plans[0].seen_by_clients(plans);
-        let commands = self.manifest.says.cluster.setup.0.iter();
-        commands.map(|it| self.command_line(it, &first)).collect()
+        let commands = self.manifest.says.service_of(first.node).setup.0.iter();
+        let node = self.node(&first);
+        commands.map(|it| node.command_line(it)).collect()
     }
 
     fn maintenance_command(&self, name: &str, plan: &NodePlan) -> Option<CommandLine> {
-        let mut all = self.nodes.of(plan.node).says.maintenance.iter();
-        let (_, command) = all.find(|(own, _)| own.0 == name)?;
-        Some(self.command_line(command, plan))
+        let node = self.node(plan);
+        let command = node.service.maintenance_command(name)?;
+        Some(node.command_line(command))
     }
 
     fn versions(&self) -> Option<&dyn Versions> {
-        self.manifest.says.upgrade.is_some().then_some(self)
+        let can_upgrade = self.capabilities().contains(&Capability::Upgrade);
+        can_upgrade.then_some(self)
     }
 
     fn member_commands(&self) -> Option<&dyn MemberCommands> {
-        self.manifest.says.membership.is_some().then_some(self)
+        let has_members = self.capabilities().contains(&Capability::Membership);
+        has_members.then_some(self)
     }
 
     fn troubles(&self) -> Vec<String> {
         let driver = self.running.get().and_then(|driver| driver.troubles());
-        let leaderless = lock(&self.leader_probe).clone().and_then(Result::err);
+        let leaderless = self.leader_probe.lock().clone().and_then(Result::err);
         let leaderless = leaderless.map(|why| format!("no node reported that it leads: {why}"));
         driver.into_iter().chain(leaderless).collect()
     }

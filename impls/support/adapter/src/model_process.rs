@@ -8,15 +8,15 @@ use std::io::{self, BufRead, BufReader, Read, Write};
 use std::path::Path;
 use std::process::{Child, ChildStderr, ChildStdin, ChildStdout, Stdio};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Weak};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use tribunal_histories::numbers;
 
 use crate::command::{blocking_command, describe_status};
-use crate::driver::lock;
 use crate::log_tail::{cause_in, log_tail};
 use crate::process_group::kill_group;
 use crate::python_helpers;
@@ -166,7 +166,7 @@ impl Drop for ModelProcess {
 impl Watched {
     /// Kills the model and its children, and tells how it ended.
     fn end(&self) -> String {
-        let Some(mut child) = lock(&self.child).take() else {
+        let Some(mut child) = self.child.lock().take() else {
             return "ended".to_owned();
         };
 

@@ -11,6 +11,7 @@ use tokio::net::TcpStream;
 use tokio::task::spawn_blocking;
 
 use crate::fd_exhaustion::track_fds;
+use crate::http::{self, AnswerHead, HostPort};
 use crate::manifest_schema::Command;
 use crate::shipped;
 use crate::system::BoxFuture;
@@ -132,19 +133,32 @@ impl NodeProbe {
         Box::pin(self.probe(context))
     }
 
+    /// The command that it runs, if the manifest gives one.
+    pub(crate) fn command(&self) -> Option<&Command<Template>> {
+        match self {
+            NodeProbe::Command(command) => Some(command),
+            NodeProbe::Tcp(_)
+            | NodeProbe::Line(..)
+            | NodeProbe::Http(..)
+            | NodeProbe::Https(..)
+            | NodeProbe::Log(_) => None,
+        }
+    }
+
     async fn probe(&self, context: TemplateContext<'_>) -> Result<(), String> {
         let plan = context.plan.ok_or("no node is meant")?;
         let reach = |port| context.reach(port).ok_or("no node is meant");
+
         match self {
             NodeProbe::Tcp(port) => connect(&reach(*port)?).await.map(drop),
             NodeProbe::Line(port, line, answer) => {
                 let (request, name) = (format!("{line}\n"), format!("`{line}`"));
                 let reply = exchange(&reach(Some(*port))?, &request, &name).await?;
                 let reply = reply.trim_end();
-                match answer.0.is_match(reply) {
-                    true => Ok(()),
-                    false => Err(format!("it answered `{line}` with {reply:?}")),
+                if !answer.0.is_match(reply) {
+                    return Err(format!("it answered `{line}` with {reply:?}"));
                 }
+                Ok(())
             }
             NodeProbe::Http(port, path) => http_get(&reach(*port)?, path).await,
             NodeProbe::Https(port, path) => {
@@ -155,10 +169,10 @@ impl NodeProbe {
                 let text = std::fs::read(&log).unwrap_or_default();
                 let text = String::from_utf8_lossy(&text);
                 let own = &text[text.rfind(START_MARKER).unwrap_or(0)..];
-                match own.lines().any(|line| pattern.0.is_match(line)) {
-                    true => Ok(()),
-                    false => Err(format!("no log line matches /{}/", pattern.0.as_str())),
+                if !own.lines().any(|line| pattern.0.is_match(line)) {
+                    return Err(format!("no log line matches /{}/", pattern.0.as_str()));
                 }
+                Ok(())
             }
             NodeProbe::Command(command) => {
                 let words: Vec<String> = command.0.iter().map(|word| word.fill(context)).collect();
@@ -168,13 +182,13 @@ impl NodeProbe {
     }
 }
 
-async fn connect((host, port): &(String, u16)) -> Result<TcpStream, String> {
+async fn connect((host, port): &HostPort) -> Result<TcpStream, String> {
     let connected = track_fds(TcpStream::connect((host.as_str(), *port)).await);
     connected.map_err(|error| format!("it accepts no connection on {host}:{port}: {error}"))
 }
 
 /// Sends a request, and returns the first line of the answer. Errors call the request `name`.
-async fn exchange(at: &(String, u16), request: &str, name: &str) -> Result<String, String> {
+async fn exchange(at: &HostPort, request: &str, name: &str) -> Result<String, String> {
     let mut stream = connect(at).await?;
     let mut answer = Vec::new();
     let failed = |error: io::Error| format!("no answer to {name}: {error}");
@@ -186,29 +200,23 @@ async fn exchange(at: &(String, u16), request: &str, name: &str) -> Result<Strin
     Ok(String::from_utf8_lossy(&answer).into_owned())
 }
 
-/// Uses HTTP 1.0, which every server supports, and which closes the connection after the answer.
-async fn http_get(at: &(String, u16), path: &str) -> Result<(), String> {
-    let (host, port) = at;
-    let request = format!("GET {path} HTTP/1.0\r\nHost: {host}:{port}\r\n\r\n");
-    let line = exchange(at, &request, &format!("GET {path}")).await?;
-    let status = line.split(' ').nth(1).unwrap_or_default();
-    let line = line.lines().next().unwrap_or_default();
-    match status.starts_with('2') {
-        true => Ok(()),
-        false => Err(format!("GET {path} returned {line:?}")),
+/// Reads only the status line, so that a long or slow body costs no time.
+async fn http_get(at: &HostPort, path: &str) -> Result<(), String> {
+    let request = http::get_request(at, path);
+    let head = AnswerHead(exchange(at, &request, &format!("GET {path}")).await?);
+    if !head.is_success() {
+        return Err(format!("GET {path} returned {:?}", head.status_line()));
     }
+    Ok(())
 }
 
 /// The certificate is not checked: a probe asks whether the node answers, and its clients decide
 /// whom they trust.
-async fn https_get(at: &(String, u16), path: &str, here: &Path) -> Result<(), String> {
+async fn https_get(at: &HostPort, path: &str, here: &Path) -> Result<(), String> {
     // Saves a process while the node starts.
     connect(at).await?;
 
-    let url = match at {
-        (host, port) if host.contains(':') => format!("https://[{host}]:{port}{path}"),
-        (host, port) => format!("https://{host}:{port}{path}"),
-    };
+    let url = format!("https://{}{path}", http::authority(at));
     let options = "--disable --silent --show-error --fail --insecure --globoff --noproxy *";
     let words = [CURL].into_iter().chain(options.split(' ')).chain([&*url]);
     run_command(&Vec::from_iter(words.map(str::to_owned)), here).await

@@ -229,6 +229,7 @@ fn parse_token(text: &str) -> Result<(Token, usize), String> {
         end.filter(|end| *end > 0)
     };
     let brace = Ok((Token::Text("{".to_owned()), 1));
+
     if let Some(inner) = text.strip_prefix("{{") {
         return match word(inner) {
             Some(end) if inner[end..].starts_with("}}") => {
@@ -237,11 +238,13 @@ fn parse_token(text: &str) -> Result<(Token, usize), String> {
             _ => brace,
         };
     }
+
     let inner = &text[1..];
     let Some(end) = word(inner) else {
         return brace;
     };
     let (name, behind) = inner.split_at(end);
+
     if let Some(listed) = behind.strip_prefix(':') {
         let (skips_self, between) = match name {
             "peers" => (false, ","),
@@ -251,12 +254,6 @@ fn parse_token(text: &str) -> Result<(Token, usize), String> {
         };
         let length = closing_brace(listed).ok_or(format!("expected a }} after {{{name}:"))?;
         let of = Template::parse(&listed[..length])?;
-        let is_listed = |token: &Token| {
-            matches!(
-                token,
-                Token::Text(_) | Token::Node | Token::Number | Token::Address | Token::Host
-            )
-        };
         if !of.0.iter().all(is_listed) {
             return Err(format!(
                 "expected only {{node}}, {{number}}, {{address}} and {{host}} within {{{name}:…}}"
@@ -269,9 +266,23 @@ fn parse_token(text: &str) -> Result<(Token, usize), String> {
         });
         return Ok((each, 1 + end + 1 + length + 1));
     }
+
     if !behind.starts_with('}') {
         return brace;
     }
+    Ok((parse_placeholder(name)?, end + 2))
+}
+
+/// Whether a token can stand within a list of nodes.
+fn is_listed(token: &Token) -> bool {
+    matches!(
+        token,
+        Token::Text(_) | Token::Node | Token::Number | Token::Address | Token::Host
+    )
+}
+
+/// Parses the name between two braces.
+fn parse_placeholder(name: &str) -> Result<Token, String> {
     let found = match name {
         "node" => Token::Node,
         "number" => Token::Number,
@@ -294,7 +305,7 @@ fn parse_token(text: &str) -> Result<(Token, usize), String> {
             }
         },
     };
-    Ok((found, end + 2))
+    Ok(found)
 }
 
 /// `text` begins after the opening brace.

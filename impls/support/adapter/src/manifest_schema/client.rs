@@ -1,5 +1,8 @@
 //! `[client]`: a driver, or a known protocol.
 
+// A key that is parsed must also be used or refused.
+#![deny(dead_code, unused_variables)]
+
 use std::collections::BTreeMap;
 
 use serde::Deserialize;
@@ -92,62 +95,89 @@ impl TryFrom<ClientFields> for ClientTable {
     type Error = String;
 
     fn try_from(fields: ClientFields) -> Result<ClientTable, String> {
-        let given = [
-            ("user", fields.user.is_some()),
-            ("password", fields.password.is_some()),
-            ("database", fields.database.is_some()),
-            ("isolation", fields.isolation.is_some()),
-        ];
-        let takes = fields.speaks.as_ref().map_or(&[][..], |it| it.0.takes);
-        let is_unused = |(name, given): &&(&str, bool)| *given && !takes.contains(name);
-        if let Some((name, _)) = given.iter().find(is_unused) {
-            return Err(match fields.speaks.map(|it| it.0.name) {
-                Some(known) => {
-                    format!("expected no `{name}`: the client for {known} does not use it")
-                }
-                None => {
-                    format!("expected `speaks` next to `{name}`; your own driver does not use it")
-                }
-            });
-        }
-        if fields.speaks.is_some() && !fields.modules.is_empty() {
+        let ClientFields {
+            command,
+            speaks,
+            user,
+            password,
+            database,
+            isolation,
+            environment,
+            processes,
+            needs,
+            modules,
+            large_values,
+            workloads,
+        } = fields;
+        let protocol = speaks.map(|name| name.0);
+
+        let user = taken_by(protocol, "user", user)?;
+        let password = taken_by(protocol, "password", password)?;
+        let database = taken_by(protocol, "database", database)?;
+        let isolation = taken_by(protocol, "isolation", isolation)?;
+        if protocol.is_some() && !modules.is_empty() {
             return Err("expected no `modules`: they are for a driver in Python".to_owned());
         }
 
-        let protocol = fields.speaks.as_ref().map(|it| it.0);
+        let access = protocol.map(|protocol| Access {
+            speaks: protocol.name.to_owned(),
+            port: None,
+            user,
+            password,
+            database,
+            isolation: isolation.unwrap_or_default(),
+        });
         let usually_takes_large = protocol.is_some_and(|it| it.takes_large_values);
-        let (command, speaks) = match (fields.command, fields.speaks) {
-            (Some(command), None) => (command, None),
-            (None, Some(ProtocolName(known))) => {
-                let words = ["{tribunal}", "driver", known.name].map(GlobalTemplate::parse);
-                let access = Access {
-                    speaks: known.name.to_owned(),
-                    port: None,
-                    user: fields.user,
-                    password: fields.password,
-                    database: fields.database,
-                    isolation: fields.isolation.unwrap_or_default(),
-                };
-                let words: Result<_, String> = words.into_iter().collect();
-                (Command(words?), Some(access))
-            }
-            (Some(_), Some(_)) => return Err("expected `command` or `speaks`, not both".into()),
-            (None, None) => {
-                let why = "missing field `command`, which starts a driver, or `speaks`, which names a \
-                           known protocol, as in speaks = \"postgres\"";
-                return Err(why.to_owned());
-            }
-        };
         Ok(ClientTable {
-            command,
-            speaks,
-            environment: fields.environment,
-            processes: fields.processes.unwrap_or(Processes(1)),
-            needs: fields.needs,
-            modules: fields.modules,
-            takes_large_values: fields.large_values.unwrap_or(usually_takes_large),
-            workloads: fields.workloads,
+            command: driver_command(command, protocol)?,
+            speaks: access,
+            environment,
+            processes: processes.unwrap_or(Processes(1)),
+            needs,
+            modules,
+            takes_large_values: large_values.unwrap_or(usually_takes_large),
+            workloads,
         })
+    }
+}
+
+/// Returns the value of a key for built-in drivers; an error if this driver would ignore it.
+fn taken_by<T>(
+    protocol: Option<&ClientProtocol>,
+    key: &str,
+    value: Option<T>,
+) -> Result<Option<T>, String> {
+    if value.is_none() {
+        return Ok(None);
+    }
+    match protocol {
+        Some(protocol) if protocol.takes.contains(&key) => Ok(value),
+        Some(ClientProtocol { name, .. }) => Err(format!(
+            "expected no `{key}`: the client for {name} does not use it"
+        )),
+        None => Err(format!(
+            "expected `speaks` next to `{key}`; your own driver does not use it"
+        )),
+    }
+}
+
+/// The command that starts the user's driver, or the built-in one for a protocol.
+fn driver_command(
+    command: Option<Command<GlobalTemplate>>,
+    protocol: Option<&ClientProtocol>,
+) -> Result<Command<GlobalTemplate>, String> {
+    match (command, protocol) {
+        (Some(command), None) => Ok(command),
+        (None, Some(protocol)) => {
+            let words = ["{tribunal}", "driver", protocol.name].map(GlobalTemplate::parse);
+            words.into_iter().collect::<Result<_, _>>().map(Command)
+        }
+        (Some(_), Some(_)) => Err("expected `command` or `speaks`, not both".into()),
+        (None, None) => {
+            let why = "missing field `command`, which starts a driver, or `speaks`, which names a \
+                       known protocol, as in speaks = \"postgres\"";
+            Err(why.to_owned())
+        }
     }
 }
 

@@ -31,6 +31,24 @@ pub struct TestTable {
 }
 
 impl TestTable {
+    /// Whether a command or a variable has the host name of a node.
+    #[deny(unused_variables)]
+    pub(super) fn has_host(&self) -> bool {
+        let TestTable {
+            command,
+            finally,
+            environment,
+            // These cannot name a node.
+            folder: _,
+            parallel: _,
+            timeout: _,
+            no_result: _,
+        } = self;
+
+        let words = command.iter().chain(finally).flat_map(|it| &it.0);
+        words.chain(environment.values()).any(Template::has_host)
+    }
+
     /// Finds fields that contradict each other. Returns one of them, and how to correct it.
     pub(super) fn check(&self) -> Result<(), (&'static str, String)> {
         let (field, what) = match (&self.command, &self.folder, &self.finally) {

@@ -3,12 +3,14 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::path::PathBuf;
-use std::sync::Mutex;
+
+use parking_lot::Mutex;
 
 use super::ManifestSystem;
-use crate::driver::lock;
+use super::node::write_files;
 use crate::manifest::Manifest;
 use crate::manifest_schema::{Command, MemberWord, MembershipTable};
+use crate::service::Service;
 use crate::settings::Settings;
 use crate::system::{BoxFuture, CommandLine, MemberCommands, NodeNumber, NodePlan, Versions};
 
@@ -17,6 +19,24 @@ use crate::system::{BoxFuture, CommandLine, MemberCommands, NodeNumber, NodePlan
 struct NodeStage {
     is_upgraded: bool,
     has_joined: bool,
+}
+
+impl NodeStage {
+    /// The settings of a service that differ from the manifest's at this stage.
+    fn settings_of(self, service: Service<'_>) -> Settings {
+        let mut changed = Settings::new();
+        if self.is_upgraded
+            && let Some(upgrade) = service.upgrade
+        {
+            changed.extend(upgrade.to.clone());
+        }
+        if self.has_joined
+            && let Some(membership) = service.membership()
+        {
+            changed.extend(membership.join.clone());
+        }
+        changed
+    }
 }
 
 /// The manifest for each stage, and the stage of each node.
@@ -32,17 +52,13 @@ impl NodeManifests {
         for (is_upgraded, has_joined) in
             [(false, false), (false, true), (true, false), (true, true)]
         {
-            let upgrade = manifest.says.upgrade.iter().filter(|_| is_upgraded);
-            let membership = manifest.says.membership.iter().filter(|_| has_joined);
-            let tables = upgrade
-                .map(|it| &it.to)
-                .chain(membership.map(|it| &it.join));
-            let changed: Settings = tables.flat_map(Settings::clone).collect();
-
             let stage = NodeStage {
                 is_upgraded,
                 has_joined,
             };
+            let services = manifest.says.services();
+            let changed: Settings = services.flat_map(|it| stage.settings_of(it)).collect();
+
             let of_stage = if changed.is_empty() {
                 manifest.clone()
             } else {
@@ -66,29 +82,25 @@ impl NodeManifests {
     }
 
     fn stage(&self, node: NodeNumber) -> NodeStage {
-        lock(&self.stages).get(&node).copied().unwrap_or_default()
+        self.stages.lock().get(&node).copied().unwrap_or_default()
     }
 
     fn update(&self, node: NodeNumber, change: impl FnOnce(&mut NodeStage)) {
-        change(lock(&self.stages).entry(node).or_default());
+        change(self.stages.lock().entry(node).or_default());
     }
 }
 
 impl Versions for ManifestSystem {
     fn version(&self, node: NodeNumber) -> String {
         let settings = &self.nodes.of(node).says.settings;
-        let names = self
-            .manifest
-            .says
-            .upgrade
-            .iter()
-            .flat_map(|it| it.to.keys());
+        let upgrade = self.manifest.says.service_of(node).upgrade;
+        let names = upgrade.into_iter().flat_map(|it| it.to.keys());
         let values = names.filter_map(|name| Some(format!("{name}={}", settings.get(name)?)));
         values.collect::<Vec<_>>().join(" ")
     }
 
     fn may_change(&self, node: NodeNumber) -> Result<(), String> {
-        let upgrade = self.manifest.says.upgrade.as_ref();
+        let upgrade = self.manifest.says.service_of(node).upgrade;
         let stage = self.nodes.stage(node);
         if stage.is_upgraded && upgrade.is_none_or(|it| !it.rollback) {
             let version = self.version(node);
@@ -101,15 +113,13 @@ impl Versions for ManifestSystem {
             is_upgraded: !stage.is_upgraded,
             ..stage
         };
-        if self.nodes.by_stage[&other].says.node == self.nodes.of(node).says.node {
+        let next = self.nodes.by_stage[&other].says.service_of(node);
+        if next.runs_like(self.nodes.of(node).says.service_of(node)) {
             return Err("the settings of [upgrade] change nothing under [node]".to_owned());
         }
 
         // A missing script would look like a crash of that version.
-        let command = self.nodes.by_stage[&other]
-            .says
-            .program()
-            .map(|it| &it.command.0);
+        let command = next.program().map(|it| &it.command.0);
         let script = command
             .and_then(|words| words.get(1))
             .filter(|it| it.is_for_all());
@@ -126,20 +136,20 @@ impl Versions for ManifestSystem {
     }
 
     fn change(&self, plan: &NodePlan) -> Result<(), String> {
-        let before = self.files(plan);
+        let before = self.node(plan).files();
         self.nodes
             .update(plan.node, |it| it.is_upgraded = !it.is_upgraded);
 
         // Some servers keep their state in their configuration, so other files stay as they are.
-        let mut changed = self.files(plan);
+        let mut changed = self.node(plan).files();
         changed.retain(|file| !before.contains(file));
-        super::write_files(plan, changed)
+        write_files(plan, changed)
     }
 }
 
 impl ManifestSystem {
-    fn membership(&self) -> &MembershipTable {
-        let table = self.manifest.says.membership.as_ref();
+    fn membership(&self, node: NodeNumber) -> &MembershipTable {
+        let table = self.manifest.says.service_of(node).membership();
         table.expect("only a system with this table offers its commands")
     }
 
@@ -149,25 +159,31 @@ impl ManifestSystem {
         plan: &NodePlan,
         via: &NodePlan,
     ) -> CommandLine {
-        let (context, member) = (self.manifest.context(plan), self.address(via));
+        let service = self.manifest.says.service_of(plan.node);
+        let context = self.manifest.context(plan);
+        let member = self.address(via);
+
         let mut words = command.0.iter().map(|word| word.fill(context, &member));
         let name = words.next().unwrap_or_default();
         CommandLine {
             // `new` has checked that the program exists.
-            program: self.manifest.program(&name, "").unwrap_or_default(),
+            program: self
+                .manifest
+                .service_program(service, &name)
+                .unwrap_or_default(),
             arguments: words.collect(),
-            environment: self.manifest.path_variable().into_iter().collect(),
+            environment: service.path_variable().into_iter().collect(),
         }
     }
 }
 
 impl MemberCommands for ManifestSystem {
     fn remove(&self, plan: &NodePlan, via: &NodePlan) -> CommandLine {
-        self.member_command(&self.membership().remove, plan, via)
+        self.member_command(&self.membership(plan.node).remove, plan, via)
     }
 
     fn add(&self, plan: &NodePlan, via: &NodePlan) -> CommandLine {
-        self.member_command(&self.membership().add, plan, via)
+        self.member_command(&self.membership(plan.node).add, plan, via)
     }
 
     fn reset(&self, plan: &NodePlan) -> Result<(), String> {
@@ -176,13 +192,13 @@ impl MemberCommands for ManifestSystem {
             Err(error) if error.kind() != io::ErrorKind::NotFound => {
                 Err(format!("cannot empty {}: {error}", plan.data.display()))
             }
-            _ => super::write_files(plan, self.files(plan)),
+            _ => write_files(plan, self.node(plan).files()),
         }
     }
 
     fn has_joined<'a>(&'a self, plan: &'a NodePlan) -> BoxFuture<'a, Result<(), String>> {
         Box::pin(async move {
-            match &self.membership().joined {
+            match &self.membership(plan.node).joined {
                 Some(probe) => self.run_probe(probe, plan).await,
                 None => Ok(()),
             }

@@ -13,6 +13,7 @@ use serde_json::json;
 use tribunal_histories::Value;
 
 use crate::fd_exhaustion::is_out_of_fds;
+use crate::http::HostPort;
 use crate::manifest_schema::NodeAddress;
 use crate::system::TIMED_OUT;
 use protocols::{Access, VARIABLE};
@@ -136,8 +137,6 @@ enum OpError {
 /// Performs operations at a node, one after the other.
 type OpHandler = Box<dyn FnMut(&DriverOp) -> Result<Value, OpError>>;
 
-type HostPort = (String, u16);
-
 /// Runs as the driver of a system until its input ends. With the arguments `leads` and an address,
 /// returns whether that node leads instead. For etcd, `remove` and `add` with the address of a member
 /// and a URL for peers change the members, and `compact` and `defragment` with an address maintain it.
@@ -147,6 +146,7 @@ type HostPort = (String, u16);
 /// If there is no such driver, or its input does not follow the protocol.
 pub fn drive(system: &str, arguments: &[String]) -> io::Result<bool> {
     let protocol = protocols::protocol(system).map_err(io::Error::other)?;
+
     if let [leads, address] = arguments
         && leads == "leads"
     {
@@ -163,10 +163,18 @@ pub fn drive(system: &str, arguments: &[String]) -> io::Result<bool> {
     {
         return maelstrom::run(arguments);
     }
+
+    serve_requests(protocol)?;
+    Ok(true)
+}
+
+/// Answers the harness until the input ends. Each client has a thread of its own.
+fn serve_requests(protocol: &'static protocols::ClientProtocol) -> io::Result<()> {
     let access: Access = match std::env::var(VARIABLE) {
         Ok(text) => serde_json::from_str(&text)?,
         Err(_) => Access::default(),
     };
+
     let mut clients: HashMap<u64, Sender<DriverOp>> = HashMap::new();
     for line in io::stdin().lock().lines() {
         let line: RequestLine = serde_json::from_str(&line?)?;
@@ -196,7 +204,7 @@ pub fn drive(system: &str, arguments: &[String]) -> io::Result<bool> {
             _ => drop(clients.remove(&client)),
         }
     }
-    Ok(true)
+    Ok(())
 }
 
 /// Whether the node of a system at this address holds itself for the leader.

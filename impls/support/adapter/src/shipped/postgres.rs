@@ -12,7 +12,7 @@ use super::{DriverOp, HostPort, OpError, OpHandler, host_port, parse_stored};
 use connection::{PgConnection, PgError, QueryResult};
 
 mod connection;
-mod scram;
+mod login;
 
 /// The port, the user and the database where nobody says.
 const PORT: u16 = 5432;
@@ -232,13 +232,13 @@ mod tests {
     use super::*;
 
     /// A message: its kind, its length, what it says.
-    fn say(stream: &mut TcpStream, kind: char, body: &str) {
+    pub(super) fn say(stream: &mut TcpStream, kind: char, body: &str) {
         let length = (body.len() as u32 + 4).to_be_bytes();
         let message = [&[kind as u8], &length[..], body.as_bytes()].concat();
         stream.write_all(&message).unwrap();
     }
 
-    fn hear(stream: &mut TcpStream) -> String {
+    pub(super) fn hear(stream: &mut TcpStream) -> String {
         let mut length = [0; 4];
         stream.read_exact(&mut length).unwrap();
         let mut body = vec![0; u32::from_be_bytes(length) as usize - 4];

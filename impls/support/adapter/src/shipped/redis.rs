@@ -40,6 +40,7 @@ fn perform(access: &Access, at: &HostPort, token: &str, op: &DriverOp) -> Result
         OpError::Unknown(why) if op.f != "read" => OpError::Failed(why),
         other => other,
     })?;
+
     let (key, value) = (op.key.to_string(), op.value.to_string());
     match &*op.f {
         "enqueue" => call(&mut server, &["LPUSH", &key, &value]).map(|_| Value::Null),
@@ -173,6 +174,7 @@ fn call(stream: &mut TcpStream, words: &[&str]) -> Result<Vec<Option<String>>, O
         command += &format!("${}\r\n{word}\r\n", word.len());
     }
     stream.write_all(command.as_bytes()).map_err(unknown)?;
+
     let mut answer = BufReader::new(stream);
     let mut all = Vec::new();
     // A list within a list is told as one.
@@ -194,10 +196,10 @@ fn call(stream: &mut TcpStream, words: &[&str]) -> Result<Vec<Option<String>>, O
             }
             "-" => {
                 let why = format!("redis returned: {rest}");
-                return Err(match is_definite(rest) {
-                    true => OpError::Failed(why),
-                    false => OpError::Unknown(why),
-                });
+                if is_definite(rest) {
+                    return Err(OpError::Failed(why));
+                }
+                return Err(OpError::Unknown(why));
             }
             "" => return Err(OpError::Unknown("no answer: the connection ended".into())),
             _ => all.push(Some(rest.to_owned())),

@@ -1,12 +1,13 @@
 //! Requests to the JSON gateway of one node of etcd, over a connection that stays open.
 
-use std::io::{self, BufRead, BufReader, Read, Write};
+use std::io::{self, BufReader, Write};
 use std::net::TcpStream;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use serde_json::Value as Json;
 
-use crate::shipped::{HostPort, OpError, connect, no_answer};
+use crate::http::{self, AnswerHead, HostPort, HttpAnswer};
+use crate::shipped::{OpError, connect, no_answer};
 
 /// Whether the nodes have the gateway where etcd 3.3 has it.
 static IS_OLD: AtomicBool = AtomicBool::new(false);
@@ -15,13 +16,6 @@ pub struct Gateway {
     at: HostPort,
     /// The connection of the last request, if its answer has ended without closing it.
     kept: Option<TcpStream>,
-}
-
-struct HttpAnswer {
-    status: String,
-    body: Vec<u8>,
-    /// Otherwise the end of the connection was the end of the body.
-    has_length: bool,
 }
 
 impl Gateway {
@@ -53,11 +47,11 @@ impl Gateway {
             let is_old = IS_OLD.load(Ordering::Relaxed);
             let path = format!("/{}/{path}", if is_old { "v3beta" } else { "v3" });
             let mut reader = BufReader::new(connect(&self.at)?);
-            let sent = send_request(reader.get_ref(), &path, body);
-            let head = sent.and_then(|()| read_head(&mut reader));
+            let sent = self.send(reader.get_ref(), &path, body);
+            let head = sent.and_then(|()| AnswerHead::read(&mut reader));
             let head = head.map_err(|error| OpError::Unknown(no_answer(&error)))?;
 
-            match status_in(&head) {
+            match head.status() {
                 "200" => return Ok(reader),
                 "404" if !is_old => IS_OLD.store(true, Ordering::Relaxed),
                 status => return Err(OpError::Unknown(format!("etcd returned status {status}"))),
@@ -68,17 +62,17 @@ impl Gateway {
     /// Returns none if there is no such path. Whatever else is no success may have taken effect:
     /// etcd also gives up on what it has proposed.
     fn post_to(&mut self, path: &str, body: &Json) -> Result<Option<Json>, OpError> {
-        let stream = match self.kept.take().filter(is_open) {
+        let stream = match self.kept.take().filter(http::is_open) {
             Some(stream) => stream,
             None => connect(&self.at)?,
         };
 
-        let sent = send_request(&stream, path, body);
-        let answer = sent.and_then(|()| read_answer(&stream));
+        let sent = self.send(&stream, path, body);
+        let answer = sent.and_then(|()| HttpAnswer::read(&stream));
         let answer = answer.map_err(|error| OpError::Unknown(no_answer(&error)))?;
-        self.kept = answer.has_length.then_some(stream);
+        self.kept = answer.keeps_connection().then_some(stream);
 
-        match &*answer.status {
+        match answer.head.status() {
             "404" => Ok(None),
             "200" => serde_json::from_slice(&answer.body)
                 .map(Some)
@@ -89,63 +83,16 @@ impl Gateway {
             }
         }
     }
-}
 
-/// Whether the node has not closed an idle connection. A request to one that it has closed would
-/// have an unknown outcome.
-fn is_open(stream: &TcpStream) -> bool {
-    let peeked = stream
-        .set_nonblocking(true)
-        .and_then(|()| stream.peek(&mut [0]));
-    let is_silent = peeked.is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock);
-    is_silent && stream.set_nonblocking(false).is_ok()
-}
-
-/// With HTTP 1.0, no answer comes in chunks.
-fn send_request(mut stream: &TcpStream, path: &str, body: &Json) -> io::Result<()> {
-    let body = body.to_string();
-    let headers = format!("Connection: keep-alive\r\nContent-Length: {}", body.len());
-    let request = format!("POST {path} HTTP/1.0\r\n{headers}\r\n\r\n{body}");
-    stream.write_all(request.as_bytes())
-}
-
-fn read_head(reader: &mut impl BufRead) -> io::Result<String> {
-    let mut head = String::new();
-    while !head.ends_with("\r\n\r\n") {
-        if reader.read_line(&mut head)? == 0 {
-            return Err(io::Error::other("the connection ended"));
-        }
+    fn send(&self, mut stream: &TcpStream, path: &str, body: &Json) -> io::Result<()> {
+        let request = http::post_request(&self.at, path, &body.to_string());
+        stream.write_all(request.as_bytes())
     }
-    Ok(head)
-}
-
-fn status_in(head: &str) -> &str {
-    head.split(' ').nth(1).unwrap_or_default()
-}
-
-fn read_answer(stream: &TcpStream) -> io::Result<HttpAnswer> {
-    let mut reader = BufReader::new(stream);
-    let head = read_head(&mut reader)?;
-
-    let length = head.lines().find_map(|line| {
-        let (name, value) = line.split_once(':')?;
-        let length = value.trim().parse().ok();
-        length.filter(|_| name.eq_ignore_ascii_case("content-length"))
-    });
-    let mut body = Vec::new();
-    reader
-        .take(length.unwrap_or(u64::MAX))
-        .read_to_end(&mut body)?;
-
-    Ok(HttpAnswer {
-        status: status_in(&head).to_owned(),
-        body,
-        has_length: length.is_some(),
-    })
 }
 
 #[cfg(test)]
 mod tests {
+    use std::io::BufRead;
     use std::net::TcpListener;
 
     use serde_json::json;

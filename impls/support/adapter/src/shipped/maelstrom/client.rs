@@ -79,6 +79,7 @@ fn reply_value(workload: &str, request: &Json, answer: &Json) -> Result<Value, S
     if answer["type"] != format!("{kind}_ok") {
         return Err(format!("`type` to be {kind}_ok or error"));
     }
+
     // Go writes an empty list as null, and Maelstrom accepts that.
     let is_list = |it: &Json| it.is_null() || it.is_array();
     let all = |list: &Json, is: &dyn Fn(&Json) -> bool| {
@@ -105,6 +106,7 @@ fn reply_value(workload: &str, request: &Json, answer: &Json) -> Result<Value, S
         ),
         _ => ("", "", &|_| true),
     };
+
     if !field.is_empty() && !answer.get(field).is_some_and(fits) {
         return Err(format!("a field `{field}` with {shape}"));
     }
@@ -113,6 +115,7 @@ fn reply_value(workload: &str, request: &Json, answer: &Json) -> Result<Value, S
     {
         return Err(format!("no field `{name}`"));
     }
+
     let offsets = request["offsets"].as_object();
     let value = match offsets.and_then(|it| it.keys().next()) {
         Some(key) => &answer[field][key],

@@ -5,16 +5,16 @@ use std::collections::BTreeMap;
 use std::io::{self, BufRead, BufReader, Write};
 use std::net::TcpStream;
 use std::sync::mpsc::{Sender, channel};
-use std::sync::{Arc, LazyLock, Mutex};
+use std::sync::{Arc, LazyLock};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use regex_lite::{Captures, Regex};
 use serde_json::{Value as Json, json};
 
 use super::services::{KvServices, NAMES};
 use super::{DRIVER, Message, PORT};
-use crate::driver::lock;
 use crate::shipped::{connect, host_port};
 
 /// How long to wait before connecting again to a node that is down.
@@ -37,20 +37,22 @@ pub(super) struct WaitingClient<'a>(&'a str);
 
 impl<'a> WaitingClient<'a> {
     pub(super) fn new(name: &'a str, address: &str, inbox: Inbox) -> Self {
-        lock(&CLIENTS).insert(name.to_owned(), (address.to_owned(), inbox));
+        CLIENTS
+            .lock()
+            .insert(name.to_owned(), (address.to_owned(), inbox));
         WaitingClient(name)
     }
 }
 
 impl Drop for WaitingClient<'_> {
     fn drop(&mut self) {
-        lock(&CLIENTS).remove(self.0);
+        CLIENTS.lock().remove(self.0);
     }
 }
 
 /// Returns false if the node is down.
 pub(super) fn send(address: &str, message: &Message) -> bool {
-    let link = lock(&LINKS).get(address).cloned();
+    let link = LINKS.lock().get(address).cloned();
     link.is_some_and(|link| link.send(message.line()).is_ok())
 }
 
@@ -64,8 +66,8 @@ pub fn serve(nodes: &BTreeMap<String, String>) {
             loop {
                 if let Ok(stream) = connect(&host_port(&address, PORT)) {
                     let (link, lines) = channel::<String>();
-                    lock(&LINKS).insert(address.clone(), link);
-                    while lock(&LINKS).len() < count && began.elapsed() < START_TIMEOUT {
+                    LINKS.lock().insert(address.clone(), link);
+                    while LINKS.lock().len() < count && began.elapsed() < START_TIMEOUT {
                         thread::sleep(REDIAL);
                     }
                     // A paused node must not block clients.
@@ -77,8 +79,8 @@ pub fn serve(nodes: &BTreeMap<String, String>) {
                     });
                     // The node went down, and may return.
                     let _ = receive(stream, &address, &services);
-                    lock(&LINKS).remove(&address);
-                    for (_, inbox) in lock(&CLIENTS).values().filter(|it| it.0 == address) {
+                    LINKS.lock().remove(&address);
+                    for (_, inbox) in CLIENTS.lock().values().filter(|it| it.0 == address) {
                         let _ = inbox.send(None);
                     }
                 }
@@ -94,8 +96,8 @@ fn receive(stream: TcpStream, address: &str, services: &Mutex<KvServices>) -> io
         let line = line?;
         let message: Message = serde_json::from_str(&line)?;
         if NAMES.contains(&&*message.dest) {
-            send(address, &message.reply(lock(services).answer(&message)));
-        } else if let Some((_, inbox)) = lock(&CLIENTS).get(&message.dest) {
+            send(address, &message.reply(services.lock().answer(&message)));
+        } else if let Some((_, inbox)) = CLIENTS.lock().get(&message.dest) {
             let exact: Message = serde_json::from_str(&quote_long_numbers(&line))?;
             let _ = inbox.send(Some((address.to_owned(), Json::Object(exact.body))));
         }

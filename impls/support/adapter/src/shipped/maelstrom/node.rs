@@ -9,12 +9,13 @@ use std::io::{self, BufRead, BufReader, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::path::Path;
 use std::process::{Child, ChildStdin, Command, Stdio};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
-use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Value as Json, json};
@@ -24,7 +25,6 @@ use super::flood::{self, QueueGauge, QueueWatch};
 use super::services::NAMES;
 use super::{DRIVER, Message, PORT};
 use crate::FLOOD_FILE;
-use crate::driver::lock;
 
 /// How long a program may take to answer `init`, as in Maelstrom.
 const INIT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -111,6 +111,7 @@ pub fn run(arguments: &[String]) -> io::Result<bool> {
         peers.insert(0, (first, address));
         name = if name == last { first } else { name };
     }
+
     let listener = TcpListener::bind((address.as_str(), PORT))?;
     let copy = create_input_log()?;
     let mut child = Command::new(&program[0])
@@ -125,6 +126,7 @@ pub fn run(arguments: &[String]) -> io::Result<bool> {
         });
     let streams = child.stdin.take().zip(child.stdout.take());
     let (stdin, stdout) = streams.expect("both are piped");
+
     let ((input, lines), (network, in_flight), (end, ended)) = (channel(), channel(), channel());
     let others = peers.iter().filter(|(peer, _)| *peer != name);
     let links = others.map(|(peer, address)| (peer.to_string(), spawn_link(address)));
@@ -140,10 +142,12 @@ pub fn run(arguments: &[String]) -> io::Result<bool> {
         network,
         end,
     });
+
     let names: Vec<&str> = peers.iter().map(|(peer, _)| *peer).collect();
     let init = json!({ "type": "init", "node_id": name, "node_ids": names, "msg_id": 1 });
     // It waits in the queue, so nothing can overtake it.
     node.deliver(name, Message::new(HARNESS, name, init).line());
+
     let (reply_to, replies) = channel();
     let mut draw = latencies(latency, distribution, address);
     let [reading, accepting, delaying, watching] = [(); 4].map(|()| Arc::clone(&node));
@@ -153,13 +157,15 @@ pub fn run(arguments: &[String]) -> io::Result<bool> {
     thread::spawn(move || delaying.delay(&in_flight, &mut draw));
     thread::spawn(move || watching.watch_for_flood());
     let accepting = thread::spawn(move || accept(&accepting, &listener));
+
     // A program may ask a service or a peer as soon as it knows its name.
     let began = Instant::now();
-    while lock(&node.driver).is_none() && began.elapsed() < INIT_TIMEOUT / 2 {
+    while node.driver.lock().is_none() && began.elapsed() < INIT_TIMEOUT / 2 {
         thread::sleep(Duration::from_millis(10));
     }
     let gauge = Arc::clone(&node.input_gauge);
     thread::spawn(move || write_input(lines, stdin, copy, &gauge));
+
     expect_reply("init", &replies);
     if node.needs_topology {
         let body =
@@ -167,7 +173,8 @@ pub fn run(arguments: &[String]) -> io::Result<bool> {
         node.deliver(name, Message::new(HARNESS, name, body).line());
         expect_reply("topology", &replies);
     }
-    for line in lock(&node.early).take().into_iter().flatten() {
+
+    for line in node.early.lock().take().into_iter().flatten() {
         node.deliver(name, line);
     }
     eprintln!("{READY}");
@@ -298,6 +305,7 @@ impl NodeBridge {
                     ));
                 }
             };
+
             let dest = &*message.dest;
             match dest {
                 HARNESS => drop(reply_to.send(message)),
@@ -371,7 +379,7 @@ impl NodeBridge {
                 let _ = self.input.send(line);
             }
             None => {
-                let mut driver = lock(&self.driver);
+                let mut driver = self.driver.lock();
                 let _ = driver.as_mut().map(|to| to.write_all(line.as_bytes()));
             }
         }
@@ -385,7 +393,7 @@ impl NodeBridge {
             let mut message: Message = serde_json::from_str(&line)?;
             let text = message.body.get("text").and_then(Json::as_str);
             match (&*message.src, text) {
-                (DRIVER, None) => *lock(&self.driver) = Some(stream.try_clone()?),
+                (DRIVER, None) => *self.driver.lock() = Some(stream.try_clone()?),
                 (DRIVER, Some(why)) => drop(self.end.send(Err(io::Error::other(why)))),
                 (src, _) if NAMES.contains(&src) => {
                     drop(self.network.send((self.name.clone(), line)))
@@ -397,11 +405,12 @@ impl NodeBridge {
                             continue;
                         }
                     }
+
                     // Clients do not know the names of nodes.
                     let is_request = message.dest.is_empty();
                     message.dest.clone_from(&self.name);
                     let line = if is_request { message.line() } else { line };
-                    match &mut *lock(&self.early) {
+                    match &mut *self.early.lock() {
                         Some(early) if is_request || self.needs_topology => early.push(line),
                         _ => self.deliver(&self.name, line),
                     }

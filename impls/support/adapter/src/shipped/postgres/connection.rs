@@ -1,24 +1,33 @@
 //! A connection that speaks PostgreSQL's protocol: a login, then statements as text.
 //!
 //! Source: postgresql.org/docs/current/protocol-message-formats.html.
-//!
-//! A library for it would take longer to compile than everything that asks here.
 
 use std::io::{self, BufReader, Read, Write};
 use std::net::TcpStream;
 
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
-use rand::TryRng;
-use rand::rngs::SysRng;
+use bytes::BytesMut;
+use fallible_iterator::FallibleIterator;
+use postgres_protocol::message::backend::{self, DataRowBody, ErrorResponseBody, Header, Message};
+use postgres_protocol::message::frontend;
 
-use super::scram::ScramLogin;
+use super::login::Login;
 use crate::shipped::{HostPort, OpError, connect, no_answer};
 
-/// The version of the protocol that everybody speaks, 3.0.
-const VERSION: i32 = 3 << 16;
+/// The kind of a message, and its length.
+const HEADER_BYTES: usize = 5;
 
-const MESSAGE_BYTES_MAX: usize = 1 << 28;
+/// A longer message is more likely the text of another protocol, read as a length.
+const MESSAGE_BYTES_MAX: i32 = 1 << 28;
+
+/// The kinds of messages that matter. All others are skipped unread, so that the extensions of
+/// compatible servers do no harm.
+const PARSED_TAGS: [u8; 5] = [
+    backend::AUTHENTICATION_TAG,
+    backend::COMMAND_COMPLETE_TAG,
+    backend::DATA_ROW_TAG,
+    backend::ERROR_RESPONSE_TAG,
+    backend::READY_FOR_QUERY_TAG,
+];
 
 /// A connection after its login.
 pub struct PgConnection {
@@ -67,55 +76,25 @@ impl PgConnection {
     }
 
     fn log_in(&mut self, user: &str, password: &str, database: &str) -> Result<(), PgError> {
-        let data = [
-            ["user", user],
-            ["database", database],
-            ["client_encoding", "UTF8"],
-            ["application_name", "tribunal"],
+        let parameters = [
+            ("user", user),
+            ("database", database),
+            ("client_encoding", "UTF8"),
+            ("application_name", "tribunal"),
         ];
-        let words = data.iter().flatten().flat_map(|word| [word, "\0"]);
-        let words = words.collect::<String>() + "\0";
-        self.send(None, &[&VERSION.to_be_bytes(), words.as_bytes()].concat())?;
-        let mut nonce = [0; 18];
-        let filled = SysRng.try_fill_bytes(&mut nonce);
-        filled.map_err(io::Error::other)?;
-        let scram = ScramLogin::new("", password, &STANDARD.encode(nonce));
-        let mut expected = None;
+        let mut startup = BytesMut::new();
+        frontend::startup_message(parameters, &mut startup)?;
+        self.send(&startup)?;
+
+        let mut login = Login::new(user, password);
         loop {
-            let (kind, body) = self.receive()?;
-            let method = match (kind, body.split_first_chunk()) {
-                (b'E', _) => return Err(parse_error(&body)),
-                (b'Z', _) => return Ok(()),
-                (b'R', Some((method, rest))) => (i32::from_be_bytes(*method), rest),
-                _ => continue,
-            };
-            let strange = |what: &str| PgError::Lost(format!("the server {what}"));
-            match method {
-                (0, _) => {}
-                (3, _) => self.send(Some(b'p'), &[password.as_bytes(), b"\0"].concat())?,
-                (5, salt) => {
-                    let known = md5::compute([password, user].concat());
-                    let salted = [format!("{known:x}").as_bytes(), salt].concat();
-                    let text = format!("md5{:x}\0", md5::compute(salted));
-                    self.send(Some(b'p'), text.as_bytes())?;
-                }
-                (10, _) => {
-                    let first = scram.message();
-                    let length = (first.len() as i32).to_be_bytes();
-                    let parts = [b"SCRAM-SHA-256\0", &length[..], first.as_bytes()];
-                    self.send(Some(b'p'), &parts.concat())?;
-                }
-                (11, data) => {
-                    let proof = scram.prove(&String::from_utf8_lossy(data));
-                    let proof = proof.ok_or_else(|| strange("answered a different login"))?;
-                    self.send(Some(b'p'), proof.message.as_bytes())?;
-                    expected = Some(proof.answer);
-                }
-                (12, data) if expected.as_ref().is_some_and(|it| it.as_bytes() == data) => {}
-                (12, _) => return Err(strange("did not prove that it knows the password")),
-                (other, _) => {
-                    let what = format!("asks for login method {other}, which is not supported");
-                    return Err(strange(&what));
+            match self.receive()? {
+                Message::ErrorResponse(error) => return Err(parse_error(&error)),
+                Message::ReadyForQuery(_) => return Ok(()),
+                request => {
+                    if let Some(reply) = login.reply_to(&request)? {
+                        self.send(&reply)?;
+                    }
                 }
             }
         }
@@ -126,68 +105,81 @@ impl PgConnection {
         if self.is_lost {
             return Err(PgError::Lost("no answer: the connection broke".to_owned()));
         }
+        let mut query = BytesMut::new();
+        frontend::query(statement, &mut query)?;
+
         // Until the answer is there, whole.
         self.is_lost = true;
-        self.send(Some(b'Q'), &[statement.as_bytes(), b"\0"].concat())?;
+        self.send(&query)?;
+
         let mut answer = QueryResult::default();
         let mut failure = None;
         loop {
-            let (kind, body) = match self.receive() {
-                Ok(message) => message,
-                // The server's last word says more than the silence behind it.
-                Err(lost) => return Err(failure.unwrap_or(lost)),
-            };
-            match kind {
-                b'D' => answer.rows.push(first_column(&body)),
-                b'C' => {
-                    let tag = body.split(|byte| *byte == 0).next().unwrap_or_default();
-                    answer.tag = String::from_utf8_lossy(tag).into_owned();
-                }
-                b'E' => failure = Some(parse_error(&body)),
-                b'Z' => {
+            match self.receive() {
+                Ok(Message::DataRow(row)) => answer.rows.push(first_column(&row)?),
+                Ok(Message::CommandComplete(done)) => answer.tag = done.tag()?.to_owned(),
+                Ok(Message::ErrorResponse(error)) => failure = Some(parse_error(&error)),
+                Ok(Message::ReadyForQuery(_)) => {
                     self.is_lost = false;
                     return failure.map_or(Ok(answer), Err);
                 }
-                _ => {}
+                Ok(_) => {}
+                // The server's last word says more than the silence behind it.
+                Err(lost) => return Err(failure.unwrap_or(lost.into())),
             }
         }
     }
 
-    /// Sends a message; the first of all has no kind.
-    fn send(&mut self, kind: Option<u8>, body: &[u8]) -> io::Result<()> {
-        let length = (body.len() as i32 + 4).to_be_bytes();
-        let message = [kind.as_slice(), &length, body].concat();
-        self.stream.get_mut().write_all(&message)
+    fn send(&mut self, message: &[u8]) -> io::Result<()> {
+        self.stream.get_mut().write_all(message)
     }
 
-    fn receive(&mut self) -> Result<(u8, Vec<u8>), PgError> {
-        let mut head = [0; 5];
-        self.stream.read_exact(&mut head)?;
-        let [kind, length @ ..] = head;
-        let length = (u32::from_be_bytes(length) as usize).checked_sub(4);
-        let length = length.filter(|length| *length <= MESSAGE_BYTES_MAX);
-        let length =
-            length.ok_or_else(|| io::Error::other("it does not speak PostgreSQL's protocol"))?;
-        let mut body = vec![0; length];
-        self.stream.read_exact(&mut body)?;
-        Ok((kind, body))
+    /// Returns the next message that matters.
+    fn receive(&mut self) -> io::Result<Message> {
+        loop {
+            let mut bytes = self.read_message()?;
+            if PARSED_TAGS.contains(&bytes[0]) {
+                return Message::parse(&mut bytes)?.ok_or_else(other_protocol);
+            }
+        }
+    }
+
+    /// Reads one whole message, with its header.
+    fn read_message(&mut self) -> io::Result<BytesMut> {
+        let mut bytes = BytesMut::zeroed(HEADER_BYTES);
+        self.stream.read_exact(&mut bytes)?;
+        let length = match Header::parse(&bytes) {
+            Ok(Some(header)) if header.len() <= MESSAGE_BYTES_MAX => header.len() as usize,
+            _ => return Err(other_protocol()),
+        };
+
+        // The length counts itself, but not the kind.
+        bytes.resize(1 + length, 0);
+        self.stream.read_exact(&mut bytes[HEADER_BYTES..])?;
+        Ok(bytes)
     }
 }
 
-/// Behind the number of columns, each has its length, which is below 0 where there is nothing.
-fn first_column(row: &[u8]) -> Option<String> {
-    let (length, rest) = row.get(2..)?.split_first_chunk()?;
-    let length = usize::try_from(i32::from_be_bytes(*length)).ok()?;
-    Some(String::from_utf8_lossy(rest.get(..length)?).into_owned())
+fn other_protocol() -> io::Error {
+    io::Error::other("it does not speak PostgreSQL's protocol")
 }
 
-/// An error has fields, each with a letter before it.
-fn parse_error(body: &[u8]) -> PgError {
-    let field = |letter| {
-        let mut fields = body.split(|byte| *byte == 0);
-        let found = fields.find_map(|field| field.strip_prefix(&[letter]));
-        String::from_utf8_lossy(found.unwrap_or_default()).into_owned()
-    };
-    let (state, words) = (field(b'C'), field(b'M'));
-    PgError::Refused(state.clone(), format!("{words} (SQLSTATE {state})"))
+/// `None` stands for NULL, and for a row without columns.
+fn first_column(row: &DataRowBody) -> io::Result<Option<String>> {
+    let range = row.ranges().next()?.flatten();
+    Ok(range.map(|range| String::from_utf8_lossy(&row.buffer()[range]).into_owned()))
+}
+
+fn parse_error(error: &ErrorResponseBody) -> PgError {
+    let state = error_field(error, b'C');
+    let why = format!("{} (SQLSTATE {state})", error_field(error, b'M'));
+    PgError::Refused(state, why)
+}
+
+/// The field with this letter, or an empty text.
+fn error_field(error: &ErrorResponseBody, letter: u8) -> String {
+    match error.fields().find(|field| Ok(field.type_() == letter)) {
+        Ok(Some(field)) => String::from_utf8_lossy(field.value_bytes()).into_owned(),
+        _ => String::new(),
+    }
 }

@@ -1,0 +1,406 @@
+//! `[node]`: a program that runs here, or the commands for nodes that run elsewhere.
+//!
+//! [`NodeFields`] has every key. [`local_program`] and [`remote_commands`] take it apart without
+//! `..`, so a new key compiles only when each of them uses or refuses it.
+
+#![deny(dead_code, unused_variables)]
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Deserializer, de};
+
+use super::{Command, CommandList, FileName, FilePattern, NodeAddress, Nodes, Ports, StopSignal};
+use crate::readiness::{NodeProbe, Pattern};
+use crate::template::Template;
+
+/// How a node runs.
+#[derive(Clone, Debug, PartialEq, Deserialize)]
+#[serde(try_from = "NodeFields")]
+pub struct NodeTable {
+    /// The ports for clients and peers; the clients' port comes first.
+    pub ports: Vec<u16>,
+    /// The check for whether it is ready.
+    pub ready: NodeProbe,
+    /// The check for whether it leads.
+    pub leader: Option<NodeProbe>,
+    /// Whether a node may refuse all clients while others serve.
+    pub standbys: bool,
+    /// The command that prints the version of its program.
+    pub version: Option<Command<Template>>,
+    /// The command that installs missing programs.
+    pub needs: String,
+    /// Where and how it runs.
+    pub runs: Deployment,
+}
+
+/// Where nodes run.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Deployment {
+    /// On this machine, as processes of the harness.
+    Here(Box<Program>),
+    /// Elsewhere, controlled by commands.
+    Elsewhere(Box<Commands>),
+}
+
+/// A node's process.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Program {
+    /// The program and its arguments.
+    pub command: Command<Template>,
+    /// Whether nodes tell each other their own addresses, which rules out a proxy between them.
+    pub advertises: bool,
+    /// Whether every message between nodes is a line, so that single ones can be lost.
+    pub sends_lines: bool,
+    /// Additional environment variables.
+    pub environment: BTreeMap<String, Template>,
+    /// Files to write into its folder before it starts, by name.
+    pub files: BTreeMap<FileName, Template>,
+    /// The user that it sees instead of root.
+    pub user: Option<String>,
+    /// The signal that shuts it down.
+    pub stop: Option<StopSignal>,
+    /// When it is restarted after it has ended by itself.
+    pub restarts: Option<Restarts>,
+    /// Log files or patterns for them, in addition to its output.
+    pub logs: Vec<Template>,
+    /// Files in its data folder that it can do without.
+    pub damage: Vec<FilePattern>,
+    /// Other programs that the command starts.
+    pub programs: Vec<String>,
+    /// Folders that are searched for programs, before `PATH` unless `$PATH` is among them.
+    pub path: Vec<String>,
+    /// The commands that run before its first start.
+    pub prepare: CommandList,
+    /// Patterns that no line of its logs may match.
+    pub log_never: Vec<Pattern>,
+    /// Patterns that some line of the logs should match.
+    pub log_sometimes: Vec<Pattern>,
+}
+
+/// When a supervisor restarts a node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Restarts {
+    /// After every end but an exit with 0.
+    OnFailure,
+}
+
+/// The commands that control a node that runs elsewhere.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Commands {
+    /// Starts it with its existing data.
+    pub start: Option<Command<Template>>,
+    /// Shuts it down.
+    pub stop: Option<Command<Template>>,
+    /// Kills it.
+    pub kill: Option<Command<Template>>,
+    /// Pauses it.
+    pub pause: Option<Command<Template>>,
+    /// Continues it.
+    pub resume: Option<Command<Template>>,
+    /// Prints its log.
+    pub logs: Option<Command<Template>>,
+}
+
+#[derive(Clone, Copy, Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum MessageFraming {
+    Lines,
+}
+
+/// All fields of `[node]`, for every kind of node.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case")]
+struct NodeFields {
+    ports: Option<Ports>,
+    ready: Option<NodeProbe>,
+    leader: Option<NodeProbe>,
+    #[serde(default)]
+    standbys: bool,
+    version: Option<Command<Template>>,
+    #[serde(default)]
+    needs: String,
+    command: Option<Command<Template>>,
+    advertises: Option<bool>,
+    messages: Option<MessageFraming>,
+    environment: Option<BTreeMap<String, Template>>,
+    files: Option<BTreeMap<FileName, Template>>,
+    user: Option<String>,
+    damage: Option<Vec<FilePattern>>,
+    programs: Option<Vec<String>>,
+    path: Option<Vec<String>>,
+    restarts: Option<Restarts>,
+    prepare: Option<CommandList>,
+    log_never: Option<Vec<Pattern>>,
+    log_sometimes: Option<Vec<Pattern>>,
+    /// A signal here, a command elsewhere.
+    stop: Option<StopField>,
+    /// Files here, a command elsewhere.
+    logs: Option<Vec<Template>>,
+    start: Option<Command<Template>>,
+    kill: Option<Command<Template>>,
+    pause: Option<Command<Template>>,
+    resume: Option<Command<Template>>,
+}
+
+enum StopField {
+    Signal(StopSignal),
+    Command(Command<Template>),
+}
+
+impl StopField {
+    fn into_signal(self) -> Result<StopSignal, String> {
+        match self {
+            StopField::Signal(signal) => Ok(signal),
+            StopField::Command(_) => {
+                Err("expected `stop` to be a signal such as \"SIGINT\"".to_owned())
+            }
+        }
+    }
+
+    fn into_command(self) -> Result<Command<Template>, String> {
+        match self {
+            StopField::Command(command) => Ok(command),
+            StopField::Signal(_) => {
+                let why = "expected `stop` to be a command, because the nodes run elsewhere; \
+                           or is `command` missing, which starts a node here?";
+                Err(why.to_owned())
+            }
+        }
+    }
+}
+
+impl<'de> Deserialize<'de> for StopField {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        struct Visitor;
+        impl<'de> de::Visitor<'de> for Visitor {
+            type Value = StopField;
+
+            fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+                f.write_str("a signal, or a command if nodes run elsewhere")
+            }
+
+            fn visit_str<E: de::Error>(self, text: &str) -> Result<StopField, E> {
+                let signal = StopSignal::new(text.to_owned());
+                signal.map(StopField::Signal).map_err(E::custom)
+            }
+
+            fn visit_seq<A: de::SeqAccess<'de>>(self, words: A) -> Result<StopField, A::Error> {
+                let words = de::value::SeqAccessDeserializer::new(words);
+                Command::deserialize(words).map(StopField::Command)
+            }
+        }
+        deserializer.deserialize_any(Visitor)
+    }
+}
+
+impl TryFrom<NodeFields> for NodeTable {
+    type Error = String;
+
+    fn try_from(fields: NodeFields) -> Result<NodeTable, String> {
+        Ok(NodeTable {
+            ports: fields.ports.clone().map_or_else(Vec::new, |ports| ports.0),
+            ready: fields.ready.clone().unwrap_or(NodeProbe::Tcp(None)),
+            leader: fields.leader.clone(),
+            standbys: fields.standbys,
+            version: fields.version.clone(),
+            needs: fields.needs.clone(),
+            runs: match fields.command.clone() {
+                Some(command) => Deployment::Here(Box::new(local_program(command, fields)?)),
+                None => Deployment::Elsewhere(Box::new(remote_commands(fields)?)),
+            },
+        })
+    }
+}
+
+/// Reads the keys of a node that `command` starts here.
+fn local_program(command: Command<Template>, fields: NodeFields) -> Result<Program, String> {
+    let NodeFields {
+        // These belong to every node.
+        ports,
+        ready: _,
+        leader: _,
+        standbys: _,
+        version: _,
+        needs: _,
+        // The caller has found this one.
+        command: _,
+        advertises,
+        messages,
+        environment,
+        files,
+        user,
+        damage,
+        programs,
+        path,
+        restarts,
+        prepare,
+        log_never,
+        log_sometimes,
+        stop,
+        logs,
+        start,
+        kill,
+        pause,
+        resume,
+    } = fields;
+
+    refuse_remote_key("start", start)?;
+    refuse_remote_key("kill", kill)?;
+    refuse_remote_key("pause", pause)?;
+    refuse_remote_key("resume", resume)?;
+
+    if ports.is_none() {
+        return Err("missing field `ports`".to_owned());
+    }
+
+    Ok(Program {
+        command,
+        advertises: advertises.unwrap_or(false),
+        sends_lines: messages.is_some(),
+        environment: environment.unwrap_or_default(),
+        files: files.unwrap_or_default(),
+        user,
+        stop: stop.map(StopField::into_signal).transpose()?,
+        logs: logs.unwrap_or_default(),
+        damage: damage.unwrap_or_default(),
+        programs: programs.unwrap_or_default(),
+        path: path.unwrap_or_default(),
+        restarts,
+        prepare: prepare.unwrap_or_default(),
+        log_never: log_never.unwrap_or_default(),
+        log_sometimes: log_sometimes.unwrap_or_default(),
+    })
+}
+
+/// Reads the keys of a node that runs elsewhere.
+fn remote_commands(fields: NodeFields) -> Result<Commands, String> {
+    let NodeFields {
+        // These belong to every node.
+        ports: _,
+        ready: _,
+        leader: _,
+        standbys: _,
+        version: _,
+        needs: _,
+        // The caller has found none.
+        command: _,
+        advertises,
+        messages,
+        environment,
+        files,
+        user,
+        damage,
+        programs,
+        path,
+        restarts,
+        prepare,
+        log_never,
+        log_sometimes,
+        stop,
+        logs,
+        start,
+        kill,
+        pause,
+        resume,
+    } = fields;
+
+    refuse_local_key("advertises", advertises)?;
+    refuse_local_key("messages", messages)?;
+    refuse_local_key("environment", environment)?;
+    refuse_local_key("files", files)?;
+    refuse_local_key("user", user)?;
+    refuse_local_key("damage", damage)?;
+    refuse_local_key("programs", programs)?;
+    refuse_local_key("path", path)?;
+    refuse_local_key("restarts", restarts)?;
+    refuse_local_key("prepare", prepare)?;
+    refuse_local_key("log-never", log_never)?;
+    refuse_local_key("log-sometimes", log_sometimes)?;
+
+    // A fault must be able to heal.
+    let missing_undo = |undo, key| Err(format!("missing field `{undo}`, which undoes `{key}`"));
+    if pause.is_some() && resume.is_none() {
+        return missing_undo("resume", "pause");
+    }
+    if resume.is_some() && pause.is_none() {
+        return missing_undo("pause", "resume");
+    }
+    if kill.is_some() && start.is_none() {
+        return missing_undo("start", "kill");
+    }
+
+    Ok(Commands {
+        start,
+        stop: stop.map(StopField::into_command).transpose()?,
+        kill,
+        pause,
+        resume,
+        logs: logs.filter(|words| !words.is_empty()).map(Command),
+    })
+}
+
+/// Refuses a key that only remote nodes have, if it is given.
+fn refuse_remote_key<T>(key: &str, value: Option<T>) -> Result<(), String> {
+    if value.is_some() {
+        return Err(format!(
+            "expected no `{key}` next to `command`: it is for nodes that run elsewhere, \
+             with their addresses in [nodes]"
+        ));
+    }
+    Ok(())
+}
+
+/// Refuses a key that only local nodes have, if it is given.
+fn refuse_local_key<T>(key: &str, value: Option<T>) -> Result<(), String> {
+    if value.is_some() {
+        return Err(format!(
+            "missing field `command`, which starts a node here; `{key}` needs it"
+        ));
+    }
+    Ok(())
+}
+
+impl NodeTable {
+    /// Checks that the table fits these nodes. Returns a field, and how to correct it.
+    pub(super) fn check(&self, nodes: &Nodes) -> Result<(), (&'static str, String)> {
+        match (nodes, &self.runs) {
+            (Nodes::Count(_) | Nodes::Named(_), Deployment::Here(_)) => Ok(()),
+            (Nodes::Count(_) | Nodes::Named(_), Deployment::Elsewhere(_)) => {
+                let what = "missing field `command`, which starts a node; if nodes run elsewhere, \
+                            list their addresses in [nodes]";
+                Err(("node", what.to_owned()))
+            }
+            (Nodes::Elsewhere(_), Deployment::Here(_)) => {
+                let what = "expected no addresses: nodes that `command` starts here get their own; \
+                            for nodes that run elsewhere, use `start`, `kill` and so on instead";
+                Err(("nodes", what.to_owned()))
+            }
+            (Nodes::Elsewhere(addresses), Deployment::Elsewhere(_)) => self
+                .check_remote_probe(addresses)
+                .map_err(|what| ("node", what)),
+        }
+    }
+
+    /// Checks that `ready` can reach the nodes at these addresses.
+    fn check_remote_probe(&self, addresses: &[NodeAddress]) -> Result<(), String> {
+        let has_port = |address: &NodeAddress| address.port.is_some() || !self.ports.is_empty();
+        let without_port = addresses.iter().find(|address| !has_port(address));
+
+        match (&self.ready, without_port) {
+            (
+                NodeProbe::Tcp(None) | NodeProbe::Http(None, _) | NodeProbe::Https(None, _),
+                Some(address),
+            ) => Err(format!(
+                "expected `ports`, or a port in the address (\"{}:7000\"), to see when a node is ready",
+                address.text
+            )),
+            (NodeProbe::Log(_), _) => {
+                let what = "expected `ready` to be tcp, http or command: nodes that run elsewhere \
+                            have no log here";
+                Err(what.to_owned())
+            }
+            _ => Ok(()),
+        }
+    }
+}
