@@ -1,7 +1,7 @@
 //! The `tribunal` program as a library, for programs with their own protocols: [`protocol`] has
 //! what a protocol needs, and [`main_with`] is the whole command line. See `docs/own-protocol.md`.
 //!
-//! The source has floors. Each one imports only those below it, which `tests/floors.rs` checks.
+//! The source has floors. Each one imports only those below it, which `tests/floors/` checks.
 //!
 //! | floor | holds |
 //! |---|---|

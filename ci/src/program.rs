@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 use std::path::Path;
-use std::sync::{PoisonError, RwLock};
 
+use parking_lot::RwLock;
 use tribunal_histories::escape::shell_word;
 use tribunal_own::Registration;
 use tribunal_runtime::systems::BuiltIn;
@@ -25,7 +25,7 @@ struct ProgramInfo {
 
 /// Sets the name and the protocols of the program. For duplicate names, the first one wins.
 pub fn init(program: Option<&Path>, added: Vec<Registration>, is_alone: bool) {
-    let mut now = PROGRAM.write().unwrap_or_else(PoisonError::into_inner);
+    let mut now = PROGRAM.write();
     now.name = program.map(shell_word).unwrap_or_default();
     now.is_alone = is_alone;
     for system in added {
@@ -36,7 +36,7 @@ pub fn init(program: Option<&Path>, added: Vec<Registration>, is_alone: bool) {
 }
 
 fn with_program<T>(what: impl FnOnce(&ProgramInfo) -> T) -> T {
-    what(&PROGRAM.read().unwrap_or_else(PoisonError::into_inner))
+    what(&PROGRAM.read())
 }
 
 pub fn name() -> String {

@@ -122,31 +122,38 @@ mod sweeps {
         tells_apart("bank", bug, "bank");
     }
 
+    /// The transaction that a `crash-at` blocked for the longest time.
+    fn blocked_by_crash(report: &Value) -> Option<&Value> {
+        let checks = report["checks"].as_array()?;
+        let termination = checks.iter().find(|it| it["checker"] == "termination")?;
+        let blocked = termination["figures"]["blocked"].as_array()?;
+
+        let is_crash = |fault: &Value| fault.as_str().is_some_and(|it| it.starts_with("crash-at"));
+        blocked.iter().find(|transaction| {
+            let faults = transaction["faults"].as_array();
+            faults.is_some_and(|all| all.iter().any(is_crash))
+        })
+    }
+
     #[test]
     #[ignore = "a sweep: run by .ci/run"]
     fn transactions_are_blocked_while_their_coordinator_is_gone_and_decided_afterwards() {
         let (_out, path) = folder();
         let place = ["--faults", "crash-at", "--crash-after", "persist:commit#1"];
         let pace = ["--targets", "one", "--fault-interval", "2500ms"];
-        let more = ["--fault-lasts", "1500ms", "--time", "9s", "--seed", "1"];
+        let more = ["--fault-lasts", "1500ms", "--seed", "1"];
         let kept = ["--trace", "--out", &path];
         let words = ["run", "two-phase", "--rate", "200"];
         let arguments = [&words[..], &place, &pace, &more, &kept].concat();
-        let (code, report, stderr) = json(&arguments);
+
+        // A node may also crash at the commit of a transaction that another node coordinates.
+        let has_blocked = |report: &Value| blocked_by_crash(report).is_some();
+        let (code, report, stderr) = json_until(&arguments, ("--time", 9), has_blocked);
         assert_eq!(code, 0, "{}: {stderr}", report["reason"]);
-        let checks = report["checks"].as_array().expect("checks");
-        let termination = checks.iter().find(|it| it["checker"] == "termination");
-        let blocked = &termination.expect("a check of it")["figures"]["blocked"];
-        let is_crash = |fault: &Value| fault.as_str().is_some_and(|it| it.starts_with("crash-at"));
-        let crashed = |it: &&Value| {
-            it["faults"]
-                .as_array()
-                .is_some_and(|all| all.iter().any(is_crash))
-        };
-        let longest = blocked.as_array().expect("a list").iter().find(crashed);
-        let longest = longest.unwrap_or_else(|| panic!("no coordinator was missed: {blocked}"));
+
+        let longest = blocked_by_crash(&report).expect("a transaction missed its coordinator");
         let (from, until) = (longest["from_ns"].as_u64(), longest["until_ns"].as_u64());
-        assert!(until > from && from.is_some(), "{blocked}");
+        assert!(until > from && from.is_some(), "{longest}");
         let coordinator = longest["coordinator"].as_str().expect("a coordinator");
         let crash = Value::from(format!("crash-at {coordinator}"));
         let meanwhile = longest["faults"].as_array().expect("faults");

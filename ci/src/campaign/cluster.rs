@@ -1,397 +1,61 @@
-//! The running cluster for the nemesis and the campaign: processes, links, and the status of nodes.
-//! It only uses a system's adapter.
+//! The second step of a campaign: a plan becomes running nodes, their network and their clients.
+//! Nothing here knows a verdict, and systems are only seen through their adapter.
+//!
+//! | module | holds |
+//! |---|---|
+//! | [`start`], [`running`], [`readiness`] | a cluster from its start to its stop |
+//! | [`purpose`], [`net_choice`], [`net`], [`fd_limit`] | what it needs of this machine |
+//! | [`live`], [`restarts`] | its nodes, as the nemesis and the conductor control them |
+//! | [`commands`], [`maintenance`] | the commands of nodes and of an operator |
+//! | [`run_state`], [`workers`], [`probes`] | its clients: recorded operations, and others |
+//! | [`client_gate`], [`quiet_period`], [`damage_reads`], [`padded_client`] | what they do around faults, and with large values |
+//! | [`outputs`] | the logs and assertions that programs write |
+//! | [`cpu`], [`tested_program`] | the nodes' processor time, and their program |
 
-pub mod commands;
+mod client_gate;
+mod commands;
 pub mod cpu;
 mod damage_reads;
-pub mod fault_exposure;
 pub mod fd_limit;
-pub mod final_reads;
-pub mod leaders;
-pub mod load;
-pub mod machine;
-pub mod maintenance;
-mod members;
-pub mod net;
+pub mod live;
+mod maintenance;
+mod net;
+pub mod net_choice;
+pub mod outputs;
 mod padded_client;
-pub mod pressure;
-pub mod quiet_period;
-pub mod restarts;
+pub mod probes;
+pub mod purpose;
+mod quiet_period;
+pub mod readiness;
+mod restarts;
 pub mod run_state;
-pub mod versions;
+pub mod running;
+pub mod start;
+pub mod tested_program;
+pub mod workers;
 
-use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard};
-use std::time::Duration;
+use std::sync::Arc;
 
-use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep, timeout, timeout_at};
-use tribunal_adapter::log_tail::log_tail;
-use tribunal_nemesis::cluster::QuietPeriod;
-use tribunal_nemesis::process::{NodeHost, ProcessState};
-use tribunal_nemesis::{
-    Administration, BoxFuture, Cluster, CrashPlace, DamageTargets, Edge, FaultCommand, Leader,
-    MemberChanges, Network, Node, Processes, Transactions, VersionChanges, node_name,
-};
-use tribunal_runtime::adapter::{
-    Administration as Asked, Capability, Completion, CrashPlace as Asking, NodePlan, NodeStatus,
-};
+use tribunal_adapter::System;
+use tribunal_runtime::systems::Tuning;
 
-use self::damage_reads::DamageReads;
-use self::maintenance::Maintenance;
-use self::run_state::RunState;
-use super::{Campaign, lock};
-use crate::report::phase::Phase;
-use crate::report::run::VersionSpan;
+use super::Plan;
 
-/// How long to wait for other nodes once a leader is known.
-const LEADER_GRACE: Duration = Duration::from_millis(500);
-
-/// The time limit for questions about short-lived states, such as an open transaction.
-const ROLE_TIMEOUT: Duration = Duration::from_millis(50);
-
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
-
-pub struct LiveCluster {
-    pub run: Arc<RunState>,
-    pub host: Box<dyn NodeHost>,
-    pub links: Box<dyn Network>,
-    pub maintenance: Maintenance,
-    pub damage_reads: DamageReads,
-    pub has_standbys: bool,
-    /// The command that installs a third-party system.
-    pub needs: Option<String>,
-    version_spans: Mutex<Vec<VersionSpan>>,
+/// Prepares the system's adapter, and starts the programs of its workload.
+pub fn open_adapter(plan: &Plan) -> anyhow::Result<Arc<dyn System>> {
+    let system = &plan.system;
+    let tuning = Tuning {
+        seed: Some(plan.seed),
+        ..system.tuning()
+    };
+    system
+        .info
+        .start_for(plan.load.workload, system.bug.as_deref(), tuning)
 }
 
-/// The result of polling every node, which ends when this is dropped.
-pub struct NodePoller<T> {
-    state: Arc<Mutex<T>>,
-    _polls: JoinSet<()>,
-}
-
-impl<T> NodePoller<T> {
-    pub fn state(&self) -> MutexGuard<'_, T> {
-        lock(&self.state)
-    }
-}
-
-impl LiveCluster {
-    pub fn new(
-        campaign: &Campaign,
-        run: RunState,
-        host: Box<dyn NodeHost>,
-        links: Box<dyn Network>,
-    ) -> LiveCluster {
-        let run = Arc::new(run);
-        LiveCluster {
-            maintenance: Maintenance::new(campaign, &run),
-            damage_reads: DamageReads::new(),
-            needs: campaign
-                .info
-                .manifest()
-                .map(|it| it.says.node.needs.clone())
-                .filter(|it| !it.is_empty()),
-            has_standbys: campaign
-                .info
-                .manifest()
-                .is_some_and(|it| it.says.node.standbys),
-            version_spans: Mutex::new(versions::first_spans(&run)),
-            run,
-            host,
-            links,
-        }
-    }
-
-    /// Lets a node that is down restart with the command that the system has for it now.
-    fn update_command(&self, plan: &NodePlan) -> Result<(), String> {
-        if !self.run.system.is_elsewhere() {
-            let command = commands::node_command(&*self.run.system, plan, true)?;
-            self.host.set_command(plan.node, command);
-        }
-        Ok(())
-    }
-
-    /// The status of every node that is running and answers.
-    pub async fn statuses(&self) -> BTreeMap<Node, NodeStatus> {
-        let limit = self.run.system.patience().status;
-        self.statuses_within(limit, false).await
-    }
-
-    /// Polls every node. `record` receives the times of the request and of the answer since the run
-    /// began, and no status if the process is not running.
-    pub fn poll_nodes<T: Send + 'static>(
-        self: &Arc<LiveCluster>,
-        pause: Duration,
-        first: T,
-        record: impl Fn(&mut T, Node, (Duration, Duration), Option<NodeStatus>) + Copy + Send + 'static,
-    ) -> NodePoller<T> {
-        let state = Arc::new(Mutex::new(first));
-        let mut polls = JoinSet::new();
-        for index in 0..self.run.plans.len() {
-            let (cluster, state) = (Arc::clone(self), Arc::clone(&state));
-            let poll: BoxFuture<'static, ()> = Box::pin(async move {
-                let plan = &cluster.run.plans[index];
-                let now = || cluster.run.recorder.started().elapsed();
-                loop {
-                    let sent_at = now();
-                    let status = match cluster.is_running(plan.node) {
-                        true => cluster.status(plan).await.ok(),
-                        false => None,
-                    };
-                    // A running node that does not answer may still lead, so its status is unknown.
-                    if status.is_some() || !cluster.is_running(plan.node) {
-                        record(&mut lock(&state), plan.node, (sent_at, now()), status);
-                    }
-                    sleep(POLL_INTERVAL).await;
-                    while now() < sent_at + pause && cluster.is_running(plan.node) {
-                        sleep(POLL_INTERVAL).await;
-                    }
-                }
-            });
-            polls.spawn(poll);
-        }
-        NodePoller {
-            state,
-            _polls: polls,
-        }
-    }
-
-    fn is_running(&self, node: Node) -> bool {
-        matches!(self.host.state(node), ProcessState::Running { .. })
-    }
-
-    async fn status(&self, plan: &NodePlan) -> Result<NodeStatus, String> {
-        let limit = self.run.system.patience().status;
-        match timeout(limit, self.run.system.status(plan)).await {
-            Ok(status) => status.map_err(|error| error.to_string()),
-            Err(_) => Err(format!("no answer within {limit:?}")),
-        }
-    }
-
-    /// Like [`Self::statuses`], with a time limit. With `until_leader`, does not wait long for the others
-    /// once a node has reported that it leads.
-    async fn statuses_within(
-        &self,
-        limit: Duration,
-        until_leader: bool,
-    ) -> BTreeMap<Node, NodeStatus> {
-        let mut requests = JoinSet::new();
-        let is_running = |index: &usize| self.is_running(self.run.plans[*index].node);
-        for index in (0..self.run.plans.len()).filter(is_running) {
-            let run = Arc::clone(&self.run);
-            let ask: BoxFuture<'static, _> = Box::pin(async move {
-                let plan = &run.plans[index];
-                let status = timeout(limit, run.system.status(plan)).await;
-                Some((plan.node, status.ok()?.ok()?))
-            });
-            requests.spawn(ask);
-        }
-        let mut statuses = BTreeMap::new();
-        let soon = Instant::now() + LEADER_GRACE;
-        let mut until = soon + limit;
-        while let Ok(Some(answer)) = timeout_at(until, requests.join_next()).await {
-            if let Ok(Some((node, status))) = answer {
-                if until_leader && status.leads {
-                    until = soon;
-                }
-                statuses.insert(node, status);
-            }
-        }
-        statuses
-    }
-
-    /// An error message with the last lines of the node's log.
-    pub fn with_log_tail(&self, node: Node, why: &str) -> String {
-        const LINES: usize = 3;
-        let last = log_tail(self.host.last_lines(node), LINES);
-        let log = self.plan(node).map(|plan| plan.data.with_file_name("log"));
-        let log = log.unwrap_or_default();
-        let log = log.display();
-        match last.is_empty() {
-            true => format!("{why}; its log {log} is empty"),
-            false => format!("{why}; the end of its log {log}:\n{}", last.join("\n")),
-        }
-    }
-
-    fn plan(&self, node: Node) -> Result<&NodePlan, String> {
-        let plan = self.run.plans.iter().find(|plan| plan.node == node);
-        plan.ok_or_else(|| "no such node".to_owned())
-    }
-
-    async fn administer(&self, node: Node, request: Asked) -> Result<(), String> {
-        let answer = self.run.system.administer(self.plan(node)?, request).await;
-        answer.map_err(|error| error.to_string())
-    }
-}
-
-impl Cluster for LiveCluster {
-    fn nodes(&self) -> Vec<Node> {
-        self.run.plans.iter().map(|plan| plan.node).collect()
-    }
-
-    fn leader(&self) -> BoxFuture<'_, Option<Leader>> {
-        Box::pin(async {
-            let limit = self.run.system.patience().status;
-            let statuses = self.statuses_within(limit, true).await.into_iter();
-            let leaders = statuses.filter(|(_, status)| status.leads);
-            let (node, status) = leaders.max_by_key(|(_, status)| status.epoch)?;
-            let epoch = status.epoch;
-            Some(Leader { node, epoch })
-        })
-    }
-
-    fn transactions(&self) -> BoxFuture<'_, BTreeMap<Node, Transactions>> {
-        Box::pin(async {
-            let statuses = self.statuses_within(ROLE_TIMEOUT, false).await.into_iter();
-            let known = statuses.filter_map(|(node, status)| Some((node, status.transactions?)));
-            known.collect()
-        })
-    }
-
-    fn ready(&self, node: Node) -> BoxFuture<'_, Result<(), String>> {
-        Box::pin(async move { self.status(self.plan(node)?).await.map(drop) })
-    }
-
-    fn answers(&self, node: Node) -> BoxFuture<'_, Result<(), String>> {
-        Box::pin(async move {
-            self.ready(node).await?;
-            if self.run.entry.has_only_tests() {
-                return Ok(());
-            }
-            let RunState { plans, options, .. } = &*self.run;
-            let probe = self.run.workload().probe();
-            let mut client = self.run.system.client(self.plan(node)?, plans, options);
-            let done = timeout(2 * options.timeout, client.invoke(&probe)).await;
-            let is_timeout = done.as_ref().is_ok_and(Completion::is_timeout);
-            match done {
-                Ok(Completion::Info(why)) => Err(why),
-                Ok(Completion::Fail(why)) if is_timeout || plans.len() == 1 => Err(why),
-                // The node may refer clients to another one.
-                Ok(_) => Ok(()),
-                Err(_) => Err("no answer".to_owned()),
-            }
-        })
-    }
-
-    fn time_of_day(&self, node: Node) -> BoxFuture<'_, Option<Duration>> {
-        Box::pin(async move {
-            let status = self.run.system.status(self.plan(node).ok()?).await;
-            status.ok()?.time_of_day
-        })
-    }
-
-    fn crash_code(&self) -> Option<i32> {
-        self.run.system.crash_code()
-    }
-
-    fn crash_at(&self, node: Node, at: Option<&CrashPlace>) -> BoxFuture<'_, Result<(), String>> {
-        let place = at.cloned();
-        Box::pin(async move {
-            let request = place.as_ref().map(|place| Asking {
-                after: place.after.after.name(),
-                of: place.after.of.as_deref(),
-                ordinal: place.ordinal,
-            });
-            let result = self.run.system.crash_at(self.plan(node)?, request).await;
-            result.map_err(|error| error.to_string())
-        })
-    }
-
-    fn administration(&self) -> Option<&dyn Administration> {
-        let known = self.run.system.capabilities();
-        let can = |asked: &Capability| known.contains(asked);
-        Capability::OPERATOR.iter().any(can).then_some(self)
-    }
-
-    fn member_changes(&self) -> Option<&dyn MemberChanges> {
-        self.run.system.member_commands().map(|_| self as _)
-    }
-
-    fn version_changes(&self) -> Option<&dyn VersionChanges> {
-        self.run.system.versions().map(|_| self as _)
-    }
-
-    fn own_fault<'a>(
-        &'a self,
-        fault: &'a str,
-        nodes: &'a [Node],
-        edge: Edge,
-    ) -> BoxFuture<'a, Vec<FaultCommand>> {
-        let RunState { system, plans, .. } = &*self.run;
-        tribunal_nemesis::commands::own_fault(&**system, plans, (fault, nodes, edge))
-    }
-
-    fn damageable(&self, node: Node) -> Option<DamageTargets> {
-        let files = self.run.system.damageable();
-        let folder = self.plan(node).ok()?.data.clone();
-        (!files.is_empty()).then_some(DamageTargets { folder, files })
-    }
-
-    fn may_damage(&self) -> BoxFuture<'_, Result<(), String>> {
-        Box::pin(async {
-            let limit = self.run.system.patience().status;
-            for plan in &*self.run.plans {
-                let why = match timeout(limit, self.run.system.is_whole(plan)).await {
-                    Ok(Ok(())) => continue,
-                    Ok(Err(error)) => error.to_string(),
-                    Err(_) => "no answer in time".to_owned(),
-                };
-                return Err(format!("{}: {why}", node_name(plan.node)));
-            }
-            Ok(())
-        })
-    }
-
-    fn prepare_again(&self, node: Node) -> BoxFuture<'_, Result<(), String>> {
-        Box::pin(async move { commands::prepare_node(&*self.run.system, self.plan(node)?).await })
-    }
-
-    fn read_after_damage(&self, node: Node) {
-        self.damage_reads.request(node);
-    }
-
-    fn quiet_period(&self, nodes: &[Node]) -> BoxFuture<'_, Option<QuietPeriod>> {
-        let nodes = nodes.to_vec();
-        Box::pin(async move { Some(quiet_period::begin(&self.run, &nodes).await) })
-    }
-
-    fn begin_maintenance(&self, nodes: &[Node], seed: u64) -> BoxFuture<'_, Option<String>> {
-        let nodes = nodes.to_vec();
-        Box::pin(async move { self.maintenance.begin_before_crash(&nodes, seed).await })
-    }
-
-    fn served(&self) -> u64 {
-        self.run.meter().phase(Phase::Load).counts.ok
-    }
-
-    fn processes(&self) -> &dyn Processes {
-        &*self.host
-    }
-
-    fn network(&self) -> &dyn Network {
-        &*self.links
-    }
-}
-
-impl Administration for LiveCluster {
-    fn standings(&self) -> BoxFuture<'_, BTreeMap<Node, NodeStatus>> {
-        Box::pin(self.statuses())
-    }
-
-    fn remove(&self, leader: Node, node: Node) -> BoxFuture<'_, Result<(), String>> {
-        Box::pin(self.administer(leader, Asked::Remove(node)))
-    }
-
-    fn add(&self, leader: Node, node: Node) -> BoxFuture<'_, Result<(), String>> {
-        Box::pin(self.administer(leader, Asked::Add(node)))
-    }
-
-    fn transfer(&self, leader: Node, to: Node) -> BoxFuture<'_, Result<(), String>> {
-        Box::pin(self.administer(leader, Asked::Transfer(to)))
-    }
-
-    fn compact(&self, node: Node) -> BoxFuture<'_, Result<(), String>> {
-        Box::pin(self.administer(node, Asked::Compact))
-    }
+/// Gets the open files and the network that a plan needs, before this process has threads. It may go
+/// on in a namespace, and then never returns.
+pub fn prepare_machine(plan: Plan, leave_running: bool) -> anyhow::Result<Plan> {
+    fd_limit::raise(&plan.system, &plan.load)?;
+    net_choice::enter_namespace(plan, leave_running)
 }

@@ -1,5 +1,7 @@
 //! The folder of a run, and the link `latest`.
 
+pub mod messages;
+
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
 #[cfg(unix)]
@@ -14,7 +16,7 @@ use serde::Deserialize;
 use tribunal_adapter::toml_fields;
 use tribunal_nemesis::schedule::Schedule;
 
-use super::Campaign;
+use super::Plan;
 use crate::program;
 use crate::report::files::{CAMPAIGN, HISTORY, LATEST, OUT, PATH, SCHEDULE, VERDICT};
 use crate::report::run::{RunNote, RunReport};
@@ -60,9 +62,9 @@ pub struct RunFolder {
 impl RunFolder {
     /// Creates the folder of a new run, and links `latest` to it. Runs have numbers instead of
     /// dates, so that campaigns that start in the same second do not collide.
-    pub fn create(out: &Path, campaign: &Campaign) -> anyhow::Result<RunFolder> {
-        let seed = format!("{SEED}{}", campaign.seed);
-        RunFolder::create_named(out, &campaign.info.name, &seed)
+    pub fn create(out: &Path, plan: &Plan) -> anyhow::Result<RunFolder> {
+        let seed = format!("{SEED}{}", plan.seed);
+        RunFolder::create_named(out, &plan.system.info.name, &seed)
     }
 
     /// The same for a run of this system, whose name ends in `what`: a seed or [`BY_PATH`].
@@ -97,8 +99,8 @@ impl RunFolder {
         })
     }
 
-    pub fn save_plan(&self, campaign: &Campaign, schedule: &Schedule) -> anyhow::Result<()> {
-        write(&self.absolute.join(CAMPAIGN), &campaign.to_toml()?)?;
+    pub fn save_plan(&self, plan: &Plan, schedule: &Schedule) -> anyhow::Result<()> {
+        write(&self.absolute.join(CAMPAIGN), &plan.to_toml()?)?;
         write(&self.absolute.join(SCHEDULE), &schedule.to_json())
     }
 
@@ -214,7 +216,7 @@ pub fn trace_of(run: &Path, node: u8) -> PathBuf {
     node_folder(run, node).join(tribunal_runtime::trace::FILE)
 }
 
-/// The main options in the campaign file of a run. Unlike a [`Campaign`], they can be read without
+/// The main options in the campaign file of a run. Unlike a [`Plan`], they can be read without
 /// the system, which may be gone.
 #[derive(Default, Deserialize)]
 #[serde(default)]
@@ -338,13 +340,14 @@ fn runs_in(folder: &Path, file: &str) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::campaign::options::resolve::tests::campaign;
+
+    use crate::campaign::plan::tests::planned;
 
     #[test]
     fn runs_are_counted_and_latest_points_to_the_newest() {
         let out = tempfile::tempdir().unwrap();
-        let one = RunFolder::create(out.path(), &campaign("raft", 5)).unwrap();
-        let two = RunFolder::create(out.path(), &campaign("raft", 6)).unwrap();
+        let one = RunFolder::create(out.path(), &planned("raft", 5)).unwrap();
+        let two = RunFolder::create(out.path(), &planned("raft", 6)).unwrap();
         assert!(one.shown().ends_with("raft-0001-seed5"));
         assert!(two.shown().ends_with("raft-0002-seed6"));
         let latest = fs::read_link(out.path().join("latest")).unwrap();
@@ -363,7 +366,7 @@ mod tests {
             for seed in 0..8 {
                 scope.spawn(move || {
                     for _ in 0..50 {
-                        let mine = RunFolder::create(out, &campaign("raft", seed)).unwrap();
+                        let mine = RunFolder::create(out, &planned("raft", seed)).unwrap();
                         // Whatever it points to is there, and begun no earlier.
                         let latest = out.join(LATEST).canonicalize().unwrap();
                         assert!(number(&latest) >= number(mine.shown()));
@@ -377,7 +380,7 @@ mod tests {
     fn a_folder_of_runs_is_refused_with_the_runs_in_it() {
         let out = tempfile::tempdir().unwrap();
         for seed in 1..=10 {
-            let run = RunFolder::create(out.path(), &campaign("raft", seed)).unwrap();
+            let run = RunFolder::create(out.path(), &planned("raft", seed)).unwrap();
             fs::write(run.history(), "").unwrap();
         }
         let error = no_run_error(out.path(), HISTORY, "verify").to_string();

@@ -1,39 +1,28 @@
 //! Campaigns: a system as real processes, a workload, faults, a verdict.
 //!
-//! | module | holds |
-//! |---|---|
-//! | [`options`] | flags and campaign files, their defaults and their validation |
-//! | [`cluster`] | the running nodes, their network and their clients |
-//! | [`checks`] | the checkers that judge a run |
-//! | [`execute`], [`conduct`] | one run: from folder to verdict, and from start to stop |
-//! | [`overtime`] | the end of the load, which waits until the run has tested enough |
-//! | [`deadline`] | the end of the checkers when the time of `--for` is up |
-//! | [`test_plan`], [`own_tests`] | the user's tests: their commands, and their executions |
-//! | [`outputs`] | the logs and assertions that programs write during a run |
-//! | [`notes`] | the notes next to the verdict |
-//! | [`tested_program`] | the program of the nodes, and its version |
-//! | [`folder`], [`messages`] | a run's folder; the messages between its nodes |
-//! | [`meter`], [`error_tally`], [`progress`] | figures, during the run and after it |
-//! | [`shrink`] | the search for a smaller reproduction |
-//! | [`scripted_cluster`], [`scripted_model`] | processes that follow a path of the model checker |
-//! | [`adapter_check`] | a short run that checks the description of a system |
-//! | [`crashes`] | a short run, and a restart on every disk that a crash of it could leave |
+//! A run has four steps. Each takes the value of the one before, and imports nothing from a later one.
 //!
-//! No module here knows a page, a command, or a system by its name. Only [`checks::traces`] may
+//! | step | from, to | knows |
+//! |---|---|---|
+//! | [`plan`] | options and a system, to a [`Plan`] | no node process |
+//! | [`cluster`] | a plan, to running nodes with their network and clients | no verdict |
+//! | [`conduct`] | plan and cluster, to a [`record`] of what happened | no checker but the live check |
+//! | [`judge`] | plan and record, to checks, notes and a verdict | no process of the system |
+//!
+//! They share the run's [`folder`] and its [`progress`] line. Above them stand:
+//!
+//! | module | does |
+//! |---|---|
+//! | [`run`] | takes the four steps once |
+//! | [`shrink`] | searches for a smaller reproduction |
+//! | [`crashes`] | restarts the nodes on every disk that a crash of a short run could leave |
+//! | [`adapter_check`] | checks the description of a system with a short run |
+//! | [`scripted_cluster`], [`scripted_model`] | lead processes along a path of the model checker |
+//!
+//! No module here knows a page, a command, or a system by its name. Only [`judge::traces`] may
 //! distinguish built-in systems from others. All other modules see systems through
 //! `tribunal_adapter`, and faults through `tribunal_nemesis`.
 
-pub mod checks;
-pub mod folder;
-pub mod messages;
-pub mod options;
-#[cfg_attr(unix, path = "platform/unix.rs")]
-#[cfg_attr(windows, path = "platform/windows.rs")]
-mod platform;
-pub mod scripted_model;
-mod test_plan;
-
-// Modules that start nodes, or are needed only for that.
 #[cfg(unix)]
 pub mod adapter_check;
 #[cfg(unix)]
@@ -42,41 +31,34 @@ pub mod cluster;
 pub mod conduct;
 #[cfg(unix)]
 pub mod crashes;
-#[cfg(unix)]
-pub mod deadline;
-#[cfg(unix)]
-mod error_tally;
-#[cfg(unix)]
-pub mod execute;
-#[cfg(unix)]
-mod meter;
-#[cfg(unix)]
-mod notes;
-#[cfg(unix)]
-mod outputs;
-#[cfg(unix)]
-mod overtime;
-#[cfg(unix)]
-mod own_tests;
+pub mod folder;
+pub mod judge;
+pub mod plan;
 #[cfg(unix)]
 pub mod progress;
 #[cfg(unix)]
+pub mod record;
+#[cfg(unix)]
+pub mod run;
+#[cfg(unix)]
 pub mod scripted_cluster;
+pub mod scripted_model;
 #[cfg(unix)]
 pub mod shrink;
-#[cfg(unix)]
-mod tested_program;
+
+#[cfg_attr(unix, path = "platform/unix.rs")]
+#[cfg_attr(windows, path = "platform/windows.rs")]
+mod platform;
 
 use std::path::Path;
 use std::pin::Pin;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use tribunal_search::System;
 use tribunal_search::script::Script;
 
 use self::folder::{missing_run_error, no_run_error};
-pub use self::options::types::{List, NetKind, SettingArg};
-pub use self::options::{Campaign, UserOptions};
+pub use self::plan::types::{List, NetKind, SettingArg};
+pub use self::plan::{Plan, UserOptions};
 pub use self::platform::{check_platform, follow_scripts, lacking_addresses, lacking_user};
 use crate::report::files::CAMPAIGN;
 use crate::terminal::interrupt::new_runtime;
@@ -84,8 +66,8 @@ use crate::terminal::interrupt::new_runtime;
 /// The cluster needs the other cores.
 const THREADS: usize = 2;
 
-/// The campaign in a run's folder, for `command`.
-pub fn read_campaign(run: &Path, command: &str) -> anyhow::Result<Campaign> {
+/// The plan in a run's folder, for `command`.
+pub fn read_plan(run: &Path, command: &str) -> anyhow::Result<Plan> {
     if !run.exists() {
         return Err(missing_run_error(run));
     }
@@ -97,15 +79,7 @@ pub fn read_campaign(run: &Path, command: &str) -> anyhow::Result<Campaign> {
     if !file.exists() {
         return Err(no_run_error(run, CAMPAIGN, command));
     }
-    let options = UserOptions::read_recorded(&file)?;
-    match Campaign::resolve(&options) {
-        Ok(campaign) if campaign.load_schedule().is_ok() => Ok(campaign),
-        // A recorded run can be repeated even if the system's contract has changed.
-        _ => Campaign::resolve(&UserOptions {
-            beyond_contract: Some(true),
-            ..options
-        }),
-    }
+    Plan::read_recorded(&file)
 }
 
 /// Runs a future to completion. The box saves compile time: tokio's ways to run a future are
@@ -126,9 +100,4 @@ pub fn server_of(system: &dyn System) -> anyhow::Result<&'static str> {
         refuse!("{} is only a model: no process runs it", system.name());
     }
     Ok(server)
-}
-
-/// Ignores poisoning: each critical section is a single assignment or count.
-pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -3,10 +3,10 @@
 
 use std::collections::BTreeMap;
 use std::io::IsTerminal;
-use std::sync::{Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
-use super::lock;
+use parking_lot::{Mutex, MutexGuard};
+
 use crate::report::counts::OpCounts;
 use crate::report::phase::Phase;
 use crate::terminal::output::{joined, summary_width, wrap_line};
@@ -129,7 +129,7 @@ impl RunProgress {
     }
 
     fn state(&self) -> MutexGuard<'_, ProgressState> {
-        lock(&self.state)
+        self.state.lock()
     }
 }
 
@@ -143,9 +143,10 @@ impl ProgressState {
             Some((done, of)) => format!("{} {done} of {of}", self.phase),
             None => self.phase.clone(),
         };
-        let faults = match self.open_faults.is_empty() {
-            true => "no fault".to_owned(),
-            false => joined(self.open_faults.values(), ", "),
+        let faults = if self.open_faults.is_empty() {
+            "no fault".to_owned()
+        } else {
+            joined(self.open_faults.values(), ", ")
         };
         let (ok, fail) = (rate(counts.ok, before.ok), rate(counts.fail, before.fail));
         let info = rate(counts.info, before.info);

@@ -1,4 +1,7 @@
 //! The processes that follow a path, and the messages between them.
+//!
+//! Each process receives the events of its node in the order of the path. After each event, its state,
+//! its disk and its outputs must have the fingerprints that the model checker computed.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -107,18 +110,49 @@ impl ScriptedCluster {
         Ok(())
     }
 
+    /// Follows a script, from the start unless it continues the steps so far.
+    fn move_to_end(&mut self, script: &Script) -> anyhow::Result<()> {
+        // A process cannot take a step back, and after an error its state is unknown.
+        if self.processes.is_empty() || !script.steps.starts_with(&self.taken) {
+            self.restart(script)?;
+        }
+        self.follow(script)
+    }
+
     /// Lets a node take its turn, and compares it with the path.
     fn take_turn(&mut self, turn: &Transition) -> anyhow::Result<()> {
+        let Some(input) = self.prepare_input(turn)? else {
+            return Ok(());
+        };
+        let result = self.send(turn.node, &input);
+
+        // The path has no state for a node that panics.
+        if turn.state.is_none() {
+            return self.expect_panic(turn.node, result.is_ok());
+        }
+
+        let result = result?;
+        let difference = find_difference(turn, &result);
+        self.add_sent(turn.node, result.left);
+        match difference {
+            Some(difference) => bail!("{} {difference} than on the path", turn.node),
+            None => Ok(()),
+        }
+    }
+
+    /// Does what the host does before a turn, and returns the input if the process gets one.
+    fn prepare_input(&mut self, turn: &Transition) -> anyhow::Result<Option<ScriptedInput>> {
         let node = turn.node;
         let mut input = ScriptedInput {
             turn: turn.clone(),
             message: Vec::new(),
         };
+
         match &turn.event {
-            Event::Tick => return Ok(()),
+            Event::Tick => return Ok(None),
             Event::Halt => {
                 drop(self.processes.remove(&node));
-                return Ok(());
+                return Ok(None);
             }
             Event::Start => self.start(node)?,
             Event::Crash { damaged, .. } => {
@@ -138,40 +172,34 @@ impl ScriptedCluster {
             } => input.message = self.deliver(*from, *message, *copy)?,
             _ => {}
         }
-        let done = self.send(node, &input);
-        if turn.state.is_none() {
-            let ended = self.processes.remove(&node).map(|mut it| it.child.wait());
-            let code = ended.transpose()?.and_then(|status| status.code());
-            let has_panicked = done.is_err() && code == Some(EXIT_PANIC.into());
-            ensure!(has_panicked, "{node} does not panic");
-            return Ok(());
-        }
-        let done = done?;
-        let left: Vec<Fingerprint> = done.left.iter().map(|left| left.id).collect();
-        for SentOutput { id, said, message } in done.left {
-            if let Some((to, message)) = message {
+        Ok(Some(input))
+    }
+
+    /// Checks that a node has ended with a panic, instead of answering its last input.
+    fn expect_panic(&mut self, node: NodeId, has_answered: bool) -> anyhow::Result<()> {
+        let ended = self.processes.remove(&node).map(|mut it| it.child.wait());
+        let code = ended.transpose()?.and_then(|status| status.code());
+        let has_panicked = !has_answered && code == Some(EXIT_PANIC.into());
+        ensure!(has_panicked, "{node} does not panic");
+        Ok(())
+    }
+
+    /// Puts the messages among a node's outputs into the network.
+    fn add_sent(&mut self, from: NodeId, outputs: Vec<SentOutput>) {
+        for SentOutput { id, said, message } in outputs {
+            if let Some((to, bytes)) = message {
                 self.sent.push(SentMessage {
-                    from: node,
+                    from,
                     to,
                     message: said,
                     sent: self.step,
                     arrived: None,
                     copy: false,
                     id,
-                    bytes: message,
+                    bytes,
                 });
             }
         }
-        let difference = if Some(done.state) != turn.state {
-            "is in another state"
-        } else if done.disk != turn.disk {
-            "has other data on its disk"
-        } else if left != turn.left {
-            "sends other messages or answers"
-        } else {
-            return Ok(());
-        };
-        bail!("{node} {difference} than on the path")
     }
 
     /// Takes a message from the network, unless a copy stays.
@@ -179,13 +207,17 @@ impl ScriptedCluster {
         let is_it = |it: &&mut SentMessage| it.from == from && it.id == id && it.arrived.is_none();
         let found = self.sent.iter_mut().find(is_it);
         let found = found.context("no process has sent the message that arrives")?;
-        let stays = copy.then(|| SentMessage {
-            copy,
-            ..found.clone()
-        });
         found.arrived = Some(self.step);
         let bytes = found.bytes.clone();
-        self.sent.extend(stays);
+
+        if copy {
+            let stays = SentMessage {
+                copy,
+                arrived: None,
+                ..found.clone()
+            };
+            self.sent.push(stays);
+        }
         Ok(bytes)
     }
 
@@ -194,6 +226,7 @@ impl ScriptedCluster {
         fs::create_dir_all(&folder)?;
         let log = folder.join("log");
         let log = File::options().create(true).append(true).open(log)?;
+
         let mut command = Command::new(std::env::current_exe()?);
         command
             .args(["node", self.server, "--node", &node.0.to_string()])
@@ -204,6 +237,7 @@ impl ScriptedCluster {
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(log);
+
         let mut child = command.spawn().context("start a node")?;
         let (inputs, answers) = (child.stdin.take(), child.stdout.take());
         let process = ScriptedNode {
@@ -220,9 +254,11 @@ impl ScriptedCluster {
         let process = process.with_context(|| format!("{node} does not run"))?;
         let log = node_folder(&self.folder, node.0).join("log");
         let ended = || format!("{node} has ended; see {}", log.display());
+
         let line = serde_json::to_string(input)? + "\n";
         let written = process.inputs.write_all(line.as_bytes());
         written.with_context(ended)?;
+
         let mut answer = String::new();
         process.answers.read_line(&mut answer)?;
         ensure!(!answer.is_empty(), ended());
@@ -253,22 +289,31 @@ impl ScriptedCluster {
     }
 }
 
+/// The first way in which the result of a turn differs from the path.
+fn find_difference(turn: &Transition, result: &ScriptedResult) -> Option<&'static str> {
+    let outputs = result.left.iter().map(|output| &output.id);
+    if Some(result.state) != turn.state {
+        Some("is in another state")
+    } else if result.disk != turn.disk {
+        Some("has other data on its disk")
+    } else if !outputs.eq(&turn.left) {
+        Some("sends other messages or answers")
+    } else {
+        None
+    }
+}
+
 /// Processes that follow one script after another. Their data is removed when they end.
 pub fn follow_scripts(system: &dyn System, bug: Option<String>) -> anyhow::Result<ScriptFollower> {
     let folder = tempfile::Builder::new().prefix("tribunal-").tempdir()?;
     let mut running = (ScriptedCluster::new(system, bug, folder.path())?, folder);
     Ok(Box::new(move |script| {
         let (cluster, folder) = &mut running;
-        // A process cannot take a step back, and after an error its state is unknown.
-        let restarts = cluster.processes.is_empty() || !script.steps.starts_with(&cluster.taken);
-        let restarted = match restarts {
-            true => cluster.restart(script),
-            false => Ok(()),
-        };
-        let differs = restarted.and_then(|()| cluster.follow(script)).err();
+        let differs = cluster.move_to_end(script).err();
         if differs.is_some() {
             cluster.processes.clear();
         }
+
         let ids = cluster.processes.iter();
         let ids = BTreeMap::from_iter(ids.map(|(node, it)| (node.to_string(), it.child.id())));
         json!({ "ids": ids, "folder": folder.path(), "differs": differs.map(|why| format!("{why:#}")) })

@@ -60,10 +60,10 @@ fn kind_of(fault: &FaultSpan<'_>) -> Option<FaultKind> {
 fn describe(fault: &FaultSpan<'_>) -> String {
     let words = fault.words.iter().map(|word| word.to_text());
     let nodes: Vec<String> = words.filter(|word| parse_node(word).is_some()).collect();
-    let how = match kind_of(fault).map(|kind| (kind, kind.info().nodes_were)) {
+    let how = match kind_of(fault).map(|kind| (kind, kind.silent_state())) {
         // Its targets are only one side.
         Some((FaultKind::Partition, _)) => return "A partition came".to_owned(),
-        Some((_, how)) if !how.is_empty() => how,
+        Some((_, Some(how))) => how,
         _ => &format!("hit by the fault `{}`", fault.name()),
     };
 

@@ -7,7 +7,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::Context;
-use tribunal_adapter::manifest_schema::{Deployment, FaultTable, Program};
+use tribunal_adapter::manifest_schema::{FaultTable, Program};
+use tribunal_adapter::service::{Placement, Service};
 use tribunal_adapter::settings::Settings;
 use tribunal_adapter::{
     Capability, Contract, Manifest, ManifestSystem, System, manifest, toml_fields,
@@ -126,7 +127,7 @@ fn from_manifest(manifest: Manifest, chosen: &Settings) -> anyhow::Result<System
         capabilities: manifest.capabilities(),
         workload: workload.name,
         own_workloads,
-        nodes: manifest.says.nodes.count(),
+        nodes: manifest.says.services().map(|it| it.nodes.count()).sum(),
         faults: default_faults(&manifest, &conventions)?,
         contract: contract(&manifest)?,
         conventions,
@@ -177,24 +178,25 @@ fn default_faults(
     conventions: &Conventions,
 ) -> anyhow::Result<Vec<FaultKind>> {
     let own = own_faults(manifest)?;
-    let mut faults: Vec<FaultKind> = match &manifest.says.node.runs {
-        Deployment::Here(_) => conventions.default_faults.to_vec(),
-        Deployment::Elsewhere(commands) => {
-            let kill = commands.kill.as_ref().map(|_| FaultKind::Kill);
-            let pause = commands.pause.as_ref().map(|_| FaultKind::Pause);
+    let service = manifest.says.client_service();
+    let mut faults: Vec<FaultKind> = match service.placement {
+        Placement::Local(_) => conventions.default_faults.to_vec(),
+        Placement::Remote(remote) => {
+            let kill = remote.commands.kill.as_ref().map(|_| FaultKind::Kill);
+            let pause = remote.commands.pause.as_ref().map(|_| FaultKind::Pause);
             kill.into_iter().chain(pause).chain(own).collect()
         }
     };
 
     // The table shows what the user wants to test.
-    faults.extend(manifest.says.upgrade.as_ref().map(|_| FaultKind::Upgrade));
+    faults.extend(service.upgrade.map(|_| FaultKind::Upgrade));
     Ok(faults)
 }
 
 /// The contract of a manifest, fault by fault. A package means all its faults, and a kill means
 /// all faults that end nodes, unless they are listed themselves.
 fn contract(manifest: &Manifest) -> anyhow::Result<Contract> {
-    let declared = &manifest.says.contract;
+    let declared = manifest.says.client_service().contract;
     let mut stands = BTreeMap::new();
     for (name, extent) in &declared.stands {
         let faults = faults_named(name);
@@ -218,8 +220,9 @@ fn contract(manifest: &Manifest) -> anyhow::Result<Contract> {
 
 /// The faults that a manifest adds. They are declared, so that `--faults` accepts them.
 fn own_faults(manifest: &Manifest) -> anyhow::Result<Vec<FaultKind>> {
-    let is_upgrade = |name| name == FaultKind::Upgrade.name() && manifest.says.upgrade.is_some();
-    let names = manifest.says.faults.keys();
+    let can_upgrade = manifest.capabilities().contains(&Capability::Upgrade);
+    let is_upgrade = |name| name == FaultKind::Upgrade.name() && can_upgrade;
+    let names = manifest.says.services().flat_map(|it| it.faults.keys());
     let declared = names.map(|name| match OwnFault::declare(&name.0) {
         Some(fault) if name.0 != "none" && !is_upgrade(name.0.as_str()) => {
             Ok(FaultKind::Own(fault))
@@ -323,8 +326,20 @@ impl SystemInfo {
         }
     }
 
-    fn program(&self) -> Option<&Program> {
-        self.manifest()?.says.program()
+    /// The services of its manifest. A built-in system has none.
+    pub fn services(&self) -> impl Iterator<Item = Service<'_>> {
+        let manifest = self.manifest().into_iter();
+        manifest.flat_map(|manifest| manifest.says.services())
+    }
+
+    /// The service to which clients send their requests, if it has a manifest.
+    pub fn client_service(&self) -> Option<Service<'_>> {
+        Some(self.manifest()?.says.client_service())
+    }
+
+    /// The programs of its local services.
+    pub fn programs(&self) -> impl Iterator<Item = &Program> {
+        self.services().filter_map(Service::program)
     }
 
     pub fn file(&self) -> Option<&Path> {
@@ -338,19 +353,19 @@ impl SystemInfo {
 
     /// Whether all nodes use the same ports, so that each needs its own address.
     pub fn shares_ports(&self) -> bool {
-        self.program().is_some()
+        self.programs().next().is_some()
     }
 
     /// Whether nodes tell each other their addresses.
     pub fn advertises(&self) -> bool {
-        self.program().is_some_and(|program| program.advertises)
+        self.programs().any(|program| program.advertises)
     }
 
     /// Whether the harness can carry single messages between its nodes: these are lines, and none
     /// bypasses the proxies.
     pub fn sends_lines(&self) -> bool {
-        let program = self.program();
-        program.is_some_and(|program| program.sends_lines && !program.advertises)
+        let has_lines = |program: &Program| program.sends_lines && !program.advertises;
+        self.shares_ports() && self.programs().all(has_lines)
     }
 
     /// Whether the other nodes must serve when these are gone for good.
@@ -373,18 +388,19 @@ impl SystemInfo {
         checked.map_err(|why| usage(format!("--set: {why}")))
     }
 
+    /// Whether all its nodes run elsewhere.
     pub fn is_remote(&self) -> bool {
-        self.manifest().is_some() && self.program().is_none()
+        !self.is_built_in() && self.services().all(Service::is_remote)
     }
 
     /// Whether its manifest has the command for a fault, if one is needed.
     pub fn has_command_for(&self, fault: FaultKind) -> bool {
-        match (fault, self.manifest().map(|it| &it.says.node.runs)) {
+        match (fault, self.client_service().map(|it| it.placement)) {
             (FaultKind::Own(_), _) => self.own_fault(fault).is_some(),
-            (FaultKind::Terminate | FaultKind::Upgrade, Some(Deployment::Elsewhere(commands))) => {
-                commands.stop.is_some() && commands.start.is_some()
+            (FaultKind::Terminate | FaultKind::Upgrade, Some(Placement::Remote(remote))) => {
+                remote.commands.stop.is_some() && remote.commands.start.is_some()
             }
-            (_, Some(Deployment::Elsewhere(_))) => self.faults.contains(&fault),
+            (_, Some(Placement::Remote(_))) => self.faults.contains(&fault),
             _ => true,
         }
     }

@@ -2,8 +2,8 @@
 //! a fault must not starve the reads that would show a stale node.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, PoisonError};
 
+use parking_lot::Mutex;
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use tribunal_checker::{Checker, Spec};
@@ -24,7 +24,7 @@ pub fn entry(added: &Registration) -> Option<&'static WorkloadInfo> {
         return None;
     }
     static ENTRIES: Mutex<BTreeMap<&str, &WorkloadInfo>> = Mutex::new(BTreeMap::new());
-    let mut entries = ENTRIES.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut entries = ENTRIES.lock();
     let entry = entries.entry(added.name);
     Some(entry.or_insert_with(|| Box::leak(Box::new(describe(*added)))))
 }

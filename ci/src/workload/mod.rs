@@ -31,11 +31,13 @@ use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
 use tribunal_checker::checkers::Checker;
 use tribunal_checker::crdt::CrdtKind;
+pub use tribunal_checker::crdt::SETTLE_TIME;
 use tribunal_checker::echo::ECHO;
 use tribunal_checker::model::OWN_WORKLOAD;
+use tribunal_checker::transactions::Level;
+pub use tribunal_checker::transactions::TXN;
 use tribunal_checker::transactions::bank as banking;
 use tribunal_checker::transactions::level::Guarantee;
-use tribunal_checker::transactions::{Level, TXN};
 use tribunal_checker::{
     Spec, local_reads as reads, offset_log, total_queue as queues, unique_ids as ids, watches,
 };
@@ -202,6 +204,12 @@ pub struct WorkloadInfo {
     pub make: &'static MakeWorkload,
     /// The programs that a manifest names for it.
     pub own: Option<&'static OwnPrograms>,
+}
+
+impl PartialEq for WorkloadInfo {
+    fn eq(&self, other: &WorkloadInfo) -> bool {
+        self.name == other.name
+    }
 }
 
 impl std::fmt::Debug for WorkloadInfo {

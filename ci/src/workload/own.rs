@@ -16,9 +16,10 @@ mod protocol;
 mod visits;
 
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tribunal_adapter::manifest_schema::{Command, WorkloadTable, WorkloadWord};
 use tribunal_adapter::own_checker::{self, CheckerAnswer};
 use tribunal_adapter::{CommandLine, Manifest};
@@ -69,7 +70,7 @@ impl OwnPrograms {
     /// Returns the programs of this table, which are the same for every caller.
     pub fn of(name: &str, table: &WorkloadTable, here: &Path) -> &'static OwnPrograms {
         static KNOWN: Mutex<Vec<&OwnPrograms>> = Mutex::new(Vec::new());
-        let mut known = KNOWN.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = KNOWN.lock();
         let is_same = |it: &&&OwnPrograms| it.name == name && it.table == *table && it.here == here;
         if let Some(programs) = known.iter().find(is_same) {
             return programs;

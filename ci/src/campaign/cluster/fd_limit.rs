@@ -4,7 +4,8 @@ use anyhow::{Context, bail};
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use tribunal_adapter::fd_exhaustion;
 
-use crate::campaign::Campaign;
+use crate::campaign::plan::load::LoadPlan;
+use crate::campaign::plan::system::SystemPlan;
 
 /// Enough for any run. Nodes inherit the limit, and some programs loop over all possible files.
 #[cfg(target_os = "linux")]
@@ -14,9 +15,10 @@ const FILES_MAX: u64 = 1 << 19;
 #[cfg(target_os = "macos")]
 const FILES_MAX: u64 = 10_240;
 
-const RAISE_COMMAND: &str = match cfg!(target_os = "linux") {
-    true => "sudo prlimit --pid $$ --nofile=65536",
-    false => "ulimit -n 65536",
+const RAISE_COMMAND: &str = if cfg!(target_os = "linux") {
+    "sudo prlimit --pid $$ --nofile=65536"
+} else {
+    "ulimit -n 65536"
 };
 
 /// How many slow operations of one worker may stay open in the background.
@@ -25,28 +27,30 @@ pub(super) const BACKGROUND_MAX: usize = 8;
 /// A client connects to its node and to the leader, for each operation that a fault may keep open.
 const FILES_PER_CLIENT: u64 = 2 * (1 + BACKGROUND_MAX as u64);
 
-/// Raises the limit as far as allowed, and refuses a campaign whose clients need more.
-pub fn raise(campaign: &Campaign) -> anyhow::Result<()> {
+/// Raises the limit as far as allowed, and refuses a plan whose clients need more.
+pub fn raise(system: &SystemPlan, load: &LoadPlan) -> anyhow::Result<()> {
     let (soft, hard) =
         getrlimit(Resource::RLIMIT_NOFILE).context("read the limit of open files")?;
     let most = soft.max(hard.min(FILES_MAX));
     if soft < most {
         setrlimit(Resource::RLIMIT_NOFILE, most, hard).context("raise the limit of open files")?;
     }
+
     // Clients in a driver may share connections.
-    let clients = match campaign.info.is_built_in() {
-        true => u64::from(campaign.concurrency),
-        false => 0,
+    let clients = if system.info.is_built_in() {
+        u64::from(load.concurrency)
+    } else {
+        0
     };
-    let nodes = u64::from(campaign.nodes);
-    match clients + nodes > most {
-        true => refuse!(
+    let nodes = u64::from(system.nodes);
+    if clients + nodes > most {
+        refuse!(
             "{clients} clients at {nodes} nodes need more than the {most} files that this process \
              may have open; {}",
             hint(most)
-        ),
-        false => Ok(()),
+        );
     }
+    Ok(())
 }
 
 /// Fails if the harness ever ran out of files, because failed connections then prove nothing.

@@ -4,9 +4,10 @@
 //! healthy cluster is an error.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
@@ -16,7 +17,7 @@ use tribunal_nemesis::{BoxFuture, Node, node_name};
 
 use super::commands::{OperatorCommand, manifest_folder};
 use super::run_state::RunState;
-use crate::campaign::{Campaign, lock};
+use crate::campaign::Plan;
 use crate::report::run::MaintenanceCounts;
 use crate::terminal::exit::usage;
 
@@ -54,15 +55,14 @@ struct State {
 }
 
 impl Maintenance {
-    pub fn new(campaign: &Campaign, run: &Arc<RunState>) -> Maintenance {
-        let manifest = campaign.info.manifest().filter(|_| campaign.maintenance);
-        let names = manifest
-            .into_iter()
-            .flat_map(|it| it.says.maintenance.keys());
+    pub fn new(plan: &Plan, run: &Arc<RunState>) -> Maintenance {
+        let services = plan.system.info.services();
+        let maintained = services.filter(|_| plan.load.maintenance);
+        let names = maintained.flat_map(|service| service.maintenance.keys());
         Maintenance {
             run: Arc::clone(run),
             names: names.map(|name| name.0.clone()).collect(),
-            seed: campaign.seed ^ STREAM,
+            seed: plan.seed ^ STREAM,
             state: Arc::default(),
             tasks: Mutex::new(None),
         }
@@ -99,7 +99,7 @@ impl Maintenance {
 
     /// Begins commands at random moments and nodes. Never ends.
     pub async fn run_during_load(&self) {
-        *lock(&self.tasks) = Some(JoinSet::new());
+        *self.tasks.lock() = Some(JoinSet::new());
         let mut rng = ChaCha8Rng::seed_from_u64(self.seed);
         while let Some(name) = self.names.choose(&mut rng) {
             sleep(Duration::from_secs_f64(rng.random_range(PAUSE))).await;
@@ -111,7 +111,7 @@ impl Maintenance {
 
     /// Ends the commands that are running, and begins no more.
     pub fn stop(&self) {
-        lock(&self.tasks).take();
+        self.tasks.lock().take();
     }
 
     /// See [`tribunal_nemesis::Cluster::begin_maintenance`].
@@ -125,26 +125,26 @@ impl Maintenance {
             return None;
         }
 
-        let usual = lock(&self.state).times.get(name).copied();
+        let usual = self.state.lock().times.get(name).copied();
         let delay = usual
             .unwrap_or_default()
             .mul_f64(rng.random_range(CRASH_MOMENT));
         sleep(delay.min(CRASH_DELAY_MAX)).await;
-        lock(&self.state).counts_of(name).before_crashes += 1;
+        self.state.lock().counts_of(name).before_crashes += 1;
         Some(name.clone())
     }
 
     pub fn counts(&self) -> Vec<MaintenanceCounts> {
-        lock(&self.state).counts.values().cloned().collect()
+        self.state.lock().counts.values().cloned().collect()
     }
 
     /// Returns false if the node is busy with another command, or the load is over.
     fn begin(&self, name: &str, node: Node) -> bool {
-        let mut tasks = lock(&self.tasks);
+        let mut tasks = self.tasks.lock();
         let Some(tasks) = tasks.as_mut() else {
             return false;
         };
-        if !lock(&self.state).busy.insert(node) {
+        if !self.state.lock().busy.insert(node) {
             return false;
         }
 
@@ -180,7 +180,7 @@ impl Maintenance {
             let began = Instant::now();
             let done = command.run(run.system.patience().restart).await;
 
-            let mut state = lock(&state);
+            let mut state = state.lock();
             state.busy.remove(&node);
             if done.is_ok() {
                 state.counts_of(&name).ok += 1;

@@ -4,9 +4,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::watch;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tokio::time::{Instant, sleep, timeout_at};
 use tribunal_nemesis::cluster::QuietPeriod;
 use tribunal_nemesis::{BoxFuture, Node};
 use tribunal_runtime::adapter::{Completion, Invocation};
@@ -20,63 +19,6 @@ const QUIET_TIMEOUT: Duration = Duration::from_millis(800);
 
 /// How long to wait for one node to write, before another one is asked.
 const NODE_TIMEOUT: Duration = Duration::from_millis(400);
-
-/// Lets clients begin operations, except during a pause.
-#[derive(Default)]
-pub struct ClientGate(watch::Sender<GateState>);
-
-#[derive(Clone, Copy, Default)]
-struct GateState {
-    open_operations: usize,
-    pauses: usize,
-}
-
-/// An open operation. It counts until this is dropped.
-pub struct OperationGuard(Arc<ClientGate>);
-
-/// No client begins an operation until this is dropped.
-struct PauseGuard(Arc<ClientGate>);
-
-impl ClientGate {
-    /// Waits until a client may begin an operation.
-    pub async fn enter(self: &Arc<Self>) -> OperationGuard {
-        let mut state = self.0.subscribe();
-        loop {
-            let begins = self.0.send_if_modified(|state| {
-                state.open_operations += usize::from(state.pauses == 0);
-                state.pauses == 0
-            });
-            if begins {
-                return OperationGuard(Arc::clone(self));
-            }
-            // The sender lives as long as this.
-            let _ = state.wait_for(|state| state.pauses == 0).await;
-        }
-    }
-
-    /// Stops clients, and waits until all open operations have their answers. Returns whether that
-    /// was so within `limit`.
-    async fn close(self: &Arc<Self>, limit: Duration) -> (PauseGuard, bool) {
-        self.0.send_modify(|state| state.pauses += 1);
-        let pause = PauseGuard(Arc::clone(self));
-        let mut state = self.0.subscribe();
-        let is_idle = state.wait_for(|state| state.open_operations == 0);
-        let is_idle = timeout(limit, is_idle).await.is_ok();
-        (pause, is_idle)
-    }
-}
-
-impl Drop for OperationGuard {
-    fn drop(&mut self) {
-        self.0.0.send_modify(|state| state.open_operations -= 1);
-    }
-}
-
-impl Drop for PauseGuard {
-    fn drop(&mut self) {
-        self.0.0.send_modify(|state| state.pauses -= 1);
-    }
-}
 
 /// Stops all clients, and writes one more time, if possible through one of these nodes.
 pub async fn begin(run: &Arc<RunState>, nodes: &[Node]) -> QuietPeriod {
@@ -140,27 +82,5 @@ async fn read_back(run: &RunState, index: usize, read: &Invocation) {
             Ok(Completion::Ok(_)) | Err(_) => return,
             Ok(_) => sleep(REST_AFTER_FAILURE).await,
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[tokio::test]
-    async fn silence_begins_after_the_last_answer_and_no_client_speaks_during_it() {
-        let gate = Arc::new(ClientGate::default());
-        let operation = gate.enter().await;
-        let answer = async { drop(operation) };
-        let ((pause, is_idle), ()) = tokio::join!(gate.close(Duration::MAX), answer);
-        assert!(is_idle);
-        tokio::select! {
-            biased;
-            _ = gate.enter() => panic!("a client spoke"),
-            () = tokio::task::yield_now() => {}
-        }
-        drop(pause);
-        let _hangs = gate.enter().await;
-        assert!(!gate.close(Duration::ZERO).await.1);
     }
 }

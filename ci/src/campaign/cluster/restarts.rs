@@ -1,17 +1,16 @@
 //! Restarts nodes that end with a failure, as systemd does: for systems whose `system.toml` says
 //! `restarts = "on-failure"`. Galera, for one, ends a node on purpose that cannot follow the others.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 use tokio::time::sleep;
+use tribunal_nemesis::Cluster;
 use tribunal_nemesis::process::{Exit, ExitEvent};
-use tribunal_nemesis::{Cluster, node_name};
 
-use super::LiveCluster;
-use crate::campaign::lock;
-use crate::terminal::units::times;
+use super::live::LiveCluster;
 
 /// systemd's `RestartSec`.
 const RESTART_DELAY: Duration = Duration::from_millis(100);
@@ -43,7 +42,7 @@ impl Restarts {
                     return;
                 };
                 if is_failure && cluster.processes().restart(event.node).await.is_ok() {
-                    lock(&restarts.0).push(event);
+                    restarts.0.lock().push(event);
                 } else if send.send(event).is_err() {
                     return;
                 }
@@ -53,28 +52,15 @@ impl Restarts {
     }
 
     fn may_restart(&self, event: &ExitEvent) -> bool {
-        let all = lock(&self.0);
+        let all = self.0.lock();
         let lately = all.iter().filter(|it| {
             it.node == event.node && event.at.saturating_duration_since(it.at) < RESTART_LIMIT.1
         });
         lately.count() < RESTART_LIMIT.0
     }
 
-    pub fn contains(&self, node: u8) -> bool {
-        lock(&self.0).iter().any(|event| event.node == node)
-    }
-
-    /// How often each node was restarted, and why first.
-    pub fn notes(&self) -> Vec<String> {
-        let mut all = lock(&self.0).clone();
-        all.sort_by_key(|event| event.node);
-        let note = |ends: &[ExitEvent]| {
-            let (node, exit) = (node_name(ends[0].node), ends[0].exit);
-            let times = times(ends.len() as u64);
-            format!("{node} was restarted {times} after it {exit}")
-        };
-        let by_node = all.chunk_by(|one, other| one.node == other.node);
-        by_node.map(note).collect()
+    pub fn events(&self) -> Vec<ExitEvent> {
+        self.0.lock().clone()
     }
 }
 
@@ -101,13 +87,10 @@ mod tests {
         };
         for after in 0..5 {
             assert!(restarts.may_restart(&end(2, after)));
-            lock(&restarts.0).push(end(2, after));
+            restarts.0.lock().push(end(2, after));
         }
         assert!(!restarts.may_restart(&end(2, 5)));
         assert!(restarts.may_restart(&end(2, 15)) && restarts.may_restart(&end(3, 5)));
-        assert_eq!(
-            restarts.notes(),
-            ["n2 was restarted 5 times after it was killed by SIGABRT"]
-        );
+        assert_eq!(restarts.events().len(), 5);
     }
 }

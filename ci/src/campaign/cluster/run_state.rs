@@ -1,45 +1,41 @@
 //! The shared state of a run, and how its clients perform and record operations.
 
 use std::io;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
-use tribunal_checker::transactions::TXN;
-use tribunal_histories::{Kind, Recorder, Value, recorder};
+use parking_lot::{Mutex, MutexGuard};
+use tribunal_histories::{Header, Kind, Recorder, Value, recorder};
 use tribunal_nemesis::{Edge, Node, Notice, node_name};
 use tribunal_runtime::adapter::{Client, ClientOptions, Completion, Invocation, NodePlan, System};
 
-use super::fault_exposure::FaultExposure;
+use super::client_gate::ClientGate;
 use super::fd_limit;
+use super::outputs::OutputWatch;
 use super::padded_client::PaddedClient;
-use super::quiet_period::ClientGate;
-use crate::campaign::checks::online::LiveChecker;
+use crate::campaign::Plan;
 use crate::campaign::folder::RunFolder;
-use crate::campaign::meter::{LoadMeter, OpSample};
-use crate::campaign::outputs::OutputWatch;
 use crate::campaign::progress::RunProgress;
-use crate::campaign::{Campaign, lock};
+use crate::campaign::record::ClientRecord;
+use crate::campaign::record::fault_exposure::FaultExposure;
+use crate::campaign::record::meter::{LoadMeter, NO_FAULT, OpSample};
+use crate::campaign::record::timeline::Timeline;
 use crate::report::phase::Phase;
-use crate::report::run::PhaseReport;
-use crate::workload::{Padding, SCAN, UnreadWrites, Workload, WorkloadInfo};
+use crate::workload::{Padding, SCAN, TXN, UnreadWrites, Workload, WorkloadInfo};
 
 /// How long to wait for a client after its own timeout before it counts as stuck.
 const CLIENT_GRACE: Duration = Duration::from_secs(2);
 
 const FAILURE_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// The condition without any fault.
-pub const NO_FAULT: &str = "no fault";
-
 pub struct RunState {
     pub system: Arc<dyn System>,
     pub plans: Arc<[NodePlan]>,
     pub options: ClientOptions,
+    pub header: Header,
     pub recorder: Recorder,
-    /// The online checker, if the workload needs a valid order.
-    pub online: Option<LiveChecker>,
     pub progress: Arc<RunProgress>,
     pub entry: &'static WorkloadInfo,
     pub gate: Arc<ClientGate>,
@@ -49,8 +45,7 @@ pub struct RunState {
     workload: Mutex<Box<dyn Workload>>,
     unread_writes: Mutex<UnreadWrites>,
     meter: Mutex<LoadMeter>,
-    /// With the begin of each.
-    phases: Mutex<Vec<(Phase, Instant)>>,
+    timeline: Mutex<Timeline>,
     exposure: Mutex<FaultExposure>,
     next_process: AtomicU64,
 }
@@ -74,56 +69,45 @@ impl RunState {
         system: Arc<dyn System>,
         plans: Arc<[NodePlan]>,
         outputs: OutputWatch,
-        campaign: &Campaign,
+        plan: &Plan,
         folder: &RunFolder,
         progress: &Arc<RunProgress>,
         began: Instant,
     ) -> anyhow::Result<RunState> {
-        let entry = campaign.workload();
-        let workload = (entry.make)(campaign.load_params());
-        let header = entry.header(workload.initial());
+        let load = &plan.load;
+        let workload = load.make_workload(&plan.system, plan.seed);
+        let header = load.workload.header(workload.initial());
         let recorder = Recorder::create(&folder.history(), &header)
             .with_context(|| format!("write {}", folder.history().display()))?;
+
         Ok(RunState {
             system,
             plans,
             options: ClientOptions {
-                timeout: campaign.timeout.0,
-                retry: campaign.retry,
+                timeout: load.timeout.0,
+                retry: load.retry,
             },
-            online: LiveChecker::spawn(campaign.judge(), &header, &recorder),
+            timeline: Mutex::new(Timeline::new(progress.began, began, recorder.started())),
+            header,
             recorder,
             progress: Arc::clone(progress),
-            entry,
+            entry: load.workload,
             gate: Arc::default(),
             outputs,
-            padding: Padding::new(campaign.sizes, campaign.seed).map(Arc::new),
+            padding: Padding::new(load.sizes, plan.seed).map(Arc::new),
             has_failed_test: AtomicBool::new(false),
             workload: Mutex::new(workload),
-            unread_writes: Mutex::new(UnreadWrites::for_judge(campaign.judge())),
+            unread_writes: Mutex::new(UnreadWrites::for_judge(plan.checks.judge)),
             meter: Mutex::default(),
-            phases: Mutex::new(vec![(Phase::Start, began)]),
             exposure: Mutex::default(),
             next_process: AtomicU64::new(0),
         })
     }
 
-    /// Waits until the online checker finds a violation, or a test or an assertion fails.
-    pub async fn await_violation(&self) {
-        let in_history = async {
-            match &self.online {
-                Some(online) => online.await_violation().await,
-                None => std::future::pending().await,
-            }
-        };
-        let elsewhere = async {
-            while !self.has_failed_test.load(Ordering::Relaxed) && !self.outputs.has_violation() {
-                tokio::time::sleep(FAILURE_POLL_INTERVAL).await;
-            }
-        };
-        tokio::select! {
-            () = in_history => {}
-            () = elsewhere => {}
+    /// Waits until a test or an assertion fails.
+    pub async fn await_failed_test(&self) {
+        while !self.has_failed_test.load(Ordering::Relaxed) && !self.outputs.has_violation() {
+            tokio::time::sleep(FAILURE_POLL_INTERVAL).await;
         }
     }
 
@@ -192,6 +176,7 @@ impl RunState {
         let open_faults = self.exposure().open_faults();
         let node = node_name(asked_node);
         let met_faults = self.exposure().faults_at(&node);
+
         let Invocation { f, key, value } = invocation;
         // Operations on several keys have them in their value, and the only object needs no name.
         let is_single = self.entry.is_converging();
@@ -202,13 +187,15 @@ impl RunState {
         } else {
             f.as_str()
         };
-        let invoked = if is_own && self.phase() == Phase::FinalReads {
+
+        let invoked = if is_own && self.timeline().phase() == Phase::FinalReads {
             self.recorder
                 .invoke_final(process, recorded, key, value, Some(&node))
         } else {
             self.recorder
                 .invoke(process, recorded, key, value, Some(&node))
         };
+
         Ok(OpenOperation {
             invocation,
             recorded: invoked.map_err(history_error)?,
@@ -239,6 +226,7 @@ impl RunState {
         let Invocation { f, value, .. } = invocation;
         let latency = began.elapsed();
         fd_limit::check()?;
+
         let (kind, value, error) = match completion {
             Completion::Ok(seen) => (Kind::Ok, self.entry.recorded_value(invocation, seen), None),
             Completion::Fail(why) | Completion::Refused(why) => (Kind::Fail, value, Some(&**why)),
@@ -248,6 +236,7 @@ impl RunState {
         self.recorder
             .complete(recorded, kind, value, error, Some(&answered))
             .map_err(history_error)?;
+
         // Another node may have answered after a redirect.
         if answered_by != asked_node {
             met_faults.extend(self.exposure().faults_at(&answered));
@@ -263,9 +252,11 @@ impl RunState {
             }
             self.exposure().record_success(&open_faults, invoked_at, at);
         }
-        let phase = self.phase();
+
+        let phase = self.timeline().phase();
         let is_answer = self.entry.is_answer(completion);
-        (self.meter()).record_at_node(asked_node, completion, is_answer);
+        self.meter()
+            .record_at_node(asked_node, completion, is_answer);
         self.meter().record(&OpSample {
             f,
             refusable: self.entry.refusable.contains(&f.as_str())
@@ -293,48 +284,41 @@ impl RunState {
         Ok(())
     }
 
-    fn phase(&self) -> Phase {
-        let last = lock(&self.phases).last().copied();
-        last.expect("the first phase is there").0
-    }
-
     pub fn enter_phase(&self, phase: Phase) {
-        lock(&self.phases).push((phase, Instant::now()));
+        self.timeline().enter(phase);
         self.progress.set_phase(phase);
     }
 
-    /// The phases so far. The last one has not ended.
-    pub fn phases(&self) -> Vec<PhaseReport> {
-        let (phases, meter) = (lock(&self.phases), self.meter());
-        let ends = phases.iter().skip(1).map(|(_, began)| *began);
-        let times = phases.iter().zip(ends.chain([Instant::now()]));
-        let phase = |(&(phase, began), end): (&(Phase, Instant), Instant)| {
-            let tally = meter.phase(phase);
-            PhaseReport {
-                phase,
-                seconds: (end - began).as_secs_f64(),
-                counts: tally.counts,
-                availability: tally.availability(),
-            }
-        };
-        times.map(phase).collect()
+    /// Takes the sums of all operations, after the last one.
+    pub fn take_clients(&self) -> ClientRecord {
+        ClientRecord {
+            meter: std::mem::take(&mut self.meter()),
+            exposure: std::mem::take(&mut self.exposure()),
+            unread_writes: self.unread_writes().describe(),
+            has_final_reads: !self.workload().final_reads().is_empty(),
+            unreadable_answer: self.system.unreadable_answer(),
+        }
+    }
+
+    pub fn timeline(&self) -> MutexGuard<'_, Timeline> {
+        self.timeline.lock()
     }
 
     pub fn workload(&self) -> MutexGuard<'_, Box<dyn Workload>> {
-        lock(&self.workload)
+        self.workload.lock()
     }
 
     pub fn unread_writes(&self) -> MutexGuard<'_, UnreadWrites> {
-        lock(&self.unread_writes)
+        self.unread_writes.lock()
     }
 
     /// Which operations met which faults.
     pub fn exposure(&self) -> MutexGuard<'_, FaultExposure> {
-        lock(&self.exposure)
+        self.exposure.lock()
     }
 
     pub fn meter(&self) -> MutexGuard<'_, LoadMeter> {
-        lock(&self.meter)
+        self.meter.lock()
     }
 }
 

@@ -7,11 +7,11 @@ use std::path::PathBuf;
 use serde::{Deserialize, Serialize};
 use tribunal_adapter::Invocation;
 use tribunal_histories::History;
-use tribunal_nemesis::disk::crash::{CrashState, DiskModel, RecordedCall, Recording, UnsyncedFile};
+use tribunal_nemesis::disk::crash::{CrashState, DiskModel, Recording, UnsyncedFile};
 
-use super::judge::acknowledged_writes;
+use super::histories::acknowledged_writes;
+use super::recorded_run::RecordedRun;
 use super::scenario::{Fate, Scenario, fate_of, without_digits};
-use super::search::RecordedRun;
 use crate::program;
 use crate::report::failure::FailureKind;
 use crate::report::witness::WitnessFields;
@@ -195,7 +195,7 @@ impl CrashCase {
 
         let changes = UnsafeChanges::at(recording, &scenario.first, asked);
         let event = describe_crash(recording, &scenario.first, &changes, asked);
-        let last_write = acknowledged_writes(&before, run.campaign.workload()).last();
+        let last_write = acknowledged_writes(&before, run.plan.load.workload).last();
         let mut crash = match phase {
             CrashPhase::FirstStart => format!("During the first start, {event}."),
             _ => format!("{}, {event}.", last_acknowledged(last_write.as_ref())),
@@ -355,29 +355,32 @@ fn describe_crash(
 fn describe_moment(recording: &Recording, place: usize, asked: DiskModel) -> String {
     let call = &recording.calls[place];
     let phase_began = recording.start_calls.filter(|start| *start <= place);
-    let earlier = &recording.calls[phase_began.unwrap_or(0)..place];
-    let mut own = earlier.iter().filter(|earlier| earlier.node == call.node);
+    let earlier = phase_began.unwrap_or(0)..place;
+    let mut own = earlier.filter(|earlier| recording.calls[*earlier].node == call.node);
 
-    // A call without text ends a phase: first the workload, then the shutdown.
-    let ends_phase = |earlier: &RecordedCall| earlier.text.is_empty();
-    match &*call.text {
-        "" if phase_began.is_none() => "as soon as it served".to_owned(),
-        "" if own.any(ends_phase) => "after its shutdown".to_owned(),
-        "" => "at the end of the workload".to_owned(),
-        text if asked == DiskModel::Kill => format!("before `{text}`"),
-        text => {
-            let syncs = own.filter(|earlier| earlier.is_sync).count();
-            format!("before sync {} (`{text}`)", syncs + 1)
-        }
+    // The phases end in this order: the start, the workload, the shutdown.
+    if recording.is_phase_end(place) {
+        let moment = match phase_began {
+            None => "as soon as it served",
+            Some(_) if own.any(|earlier| recording.is_phase_end(earlier)) => "after its shutdown",
+            Some(_) => "at the end of the workload",
+        };
+        return moment.to_owned();
     }
+
+    if asked == DiskModel::Kill {
+        return format!("before `{}`", call.text);
+    }
+    let syncs = own.filter(|earlier| recording.calls[*earlier].is_sync);
+    format!("before sync {} (`{}`)", syncs.count() + 1, call.text)
 }
 
 fn last_acknowledged(last_write: Option<&Invocation>) -> String {
     let Some(Invocation { f, key, value }) = last_write else {
         return "Before any write was acknowledged".to_owned();
     };
-    match *key == Default::default() {
-        true => format!("After the {f} {value} was acknowledged"),
-        false => format!("After the {f} of {value} to key {key} was acknowledged"),
+    if *key == Default::default() {
+        return format!("After the {f} {value} was acknowledged");
     }
+    format!("After the {f} of {value} to key {key} was acknowledged")
 }

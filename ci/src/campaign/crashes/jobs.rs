@@ -3,24 +3,24 @@
 //! The cluster that was recorded works on the calling thread. Each other one has a thread with a
 //! [`PrivateMachine`], on which it finds the same paths and addresses.
 
-use std::fs;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
-use std::thread;
 use std::time::Duration;
+use std::{fs, thread};
 
 use anyhow::{Context, bail};
+use parking_lot::Mutex;
 use tokio::runtime::Runtime;
 use tokio::sync::watch;
 use tokio::time::sleep;
 use tribunal_nemesis::disk::crash::PrivateMachine;
 
-use super::search::{Job, RecordedRun, Search};
+use super::recorded_run::RecordedRun;
+use super::search::{Job, Search};
 use super::status::StatusLine;
 use super::trial::{Request, TrialCluster};
+use crate::campaign::block_on;
 use crate::campaign::folder::RunFolder;
-use crate::campaign::{block_on, lock};
 use crate::terminal::exit::first_lines;
 use crate::terminal::interrupt::Interrupt;
 
@@ -82,7 +82,7 @@ pub fn work_through<'run>(
         is_over: watch::Sender::new(false),
         delay: count.delay,
         folder: first.folder.absolute().to_owned(),
-        address: first.running.cluster.run.plans[0].client_listen.ip(),
+        address: first.running.live.run.plans[0].client_listen.ip(),
         requests: first.requests.clone(),
         interrupt: first.interrupt.clone(),
     };
@@ -101,35 +101,32 @@ pub fn work_through<'run>(
         result
     })?;
 
-    Ok(jobs
-        .search
-        .into_inner()
-        .unwrap_or_else(PoisonError::into_inner))
+    Ok(jobs.search.into_inner())
 }
 
 impl Jobs<'_, '_> {
     async fn work(&self, cluster: &mut TrialCluster) -> anyhow::Result<()> {
         while !*self.is_over.borrow() {
-            let Some(job) = lock(&self.search).next_job()? else {
+            let Some(job) = self.search.lock().next_job()? else {
                 break;
             };
 
             match job {
                 Job::Restart(fingerprint, disk) => {
                     if let Some(restart) = cluster.restart_on(&disk).await? {
-                        lock(&self.search).finish_restart(fingerprint, restart)?;
+                        self.search.lock().finish_restart(fingerprint, restart)?;
                     }
                 }
                 Job::Record(crash, image) => {
                     let recovery = cluster.record_recovery(&image).await?;
                     if !self.interrupt.is_set() {
-                        lock(&self.search).finish_recording(&crash, recovery);
+                        self.search.lock().finish_recording(&crash, recovery);
                     }
                 }
                 Job::Wait => sleep(POLL_INTERVAL).await,
             }
 
-            let mut search = lock(&self.search);
+            let mut search = self.search.lock();
             if self.interrupt.is_signalled() {
                 search.report.unknown = Some("interrupted".to_owned());
             }
@@ -177,7 +174,7 @@ impl Jobs<'_, '_> {
 
         match started {
             Ok(mut cluster) => {
-                lock(&self.search).report.jobs += 1;
+                self.search.lock().report.jobs += 1;
                 let result = self.work(&mut cluster).await;
                 cluster.kill().await;
                 result
@@ -193,9 +190,9 @@ impl Jobs<'_, '_> {
     async fn start_cluster(&self, machine: PrivateMachine) -> anyhow::Result<TrialCluster> {
         sleep(self.delay).await;
         let (run, folder) = (self.run, RunFolder::open(&self.folder)?);
-        let (campaign, interrupt) = (run.campaign.clone(), self.interrupt.clone());
+        let (plan, interrupt) = (run.plan.clone(), self.interrupt.clone());
         let mut cluster =
-            TrialCluster::start(campaign, folder, run.model, Some(machine), interrupt).await?;
+            TrialCluster::start(plan, folder, run.model, Some(machine), interrupt).await?;
         // The first disk replaces what this start would create, so nothing waits for it.
         cluster.recorder.finish();
         cluster.requests = self.requests.clone();
@@ -203,14 +200,14 @@ impl Jobs<'_, '_> {
         let intact = run.intact();
         let restart = cluster.restart_on(&run.trial_disk(&intact)).await?;
         let restart = restart.context("interrupted")?;
-        if let Some(case) = run.judge(&intact, &restart, &mut lock(&self.search).report)? {
+        if let Some(case) = run.judge(&intact, &restart, &mut self.search.lock().report)? {
             bail!("{}", case.violation.says);
         }
         Ok(cluster)
     }
 
     fn note_dropout(&self, error: &anyhow::Error) {
-        let mut search = lock(&self.search);
+        let mut search = self.search.lock();
         if !search.report.has_dropout && !self.interrupt.is_set() {
             let why = first_lines(&format!("{error:#}"), 1);
             let note =

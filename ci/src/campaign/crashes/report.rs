@@ -1,6 +1,6 @@
 //! The violations that crashes caused: grouped, and with the smallest case of each group.
 
-use std::fmt::Write;
+use std::fmt::{self, Write};
 use std::path::PathBuf;
 use std::time::Instant;
 
@@ -10,9 +10,9 @@ use tribunal_nemesis::disk::crash::DiskModel;
 
 use super::case::CrashCase;
 use super::untried::Untried;
-use crate::campaign::Campaign;
+use crate::campaign::Plan;
 use crate::campaign::folder::{RunFolder, write};
-use crate::campaign::options::contract::beyond_contract_reason;
+use crate::campaign::plan::contract::beyond_contract_reason;
 use crate::report::files::CRASHES;
 use crate::report::tested_program::TestedProgram;
 use crate::terminal::exit::Conclusion;
@@ -63,19 +63,19 @@ pub struct CrashReport {
 }
 
 impl CrashReport {
-    pub fn new(campaign: &Campaign, folder: &RunFolder, model: DiskModel) -> CrashReport {
-        let (budget, nodes) = (campaign.fault_budget(), campaign.nodes.into());
+    pub fn new(plan: &Plan, folder: &RunFolder, model: DiskModel) -> CrashReport {
+        let (budget, nodes) = (plan.system.fault_budget(), plan.system.nodes.into());
         let losses = usize::from(model != DiskModel::Kill);
         let hit = [(FaultKind::PowerLoss, losses), (FaultKind::Kill, nodes)];
         let excess = hit.iter().find(|(fault, nodes)| budget.of(*fault) < *nodes);
         CrashReport {
             beyond_contract: excess.map(|(fault, _)| fault.to_string()),
-            system: campaign.info.name.clone(),
-            bug: campaign.bug.clone(),
-            nodes: campaign.nodes.into(),
-            workload: campaign.workload.clone(),
-            set: campaign.set.iter().map(ToString::to_string).collect(),
-            seed: campaign.seed,
+            system: plan.system.info.name.clone(),
+            bug: plan.system.bug.clone(),
+            nodes: plan.system.nodes.into(),
+            workload: plan.load.workload.name.to_owned(),
+            set: plan.system.set.iter().map(ToString::to_string).collect(),
+            seed: plan.seed,
             jobs: 1,
             run: folder.shown().to_owned(),
             disk: ["kill", "ext4", "ext4", "posix"][model as usize],
@@ -132,51 +132,12 @@ impl CrashReport {
             }
             (verdict, _) => (verdict, self.unknown.clone()),
         };
+
         let mut text = String::new();
-        for case in &self.cases {
-            // A replay is about one disk, so it has room for the details.
-            case.show(&mut text, self.writes == 0)?;
-        }
-        for note in &self.notes {
-            writeln!(text, "note: {note}")?;
-        }
-        if let Some(program) = &self.program {
-            writeln!(text, "program: {program}")?;
-        }
-        let (model, seed, time) = (self.disk, self.seed, HumanTime(began.elapsed()));
-        if self.crash_points > 0 {
-            let writes = plural(self.writes, "write");
-            let points = plural(self.crash_points, "crash point");
-            let disks = plural(self.disks, "different disk");
-            let tried = format!("{writes}, {points}, {disks} of the model {model}");
-            writeln!(text, "{tried}; seed {seed}; {time}")?;
-        }
-        if self.recovery_crashes + self.first_start_crashes > 0 {
-            let (recoveries, start) = (
-                times(self.recovery_crashes),
-                times(self.first_start_crashes),
-            );
-            writeln!(
-                text,
-                "recoveries were crashed {recoveries}, and the first start {start}"
-            )?;
-        }
-        let about = match verdict {
-            Conclusion::Invalid => &self.violations(),
-            Conclusion::Unknown => reason.as_deref().unwrap_or_default(),
-            _ if !self.cases.is_empty() => {
-                "on the disks that were tried, but for the refusals above"
-            }
-            _ if self.is_exhaustive => "on every disk",
-            _ => "on the disks that were tried, which are not all possible ones",
-        };
-        writeln!(text, "verdict: {verdict}: {about}")?;
-        let is_not_kept = |case: &CrashCase| case.is_counted && case.kept.is_none();
-        if self.crash_points > 0 && self.cases.iter().any(is_not_kept) {
-            writeln!(text, "next: add --seed {seed} --keep to keep these disks")?;
-        } else if verdict == Conclusion::Valid && model == "ext4" {
-            text += "next: --kill, --disk posix, or more --writes to reach a checkpoint\n";
-        }
+        self.show_findings(&mut text)?;
+        self.show_coverage(&mut text, began)?;
+        self.show_verdict(&mut text, verdict, reason.as_deref())?;
+
         let output = CliOutput::new("crashes", verdict, reason, began.elapsed(), self);
         // A replay leaves the report of its run alone.
         if output.own.writes > 0 || output.own.untried.is_some() {
@@ -184,5 +145,74 @@ impl CrashReport {
             write(&output.own.run.join(CRASHES), &json)?;
         }
         output.print(format, |_| text)
+    }
+
+    fn show_findings(&self, text: &mut String) -> fmt::Result {
+        // A replay records no writes. It is about one disk, so it has room for the details.
+        let is_detailed = self.writes == 0;
+        for case in &self.cases {
+            case.show(text, is_detailed)?;
+        }
+
+        for note in &self.notes {
+            writeln!(text, "note: {note}")?;
+        }
+        if let Some(program) = &self.program {
+            writeln!(text, "program: {program}")?;
+        }
+        Ok(())
+    }
+
+    /// Says how many crashes and disks were tried.
+    fn show_coverage(&self, text: &mut String, began: Instant) -> fmt::Result {
+        if self.crash_points > 0 {
+            let writes = plural(self.writes, "write");
+            let points = plural(self.crash_points, "crash point");
+            let disks = plural(self.disks, "different disk");
+            let tried = format!("{writes}, {points}, {disks} of the model {}", self.disk);
+            let time = HumanTime(began.elapsed());
+            writeln!(text, "{tried}; seed {}; {time}", self.seed)?;
+        }
+
+        if self.recovery_crashes + self.first_start_crashes > 0 {
+            let recoveries = times(self.recovery_crashes);
+            let start = times(self.first_start_crashes);
+            writeln!(
+                text,
+                "recoveries were crashed {recoveries}, and the first start {start}"
+            )?;
+        }
+        Ok(())
+    }
+
+    /// Gives the verdict, and says what to try next.
+    fn show_verdict(
+        &self,
+        text: &mut String,
+        verdict: Conclusion,
+        reason: Option<&str>,
+    ) -> fmt::Result {
+        let about = match verdict {
+            Conclusion::Invalid => &self.violations(),
+            Conclusion::Unknown => reason.unwrap_or_default(),
+            _ if !self.cases.is_empty() => {
+                "on the disks that were tried, but for the refusals above"
+            }
+            _ if self.is_exhaustive => "on every disk",
+            _ => "on the disks that were tried, which are not all possible ones",
+        };
+        writeln!(text, "verdict: {verdict}: {about}")?;
+
+        let is_not_kept = |case: &CrashCase| case.is_counted && case.kept.is_none();
+        if self.crash_points > 0 && self.cases.iter().any(is_not_kept) {
+            let seed = self.seed;
+            writeln!(
+                text,
+                "next: add --seed {seed} --keep-disks to keep these disks"
+            )?;
+        } else if verdict == Conclusion::Valid && self.disk == "ext4" {
+            text.push_str("next: --kill, --disk posix, or more --writes to reach a checkpoint\n");
+        }
+        Ok(())
     }
 }

@@ -1,21 +1,25 @@
 //! Decides which disk comes next, and judges the restarts. All clusters share one [`Search`].
+//!
+//! Each crash point gets one disk first. After that, further disks of the workload take turns with
+//! crashes of recoveries. Crashes that leave the same disk share one restart, but each is judged
+//! against its own history: a disk without `x = 1` is right before that write was acknowledged, and
+//! wrong after it.
 
 use std::collections::{BTreeSet, HashMap};
 use std::hash::{BuildHasher, RandomState};
 use std::time::{Duration, Instant};
 
-use tribunal_histories::History;
-use tribunal_nemesis::disk::crash::{CrashPlan, CrashState, DiskImage, DiskModel, Recording};
+use tribunal_nemesis::disk::crash::{CrashPlan, CrashState, DiskImage, Recording};
 
 use super::case::CrashCase;
-use super::judge::{acknowledged_writes, history_until};
+use super::histories::acknowledged_writes;
+use super::recorded_run::RecordedRun;
 use super::recoveries::{Recoveries, RecoveryJob};
 use super::report::CrashReport;
 use super::scenario::Scenario;
-use super::trial::{FIRST_START_WAIT_FACTOR, Restart, TrialDisk, WAIT_FACTOR, WAIT_MIN};
+use super::trial::{Restart, TrialDisk, WAIT_FACTOR, WAIT_MIN};
 use super::untried::Untried;
-use crate::campaign::Campaign;
-use crate::campaign::deadline::are_checkers_stopped;
+use crate::campaign::judge::time_limit::are_checkers_stopped;
 use crate::terminal::exit::Conclusion;
 use crate::terminal::units::with_commas;
 
@@ -39,20 +43,6 @@ pub struct SearchTimes {
     /// The time of a start so far, and the system's limit for it.
     pub start: Duration,
     pub restart_limit: Duration,
-}
-
-/// The run whose crashes are tried.
-pub struct RecordedRun {
-    pub campaign: Campaign,
-    pub model: DiskModel,
-    pub recording: Recording,
-    pub history: History,
-    /// The moment from which the history counts its times.
-    pub started: Instant,
-    /// The crash point at the end of the workload.
-    pub last_call: usize,
-    /// The time until the nodes served for the first time.
-    pub first_start: Duration,
 }
 
 pub enum Job {
@@ -92,54 +82,13 @@ pub struct Search<'a> {
     has_run_dry: bool,
 }
 
-impl RecordedRun {
-    pub fn trial_disk(&self, scenario: &Scenario) -> TrialDisk {
-        let (recording, crash) = scenario.last(&self.recording);
-        let own = self.campaign.workload().own;
-        let stale_model = own.and_then(|own| own.model_with_stale_reads());
-        TrialDisk {
-            image: scenario.disk(&self.recording),
-            before: stale_model.map(|_| self.history_before(scenario)),
-            node: recording.calls[crash.call].node,
-            starts_twice: scenario.has_partial_call(&self.recording),
-            wait_factor: if scenario.is_in_first_start(&self.recording) {
-                FIRST_START_WAIT_FACTOR
-            } else {
-                WAIT_FACTOR
-            },
-        }
-    }
-
-    fn history_before(&self, scenario: &Scenario) -> History {
-        let call = &self.recording.calls[scenario.first.call];
-        history_until(&self.history, call, self.started)
-    }
-
-    /// The end of the workload, with nothing lost.
-    pub fn intact(&self) -> Scenario {
-        Scenario::of(CrashState::with_nothing_lost(self.last_call))
-    }
-
-    /// The case, if the restart after this scenario has a violation.
-    pub fn judge(
-        &self,
-        scenario: &Scenario,
-        restart: &Restart,
-        report: &mut CrashReport,
-    ) -> anyhow::Result<Option<CrashCase>> {
-        let before = self.history_before(scenario);
-        let violation = report.judge(&self.campaign, &before, restart)?;
-        Ok(violation.map(|violation| CrashCase::new(self, scenario.clone(), before, violation)))
-    }
-}
-
 impl<'a> Search<'a> {
     pub fn new(run: &'a RecordedRun, report: CrashReport, times: SearchTimes) -> Search<'a> {
         Search {
             report,
             run,
-            plan: CrashPlan::new(&run.recording, run.model, run.campaign.seed),
-            recoveries: Recoveries::new(run.model, run.campaign.seed),
+            plan: CrashPlan::new(&run.recording, run.model, run.plan.seed),
+            recoveries: Recoveries::new(run.model, run.plan.seed),
             crashes_recoveries: false,
             disks: HashMap::new(),
             hasher: RandomState::new(),
@@ -241,7 +190,7 @@ impl<'a> Search<'a> {
         let disk = self.run.trial_disk(&scenario);
         let files = disk.image.fingerprints(&self.run.recording.folders);
         // A restart that waits for stale reads serves only crashes after the same writes.
-        let workload = self.run.campaign.workload();
+        let workload = self.run.plan.load.workload;
         let writes = disk
             .before
             .as_ref()

@@ -1,5 +1,7 @@
 //! Restarts the nodes on one disk, and reads every key.
 
+mod catch_up;
+
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -7,7 +9,6 @@ use std::sync::mpsc::Receiver;
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
-use serde::{Deserialize, Serialize};
 use tokio::time::{sleep, timeout};
 use tribunal_adapter::log_tail::{cause_in, log_tail};
 use tribunal_adapter::{Completion, Invocation};
@@ -19,26 +20,22 @@ use tribunal_nemesis::process::ProcessState;
 use tribunal_nemesis::schedule::Schedule;
 use tribunal_nemesis::{Cluster, Node, node_name};
 
-use super::case::CrashCase;
-use super::catch_up::CatchUpTime;
-use crate::campaign::Campaign;
-use crate::campaign::cluster::machine::{MachineWatch, Shortage};
-use crate::campaign::conduct::{ActiveRun, STOP_GRACE};
-use crate::campaign::folder::{RunFolder, node_folder, write};
+use self::catch_up::CatchUpTime;
+use crate::campaign::Plan;
+use crate::campaign::cluster::purpose::Purpose;
+use crate::campaign::cluster::run_state::RunState;
+use crate::campaign::cluster::running::{RunningCluster, STOP_GRACE};
+use crate::campaign::cluster::start::ClusterStart;
+use crate::campaign::cluster::{open_adapter, readiness};
+use crate::campaign::conduct::machine::MachineWatch;
+use crate::campaign::folder::{RunFolder, node_folder};
 use crate::campaign::progress::RunProgress;
+use crate::campaign::record::machine::Shortage;
 use crate::terminal::exit::{first_lines, usage};
 use crate::terminal::interrupt::Interrupt;
-use crate::terminal::output::{joined, shell_path, shell_word};
+use crate::terminal::output::joined;
 use crate::terminal::units::HumanTime;
 use crate::workload::ReadProgress;
-
-/// The description of a disk that was kept.
-pub const KEPT: &str = "crash.json";
-
-/// The operations up to the end of a run or up to a crash, and the options of a kept disk. Under the
-/// usual names, other commands would judge them without the crash.
-pub const WORKLOAD: &str = "workload.jsonl";
-pub const OPTIONS: &str = "options.toml";
 
 /// How often a node with `restarts = "on-failure"` is started again on one disk.
 const RESTARTS_MAX: u32 = 3;
@@ -51,6 +48,9 @@ pub const WAIT_FACTOR: u32 = 10;
 
 /// For a crash of the first start, after which a timeout does not count.
 pub const FIRST_START_WAIT_FACTOR: u32 = 3;
+
+/// The requests after a restart begin with a write for each of the two starts on a disk.
+const WRITES: usize = 2;
 
 /// The operation, its key and its value.
 pub type Request = (String, Value, Value);
@@ -77,12 +77,49 @@ impl StartFailure {
     }
 }
 
+/// The state of the wait for the nodes after one start.
+struct StartAttempt {
+    began: Instant,
+    /// How often a node that exits is still started again.
+    restarts_left: u32,
+}
+
+/// The consequence of a completion for its request.
+enum RequestProgress {
+    Done,
+    /// The queue is not empty yet, so the request is sent again.
+    Repeat,
+    /// This request reads the rest.
+    Continue(Invocation),
+    /// The request had no answer, for this reason.
+    Failed(String),
+}
+
+impl RequestProgress {
+    /// The first request after a start is its write, so any answer to it is enough.
+    fn after(run: &RunState, request: &Invocation, done: Completion, is_first: bool) -> Self {
+        let is_draining = !is_first && run.workload().drains() && !run.workload().is_at_rest(&done);
+        match done {
+            Completion::Ok(_) | Completion::Refused(_) if is_first => RequestProgress::Done,
+            Completion::Ok(_) if is_draining => RequestProgress::Repeat,
+            Completion::Ok(answer) => match run.workload().read_progress(request, &answer) {
+                ReadProgress::Continue(rest) => RequestProgress::Continue(rest),
+                // After a crash, a log may well end before the last write of the workload.
+                _ => RequestProgress::Done,
+            },
+            Completion::Fail(why) | Completion::Refused(why) | Completion::Info(why) => {
+                RequestProgress::Failed(why)
+            }
+        }
+    }
+}
+
 /// A cluster that restarts again and again.
 pub struct TrialCluster {
-    pub campaign: Campaign,
+    pub plan: Plan,
     pub folder: RunFolder,
     pub model: DiskModel,
-    pub running: ActiveRun,
+    pub running: RunningCluster,
     pub recorder: Arc<CallRecorder>,
     /// Without it, the nodes see the real boot id.
     pub machine: Option<PrivateMachine>,
@@ -121,15 +158,6 @@ pub struct Restart {
     pub refusal: Option<&'static str>,
 }
 
-#[derive(Serialize, Deserialize)]
-pub struct KeptDisk {
-    pub case: CrashCase,
-    pub asked: DiskModel,
-    /// The folder of the run.
-    pub run: PathBuf,
-    pub requests: Vec<Request>,
-}
-
 pub fn data_folders(run: &Path, nodes: u8) -> Vec<PathBuf> {
     let data_folder = |node| node_folder(run, node).join("data");
     (1..=nodes).map(data_folder).collect()
@@ -146,31 +174,29 @@ pub fn with_refusal(error: anyhow::Error, recorder: &CallRecorder) -> anyhow::Er
 impl TrialCluster {
     /// Starts the nodes on empty disks.
     pub async fn start(
-        mut campaign: Campaign,
+        plan: Plan,
         folder: RunFolder,
         model: DiskModel,
         machine: Option<PrivateMachine>,
         mut interrupt: Interrupt,
     ) -> anyhow::Result<Self> {
-        campaign.has_private_mounts = machine.is_some();
-        let system = campaign.start_system()?;
-        let progress = Arc::new(RunProgress::new(Instant::now(), None));
-        let no_faults = Schedule::default();
-        let running = ActiveRun::start(
-            system,
-            &campaign,
-            &no_faults,
-            &folder,
-            &progress,
-            &mut interrupt,
-        )
-        .await?;
+        let purpose = Purpose::Crashes {
+            has_private_mounts: machine.is_some(),
+        };
+        let system = open_adapter(&plan)?;
+        let start = ClusterStart {
+            plan: &plan,
+            schedule: &Schedule::default(),
+            purpose,
+            folder: &folder,
+            progress: &Arc::new(RunProgress::new(Instant::now(), None)),
+        };
+        let running = start.run(system, &mut interrupt).await?;
 
         // The recorder keeps writing, to a file without a name.
-        let header = History::open(&folder.history())?.header;
         fs::remove_file(folder.history())?;
 
-        let disk = running.cluster.host.disk(1);
+        let disk = running.live.host.disk(1);
         let recorder = disk.and_then(|disk| disk.recorder());
         Ok(TrialCluster {
             recorder: recorder.context("the nodes have no recorder")?,
@@ -179,9 +205,9 @@ impl TrialCluster {
             requests: Vec::new(),
             slowest: None,
             catch_up_time: CatchUpTime::default(),
-            header,
-            events: running.cluster.run.recorder.watch(),
-            campaign,
+            header: running.live.run.header.clone(),
+            events: running.live.run.recorder.watch(),
+            plan,
             folder,
             running,
             interrupt,
@@ -190,15 +216,17 @@ impl TrialCluster {
 
     /// Waits until the nodes serve for the first time.
     pub async fn await_service(&mut self) -> anyhow::Result<()> {
-        let serves = tokio::select! {
-            serves = self.running.await_service() => serves,
+        let service = tokio::select! {
+            service = readiness::await_service(&mut self.running) => service,
             () = self.interrupt.wait() => return Err(self.interrupt.to_error("before the cluster served")),
         };
 
-        if !serves.map_err(|why| with_refusal(why, &self.recorder))? {
-            let why = self.running.record.never_served.take();
-            let why = why.unwrap_or_else(|| self.running.cluster.with_log_tail(1, "a node ended"));
-            let why = format!("{why}\nit was started with --nodes {}", self.campaign.nodes);
+        let service = service.map_err(|why| with_refusal(why, &self.recorder))?;
+        if let Err(why) = service.into_result() {
+            let why = format!(
+                "{why}\nit was started with --nodes {}",
+                self.plan.system.nodes
+            );
             return Err(with_refusal(usage(why), &self.recorder));
         }
         // The operations so far belong to the start.
@@ -207,36 +235,38 @@ impl TrialCluster {
     }
 
     pub async fn stop(&self) {
-        self.running.cluster.host.stop_all(STOP_GRACE).await;
+        self.running.live.host.stop_all(STOP_GRACE).await;
     }
 
     pub fn draw_requests(&mut self) {
-        let run = &self.running.cluster.run;
+        let run = &self.running.live.run;
         let mut workload = run.workload();
         // A dequeue without an answer could hide a lost element.
         let reads = workload.final_reads();
         let drains = workload.drains();
         let is_write = |it: &Invocation| run.entry.is_write(it) && !(drains && reads.contains(it));
+
         // A node that accepts a write has finished its recovery, and has a recent snapshot.
-        let writes = [(); 2].map(|()| {
+        let writes = [(); WRITES].map(|()| {
             let fresh = workload.write_to_fresh_key().map(|[write, _]| write);
             let write = fresh.or_else(|| (0..1000).map(|_| workload.next(0)).find(is_write));
             write.unwrap_or_else(|| workload.probe())
         });
+
         let all = writes.into_iter().chain(reads);
         self.requests = all.map(|it| (it.f, it.key, it.value)).collect();
     }
 
     pub async fn kill(&self) {
-        for node in 1..=self.campaign.nodes {
+        for node in 1..=self.plan.system.nodes {
             // It may be dead already.
-            let _ = self.running.cluster.host.kill(node).await;
+            let _ = self.running.live.host.kill(node).await;
         }
     }
 
     /// The processor time of the nodes since their last start.
     pub fn cpu_time(&self) -> Duration {
-        let (host, nodes) = (&self.running.cluster.host, 1..=self.campaign.nodes);
+        let (host, nodes) = (&self.running.live.host, 1..=self.plan.system.nodes);
         nodes.filter_map(|node| host.cpu_time(node)).sum()
     }
 
@@ -251,31 +281,29 @@ impl TrialCluster {
         for start in 0..=usize::from(disk.starts_twice) {
             self.kill().await;
             let write = self.requests.get(start).into_iter();
-            let requests = Vec::from_iter(write.chain(self.requests.iter().skip(2)).cloned());
-            match self
-                .start_again(disk.node, requests, disk.wait_factor)
-                .await?
-            {
+            let requests = Vec::from_iter(write.chain(self.requests.iter().skip(WRITES)).cloned());
+            let started = self.start_again(disk.node, requests, disk.wait_factor);
+            let mut answers = match started.await? {
                 None => return Ok(None),
-                Some(Ok(mut answers)) => {
-                    if let Some(before) = &disk.before {
-                        let earlier = restart.answers.concat();
-                        let mut interrupt = self.interrupt.clone();
-                        // Reads that had no time to catch up would look like a loss.
-                        tokio::select! {
-                            biased;
-                            () = interrupt.wait() => return Ok(None),
-                            done = self.catch_up(before, &earlier, &mut answers, disk.node) => done?,
-                        }
-                    }
-                    restart.answers.push(answers);
-                }
+                Some(Ok(answers)) => answers,
                 Some(Err(failure)) => {
                     restart.failure = Some(failure);
                     restart.refusal = self.recorder.refusal();
                     break;
                 }
+            };
+
+            if let Some(before) = &disk.before {
+                let earlier = restart.answers.concat();
+                let mut interrupt = self.interrupt.clone();
+                // Reads that had no time to catch up would look like a loss.
+                tokio::select! {
+                    biased;
+                    () = interrupt.wait() => return Ok(None),
+                    done = self.catch_up(before, &earlier, &mut answers, disk.node) => done?,
+                }
             }
+            restart.answers.push(answers);
         }
         Ok(Some(restart))
     }
@@ -290,7 +318,7 @@ impl TrialCluster {
         self.recorder.begin(self.data_folders())?;
 
         // The probe changes nothing, so the history before the first crash stays complete.
-        let Invocation { f, key, value } = self.running.cluster.run.workload().probe();
+        let Invocation { f, key, value } = self.running.live.run.workload().probe();
         // A recorded start is slower than the others, and must not set their limit.
         let slowest = self.slowest.take();
         let served = self
@@ -308,7 +336,7 @@ impl TrialCluster {
     }
 
     fn data_folders(&self) -> Vec<PathBuf> {
-        data_folders(self.folder.absolute(), self.campaign.nodes)
+        data_folders(self.folder.absolute(), self.plan.system.nodes)
     }
 
     /// Kills the nodes, and leaves their machine as the crash with this disk would.
@@ -333,7 +361,7 @@ impl TrialCluster {
         requests: Vec<Request>,
         wait_factor: u32,
     ) -> anyhow::Result<Option<StartResult>> {
-        let live = Arc::clone(&self.running.cluster);
+        let live = Arc::clone(&self.running.live);
         let nodes = live.nodes();
         for node in &nodes {
             File::create(self.folder.node(*node).join("log"))?;
@@ -346,7 +374,12 @@ impl TrialCluster {
         let limit = self.slowest.map_or(whole_limit, shorten);
         // An early timeout proves nothing anyway, and most starts have one.
         let is_early_timeout = limit < whole_limit;
-        let machine = (!is_early_timeout).then(MachineWatch::start);
+        let machine = if is_early_timeout {
+            None
+        } else {
+            Some(MachineWatch::start())
+        };
+
         let (mut waiting, mut interrupt) = (String::new(), self.interrupt.clone());
         let served = tokio::select! {
             served = timeout(limit, self.send_requests(requests, crashed, &mut waiting)) => served,
@@ -369,28 +402,48 @@ impl TrialCluster {
     }
 
     pub fn restart_limit(&self) -> Duration {
-        self.running.cluster.run.system.patience().restart
+        self.running.live.run.system.patience().restart
     }
 
     fn last_words(&self, node: Node) -> String {
-        let lines = self.running.cluster.host.last_lines(node);
+        let lines = self.running.live.host.last_lines(node);
         cause_in(&lines).unwrap_or_else(|| joined(log_tail(lines, 2), "\n  "))
     }
 
     /// Waits a little. Returns how a node has ended, if one has and no restart is left for it.
-    async fn find_exit(&self, began: Instant, restarts: &mut u32, what: &str) -> Option<String> {
-        sleep((began.elapsed() / 20).min(Duration::from_millis(100))).await;
-        let host = &self.running.cluster.host;
-        for node in 1..=self.campaign.nodes {
+    async fn find_exit(&self, attempt: &mut StartAttempt, what: &str) -> Option<StartFailure> {
+        sleep((attempt.began.elapsed() / 20).min(Duration::from_millis(100))).await;
+
+        let host = &self.running.live.host;
+        for node in 1..=self.plan.system.nodes {
             if let ProcessState::Exited { exit, .. } = host.state(node) {
-                if *restarts == 0 || host.restart_in_doubt(node).await.is_err() {
+                if attempt.restarts_left == 0 || host.restart_in_doubt(node).await.is_err() {
                     let (name, cause) = (node_name(node), self.last_words(node));
-                    return Some(format!("{name} {what}: it {exit}:\n  {cause}"));
+                    let why = format!("{name} {what}: it {exit}:\n  {cause}");
+                    return Some(StartFailure::of_exit(why));
                 }
-                *restarts -= 1;
+                attempt.restarts_left -= 1;
             }
         }
         None
+    }
+
+    /// Waits until each node is ready, or one has ended for good.
+    async fn await_readiness(
+        &self,
+        attempt: &mut StartAttempt,
+        waiting: &mut String,
+    ) -> Result<(), StartFailure> {
+        let live = &self.running.live;
+        for node in live.nodes() {
+            while let Err(why) = live.ready(node).await {
+                *waiting = format!("{} does not start: {why}", node_name(node));
+                if let Some(failure) = self.find_exit(attempt, "does not start").await {
+                    return Err(failure);
+                }
+            }
+        }
+        Ok(())
     }
 
     /// Repeats each request until a node answers it. `waiting` says what is missing so far.
@@ -400,17 +453,15 @@ impl TrialCluster {
         mut index: usize,
         waiting: &mut String,
     ) -> anyhow::Result<StartResult> {
-        let (live, began) = (&self.running.cluster, Instant::now());
-        let run = &live.run;
-        let mut restarts = RESTARTS_MAX * u32::from(run.system.manners(&run.plans[0]).restarts);
-        for node in live.nodes() {
-            while let Err(why) = live.ready(node).await {
-                *waiting = format!("{} does not start: {why}", node_name(node));
-                if let Some(exit) = self.find_exit(began, &mut restarts, "does not start").await {
-                    return Ok(Err(StartFailure::of_exit(exit)));
-                }
-            }
+        let run = &self.running.live.run;
+        let mut attempt = StartAttempt {
+            began: Instant::now(),
+            restarts_left: RESTARTS_MAX * u32::from(run.system.manners(&run.plans[0]).restarts),
+        };
+        if let Err(failure) = self.await_readiness(&mut attempt, waiting).await {
+            return Ok(Err(failure));
         }
+
         let (mut process, mut client) = run.client(index);
         for (place, (f, key, value)) in requests.into_iter().enumerate() {
             let mut request = Invocation { f, key, value };
@@ -420,30 +471,26 @@ impl TrialCluster {
                 if let Some(why) = run.system.unreadable_answer() {
                     refuse!("{why}");
                 }
-                let is_left =
-                    place > 0 && run.workload().drains() && !run.workload().is_at_rest(&done);
-                // It may take effect, so it cannot be repeated.
+
+                // The write may take effect, so it cannot be repeated.
                 let is_open = place == 0 && matches!(done, Completion::Info(_));
-                let why = match done {
-                    Completion::Ok(_) if is_left => continue,
-                    Completion::Ok(_) if place == 0 => break,
-                    Completion::Ok(answer) => {
-                        // After a crash, a log may well end before the last write of the workload.
-                        let progress = run.workload().read_progress(&request, &answer);
-                        let ReadProgress::Continue(rest) = progress else {
-                            break;
-                        };
+                let why = match RequestProgress::after(run, &request, done, place == 0) {
+                    RequestProgress::Done => break,
+                    RequestProgress::Repeat => continue,
+                    RequestProgress::Continue(rest) => {
                         request = rest;
                         continue;
                     }
-                    Completion::Refused(_) if place == 0 => break,
-                    Completion::Fail(why) | Completion::Refused(why) | Completion::Info(why) => why,
+                    RequestProgress::Failed(why) => why,
                 };
+
                 *waiting = format!("no `{}` succeeds: {}", request.f, first_lines(&why, 1));
                 let what = "starts, and fails at a request";
-                if let Some(exit) = self.find_exit(began, &mut restarts, what).await {
-                    return Ok(Err(StartFailure::of_exit(exit)));
+                if let Some(failure) = self.find_exit(&mut attempt, what).await {
+                    return Ok(Err(failure));
                 }
+
+                // Go on at the next node.
                 index += 1;
                 (process, client) = run.client(index);
                 if is_open {
@@ -452,43 +499,5 @@ impl TrialCluster {
             }
         }
         Ok(Ok(self.events.try_iter().collect()))
-    }
-
-    /// Saves the disk of the case with this number, with all that `replay` needs and a start script.
-    pub fn keep(
-        &self,
-        number: usize,
-        case: &CrashCase,
-        image: &DiskImage,
-        before: &History,
-    ) -> anyhow::Result<PathBuf> {
-        let name = format!("disk-{number}");
-        let run = &self.running.cluster.run;
-        let folder = self.folder.absolute().join(&name);
-        let copies = data_folders(&folder, self.campaign.nodes);
-        image.write(&copies).context("keep a disk")?;
-        before.write(File::create(folder.join(WORKLOAD))?)?;
-        let kept = KeptDisk {
-            case: case.clone(),
-            asked: self.model,
-            run: self.folder.absolute().to_owned(),
-            requests: self.requests.clone(),
-        };
-        write(&folder.join(KEPT), &serde_json::to_string_pretty(&kept)?)?;
-        write(&folder.join(OPTIONS), &self.campaign.to_toml()?)?;
-        for (plan, copy) in run.plans.iter().zip(&copies) {
-            let (line, data) = (run.system.command(plan), shell_path(&plan.data));
-            let variables = line.environment.iter();
-            let variables = variables.map(|(name, value)| format!("{name}={value}"));
-            let program = line.program.display().to_string();
-            let words = variables.chain([program]).chain(line.arguments);
-            let (copy, words) = (shell_path(copy), joined(words.map(shell_word), " "));
-            let script = format!(
-                "rm -rf {data} && cp -a {copy} {data} && cd {data}/.. &&\nexec env {words}\n"
-            );
-            let file = folder.join(format!("start-{}.sh", node_name(plan.node)));
-            write(&file, &script)?;
-        }
-        Ok(self.folder.shown().join(name))
     }
 }

@@ -1,10 +1,9 @@
 //! The features of a platform that can start nodes.
 
+pub use super::scripted_cluster::follow_scripts;
 /// The command that adds missing addresses for third-party nodes.
 pub use tribunal_nemesis::loopback::lacking as lacking_addresses;
 use tribunal_nemesis::process::try_user;
-
-pub use super::scripted_cluster::follow_scripts;
 
 /// Whether this platform can run nodes.
 pub fn check_platform() -> anyhow::Result<()> {
@@ -14,8 +13,4 @@ pub fn check_platform() -> anyhow::Result<()> {
 /// Why a node cannot run as another user than root.
 pub fn lacking_user() -> Option<String> {
     try_user().err().map(|error| error.to_string())
-}
-
-pub fn is_executable(file: &std::path::Path) -> bool {
-    nix::unistd::access(file, nix::unistd::AccessFlags::X_OK).is_ok()
 }

@@ -2,7 +2,7 @@
 
 use tribunal_search::System;
 
-use crate::campaign::ScriptFollower;
+use super::ScriptFollower;
 use crate::terminal::exit::usage;
 
 pub fn check_platform() -> anyhow::Result<()> {
@@ -22,9 +22,4 @@ pub fn lacking_user() -> Option<String> {
 
 pub fn follow_scripts(_: &dyn System, _: Option<String>) -> anyhow::Result<ScriptFollower> {
     check_platform().map(|()| Box::new(|_: &_| serde_json::Value::Null) as ScriptFollower)
-}
-
-/// Windows has no such permission.
-pub fn is_executable(_: &std::path::Path) -> bool {
-    true
 }

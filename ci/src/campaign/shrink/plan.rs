@@ -7,9 +7,8 @@ use std::time::Duration;
 use serde::{Serialize, Serializer};
 use tribunal_nemesis::schedule::{LastFault, Schedule, ScheduledFault, Targets};
 
-use crate::campaign::Campaign;
-use crate::campaign::options::fault_flags::FaultOptions;
-use crate::campaign::options::types::List;
+use crate::campaign::plan::fault_flags::FaultOptions;
+use crate::campaign::{List, Plan};
 use crate::report::files::SCHEDULE;
 use crate::terminal::exit::usage;
 use crate::terminal::units::{Time, plural};
@@ -76,51 +75,54 @@ pub const DIMENSIONS: [Dimension; 4] = [
 ];
 
 impl ShrinkPlan {
-    pub fn new(campaign: &Campaign, schedule: Schedule) -> ShrinkPlan {
+    pub fn new(plan: &Plan, schedule: Schedule) -> ShrinkPlan {
         ShrinkPlan {
-            time: campaign.time.0,
+            time: plan.time.length.0,
             faults: schedule.faults,
             last: schedule.last,
-            nodes: campaign.nodes,
-            clients: campaign.concurrency,
-            keys: campaign.keys,
-            rate: campaign.rate,
-            pressure: campaign.pressure.0,
-            sizes: campaign.sizes,
-            maintenance: campaign.maintenance,
+            nodes: plan.system.nodes,
+            clients: plan.load.concurrency,
+            keys: plan.load.keys,
+            rate: plan.load.rate,
+            pressure: plan.load.pressure.0,
+            sizes: plan.load.sizes,
+            maintenance: plan.load.maintenance,
         }
     }
 
-    /// Applies this plan to a campaign. Fails if the result cannot be run.
-    pub fn apply_to(&self, whole: &Campaign) -> anyhow::Result<(Campaign, Schedule)> {
+    /// Applies these reductions to a plan. Fails if the result cannot be run.
+    pub fn apply_to(&self, whole: &Plan) -> anyhow::Result<(Plan, Schedule)> {
+        // The result must be a valid schedule file.
+        let file = PathBuf::from(SCHEDULE);
         let schedule = Schedule {
             seed: whole.seed,
             faults: self.faults.clone(),
             last: self.last.clone(),
         };
-        let file = PathBuf::from(SCHEDULE);
-        // The result must be a valid schedule file.
         let schedule = Schedule::parse(&file, &schedule.to_json(), self.nodes.into())
             .map_err(|error| usage(error.to_string()))?;
-        let campaign = Campaign {
-            time: Time(self.time),
-            faults: List(schedule.kinds()),
-            schedule: Some(file),
-            // All faults are in the schedule.
-            draw: FaultOptions::default(),
-            nodes: self.nodes,
-            concurrency: self.clients,
-            keys: self.keys,
-            txn_keys: (whole.txn_keys).map(|keys| u16::from(keys).min(self.keys) as u8),
-            rate: self.rate,
-            pressure: Time(self.pressure),
-            sizes: self.sizes,
-            maintenance: self.maintenance,
-            ..whole.clone()
-        };
-        let known = &campaign.info;
-        known.check_settings(campaign.nodes, &campaign.tuning())?;
-        Ok((campaign, schedule))
+
+        let mut plan = whole.clone();
+        plan.time.length = Time(self.time);
+        plan.system.nodes = self.nodes;
+        plan.system.check_settings()?;
+
+        // All faults are in the schedule.
+        plan.faults.kinds = List(schedule.kinds());
+        plan.faults.schedule_file = Some(file);
+        plan.faults.draw = FaultOptions::default();
+
+        let load = &mut plan.load;
+        load.concurrency = self.clients;
+        load.keys = self.keys;
+        load.txn_keys = load
+            .txn_keys
+            .map(|keys| u16::from(keys).min(self.keys) as u8);
+        load.rate = self.rate;
+        load.pressure = Time(self.pressure);
+        load.sizes = self.sizes;
+        load.maintenance = self.maintenance;
+        Ok((plan, schedule))
     }
 
     /// Keeps only this part of the load.

@@ -155,9 +155,11 @@ impl<T: PlanRunner> Shrinker<'_, T> {
         if plan == *self.best() || self.rejected.contains(&plan) {
             return Ok(false);
         }
+
         let usual = self.usual_rate();
         let mut failed_after = self.after;
         let (mut tally, mut evidence) = (FailRate::default(), 0.0);
+        // Wald's test: each run adds to the logarithm of a likelihood ratio, until that is clear.
         let (reject, accept) = (-REJECT_RATIO.ln(), ACCEPT_RATIO.ln());
         while evidence < accept && evidence > reject && tally.runs < self.tries {
             // Leave time for the final runs of the smallest plan.
@@ -173,14 +175,14 @@ impl<T: PlanRunner> Shrinker<'_, T> {
             tally.add(fails);
             evidence += usual.log_ratio(fails);
         }
+
         let kept = evidence > 0.0;
         self.runner.on_decision(&plan, tally, kept);
-        match kept {
-            true => {
-                self.kept.push((plan, tally));
-                self.after = failed_after;
-            }
-            false => self.rejected.push(plan),
+        if kept {
+            self.kept.push((plan, tally));
+            self.after = failed_after;
+        } else {
+            self.rejected.push(plan);
         }
         Ok(kept)
     }
@@ -343,9 +345,10 @@ impl FailRate {
     /// that fails far less often.
     fn log_ratio(self, fails: bool) -> f64 {
         let (often, seldom) = (self.share(), self.share() / RARITY_FACTOR);
-        match fails {
-            true => (often / seldom).ln(),
-            false => ((1.0 - often) / (1.0 - seldom)).ln(),
+        if fails {
+            (often / seldom).ln()
+        } else {
+            ((1.0 - often) / (1.0 - seldom)).ln()
         }
     }
 }

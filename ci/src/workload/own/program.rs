@@ -2,8 +2,9 @@
 //! thread of a search gets one.
 
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 
+use parking_lot::{Mutex, MutexGuard};
 use serde::de::DeserializeOwned;
 use tribunal_adapter::CommandLine;
 use tribunal_adapter::model_process::ModelProcess;
@@ -121,7 +122,7 @@ impl ModelProgram {
     }
 
     fn idle(&self) -> MutexGuard<'_, Vec<ModelProcess>> {
-        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
+        self.idle.lock()
     }
 }
 

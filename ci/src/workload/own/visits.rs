@@ -5,9 +5,10 @@
 //! its worker and its number, so the same seed draws the same visits.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::sync::{Mutex, OnceLock, PoisonError};
 
+use parking_lot::Mutex;
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use tribunal_adapter::did_you_mean::did_you_mean;
@@ -84,7 +85,7 @@ impl Clients {
 
     /// After a mistake, every visit ends at once.
     fn request(&self, request: &Request<'_>) -> VisitLine {
-        let _turn = self.turn.lock().unwrap_or_else(PoisonError::into_inner);
+        let _turn = self.turn.lock();
         if self.failure.get().is_some() {
             return VisitLine::End;
         }

@@ -4,36 +4,31 @@ use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU16, Ordering};
 
 use anyhow::Context;
-use tribunal_nemesis::Node;
 use tribunal_nemesis::switch::Switch;
 
-use super::{RunNetwork, plan_nodes};
-use crate::campaign::Campaign;
-use crate::campaign::folder::RunFolder;
+use super::{NodeLayout, RunNetwork};
 
 /// The ports for peers and for clients if nodes have their own addresses.
 const PORTS: (u16, u16) = (7000, 8000);
 
-pub fn set_up(
-    ports: &[u16],
-    campaign: &Campaign,
-    folder: &RunFolder,
-) -> anyhow::Result<RunNetwork> {
+pub fn set_up(ports: &[u16], layout: &NodeLayout<'_>) -> anyhow::Result<RunNetwork> {
     // Nothing that a client of one run has sent may reach a node of the next one.
     static NEXT: AtomicU16 = AtomicU16::new(0);
     let network = NEXT.fetch_add(1, Ordering::Relaxed);
-    let nodes: Vec<Node> = (1..=campaign.nodes).collect();
+    let nodes = layout.nodes();
     let switch = Switch::set_up_numbered(network, &nodes).context("lay a network of its own")?;
+
     let (peers_port, clients_port) = match ports {
         [] => PORTS,
         [first, ..] => (*first, *first),
     };
     let at = |node, port| SocketAddr::from((switch.address(node), port));
     let own = |node| (at(node, peers_port), at(node, clients_port));
+
     let namespaces = nodes.iter();
     let namespaces = namespaces.filter_map(|node| Some((*node, switch.namespace(*node)?)));
     Ok(RunNetwork {
-        plans: plan_nodes(campaign, folder, own, |_, to| at(to, peers_port)),
+        plans: layout.with_addresses(own, |_, to| at(to, peers_port)),
         namespaces: namespaces.collect(),
         links: Box::new(switch),
         leases: Box::new(()),

@@ -1,0 +1,86 @@
+//! Holds clients back, and tells when none of them has an open operation.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::watch;
+use tokio::time::timeout;
+
+/// Lets clients begin operations, except during a pause.
+#[derive(Default)]
+pub struct ClientGate(watch::Sender<GateState>);
+
+#[derive(Clone, Copy, Default)]
+struct GateState {
+    open_operations: usize,
+    pauses: usize,
+}
+
+/// An open operation. It counts until this is dropped.
+pub struct OperationGuard(Arc<ClientGate>);
+
+/// No client begins an operation until this is dropped.
+pub struct PauseGuard(Arc<ClientGate>);
+
+impl ClientGate {
+    /// Waits until a client may begin an operation.
+    pub async fn enter(self: &Arc<Self>) -> OperationGuard {
+        let mut state = self.0.subscribe();
+        loop {
+            let begins = self.0.send_if_modified(|state| {
+                state.open_operations += usize::from(state.pauses == 0);
+                state.pauses == 0
+            });
+            if begins {
+                return OperationGuard(Arc::clone(self));
+            }
+            // The sender lives as long as this.
+            let _ = state.wait_for(|state| state.pauses == 0).await;
+        }
+    }
+
+    /// Stops clients, and waits until all open operations have their answers. Returns whether that
+    /// was so within `limit`.
+    pub async fn close(self: &Arc<Self>, limit: Duration) -> (PauseGuard, bool) {
+        self.0.send_modify(|state| state.pauses += 1);
+        let pause = PauseGuard(Arc::clone(self));
+        let mut state = self.0.subscribe();
+        let is_idle = state.wait_for(|state| state.open_operations == 0);
+        let is_idle = timeout(limit, is_idle).await.is_ok();
+        (pause, is_idle)
+    }
+}
+
+impl Drop for OperationGuard {
+    fn drop(&mut self) {
+        self.0.0.send_modify(|state| state.open_operations -= 1);
+    }
+}
+
+impl Drop for PauseGuard {
+    fn drop(&mut self) {
+        self.0.0.send_modify(|state| state.pauses -= 1);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn silence_begins_after_the_last_answer_and_no_client_speaks_during_it() {
+        let gate = Arc::new(ClientGate::default());
+        let operation = gate.enter().await;
+        let answer = async { drop(operation) };
+        let ((pause, is_idle), ()) = tokio::join!(gate.close(Duration::MAX), answer);
+        assert!(is_idle);
+        tokio::select! {
+            biased;
+            _ = gate.enter() => panic!("a client spoke"),
+            () = tokio::task::yield_now() => {}
+        }
+        drop(pause);
+        let _hangs = gate.enter().await;
+        assert!(!gate.close(Duration::ZERO).await.1);
+    }
+}

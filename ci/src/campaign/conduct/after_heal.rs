@@ -1,0 +1,101 @@
+//! The phases after the heal: waits for the recovery, and compares what clients and replicas see then.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::{Conductor, convergence, digests, final_reads, in_doubt};
+use crate::campaign::cluster::readiness;
+use crate::campaign::plan::checks::settle_time;
+use crate::campaign::record::course::NoRecovery;
+use crate::report::phase::Phase;
+
+/// How long a healed cluster may take to serve again. A longer restart limit of the system wins.
+const RECOVERY_LIMIT: Duration = Duration::from_secs(30);
+
+/// How long a node may leave all final reads unanswered.
+const READS_LIMIT: Duration = Duration::from_secs(30);
+
+/// Replaces the other limits after a crash: the verdict is clear, and the node will not come back.
+const CRASHED_LIMIT: Duration = Duration::from_secs(3);
+
+/// How long a lagging node may make no progress, or ten election timeouts if that is longer.
+const CATCH_UP_LIMIT: Duration = Duration::from_secs(30);
+
+impl Conductor<'_> {
+    pub(super) async fn run_after_heal(&mut self) -> anyhow::Result<()> {
+        self.collect_exits();
+        let live = Arc::clone(&self.running.live);
+
+        live.run.enter_phase(Phase::Recovery);
+        self.await_recovery().await;
+        let agreement = convergence::await_agreement(&live.run).await;
+
+        live.run.enter_phase(Phase::FinalReads);
+        self.read_everything().await?;
+        if let Some(tests) = &self.tests
+            && self.course.recovered.is_some()
+            && self.course.is_healed()
+        {
+            tests.run_last(&live).await?;
+        }
+
+        live.run.enter_phase(Phase::Digests);
+        self.course.digests = match agreement {
+            Some(agreement) => agreement,
+            None => digests::compare(&live, self.catch_up_limit()).await,
+        };
+        Ok(())
+    }
+
+    /// Waits until the cluster serves, and no transaction is in doubt.
+    async fn await_recovery(&mut self) {
+        let cluster = &*self.running.live;
+        let began = Instant::now();
+        let limit = self.limit(RECOVERY_LIMIT.max(cluster.run.system.patience().restart));
+        match readiness::await_all_ready(cluster, began + limit).await {
+            Ok(()) => self.course.recovered = Some(began.elapsed()),
+            Err(last) => {
+                let time = began.elapsed();
+                let why = readiness::why_not_ready(cluster, Some(&last)).await;
+                self.course.stuck = Some(NoRecovery { time, why });
+            }
+        }
+
+        if self.in_doubt.is_some() {
+            let limit = self.limit(RECOVERY_LIMIT.max(3 * self.plan.system.blocked_after()));
+            self.course.termination = in_doubt::await_decisions(cluster, limit).await;
+        }
+    }
+
+    async fn read_everything(&mut self) -> anyhow::Result<()> {
+        let run = &self.running.live.run;
+        let detects = run.system.detects(self.plan.system.nodes);
+        let settles = detects.map_or(Duration::ZERO, |it| settle_time(it.within));
+
+        let mut unanswered =
+            final_reads::read_everything(run, self.limit(READS_LIMIT), settles).await?;
+        let is_current = final_reads::await_current(run, self.live_check, &mut unanswered).await?;
+
+        self.course.has_stale_reads = !is_current;
+        self.course.unanswered = Some(unanswered);
+        Ok(())
+    }
+
+    fn catch_up_limit(&self) -> Duration {
+        // Nodes of a cluster that did not recover are not blamed for being behind.
+        if self.course.recovered.is_none() {
+            return CRASHED_LIMIT;
+        }
+        self.limit(CATCH_UP_LIMIT.max(5 * self.plan.system.blocked_after()))
+    }
+
+    fn limit(&self, usual: Duration) -> Duration {
+        if self.has_lost_node() {
+            CRASHED_LIMIT
+        } else {
+            usual
+        }
+    }
+}

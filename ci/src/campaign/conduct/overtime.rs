@@ -1,0 +1,172 @@
+//! The end of the load. It comes later than planned if the run has tested too little: a slow machine
+//! does little in a second.
+
+use std::time::Duration;
+
+use tokio::sync::mpsc::UnboundedReceiver;
+use tokio::time::{Instant, sleep};
+use tribunal_nemesis::process::ExitEvent;
+use tribunal_nemesis::schedule::{Schedule, ScheduledFault};
+use tribunal_nemesis::{FaultReport, Nemesis};
+
+use super::own_tests::OwnTests;
+use crate::campaign::Plan;
+use crate::campaign::cluster::run_state::RunState;
+use crate::campaign::folder::RunFolder;
+use crate::campaign::plan::schedule::OVERTIME;
+use crate::campaign::record::untested;
+use crate::campaign::record::uptime::LoadUptime;
+use crate::terminal::units::Time;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// How much longer the load may last if the cluster was down for most of it: ten seconds to
+/// recover, and ten to serve.
+const RECOVERY_OVERTIME: Duration = Duration::from_secs(20);
+
+/// The lengths of the faults that are added if nothing took effect under those of the schedule. The
+/// last one outlasts an election on a busy machine, and the timeout of an operation.
+const ADDED_FAULTS: [Duration; 3] = [
+    Duration::from_secs(1),
+    Duration::from_secs(3),
+    Duration::from_secs(8),
+];
+
+/// A load that is running.
+pub struct RunningLoad<'a> {
+    pub plan: &'a mut Plan,
+    pub schedule: &'a mut Schedule,
+    pub folder: &'a RunFolder,
+    pub run: &'a RunState,
+    pub nemesis: &'a Nemesis,
+    pub tests: Option<&'a OwnTests>,
+    /// Nodes that have crashed. After a crash, more time changes no verdict.
+    pub exits: &'a UnboundedReceiver<ExitEvent>,
+    pub began: Instant,
+}
+
+impl RunningLoad<'_> {
+    /// Waits until the load's time is up, and then until the run has tested enough or more time does
+    /// not help. Added faults become part of the run's plan.
+    pub async fn await_end(&mut self) -> anyhow::Result<LoadUptime> {
+        let planned_end = self.began + self.plan.time.length.0;
+        sleep(self.plan.time.length.0).await;
+
+        while self.lacks_effect() && planned_end.elapsed() < OVERTIME {
+            sleep(POLL_INTERVAL).await;
+        }
+
+        while !self.uptime().is_enough()
+            && self.can_gain_from_time()
+            && planned_end.elapsed() < RECOVERY_OVERTIME
+        {
+            sleep(POLL_INTERVAL).await;
+        }
+        let uptime = self.uptime();
+
+        // A schedule from a file is carried out as it is written.
+        if self.plan.faults.is_drawn() && self.can_gain_from_time() {
+            self.add_faults().await?;
+        }
+        Ok(uptime)
+    }
+
+    /// Whether a kind of fault, a kind of operation or a node has yet to take effect, for the first
+    /// time or again.
+    fn lacks_effect(&self) -> bool {
+        if self.nemesis.awaits_effect() {
+            return true;
+        }
+
+        let (load, meter) = (&self.plan.load, self.run.meter());
+        let lacks_operation = !untested::operations_without_effect(load, &meter).is_empty();
+        let failing = untested::failing_nodes(&self.plan.system.info, load.workload, &meter);
+        let has_stopped = !meter.stopped_operations().is_empty();
+        (lacks_operation || !failing.is_empty() || has_stopped) && self.can_gain_from_time()
+    }
+
+    fn can_gain_from_time(&self) -> bool {
+        let expected_operations = self.plan.load.rate * OVERTIME.as_secs_f64();
+        expected_operations >= 1.0 && self.exits.is_empty()
+    }
+
+    pub fn uptime(&self) -> LoadUptime {
+        let faults = self.nemesis.reports();
+        let now = self.run.recorder.started().elapsed();
+        let load = now.saturating_sub(self.began.elapsed())..now;
+        LoadUptime::measure(self.plan, &self.run.meter(), &faults, load)
+    }
+
+    /// Repeats faults of the schedule, one at a time and each for longer, until an operation takes
+    /// effect under one.
+    async fn add_faults(&mut self) -> anyhow::Result<()> {
+        for (turn, lasts) in ADDED_FAULTS.into_iter().enumerate() {
+            if self.fault_to_repeat(turn).is_none() {
+                break;
+            }
+            self.nemesis.await_idle().await;
+            if !self.await_success().await {
+                break;
+            }
+            // An operation that was open may have taken effect by now.
+            let Some(fault) = self.fault_to_repeat(turn) else {
+                break;
+            };
+            self.add_fault(fault, lasts).await?;
+        }
+        Ok(())
+    }
+
+    /// One of the faults under which nothing took effect; another one in each turn.
+    fn fault_to_repeat(&self, turn: usize) -> Option<ScheduledFault> {
+        let reports = self.nemesis.reports();
+        let untested = self.untested_faults(&reports);
+        let report = untested.get(turn.checked_rem(untested.len())?)?;
+        self.schedule.faults.get(report.id as usize).cloned()
+    }
+
+    fn untested_faults<'r>(&self, reports: &'r [FaultReport]) -> Vec<&'r FaultReport> {
+        match self.tests.filter(|_| self.run.entry.has_only_tests()) {
+            Some(tests) => {
+                untested::faults_without_result(&self.plan.system, &tests.record(), reports)
+            }
+            None => untested::untested_faults(&self.plan.system, &self.run.exposure(), reports),
+        }
+    }
+
+    /// Waits until the next operation takes effect. Returns false if none does in time.
+    async fn await_success(&self) -> bool {
+        let (before, deadline) = (self.run.meter().all.ok, Instant::now() + OVERTIME);
+        while self.run.meter().all.ok == before {
+            if Instant::now() >= deadline {
+                return false;
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+        true
+    }
+
+    async fn add_fault(&mut self, like: ScheduledFault, lasts: Duration) -> anyhow::Result<()> {
+        // A schedule has whole milliseconds.
+        let now = Duration::from_millis(self.began.elapsed().as_millis() as u64);
+        let fault = ScheduledFault {
+            at: now,
+            lasts: lasts.max(like.lasts),
+            ..like
+        };
+        self.run.progress.print_line(&format!(
+            "no operation took effect under any fault, so the load goes on with a {} of {}",
+            fault.fault,
+            Time(fault.lasts)
+        ));
+
+        // A replay has this fault, too.
+        let id = self.schedule.faults.len() as u64;
+        self.plan.time.length = Time(fault.end());
+        self.schedule.faults.push(fault.clone());
+        self.folder.save_plan(self.plan, self.schedule)?;
+
+        self.nemesis.run_added(fault, id).await;
+        Ok(())
+    }
+}

@@ -1,0 +1,90 @@
+//! Saves the disk of a violation, so that `replay` and the user can start the nodes on it.
+
+use std::fs::File;
+use std::path::{Path, PathBuf};
+
+use anyhow::Context;
+use serde::{Deserialize, Serialize};
+use tribunal_adapter::{NodePlan, System};
+use tribunal_histories::History;
+use tribunal_nemesis::disk::crash::{DiskImage, DiskModel};
+use tribunal_nemesis::node_name;
+
+use super::case::CrashCase;
+use super::recorded_run::RecordedRun;
+use super::report::CrashReport;
+use super::trial::{Request, TrialCluster, data_folders};
+use crate::campaign::folder::write;
+use crate::terminal::output::{joined, shell_path, shell_word};
+
+/// The description of a disk that was kept.
+pub const KEPT: &str = "crash.json";
+
+/// The operations up to the end of a run or up to a crash, and the options of a kept disk. Under the
+/// usual names, other commands would judge them without the crash.
+pub const WORKLOAD: &str = "workload.jsonl";
+pub const OPTIONS: &str = "options.toml";
+
+#[derive(Serialize, Deserialize)]
+pub struct KeptDisk {
+    pub case: CrashCase,
+    pub asked: DiskModel,
+    /// The folder of the run.
+    pub run: PathBuf,
+    pub requests: Vec<Request>,
+}
+
+impl TrialCluster {
+    pub fn keep_cases(&self, run: &RecordedRun, report: &mut CrashReport) -> anyhow::Result<()> {
+        for (case, number) in report.cases.iter_mut().zip(1..) {
+            let (scenario, before) = case.origin.take().expect("the search found this case");
+            let image = scenario.disk(&run.recording);
+            case.kept = Some(self.keep(number, case, &image, &before)?);
+        }
+        Ok(())
+    }
+
+    /// Saves the disk of the case with this number, with all that `replay` needs and a start script.
+    fn keep(
+        &self,
+        number: usize,
+        case: &CrashCase,
+        image: &DiskImage,
+        before: &History,
+    ) -> anyhow::Result<PathBuf> {
+        let name = format!("disk-{number}");
+        let run = &self.running.live.run;
+        let folder = self.folder.absolute().join(&name);
+        let copies = data_folders(&folder, self.plan.system.nodes);
+        image.write(&copies).context("keep a disk")?;
+        before.write(File::create(folder.join(WORKLOAD))?)?;
+
+        let kept = KeptDisk {
+            case: case.clone(),
+            asked: self.model,
+            run: self.folder.absolute().to_owned(),
+            requests: self.requests.clone(),
+        };
+        write(&folder.join(KEPT), &serde_json::to_string_pretty(&kept)?)?;
+        write(&folder.join(OPTIONS), &self.plan.to_toml()?)?;
+
+        for (plan, copy) in run.plans.iter().zip(&copies) {
+            let file = folder.join(format!("start-{}.sh", node_name(plan.node)));
+            write(&file, &start_script(&*run.system, plan, copy))?;
+        }
+        Ok(self.folder.shown().join(name))
+    }
+}
+
+/// A shell script that starts a node on a fresh copy of its kept data.
+fn start_script(system: &dyn System, plan: &NodePlan, kept_data: &Path) -> String {
+    let line = system.command(plan);
+    let variables = line.environment.iter();
+    let variables = variables.map(|(name, value)| format!("{name}={value}"));
+    let program = line.program.display().to_string();
+    let words = variables.chain([program]).chain(line.arguments);
+    let words = joined(words.map(shell_word), " ");
+
+    let (copy, data) = (shell_path(kept_data), shell_path(&plan.data));
+    format!("rm -rf {data} && cp -a {copy} {data} && cd {data}/.. &&\nexec env {words}\n")
+}

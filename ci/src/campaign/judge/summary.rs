@@ -1,0 +1,130 @@
+//! Puts the checks of a run, its figures and its notes into a report.
+
+use std::ops::Range;
+use std::time::Instant;
+
+use tribunal_nemesis::{FaultKind, FaultReport};
+
+use super::live::LiveResult;
+use super::{coverage, notes, overload, own_tests};
+use crate::campaign::Plan;
+use crate::campaign::folder::RunFolder;
+use crate::campaign::record::RunRecord;
+use crate::campaign::record::meter::LoadMeter;
+use crate::campaign::record::timeline::Timeline;
+use crate::program;
+use crate::report::phase::Phase;
+use crate::report::run::{Check, PhaseReport, RunNote, RunReport, overall_verdict};
+use crate::terminal::output::shell_path;
+use crate::terminal::units::unix_ms;
+use crate::workload::WorkloadInfo;
+
+/// `beyond_contract` lists the injected kinds of fault that the system does not claim to survive.
+pub fn summarize(
+    plan: &Plan,
+    record: &RunRecord,
+    live: Option<&LiveResult>,
+    folder: &RunFolder,
+    checks: Vec<Check>,
+    beyond_contract: Vec<FaultKind>,
+) -> RunReport {
+    let (verdict, reason) = overall_verdict(&checks);
+    let (course, meter) = (&record.course, &record.clients.meter);
+
+    let phases = phase_reports(&record.timeline, meter);
+    let load = phases.iter().find(|phase| phase.phase == Phase::Load);
+
+    let mut notes = notes::collect(plan, folder.absolute(), record, live, load);
+    notes.extend(overload::shortage_note(&checks, record).map(RunNote::Telling));
+
+    let faults = faults_with_figures(plan.load.workload, record);
+    // A flood ends the run early, and explains every gap.
+    let untested = match course.flood {
+        Some(_) => Vec::new(),
+        None => coverage::find_gaps(plan, &faults),
+    };
+
+    RunReport {
+        // The run that was planned.
+        command: "run",
+        run: folder.shown().to_owned(),
+        replay: format!("{} replay {}", program::name(), shell_path(folder.shown())),
+        system: plan.system.name().to_owned(),
+        bug: plan.system.bug.clone(),
+        nodes: plan.system.nodes,
+        workload: plan.load.workload.name.to_owned(),
+        sizes: plan.load.sizes.to_string(),
+        seed: plan.seed,
+
+        // Its course.
+        program: record.nodes.program.clone(),
+        faults,
+        leaders: record.nodes.leaders.clone(),
+        versions: record.nodes.versions.clone(),
+        maintenance: record.nodes.maintenance.clone(),
+        tests: own_tests::count(record),
+        assertions: record.findings.reports(),
+        is_interrupted: course.interrupted,
+
+        // Counts and times.
+        operations: meter.all,
+        by_operation: meter.by_operation(),
+        by_fault: meter.by_fault(),
+        ok_per_second: load.map_or(0.0, |load| load.counts.ok as f64 / load.seconds),
+        began_unix_ms: origin_unix_ms(&record.timeline),
+        seconds: record.timeline.began.elapsed().as_secs_f64(),
+        seconds_to_first_operation: seconds_to_first_operation(&record.timeline, meter),
+        seconds_without_ok_max: meter.longest_without_ok().as_secs_f64(),
+        seconds_to_recover: course.recovered.map(|time| time.as_secs_f64()),
+        phases,
+        cpu: record.cpu,
+
+        // The judgement.
+        verdict,
+        reason,
+        checks,
+        beyond_contract,
+        untested,
+        notes,
+
+        // The command adds these when it has written the page.
+        page: None,
+        lines: None,
+        short_chart: None,
+    }
+}
+
+/// The time of day from which the history counts its times.
+fn origin_unix_ms(timeline: &Timeline) -> u64 {
+    unix_ms().saturating_sub(timeline.origin.elapsed().as_millis() as u64)
+}
+
+fn seconds_to_first_operation(timeline: &Timeline, meter: &LoadMeter) -> Option<f64> {
+    // For the user, the run began before the history did.
+    let offset = timeline.origin.saturating_duration_since(timeline.began);
+    meter.first_ok.map(|at| (offset + at).as_secs_f64())
+}
+
+fn phase_reports(timeline: &Timeline, meter: &LoadMeter) -> Vec<PhaseReport> {
+    let report = |(phase, time): (Phase, Range<Instant>)| {
+        let tally = meter.phase(phase);
+        PhaseReport {
+            phase,
+            seconds: (time.end - time.start).as_secs_f64(),
+            counts: tally.counts,
+            availability: tally.availability(),
+        }
+    };
+    timeline.phases().map(report).collect()
+}
+
+/// Adds to each fault the operations that met it, and its outage.
+fn faults_with_figures(workload: &WorkloadInfo, record: &RunRecord) -> Vec<FaultReport> {
+    let mut faults = record.course.faults.clone();
+    record.clients.exposure.add_to(&mut faults);
+    // A test takes its time, so a gap between two results is no outage.
+    if !workload.has_only_tests() {
+        record.clients.meter.add_outages_to(&mut faults);
+    }
+    faults
+}

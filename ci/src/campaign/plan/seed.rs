@@ -1,0 +1,14 @@
+//! The seeds of runs for which the user gave none.
+
+use std::hash::{BuildHasher, Hasher};
+
+/// A random seed is below this, so that it is short enough to type.
+const RANDOM_SEED_LIMIT: u64 = 1_000_000;
+
+pub fn random_seed() -> u64 {
+    random_u64() % RANDOM_SEED_LIMIT
+}
+
+pub fn random_u64() -> u64 {
+    std::hash::RandomState::new().build_hasher().finish()
+}

@@ -1,0 +1,32 @@
+//! The part of a plan that says where a run stands among others.
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SeriesState {
+    /// The run must test everything that was asked for by itself.
+    Alone,
+    /// The run is one of several, which need an effect of every kind of fault only in all.
+    InSeries(DrawnParts),
+}
+
+/// The parts of a plan that a swarm has drawn, and the user has not chosen.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct DrawnParts {
+    pub has_faults: bool,
+    pub has_rate: bool,
+}
+
+impl SeriesState {
+    /// Nobody expects the clients to reach a rate that a swarm has drawn.
+    pub fn has_drawn_rate(self) -> bool {
+        matches!(self, SeriesState::InSeries(drawn) if drawn.has_rate)
+    }
+
+    /// Whether other runs may make up for this one if none of its faults takes effect. With
+    /// `--faults all`, that holds only for the run of a swarm, which has few of the kinds.
+    pub fn can_leave_faults_to_others(self, has_all_faults: bool) -> bool {
+        match self {
+            SeriesState::Alone => false,
+            SeriesState::InSeries(drawn) => !has_all_faults || drawn.has_faults,
+        }
+    }
+}

@@ -1,0 +1,394 @@
+//! The options that each run of a soak draws from its seed, unless the user has fixed them.
+//!
+//! A run with a few kinds of fault has many of each, and no other kind hides their effects (Groce
+//! et al., "Swarm testing", ISSTA 2012, section 2).
+
+use std::ops::RangeInclusive;
+
+use rand::seq::IndexedRandom;
+use rand::{RngExt, SeedableRng};
+use rand_chacha::ChaCha8Rng;
+use tribunal_checker::checkers::Checker;
+use tribunal_checker::transactions::level::Guarantee;
+use tribunal_nemesis::FaultKind;
+
+use super::fault_flags::{FaultOptions, FaultsArg};
+use super::load::DEFAULT_RATE;
+use super::series::{DrawnParts, SeriesState};
+use super::types::List;
+use super::{Plan, UserOptions, support, variety};
+use crate::program;
+use crate::report::coverage::{Choice, DrawnOption};
+use crate::terminal::exit::usage;
+use crate::workload::{Judge, ObjectKind, Sizes, WorkloadInfo};
+
+/// The number of kinds of fault next to the one whose turn it is.
+const FURTHER_KINDS: RangeInclusive<usize> = 0..=2;
+
+/// These find the most bugs, so they are drawn so many times as often as other kinds.
+const MAIN_KINDS: [FaultKind; 6] = [
+    FaultKind::Kill,
+    FaultKind::Pause,
+    FaultKind::Partition,
+    FaultKind::PowerLoss,
+    FaultKind::DiskError,
+    FaultKind::Damage,
+];
+const MAIN_WEIGHT: u32 = 5;
+
+/// What the first kind does may stay hidden until the second one comes: a failed sync loses data
+/// with the power, and a damaged node may serve its files only when it leads.
+const COMPANIONS: [(FaultKind, FaultKind); 2] = [
+    (FaultKind::DiskError, FaultKind::PowerLoss),
+    (FaultKind::Damage, FaultKind::Kill),
+];
+
+// A value that stands twice is drawn twice as often.
+const SIZES: [Sizes; 4] = [Sizes::Small, Sizes::Mixed, Sizes::Mixed, Sizes::Large];
+const RATES: [f64; 4] = [DEFAULT_RATE, DEFAULT_RATE, 2_000.0, 10_000.0];
+
+/// The number of clients, as a multiple of the usual one.
+const CLIENT_FACTORS: [u16; 4] = [1, 1, 3, 6];
+
+const STREAM: u64 = 0x73_7761_726d;
+
+pub struct Swarm {
+    options: UserOptions,
+    /// The plan with nothing drawn.
+    usual: Plan,
+    /// The workloads and the kinds of fault to draw from. Empty if there is no choice.
+    workloads: Vec<&'static str>,
+    faults: Vec<FaultKind>,
+}
+
+/// The plan of one run, and what was drawn for it.
+pub struct DrawnPlan {
+    pub plan: Plan,
+    pub choices: Vec<Choice>,
+}
+
+impl Swarm {
+    /// `usual` is the plan that `options` resolve to, with its network chosen.
+    pub fn new(options: UserOptions, usual: Plan) -> anyhow::Result<Swarm> {
+        // Flags for faults are meant for all the usual ones.
+        let draws_faults = match options.faults {
+            Some(FaultsArg::All) => true,
+            Some(FaultsArg::These(_)) => false,
+            None => options.draw == FaultOptions::default(),
+        };
+        let mut swarm = Swarm {
+            workloads: Vec::new(),
+            faults: Vec::new(),
+            options,
+            usual,
+        };
+
+        if draws_faults && swarm.usual.faults.is_drawn() && swarm.usual.faults.kinds.0.len() > 1 {
+            swarm.faults = swarm.usual.faults.kinds.0.clone();
+        }
+        if swarm.options.workload.is_none() && swarm.options.test.is_empty() {
+            swarm.workloads = swarm.find_workloads()?;
+        }
+        Ok(swarm)
+    }
+
+    pub fn draws_faults(&self) -> bool {
+        !self.faults.is_empty()
+    }
+
+    /// The workloads and the kinds of fault that a long soak should all have.
+    pub fn expected_choices(&self) -> Vec<Choice> {
+        let workloads = self
+            .workloads
+            .iter()
+            .map(|it| DrawnOption::Workload.with(it));
+        let faults = self.faults.iter().map(|it| DrawnOption::Faults.with(it));
+        workloads.chain(faults).collect()
+    }
+
+    pub fn draw(&self, seed: u64) -> DrawnPlan {
+        let mut rng = ChaCha8Rng::seed_from_u64(seed ^ STREAM);
+        let workload = self.workloads.choose(&mut rng).copied();
+        let workload = workload.unwrap_or(self.usual.load.workload.name);
+        let faults = self.draw_faults(seed, &mut rng);
+
+        // A short load may have no room for these faults.
+        let resolved = self.resolve(workload, faults, seed);
+        let mut plan = resolved.unwrap_or_else(|_| self.usual_with(seed));
+
+        let mut choices = Vec::new();
+        if !self.workloads.is_empty() {
+            choices.push(DrawnOption::Workload.with(plan.load.workload.name));
+        }
+        if self.draws_faults() {
+            let kinds = plan.faults.kinds.0.iter();
+            choices.extend(kinds.map(|kind| DrawnOption::Faults.with(kind)));
+        }
+        choices.extend(self.draw_load(&mut plan, &mut rng));
+
+        plan.series = SeriesState::InSeries(DrawnParts {
+            has_faults: self.draws_faults(),
+            has_rate: choices.iter().any(|it| it.option == DrawnOption::Rate),
+        });
+        DrawnPlan { plan, choices }
+    }
+
+    fn usual_with(&self, seed: u64) -> Plan {
+        Plan {
+            seed,
+            ..self.usual.clone()
+        }
+    }
+
+    /// The kinds take turns from seed to seed, so that a short soak has all of them.
+    fn draw_faults(&self, seed: u64, rng: &mut ChaCha8Rng) -> Vec<FaultKind> {
+        let mut faults = self.usual.faults.kinds.0.clone();
+        if !self.draws_faults() {
+            return faults;
+        }
+
+        let mut drawn = vec![faults[(seed % faults.len() as u64) as usize]];
+        let weigh = |kind: &FaultKind| {
+            if MAIN_KINDS.contains(kind) {
+                MAIN_WEIGHT
+            } else {
+                1
+            }
+        };
+        for _ in 0..rng.random_range(FURTHER_KINDS) {
+            drawn.extend(faults.choose_weighted(rng, weigh).ok());
+        }
+        for (kind, companion) in COMPANIONS {
+            if drawn.contains(&kind) {
+                drawn.push(companion);
+            }
+        }
+
+        faults.retain(|kind| drawn.contains(kind));
+        faults
+    }
+
+    fn draw_load(&self, plan: &mut Plan, rng: &mut ChaCha8Rng) -> Vec<Choice> {
+        let (sizes, factor, rate) = (
+            pick(&SIZES, rng),
+            pick(&CLIENT_FACTORS, rng),
+            pick(&RATES, rng),
+        );
+        // Files that are no longer written exist only after much data, and damage matters most there.
+        let has_damage = plan.faults.kinds.0.contains(&FaultKind::Damage) && self.draws_faults();
+        let sizes = if has_damage { Sizes::Large } else { sizes };
+        let mut choices = Vec::new();
+
+        // Only a run that has large values by default may have larger ones.
+        if self.options.sizes.is_none() && plan.load.sizes != Sizes::Small {
+            plan.load.sizes = sizes;
+            choices.push(DrawnOption::Sizes.with(sizes));
+        }
+        if !variety::can_raise_load(&plan.system.info, plan.load.workload) {
+            return choices;
+        }
+
+        // Under faults, many operations of unknown outcome on one key are too hard to check. So the
+        // keys grow with the clients, although more slowly.
+        if self.options.concurrency.is_none() && self.options.keys.is_none() {
+            plan.load.concurrency *= factor;
+            plan.load.keys *= factor.div_ceil(2);
+            choices.push(DrawnOption::Clients.with(plan.load.concurrency));
+        }
+        if self.options.rate.is_none() {
+            // Large values at a high rate would fill the disk.
+            if plan.load.sizes != Sizes::Large {
+                plan.load.rate = rate;
+            }
+            choices.push(DrawnOption::Rate.with(plan.load.rate));
+        }
+        choices
+    }
+
+    /// The plan with this workload and these faults, if it can be run.
+    fn resolve(&self, workload: &str, faults: Vec<FaultKind>, seed: u64) -> anyhow::Result<Plan> {
+        let usual = &self.usual;
+        if workload == usual.load.workload.name && faults == usual.faults.kinds.0 {
+            return Ok(self.usual_with(seed));
+        }
+
+        let mut draw = self.options.draw.clone();
+        draw.remove_unused(&faults, &faults);
+        let mut plan = Plan::resolve(&UserOptions {
+            workload: Some(workload.to_owned()),
+            faults: Some(FaultsArg::These(List(faults))),
+            all_faults: Some(usual.faults.has_all_kinds),
+            draw,
+            net: Some(usual.system.net),
+            seed: Some(seed),
+            // Its note has been printed.
+            bug: None,
+            ..self.options.clone()
+        })?;
+        plan.system.bug.clone_from(&usual.system.bug);
+        plan.load_schedule()?;
+        Ok(plan)
+    }
+
+    /// The workloads that the system supports and that fit the user's options, if there are several.
+    fn find_workloads(&self) -> anyhow::Result<Vec<&'static str>> {
+        let (usual, info) = (&self.usual, &self.usual.system.info);
+        let mut workloads = info.workloads();
+        // Those of the program's protocols only share the names of some operations.
+        let is_foreign = |it: &WorkloadInfo| {
+            matches!(it.object, ObjectKind::Custom(_)) && info.manifest().is_some()
+        };
+        workloads.retain(|it| info.supports(it) && !is_foreign(it) && !it.has_only_tests());
+
+        match info
+            .manifest()
+            .filter(|it| !it.says.client.workloads.is_empty())
+        {
+            Some(manifest) => {
+                let listed = &manifest.says.client.workloads;
+                let is_unknown = |name: &&String| workloads.iter().all(|it| it.name != *name);
+                if let Some(name) = listed.iter().find(is_unknown) {
+                    let known = List(workloads.iter().map(|it| it.name).collect());
+                    let what =
+                        format!("`{name}` is no workload of this client; it supports {known}");
+                    return Err(usage(manifest.mistake("workloads", what)));
+                }
+                workloads.retain(|it| listed.iter().any(|name| name == it.name));
+            }
+            None if self.knows_client() && !info.is_remote() => {
+                workloads.retain(|it| self.is_promised(it))
+            }
+            None => return Ok(Vec::new()),
+        }
+
+        let system = info.start(None, usual.system.tuning())?;
+        workloads.retain(|workload| {
+            let plan = self.resolve(workload.name, usual.faults.kinds.0.clone(), usual.seed);
+            plan.is_ok_and(|plan| support::check_load(&*system, &plan.load).is_ok())
+        });
+        let names: Vec<&str> = workloads.iter().map(|it| it.name).collect();
+        Ok(if names == [usual.load.workload.name] {
+            Vec::new()
+        } else {
+            names
+        })
+    }
+
+    /// Whether the client comes with this program. The operations of another one do not tell its
+    /// workloads: `add` may be for a set or a counter, and `txn` may know only `append`.
+    fn knows_client(&self) -> bool {
+        let info = &self.usual.system.info;
+        let is_ours = match info.manifest() {
+            Some(manifest) => manifest.says.client.speaks.is_some(),
+            None => !program::is_own(&info.name),
+        };
+        is_ours && info.own_workloads.is_empty() && !info.conventions.has_fixed_load
+    }
+
+    /// Whether a workload asks what the usual one suggests that the system promises, and has verdicts.
+    fn is_promised(&self, workload: &WorkloadInfo) -> bool {
+        if workload.name == self.usual.load.workload.name {
+            return true;
+        }
+        // Below this level, only lists show the order of their writes.
+        let is_weak = matches!(
+            self.usual.checks.judge,
+            Judge::History(Checker::Level(level)) if level.guarantee < Guarantee::SnapshotIsolation
+        );
+        // It is the usual workload with a weaker checker.
+        let is_repetition = matches!(
+            workload.judge,
+            Judge::History(Checker::Level(level)) if level.guarantee < Guarantee::Serializable
+        );
+        !is_weak && !is_repetition && !workload.is_converging()
+    }
+}
+
+fn pick<T: Copy>(values: &[T], rng: &mut ChaCha8Rng) -> T {
+    values[rng.random_range(0..values.len())]
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    fn swarm(fields: Value) -> Swarm {
+        let options: UserOptions = serde_json::from_value(fields).unwrap();
+        let usual = Plan::resolve(&options).unwrap();
+        Swarm::new(options, usual).unwrap()
+    }
+
+    /// All that the first seeds draw for an option.
+    fn drawn(swarm: &Swarm, option: DrawnOption) -> Vec<String> {
+        let choices = (0..40).flat_map(|seed| swarm.draw(seed).choices);
+        let values = choices.filter(|it| it.option == option).map(|it| it.value);
+        Vec::from_iter(BTreeSet::from_iter(values))
+    }
+
+    #[test]
+    fn runs_differ_in_what_no_flag_fixes() {
+        let free = swarm(json!({ "system": "raft" }));
+        let zab = swarm(json!({ "system": "zab" }));
+        assert_eq!(
+            drawn(&zab, DrawnOption::Workload),
+            ["local-reads", "register"]
+        );
+        assert_eq!(
+            drawn(&free, DrawnOption::Faults),
+            ["kill", "partition", "pause"]
+        );
+        assert_eq!(drawn(&free, DrawnOption::Clients), ["10", "30", "60"]);
+        assert_eq!(drawn(&free, DrawnOption::Rate), ["10000", "2000", "500"]);
+        let counts = (0..40).map(|seed| free.draw(seed).plan.faults.kinds.0.len());
+        assert_eq!(BTreeSet::from_iter(counts), [1, 2, 3].into());
+        for (seed, kind) in (30..).zip(&free.usual.faults.kinds.0) {
+            assert!(free.draw(seed).plan.faults.kinds.0.contains(kind), "{kind}");
+        }
+
+        let fixed = swarm(json!({
+            "system": "raft", "workload": "register", "faults": "kill,pause", "concurrency": 4, "rate": 9,
+        }));
+        let DrawnPlan { plan, choices } = fixed.draw(3);
+        assert_eq!(choices, []);
+        assert_eq!(
+            plan,
+            Plan {
+                seed: 3,
+                series: SeriesState::InSeries(DrawnParts::default()),
+                ..fixed.usual
+            }
+        );
+    }
+
+    #[test]
+    fn the_seed_of_a_run_decides_whichever_seed_the_soak_began_with() {
+        let [one, other] = [1, 2].map(|seed| swarm(json!({ "system": "mvcc", "seed": seed })));
+        for seed in 0..10 {
+            assert_eq!(one.draw(seed).plan, other.draw(seed).plan);
+        }
+    }
+
+    #[test]
+    fn a_driver_gets_only_the_workloads_and_sizes_that_its_manifest_names() {
+        let folder = tempfile::tempdir().unwrap();
+        let with = |fields: &str| {
+            let text = format!(
+                "version = 1\nname = 'mine'\noperations = ['txn', 'generate']\n\
+                 [node]\ncommand = ['sh']\nports = [7000]\n[client]\ncommand = ['sh']\n{fields}"
+            );
+            std::fs::write(folder.path().join("system.toml"), text).unwrap();
+            let swarm = swarm(json!({ "system": folder.path() }));
+            [DrawnOption::Workload, DrawnOption::Sizes].map(|it| drawn(&swarm, it).join(" "))
+        };
+
+        assert_eq!(with(""), ["", ""]);
+        assert_eq!(
+            with("workloads = ['unique-ids', 'write-skew']\nlarge-values = true"),
+            ["unique-ids write-skew", "large mixed small"]
+        );
+    }
+}

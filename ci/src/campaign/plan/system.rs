@@ -1,0 +1,209 @@
+//! The part of a plan that says which system runs, and with which nodes.
+
+use std::time::Duration;
+
+use tribunal_adapter::did_you_mean::did_you_mean;
+use tribunal_adapter::service::Placement;
+use tribunal_runtime::systems::Tuning;
+
+use super::UserOptions;
+use super::refusals::{first_given, require_whole_milliseconds};
+use super::types::{NetKind, SettingArg};
+use crate::systems::{self, SystemInfo, lookup};
+use crate::terminal::exit::usage;
+use crate::terminal::units::Time;
+use crate::workload::WORKLOADS;
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct SystemPlan {
+    /// The system's name, or the full path of its manifest, so that a run can be repeated from any
+    /// folder.
+    pub source: String,
+    pub info: SystemInfo,
+    pub bug: Option<String>,
+    pub nodes: u8,
+    pub net: NetKind,
+    pub set: Vec<SettingArg>,
+
+    // Only built-in systems have these.
+    pub election_timeout: Option<Time>,
+    pub heartbeat: Option<Time>,
+    pub disk_delay: Option<Time>,
+    pub disk_jitter: Option<Time>,
+    pub compact_after: Option<u32>,
+    pub trace: bool,
+}
+
+impl SystemPlan {
+    pub fn resolve(options: &UserOptions) -> anyhow::Result<SystemPlan> {
+        let Some(name) = &options.system else {
+            refuse!("expected a system, such as `tribunal run raft`");
+        };
+        let info = systems::find_with(name, &SettingArg::settings(&options.set))?;
+        if let Some(bug) = &options.bug {
+            info.bug(bug)?;
+        }
+
+        let source = match info.file() {
+            Some(file) => file.to_string_lossy().into_owned(),
+            None => name.clone(),
+        };
+        let system = SystemPlan {
+            source,
+            bug: options.bug.clone(),
+            nodes: choose_nodes(options, &info)?,
+            net: options.net.unwrap_or_default(),
+            set: options.set.clone(),
+            election_timeout: options.election_timeout,
+            heartbeat: options.heartbeat,
+            disk_delay: options.disk_delay,
+            disk_jitter: options.disk_jitter,
+            compact_after: options.compact_after,
+            trace: options.trace.unwrap_or(false),
+            info,
+        };
+
+        system.check_times()?;
+        system.check_built_in_flags()?;
+        system.check_settings()?;
+        Ok(system)
+    }
+
+    pub fn name(&self) -> &str {
+        &self.info.name
+    }
+
+    /// The settings of the nodes, without their seed.
+    pub fn tuning(&self) -> Tuning {
+        Tuning {
+            heartbeat_ms: self.heartbeat.map(in_milliseconds),
+            election_ms: self.election_timeout.map(in_milliseconds),
+            disk_delay_ms: self.disk_delay.map(in_milliseconds),
+            disk_jitter_ms: self.disk_jitter.map(in_milliseconds),
+            compact_after: self.compact_after.map(u64::from),
+            settings: SettingArg::settings(&self.set),
+            ..Tuning::default()
+        }
+    }
+
+    /// The time for a node in doubt to ask all others, and to ask again: two election timeouts.
+    pub fn blocked_after(&self) -> Duration {
+        2 * self.tuning().spans().election
+    }
+
+    /// Whether the harness carries single messages between the nodes, unless a fault needs a switch.
+    pub fn uses_router(&self) -> bool {
+        self.info.sends_lines() && matches!(self.net, NetKind::Auto | NetKind::Router)
+    }
+
+    /// Prints how to reveal the wrong version that went unnoticed, if there is one.
+    pub fn print_bug_hint(&self) -> anyhow::Result<()> {
+        if let Some(name) = &self.bug {
+            let bug = self.info.bug(name)?;
+            lookup::print_bug_hint("run", &self.source, bug, "run", bug.run_args);
+        }
+        Ok(())
+    }
+
+    /// Refuses settings with which a cluster of this size would not start.
+    pub fn check_settings(&self) -> anyhow::Result<()> {
+        self.info.check_settings(self.nodes, &self.tuning())
+    }
+
+    /// Refuses times with which no node would start.
+    fn check_times(&self) -> anyhow::Result<()> {
+        require_whole_milliseconds("--election-timeout", self.election_timeout)?;
+        require_whole_milliseconds("--heartbeat", self.heartbeat)?;
+        require_whole_milliseconds("--disk-delay", self.disk_delay)?;
+        require_whole_milliseconds("--disk-jitter", self.disk_jitter)?;
+
+        let spans = self.tuning().spans();
+        spans.check().map_err(|why| {
+            let (heartbeat, election) = (Time(spans.heartbeat), Time(spans.election));
+            usage(format!(
+                "no node would start with --heartbeat {heartbeat} --election-timeout {election}: \
+                 {why}; try an election timeout of several heartbeats"
+            ))
+        })
+    }
+
+    /// Refuses options for nodes that only built-in systems have.
+    fn check_built_in_flags(&self) -> anyhow::Result<()> {
+        let given = first_given([
+            ("election-timeout", self.election_timeout.is_some()),
+            ("heartbeat", self.heartbeat.is_some()),
+            ("disk-delay", self.disk_delay.is_some()),
+            ("disk-jitter", self.disk_jitter.is_some()),
+            ("compact-after", self.compact_after.is_some()),
+            ("trace", self.trace),
+        ]);
+        if let Some((file, flag)) = self.info.file().zip(given) {
+            let (name, file) = (&self.info.name, file.display());
+            refuse!("--{flag} works with built-in systems only; set it for {name} in {file}");
+        }
+        Ok(())
+    }
+
+    /// Describes the operations in the system's manifest that no workload uses.
+    pub fn unknown_operations(&self) -> Vec<String> {
+        let Some(manifest) = self.info.manifest() else {
+            return Vec::new();
+        };
+        let mut own_workloads = self.info.own_workloads.iter();
+        if own_workloads.any(|workload| workload.has_own_operations()) {
+            return Vec::new();
+        }
+
+        let known = WORKLOADS.iter().flat_map(|workload| workload.operations);
+        let known: Vec<&str> = known.copied().collect();
+        let mut mistakes = Vec::new();
+        for operation in &manifest.says.operations {
+            if !known.contains(&operation.as_str()) {
+                let hint = suggest_operation(operation, &known);
+                let what = format!("no workload asks for the operation `{operation}`{hint}");
+                mistakes.push(manifest.mistake("operations", what));
+            }
+        }
+        mistakes
+    }
+}
+
+fn suggest_operation(operation: &str, known: &[&str]) -> String {
+    // The initials of `compare-and-swap` are `cas`.
+    let words = operation.split(['-', '_']);
+    let initials: String = words.filter_map(|word| word.chars().next()).collect();
+    let short = known.iter().copied().find(|name| *name == initials);
+
+    let meant = short.or_else(|| did_you_mean(operation, known));
+    meant.map_or(String::new(), |name| format!("; did you mean `{name}`?"))
+}
+
+fn choose_nodes(options: &UserOptions, info: &SystemInfo) -> anyhow::Result<u8> {
+    let nodes = options.nodes.unwrap_or(info.nodes);
+    let Some(service) = info.client_service() else {
+        return Ok(nodes);
+    };
+
+    let name = &info.name;
+    match service.placement {
+        Placement::Local(local) => {
+            let hosts = local.hosts.len();
+            if (1..usize::from(nodes)).contains(&hosts) {
+                refuse!(
+                    "{name} has `hosts` for {hosts} nodes; add more names, or leave out --nodes {nodes}"
+                );
+            }
+        }
+        Placement::Remote(remote) => {
+            let addresses = remote.addresses.len();
+            if usize::from(nodes) != addresses {
+                refuse!("{name} has addresses for {addresses} nodes; leave out --nodes {nodes}");
+            }
+        }
+    }
+    Ok(nodes)
+}
+
+fn in_milliseconds(time: Time) -> u64 {
+    u64::try_from(time.0.as_millis()).unwrap_or(u64::MAX)
+}

@@ -1,0 +1,46 @@
+//! The part of a plan that says how long the load lasts.
+
+use super::UserOptions;
+use super::faults::{DrawSetting, FaultPlan};
+use super::refusals::require_positive;
+use super::system::SystemPlan;
+use crate::terminal::units::Time;
+use crate::workload::WorkloadInfo;
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct LoadTime {
+    pub length: Time,
+    /// Whether the user set no time, so that the load may last longer.
+    pub can_grow: bool,
+}
+
+impl LoadTime {
+    /// The time that the user or the workload asks for.
+    pub fn requested(options: &UserOptions, workload: &WorkloadInfo) -> anyhow::Result<LoadTime> {
+        let length = options.time.unwrap_or(Time(workload.defaults.time));
+        require_positive("--time", length)?;
+        Ok(LoadTime {
+            length,
+            can_grow: options.time.is_none(),
+        })
+    }
+
+    /// Extends the time, if it can grow, until there is room for every kind of fault.
+    pub fn with_room_for(self, faults: &FaultPlan, system: &SystemPlan, seed: u64) -> LoadTime {
+        if !self.can_grow || !faults.is_drawn() {
+            return self;
+        }
+        LoadTime {
+            length: Time(faults.time_needed(self.draw_setting(system, seed))),
+            ..self
+        }
+    }
+
+    pub fn draw_setting(self, system: &SystemPlan, seed: u64) -> DrawSetting<'_> {
+        DrawSetting {
+            system,
+            time: self.length.0,
+            seed,
+        }
+    }
+}

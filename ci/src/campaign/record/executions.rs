@@ -1,0 +1,106 @@
+//! The executions of the user's tests, and their outcomes.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use tribunal_nemesis::{FaultReport, Node};
+
+use super::fault_times::faults_during;
+
+/// The stages of a run in their order, as its tests see them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum TestStage {
+    /// Before the load. Only passes are recorded: anything else is repeated, or ends the run.
+    Trial,
+    Load,
+    Heal,
+    /// The faults are healed, and running executions come to their end.
+    Drain,
+    /// They are killed instead.
+    Kill,
+    Last,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TestEnd {
+    Passed,
+    Failed,
+    /// It exited with one of the manifest's codes for that.
+    NoResultCode,
+    TimedOut,
+    /// The run went on without it.
+    Stopped,
+    /// It printed too much, or another process killed it.
+    Killed,
+}
+
+impl TestEnd {
+    pub fn is_by_itself(self) -> bool {
+        !matches!(self, TestEnd::TimedOut | TestEnd::Stopped | TestEnd::Killed)
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TestOutcome {
+    Passed,
+    Failed,
+    NoResult,
+}
+
+#[derive(Clone, Debug)]
+pub struct Execution {
+    pub name: String,
+    /// The stage in which it began.
+    pub stage: TestStage,
+    /// The node of its placeholders.
+    pub node: Node,
+    /// Since the run began.
+    pub began: Duration,
+    pub ended: Duration,
+    pub end: TestEnd,
+    /// Whether a timeout is excused: by a fault during the load, or because it need not end.
+    pub may_hang: bool,
+    /// The end in words, such as `exited with code 1`.
+    pub how: String,
+    /// Only the first executions of each outcome keep this.
+    pub output: Option<Box<TestOutput>>,
+}
+
+#[derive(Clone, Debug)]
+pub struct TestOutput {
+    /// The command, as a shell would take it.
+    pub command: String,
+    pub file: PathBuf,
+    pub last_lines: Vec<String>,
+}
+
+impl Execution {
+    pub fn outcome(&self) -> TestOutcome {
+        match self.end {
+            TestEnd::Passed => TestOutcome::Passed,
+            TestEnd::Failed => TestOutcome::Failed,
+            TestEnd::TimedOut if !self.may_hang => TestOutcome::Failed,
+            _ => TestOutcome::NoResult,
+        }
+    }
+
+    pub fn has_result_under_fault(&self, faults: &[FaultReport]) -> bool {
+        let met = faults_during(faults, self.began, self.ended);
+        self.outcome() != TestOutcome::NoResult && met.iter().any(|fault| fault.effective)
+    }
+
+    /// The lines for the user: the command, and the end of its output.
+    pub fn describe_output(&self) -> Vec<String> {
+        let Some(output) = &self.output else {
+            return Vec::new();
+        };
+        let mut lines = vec![format!("the command: {}", output.command)];
+        if output.last_lines.is_empty() {
+            lines.push("it printed nothing".to_owned());
+        } else {
+            lines.push(format!("the end of {}:", output.file.display()));
+            lines.extend(output.last_lines.iter().map(|line| format!("  {line}")));
+        }
+        lines
+    }
+}
