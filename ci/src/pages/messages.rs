@@ -5,7 +5,7 @@ use std::path::Path;
 use serde_json::json;
 
 use super::path_page;
-use crate::campaign::messages::{RoutedMessage, read_journal};
+use crate::campaign::folder::messages::{RoutedMessage, read_journal};
 
 /// A browser draws this many at once, and a reader can still follow them.
 const DIAGRAM_MAX: usize = 200;

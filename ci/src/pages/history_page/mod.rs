@@ -26,7 +26,7 @@ pub use data::{HistoryPage, NextCommand, PageFact, PageInfo};
 use super::html::{
     FOREIGN_TEXT, FRAMED, OFFLINE_POLICY, check_marker, escape, fill_template, frame, script_json,
 };
-use crate::campaign::Campaign;
+use crate::campaign::Plan;
 use crate::program;
 use crate::terminal::output;
 use crate::terminal::output::shell_path;
@@ -87,28 +87,28 @@ pub fn render(page: &HistoryPage) -> String {
 }
 
 /// The facts about a run for the page of its history.
-pub fn page_info(campaign: &Campaign, run: &Path) -> PageInfo {
-    let mut facts = vec![PageFact::new("system", &campaign.info.name)];
-    facts.extend(campaign.bug.iter().map(|bug| PageFact::new("bug", bug)));
-    facts.push(PageFact::new("seed", campaign.seed));
-    facts.push(PageFact::new("nodes", campaign.nodes));
-    facts.push(PageFact::new("workload", &campaign.workload));
+pub fn page_info(plan: &Plan, run: &Path) -> PageInfo {
+    let mut facts = vec![PageFact::new("system", &plan.system.info.name)];
+    facts.extend(plan.system.bug.iter().map(|bug| PageFact::new("bug", bug)));
+    facts.push(PageFact::new("seed", plan.seed));
+    facts.push(PageFact::new("nodes", plan.system.nodes));
+    facts.push(PageFact::new("workload", plan.load.workload.name));
     facts.push(PageFact::new("run", run.display()));
     let (word, program) = (shell_path(run), program::name());
     let next = |about, command: String| NextCommand { about, command };
-    let trust = campaign.workload().own.map_or("", |_| " --trust");
+    let trust = plan.load.workload.own.map_or("", |_| " --trust");
     let mut steps = vec![
         next("run it again", format!("{program} replay {word}")),
         next("judge it again", format!("{program} verify {word}{trust}")),
     ];
-    if campaign.trace {
+    if plan.system.trace {
         let command = format!("{program} verify {word} --trace");
         steps.push(next("what the nodes did", command));
     }
-    let bug = campaign.bug.as_ref();
+    let bug = plan.system.bug.as_ref();
     let bug = bug.map_or_else(String::new, |bug| format!(" with {bug}"));
     PageInfo {
-        title: format!("{}{bug}, seed {}", campaign.info.name, campaign.seed),
+        title: format!("{}{bug}, seed {}", plan.system.info.name, plan.seed),
         facts,
         next: steps,
     }

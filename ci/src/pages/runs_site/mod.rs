@@ -14,7 +14,8 @@ mod live;
 
 use std::fs::{self, File};
 use std::path::{Component, Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
+
+use parking_lot::Mutex;
 
 use self::index::RunIndex;
 use super::html::{DOCTYPE, escape, fill_template, frame};
@@ -50,7 +51,7 @@ impl RunsSite {
         match &*request.path {
             "/" => Response::text(self.index_page(), "text/html"),
             "/runs.json" => {
-                let mut runs = self.runs.lock().unwrap_or_else(PoisonError::into_inner);
+                let mut runs = self.runs.lock();
                 match serde_json::to_string(&runs.rows(&self.root)) {
                     Ok(rows) => Response::text(rows, "application/json"),
                     Err(error) => Response::error(500, &error.to_string()),

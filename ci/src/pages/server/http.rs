@@ -1,14 +1,12 @@
-//! A minimal HTTP server for reading: one request per connection, without a body.
+//! The requests and answers that pages see, on top of `tiny_http`. No request has a body.
 
 use std::fs::File;
-use std::io::{self, BufRead, BufReader, Read, Write};
-use std::net::{Shutdown, TcpStream};
-use std::time::Duration;
+use std::io::{self, Cursor, Read, Write};
 
-const HEAD_MAX: u64 = 64 << 10;
+use tiny_http::{HTTPVersion, Header, Method};
 
-/// The timeout for a silent client.
-const TIMEOUT: Duration = Duration::from_secs(30);
+/// The most bytes in the address and headers of a request. Browsers send a few KiB.
+const HEAD_MAX: usize = 64 << 10;
 
 #[derive(Debug, PartialEq, Eq)]
 pub struct HttpRequest {
@@ -22,6 +20,21 @@ pub struct HttpRequest {
 }
 
 impl HttpRequest {
+    fn new(request: &tiny_http::Request) -> HttpRequest {
+        let header = |name| {
+            let found = request.headers().iter().rfind(|it| it.field.equiv(name));
+            found.map(|header| header.value.to_string())
+        };
+        let path = request.url().split(['?', '#']).next().unwrap_or_default();
+
+        HttpRequest {
+            method: request.method().to_string(),
+            path: path.to_owned(),
+            host: header("Host"),
+            origin: header("Origin"),
+        }
+    }
+
     /// Whether a page of another site sent it. Browsers name the site in every request that can
     /// start work. Other clients name none.
     pub fn is_from_other_site(&self) -> bool {
@@ -70,7 +83,6 @@ impl Response {
                 "Content-Security-Policy",
                 "frame-ancestors 'none'".to_owned(),
             ),
-            ("Connection", "close".to_owned()),
         ];
         Response {
             status: 200,
@@ -85,117 +97,71 @@ impl Response {
         self
     }
 
-    fn write(self, mut to: &TcpStream, has_body: bool) -> io::Result<()> {
-        let length = match &self.body {
-            Body::Text(text) => text.len() as u64,
-            Body::File(file) => file.metadata()?.len(),
-        };
-        let mut head = format!("HTTP/1.1 {} {}\r\n", self.status, status_text(self.status));
-        for (name, value) in &self.headers {
-            head += &format!("{name}: {value}\r\n");
-        }
-        head += &format!("Content-Length: {length}\r\n\r\n");
-        to.write_all(head.as_bytes())?;
-        match self.body {
-            _ if !has_body => Ok(()),
-            Body::Text(text) => to.write_all(text.as_bytes()),
-            // The file may grow in the meantime.
-            Body::File(file) => io::copy(&mut file.take(length), &mut to).map(drop),
-        }
-    }
-}
-
-fn status_text(status: u16) -> &'static str {
-    match status {
-        200 => "OK",
-        301 => "Moved Permanently",
-        400 => "Bad Request",
-        403 => "Forbidden",
-        404 => "Not Found",
-        405 => "Method Not Allowed",
-        431 => "Request Header Fields Too Large",
-        _ => "Internal Server Error",
-    }
-}
-
-pub fn serve(stream: &TcpStream, answer: impl FnOnce(&HttpRequest) -> Response) -> io::Result<()> {
-    stream.set_read_timeout(Some(TIMEOUT))?;
-    stream.set_write_timeout(Some(TIMEOUT))?;
-    let (answer, has_body) = match read_request(stream)? {
-        Ok(request) => (answer(&request), request.method != "HEAD"),
-        Err(refused) => (refused, true),
-    };
-    answer.write(stream, has_body)?;
-    stream.shutdown(Shutdown::Write)?;
-    // Closing a connection with unread data could lose the answer.
-    io::copy(&mut stream.take(16 * HEAD_MAX), &mut io::sink()).map(drop)
-}
-
-/// Reads the head of a request, or returns the answer that refuses it.
-fn read_request(from: impl Read) -> io::Result<Result<HttpRequest, Response>> {
-    let mut head = BufReader::new(from.take(HEAD_MAX));
-    let mut next = || {
-        let mut line = Vec::new();
-        head.read_until(b'\n', &mut line)?;
-        let is_whole = line.last() == Some(&b'\n');
-        let line = String::from_utf8_lossy(&line).trim_end().to_owned();
-        io::Result::Ok(is_whole.then_some(line))
-    };
-    let first = next()?;
-    let mut host = None;
-    let mut origin = None;
-    let mut line = first.clone();
-    while let Some(header) = line.filter(|line| !line.is_empty()) {
-        if let Some((name, value)) = header.split_once(':') {
-            match &*name.to_ascii_lowercase() {
-                "host" => host = Some(value.trim().to_owned()),
-                "origin" => origin = Some(value.trim().to_owned()),
-                _ => {}
+    fn into_tiny_http(self) -> io::Result<tiny_http::Response<Box<dyn Read>>> {
+        let (length, content): (usize, Box<dyn Read>) = match self.body {
+            Body::Text(text) => (text.len(), Box::new(Cursor::new(text))),
+            Body::File(file) => {
+                // The file may grow in the meantime.
+                let length = file.metadata()?.len();
+                (length as usize, Box::new(file.take(length)))
             }
+        };
+
+        let mut headers = Vec::new();
+        for (name, value) in self.headers {
+            let header = Header::from_bytes(name, value);
+            headers.push(header.map_err(|()| io::Error::other(format!("{name} is not ASCII")))?);
         }
-        line = next()?;
-        if line.is_none() {
-            let why = "expected the whole head of a request, of at most 64 KiB";
-            return Ok(Err(Response::error(431, why)));
-        }
+
+        let status = self.status.into();
+        let response = tiny_http::Response::new(status, headers, content, Some(length), None);
+        Ok(response)
     }
-    let first = first.unwrap_or_default();
-    let mut words = first.split(' ');
-    let (Some(method), Some(address)) = (words.next(), words.next()) else {
-        return Ok(Err(Response::error(400, "expected a request of HTTP")));
+}
+
+/// Sends the answer to one request.
+pub fn serve(
+    request: tiny_http::Request,
+    answer: impl FnOnce(&HttpRequest) -> Response,
+) -> io::Result<()> {
+    let response = if head_size(&request) > HEAD_MAX {
+        Response::error(431, "expected a request with a head of at most 64 KiB")
+    } else {
+        answer(&HttpRequest::new(&request))
     };
-    let path = address.split(['?', '#']).next().unwrap_or_default();
-    Ok(Ok(HttpRequest {
-        method: method.to_owned(),
-        path: path.to_owned(),
-        host,
-        origin,
-    }))
+    let response = response.into_tiny_http()?;
+
+    // HTTP/1.0 makes the client close its connection. `tiny_http` can queue a new connection behind
+    // a thread that still serves another one, so it would wait as long as a browser keeps that open.
+    let version = HTTPVersion(1, 0);
+    let omits_body = *request.method() == Method::Head;
+    let mut connection = request.into_writer();
+    response.raw_print(&mut connection, version, &[], omits_body, None)?;
+    connection.flush()
+}
+
+fn head_size(request: &tiny_http::Request) -> usize {
+    let size_of = |header: &Header| header.field.as_str().len() + header.value.len();
+    request.url().len() + request.headers().iter().map(size_of).sum::<usize>()
 }
 
 #[cfg(test)]
 mod tests {
+    use tiny_http::TestRequest;
+
     use super::*;
 
     #[test]
-    fn a_head_is_read_up_to_a_limit() {
-        let read = |text: &str| {
-            read_request(text.as_bytes())
-                .unwrap()
-                .map_err(|it| it.status)
-        };
-        let request = read("GET /run/a?b#c HTTP/1.1\r\nA: b\r\nhost: localhost:1\r\n\r\n");
+    fn a_request_has_a_path_without_its_query_and_headers_in_any_case() {
+        let host = Header::from_bytes("host", "localhost:1").unwrap();
+        let request = TestRequest::new().with_path("/run/a?b#c").with_header(host);
+
         let wanted = HttpRequest {
             method: "GET".to_owned(),
             path: "/run/a".to_owned(),
             host: Some("localhost:1".to_owned()),
             origin: None,
         };
-        assert_eq!(request, Ok(wanted));
-        let long = |length| format!("GET / HTTP/1.1\r\nA: {}\r\n\r\n", "x".repeat(length));
-        assert!(read(&long(60 << 10)).is_ok());
-        assert_eq!(read(&long(64 << 10)), Err(431));
-        assert_eq!(read(""), Err(400));
-        assert_eq!(read("GET\r\n\r\n"), Err(400));
+        assert_eq!(HttpRequest::new(&request.into()), wanted);
     }
 }

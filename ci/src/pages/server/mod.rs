@@ -2,17 +2,22 @@
 
 mod http;
 
+use std::io;
 use std::net::{SocketAddr, TcpListener, ToSocketAddrs};
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
+use tiny_http::Server;
 
 pub use self::http::{HttpRequest, Response};
 use crate::terminal::exit::usage;
 use crate::terminal::interrupt::Interrupt;
 
 const ADDRESS: &str = "127.0.0.1:8080";
+
+/// Short enough that Ctrl-C seems to act at once.
+const INTERRUPT_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A page may request data from this server.
 pub const POLICY: &str = "default-src 'none'; connect-src 'self'; img-src data:; \
@@ -42,22 +47,45 @@ pub fn until_interrupted(
         }
         respond(request)
     };
+
     let respond = Arc::new(respond);
-    std::thread::spawn(move || {
-        for stream in listener.incoming().flatten() {
-            // A slow reader must not block others.
-            let respond = Arc::clone(&respond);
-            std::thread::spawn(move || {
-                if let Err(error) = http::serve(&stream, &*respond) {
-                    tracing::debug!(%error, "a reader went away");
-                }
-            });
-        }
-    });
+    let mut server = start_accepting(&listener).context("listen on an address")?;
     while !interrupt.is_set() {
-        std::thread::sleep(Duration::from_millis(100));
+        let request = match server.recv_timeout(INTERRUPT_POLL_INTERVAL) {
+            Ok(Some(request)) => request,
+            Ok(None) => continue,
+            Err(error) => {
+                // `tiny_http` accepts nothing after an error, such as a lack of file descriptors.
+                tracing::debug!(%error, "a connection could not be accepted");
+                server = resume_accepting(&listener, &interrupt).unwrap_or(server);
+                continue;
+            }
+        };
+
+        // A slow reader must not block others.
+        let respond = Arc::clone(&respond);
+        std::thread::spawn(move || {
+            if let Err(error) = http::serve(request, &*respond) {
+                tracing::debug!(%error, "a reader went away");
+            }
+        });
     }
     Ok(address)
+}
+
+fn start_accepting(listener: &TcpListener) -> io::Result<Server> {
+    Server::from_listener(listener.try_clone()?, None).map_err(io::Error::other)
+}
+
+/// Tries until it succeeds. Returns `None` after Ctrl-C.
+fn resume_accepting(listener: &TcpListener, interrupt: &Interrupt) -> Option<Server> {
+    while !interrupt.is_set() {
+        std::thread::sleep(INTERRUPT_POLL_INTERVAL);
+        if let Ok(server) = start_accepting(listener) {
+            return Some(server);
+        }
+    }
+    None
 }
 
 /// Listens on the requested address, or on the default port, or on any free port.
