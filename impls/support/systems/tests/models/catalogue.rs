@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use std::ops::{ControlFlow, Range};
 
 use tribunal_machine::bugs::Bug;
-use tribunal_search::bounds::START;
+use tribunal_search::bounds::{Profile, START};
 use tribunal_search::report::{PropertyReport, PropertyResult, Report, Verdict};
 use tribunal_search::{Bounds, CheckOptions, Granularity, Limit, ModelSystem, System};
 
@@ -52,13 +52,11 @@ pub fn options<S: ModelSystem>(bug: &Bug, granularity: Granularity) -> CheckOpti
                 let profiles = named(S::NAME).profiles();
                 let profile = profiles.into_iter().find(|profile| profile.name == *value);
                 let profile = profile.unwrap_or_else(|| panic!("{}: no {value}", bug.name));
-                let usual = S::usual_start(&profile.bounds);
-                let start = profile.from.or(usual).filter(|from| *from != START);
                 bounds = profile.bounds;
-                from = start.map(str::to_owned);
+                from = start_of::<S>(&profile);
                 property = profile.property.map(str::to_owned);
             }
-            "--from" => from = (*value != START).then(|| (*value).to_owned()),
+            "--prefix" => from = (*value != START).then(|| (*value).to_owned()),
             "--property" => {
                 // Else a plain check, which judges what the search is for, might not see it.
                 let judges = property.replace((*value).to_owned());
@@ -82,6 +80,12 @@ pub fn options<S: ModelSystem>(bug: &Bug, granularity: Granularity) -> CheckOpti
         property,
         ..CheckOptions::new(bounds)
     }
+}
+
+/// The prefix after which a search begins.
+fn start_of<S: ModelSystem>(profile: &Profile) -> Option<String> {
+    let start = profile.from.or(S::usual_start(&profile.bounds));
+    start.filter(|from| *from != START).map(str::to_owned)
 }
 
 fn hosts(bug: &Bug) -> impl Iterator<Item = Granularity> {
@@ -164,6 +168,23 @@ pub fn the_correct_machine_is_valid_with_the_same_arguments<S: ModelSystem>() {
     for (name, options) in tried {
         let verdict = checked::<S>(&options).verdict;
         assert_eq!(verdict, Verdict::Valid, "as {name}");
+    }
+}
+
+/// A plain `check` goes everywhere that the arguments of an entry go, and asks as much.
+pub fn the_usual_searches_include_the_arguments<S: ModelSystem>() {
+    let options_of = |profile: &Profile| CheckOptions {
+        granularity: Granularity::Staged,
+        from: start_of::<S>(profile),
+        property: profile.property.map(str::to_owned),
+        ..CheckOptions::new(profile.bounds)
+    };
+    let usual: Vec<CheckOptions> = named(S::NAME).profiles().iter().map(options_of).collect();
+
+    for bug in S::bugs().iter().filter(|bug| hosts(bug).next().is_some()) {
+        let asked = options::<S>(bug, Granularity::Staged);
+        let is_included = usual.iter().any(|search| includes(search, &asked));
+        assert!(is_included, "{}: add a search for {}", S::NAME, bug.name);
     }
 }
 

@@ -13,10 +13,16 @@ use crate::models::catalogue::{self, checked, named, with};
 use crate::models::example_systems::Commitment;
 use crate::models::interning;
 
+/// `.ci/run` runs all usual searches of these systems on the staged host, in its step `models`. That
+/// shows that the correct machine is valid wherever a wrong version is refuted.
 #[test]
-#[ignore = "a sweep: run by .ci/run"]
-fn the_correct_raft_is_valid_with_the_arguments_of_wrong_versions() {
-    catalogue::the_correct_machine_is_valid_with_the_same_arguments::<RaftSystem>();
+fn the_usual_searches_include_the_arguments_of_wrong_versions() {
+    catalogue::the_usual_searches_include_the_arguments::<RaftSystem>();
+    catalogue::the_usual_searches_include_the_arguments::<RaftElectionSystem>();
+    catalogue::the_usual_searches_include_the_arguments::<ZabElectionSystem>();
+    catalogue::the_usual_searches_include_the_arguments::<HeartbeatSystem>();
+    catalogue::the_usual_searches_include_the_arguments::<ObserverSystem>();
+    catalogue::the_usual_searches_include_the_arguments::<AccrualSystem>();
 }
 
 #[test]
@@ -35,21 +41,6 @@ fn the_correct_zab_is_valid_with_the_arguments_of_wrong_versions() {
 #[ignore = "a sweep: run by .ci/run"]
 fn the_correct_two_phase_commit_is_valid_with_the_arguments_of_wrong_versions() {
     catalogue::the_correct_machine_is_valid_with_the_same_arguments::<TwoPhaseSystem>();
-}
-
-#[test]
-#[ignore = "a sweep: run by .ci/run"]
-fn the_correct_elections_are_valid_with_the_arguments_of_wrong_versions() {
-    catalogue::the_correct_machine_is_valid_with_the_same_arguments::<RaftElectionSystem>();
-    catalogue::the_correct_machine_is_valid_with_the_same_arguments::<ZabElectionSystem>();
-}
-
-#[test]
-#[ignore = "a sweep: run by .ci/run"]
-fn the_correct_detectors_are_valid_with_the_arguments_of_wrong_versions() {
-    catalogue::the_correct_machine_is_valid_with_the_same_arguments::<HeartbeatSystem>();
-    catalogue::the_correct_machine_is_valid_with_the_same_arguments::<ObserverSystem>();
-    catalogue::the_correct_machine_is_valid_with_the_same_arguments::<AccrualSystem>();
 }
 
 /// What the shipped bounds leave out: pipelined slots, reads, sessions, copies
