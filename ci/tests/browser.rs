@@ -303,31 +303,28 @@ mod needs_browser {
             );
             assert!(!document.contains("<b id='x'>") && !document.contains("<b id=\"x\">"));
         }
-        let (whole, _) = opened(&at(page), 1280);
-        // How wide the plots are is asked for once a drawing, not for each operation.
-        let wheel = "<script>const plots = document.getElementById('plots');
+
+        let mut tab = Tab::start();
+        tab.open(&at(page), 1280, "light");
+        let zoomed = tab.run(
+            "const span = () => document.body.dataset.until - document.body.dataset.from;
+            await until(() => span() > 0);
+            const whole = span();
+
+            const plots = document.getElementById('plots');
             let asked = 0;
             Object.defineProperty(plots, 'clientWidth', { get: () => {
-                document.body.dataset.asked = asked += 1;
+                asked += 1;
                 return 1200;
             } });
-            plots.dispatchEvent(new WheelEvent('wheel', { deltaY: -100, clientX: 600, clientY: 300 }));</script></body>";
-        let text = fs::read_to_string(page).unwrap();
-        fs::write(
-            page,
-            text.replace("</body>\n</html>", &format!("{wheel}\n</html>")),
-        )
-        .unwrap();
-        let (zoomed, complaints) = opened(&at(page), 1280);
-        assert_eq!(complaints, [""; 0]);
-        assert!(said(&zoomed, "data-asked") < 10.0);
-        let span = |document: &str| said(document, "data-until") - said(document, "data-from");
-        assert!(
-            span(&zoomed) < 0.9 * span(&whole),
-            "{} of {}",
-            span(&zoomed),
-            span(&whole)
+            plots.dispatchEvent(new WheelEvent('wheel', { deltaY: -100, clientX: 600, clientY: 300 }));
+            await until(() => span() !== whole);
+            return { asked, share: span() / whole };",
         );
+        assert!(zoomed["share"].as_f64().unwrap() < 0.9, "{zoomed}");
+        // The width of the plots is asked for once a drawing, not for each operation.
+        let asked = zoomed["asked"].as_u64().unwrap();
+        assert!((1..10).contains(&asked), "{zoomed}");
     }
 
     #[test]

@@ -104,7 +104,7 @@ fn clicks_lead_to_two_leaders_and_the_commands_repeat_them() {
     assert!(text(&view["nodes"][2]).starts_with("n3: leader of term 1"));
 
     let check = words(text(&view["commands"]["check"]));
-    let flags = "check raft --bug vote-not-persisted --duplicates 1 --from start";
+    let flags = "check raft --bug vote-not-persisted --duplicates 1 --prefix start";
     assert_eq!(check.join(" "), flags);
     let folder = tempfile::tempdir().unwrap();
     let (write, replay) = text(&view["commands"]["replay"])
@@ -199,7 +199,7 @@ fn a_path_without_a_violation_is_valid_on_real_processes() {
     let folder = tempfile::tempdir().unwrap();
     let page = folder.path().join("way.html");
     let (page, out) = (page.to_str().unwrap(), folder.path().to_str().unwrap());
-    let written = tribunal(&["explore", "raft", "--from", "elected", "--html", page]);
+    let written = tribunal(&["explore", "raft", "--prefix", "elected", "--html", page]);
     assert_eq!(written.code, 0, "{}", written.stderr);
     let (code, replayed, stderr) = json(&["replay", page, "--out", out]);
     assert_eq!(code, 0, "{stderr}");

@@ -75,7 +75,7 @@ mod sweeps {
             let words = [
                 "check",
                 "single-decree",
-                "--seeds=300",
+                "--seed-count=300",
                 "--shard",
                 shard,
                 "--out",
@@ -88,18 +88,18 @@ mod sweeps {
         let again = check(again.path(), "2/3");
         let [one, two, three] = folders.each_ref().map(|folder| &**folder);
         let (code, all) = merged(&[root.path()], root.path());
-        let (_, whole, _) = json(&["check", "single-decree", "--seeds=300"]);
+        let (_, whole, _) = json(&["check", "single-decree", "--seed-count=300"]);
         assert_eq!((code, &all["verdict"]), (0, &"valid".into()), "{all}");
         assert_eq!(all["splits"][0]["states"], whole["states"]["unique"]);
         assert_eq!(all["verdicts"]["valid"], 3);
         for (folders, problem) in [
             (
                 &[one, three][..],
-                "part 2/3 of check single-decree --seeds 300 is missing: ",
+                "part 2/3 of check single-decree --seed-count 300 is missing: ",
             ),
             (
                 &[one, two, three, &again],
-                "part 2/3 of check single-decree --seeds 300 is there more than once",
+                "part 2/3 of check single-decree --seed-count 300 is there more than once",
             ),
         ] {
             let (code, answer) = merged(folders, root.path());

@@ -22,7 +22,7 @@ fn the_same_seeds_give_the_same_answer_on_any_number_of_threads() {
     assert_eq!((code, &first["verdict"]), (0, &"valid".into()), "{first}");
     assert_eq!(first["seeds"]["run"], 40);
     assert!(first["seeds_per_second"].as_f64() > Some(0.0));
-    let (_, again) = run_seeds(&["--seeds", "1..40", "--threads", "3"]);
+    let (_, again) = run_seeds(&["--seed-count", "40", "--threads", "3"]);
     assert_eq!(timeless(first), timeless(again));
 }
 
@@ -108,7 +108,7 @@ fn a_setting_that_is_fixed_is_the_same_in_every_seed() {
     assert_eq!(answer["settings"]["pre-vote"], json!([1]));
     assert_eq!(answer["failing"]["conditions"]["pre-vote"], "1");
     let repeat = answer["repeat"].as_str().expect("a command");
-    assert!(repeat.contains(" --set pre-vote=1 --seeds "), "{repeat}");
+    assert!(repeat.contains(" --set pre-vote=1 --seed "), "{repeat}");
 }
 
 #[test]

@@ -358,19 +358,22 @@ fn an_engine_can_be_named() {
         ("depth-first", "valid"),
         ("zones", "unknown"),
     ] {
-        let says = judged(&path, &["--engine", engine]);
+        let says = judged(&path, &["--check-engine", engine]);
         assert_eq!(says, [verdict, "queue", "polylin", engine]);
     }
     // Names of before mean what took their place.
     for engine in ["frontier", "beam", "relaxation", "windows"] {
-        assert_eq!(judged(&path, &["--engine", engine])[0], "valid");
+        assert_eq!(judged(&path, &["--check-engine", engine])[0], "valid");
     }
-    let human = tribunal(&["verify", &path, "--engine", "zones"]).stdout;
+    let human = tribunal(&["verify", &path, "--check-engine", "zones"]).stdout;
     assert!(human.contains("the engine zones cannot decide"), "{human}");
-    let why = refused(&path, &["--engine", "sweep"]);
+    let why = refused(&path, &["--check-engine", "sweep"]);
     assert!(why.contains("no engine is called `sweep`"), "{why}");
-    let why = refused(&path, &["--engine", "beam", "--level", "serializable"]);
-    assert!(why.contains("--engine is about the search"), "{why}");
+    let why = refused(
+        &path,
+        &["--check-engine", "beam", "--level", "serializable"],
+    );
+    assert!(why.contains("--check-engine is about the search"), "{why}");
     let (_, listed, _) = json(&["list", "engines"]);
     let items = listed["items"].as_array().expect("a list");
     assert_eq!(items.len(), 3);

@@ -78,7 +78,7 @@ fn recorded_states(suite: &str) -> BTreeMap<String, u64> {
     let mut states = BTreeMap::new();
     for entry in file["entry"].as_array().unwrap() {
         let mut command = words(&entry["command"]);
-        command.retain(|word| !word.starts_with("--seeds="));
+        command.retain(|word| !word.starts_with("--seed-count="));
         let command = command.join(" ");
         if command.starts_with("check ") && entry["expected"] != "invalid" {
             let count = baseline[entry["name"].as_str().unwrap()]["states"].as_u64();

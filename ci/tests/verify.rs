@@ -198,7 +198,7 @@ fn a_pipe_is_read_once_and_not_waited_for_too_long() {
     let open = fs::File::options().read(true).write(true).open(pipe);
     let mut open = open.expect("a pipe");
     std::io::Write::write_all(&mut open, stale("1").as_bytes()).expect("it has room");
-    let done = tribunal(&["verify", pipe, "--timeout", "200ms"]);
+    let done = tribunal(&["verify", pipe, "--check-timeout", "200ms"]);
     let (code, said) = (done.code, done.stdout);
     assert!(code == 2 && said.contains("time limit of 200 ms"), "{said}");
 }
@@ -407,7 +407,7 @@ fn registers_are_judged_in_less_memory_than_their_events_take() {
         (code, report["files"][0].take())
     };
     // With `--order`, the events are read whole.
-    let little = "--memory=2MB";
+    let little = "--check-memory=2MB";
     assert_eq!(judge(2_000, &[little, "--order=file"]).0, 2);
     assert_eq!(judge(2_000, &[little]).0, 0);
 
@@ -749,7 +749,7 @@ fn flags_that_say_nothing_to_a_weaker_property_are_refused() {
         "initial",
         "--initial",
         "0",
-        "--timeout",
+        "--check-timeout",
         "9s",
     ];
     assert_eq!(verdict(&path, &typed).0, "valid");
@@ -769,19 +769,28 @@ fn an_unknown_verdict_names_its_limit_and_the_flag_that_raises_it() {
         let again = done.stdout.lines().find(|line| line.starts_with("again:"));
         again.expect("what to type next").to_owned()
     };
-    let time = again(&["--timeout", "1ns"], "the time limit of 1 ns was met");
+    let time = again(
+        &["--check-timeout", "1ns"],
+        "the time limit of 1 ns was met",
+    );
     assert!(
-        time.contains("--timeout") && !time.contains("--memory"),
+        time.contains("--check-timeout") && !time.contains("--check-memory"),
         "{time}"
     );
-    let memory = again(&["--memory", "1B"], "the memory limit of 1 bytes was met");
+    let memory = again(
+        &["--check-memory", "1B"],
+        "the memory limit of 1 bytes was met",
+    );
     assert!(
-        memory.contains("--memory") && !memory.contains("--timeout"),
+        memory.contains("--check-memory") && !memory.contains("--check-timeout"),
         "{memory}"
     );
     // What did not run out stays as it was typed.
-    let both = again(&["--timeout", "1ns", "--memory", "64MiB"], "the time limit");
-    assert!(both.contains("--memory 64MiB"), "{both}");
+    let both = again(
+        &["--check-timeout", "1ns", "--check-memory", "64MiB"],
+        "the time limit",
+    );
+    assert!(both.contains("--check-memory 64MiB"), "{both}");
 }
 
 #[test]

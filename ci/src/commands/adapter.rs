@@ -10,7 +10,7 @@ use tribunal_adapter::shipped;
 use tribunal_adapter::skeleton::{self, Language};
 
 use super::campaigns;
-use crate::campaign::options::fault_flags::FaultsArg;
+use crate::campaign::plan::fault_flags::FaultsArg;
 use crate::campaign::{NetKind, UserOptions};
 use crate::program;
 use crate::systems::lookup::{self, NameKind};
@@ -43,7 +43,7 @@ enum AdapterCommand {
         #[arg(long)]
         model: bool,
         /// Copy a third-party system that comes with this program, such as zookeeper
-        #[arg(long, value_name = "SYSTEM", conflicts_with_all = ["driver", "model"])]
+        #[arg(long = "copy", alias = "from", value_name = "SYSTEM", conflicts_with_all = ["driver", "model"])]
         from: Option<String>,
     },
     /// Check a system step by step: start it, try every operation, pause, kill and stop nodes
@@ -51,7 +51,7 @@ enum AdapterCommand {
         /// Its system.toml, or the folder that contains it
         file: PathBuf,
         /// Number of nodes [default: as in the file]
-        #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=64))]
+        #[arg(long, short = 'n', value_name = "N", value_parser = clap::value_parser!(u8).range(1..=64))]
         nodes: Option<u8>,
         /// Links between nodes: switch, proxy or auto [default: auto]
         #[arg(long, value_name = "KIND")]

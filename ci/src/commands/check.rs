@@ -56,13 +56,13 @@ pub struct CheckArgs {
     #[arg(long, alias = "search", value_name = "NAME")]
     pub profile: Option<String>,
     /// Start after a scripted prefix, or at the `start` [default: start, for most systems]
-    #[arg(long, value_name = "PREFIX")]
+    #[arg(long = "prefix", alias = "from", value_name = "PREFIX")]
     pub from: Option<String>,
     /// Check only this property (see `tribunal list properties`)
     #[arg(long, value_name = "NAME")]
     pub property: Option<String>,
     /// End with this many simulated seeds, and begin with a fifth as many
-    #[arg(long, value_name = "N", default_value_t = LAST_SEEDS, value_parser = in_range(0..=u64::from(u32::MAX)), conflicts_with_all = ["explore", "profile", "from", "property"])]
+    #[arg(long = "seed-count", alias = "seeds", value_name = "N", default_value_t = LAST_SEEDS, value_parser = in_range(0..=u64::from(u32::MAX)), conflicts_with_all = ["explore", "profile", "from", "property"])]
     pub seeds: u64,
     /// Spend up to this time on a shorter path to a seed's violation [default: a few seconds' work]
     #[arg(long, value_name = "TIME")]
@@ -84,7 +84,7 @@ pub struct CheckArgs {
     )]
     pub out: PathBuf,
     /// Stop after this time, as in 90s or 10m
-    #[arg(long, value_name = "TIME")]
+    #[arg(long = "time-limit", alias = "timeout", value_name = "TIME")]
     pub timeout: Option<Time>,
     /// Stop when the process uses more memory than this, as in 512MiB [default: 80 % of the
     /// machine's]
@@ -113,7 +113,7 @@ pub struct CheckArgs {
     #[arg(long, value_name = "S", default_value_t)]
     pub salt: u64,
     /// Instead of checking, serve the page of `explore` on this address
-    #[arg(long, value_name = "ADDR")]
+    #[arg(long, value_name = "ADDRESS")]
     pub explore: Option<String>,
 }
 
@@ -138,7 +138,7 @@ pub struct BoundArgs {
     ]))]
     pub wide: bool,
     /// Members of the cluster
-    #[arg(long, value_name = "N", value_parser = in_range(0..=u8::MAX))]
+    #[arg(long, short = 'n', value_name = "N", value_parser = in_range(0..=u8::MAX))]
     pub nodes: Option<u8>,
     #[command(flatten)]
     pub limits: LimitArgs,
@@ -462,7 +462,7 @@ impl CheckArgs {
         }
         if self.seeds != LAST_SEEDS && !self.is_unrestricted() {
             refuse!(
-                "a check within your own bounds has no seeds; leave out --seeds, or the bounds"
+                "a check within your own bounds has no seeds; leave out --seed-count, or the bounds"
             );
         }
         Ok(())
@@ -489,7 +489,7 @@ impl CheckArgs {
         let search = Some(search).filter(|search| !search.is_empty());
         let search = search.or(self.profile.as_deref());
         words.extend(search.map(|search| shell_flag("--profile", search)));
-        words.extend(self.from.iter().map(|from| shell_flag("--from", from)));
+        words.extend(self.from.iter().map(|from| shell_flag("--prefix", from)));
         let property = self.property.iter();
         words.extend(property.map(|name| shell_flag("--property", name)));
         words
@@ -506,7 +506,7 @@ impl CheckArgs {
         let mut words = vec![program::name(), "check".to_owned(), self.system.clone()];
         words.extend(self.model_flags(search));
         if search.is_empty() && self.seeds != LAST_SEEDS {
-            words.push(format!("--seeds {}", self.seeds));
+            words.push(format!("--seed-count {}", self.seeds));
         }
         if self
             .engine
@@ -757,7 +757,7 @@ mod tests {
     fn the_command_that_repeats_asks_the_same() {
         let raft = raft();
         let first = parsed(
-            "raft --host atomic --nodes 4 --crashes 3 --set batch=1 --set batch=2 --timeout 3s --salt 7",
+            "raft --host atomic --nodes 4 --crashes 3 --set batch=1 --set batch=2 --time-limit 3s --salt 7",
         );
         let bounds = |args: &CheckArgs| args.options(raft.as_ref()).expect("valid options").bounds;
         let words = first.command_line("");
@@ -771,8 +771,8 @@ mod tests {
 
     #[test]
     fn the_number_of_seeds_is_repeated_for_the_check_but_not_for_a_search() {
-        let args = parsed("raft --seeds 50");
-        assert_eq!(args.command_line(""), "tribunal check raft --seeds 50");
+        let args = parsed("raft --seed-count 50");
+        assert_eq!(args.command_line(""), "tribunal check raft --seed-count 50");
         assert_eq!(
             args.command_line("reads"),
             "tribunal check raft --profile reads"
@@ -792,7 +792,7 @@ mod tests {
     fn what_there_is_not_is_refused_with_what_there_is() {
         for words in [
             "raft --bug no-such-bug",
-            "raft --from nowhere",
+            "raft --prefix nowhere",
             "raft --set no=1",
             "raft --set pre-vote=9",
             "raft --set batch=0",

@@ -34,7 +34,7 @@ pub struct ConvertArgs {
     #[command(flatten)]
     pub meanings: input::MeaningArgs,
     /// The new file, which must not exist yet [default: stdout]
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, short, value_name = "FILE")]
     pub out: Option<PathBuf>,
 }
 

@@ -43,7 +43,7 @@ pub struct ExploreArgs {
     #[arg(long, value_name = "NAME")]
     profile: Option<String>,
     /// Begin after a scripted prefix, or at the `start` [default: start, for most systems]
-    #[arg(long, value_name = "PREFIX")]
+    #[arg(long = "prefix", alias = "from", value_name = "PREFIX")]
     from: Option<String>,
     /// Judge only this property (see `tribunal list properties`)
     #[arg(long, value_name = "NAME")]

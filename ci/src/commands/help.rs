@@ -48,7 +48,7 @@ const SHORT_RUN_HELP: &str = "\
       --set <NAME=VALUE>  Change a setting (`tribunal list settings`)
       --bug <NAME>        Run a wrong version (`tribunal list bugs`)
   -s, --seed <S>          Seed of the operations and faults
-      --test-count <N>    Run N times, each time with the next seed
+      --seed-count <N>    Run N times, each time with the next seed
   -o, --out <DIR>         Folder for the results of runs
   -v, --verbose           Print all tables
       --format json       Print one JSON object
@@ -70,7 +70,7 @@ const SHORT_SOAK_HELP: &str = "\
       --set <NAME=VALUE>  Change a setting (`tribunal list settings`)
   -s, --seed <S>          Seed of the first run
       --shard <K/N>       Run the K-th of N parts of the seeds, for N machines
-      --keep-all          Also keep valid runs and repeated failures
+      --keep all          Also keep valid runs and repeated failures
   -o, --out <DIR>         Folder for the results of runs
       --format json       Print one JSON object
 

@@ -88,7 +88,7 @@ pub struct MeaningArgs {
     pub as_written: bool,
     /// Whether a line that repeats another, times included, is another operation [default: ask, if the
     /// verdict depends on it]
-    #[arg(long, value_parser = ["keep", "drop"], value_name = "WHAT")]
+    #[arg(long = "repeated-lines", alias = "duplicates", value_parser = ["keep", "drop"], value_name = "WHAT")]
     pub duplicates: Option<String>,
 }
 
@@ -132,7 +132,7 @@ impl MeaningArgs {
         }
         typed.extend(self.as_written.then_some(" --as-written"));
         let duplicates = self.duplicates.iter();
-        typed.extend(duplicates.map(|it| format!(" --duplicates {it}")));
+        typed.extend(duplicates.map(|it| format!(" --repeated-lines {it}")));
         typed
     }
 }

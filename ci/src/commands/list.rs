@@ -184,7 +184,7 @@ fn shipped_manifests() -> impl Iterator<Item = Manifest> {
 
 fn shipped_items() -> impl Iterator<Item = ListItem> {
     shipped_manifests().map(|Manifest { says, .. }| {
-        let needs = &says.node.needs;
+        let needs = says.client_service().needs;
         let more = json!({ "check": false, "simulate": false, "run": true, "needs": needs });
         let about = format!("{} [{needs}]", says.about);
         item("system", &says.name.0, &about, more).with_hosts(["run"])

@@ -25,6 +25,8 @@ mod doctor;
 mod explore;
 mod files;
 mod findings;
+#[cfg(test)]
+mod flag_tests;
 mod help;
 mod input;
 mod list;
@@ -211,6 +213,7 @@ impl Cli {
         let mut words: Vec<OsString> = words.into_iter().map(Into::into).collect();
         let index = command_index(&words);
         maelstrom::translate(&mut words, index);
+        respell_keep_all(&mut words, index);
         let runs = |command: &OsString| command == "run" || command == "soak";
         if words.get(index).is_some_and(runs) {
             crate::systems::declare_faults(words[index + 1..].iter().map(OsString::as_os_str));
@@ -275,6 +278,23 @@ impl Cli {
     }
 }
 
+/// Turns the former `soak --keep-all` into `--keep all`. An alias cannot bring a value.
+fn respell_keep_all(words: &mut [OsString], command_index: usize) {
+    let Some([command, rest @ ..]) = words.get_mut(command_index..) else {
+        return;
+    };
+    if command != "soak" {
+        return;
+    }
+
+    // The user's test follows `--`.
+    for word in rest.iter_mut().take_while(|word| *word != "--") {
+        if word == "--keep-all" {
+            *word = "--keep=all".into();
+        }
+    }
+}
+
 /// Replaces clap's suggestions with ours: for `version`, clap suggests `verify`.
 fn with_suggestion(mut error: clap::Error, command: Option<&OsString>) -> clap::Error {
     let (typed, proposed) = match error.kind() {
@@ -302,7 +322,7 @@ fn with_suggestion(mut error: clap::Error, command: Option<&OsString>) -> clap::
         let typed = typed.to_string();
         let is_alike = |it: &&str| it.starts_with("--") == typed.starts_with("--");
         let known: Vec<&str> = known.iter().map(String::as_str).filter(is_alike).collect();
-        time_flag_for(&typed, &known).or_else(|| did_you_mean(&typed, &known))
+        flag_for_same_idea(&typed, &known).or_else(|| did_you_mean(&typed, &known))
     });
     for kind in [proposed, ContextKind::Suggested, ContextKind::Usage] {
         error.remove(kind);
@@ -313,14 +333,26 @@ fn with_suggestion(mut error: clap::Error, command: Option<&OsString>) -> clap::
     error
 }
 
-/// The command's flag for its length, if the user typed what other tools call that.
-fn time_flag_for(typed: &str, known: &[&str]) -> Option<&'static str> {
-    if !["--duration", "--time-limit"].contains(&typed) {
-        return None;
-    }
-    // `--for` comes first: `soak` also has `--time`, for each of its runs.
-    let flags = ["--for", "--time", "--time-limit", "--timeout"];
-    flags.into_iter().find(|flag| known.contains(flag))
+/// Flags that users mix up, because another command or tool has them. The first one that a command
+/// has is the best guess: `soak` has `--for`, and also `--time` for each of its runs.
+const RELATED_FLAGS: [&[&str]; 4] = [
+    &[
+        "--for",
+        "--time",
+        "--time-limit",
+        "--check-timeout",
+        "--timeout",
+        "--duration",
+    ],
+    &["--seed-count", "--seeds", "--seed"],
+    &["--memory", "--check-memory"],
+    &["--jobs", "--threads"],
+];
+
+/// The command's own flag for what the user seems to mean.
+fn flag_for_same_idea(typed: &str, known: &[&str]) -> Option<&'static str> {
+    let related = RELATED_FLAGS.iter().find(|flags| flags.contains(&typed))?;
+    related.iter().copied().find(|flag| known.contains(flag))
 }
 
 fn is_negative(word: &OsStr) -> bool {
@@ -365,7 +397,7 @@ mod tests {
         let CliCommand::Run(args) = cli.command else {
             panic!("not `run`")
         };
-        assert_eq!(args.common.campaign().unwrap().nodes, 7);
+        assert_eq!(args.common.campaign().unwrap().system.nodes, 7);
     }
 
     #[test]

@@ -41,12 +41,18 @@ pub struct SimulateArgs {
     /// Simulate a wrong version (see `tribunal list bugs`)
     #[arg(long, value_name = "NAME")]
     pub bug: Option<String>,
-    /// Seeds to run, both ends included, or a single one
+    /// Seeds to run, both ends included
     #[arg(long, value_name = "A..B", default_value_t = SEEDS, value_parser = parse_seeds)]
     pub seeds: Seeds,
-    /// Faults that may strike, as in kill,partition, or none [default: all that the system has]
-    #[arg(long, value_name = "LIST", value_parser = parse_faults)]
-    pub faults: Option<List<Fault>>,
+    /// Run only this seed, or the first of `--seed-count`
+    #[arg(long, short, value_name = "S", value_parser = in_range(0..=u64::MAX), conflicts_with = "seeds")]
+    pub seed: Option<u64>,
+    /// Run N seeds, from `--seed` or from 1
+    #[arg(long, value_name = "N", value_parser = in_range(1..=u64::MAX), conflicts_with = "seeds")]
+    pub seed_count: Option<u64>,
+    /// Faults that may strike, as in kill,partition, none, or all that the system has [default: all]
+    #[arg(long, short, value_name = "LIST|all|none", value_parser = parse_faults)]
+    pub faults: Option<SimulatedFaults>,
     /// Operations that clients perform: a workload that `run` accepts for this system [default: each
     /// of these, and in half of the seeds the operations of `check`]
     #[arg(long, short, value_name = "NAME")]
@@ -55,7 +61,7 @@ pub struct SimulateArgs {
     #[arg(long, value_name = "NAME=VALUE", value_parser = parse_setting)]
     pub set: Vec<(String, u8)>,
     /// Stop after this time, as in 90s or 10m
-    #[arg(long, value_name = "TIME")]
+    #[arg(long = "time-limit", alias = "timeout", value_name = "TIME")]
     pub timeout: Option<Time>,
     /// Spend up to this time on a shorter path to a violation [default: a few seconds' work]
     #[arg(long, value_name = "TIME")]
@@ -64,11 +70,19 @@ pub struct SimulateArgs {
     #[arg(long, value_name = "PAGE")]
     pub html: Option<PathBuf>,
     /// Write every event of a single seed to a file, one per line
-    #[arg(long, value_name = "FILE")]
-    pub trace: Option<PathBuf>,
+    #[arg(long, alias = "trace", value_name = "FILE")]
+    pub events: Option<PathBuf>,
     /// Number of threads [default: one for each core]
     #[arg(long, value_name = "N", value_parser = in_range(1..=u16::MAX))]
     pub threads: Option<u16>,
+}
+
+/// The values of `simulate --faults`.
+#[derive(Clone, Debug)]
+pub enum SimulatedFaults {
+    /// All that the system has.
+    All,
+    Only(List<Fault>),
 }
 
 pub fn run(args: &SimulateArgs, format: OutputFormat) -> anyhow::Result<Conclusion> {
@@ -76,15 +90,15 @@ pub fn run(args: &SimulateArgs, format: OutputFormat) -> anyhow::Result<Conclusi
     let options = args.options(system.as_ref())?;
     let fixed = check_settings(system.as_ref(), &args.set)?;
     path_page::check_target(args.html.as_deref())?;
-    let Seeds { first, last } = args.seeds;
-    if args.trace.is_some() && first != last {
-        refuse!("--trace writes a single seed: pass it too, as in --seeds 7");
+    let Seeds { first, last } = args.chosen_seeds();
+    if args.events.is_some() && first != last {
+        refuse!("--events writes a single seed: pass it too, as in --seed 7");
     }
-    if let (None, Some(note)) = (&args.trace, single_seed_hint(args.seeds)) {
+    if let (None, Some(note)) = (&args.events, single_seed_hint(args.seeds)) {
         eprintln!("{note}");
     }
     let report = args.run_seeds(system.as_ref(), &fixed, &options)?;
-    if let Some(file) = &args.trace {
+    if let Some(file) = &args.events {
         let events = system.trace(args.fault_list(), &fixed, args.bug.as_deref(), first)?;
         let text = events.iter().map(|event| format!("{event}\n"));
         let written = output::write_atomic(file, &text.collect::<String>());
@@ -110,13 +124,15 @@ pub fn for_check(
         system: args.system.clone(),
         bug: args.bug.clone(),
         seeds,
+        seed: None,
+        seed_count: None,
         faults: None,
         workload: None,
         set: Vec::new(),
         timeout: limit.map(Time),
         shorten: args.shorten,
         html: None,
-        trace: None,
+        events: None,
         threads: args.threads,
     };
     let system = args.model()?;
@@ -168,17 +184,22 @@ fn progress_text(progress: &Progress, options: &SimulateOptions, time: Duration)
     )
 }
 
+const ALL: &str = "all";
 const NONE: &str = "none";
 
-fn parse_faults(text: &str) -> Result<List<Fault>, String> {
-    if text == NONE {
-        return Ok(List::default());
+fn parse_faults(text: &str) -> Result<SimulatedFaults, String> {
+    match text {
+        ALL => return Ok(SimulatedFaults::All),
+        NONE => return Ok(SimulatedFaults::Only(List::default())),
+        _ => {}
     }
+
     let known = Fault::ALL.map(Fault::name).join(", ");
-    let wrong = |name| format!("expected {NONE} or some of {known}, not `{name}`");
+    let wrong = |name| format!("expected {ALL}, {NONE} or some of {known}, not `{name}`");
     let names = text.split(',').map(str::trim);
     let faults = names.map(|name| Fault::named(name).ok_or_else(|| wrong(name)));
-    faults.collect::<Result<_, _>>().map(List)
+    let faults = faults.collect::<Result<_, _>>()?;
+    Ok(SimulatedFaults::Only(List(faults)))
 }
 
 impl SimulateArgs {
@@ -249,8 +270,26 @@ impl SimulateArgs {
         )
     }
 
+    /// The faults that may strike, or `None` for all that the system has.
+    fn chosen_faults(&self) -> Option<&List<Fault>> {
+        match &self.faults {
+            Some(SimulatedFaults::Only(faults)) => Some(faults),
+            Some(SimulatedFaults::All) | None => None,
+        }
+    }
+
     fn fault_list(&self) -> Option<&[Fault]> {
-        self.faults.as_ref().map(|List(faults)| &**faults)
+        self.chosen_faults().map(|List(faults)| &**faults)
+    }
+
+    fn chosen_seeds(&self) -> Seeds {
+        if self.seed.is_none() && self.seed_count.is_none() {
+            return self.seeds;
+        }
+
+        let first = self.seed.unwrap_or(SEEDS.first);
+        let last = first.saturating_add(self.seed_count.unwrap_or(1) - 1);
+        Seeds { first, last }
     }
 
     fn options(&self, system: &dyn System) -> anyhow::Result<SimulateOptions> {
@@ -260,7 +299,7 @@ impl SimulateArgs {
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         Ok(SimulateOptions {
             bug: self.bug.clone(),
-            seeds: self.seeds,
+            seeds: self.chosen_seeds(),
             timeout: self.timeout.map(|Time(timeout)| timeout),
             threads: self.threads.map_or(cores, usize::from),
         })
@@ -269,15 +308,27 @@ impl SimulateArgs {
     fn command_line(&self, report: &Report) -> String {
         let mut words = vec![program::name(), "simulate".to_owned(), self.system.clone()];
         words.extend(self.bug.iter().map(|bug| shell_flag("--bug", bug)));
-        words.extend(self.faults.iter().map(|list| format!("--faults {list}")));
+        words.extend(self.chosen_faults().map(|list| format!("--faults {list}")));
         words.extend(self.workload.iter().map(|it| shell_flag("--workload", it)));
         words.extend(setting_flags(&self.set));
-        let seeds = report.failing.as_ref().map_or(self.seeds, |failing| Seeds {
-            first: failing.seed,
-            last: failing.seed,
-        });
-        words.push(format!("--seeds {seeds}"));
+
+        let seeds = match &report.failing {
+            Some(failing) => only_seed(failing.seed),
+            None => self.chosen_seeds(),
+        };
+        if seeds.first == seeds.last {
+            words.push(format!("--seed {}", seeds.first));
+        } else {
+            words.push(format!("--seeds {seeds}"));
+        }
         words.join(" ")
+    }
+}
+
+fn only_seed(seed: u64) -> Seeds {
+    Seeds {
+        first: seed,
+        last: seed,
     }
 }
 
@@ -305,6 +356,21 @@ fn parse_seeds(text: &str) -> Result<Seeds, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_count_of_seeds_begins_at_the_given_seed() {
+        let chosen = |flags: &str| {
+            let command = SimulateArgs::augment_args(clap::Command::new("simulate"));
+            let matches = command.get_matches_from(format!("simulate raft {flags}").split(' '));
+            let args = <SimulateArgs as clap::FromArgMatches>::from_arg_matches(&matches);
+            let Seeds { first, last } = args.unwrap().chosen_seeds();
+            first..=last
+        };
+
+        assert_eq!(chosen("--seed 7"), 7..=7);
+        assert_eq!(chosen("--seed-count 3"), 1..=3);
+        assert_eq!(chosen("--seed 7 --seed-count 3"), 7..=9);
+    }
 
     #[test]
     fn seeds_are_a_range_or_one() {

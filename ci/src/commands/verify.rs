@@ -60,8 +60,8 @@ use self::jepsen_store::JepsenTest;
 use self::joint::FileErrors;
 use self::recorded::RecordedRun;
 use super::input;
-use crate::campaign::checks::detection;
 use crate::campaign::folder::level_of;
+use crate::campaign::judge::detection;
 use crate::report::diagnosis;
 use crate::report::failure::FailureKind;
 use crate::report::files::VERDICT;
@@ -138,15 +138,15 @@ pub struct VerifyArgs {
     pub initial: Option<InitialArg>,
     /// Use only this search engine, to compare engines; `tribunal list engines` shows all [default:
     /// the most suitable ones]
-    #[arg(long, value_name = "ENGINE")]
+    #[arg(long = "check-engine", alias = "engine", value_name = "ENGINE")]
     pub engine: Option<String>,
     #[command(flatten)]
     pub meanings: input::MeaningArgs,
     /// Give up on a file after this time, once for reading it and once for checking it [default: 5m]
-    #[arg(long, value_name = "TIME")]
+    #[arg(long = "check-timeout", alias = "timeout", value_name = "TIME")]
     pub timeout: Option<Time>,
     /// Give up on a file if reading or checking it takes more memory than this [default: 4GiB]
-    #[arg(long, value_name = "SIZE")]
+    #[arg(long = "check-memory", alias = "memory", value_name = "SIZE")]
     pub memory: Option<Size>,
     /// If the times in a file go back, order its events by line (file) or by time [default: by time if the
     /// file consists of several logs in a row]
@@ -540,7 +540,7 @@ impl VerifyArgs {
             _ if self.staleness.is_some() && !is_stale => "--staleness is about k-atomicity",
             _ if self.negative_balances && !is_bank => "--negative-balances is about banks",
             _ if self.engine.is_some() && spec.is_none() => {
-                "--engine is about the search for an order"
+                "--check-engine is about the search for an order"
             }
             _ if self.certificate.is_some() && !is_level => "--certificate is about transactions",
             _ if self.own_writes_unseen && !is_txn => "--own-writes-unseen is about transactions",
@@ -651,8 +651,8 @@ impl VerifyArgs {
             _ => Some(Size((self.memory() as u64).saturating_mul(4))),
         };
         let mut command = self.to_command(file);
-        command.extend(time.map(|time| format!(" --timeout {time}")));
-        command.extend(memory.map(|memory| format!(" --memory {memory}")));
+        command.extend(time.map(|time| format!(" --check-timeout {time}")));
+        command.extend(memory.map(|memory| format!(" --check-memory {memory}")));
         command
     }
 
@@ -664,7 +664,7 @@ impl VerifyArgs {
             ("--model", self.model.clone()),
             ("--check", self.check.clone()),
             ("--staleness", self.staleness.map(|it| it.to_string())),
-            ("--engine", self.engine.clone()),
+            ("--check-engine", self.engine.clone()),
             ("--from", self.from.map(|from| from.name().to_owned())),
             ("--nil", self.nil.clone()),
             ("--failed-cas", self.failed_cas.clone()),
@@ -859,7 +859,7 @@ fn judge_history(
         (Conclusion::Invalid, _) => Some(again + " --html refuted.html"),
         _ if !judged.limited || judged.operations == 0 => None,
         // Another engine may succeed.
-        (_, Some(engine)) => Some(again.replace(&format!(" --engine {}", engine.name()), "")),
+        (_, Some(engine)) => Some(again.replace(&format!(" --check-engine {}", engine.name()), "")),
         (_, None) => Some(args.with_higher_limits(&case.file, judged.ran_out)),
     };
     Ok(report)

@@ -6,7 +6,7 @@ use std::time::Instant;
 use serde::Serialize;
 
 use crate::campaign::adapter_check::{self, AdapterStep};
-use crate::campaign::{Campaign, UserOptions};
+use crate::campaign::{Plan, UserOptions};
 use crate::program;
 use crate::terminal::exit::Conclusion;
 use crate::terminal::output::{self, OutputFormat, shell_path};
@@ -19,12 +19,12 @@ struct AdapterReport {
 
 pub fn run(options: &UserOptions, format: OutputFormat) -> anyhow::Result<Conclusion> {
     let began = Instant::now();
-    let campaign = Campaign::resolve(options)?;
-    let system = campaign.info.name.clone();
-    let file = shell_path(Path::new(&campaign.system));
+    let plan = Plan::resolve(options)?;
+    let system = plan.system.info.name.clone();
+    let file = shell_path(Path::new(&plan.system.source));
 
     let mut steps = Vec::new();
-    adapter_check::run(campaign, |step| {
+    adapter_check::run(plan, |step| {
         if format == OutputFormat::Human {
             print_step(&step)?;
         }

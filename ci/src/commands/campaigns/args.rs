@@ -4,8 +4,8 @@ use std::path::PathBuf;
 
 use clap::{ArgAction, Args, ValueEnum};
 
-use crate::campaign::options::SEED_MAX;
-use crate::campaign::{Campaign, SettingArg, UserOptions};
+use crate::campaign::plan::SEED_MAX;
+use crate::campaign::{Plan, SettingArg, UserOptions};
 use crate::report::files::OUT;
 use crate::terminal::units::{Time, in_range, parse_shard};
 use crate::workload::Sizes;
@@ -34,8 +34,8 @@ pub struct RunArgs {
     #[command(flatten)]
     pub common: CampaignArgs,
     /// Run the campaign N times, each time with the next seed
-    #[arg(long, value_name = "N", default_value_t = 1, value_parser = in_range(1..=u32::MAX))]
-    pub test_count: u32,
+    #[arg(long, alias = "test-count", value_name = "N", default_value_t = 1, value_parser = in_range(1..=u32::MAX))]
+    pub seed_count: u32,
     /// Keep the cluster running after the verdict, until Ctrl-C
     #[arg(long)]
     pub leave_running: bool,
@@ -52,12 +52,28 @@ pub struct SoakArgs {
     /// Run only the K-th of N parts of the seeds, to share them between N machines
     #[arg(long, value_name = "K/N", value_parser = parse_shard)]
     pub shard: Option<(usize, usize)>,
-    /// Keep all files of every run, including valid runs and repeated failures
-    #[arg(long)]
-    pub keep_all: bool,
+    /// Which run folders to keep
+    #[arg(long, value_enum, default_value_t, value_name = "WHICH")]
+    keep: KeepSoakRuns,
     /// Let each run draw its workload, sizes, clients, rate and kinds of fault, unless flags fix them
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", default_value_t = true, action = ArgAction::Set)]
     pub swarm: bool,
+}
+
+/// The values of `soak --keep`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
+enum KeepSoakRuns {
+    /// The first runs of each group of failures, and less of the later ones
+    #[default]
+    Failed,
+    /// All files of every run, including valid runs and repeated failures
+    All,
+}
+
+impl SoakArgs {
+    pub fn keeps_all(&self) -> bool {
+        self.keep == KeepSoakRuns::All
+    }
 }
 
 /// `tribunal crashes`.
@@ -72,7 +88,7 @@ pub struct CrashArgs {
     #[arg(long, value_name = "MODEL", value_enum, default_value_t)]
     pub disk: DiskArg,
     /// Keep the disk of each violation, with a script that starts the node on it
-    #[arg(long)]
+    #[arg(long = "keep-disks", alias = "keep")]
     pub keep: bool,
     /// Number of writes that clients perform
     #[arg(long, value_name = "N", default_value_t = 50, value_parser = in_range(1..=5000_u32))]
@@ -175,7 +191,7 @@ impl CampaignArgs {
         }
     }
 
-    pub fn campaign(&self) -> anyhow::Result<Campaign> {
-        Campaign::resolve(&self.options()?)
+    pub fn campaign(&self) -> anyhow::Result<Plan> {
+        Plan::resolve(&self.options()?)
     }
 }

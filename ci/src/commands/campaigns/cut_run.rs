@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use crate::campaign::deadline::are_checkers_stopped;
-use crate::campaign::{Campaign, read_campaign};
+use crate::campaign::cluster::open_adapter;
+use crate::campaign::judge::time_limit::are_checkers_stopped;
+use crate::campaign::{Plan, read_plan};
 use crate::report::failure::FailureKind;
 use crate::report::phase::Phase;
 use crate::report::run::RunReport;
@@ -34,44 +35,44 @@ fn outlasts_more_time(kind: &FailureKind) -> bool {
 }
 
 /// Describes a run that was cut after `spent`. It has no report if its nodes were never started.
-pub fn describe(campaign: &Campaign, report: Option<&RunReport>, spent: Duration) -> CutRun {
+pub fn describe(plan: &Plan, report: Option<&RunReport>, spent: Duration) -> CutRun {
     let needed = match report {
-        Some(report) if report.load_phase().is_some() => time_after_start(campaign, report, spent),
-        _ => time_of_run(campaign, spent.max(start_limit(campaign))),
+        Some(report) if report.load_phase().is_some() => time_after_start(plan, report, spent),
+        _ => time_of_run(plan, spent.max(start_limit(plan))),
     };
     CutRun {
-        seed: campaign.seed,
+        seed: plan.seed,
         seconds: spent.as_secs_f64(),
         seconds_needed: needed.as_secs_f64(),
     }
 }
 
 /// The time of a run whose start is known.
-fn time_after_start(campaign: &Campaign, report: &RunReport, spent: Duration) -> Duration {
+fn time_after_start(plan: &Plan, report: &RunReport, spent: Duration) -> Duration {
     // A slow start extends the load, which only the run's folder shows.
-    let recorded = read_campaign(&report.run, "soak").ok();
-    let campaign = recorded.as_ref().unwrap_or(campaign);
+    let recorded = read_plan(&report.run, "soak").ok();
+    let plan = recorded.as_ref().unwrap_or(plan);
 
     let phases = report.phases.iter().filter(|it| it.phase > Phase::Start);
     let after_start: f64 = phases.map(|it| it.seconds).sum();
     let start = Duration::from_secs_f64((report.seconds - after_start).max(0.0));
-    let planned = time_of_run(campaign, start).max(spent + AFTER_LOAD);
+    let planned = time_of_run(plan, start).max(spent + AFTER_LOAD);
 
     if are_checkers_stopped() {
-        return planned.saturating_add(campaign.check_timeout.0);
+        return planned.saturating_add(plan.checks.timeout.0);
     }
     planned
 }
 
 /// After the load, nodes start twice more: in the heal, and after the last fault.
-fn time_of_run(campaign: &Campaign, start: Duration) -> Duration {
-    let load = campaign.pressure.0.saturating_add(campaign.time.0);
+fn time_of_run(plan: &Plan, start: Duration) -> Duration {
+    let load = plan.load.pressure.0.saturating_add(plan.time.length.0);
     load.saturating_add(start.saturating_mul(3))
         .saturating_add(AFTER_LOAD)
 }
 
 /// Stands for the time of a start that has not ended.
-fn start_limit(campaign: &Campaign) -> Duration {
-    let system = campaign.start_system();
+fn start_limit(plan: &Plan) -> Duration {
+    let system = open_adapter(plan);
     system.map_or(Duration::ZERO, |system| system.patience().start)
 }

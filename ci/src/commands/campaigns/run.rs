@@ -5,10 +5,10 @@ use std::time::Instant;
 
 use super::series::{self, RunSeries};
 use super::{ReplayArgs, RunArgs, SoakArgs, crashes, path_replay, single};
-use crate::campaign::cluster::{fd_limit, net};
+use crate::campaign::cluster::prepare_machine;
 use crate::campaign::crashes::KEPT;
 use crate::campaign::progress::RunProgress;
-use crate::campaign::{Campaign, block_on, folder, read_campaign};
+use crate::campaign::{Plan, block_on, folder, read_plan};
 use crate::program;
 use crate::report::files::{OUT, PATH};
 use crate::report::run::RunReport;
@@ -19,17 +19,15 @@ use crate::terminal::output::{self, Detail, OutputFormat};
 
 pub fn run(args: RunArgs, format: OutputFormat, detail: Detail) -> anyhow::Result<Conclusion> {
     let began = Instant::now();
-    let mut campaign = args.common.campaign()?;
-    fd_limit::raise(&campaign)?;
-    net::enter_namespace(&mut campaign, args.leave_running)?;
+    let plan = prepare_machine(args.common.campaign()?, args.leave_running)?;
     let out = &args.common.out;
-    if args.test_count == 1 {
-        return run_and_show(&campaign, out, args.leave_running, format, detail, began);
+    if args.seed_count == 1 {
+        return run_and_show(&plan, out, args.leave_running, format, detail, began);
     }
     if args.leave_running {
-        refuse!("--leave-running works with a single run, not with --test-count");
+        refuse!("--leave-running works with a single run, not with --seed-count");
     }
-    run_series(&campaign, out, (args.test_count, 1), format)
+    run_series(&plan, out, (args.seed_count, 1), format)
 }
 
 pub fn soak(args: &SoakArgs, format: OutputFormat) -> anyhow::Result<Conclusion> {
@@ -37,13 +35,11 @@ pub fn soak(args: &SoakArgs, format: OutputFormat) -> anyhow::Result<Conclusion>
     if args.shard.is_some() && options.seed.is_none() {
         refuse!("--shard needs --seed, so that all machines count from the same one");
     }
-    let mut campaign = Campaign::resolve(&options)?;
-    fd_limit::raise(&campaign)?;
-    net::enter_namespace(&mut campaign, false)?;
-    let series = block_on(async { series::soak(&campaign, args, listen_for_interrupt()?).await })??;
+    let plan = prepare_machine(Plan::resolve(&options)?, false)?;
+    let series = block_on(async { series::soak(&plan, args, listen_for_interrupt()?).await })??;
     let verdict = series.print(format, RunSeries::show)?;
     if verdict == Conclusion::Valid {
-        campaign.print_bug_hint()?;
+        plan.system.print_bug_hint()?;
     }
     Ok(verdict)
 }
@@ -69,16 +65,14 @@ pub fn replay(
     if args.run.join(KEPT).is_file() {
         return crashes::replay(&args, format);
     }
-    let mut campaign = read_campaign(&args.run, "replay")?;
-    fd_limit::raise(&campaign)?;
-    net::enter_namespace(&mut campaign, false)?;
+    let plan = prepare_machine(read_plan(&args.run, "replay")?, false)?;
     let out = folder::out_for(args.out.clone(), &args.run);
     let verdict = match args.times {
-        1 => run_and_show(&campaign, &out, false, format, detail, began)?,
-        times => run_series(&campaign, &out, (times, 0), format)?,
+        1 => run_and_show(&plan, &out, false, format, detail, began)?,
+        times => run_series(&plan, &out, (times, 0), format)?,
     };
     let before = SavedReport::of_run(&args.run).and_then(|report| report.verdict);
-    let may_refute = || Ok::<_, anyhow::Error>(campaign.is_promised(&campaign.load_schedule()?));
+    let may_refute = || Ok::<_, anyhow::Error>(plan.system.is_promised(&plan.load_schedule()?));
     if before == Some(Conclusion::Invalid) && verdict != Conclusion::Invalid && may_refute()? {
         let (run, program) = (output::shell_path(&args.run), program::name());
         eprintln!(
@@ -90,7 +84,7 @@ pub fn replay(
 }
 
 fn run_and_show(
-    campaign: &Campaign,
+    plan: &Plan,
     out: &Path,
     leave_running: bool,
     format: OutputFormat,
@@ -101,11 +95,11 @@ fn run_and_show(
         let mut interrupt = listen_for_interrupt()?;
         let progress = RunProgress::new(began, None);
         let stop = interrupt.clone();
-        let run = single::run(campaign, None, out, leave_running, stop, progress);
+        let run = single::run(plan, None, out, leave_running, stop, progress);
         let (report, running) = run.await?;
         output::emit(format, &report, || show(&report, detail))?;
         if report.verdict == Conclusion::Valid {
-            campaign.print_bug_hint()?;
+            plan.system.print_bug_hint()?;
         }
         if let Some(running) = running {
             running.keep_running(&mut interrupt).await;
@@ -124,13 +118,12 @@ fn show(report: &RunReport, detail: Detail) -> String {
 }
 
 fn run_series(
-    campaign: &Campaign,
+    plan: &Plan,
     out: &Path,
     times: (u32, u32),
     format: OutputFormat,
 ) -> anyhow::Result<Conclusion> {
-    let series =
-        block_on(async { series::run(campaign, out, times, listen_for_interrupt()?).await })??;
+    let series = block_on(async { series::run(plan, out, times, listen_for_interrupt()?).await })??;
     series.print(format, RunSeries::show)
 }
 

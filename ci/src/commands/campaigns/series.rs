@@ -11,10 +11,9 @@ use nix::sys::statvfs::statvfs;
 use serde::Serialize;
 
 use super::{SoakArgs, cut_run, single};
-use crate::campaign::options::SEED_MAX;
-use crate::campaign::options::swarm::{DrawnCampaign, Swarm};
+use crate::campaign::plan::swarm::{DrawnPlan, Swarm};
 use crate::campaign::progress::RunProgress;
-use crate::campaign::{Campaign, folder};
+use crate::campaign::{Plan, folder};
 use crate::pages::summary_page::{self, PageTop};
 use crate::report::coverage::{self, Choice, DrawnOption};
 use crate::report::files::{CAMPAIGN, LATEST, SCHEDULE, VERDICT};
@@ -49,22 +48,22 @@ pub struct RunSeries {
 
 /// Runs the campaign `count` times with increasing seeds. The worst verdict counts.
 pub async fn run(
-    campaign: &Campaign,
+    plan: &Plan,
     out: &Path,
     (count, step): (u32, u32),
     interrupt: Interrupt,
 ) -> anyhow::Result<CliOutput<RunSeries>> {
-    let least = HumanTime(campaign.time.0.saturating_mul(count));
+    let least = HumanTime(plan.time.length.0.saturating_mul(count));
     eprintln!("{count} runs, with at least {least} of load in total");
     let began = Instant::now();
     let mut series = RunSeries::default();
     series.what.planned = Some(count);
-    series.what.missed = needed_faults(campaign)?;
+    series.what.missed = needed_faults(plan)?;
     for number in 0..count {
-        let campaign = with_seed(campaign, u64::from(step) * u64::from(number));
-        eprintln!("run {} of {count}, seed {}", number + 1, campaign.seed);
+        let plan = plan.in_series(u64::from(step) * u64::from(number));
+        eprintln!("run {} of {count}, seed {}", number + 1, plan.seed);
         let progress = RunProgress::new(Instant::now(), None);
-        let run = single::run(&campaign, None, out, false, interrupt.clone(), progress);
+        let run = single::run(&plan, None, out, false, interrupt.clone(), progress);
         let (report, _) = run.await?;
         let verdict = report.verdict;
         series.what.add_run(&report, began.elapsed());
@@ -89,7 +88,7 @@ pub async fn run(
 /// Runs the campaign with increasing seeds until the time is up, whatever the verdicts. The run
 /// that is under way then is cut short.
 pub async fn soak(
-    campaign: &Campaign,
+    plan: &Plan,
     args: &SoakArgs,
     interrupt: Interrupt,
 ) -> anyhow::Result<CliOutput<RunSeries>> {
@@ -102,50 +101,50 @@ pub async fn soak(
     };
     let swarm = args
         .swarm
-        .then(|| Swarm::new(args.common.options()?, campaign.clone()));
+        .then(|| Swarm::new(args.common.options()?, plan.clone()));
     let swarm = swarm.transpose()?;
     for choice in swarm.iter().flat_map(Swarm::expected_choices) {
         series.what.covered.add(choice, 0);
     }
     // A kind of fault that is drawn is needed only from then on.
     if !swarm.as_ref().is_some_and(Swarm::draws_faults) {
-        series.what.missed = needed_faults(campaign)?;
+        series.what.missed = needed_faults(plan)?;
     }
     // Another part may meet them: `merge` knows.
     series.what.needs_assertions = args.shard.is_none();
-    let keeps = match args.keep_all {
-        false => "; folders of valid runs are removed (--keep-all keeps them)",
+    let keeps = match args.keeps_all() {
+        false => "; folders of valid runs are removed (--keep all keeps them)",
         true => "",
     };
-    let nth = |number: usize| with_seed(campaign, (part - 1 + number * parts) as u64);
+    let nth = |number: usize| plan.in_series((part - 1 + number * parts) as u64);
     let (first, second, limit) = (nth(0).seed, nth(1).seed, args.limit);
     eprintln!("seeds {first}, {second}, … for {limit}{keeps}");
     let (began, began_unix_ms) = (Instant::now(), unix_ms());
     let interrupt = interrupt.with_time_limit(began, limit.0);
-    let bug = campaign.bug.iter().map(|bug| format!(" --bug {bug}"));
-    let (system, seed) = (&campaign.info.name, campaign.seed);
+    let bug = plan.system.bug.iter().map(|bug| format!(" --bug {bug}"));
+    let (system, seed) = (&plan.system.info.name, plan.seed);
     let of = format!("soak {system}{} --seed {seed}", bug.collect::<String>());
     // The options as typed, since a machine may lack a network that another has.
-    let plan = format!("{:?} {limit} {}", args.common.options()?, args.swarm);
+    let as_typed = format!("{:?} {limit} {}", args.common.options()?, args.swarm);
     let save = |series: &RunSeries, is_complete| {
         let part = ShardResult {
             began_unix_ms,
             is_complete,
             seconds: series.what.time.as_secs_f64(),
             missed: series.what.missed.clone(),
-            ..ShardResult::new(of.clone(), &plan, args.shard, &series.what)
+            ..ShardResult::new(of.clone(), &as_typed, args.shard, &series.what)
         };
         part.save(out)
     };
     save(&series, false)?;
     let (mut number, mut failures, mut printed) = (0, 0, began);
     loop {
-        let DrawnCampaign { campaign, choices } = draw(swarm.as_ref(), nth(number));
+        let DrawnPlan { plan, choices } = draw(swarm.as_ref(), nth(number));
         number += 1;
-        let place = format!("run {number}, seed {}", campaign.seed);
+        let place = format!("run {number}, seed {}", plan.seed);
         let run_began = Instant::now();
         let progress = RunProgress::new(run_began, Some(place));
-        match single::run(&campaign, None, out, false, interrupt.clone(), progress).await {
+        match single::run(&plan, None, out, false, interrupt.clone(), progress).await {
             // Such a run proves nothing, and would make the result unknown.
             Ok((report, _))
                 if interrupt.is_signalled() && report.verdict != Conclusion::Invalid =>
@@ -153,25 +152,25 @@ pub async fn soak(
                 folder::remove(out, &report.run);
             }
             Ok((report, _)) if cut_run::is_cut(&report) => {
-                let cut = cut_run::describe(&campaign, Some(&report), run_began.elapsed());
+                let cut = cut_run::describe(&plan, Some(&report), run_began.elapsed());
                 series.what.add_cut_run(cut, began.elapsed());
-                if !args.keep_all {
+                if !args.keeps_all() {
                     folder::remove(out, &report.run);
                 }
             }
             Ok((report, _)) => {
                 failures = 0;
-                series.add_choices(&choices, &campaign, &report)?;
+                series.add_choices(&choices, &plan, &report)?;
                 series.add_run(&report, &choices, began.elapsed(), args);
             }
             Err(error) if error.is::<OutOfTime>() => {
-                let cut = cut_run::describe(&campaign, None, run_began.elapsed());
+                let cut = cut_run::describe(&plan, None, run_began.elapsed());
                 series.what.add_cut_run(cut, began.elapsed());
             }
             Err(error) if number == 1 => return Err(error),
             Err(error) => {
                 failures += 1;
-                eprintln!("seed {}: not counted: {error:#}", campaign.seed);
+                eprintln!("seed {}: not counted: {error:#}", plan.seed);
                 if failures == FAILURES_MAX {
                     return Err(error.context(format!(
                         "{FAILURES_MAX} runs in a row could not be finished; {} lists the others",
@@ -208,28 +207,22 @@ pub async fn soak(
 }
 
 /// The kinds of fault of which all runs together need an effect.
-fn needed_faults(campaign: &Campaign) -> anyhow::Result<BTreeSet<String>> {
-    let needed = campaign.needed_faults(&campaign.load_schedule()?);
-    let needed = needed.into_iter().filter(|_| !campaign.all_faults);
+fn needed_faults(plan: &Plan) -> anyhow::Result<BTreeSet<String>> {
+    let needed = plan
+        .faults
+        .needed_kinds(&plan.system.info, &plan.load_schedule()?);
+    let needed = needed.into_iter().filter(|_| !plan.faults.has_all_kinds);
     Ok(needed.map(|kind| kind.to_string()).collect())
 }
 
 /// Lets a run of a soak draw its options, if the soak is a swarm.
-fn draw(swarm: Option<&Swarm>, campaign: Campaign) -> DrawnCampaign {
-    let Some(swarm) = swarm else {
-        let choices = Vec::new();
-        return DrawnCampaign { campaign, choices };
-    };
-    let mut drawn = swarm.draw(campaign.seed);
-    drawn.campaign.in_series = true;
-    drawn
-}
-
-fn with_seed(campaign: &Campaign, offset: u64) -> Campaign {
-    Campaign {
-        in_series: true,
-        seed: campaign.seed.wrapping_add(offset) & SEED_MAX,
-        ..campaign.clone()
+fn draw(swarm: Option<&Swarm>, plan: Plan) -> DrawnPlan {
+    match swarm {
+        Some(swarm) => swarm.draw(plan.seed),
+        None => DrawnPlan {
+            plan,
+            choices: Vec::new(),
+        },
     }
 }
 
@@ -243,10 +236,10 @@ impl RunSeries {
     fn add_choices(
         &mut self,
         choices: &[Choice],
-        campaign: &Campaign,
+        plan: &Plan,
         report: &RunReport,
     ) -> anyhow::Result<()> {
-        let (needed, summary) = (needed_faults(campaign)?, &mut self.what);
+        let (needed, summary) = (needed_faults(plan)?, &mut self.what);
         for choice in choices {
             let mut effective = report.faults.iter().filter(|fault| fault.effective);
             let is_covered = choice.option != DrawnOption::Faults
@@ -285,7 +278,7 @@ impl RunSeries {
             eprintln!("{passed:>9}  {verdict:7}  seed {seed}  {kind}  {replay}");
         }
         match alike {
-            _ if args.keep_all => {}
+            _ if args.keeps_all() => {}
             Some(alike) if alike > FULL_RUNS_MAX => keep_plan_only(&report.run),
             Some(_) => {}
             None => {

@@ -13,15 +13,14 @@ use tribunal_nemesis::netns::is_inside;
 
 use self::report::{NotReproduced, OtherFinding, ShrinkReport, ShrinkSummary};
 use super::{ShrinkArgs, single};
-use crate::campaign::cluster::{fd_limit, net};
+use crate::campaign::cluster::prepare_machine;
 use crate::campaign::folder::{self, resolve_link, write};
-use crate::campaign::options::types::NetKind;
 use crate::campaign::progress::RunProgress;
 use crate::campaign::shrink::plan::ShrinkPlan;
 use crate::campaign::shrink::search::{
     self, FailRate, MARGIN, PlanOutcome, PlanRunner, SmallestPlan,
 };
-use crate::campaign::{Campaign, block_on, read_campaign};
+use crate::campaign::{NetKind, Plan, block_on, read_plan};
 use crate::program;
 use crate::report::files::{CAMPAIGN, LATEST, VERDICT};
 use crate::report::run::{ASSERTIONS, LINEARIZABILITY, LIVENESS, LOG, RunReport, TESTS};
@@ -37,13 +36,12 @@ const RUN_OVERHEAD: Duration = Duration::from_secs(2);
 
 pub fn run(args: &ShrinkArgs, format: OutputFormat, detail: Detail) -> anyhow::Result<Conclusion> {
     let began = Instant::now();
-    let mut whole = read_campaign(&args.run, "shrink")?;
-    let (checker, load) = failed_check(&args.run, &whole.system)?;
-    fd_limit::raise(&whole)?;
-    net::enter_namespace(&mut whole, false)?;
+    let recorded = read_plan(&args.run, "shrink")?;
+    let (checker, load) = failed_check(&args.run, &recorded.system.source)?;
+    let mut whole = prepare_machine(recorded, false)?;
     if is_inside() {
         // Without the fault that needs the switch, nodes would be connected in another way.
-        whole.net = NetKind::Switch;
+        whole.system.net = NetKind::Switch;
     }
     let mut before = ShrinkPlan::new(&whole, whole.load_schedule()?);
     if let Some(stopped) = load.map(|load| load + MARGIN)
@@ -54,9 +52,9 @@ pub fn run(args: &ShrinkArgs, format: OutputFormat, detail: Detail) -> anyhow::R
     }
     // Only liveness is checked after the heal.
     before.last = before.last.filter(|_| checker == LIVENESS);
-    let is_order = matches!(whole.judge(), Judge::History(Checker::Order(_)));
+    let is_order = matches!(whole.checks.judge, Judge::History(Checker::Order(_)));
     let is_watched = [TESTS, LOG, ASSERTIONS].contains(&checker.as_str());
-    whole.stop_on_invalid |= is_order && checker == LINEARIZABILITY || is_watched;
+    whole.checks.stop_on_invalid |= is_order && checker == LINEARIZABILITY || is_watched;
     let out = folder::out_for(args.out.clone(), &args.run);
     // Resolve `latest` now, because new runs will change it.
     let from = resolve_link(&args.run);
@@ -70,7 +68,7 @@ pub fn run(args: &ShrinkArgs, format: OutputFormat, detail: Detail) -> anyhow::R
         "looking for a smaller campaign that still fails, for at most {limit}; Ctrl-C keeps the smallest so far"
     );
     let mut runs = ShrinkRunner {
-        campaign: whole,
+        whole,
         out,
         checker,
         interrupt,
@@ -143,7 +141,7 @@ fn failed_check(run: &Path, system: &str) -> anyhow::Result<(String, Option<Dura
 
 /// Runs plans, and keeps the folders of failed runs as long as they may be needed.
 struct ShrinkRunner {
-    campaign: Campaign,
+    whole: Plan,
     out: PathBuf,
     checker: String,
     interrupt: Interrupt,
@@ -251,11 +249,11 @@ impl ShrinkRunner {
     }
 
     fn execute(&self, plan: &ShrinkPlan) -> anyhow::Result<RunReport> {
-        let (campaign, schedule) = plan.apply_to(&self.campaign)?;
+        let (smaller, schedule) = plan.apply_to(&self.whole)?;
         let place = format!("{}, run {}", self.step, self.count + 1);
         let progress = RunProgress::new(Instant::now(), Some(place));
         let (out, interrupt) = (&self.out, self.interrupt.clone());
-        let run = single::run(&campaign, Some(schedule), out, false, interrupt, progress);
+        let run = single::run(&smaller, Some(schedule), out, false, interrupt, progress);
         Ok(block_on(run)??.0)
     }
 

@@ -4,12 +4,13 @@ use std::path::Path;
 
 use tribunal_nemesis::schedule::Schedule;
 
-use crate::campaign::Campaign;
-use crate::campaign::checks::history::Refutation;
-use crate::campaign::conduct::ActiveRun;
-use crate::campaign::execute::{self, FinishedRun};
+use crate::campaign::Plan;
+use crate::campaign::cluster::running::RunningCluster;
 use crate::campaign::folder::RunFolder;
+use crate::campaign::judge::history::Refutation;
 use crate::campaign::progress::RunProgress;
+use crate::campaign::run;
+use crate::campaign::run::FinishedRun;
 use crate::pages::history_page::{self, HistoryPage};
 use crate::pages::run_page::RunPage;
 use crate::report::files::{PAGE, REPORT};
@@ -21,23 +22,23 @@ use crate::terminal::output::Detail;
 /// Conducts a run with these faults, or else with those of its campaign. Returns the cluster too if
 /// it keeps running.
 pub async fn run(
-    campaign: &Campaign,
+    plan: &Plan,
     schedule: Option<Schedule>,
     out: &Path,
     leave_running: bool,
     interrupt: Interrupt,
     progress: RunProgress,
-) -> anyhow::Result<(RunReport, Option<ActiveRun>)> {
+) -> anyhow::Result<(RunReport, Option<RunningCluster>)> {
     let FinishedRun {
         mut report,
         folder,
         refutation,
         running,
-    } = execute::run(campaign, schedule, out, leave_running, interrupt, progress).await?;
+    } = run::run(plan, schedule, out, leave_running, interrupt, progress).await?;
 
     // The verdict does not depend on the pages.
     if let Some(refutation) = refutation {
-        add_history_page(&mut report, refutation, campaign, &folder);
+        add_history_page(&mut report, refutation, plan, &folder);
     }
 
     // The page of the run is drawn from the saved verdict.
@@ -68,7 +69,7 @@ pub fn show(report: &RunReport, detail: Detail) -> String {
 fn add_history_page(
     report: &mut RunReport,
     refutation: Refutation,
-    campaign: &Campaign,
+    plan: &Plan,
     folder: &RunFolder,
 ) {
     let mut checks = report.checks.iter_mut();
@@ -78,7 +79,7 @@ fn add_history_page(
     };
 
     let sentence = check.says.clone().unwrap_or_default();
-    let about = history_page::page_info(campaign, folder.shown());
+    let about = history_page::page_info(plan, folder.shown());
     let Ok(page) = HistoryPage::new(&refutation.history, proof, sentence, about) else {
         return;
     };

@@ -298,7 +298,7 @@ mod tests {
         assert_eq!(some, [Limit::Operations, Limit::Crashes]);
         let command = args.command_line("");
         assert!(
-            command.contains("--from elected") && command.contains("--set pre-vote=1"),
+            command.contains("--prefix elected") && command.contains("--set pre-vote=1"),
             "{command}"
         );
     }

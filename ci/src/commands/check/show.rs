@@ -549,7 +549,7 @@ mod tests {
                 == 1
         );
         let text = to_text(&results, false, Detail::Summary);
-        let again = "again:   tribunal simulate raft --bug vote-not-persisted --seeds ";
+        let again = "again:   tribunal simulate raft --bug vote-not-persisted --seed ";
         assert!(text.lines().last().unwrap().starts_with(again), "{text}");
     }
 }

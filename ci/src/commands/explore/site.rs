@@ -3,17 +3,18 @@
 //! Every request names the whole path, so any number of tabs can be open. Requests that start work
 //! use PUT, which a browser never sends on behalf of another site without asking this one.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
 use anyhow::Context;
+use parking_lot::Mutex;
 use serde_json::{Value as Json, json};
 use tribunal_search::explorer::{PathSearch, STATES_MAX, SearchControl};
 
 use super::explored_path::ExploredPath;
 use super::intro;
-use crate::campaign::{ScriptFollower, follow_scripts, lock};
+use crate::campaign::{ScriptFollower, follow_scripts};
 use crate::commands::serve;
 use crate::pages::explorer_page;
 use crate::pages::server::{self, HttpRequest, Response};
@@ -47,7 +48,7 @@ pub fn serve(
     let served = Arc::clone(&site);
     let what = format!("exploring {title}");
     let address = server::until_interrupted(address, &what, move |request| served.respond(request));
-    drop(lock(&site.processes).take());
+    drop(site.processes.lock().take());
     serve::finish("explore", began, json!({ "address": address? }), format)
 }
 
@@ -75,10 +76,10 @@ impl ExplorerSite {
         let words: Vec<&str> = request.path.split('/').skip(1).collect();
         let answer = match (&*request.method, &words[..]) {
             ("GET" | "HEAD", [""]) => return Response::text(self.page.clone(), "text/html"),
-            ("GET", ["progress"]) => Ok(json!(lock(&self.search).states.load(Relaxed))),
+            ("GET", ["progress"]) => Ok(json!(self.search.lock().states.load(Relaxed))),
             ("PUT", ["state", path]) => self.state(path),
             ("PUT", ["search", target, path]) => self.search(target, path),
-            ("PUT", ["stop"]) => Ok(json!(lock(&self.search).is_stopped.swap(true, Relaxed))),
+            ("PUT", ["stop"]) => Ok(json!(self.search.lock().is_stopped.swap(true, Relaxed))),
             _ => return Response::error(404, "no such page"),
         };
         match answer {
@@ -88,10 +89,10 @@ impl ExplorerSite {
     }
 
     fn state(&self, path: &str) -> anyhow::Result<Json> {
-        let mut walk = lock(&self.walk);
+        let mut walk = self.walk.lock();
         walk.go_to(path)?;
         let mut view = walk.view();
-        if let Some(follow) = &mut *lock(&self.processes) {
+        if let Some(follow) = &mut *self.processes.lock() {
             view["processes"] = follow(&walk.script().context("make a script of the path")?);
         }
         Ok(view)
@@ -100,9 +101,9 @@ impl ExplorerSite {
     /// Searches from the end of the path for the property or goal with this index.
     fn search(&self, target: &str, path: &str) -> anyhow::Result<Json> {
         let control = Arc::<SearchControl>::default();
-        let earlier = std::mem::replace(&mut *lock(&self.search), Arc::clone(&control));
+        let earlier = std::mem::replace(&mut *self.search.lock(), Arc::clone(&control));
         earlier.is_stopped.store(true, Relaxed);
-        let mut walk = lock(&self.walk);
+        let mut walk = self.walk.lock();
         walk.go_to(path)?;
         let target = walk.exploration.properties.get(target.parse::<usize>()?);
         let target = target.context("no such goal")?.name;
@@ -110,7 +111,7 @@ impl ExplorerSite {
         // Clicks are answered in the meantime.
         drop(walk);
         let found = end.search(target, &budget, &control);
-        let (mut walk, states) = (lock(&self.walk), control.states.load(Relaxed));
+        let (mut walk, states) = (self.walk.lock(), control.states.load(Relaxed));
         let result = match found {
             PathSearch::Path(steps) => {
                 walk.go_to(path)?;

@@ -10,7 +10,7 @@ use anyhow::anyhow;
 use serde::Serialize;
 use serde_json::{Map, to_value};
 
-use crate::campaign::checks::history::{checker_panic, panic_message};
+use crate::campaign::judge::history::{checker_panic, panic_message};
 use crate::terminal::exit::{Conclusion, is_usage, usage};
 use crate::terminal::output::{self, CliOutput};
 

@@ -10,7 +10,7 @@ use tribunal_checker::model::OWN_WORKLOAD;
 use tribunal_histories::{History, Kind, Meanings};
 
 use super::{FilePrompt, FileReport, InputFile, VerifyArgs, recorded};
-use crate::campaign::checks::own_check;
+use crate::campaign::judge::own_check;
 use crate::terminal::exit::{Conclusion, read_error, usage};
 use crate::terminal::output::{shell_path, shell_words};
 use crate::workload::own::{OwnPrograms, kept};

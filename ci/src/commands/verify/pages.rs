@@ -81,9 +81,9 @@ pub fn write(
 fn page_info(case: &InputFile, args: &VerifyArgs) -> PageInfo {
     let again = args.to_command(&case.file);
     if case.file.is_dir()
-        && let Ok(campaign) = campaign::read_campaign(&case.file, "verify")
+        && let Ok(plan) = campaign::read_plan(&case.file, "verify")
     {
-        let mut about = history_page::page_info(&campaign, &case.file);
+        let mut about = history_page::page_info(&plan, &case.file);
         about.next[1].command = again;
         return about;
     }

@@ -9,8 +9,8 @@ use tribunal_histories::Value;
 
 use super::initial_values::InitialArg::{self, Unknown};
 use super::{FileReport, VerifyArgs};
-use crate::campaign::checks::detection;
-use crate::campaign::options::contract::beyond_contract_reason;
+use crate::campaign::judge::detection;
+use crate::campaign::plan::contract::beyond_contract_reason;
 use crate::report::files::{HISTORY, VERDICT};
 use crate::report::saved::SavedReport;
 use crate::terminal::exit::Conclusion;

@@ -9,7 +9,7 @@ use tribunal_histories::Format;
 
 use super::FileReport;
 use super::joint::ReportText;
-use crate::campaign::checks::detection;
+use crate::campaign::judge::detection;
 use crate::program;
 use crate::report::run::OWN_CHECK;
 use crate::terminal::exit::Conclusion;

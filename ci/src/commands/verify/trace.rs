@@ -10,7 +10,7 @@ use tribunal_runtime::trace::{TraceError, Violation};
 
 use super::joint::{FileErrors, ReportText, print_report};
 use super::show::command;
-use crate::campaign::checks::traces;
+use crate::campaign::judge::traces;
 use crate::systems::SystemSource;
 use crate::terminal::exit::{Conclusion, usage};
 use crate::terminal::output::{self, OutputFormat, shell_path};
@@ -47,24 +47,24 @@ pub fn run(runs: &[PathBuf], format: OutputFormat) -> anyhow::Result<Conclusion>
 
 fn judge_run(run: &Path) -> anyhow::Result<TraceReport> {
     let begun = Instant::now();
-    let campaign = campaign::read_campaign(run, "verify --trace")?;
-    let SystemSource::BuiltIn(system) = &campaign.info.source else {
+    let plan = campaign::read_plan(run, "verify --trace")?;
+    let SystemSource::BuiltIn(system) = &plan.system.info.source else {
         refuse!(
             "{}: the nodes of {} record no traces; `{}` checks the history",
             run.display(),
-            campaign.info.name,
+            plan.system.info.name,
             command(run)
         );
     };
-    if !campaign.trace {
+    if !plan.system.trace {
         refuse!(
             "{}: the run recorded no traces; try `{} run {} --trace`",
             run.display(),
             program::name(),
-            shell_path(Path::new(&campaign.system))
+            shell_path(Path::new(&plan.system.source))
         );
     }
-    let judged = traces::judge(system, campaign.nodes, run).map_err(|error| match &error {
+    let judged = traces::judge(system, plan.system.nodes, run).map_err(|error| match &error {
         TraceError::Io { source, .. } => usage(format!("cannot {error}: {source}")),
         _ => usage(error.to_string()),
     })?;
@@ -72,7 +72,7 @@ fn judge_run(run: &Path) -> anyhow::Result<TraceReport> {
     let total = |of: fn(&TraceCounts) -> usize| judged.nodes.values().map(of).sum();
     Ok(TraceReport {
         file: run.to_owned(),
-        system: campaign.system,
+        system: plan.system.source,
         operations: judged.steps(),
         starts: total(|tally| tally.starts),
         states: total(|tally| tally.states),
