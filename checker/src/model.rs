@@ -8,6 +8,7 @@
 //! - A model may ask for a part of the answer, such as an id that the server chose. If the outcome
 //!   is unknown, the checker guesses that part from the rest of the history.
 //! - A stale read may return the answer of any earlier state, unless it is a final read.
+//! - An eventual read may return anything, unless it is a final read.
 //!
 //! A mistake in the model is never a verdict about the history. The verdict is unknown, and
 //! [`ModelSpec::failure`] has the mistake.
@@ -37,6 +38,7 @@ mod steps;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeSet;
 use std::sync::OnceLock;
 
 use tribunal_histories::{History, HistoryError, Value};
@@ -116,8 +118,8 @@ impl ModelSpec {
         self.memo.take_failure()
     }
 
-    /// Returns keys that are linearizable only if their final reads may be stale. The list is empty
-    /// if the history is valid, and also if it is invalid for another reason.
+    /// Returns the keys that are only known to be linearizable if their final reads may lag. The
+    /// list is empty if the history is valid, and also if it is invalid for another reason.
     ///
     /// # Errors
     ///
@@ -127,20 +129,38 @@ impl ModelSpec {
         history: &History,
         limits: Limits,
     ) -> Result<Vec<Value>, HistoryError> {
+        let lagging = self.lagging_keys_among(history, None, limits)?;
+        Ok(lagging.into_iter().collect())
+    }
+
+    /// Like [`ModelSpec::lagging_keys`], but checks only the `suspects`, if there are any.
+    ///
+    /// # Errors
+    ///
+    /// If the history is malformed, or has an operation that the model does not know.
+    pub fn lagging_keys_among(
+        &'static self,
+        history: &History,
+        suspects: Option<&BTreeSet<Value>>,
+        limits: Limits,
+    ) -> Result<BTreeSet<Value>, HistoryError> {
         let options = Options {
             limits,
             ..Options::new(self.spec())
         };
-        let refuted_keys = |final_reads| {
-            let prepared = Prepared::of_model(history, self, &options, final_reads)?;
-            Ok(prepared.refuted_keys(&options))
-        };
 
-        let lagging = refuted_keys(FinalReads::Current)?;
-        if lagging.is_empty() || refuted_keys(FinalReads::MayBeStale)?.is_empty() {
-            return Ok(lagging);
+        // An undecided key may lag too: a wrong answer is harder to refute than a right one to explain.
+        let strict = Prepared::of_model(history, self, &options, FinalReads::Current)?;
+        let lagging = strict.search_keys(suspects, &options).unexplained;
+        if lagging.is_empty() || self.failure().is_some() {
+            return Ok(BTreeSet::new());
         }
-        Ok(Vec::new())
+
+        let lenient = Prepared::of_model(history, self, &options, FinalReads::MayBeStale)?;
+        if lenient.search_keys(Some(&lagging), &options).is_any_refuted {
+            return Ok(BTreeSet::new());
+        }
+        Ok(lagging)
     }
 
     pub(crate) fn functions(&'static self) -> &'static [&'static str] {

@@ -115,6 +115,12 @@ impl Spec {
         operation.is_some_and(|it| it.access == Access::StaleRead)
     }
 
+    /// Whether this operation may give any answer until the system has settled.
+    pub(crate) fn is_eventual(self, f: &str) -> bool {
+        let operation = self.model().and_then(|model| model.operation(f));
+        operation.is_some_and(|it| it.access == Access::Eventually)
+    }
+
     /// Where it stands among all, which seeds what tests draw of it.
     #[cfg(test)]
     pub(crate) fn place(self) -> u64 {

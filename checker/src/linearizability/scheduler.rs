@@ -61,6 +61,10 @@ impl<'a> KeyJob<'a> {
         self.progress == SearchStatus::Refuted
     }
 
+    pub(crate) fn is_explained(&self) -> bool {
+        self.progress == SearchStatus::Explained && self.is_sound
+    }
+
     pub(crate) fn blamed_call(&self) -> Option<u32> {
         self.blame.last().copied()
     }

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
 use tribunal_histories::Value;
 
@@ -163,6 +164,9 @@ pub(super) struct Refusal<'a> {
     pub(super) states: &'a [Arc<ModelState>],
     /// Whether an earlier state could have answered.
     pub(super) is_stale: bool,
+    pub(super) key: Option<&'a Value>,
+    /// The time for which the call was repeated, if it had to be right eventually.
+    pub(super) waited: Option<Duration>,
     pub(super) turning_point: Option<TurningPoint<'a>>,
 }
 
@@ -177,10 +181,50 @@ impl Refusal<'_> {
     fn call_text(&self, class: &ClassKey) -> String {
         call_text(&self.operations[class.call.operation], &class.call.argument)
     }
+
+    /// The answers of the model: `1 or 2`. `None` if it has none.
+    fn expected_text(&self) -> Option<String> {
+        let expected: BTreeSet<&Value> = self.expected.iter().collect();
+        let listed = expected.iter().take(ANSWERS_MAX);
+        let listed: Vec<String> = listed.map(|answer| value_text(answer)).collect();
+        match expected.len() {
+            0 => None,
+            1..=ANSWERS_MAX => Some(listed.join(" or ")),
+            _ => Some(format!("{} or …", listed.join(" or "))),
+        }
+    }
+
+    /// "`unpaid` of key 3 was still 2 after 30 s, expected 0".
+    fn write_unsettled(
+        &self,
+        f: &mut fmt::Formatter<'_>,
+        answer: &Value,
+        waited: Duration,
+    ) -> fmt::Result {
+        write!(f, "`{}`", self.operations[self.class.call.operation].name)?;
+        if let Some(key) = self.key {
+            write!(f, " of key {}", argument_text(key))?;
+        }
+
+        write!(f, " was still {}", value_text(answer))?;
+        match waited.as_secs() {
+            0 => write!(f, " in the end")?,
+            seconds => write!(f, " after {seconds} s")?,
+        }
+
+        match self.expected_text() {
+            Some(expected) => write!(f, ", expected {expected}"),
+            None => write!(f, ", which the model does not allow"),
+        }
+    }
 }
 
 impl fmt::Display for Refusal<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let (Some(waited), Answer::Known(answer)) = (self.waited, &self.class.answer) {
+            return self.write_unsettled(f, answer, waited);
+        }
+
         let call = self.call_text(self.class);
         match &self.class.answer {
             Answer::Known(answer) => write!(f, "`{call}` returned {}", value_text(answer))?,
@@ -190,13 +234,9 @@ impl fmt::Display for Refusal<'_> {
             return write!(f, ", which the model allows in no order");
         };
 
-        let expected: BTreeSet<&Value> = self.expected.iter().collect();
-        let listed = expected.iter().take(ANSWERS_MAX);
-        let listed: Vec<String> = listed.map(|answer| value_text(answer)).collect();
-        match expected.len() {
-            0 => write!(f, ", but the model refuses that answer")?,
-            1..=ANSWERS_MAX => write!(f, ", but the model says {}", listed.join(" or "))?,
-            _ => write!(f, ", but the model says {} or …", listed.join(" or "))?,
+        match self.expected_text() {
+            Some(expected) => write!(f, ", but the model says {expected}")?,
+            None => write!(f, ", but the model refuses that answer")?,
         }
 
         write!(f, "; its state was {}", state_text(state))?;

@@ -60,12 +60,20 @@ pub enum Access {
     Read,
     /// It changes nothing, and any earlier state may answer it.
     StaleRead,
+    /// It changes nothing, and may give any answer until the system has settled. Only the last one
+    /// of each node that a history marks as final is judged.
+    Eventually,
 }
 
 impl Access {
     /// Returns true if the operation changes nothing.
     pub fn is_read(self) -> bool {
         self != Access::Change
+    }
+
+    /// Returns true if a wrong answer may still become right when the read is repeated.
+    pub fn can_lag(self) -> bool {
+        matches!(self, Access::StaleRead | Access::Eventually)
     }
 }
 

@@ -22,7 +22,7 @@ use crate::specification::{Effect, RawCall};
 /// is the model no longer asked.
 const DEADLINE_GRACE: Duration = Duration::from_secs(2);
 
-/// The demand on the stale reads that a history marks as final.
+/// The demand on the stale and eventual reads that a history marks as final.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum FinalReads {
     Current,

@@ -269,6 +269,8 @@ impl DynSteps for KeySteps {
             expected,
             states: &possible,
             is_stale: dead_end.is_stale,
+            key: dead_end.key,
+            waited: dead_end.waited,
             turning_point,
         };
         Some(refusal.to_string())

@@ -98,12 +98,13 @@ fn verdict(model: &'static ModelSpec, history: &History) -> String {
 
 /// A bag of numbers, from which `take` removes any one.
 fn bag() -> &'static ModelSpec {
-    use Access::{Change, Read, StaleRead};
+    use Access::{Change, Eventually, Read, StaleRead};
     let operations = [
         ("put", Change),
         ("take", Change),
         ("list", Read),
         ("peek", StaleRead),
+        ("settled", Eventually),
     ];
     model(&operations, json!([]), |state, request| {
         let bag: Vec<i64> = serde_json::from_value(state).expect("a bag");
@@ -256,6 +257,40 @@ fn a_refutation_names_the_call_the_right_answer_and_the_state() {
         "`take()` returned 1, but the model says 2; its state was [2]. That answer was possible \
          until `take()` (#2)"
     );
+}
+
+#[test]
+fn an_eventual_read_counts_only_as_the_last_final_one() {
+    let after_a_put = |reads: Json| {
+        let mut operations = vec![json!(["put", 1, null]), json!(["put", 2])];
+        operations.extend_from_slice(reads.as_array().expect("a list"));
+        let mut history = sequential(operations.into());
+        for (event, seconds) in history.events.iter_mut().zip(0..) {
+            event.time = seconds * 1_000_000_000;
+        }
+        // The mark of a final read has its time.
+        history.mark_final(history.events.len() - 2);
+        history
+    };
+
+    // The put of 2 has an unknown outcome.
+    for right in [json!([1]), json!([1, 2])] {
+        let history = after_a_put(json!([["settled", null, [7]], ["settled", null, right]]));
+        assert_eq!(verdict(bag(), &history), "valid");
+        let mut online = Online::new(&history.header, bag().spec());
+        let mut events = history.events.iter();
+        assert!(events.all(|event| online.event(event) == Ok(None)));
+    }
+
+    let wrong = after_a_put(json!([["settled", null, [1]], ["settled", null, [7]]]));
+    let sentence = verdict(bag(), &wrong);
+    let expected = "`settled` was still [7] after 2 s, expected [1]";
+    assert!(sentence.starts_with(expected), "{sentence}");
+    let lagging = bag().lagging_keys(&wrong, Limits::default());
+    assert_eq!(lagging.expect("a history"), [Value::Null]);
+
+    let cut_short = sequential(json!([["put", 1, null], ["settled", null, [7]]]));
+    assert_eq!(verdict(bag(), &cut_short), "valid");
 }
 
 #[test]

@@ -12,14 +12,14 @@
 //! | module | holds |
 //! |---|---|
 //! | [`pressure`], [`load`], [`overtime`], [`minority_loss`] | the phases until everything is healed |
-//! | [`after_heal`], [`convergence`], [`final_reads`], [`digests`] | the phases after that |
+//! | [`after_heal`], [`convergence`], [`final_reads`], [`settling`], [`digests`] | the phases after that |
 //! | [`own_tests`] | the user's tests, in all phases |
 //! | [`leaders`], [`in_doubt`], [`flood`], [`machine`] | what is watched meanwhile |
 
 mod after_heal;
 mod convergence;
 mod digests;
-pub mod final_reads;
+mod final_reads;
 mod flood;
 mod in_doubt;
 mod leaders;
@@ -29,6 +29,7 @@ mod minority_loss;
 mod overtime;
 pub mod own_tests;
 mod pressure;
+pub mod settling;
 
 use std::sync::Arc;
 use std::time::Duration;

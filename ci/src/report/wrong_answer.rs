@@ -1,6 +1,7 @@
 //! The sentence about an answer that the user's model does not allow.
 
 use tribunal_checker::linearizability::witness::{Witness, WitnessOp};
+use tribunal_checker::model::Access;
 use tribunal_histories::History;
 use tribunal_histories::faults::{FaultSpan, faults};
 use tribunal_nemesis::{FaultKind, parse_node};
@@ -12,12 +13,20 @@ use super::failure::{Failure, FailureKind};
 pub fn explain(history: &History, witness: &Witness) -> Option<Failure> {
     let refuted = witness.refuted.as_ref()?;
     let mut sentence = format!("{}.", witness.explanation);
-    if let Some(fault) = fault_in_between(history, witness, refuted) {
+    if is_eventual(witness, refuted) {
+        sentence += " If the system only needs more time, raise `limits.settle` in its manifest.";
+    } else if let Some(fault) = fault_in_between(history, witness, refuted) {
         sentence += &format!(" {} in between.", describe(&fault));
     }
 
     let anomaly = Anomaly::WrongAnswer(refuted.f.clone());
     Some(FailureKind::Anomaly(anomaly).because(sentence))
+}
+
+/// Whether the read was repeated after the heal. Any fault of the run may have left it wrong.
+fn is_eventual(witness: &Witness, read: &WitnessOp) -> bool {
+    let operation = witness.spec.model().and_then(|it| it.operation(&read.f));
+    operation.is_some_and(|it| it.access == Access::Eventually)
 }
 
 /// The fault that best explains the proof. One that ends a process comes first, since it is the

@@ -33,7 +33,7 @@ use tribunal_checker::checkers::Checker;
 use tribunal_checker::crdt::CrdtKind;
 pub use tribunal_checker::crdt::SETTLE_TIME;
 use tribunal_checker::echo::ECHO;
-use tribunal_checker::model::OWN_WORKLOAD;
+use tribunal_checker::model::{Access, OWN_WORKLOAD};
 use tribunal_checker::transactions::Level;
 pub use tribunal_checker::transactions::TXN;
 use tribunal_checker::transactions::bank as banking;
@@ -155,6 +155,11 @@ pub trait Workload: Send {
 
     /// Reads of everything that the run touched.
     fn final_reads(&self) -> Vec<Invocation>;
+
+    /// Reads that are sent only after the heal, and repeated until they are right.
+    fn eventual_reads(&self) -> Vec<Invocation> {
+        Vec::new()
+    }
 
     /// Tells whether the answer to a final read is all there is to read.
     fn read_progress(&self, read: &Invocation, answer: &Value) -> ReadProgress {
@@ -698,6 +703,12 @@ impl WorkloadInfo {
             Some(own) if self.has_own_operations() => !own.access(&invocation.f).is_read(),
             _ => is_write(invocation),
         }
+    }
+
+    /// Whether the operation with this name only has to be right eventually.
+    pub fn is_eventual(&self, f: &str) -> bool {
+        self.own
+            .is_some_and(|own| own.access(f) == Access::Eventually)
     }
 
     /// The first mistake of the user's model or clients, if the workload has them.

@@ -50,6 +50,13 @@ impl std::fmt::Debug for OwnPrograms {
 
 /// Returns the workloads for which a manifest has a table.
 pub fn workloads_of(manifest: &Manifest) -> anyhow::Result<Vec<&'static WorkloadInfo>> {
+    let mut tables = manifest.says.workloads.values();
+    if manifest.says.limits.settle.is_some() && tables.all(|table| table.model.is_none()) {
+        let what = "`settle` limits the reads of a model, and no [workload.NAME] has a `model`; \
+                    leave it out";
+        return Err(usage(manifest.mistake("settle", what)));
+    }
+
     let mut all = Vec::new();
     for (name, table) in &manifest.says.workloads {
         let programs = OwnPrograms::of(&name.0, table, &manifest.here);
@@ -194,11 +201,11 @@ impl OwnPrograms {
         operation.map_or(Access::Change, |it| it.access)
     }
 
-    /// The model, if its final reads can be behind.
-    pub fn model_with_stale_reads(&self) -> Option<&'static ModelSpec> {
-        let is_stale = |operation: &ModelOperation| operation.access == Access::StaleRead;
+    /// The model, if it has stale or eventual reads.
+    pub fn model_with_lagging_reads(&self) -> Option<&'static ModelSpec> {
+        let can_lag = |operation: &ModelOperation| operation.access.can_lag();
         self.model()
-            .filter(|model| model.operations().iter().any(is_stale))
+            .filter(|model| model.operations().iter().any(can_lag))
     }
 
     /// The first mistake of the model or its clients.

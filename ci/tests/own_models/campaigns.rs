@@ -171,6 +171,11 @@ fn a_mistake_in_the_model_or_its_clients_ends_a_run_and_keeps_its_history() {
             "model.py:45: the client asks for `cancle`",
         ),
         (
+            "    def cancel(",
+            "    @__import__('tribunal_model').eventually\n    def cancel(self): pass\n    def _cancel(",
+            "the client asks for `cancel`, which the model marks `eventually`",
+        ),
+        (
             "yield \"cancel\", booking",
             "yield \"cancel\", bokking",
             "model.py:45: NameError",
@@ -314,6 +319,29 @@ fn a_kill_is_named_even_if_its_loss_shows_several_operations_later() {
 mod sweeps {
     use super::*;
 
+    /// Rooms that mail a booking after so many seconds. Until then, `unmailed` of its day is 1.
+    fn rooms_with_mail(delay: &str, settle: &str) -> Rooms {
+        let unmailed = format!(
+            "    if f == 'unmailed':\n        return int(time.time() < booked.get(day, 0) + {delay})\n    \
+             if f == 'book':\n        booked[day] = time.time()\n    if f == \"bookings\":"
+        );
+        let promise = "@eventually\n    def unmailed(self):\n        return 0\n\n    @read";
+        let limits = format!("[limits]\nsettle = '{settle}'\n[client]");
+
+        let rooms = Rooms::new();
+        rooms
+            .edit(
+                "server.py",
+                "import sys\n",
+                "import sys, time\nbooked = {}\n",
+            )
+            .edit("server.py", "    if f == \"bookings\":", &unmailed)
+            .edit("model.py", "import read", "import eventually, read")
+            .edit("model.py", "@read", promise)
+            .edit("system.toml", "[client]", &limits);
+        rooms
+    }
+
     #[test]
     #[ignore = "a sweep: run by .ci/run"]
     fn a_new_system_with_a_model_passes_every_step() {
@@ -338,6 +366,11 @@ mod sweeps {
     #[ignore = "a sweep: run by .ci/run"]
     fn a_stale_read_must_become_current() {
         let rooms = Rooms::new();
+        rooms.edit(
+            "system.toml",
+            "[client]",
+            "[limits]\nsettle = '2s'\n[client]",
+        );
         let (code, report, stderr) = rooms.cache_bookings("1000").run_without_faults();
         assert_eq!(code, 1, "{report} {stderr}");
         assert!(
@@ -347,6 +380,60 @@ mod sweeps {
             "{report}"
         );
         assert_eq!(rooms.verify_latest(&["--trust"]).0, 1);
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn an_eventual_read_is_repeated_until_it_is_right() {
+        let rooms = rooms_with_mail("3", "60s");
+        let (code, report, stderr) = rooms.run_without_faults();
+        assert_eq!(code, 0, "{report} {stderr}");
+
+        let events = rooms.events();
+        let first = events.iter().position(|it| it["f"] == "unmailed").unwrap();
+        assert!(events[first..].iter().all(|it| it["f"] != "book"));
+        assert!(events[first..].iter().any(|it| it["value"] == 1));
+        assert_eq!(rooms.verify_latest(&["--trust"]).0, 0);
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn an_eventual_read_that_stays_wrong_is_a_violation_only_after_its_time() {
+        let rooms = rooms_with_mail("1000", "2s");
+        let (_, report, stderr) = rooms.run_without_faults();
+        // A busy machine makes the verdict unknown, and moves the sentence to the reason.
+        let check = report["checks"][0].to_string();
+        assert!(check.contains("was still 1 after "), "{report} {stderr}");
+        assert!(check.contains("expected 0. If the system only"), "{check}");
+        assert_eq!(rooms.verify_latest(&["--trust"]).0, 1);
+
+        // A run that ends earlier leaves a beginning of this history.
+        let text = fs::read_to_string(rooms.path("runs/latest/history.jsonl")).unwrap();
+        let is_due = |line: &&str| line.contains("unmailed") && line.contains("\"final\"");
+        let early: Vec<&str> = text.lines().take_while(|line| !is_due(line)).collect();
+        assert!(early.iter().any(|line| line.contains("unmailed")));
+        let (history, model) = (rooms.path("early.jsonl"), rooms.path("model.py"));
+        fs::write(&history, early.join("\n") + "\n").unwrap();
+        let done = tribunal(&["verify", &history, "--model", &model]);
+        assert_eq!(done.code, 0, "{}{}", done.stdout, done.stderr);
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn crashes_send_eventual_reads() {
+        let rooms = rooms_with_mail("1000", "1s");
+        // After a restart, no booking is ever mailed.
+        let forgotten =
+            "change(*json.loads(line))\n        booked[json.loads(line)[1]] = time.time()";
+        rooms.edit("server.py", "change(*json.loads(line))", forgotten);
+        let (_, report, stderr) = rooms.command("crashes", &FEW_CRASHES);
+
+        let text = report.to_string();
+        let is_excused = text.contains("missed its time limit, but");
+        assert!(
+            text.contains("was still 1") || is_excused,
+            "{text} {stderr}"
+        );
     }
 
     #[test]

@@ -143,7 +143,7 @@ pub(crate) fn split_keys(
 }
 
 /// Like [`split_keys`], with a reader for each key. The operations at the positions `current` must
-/// not be stale, even if others of their kind may be.
+/// be right, even if others of their kind may be stale or wrong.
 pub(crate) fn collect_keys<'a>(
     history: &'a History,
     pairs: &[Pair],
@@ -180,6 +180,8 @@ pub(crate) fn collect_keys<'a>(
         pushed.map_err(malformed)?;
         if current.contains(&number) {
             reader.require_current();
+        } else {
+            reader.ignore_if_eventual(&invocation.f);
         }
     }
     Ok(keys.into_parts())
@@ -309,6 +311,15 @@ impl<'a> KeyReader<'a> {
     fn require_current(&mut self) {
         if let Some(last) = self.operations.last_mut() {
             last.is_stale = false;
+        }
+    }
+
+    /// Leaves out the last operation, whose name is `f`, if it only has to be right eventually.
+    pub(crate) fn ignore_if_eventual(&mut self, f: &str) {
+        if self.spec.is_eventual(f)
+            && let Some(last) = self.operations.last_mut()
+        {
+            last.class = NONE;
         }
     }
 

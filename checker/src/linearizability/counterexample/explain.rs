@@ -1,6 +1,7 @@
 //! Explains why a key is not linearizable, and how far the orders of its first bad prefix come.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use rustc_hash::FxHashSet;
 use tribunal_histories::escape::brief;
@@ -301,9 +302,29 @@ impl<'a> Refutation<'a> {
         self.object.steps.explain(&DeadEnd {
             class: self.class(call),
             is_stale: refuted.is_stale,
+            key: self.key.key.as_ref(),
+            waited: self.time_waited(refuted),
             states: &self.furthest.states,
             order: &order,
         })
+    }
+
+    /// The time for which a read was repeated. `None` unless it had to be right eventually.
+    fn time_waited(&self, read: &KeyOp) -> Option<Duration> {
+        // Only the history of a model is certain to have all its events.
+        self.key.spec.model()?;
+        let invocation_of = |op: &KeyOp| {
+            let pair = self.recording.pairs[op.operation as usize];
+            &self.recording.history.events[pair.invoked as usize]
+        };
+
+        let last = invocation_of(read);
+        if !self.key.spec.is_eventual(&last.f) {
+            return None;
+        }
+        let mut invocations = self.key.operations.iter().map(invocation_of);
+        let first = invocations.find(|it| it.f == last.f)?;
+        Some(Duration::from_nanos(last.time.saturating_sub(first.time)))
     }
 
     fn window(&self) -> Window {

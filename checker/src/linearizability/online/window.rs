@@ -177,6 +177,7 @@ impl KeyWindow {
             let completion = it.completion.as_ref().map(|end| (end.kind, &end.value));
             let pushed = reader.push(number, asked, completion, it.invoked, it.completed);
             pushed.map_err(|(InCall(expected) | InAnswer(expected))| expected)?;
+            reader.ignore_if_eventual(it.f);
         }
         Ok(reader.into_parts())
     }

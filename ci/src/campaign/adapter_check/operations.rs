@@ -41,6 +41,16 @@ impl OperationTally {
         is_enough && self.missing.is_empty()
     }
 
+    /// An eventual read that has no answer yet. No client draws one, but the driver must know it.
+    fn untried_eventual_read(&self, count: usize, run: &RunState) -> Option<Invocation> {
+        // If it fails again and again, the other operations must still get their turns.
+        if count < OPERATIONS_MIN || count % 2 == 1 {
+            return None;
+        }
+        let mut reads = run.workload().eventual_reads().into_iter();
+        reads.find(|read| !self.succeeded.contains(&read.f))
+    }
+
     fn add(&mut self, run: &RunState, invocation: &Invocation, node: Node, done: &Completion) {
         let f = &invocation.f;
         collect_values(&mut self.written, &invocation.value);
@@ -103,7 +113,8 @@ pub async fn check_operations(plan: &Plan, run: &RunState) -> anyhow::Result<Str
         let index = count % clients.len();
         // A lock must be released by the client that acquired it.
         let worker = index % usize::from(plan.load.concurrency);
-        let invocation = run.workload().next(worker);
+        let untried = tally.untried_eventual_read(count, run);
+        let invocation = untried.unwrap_or_else(|| run.workload().next(worker));
         let (process, client) = &mut clients[index];
         let done = run.perform(*process, client.as_mut(), &invocation).await?;
         run.workload().observe(worker, &invocation, &done);

@@ -42,6 +42,8 @@ pub struct RunState {
     pub outputs: OutputWatch,
     padding: Option<Arc<Padding>>,
     has_failed_test: AtomicBool,
+    /// Set when eventual reads have had all their time.
+    is_settle_time_up: AtomicBool,
     workload: Mutex<Box<dyn Workload>>,
     unread_writes: Mutex<UnreadWrites>,
     meter: Mutex<LoadMeter>,
@@ -96,6 +98,7 @@ impl RunState {
             outputs,
             padding: Padding::new(load.sizes, plan.seed).map(Arc::new),
             has_failed_test: AtomicBool::new(false),
+            is_settle_time_up: AtomicBool::new(false),
             workload: Mutex::new(workload),
             unread_writes: Mutex::new(UnreadWrites::for_judge(plan.checks.judge)),
             meter: Mutex::default(),
@@ -113,6 +116,22 @@ impl RunState {
 
     pub fn note_failed_test(&self) {
         self.has_failed_test.store(true, Ordering::Relaxed);
+    }
+
+    /// Records eventual reads as final from now on, so that their answers count.
+    pub fn end_settle_time(&self) {
+        self.is_settle_time_up.store(true, Ordering::Relaxed);
+    }
+
+    /// An eventual read is final only after its time. So a run that ends before has no wrong one.
+    fn is_final_read(&self, f: &str) -> bool {
+        let is_due = !self.entry.is_eventual(f) || self.is_settle_time_up.load(Ordering::Relaxed);
+        is_due && self.timeline().phase() == Phase::FinalReads
+    }
+
+    pub fn has_final_reads(&self) -> bool {
+        let workload = self.workload();
+        !workload.final_reads().is_empty() || !workload.eventual_reads().is_empty()
     }
 
     /// Waits until the user's model or clients have made a mistake.
@@ -188,7 +207,7 @@ impl RunState {
             f.as_str()
         };
 
-        let invoked = if is_own && self.timeline().phase() == Phase::FinalReads {
+        let invoked = if is_own && self.is_final_read(f) {
             self.recorder
                 .invoke_final(process, recorded, key, value, Some(&node))
         } else {
@@ -295,7 +314,7 @@ impl RunState {
             meter: std::mem::take(&mut self.meter()),
             exposure: std::mem::take(&mut self.exposure()),
             unread_writes: self.unread_writes().describe(),
-            has_final_reads: !self.workload().final_reads().is_empty(),
+            has_final_reads: self.has_final_reads(),
             unreadable_answer: self.system.unreadable_answer(),
         }
     }

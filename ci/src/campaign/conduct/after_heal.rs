@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use super::settling::Settling;
 use super::{Conductor, convergence, digests, final_reads, in_doubt};
 use crate::campaign::cluster::readiness;
 use crate::campaign::plan::checks::settle_time;
@@ -76,9 +77,16 @@ impl Conductor<'_> {
 
         let mut unanswered =
             final_reads::read_everything(run, self.limit(READS_LIMIT), settles).await?;
-        let is_current = final_reads::await_current(run, self.live_check, &mut unanswered).await?;
+        let settling = Settling {
+            run,
+            live_check: self.live_check,
+            limit: self.plan.load.settle,
+            silence: self.limit(READS_LIMIT),
+            is_well: self.course.is_healed() && self.course.recovered.is_some(),
+        };
+        let is_right = settling.await_right(&mut unanswered).await?;
 
-        self.course.has_stale_reads = !is_current;
+        self.course.has_stale_reads = !is_right;
         self.course.unanswered = Some(unanswered);
         Ok(())
     }

@@ -12,7 +12,6 @@ use tribunal_runtime::adapter::{BoxFuture, Client, Completion, Invocation};
 use crate::campaign::cluster::run_state::RunState;
 use crate::campaign::cluster::workers::is_refusal;
 use crate::campaign::record::course::MissedReads;
-use crate::campaign::record::live_check::LiveCheck;
 use crate::workload::{REST_AFTER_FAILURE, ReadProgress};
 
 /// Number of clients that share the final reads of a node.
@@ -21,13 +20,6 @@ const READERS: usize = 4;
 /// How long a read is repeated while it lacks an acknowledged write. The cluster is healed and idle
 /// by then, so a copy that is only behind needs a few heartbeats.
 const CATCH_UP_TIME: Duration = Duration::from_secs(2);
-
-/// How long a read that the user's model allows to be stale may take to become current. Maelstrom
-/// gives replicas the same time.
-pub const STALE_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// The pause before such a read is repeated.
-pub const STALE_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The answers of a node to all its readers.
 #[derive(Clone, Copy)]
@@ -72,36 +64,22 @@ pub async fn read_everything(
     read_through(run, &reads, &nodes, limit, settles).await
 }
 
-/// Repeats the final reads that the user's model finds to be behind, until they are current or
-/// their time is up. Nodes that have `missed` reads are left out, and others may join them.
-/// Returns whether they became current in time.
-pub async fn await_current(
+/// Performs these reads at every node that has not `missed` any. Nodes that miss one are added.
+pub async fn read_at_answering_nodes(
     run: &Arc<RunState>,
-    live_check: &dyn LiveCheck,
+    reads: &[Invocation],
+    limit: Duration,
     missed: &mut Vec<MissedReads>,
-) -> anyhow::Result<bool> {
-    let deadline = Instant::now() + STALE_TIMEOUT;
-    loop {
-        let keys = live_check.lagging_keys().await?;
-        if keys.is_empty() {
-            return Ok(true);
-        }
-
-        sleep(STALE_POLL_INTERVAL).await;
-        // A slow check must not use up the time of the nodes: the last reads begin after it.
-        let is_last = Instant::now() >= deadline;
-        let mut reads = run.workload().final_reads();
-        if !is_last {
-            reads.retain(|read| keys.contains(&read.key));
-        }
-        let answers = |index: &usize| missed.iter().all(|it| it.node != run.plans[*index].node);
-        let nodes: Vec<usize> = (0..run.plans.len()).filter(answers).collect();
-        run.progress.set_total(reads.len() * nodes.len());
-        missed.extend(read_through(run, &reads, &nodes, STALE_TIMEOUT, Duration::ZERO).await?);
-        if is_last {
-            return Ok(false);
-        }
+) -> anyhow::Result<()> {
+    if reads.is_empty() {
+        return Ok(());
     }
+
+    let answers = |index: &usize| missed.iter().all(|it| it.node != run.plans[*index].node);
+    let nodes: Vec<usize> = (0..run.plans.len()).filter(answers).collect();
+    run.progress.set_total(reads.len() * nodes.len());
+    missed.extend(read_through(run, reads, &nodes, limit, Duration::ZERO).await?);
+    Ok(())
 }
 
 /// Performs these reads at the nodes with these positions.

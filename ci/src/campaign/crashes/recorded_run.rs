@@ -28,10 +28,10 @@ impl RecordedRun {
     pub fn trial_disk(&self, scenario: &Scenario) -> TrialDisk {
         let (recording, crash) = scenario.last(&self.recording);
         let own = self.plan.load.workload.own;
-        let stale_model = own.and_then(|own| own.model_with_stale_reads());
+        let lagging_model = own.and_then(|own| own.model_with_lagging_reads());
         TrialDisk {
             image: scenario.disk(&self.recording),
-            before: stale_model.map(|_| self.history_before(scenario)),
+            before: lagging_model.map(|_| self.history_before(scenario)),
             node: recording.calls[crash.call].node,
             starts_twice: scenario.has_partial_call(&self.recording),
             wait_factor: if scenario.is_in_first_start(&self.recording) {

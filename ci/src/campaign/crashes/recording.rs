@@ -162,7 +162,7 @@ impl TrialCluster {
         programs.keep_in(self.folder.absolute())?;
         self.plan.load.check_own_programs()?;
 
-        if run.entry.has_own_operations() && run.workload().final_reads().is_empty() {
+        if run.entry.has_own_operations() && !run.has_final_reads() {
             refuse!(
                 "the workload `{name}` has no read, so it cannot show what a crash lost; mark a method \
                  of its model with @read, or pass `final_reads` to `serve`"

@@ -243,6 +243,7 @@ impl TrialCluster {
         let mut workload = run.workload();
         // A dequeue without an answer could hide a lost element.
         let reads = workload.final_reads();
+        let eventual_reads = workload.eventual_reads();
         let drains = workload.drains();
         let is_write = |it: &Invocation| run.entry.is_write(it) && !(drains && reads.contains(it));
 
@@ -253,7 +254,7 @@ impl TrialCluster {
             write.unwrap_or_else(|| workload.probe())
         });
 
-        let all = writes.into_iter().chain(reads);
+        let all = writes.into_iter().chain(reads).chain(eventual_reads);
         self.requests = all.map(|it| (it.f, it.key, it.value)).collect();
     }
 
@@ -297,10 +298,13 @@ impl TrialCluster {
                 let earlier = restart.answers.concat();
                 let mut interrupt = self.interrupt.clone();
                 // Reads that had no time to catch up would look like a loss.
-                tokio::select! {
+                restart.failure = tokio::select! {
                     biased;
                     () = interrupt.wait() => return Ok(None),
                     done = self.catch_up(before, &earlier, &mut answers, disk.node) => done?,
+                };
+                if restart.failure.is_some() {
+                    break;
                 }
             }
             restart.answers.push(answers);

@@ -12,9 +12,9 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tribunal_checker::checkers::Checker;
-use tribunal_checker::model::ModelSpec;
+use tribunal_checker::model::{Access, ModelSpec};
 use tribunal_checker::{Limits, Online, Spec};
-use tribunal_histories::{Event, Header, History, Recorder, Value};
+use tribunal_histories::{Event, Header, History, Kind, Recorder, Value};
 use tribunal_nemesis::BoxFuture;
 
 use super::history::{checker_panic, panic_message};
@@ -35,8 +35,8 @@ const FLUSH_BACKOFF: u32 = 20;
 pub struct LiveChecker {
     /// The specification, if the operations need a valid order.
     spec: Option<Spec>,
-    /// The user's model, if it allows stale reads.
-    stale_model: Option<&'static ModelSpec>,
+    /// The user's model, if it has stale or eventual reads.
+    lagging_model: Option<&'static ModelSpec>,
     history: PathBuf,
     limits: Limits,
     result: Arc<Mutex<LiveResult>>,
@@ -121,7 +121,7 @@ impl LiveChecker {
         };
         LiveChecker {
             spec,
-            stale_model: workload.own.and_then(|own| own.model_with_stale_reads()),
+            lagging_model: workload.own.and_then(|own| own.model_with_lagging_reads()),
             history,
             limits: checks.limits(),
             result: Arc::default(),
@@ -166,16 +166,33 @@ impl LiveCheck for LiveChecker {
         })
     }
 
-    fn lagging_keys(&self) -> BoxFuture<'_, anyhow::Result<BTreeSet<Value>>> {
-        Box::pin(async {
-            let Some(model) = self.stale_model else {
+    fn lagging_keys(
+        &self,
+        suspects: Option<BTreeSet<Value>>,
+    ) -> BoxFuture<'_, anyhow::Result<BTreeSet<Value>>> {
+        Box::pin(async move {
+            let Some(model) = self.lagging_model else {
                 return Ok(BTreeSet::new());
             };
             let (path, limits) = (self.history.clone(), self.limits.clone());
-            let find = move || model.lagging_keys(&History::open(&path)?, limits);
-            let keys = tokio::task::spawn_blocking(find).await??;
-            Ok(keys.into_iter().collect())
+            let find = move || {
+                let mut history = History::open(&path)?;
+                mark_eventual_reads(&mut history, model);
+                model.lagging_keys_among(&history, suspects.as_ref(), limits)
+            };
+            Ok(tokio::task::spawn_blocking(find).await??)
         })
+    }
+}
+
+/// Marks all eventual reads as final, so that they are judged as if their time were up.
+fn mark_eventual_reads(history: &mut History, model: &ModelSpec) {
+    for place in 0..history.events.len() {
+        let event = &history.events[place];
+        let access = model.operation(&event.f).map(|it| it.access);
+        if event.kind == Kind::Invoke && access == Some(Access::Eventually) {
+            history.mark_final(place);
+        }
     }
 }
 
@@ -257,7 +274,6 @@ mod tests {
     use super::*;
 
     use tribunal_checker::model::{Model, ModelInterface, ModelState, StepReply, StepRequest};
-    use tribunal_histories::Kind;
 
     use crate::campaign::plan::tests::planned;
     use crate::terminal::exit::is_usage;

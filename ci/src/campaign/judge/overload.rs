@@ -80,6 +80,7 @@ fn time_waited(check: &Check, record: &RunRecord) -> Option<Range<Instant>> {
         (_, Some(FailureKind::Anomaly(Anomaly::UnexpectedValue))) => return None,
         // The final reads of copies that were still behind are in the history, too.
         (DIGEST, _) | (_, Some(FailureKind::Anomaly(_))) if has_disagreed => Phase::Agreement,
+        // Stale and eventual reads had `limits.settle` to become right.
         (_, Some(FailureKind::Anomaly(_))) if record.course.has_stale_reads => Phase::FinalReads,
         _ => return None,
     };

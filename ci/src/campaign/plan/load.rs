@@ -24,6 +24,10 @@ const DEFAULT_PATIENCE: Time = Time(Duration::from_millis(250));
 const DEFAULT_OPS_PER_KEY: u32 = 300;
 const DEFAULT_TIMEOUT: Time = Time(Duration::from_secs(5));
 
+/// Enough for a worker to restart, reconnect and work off the backlog of a long fault. Only a run
+/// with a wrong read waits so long.
+const DEFAULT_SETTLE: Duration = Duration::from_secs(30);
+
 /// The minimum for small clusters. With fewer clients, operations hardly ever overlap.
 const CLIENTS_MIN: u16 = 6;
 
@@ -48,6 +52,8 @@ pub struct LoadPlan {
     pub patience: Time,
     pub timeout: Time,
     pub retry: bool,
+    /// The time after the heal in which the stale and eventual reads of a model must become right.
+    pub settle: Duration,
 
     pub keys: u16,
     pub ops_per_key: u32,
@@ -93,6 +99,7 @@ impl LoadPlan {
             patience: options.patience.unwrap_or(DEFAULT_PATIENCE),
             timeout: options.timeout.unwrap_or(usual.timeout),
             retry: options.retry.unwrap_or(false),
+            settle: settle_limit(info),
             keys: options.keys.unwrap_or(defaults.keys),
             ops_per_key: options.ops_per_key.unwrap_or(DEFAULT_OPS_PER_KEY),
             txn_keys: options.txn_keys.or(defaults.txns.map(|txns| txns.keys)),
@@ -226,6 +233,11 @@ fn usual_limits(
         concurrency: (2 * u16::from(system.nodes)).max(CLIENTS_MIN),
         timeout: DEFAULT_TIMEOUT,
     }
+}
+
+fn settle_limit(info: &SystemInfo) -> Duration {
+    let limit = info.manifest().and_then(|it| it.says.limits.settle);
+    limit.map_or(DEFAULT_SETTLE, |limit| limit.0)
 }
 
 pub fn test_table(info: &SystemInfo) -> Option<&TestTable> {

@@ -40,7 +40,7 @@ pub struct Course {
     // The final reads.
     /// Nodes that left final reads unanswered.
     pub unanswered: Option<Vec<MissedReads>>,
-    /// Set if final reads that may be stale were still behind when their time was up.
+    /// Set if stale or eventual reads were still behind when their time was up.
     pub has_stale_reads: bool,
     pub digests: Digests,
 

@@ -12,6 +12,10 @@ pub trait LiveCheck: Send + Sync {
     /// Waits until the events so far hold a violation, which may be forever.
     fn await_violation(&self) -> BoxFuture<'_, ()>;
 
-    /// The keys whose final reads are stale, if the workload allows them to be so for a while.
-    fn lagging_keys(&self) -> BoxFuture<'_, anyhow::Result<BTreeSet<Value>>>;
+    /// The keys whose stale or eventual reads are not right yet. If there are `suspects`, the other
+    /// keys are not checked.
+    fn lagging_keys(
+        &self,
+        suspects: Option<BTreeSet<Value>>,
+    ) -> BoxFuture<'_, anyhow::Result<BTreeSet<Value>>>;
 }

@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 use tribunal_adapter::CommandLine;
 use tribunal_adapter::model_process::ModelProcess;
 use tribunal_checker::model::{
-    Model, ModelInterface, ModelOperation, ModelState, StepReply, StepRequest,
+    Access, Model, ModelInterface, ModelOperation, ModelState, StepReply, StepRequest,
 };
 
 use super::protocol::{Hello, HelloReply, Request, StepLine, VERSION};
@@ -68,6 +68,18 @@ impl ModelProgram {
             let why = "has no operation that changes its state; pass its class to `serve`, with a \
                        public method for each operation";
             return Err(self.mistake(why));
+        }
+
+        let has_arguments =
+            |it: &&ModelOperation| it.access == Access::Eventually && !it.parameters.is_empty();
+        if let Some(read) = interface.operations.iter().find(has_arguments) {
+            let place = read.place.as_ref();
+            let place = place.map_or(String::new(), |place| format!("{place}: "));
+            return Err(format!(
+                "{place}`{}` is marked `eventually`, so Tribunal sends it without arguments; remove \
+                 its parameters, and let it answer for the whole key",
+                read.name
+            ));
         }
         Ok(interface)
     }

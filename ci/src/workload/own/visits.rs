@@ -13,7 +13,7 @@ use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use tribunal_adapter::did_you_mean::did_you_mean;
 use tribunal_adapter::{Completion, Invocation};
-use tribunal_checker::model::ModelOperation;
+use tribunal_checker::model::{Access, ModelOperation};
 use tribunal_histories::Value;
 
 use super::OwnPrograms;
@@ -110,7 +110,7 @@ pub struct Visits {
     unknown_changes: BTreeMap<i64, usize>,
     /// The keys that were replaced for their unknown outcomes.
     spent: BTreeSet<i64>,
-    /// The reads that need no argument.
+    /// The reads that need no argument, except the eventual ones.
     plain_reads: Vec<String>,
     /// Without such reads: the reads that clients have drawn, with their keys and arguments.
     drawn_reads: BTreeSet<(i64, String, Value)>,
@@ -147,8 +147,10 @@ impl Visits {
             begun: 0,
             visit: None,
         };
-        let operations = programs.operations().iter();
-        let plain_reads = operations.filter(|it| it.access.is_read() && it.parameters.is_empty());
+        let is_plain_read = |it: &&ModelOperation| {
+            matches!(it.access, Access::Read | Access::StaleRead) && it.parameters.is_empty()
+        };
+        let plain_reads = programs.operations().iter().filter(is_plain_read);
 
         let keys = KeyPool::new(&params);
         let probe_key = keys.probe_key();
@@ -256,6 +258,10 @@ impl Visits {
                 .fail(unknown_operation(&f, place, self.programs.operations()));
             return None;
         }
+        if self.programs.access(&f) == Access::Eventually {
+            self.clients.fail(early_eventual_read(&f, place));
+            return None;
+        }
         Some(op(&f, key, value))
     }
 
@@ -341,6 +347,18 @@ impl Workload for Visits {
         reads
     }
 
+    fn eventual_reads(&self) -> Vec<Invocation> {
+        let operations = self.programs.operations().iter();
+        let eventual = operations.filter(|it| it.access == Access::Eventually);
+
+        let mut reads = Vec::new();
+        for operation in eventual {
+            let keys = self.keys.used();
+            reads.extend(keys.map(|key| op(&operation.name, key, Value::Null)));
+        }
+        reads
+    }
+
     fn probe(&self) -> Invocation {
         self.probe.clone()
     }
@@ -353,6 +371,14 @@ impl Drop for Visits {
             self.leave(visit);
         }
     }
+}
+
+fn early_eventual_read(f: &str, place: Option<String>) -> String {
+    let place = place.map_or(String::new(), |place| format!("{place}: "));
+    format!(
+        "{place}the client asks for `{f}`, which the model marks `eventually`; Tribunal sends it \
+         after the heal, so leave it out of the client"
+    )
 }
 
 fn unknown_operation(f: &str, place: Option<String>, operations: &[ModelOperation]) -> String {

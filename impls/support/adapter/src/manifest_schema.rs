@@ -137,6 +137,8 @@ pub struct LimitsTable {
     pub probe: Option<Limit>,
     /// The time to recover between faults, if the first start takes longer than that.
     pub recovery: Option<Limit>,
+    /// The time after the heal in which the stale and eventual reads of a model must become right.
+    pub settle: Option<Limit>,
 }
 
 /// Declares a type with a check, and a text for what it expects.

@@ -26,7 +26,7 @@ from collections.abc import Callable, Collection, Generator, Iterable, Iterator
 from operator import attrgetter
 from typing import Any, Dict, NamedTuple, TypeVar, cast, overload
 
-__all__ = ["Operation", "answered", "choose", "operations", "read", "require", "serve"]
+__all__ = ["Operation", "answered", "choose", "eventually", "operations", "read", "require", "serve"]
 
 T = TypeVar("T")
 Method = TypeVar("Method", bound=Callable[..., Any])
@@ -57,6 +57,12 @@ def read(method: Any = None, *, stale: bool = False) -> Any:
         return marked
 
     return mark if method is None else mark(method)
+
+
+def eventually(method: Method) -> Method:
+    """Marks a read that is sent only after the heal, and repeated until it is right or `limits.settle` has passed."""
+    cast(Any, method).tribunal_access = "eventually"
+    return method
 
 
 def choose(options: Iterable[T]) -> T:

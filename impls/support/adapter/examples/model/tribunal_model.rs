@@ -56,6 +56,9 @@ pub enum Access {
     Read,
     /// It changes nothing, and an earlier state may answer it.
     StaleRead,
+    /// It changes nothing, and has no parameters. Tribunal sends it only after the heal, and repeats
+    /// it until it is right or `limits.settle` has passed.
+    Eventually,
 }
 
 /// Ends an operation or a visit early. Pass it on with `?`.
