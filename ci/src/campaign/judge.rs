@@ -36,6 +36,8 @@ mod coverage;
 pub mod detection;
 pub mod history;
 #[cfg(unix)]
+mod leads;
+#[cfg(unix)]
 pub mod live;
 #[cfg(unix)]
 mod liveness;

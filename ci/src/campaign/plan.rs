@@ -33,8 +33,10 @@ pub mod types;
 mod variety;
 
 use tribunal_adapter::System;
+use tribunal_adapter::service::Placement;
 use tribunal_adapter::template::Template;
 use tribunal_nemesis::netns::is_inside;
+use tribunal_nemesis::node_name;
 use tribunal_nemesis::schedule::Schedule;
 
 use self::checks::CheckPlan;
@@ -45,6 +47,7 @@ use self::series::{DrawnParts, SeriesState};
 use self::system::SystemPlan;
 use self::test_plan::TestPlan;
 use self::time::LoadTime;
+use crate::report::hosts::Hosts;
 use crate::systems::lookup;
 
 /// There is a link for every ordered pair of nodes.
@@ -70,6 +73,18 @@ pub struct Plan {
 }
 
 impl Plan {
+    /// The names that `[cluster] hosts` gives to the nodes.
+    pub fn hosts(&self) -> Hosts {
+        let service = self.system.info.client_service();
+        let Some(Placement::Local(local)) = service.map(|service| service.placement) else {
+            return Hosts::default();
+        };
+
+        let names = (1..=self.system.nodes).map(node_name);
+        let pairs = names.zip(local.hosts.iter().map(|host| host.0.clone()));
+        Hosts(pairs.filter(|(node, host)| node != host).collect())
+    }
+
     pub fn resolve(options: &UserOptions) -> anyhow::Result<Plan> {
         // All defaults depend on these.
         let seed = options.seed.unwrap_or_else(seed::random_seed);

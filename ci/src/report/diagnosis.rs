@@ -29,10 +29,46 @@ pub fn diagnose(
     judged: &CheckerReport,
     names: ClientNames<'_>,
 ) -> Option<Failure> {
-    Some(explain_proof(history, judged.proof()?, names))
+    let mut failure = find_anomaly(history, judged, names)?;
+    if is_answer_from_replica(judged) {
+        failure.text.extend(name_answering_node(history, judged));
+    }
+    Some(failure)
 }
 
-pub fn explain_proof(history: &History, proof: Proof<'_>, names: ClientNames<'_>) -> Failure {
+/// Like [`diagnose`], but the sentence never names the node that answered.
+pub fn find_anomaly(
+    history: &History,
+    judged: &CheckerReport,
+    names: ClientNames<'_>,
+) -> Option<Failure> {
+    Some(explain_proof(
+        history,
+        judged.proof()?,
+        &judged.broken,
+        names,
+    ))
+}
+
+/// The nodes of a store hold its data, so the one that answered is a lead. A model describes an
+/// application, whose nodes may only pass on what another program has got wrong.
+pub fn is_answer_from_replica(judged: &CheckerReport) -> bool {
+    let witness = judged.unordered.as_ref();
+    witness.is_some_and(|witness| witness.spec.model().is_none())
+}
+
+/// A sentence with a space before it.
+pub fn name_answering_node(history: &History, judged: &CheckerReport) -> Option<String> {
+    let node = answered_by(history, judged.unordered.as_ref()?)?;
+    Some(format!(" The answer came from {node}."))
+}
+
+pub fn explain_proof(
+    history: &History,
+    proof: Proof<'_>,
+    failing_keys: &[Value],
+    names: ClientNames<'_>,
+) -> Failure {
     let explanation = proof.explanation(history, names).unwrap_or_default();
     let witness = match proof {
         Proof::Order(witness) => witness,
@@ -42,19 +78,15 @@ pub fn explain_proof(history: &History, proof: Proof<'_>, names: ClientNames<'_>
     };
 
     let certain = match witness.spec.model() {
-        Some(_) => wrong_answer::explain(history, witness),
+        Some(_) => wrong_answer::explain(history, witness, failing_keys),
         None if witness.spec.name() == etcd_robustness::WORKLOAD => explain_etcd(witness),
         None => explain_order(history, witness, names),
     };
-    let mut failure = certain.unwrap_or_else(|| {
+    certain.unwrap_or_else(|| {
         let (first, rest) = explanation.split_at(1);
         let sentence = format!("{}{rest}.", first.to_uppercase());
         with_sentence(Anomaly::NoOrder(None), sentence)
-    });
-    if let Some(node) = answered_by(history, witness) {
-        failure.text += &format!(" The answer came from {node}.");
-    }
-    failure
+    })
 }
 
 /// Returns an anomaly with a sentence that begins with its name.
@@ -660,7 +692,7 @@ mod tests {
 
     fn diagnosed(witness: &Json) -> Failure {
         let history = History::new(Header::new("any"), Vec::new());
-        explain_proof(&history, Proof::Operations(witness), ClientNames::NONE)
+        explain_proof(&history, Proof::Operations(witness), &[], ClientNames::NONE)
     }
 
     fn explained(witness: &Json) -> String {

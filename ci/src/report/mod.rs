@@ -6,6 +6,10 @@
 //! | [`counts`], [`note`], [`outages`], [`phase`], [`tested_program`], [`assertions`] | its parts |
 //! | [`failure`], [`anomaly`] | the kinds of failure, by which results are grouped |
 //! | [`diagnosis`], `wrong_answer` | the anomaly in a refuted history, and a sentence about it |
+//! | [`circumstances`] | the faults and the log lines around a violation |
+//! | [`trail`], [`fault_words`] | ranks those faults, and puts them into words |
+//! | [`node_logs`], [`rare_lines`] | reads the logs with their times, and ranks their lines |
+//! | [`hosts`] | the host names that people see next to `n1` |
 //! | [`summary`], [`shard`], [`junit`] | the results of many runs, of one machine, and for CI services |
 //! | [`coverage`] | what the runs of a soak have drawn |
 //! | [`saved`], [`saved_path`], [`witness`] | reports that are read back from JSON |
@@ -13,15 +17,20 @@
 
 pub mod anomaly;
 pub mod assertions;
+pub mod circumstances;
 pub mod counts;
 pub mod coverage;
 pub mod diagnosis;
 pub mod failure;
+pub mod fault_words;
 pub mod files;
+pub mod hosts;
 pub mod junit;
+pub mod node_logs;
 pub mod note;
 pub mod outages;
 pub mod phase;
+pub mod rare_lines;
 pub mod run;
 pub mod run_screen;
 pub mod run_text;
@@ -30,5 +39,6 @@ pub mod saved_path;
 pub mod shard;
 pub mod summary;
 pub mod tested_program;
+pub mod trail;
 pub mod witness;
 mod wrong_answer;

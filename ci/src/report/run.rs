@@ -7,8 +7,10 @@ use serde_json::Value;
 use tribunal_nemesis::{FaultKind, FaultReport};
 
 use super::assertions::AssertionReport;
+use super::circumstances::Circumstances;
 use super::counts::{Availability, ByOperation, OpCounts};
 use super::failure::{Failure, FailureKind};
+use super::hosts::Hosts;
 use super::note::NoteText;
 use super::phase::Phase;
 use super::tested_program::TestedProgram;
@@ -38,6 +40,8 @@ pub struct RunReport {
     pub bug: Option<String>,
     pub program: TestedProgram,
     pub nodes: u8,
+    #[serde(skip_serializing_if = "Hosts::is_empty")]
+    pub hosts: Hosts,
     pub workload: String,
     /// The sizes of its values, as `--sizes` takes them.
     pub sizes: String,
@@ -214,6 +218,9 @@ pub struct Check {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub says: Option<String>,
     pub witness: Option<Value>,
+    /// Only the first violation that has a time has them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub circumstances: Option<Circumstances>,
     /// The witness for the terminal.
     #[serde(skip)]
     pub shown: Option<String>,

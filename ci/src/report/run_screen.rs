@@ -3,6 +3,7 @@
 //! Only a valid run is shortened to fit. Any other shows its evidence and its reasons in full. Words
 //! are cut only on a terminal, and never from advice.
 
+use super::circumstances::Room;
 use super::note::NoteText;
 use super::run::{Check, RunReport};
 use super::run_text::{self, Warning};
@@ -46,6 +47,8 @@ impl RunScreen {
         blocks.push(checker_lines(report, width));
         blocks.extend(run_text::figure_tables(report).map(|table| split_lines(&table)));
         blocks.extend(run_text::evidence(report).map(|shown| split_lines(&shown)));
+        blocks.push(run_text::circumstances(report, Room::FOR_NODES));
+        blocks.retain(|block| !block.is_empty());
 
         let mut verdict = output::wrap_line(&figures(report), width);
         let sentence = run_text::verdict_with_reason(report);
@@ -158,7 +161,7 @@ fn checker_lines(report: &RunReport, width: usize) -> Vec<String> {
             Some(reason) if report.reason.is_none() => format!("{}: {reason}", check.about),
             _ => check.about.clone(),
         };
-        lines.extend(wrap_beside(&label, &text, width));
+        lines.extend(wrap_beside(&label, &report.hosts.label_in(&text), width));
     }
     lines
 }

@@ -10,6 +10,7 @@ use tabled::settings::object::Columns;
 use tribunal_histories::Value;
 use tribunal_nemesis::{Cut, Outcome};
 
+use super::circumstances::Room;
 use super::counts::{Latencies, OUTAGE, OpCounts};
 use super::note::NoteText;
 use super::run::{CheckTable, RunNote, RunReport};
@@ -56,6 +57,10 @@ pub fn show(report: &RunReport) -> String {
     }
     for shown in evidence(report) {
         let _ = writeln!(text, "{shown}\n");
+    }
+    let leads = circumstances(report, Room::VERBOSE);
+    if !leads.is_empty() {
+        let _ = writeln!(text, "{}\n", leads.join("\n"));
     }
     if let Some(lines) = &report.lines {
         let _ = writeln!(text, "\n{lines}\n");
@@ -104,7 +109,8 @@ pub fn figure_tables(report: &RunReport) -> impl Iterator<Item = String> {
 pub fn evidence(report: &RunReport) -> impl Iterator<Item = String> {
     report.checks.iter().filter_map(|check| {
         let shown = check.shown.as_ref()?.trim_end();
-        let says = check.says.as_ref().map(|says| format!("{says}\n"));
+        let says = check.says.as_ref().map(|says| report.hosts.label_in(says));
+        let says = says.map(|says| format!("{says}\n"));
         let says = says.unwrap_or_default();
         Some(format!(
             "{}: {}\n{says}{shown}",
@@ -113,10 +119,17 @@ pub fn evidence(report: &RunReport) -> impl Iterator<Item = String> {
     })
 }
 
+/// The faults and the log lines around the violation.
+pub fn circumstances(report: &RunReport, room: Room) -> Vec<String> {
+    let all = report.checks.iter().flat_map(|it| &it.circumstances);
+    all.flat_map(|it| it.lines(&report.hosts, room, output::width()))
+        .collect()
+}
+
 pub fn verdict_with_reason(report: &RunReport) -> String {
     let says = report.checks.iter().find_map(|check| check.says.as_ref());
     match report.reason.as_ref().or(says) {
-        Some(reason) => format!("{}: {reason}", report.verdict),
+        Some(reason) => format!("{}: {}", report.verdict, report.hosts.label_in(reason)),
         None => report.verdict.to_string(),
     }
 }
@@ -155,6 +168,11 @@ pub fn warnings(report: &RunReport) -> Vec<Warning> {
             )),
             is_about_coverage: false,
         });
+    }
+
+    for warning in &mut warnings {
+        let (NoteText::Whole(text) | NoteText::Parts { finding: text, .. }) = &mut warning.text;
+        *text = report.hosts.label_in(text);
     }
     warnings
 }
@@ -243,7 +261,7 @@ fn fault_table(report: &RunReport) -> String {
         let mut row = vec![
             fault.id.to_string(),
             name.join(" "),
-            fault.targets.join(" "),
+            report.hosts.label_in(&fault.targets.join(" ")),
             format!("{began:.2} s"),
             lasted.map_or("–".to_owned(), |lasted| format!("{lasted:.2} s")),
             match fault.evidence.facts.get(OUTAGE) {
@@ -279,7 +297,7 @@ fn version_table(report: &RunReport) -> String {
     rows.push_record(["node", "version", "from", "until", "answered"]);
     for span in &report.versions {
         rows.push_record([
-            span.node.clone(),
+            report.hosts.label(&span.node),
             span.version.clone(),
             seconds(span.from_ms),
             span.until_ms.map_or("the end".to_owned(), seconds),
@@ -331,6 +349,7 @@ fn check_table(report: &RunReport) -> String {
     for check in &report.checks {
         let reason = check.reason.iter().map(|reason| format!(": {reason}"));
         let said = check.about.clone() + &reason.collect::<String>();
+        let said = report.hosts.label_in(&said);
         rows.push_record([check.checker, &check.verdict.to_string(), &said]);
     }
     output::table(rows)

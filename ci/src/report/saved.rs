@@ -11,12 +11,14 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Deserializer};
+use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value as Json;
 use tribunal_nemesis::Outcome;
 
+use super::circumstances::Circumstances;
 use super::counts::{OUTAGE, OpCounts};
 use super::files::{CRASHES, VERDICT};
+use super::hosts::Hosts;
 use super::phase::Phase;
 use super::run::Leadership;
 use super::saved_path::SavedProperty;
@@ -44,6 +46,10 @@ pub struct SavedReport {
     pub seed: Option<u64>,
     #[serde(deserialize_with = "or_default")]
     pub nodes: Option<u64>,
+    #[serde(deserialize_with = "or_default")]
+    pub hosts: Hosts,
+    #[serde(deserialize_with = "or_default")]
+    pub services: Vec<SavedService>,
     #[serde(deserialize_with = "or_default")]
     pub workload: String,
     pub began_unix_ms: Option<u64>,
@@ -94,8 +100,19 @@ pub struct SavedCheck {
     pub says: Option<String>,
     #[serde(deserialize_with = "witness_fields")]
     pub witness: WitnessFields,
+    #[serde(deserialize_with = "or_default")]
+    pub circumstances: Option<Circumstances>,
     /// The crash that left the disk.
     crash: Option<String>,
+}
+
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+#[serde(default)]
+pub struct SavedService {
+    pub name: String,
+    pub nodes: Vec<String>,
+    /// Whether it only prepares the others, and then exits.
+    pub once: bool,
 }
 
 /// A fault. Its kind stays text, because it may come from a manifest that is gone.
@@ -204,6 +221,10 @@ impl SavedReport {
         let is_inside = |it: &&SavedPhase| it.phase.is_some_and(|phase| phases.contains(&phase));
         let inside = self.phases.iter().filter(is_inside);
         inside.map(|it| it.ok + it.fail + it.info).sum()
+    }
+
+    pub fn circumstances(&self) -> Option<&Circumstances> {
+        self.checks.iter().find_map(|it| it.circumstances.as_ref())
     }
 
     pub fn load_phase(&self) -> Option<&SavedPhase> {

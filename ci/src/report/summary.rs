@@ -13,6 +13,7 @@ use super::assertions::AssertionTotal;
 use super::counts::OpCounts;
 use super::coverage::Coverage;
 use super::files::CAMPAIGN;
+use super::hosts::Hosts;
 use super::run::{Check, RunNote, RunReport, ThinKind};
 use crate::program;
 use crate::terminal::exit::Conclusion;
@@ -117,6 +118,8 @@ pub struct ResultRow {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub seed: Option<u64>,
     pub why: String,
+    #[serde(skip_serializing_if = "Hosts::is_empty")]
+    pub hosts: Hosts,
     pub operations: OpCounts,
     /// How many faults had an effect, and their kinds.
     pub faults: String,
@@ -390,7 +393,7 @@ impl Summary {
                 1 => String::new(),
                 count => format!(", {count} runs"),
             };
-            let why = &runs[0].why;
+            let why = runs[0].why_with_hosts();
             let _ = writeln!(text, "{verdict}: {system}: {kind}{count}\n    {why}");
             for row in runs.iter().take(alike_max) {
                 let _ = writeln!(text, "    {}: {}", row.title(), row.replay);
@@ -462,6 +465,7 @@ impl ResultRow {
             name: String::new(),
             seed: Some(report.seed),
             why: said.or_else(|| report.reason.clone()).unwrap_or_default(),
+            hosts: report.hosts.clone(),
             operations: report.operations,
             faults: format!("{} of {}", effective.count(), report.faults.len()),
             struck: joined(struck, ", "),
@@ -470,6 +474,10 @@ impl ResultRow {
             run: report.run.clone(),
             replay: report.replay.clone(),
         }
+    }
+
+    pub fn why_with_hosts(&self) -> String {
+        self.hosts.label_in(&self.why)
     }
 
     pub fn title(&self) -> String {

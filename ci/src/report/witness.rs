@@ -28,6 +28,9 @@ pub struct WitnessFields {
     /// The time of a violation that is no part of the history, in milliseconds since the run began.
     #[serde(deserialize_with = "or_default")]
     pub at_ms: Option<u64>,
+    /// The beginning of the test that failed then.
+    #[serde(deserialize_with = "or_default")]
+    pub began_ms: Option<u64>,
     /// The edges of a cycle.
     #[serde(deserialize_with = "or_default")]
     pub links: Vec<Link>,

@@ -4,6 +4,7 @@
 //! | module | holds |
 //! |---|---|
 //! | [`findings`] | the assertions so far |
+//! | `log_growth` | notes when the lines of logs were written |
 //! | `logs` | compares the lines of logs with the manifest's patterns |
 //! | [`rotation`] | follows the files of a node's logs |
 //! | `sdk_files` | collects the files of the SDKs before another process can truncate them |
@@ -14,6 +15,7 @@
 #[cfg_attr(target_os = "linux", path = "outputs/leases/linux.rs")]
 #[cfg_attr(not(target_os = "linux"), path = "outputs/leases/unsupported.rs")]
 mod leases;
+mod log_growth;
 mod logs;
 pub mod rotation;
 mod sdk_files;
@@ -32,6 +34,7 @@ use tribunal_nemesis::nemesis::FaultGate;
 use tribunal_nemesis::node_name;
 
 use self::leases::LeaseKeeper;
+use self::log_growth::LogIndexer;
 use self::logs::NodeLogs;
 use self::sdk_files::SdkFolder;
 pub use self::sdk_files::WriterEnd;
@@ -97,7 +100,7 @@ impl SdkPoller {
 }
 
 impl OutputWatch {
-    /// Begins to watch the nodes and drivers of a third-party system, before any of them starts.
+    /// Begins to watch the nodes and drivers, before any of them starts.
     pub fn start(
         info: &SystemInfo,
         purpose: Purpose,
@@ -105,12 +108,13 @@ impl OutputWatch {
         plans: &[NodePlan],
     ) -> std::io::Result<Self> {
         let watch = OutputWatch::default();
-        let Some(manifest) = info.manifest() else {
-            return Ok(watch);
-        };
         if purpose.records_calls() {
             return Ok(watch);
         }
+        watch.index_logs(system, plans)?;
+        let Some(manifest) = info.manifest() else {
+            return Ok(watch);
+        };
 
         let mut poller = SdkPoller {
             pause: Duration::ZERO,
@@ -146,6 +150,18 @@ impl OutputWatch {
             })?;
         }
         Ok(watch)
+    }
+
+    /// The logs of nodes that run elsewhere arrive in one piece, after the run.
+    fn index_logs(&self, system: &dyn System, plans: &[NodePlan]) -> std::io::Result<()> {
+        if system.is_elsewhere() {
+            return Ok(());
+        }
+        let mut indexers = Vec::from_iter(plans.iter().map(|plan| LogIndexer::new(system, plan)));
+        self.repeat("index-logs", move |_| {
+            thread::sleep(log_growth::POLL_INTERVAL);
+            indexers.iter_mut().for_each(LogIndexer::poll);
+        })
     }
 
     /// Repeats a step on a thread. Its last time begins after the end of the watch.

@@ -63,10 +63,15 @@ pub async fn check(
     };
 
     let mut check = Check::invalid(name, about, witness, shown);
-    if let Some(mut mistake) = diagnosis::diagnose(&history, &judged, ClientNames::NONE) {
-        if let Some(role) = role(&history, &judged) {
-            mistake.text += &format!(" {role}");
+    if let Some(mut mistake) = diagnosis::find_anomaly(&history, &judged, ClientNames::NONE) {
+        // The node that answered is named only if more than its answer points to it.
+        let role = role(&history, &judged);
+        let has_one_service = plan.system.info.services().count() <= 1;
+        if role.is_some() || has_one_service && diagnosis::is_answer_from_replica(&judged) {
+            let sentence = diagnosis::name_answering_node(&history, &judged);
+            mistake.text.extend(sentence);
         }
+        mistake.text.extend(role.map(|role| format!(" {role}")));
         check = check.saying(mistake);
     }
     let refutation = Refutation {

@@ -52,6 +52,7 @@ pub fn summarize(
         system: plan.system.name().to_owned(),
         bug: plan.system.bug.clone(),
         nodes: plan.system.nodes,
+        hosts: plan.hosts(),
         workload: plan.load.workload.name.to_owned(),
         sizes: plan.load.sizes.to_string(),
         seed: plan.seed,

@@ -4,8 +4,8 @@ use super::circumstances::describe_node;
 use super::history::{self, Refutation};
 use super::live::{self, LiveResult};
 use super::{
-    activity, assertions, contract, detection, liveness, node_ends, overload, own_check, own_tests,
-    replicas, summary, termination, time_limit, traces,
+    activity, assertions, contract, detection, leads, liveness, node_ends, overload, own_check,
+    own_tests, replicas, summary, termination, time_limit, traces,
 };
 use crate::campaign::Plan;
 use crate::campaign::folder::RunFolder;
@@ -54,7 +54,8 @@ pub async fn judge_run(
         contract::unpromised_kinds(&plan.system, &record.schedule, &record.course.faults);
     contract::excuse_violations(&mut checks, plan.system.name(), &unpromised);
 
-    let report = summary::summarize(plan, record, live, folder, checks, unpromised);
+    let mut report = summary::summarize(plan, record, live, folder, checks, unpromised);
+    leads::add_to(&mut report, record, refutation.as_ref(), folder);
     Ok(Judgement { report, refutation })
 }
 

@@ -78,7 +78,8 @@ fn add_history_page(
         return;
     };
 
-    let sentence = check.says.clone().unwrap_or_default();
+    let sentence = check.says.as_deref().unwrap_or_default();
+    let sentence = report.hosts.label_in(sentence);
     let about = history_page::page_info(plan, folder.shown());
     let Ok(page) = HistoryPage::new(&refutation.history, proof, sentence, about) else {
         return;

@@ -29,7 +29,7 @@ use super::html::{
 use crate::campaign::Plan;
 use crate::program;
 use crate::terminal::output;
-use crate::terminal::output::shell_path;
+use crate::terminal::output::{joined, shell_path};
 
 /// Identifies a page of ours. No other file is ever overwritten.
 const MARKER: &str = "<!doctype html>\n<!-- A refuted history, drawn by tribunal. -->\n";
@@ -92,6 +92,11 @@ pub fn page_info(plan: &Plan, run: &Path) -> PageInfo {
     facts.extend(plan.system.bug.iter().map(|bug| PageFact::new("bug", bug)));
     facts.push(PageFact::new("seed", plan.seed));
     facts.push(PageFact::new("nodes", plan.system.nodes));
+    let hosts = plan.hosts();
+    if !hosts.is_empty() {
+        let labels = hosts.0.keys().map(|node| hosts.label(node));
+        facts.push(PageFact::new("hosts", joined(labels, ", ")));
+    }
     facts.push(PageFact::new("workload", plan.load.workload.name));
     facts.push(PageFact::new("run", run.display()));
     let (word, program) = (shell_path(run), program::name());

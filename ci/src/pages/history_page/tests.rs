@@ -32,7 +32,7 @@ fn page_of(history: &History, about: PageInfo) -> HistoryPage {
     HistoryPage::new(
         history,
         proof,
-        explain_proof(history, proof, ClientNames::NONE).text,
+        explain_proof(history, proof, &[], ClientNames::NONE).text,
         about,
     )
     .expect("it was judged")
@@ -159,7 +159,7 @@ fn of_transactions(value: &str) -> HistoryPage {
     let judged = checker.judge(&history, None, None, Limits::default());
     let judged = judged.expect("transactions");
     let proof = judged.proof().expect("a proof");
-    let says = explain_proof(&history, proof, ClientNames::NONE).text;
+    let says = explain_proof(&history, proof, &[], ClientNames::NONE).text;
     HistoryPage::new(&history, proof, says, PageInfo::default()).expect("it was judged")
 }
 

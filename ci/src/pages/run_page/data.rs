@@ -17,7 +17,7 @@ use tribunal_nemesis::Outcome;
 use crate::report::outages::OutageLog;
 use crate::report::phase::Phase;
 use crate::report::run::Leadership;
-use crate::report::saved::{SavedFault, SavedReport};
+use crate::report::saved::{SavedFault, SavedReport, SavedService};
 use crate::terminal::output::joined;
 
 const OPERATIONS_MAX: usize = 100_000;
@@ -53,6 +53,8 @@ pub struct PlotData {
     pub parts: Vec<TimeBucket>,
     pub faults: Vec<PlotFault>,
     pub leaders: Vec<Leadership>,
+    /// Those that run all the time. Empty for a system with one kind of node.
+    pub services: Vec<SavedService>,
     /// Outages while no fault was active.
     pub outages: Vec<PlotOutage>,
     /// When the first race of clients ended, and when the final reads began, in milliseconds. No
@@ -81,6 +83,8 @@ pub struct PlotFault {
     pub kind: String,
     /// The kind, with its shape and targets.
     pub label: String,
+    /// Nodes, or edges such as `app->db`.
+    pub targets: Vec<String>,
     pub from_ms: f64,
     pub until_ms: Option<f64>,
     pub effective: bool,
@@ -194,6 +198,7 @@ pub fn from_events(
         faults,
         outages,
         leaders: report.leaders.clone(),
+        services: Vec::from_iter(report.services.iter().filter(|it| !it.once).cloned()),
         pressure_end_ms: pressure_end.map(ms),
         final_reads_ms: final_reads.map(ms),
         refuted: refuted_ns.map(ms),
@@ -290,10 +295,12 @@ fn faults(report: &SavedReport, outages: &OutageLog) -> Vec<PlotFault> {
         let (from, until) = (fault.began_ns, fault.healed_ns);
         let how = [&fault.fault, &fault.shape, &fault.clock, &fault.error];
         let words = how.into_iter().chain(&fault.targets);
+        let label = joined(words.filter(|word| !word.is_empty()), " ");
         let evidence = [&fault.evidence.says, &fault.reason].into_iter();
         PlotFault {
             kind: fault.fault.clone(),
-            label: joined(words.filter(|word| !word.is_empty()), " "),
+            label: report.hosts.label_in(&label),
+            targets: fault.targets.clone(),
             from_ms: ms(from),
             until_ms: until.map(ms),
             effective: fault.effective,
@@ -481,6 +488,7 @@ mod tests {
         let fault = |from_ms: f64, until_ms: f64| PlotFault {
             kind: "kill".to_owned(),
             label: "kill n1".to_owned(),
+            targets: Vec::new(),
             from_ms,
             until_ms: Some(until_ms),
             effective: true,

@@ -1,23 +1,35 @@
-//! The nodes' logs around a violation if lines have a time, otherwise their end.
+//! The nodes' logs: each around a violation or at its end, and all merged for the seconds that matter.
 
-use std::fs::File;
-use std::io::{Read, Seek, SeekFrom};
+use std::collections::HashMap;
+use std::ops::Range;
 use std::path::Path;
 
 use serde::Serialize;
-use tribunal_adapter::log_times as times;
+use tribunal_adapter::log_kinds::{kind_of, message_of};
 
+use crate::report::circumstances::cut;
+use crate::report::node_logs::{LogLine, LogTime, node_folders};
 use crate::report::saved::SavedReport;
 
-/// The number of lines, and their maximum length.
-const LINES: (usize, usize) = (40, 300);
+const EXCERPT_LINES: usize = 40;
+const LINE_LENGTH_MAX: usize = 300;
 
-/// How many bytes are read at the end of a log, and at its beginning.
-const BYTES_MAX: u64 = 1 << 22;
-const BYTES_FIRST: u64 = 1 << 14;
+/// A huge log is read for this long before and after the violation.
+const AROUND_MS: LogTime = 1_000;
+
+/// The merged lines of one node, and those of one kind among them.
+const MERGED_MAX: usize = 100;
+const REPEATS_MAX: u64 = 3;
+
+#[derive(Default, Serialize)]
+pub struct RunLogs {
+    logs: Vec<LogExcerpt>,
+    /// In the order of time.
+    merged_lines: Vec<MergedLine>,
+}
 
 #[derive(Debug, PartialEq, Serialize)]
-pub struct LogExcerpt {
+struct LogExcerpt {
     node: String,
     /// Whether the lines are those around a violation.
     is_around: bool,
@@ -26,53 +38,86 @@ pub struct LogExcerpt {
     lines: Vec<String>,
 }
 
-/// Reads the logs of a run. `refuted` is the time of the violation in milliseconds since the
-/// history began. The report has the time of day of that beginning.
-pub fn read(folder: &Path, report: &SavedReport, refuted: Option<f64>) -> Vec<LogExcerpt> {
-    let began = report.began_unix_ms.unwrap_or_default() as f64;
-    let nodes = 1..=report.nodes.unwrap_or_default();
-    let logs = nodes.filter_map(|node| {
-        let path = folder.join("nodes").join(node.to_string()).join("log");
-        let length = std::fs::metadata(&path).ok()?.len();
-        let first = read_range(&path, 0, BYTES_FIRST).ok()?;
-        let text = read_range(&path, length.saturating_sub(BYTES_MAX), BYTES_MAX).ok()?;
-        let first = first.lines().find_map(|it| times::parse_time(it, began));
-        let ahead = first.map_or(0.0, |first| times::utc_offset(first, began));
-        let moment = refuted.map(|after| began + after + ahead);
-        Some(LogExcerpt::new(format!("n{node}"), &text, moment))
-    });
-    logs.filter(|log| !log.lines.is_empty()).collect()
+#[derive(Serialize)]
+struct MergedLine {
+    at_ms: LogTime,
+    node: String,
+    text: String,
+    /// The number of later lines of this kind that are left out.
+    more: u64,
 }
 
-fn read_range(path: &Path, from: u64, length: u64) -> std::io::Result<String> {
-    let mut file = File::open(path)?;
-    file.seek(SeekFrom::Start(from))?;
-    let mut bytes = Vec::new();
-    file.take(length).read_to_end(&mut bytes)?;
-    Ok(String::from_utf8_lossy(&bytes).into_owned())
+/// Reads the logs of a run. `refuted` is the time of the violation in milliseconds since the
+/// history began. The report has the time of day of that beginning.
+pub fn read(folder: &Path, report: &SavedReport, refuted: Option<f64>) -> RunLogs {
+    let close_times = report.circumstances().map(|it| it.close_ranges());
+    let close_times = close_times.unwrap_or_default();
+    // Only a verdict says when the history began.
+    let moment = report.began_unix_ms.and(refuted).map(|ms| ms as LogTime);
+    let around = moment.map(|at| at.saturating_sub(AROUND_MS)..at.saturating_add(AROUND_MS));
+    let wanted = Vec::from_iter(around.into_iter().chain(close_times.clone()));
+
+    let mut all = RunLogs::default();
+    for node in node_folders(folder) {
+        let log = node.read_log(report.began_unix_ms.unwrap_or_default(), &wanted);
+        let close = lines_during(&node.name, &log.lines, &close_times);
+        all.merged_lines.extend(close);
+        if !log.lines.is_empty() {
+            all.logs
+                .push(LogExcerpt::new(node.name, &log.lines, moment));
+        }
+    }
+    all.merged_lines.sort_by_key(|line| line.at_ms);
+    all
+}
+
+/// The first few lines of each kind. If these are too many, those of the rarest kinds stay.
+fn lines_during(node: &str, lines: &[LogLine], times: &[Range<LogTime>]) -> Vec<MergedLine> {
+    let mut counts: HashMap<String, u64> = HashMap::new();
+    let mut kept = Vec::new();
+    for line in lines {
+        let is_wanted = |at_ms: &LogTime| times.iter().any(|time| time.contains(at_ms));
+        let Some(at_ms) = line.at_ms.filter(is_wanted) else {
+            continue;
+        };
+        let kind = kind_of(&line.text);
+        let count = counts.entry(kind.clone()).or_default();
+        *count += 1;
+        if *count <= REPEATS_MAX {
+            kept.push((kept.len(), at_ms, &line.text, kind, *count));
+        }
+    }
+
+    kept.sort_by_cached_key(|(.., kind, _)| counts[kind]);
+    kept.truncate(MERGED_MAX);
+    kept.sort_by_key(|(place, ..)| *place);
+    let merged = kept.into_iter().map(|(_, at_ms, text, kind, number)| {
+        let is_last = number == REPEATS_MAX;
+        MergedLine {
+            at_ms,
+            node: node.to_owned(),
+            text: cut(&message_of(text), LINE_LENGTH_MAX),
+            more: if is_last { counts[&kind] - number } else { 0 },
+        }
+    });
+    merged.collect()
 }
 
 impl LogExcerpt {
-    fn new(node: String, text: &str, moment: Option<f64>) -> LogExcerpt {
-        let lines = text.lines().filter(|line| !line.trim().is_empty());
-        let lines: Vec<&str> = lines.collect();
-        let time = |line: &&str| times::parse_time(line, moment.unwrap_or_default());
+    fn new(node: String, lines: &[LogLine], moment: Option<LogTime>) -> LogExcerpt {
         let around = moment.and_then(|moment| {
-            let is_before = |line: &&str| time(line).is_some_and(|at| at <= moment);
-            let before = lines.iter().rposition(is_before)?;
-            // Lines without a time belong to the previous line.
-            let after = lines[before + 1..].iter();
-            let last = before + after.take_while(|line| time(line).is_none()).count();
+            let is_before = |line: &LogLine| line.at_ms.is_some_and(|at| at <= moment);
             // Most of the lines shown come before the violation.
-            Some(last.saturating_sub(3 * LINES.0 / 4))
+            let last = lines.iter().rposition(is_before)?;
+            Some(last.saturating_sub(3 * EXCERPT_LINES / 4))
         });
-        let from = around.unwrap_or(lines.len().saturating_sub(LINES.0));
-        let shown = lines.iter().skip(from).take(LINES.0);
-        let shown = shown.map(|line| line.chars().take(LINES.1).collect());
+        let from = around.unwrap_or(lines.len().saturating_sub(EXCERPT_LINES));
+        let shown = lines.iter().skip(from).take(EXCERPT_LINES);
+        let shown = shown.map(|line| line.text.chars().take(LINE_LENGTH_MAX).collect());
         LogExcerpt {
             node,
             is_around: around.is_some(),
-            is_timed: around.is_some() || lines.iter().any(|line| time(line).is_some()),
+            is_timed: lines.iter().any(|line| line.at_ms.is_some()),
             lines: shown.collect(),
         }
     }
@@ -80,31 +125,33 @@ impl LogExcerpt {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
+    use crate::report::node_logs::tests::write_log;
 
     #[test]
-    fn lines_around_a_moment_are_shown_where_their_times_are_known() {
-        let line =
-            |second: usize| format!("1970-01-01T00:{:02}:{:02}.000Z x", second / 60, second % 60);
-        let text = (0..600).map(line).collect::<Vec<_>>().join("\n");
-        let log = LogExcerpt::new("n1".into(), &text, Some(100_500.0));
-        assert!(log.is_around && log.lines.contains(&line(100)) && log.lines.contains(&line(101)));
-        let log = LogExcerpt::new("n1".into(), &text, None);
-        assert_eq!(log.lines.last(), Some(&line(599)));
-    }
+    fn logs_are_shown_around_the_violation_and_merged_without_their_repeats() {
+        let run = tempfile::tempdir().unwrap();
+        let served = Vec::from_iter((0..600).map(|it| (it * 10, format!("served {it}"))));
+        write_log(run.path(), "app-1", &served);
+        write_log(run.path(), "db", &[(5, "up"), (1_015, "oops")]);
+        let check = json!({ "circumstances": { "close_times": [[1_000, 1_100]] } });
+        let report = json!({ "began_unix_ms": 0, "checks": [check] });
+        let report = serde_json::from_value(report).unwrap();
 
-    #[test]
-    fn lines_without_a_time_belong_to_the_one_before() {
-        let mut lines = vec![
-            "1970/01/01 00:00:01 up".to_owned(),
-            "1970/01/01 00:00:02 panic".to_owned(),
+        let all = read(run.path(), &report, Some(3_005.0));
+        let merged = Vec::from_iter(all.merged_lines.iter().map(|it| (&*it.text, it.more)));
+        let expected = [
+            ("served 100", 0),
+            ("served 101", 0),
+            ("oops", 0),
+            ("served 102", 7),
         ];
-        lines.extend((0..100).map(|frame| format!("  frame {frame}")));
-        lines.extend((3..60).map(|second| format!("1970/01/01 00:00:{second:02} later")));
-        let log = LogExcerpt::new("n1".into(), &lines.join("\n"), Some(2_500.0));
-        assert!(log.is_around && log.lines.contains(&"  frame 99".to_owned()));
-        assert!(log.lines.contains(&"1970/01/01 00:00:03 later".to_owned()));
-        let log = LogExcerpt::new("n1".into(), "up\ndown", Some(2_500.0));
-        assert!(!log.is_around && !log.is_timed);
+        assert_eq!(merged, expected);
+        assert!(all.logs[0].is_around && all.logs[0].lines[30] == "served 300");
+
+        let ends = read(run.path(), &SavedReport::default(), None);
+        assert_eq!(ends.logs[0].lines.last().unwrap(), "served 599");
     }
 }

@@ -5,11 +5,12 @@
 //! | file | holds |
 //! |---|---|
 //! | [`data`] | the data for the plots, from the history |
-//! | [`logs`] | the nodes' logs around a violation |
+//! | [`logs`] | the nodes' logs around a violation, each alone and merged |
 //! | [`terminal`] | rate, latency and faults as lines of block characters |
 //! | [`partial`] | a run without a verdict |
 //! | `run.*` | the page |
 //! | `plots.js`, `tables.js` | the synchronised plots, and the tables |
+//! | `map.js`, `leads.js` | the services with their edges; the faults and log lines around a violation |
 //!
 //! Like [the page of a refuted history](super::history_page), which becomes a part of it, the report is a
 //! single file that loads nothing, and data from a run is never markup.
@@ -29,29 +30,39 @@ use serde_json::Value as Json;
 use tribunal_histories::History;
 
 use self::data::PlotData;
-use self::logs::LogExcerpt;
+use self::logs::RunLogs;
 pub use self::terminal::sparkline;
 use super::html::{FOREIGN_TEXT, document, escape, fill_template, script_json};
 use super::messages;
+use crate::report::circumstances::Circumstances;
 use crate::report::files::{HISTORY, PAGE, VERDICT};
+use crate::report::hosts::Hosts;
 use crate::report::saved::SavedReport;
 use crate::terminal::exit::usage;
 use crate::terminal::output;
 
 const BODY: &str = include_str!("run.html");
 const STYLE: &str = include_str!("run.css");
-const SCRIPTS: [&str; 3] = [
+const SCRIPTS: [&str; 5] = [
     FOREIGN_TEXT,
     include_str!("plots.js"),
     include_str!("tables.js"),
+    include_str!("map.js"),
+    include_str!("leads.js"),
 ];
+
+/// The fields of a report that hold our own sentences.
+const SENTENCES: [&str; 4] = ["says", "about", "reason", "notes"];
 
 /// The data for the page's scripts.
 #[derive(Serialize)]
 struct PageData<'a> {
     verdict: &'a Json,
     gathered: &'a PlotData,
-    logs: Vec<LogExcerpt>,
+    #[serde(flatten)]
+    logs: RunLogs,
+    /// The sentence above the faults around the violation.
+    fault_heading: Option<String>,
 }
 
 /// Everything that the report shows.
@@ -74,7 +85,10 @@ impl RunPage {
         };
 
         let report = SavedReport::deserialize(&report_json).map_err(unreadable)?;
-        let plots = data::read(&folder.join(HISTORY), &report)?;
+        let mut plots = data::read(&folder.join(HISTORY), &report)?;
+        if report.services.is_empty() {
+            plots.services = partial::services(folder);
+        }
         Ok(RunPage {
             report,
             report_json,
@@ -107,12 +121,22 @@ impl RunPage {
         output::write_atomic(page, &text).with_context(|| format!("write {}", page.display()))
     }
 
+    /// The report with the host of each node in its sentences.
+    fn report_with_hosts(&self) -> Json {
+        let mut report = self.report_json.clone();
+        if !self.report.hosts.is_empty() {
+            label_sentences(&mut report, &self.report.hosts, false);
+        }
+        report
+    }
+
     fn render(&self, folder: &Path) -> String {
         let report = &self.report;
         let data = script_json(&PageData {
-            verdict: &self.report_json,
+            verdict: &self.report_with_hosts(),
             gathered: &self.plots,
             logs: logs::read(folder, report, self.plots.refuted),
+            fault_heading: report.circumstances().map(Circumstances::fault_heading),
         });
         let title = match report.seed.zip(report.verdict) {
             Some((seed, verdict)) => format!("{} with seed {seed}: {verdict}", report.system),
@@ -143,5 +167,23 @@ impl RunPage {
         ];
         let body = fill_template(BODY, &parts);
         document(&title, STYLE, &body, &SCRIPTS.concat())
+    }
+}
+
+fn label_sentences(value: &mut Json, hosts: &Hosts, is_sentence: bool) {
+    match value {
+        Json::String(text) if is_sentence => *text = hosts.label_in(text),
+        Json::Array(items) => {
+            for item in items {
+                label_sentences(item, hosts, is_sentence);
+            }
+        }
+        // A witness has the user's values.
+        Json::Object(fields) => {
+            for (name, field) in fields.iter_mut().filter(|(name, _)| *name != "witness") {
+                label_sentences(field, hosts, SENTENCES.contains(&name.as_str()));
+            }
+        }
+        _ => {}
     }
 }

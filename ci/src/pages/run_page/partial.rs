@@ -11,7 +11,8 @@ use crate::pages::history_page::plain_text;
 use crate::program;
 use crate::report::counts::OpCounts;
 use crate::report::files::HISTORY;
-use crate::report::saved::or_default;
+use crate::report::node_logs::{NodeFolder, node_folders};
+use crate::report::saved::{SavedService, or_default};
 use crate::terminal::exit::{Conclusion, read_error};
 use crate::terminal::output::shell_path;
 
@@ -65,6 +66,19 @@ pub fn of_run(folder: &Path) -> anyhow::Result<Json> {
         }),
         ..PartialReport::new(&history, folder, reason)?
     }))
+}
+
+/// Stands in for the services of a run without a verdict: each node with a name is one.
+pub fn services(folder: &Path) -> Vec<SavedService> {
+    let named = node_folders(folder)
+        .into_iter()
+        .filter(NodeFolder::has_name);
+    let as_service = |node: NodeFolder| SavedService {
+        name: node.name.clone(),
+        nodes: vec![node.name],
+        once: false,
+    };
+    named.map(as_service).collect()
 }
 
 /// Returns a report for a history without a campaign.

@@ -1,7 +1,10 @@
 // The plots: one canvas, one stretch of time, which everything on it shares.
 
-const { verdict, gathered, logs } = JSON.parse(document.getElementById('data').textContent);
+const { verdict, gathered, logs, merged_lines: mergedLines, fault_heading: faultHeading } = JSON.parse(document.getElementById('data').textContent);
 const byId = id => document.getElementById(id);
+
+const withHost = node => (Object.hasOwn(verdict.hosts ?? {}, node) ? `${node} (${verdict.hosts[node]})` : node);
+const isEdge = target => target.includes('->');
 
 const count = gathered.begins.length;
 const begins = new Float64Array(count);
@@ -23,17 +26,40 @@ const shown = { outcomes: [true, true, true], function: -1, node: -1, key: -1, p
 const canvas = byId('plots');
 const paint = canvas.getContext('2d');
 
-// Above the plots there is a lane for the leaders, and one for each kind of fault. Each kind has
-// a colour of its own, which none of the outcomes has.
+// Above the plots there is a lane for the leaders, and one for each kind of fault. A system of
+// services has one for each node instead, and for each edge that a fault has hit. Each kind has a
+// colour of its own, which none of the outcomes has.
 const LANE = 15;
 const HUES = [265, 160, 320, 90, 190, 55, 235, 130];
 const kinds = [...new Set(gathered.faults.map(fault => fault.kind))];
 const USUAL = ['kill', 'pause', 'partition'];
 const hue = kind => HUES[(USUAL.includes(kind) ? USUAL.indexOf(kind) : USUAL.length + kinds.indexOf(kind)) % HUES.length];
 
-// Left of the plots stand their scales, and the kinds of faults.
-const LEFT = 74;
-const lanes = gathered.leaders.length > 0 ? ['leader', ...kinds] : kinds;
+const namedNodes = gathered.services.flatMap(service => service.nodes);
+
+function lanesOf({ kind, targets }) {
+  const hit = targets.filter(target => namedNodes.includes(target) || isEdge(target));
+  return hit.length > 0 ? hit : [kind];
+}
+
+function leaderLane(node) {
+  const service = gathered.services.find(({ nodes }) => nodes.includes(node));
+  return service ? `${service.name} leader` : 'leader';
+}
+
+const faultLanes = gathered.faults.flatMap(lanesOf);
+const lanes = [...new Set([
+  ...gathered.leaders.map(({ node }) => leaderLane(node)),
+  ...namedNodes,
+  ...faultLanes.filter(isEdge).sort(),
+  ...faultLanes,
+])];
+
+// Left of the plots stand their scales, and the names of the lanes.
+const FONT = '11px system-ui, sans-serif';
+paint.font = FONT;
+const widestLane = Math.max(0, ...lanes.map(name => paint.measureText(name).width));
+const LEFT = Math.round(Math.max(74, Math.min(widestLane + 12, 220, window.innerWidth / 3)));
 const TOP = 8 + lanes.length * LANE;
 const PANELS = [
   { name: 'latency', from: TOP, height: 270 },
@@ -103,33 +129,58 @@ function text(words, at, y, colour = colours.muted, align = 'left') {
   paint.fillText(words, at, y);
 }
 
-function drawFaults() {
-  const { from, height } = PANELS.at(-1);
-  const free = lanes.map(() => 0);
-  lanes.forEach((name, lane) => text(name, LEFT - 6, 12 + lane * LANE, colours.muted, 'right'));
+// Names that differ only at their end, as the nodes of a service do, stay different.
+function withoutMiddle(name, kept) {
+  return kept >= name.length ? name : `${name.slice(0, Math.ceil(kept / 2))}…${name.slice(name.length - Math.floor(kept / 2))}`;
+}
+
+function fitted(name, room) {
+  let kept = name.length;
+  while (kept > 2 && paint.measureText(withoutMiddle(name, kept)).width > room) kept -= 1;
+  return withoutMiddle(name, kept);
+}
+
+function drawLanes() {
+  lanes.forEach((name, lane) => {
+    text(fitted(name, LEFT - 8), LEFT - 6, 12 + lane * LANE, colours.muted, 'right');
+    paint.fillStyle = colours.line;
+    if (namedNodes.length > 0) paint.fillRect(LEFT, 8 + lane * LANE, width() - LEFT - 8, 1);
+  });
   // Later epochs come last, and cover a leader that has not heard of them.
   for (const { node, from_ms: begins, until_ms: ends } of gathered.leaders) {
     const [left, right] = [Math.max(x(begins), LEFT), Math.min(x(ends ?? whole), width())];
     if (right <= left) continue;
-    paint.clearRect(left - 1, 2, right - left + 1, LANE - 3);
+    const top = 2 + lanes.indexOf(leaderLane(node)) * LANE;
+    paint.clearRect(left - 1, top, right - left + 1, LANE - 3);
     paint.fillStyle = colours.line;
-    paint.fillRect(left, 2, right - left, LANE - 3);
-    if (paint.measureText(node).width + 4 < right - left) text(node, left + 3, 12, colours.ink);
+    paint.fillRect(left, top, right - left, LANE - 3);
+    const name = [withHost(node), node].find(words => paint.measureText(words).width + 4 < right - left);
+    if (name) text(name, left + 3, top + 10, colours.ink);
   }
-  for (const { kind, label, from_ms: begins, until_ms: ends } of gathered.faults) {
+}
+
+function drawFaults() {
+  const { from, height } = PANELS.at(-1);
+  const free = lanes.map(() => 0);
+  for (const fault of gathered.faults) {
+    const { kind, label, from_ms: begins, until_ms: ends } = fault;
     const [left, right] = [x(begins), x(ends ?? whole)];
     if (right < LEFT || left > width()) continue;
     const begin = Math.max(left, LEFT);
     const wide = Math.max(right - begin, 1);
-    const lane = lanes.indexOf(kind);
     paint.fillStyle = `hsl(${hue(kind)} 60% 50% / 0.1)`;
     paint.fillRect(begin, TOP, wide, from + height - TOP);
-    paint.fillStyle = `hsl(${hue(kind)} 60% 50% / 0.45)`;
-    paint.fillRect(begin, 2 + lane * LANE, wide, LANE - 3);
-    const struck = label.slice(kind.length).trim();
-    if (begin >= free[lane]) {
-      text(struck, begin + 3, 12 + lane * LANE, colours.ink);
-      free[lane] = begin + paint.measureText(struck).width + 8;
+    for (const name of lanesOf(fault)) {
+      const lane = lanes.indexOf(name);
+      // A bar says what the name of its lane does not.
+      const words = name === kind ? label.slice(kind.length).trim() : kind;
+      const length = paint.measureText(words).width;
+      if (begin >= free[lane]) paint.clearRect(begin, 2 + lane * LANE, Math.max(wide, length + 5), LANE - 3);
+      paint.fillStyle = `hsl(${hue(kind)} 60% 50% / 0.45)`;
+      paint.fillRect(begin, 2 + lane * LANE, wide, LANE - 3);
+      if (begin < free[lane]) continue;
+      text(words, begin + 3, 12 + lane * LANE, colours.ink);
+      free[lane] = begin + length + 8;
     }
   }
   for (const { from_ms: begins, until_ms: ends } of gathered.outages) {
@@ -296,8 +347,9 @@ function draw() {
   canvas.width = width() * ratio;
   canvas.height = canvas.clientHeight * ratio;
   paint.setTransform(ratio, 0, 0, ratio, 0, 0);
-  paint.font = '11px system-ui, sans-serif';
+  paint.font = FONT;
   readColours();
+  drawLanes();
   drawFaults();
   const seen = drawLatencies();
   drawSums();
@@ -379,7 +431,7 @@ function told(i) {
   const node = gathered.nodes[gathered.node_of[i]];
   const words = [theirs(gathered.functions[gathered.function_of[i]])];
   if (key) words.push(' of ', theirs(key));
-  if (node) words.push(' on ', theirs(node));
+  if (node) words.push(' on ', theirs(withHost(node)));
   words.push(` by process ${gathered.process_of[i]}: ${OUTCOMES[gathered.outcomes[i]]} after ${took[i].toFixed(2)} ms`);
   words.push(` at ${(begins[i] / 1000).toFixed(3)} s`);
   return words;

@@ -22,7 +22,8 @@ function table(into, title, names, rows) {
     }
     return row;
   });
-  into.append(element('h2', title), element('div', element('table', [head, ...body]), { className: 'scroll' }));
+  if (title) into.append(element('h2', title));
+  into.append(element('div', element('table', [head, ...body]), { className: 'scroll' }));
 }
 
 function lengthOf(ms) {
@@ -38,6 +39,7 @@ const hasOnlyTests = verdict.workload === 'tests' && verdict.tests !== undefined
 
 const checks = verdict.checks ?? [];
 const broken = checks.filter(check => check.verdict === 'invalid');
+const circumstances = broken.find(check => check.circumstances)?.circumstances;
 const sentence = ({ checker, witness, says }) => {
   const said = witness?.explanation ?? witness?.why ?? witness?.property ?? says;
   return said === undefined ? `${checker} is broken` : `${checker}: ${[said].flat().join('; ')}`;
@@ -54,6 +56,7 @@ for (const [name, value] of [
   ['version', verdict.program && (verdict.program.version ?? 'unknown')],
   ['seed', verdict.seed],
   ['nodes', verdict.nodes],
+  ['hosts', verdict.hosts && Object.keys(verdict.hosts).map(withHost).join(', ')],
   ['lasted', lengthOf((verdict.seconds ?? 0) * 1000)],
   ['operations', `${verdict.operations?.ok} ok, ${verdict.operations?.fail} fail, ${verdict.operations?.info} info`],
   ['longest outage', verdict.seconds_without_ok_max === undefined || hasOnlyTests ? undefined : lengthOf(verdict.seconds_without_ok_max * 1000)],
@@ -89,7 +92,7 @@ function options(id, names, change) {
   select.addEventListener('change', () => { change(Number(select.value)); redraw(); });
 }
 options('by-function', gathered.functions, place => { shown.function = place; });
-options('by-node', gathered.nodes, place => { shown.node = place; });
+options('by-node', gathered.nodes.map(withHost), place => { shown.node = place; });
 options('by-key', gathered.keys, place => { shown.key = place; });
 byId('by-process').addEventListener('input', ({ target }) => {
   shown.process = /^\d+$/.test(target.value.trim()) ? Number(target.value) : -1;
@@ -134,7 +137,7 @@ for (const { from_ms: from, until_ms: until } of hasOnlyTests ? [] : gathered.ou
 const idle = (verdict.faults ?? []).filter(fault => fault.outcome !== 'installed');
 if (idle.length > 0) {
   table(byId('faults'), 'Faults that did not occur', ['fault', 'targets', 'outcome', 'why'], idle.map(fault => ({
-    cells: [[fault.fault, fault.shape].filter(Boolean).join(' '), (fault.targets ?? []).join(' '), fault.outcome, fault.reason ?? ''],
+    cells: [[fault.fault, fault.shape].filter(Boolean).join(' '), (fault.targets ?? []).map(withHost).join(' '), fault.outcome, fault.reason ?? ''],
   })));
 }
 
@@ -164,7 +167,7 @@ table(byId('checks'), 'Assertions', ['assertion', 'result', 'message', 'place'],
 table(byId('faults'), 'Versions', ['node', 'version', 'from', 'until', 'answered'], (verdict.versions ?? []).map(one => ({
   from: one.from_ms,
   until: one.until_ms ?? whole,
-  cells: [one.node, one.version, lengthOf(one.from_ms), one.until_ms === null ? 'the end' : lengthOf(one.until_ms), one.answered],
+  cells: [withHost(one.node), one.version, lengthOf(one.from_ms), one.until_ms === null ? 'the end' : lengthOf(one.until_ms), one.answered],
 })));
 
 table(byId('figures'), 'Operations', ['operation', 'ok', 'fail', 'info', 'p50 ms', 'p95 ms', 'p99 ms', 'max ms'], (verdict.by_operation ?? []).map(one => {
@@ -188,7 +191,7 @@ table(byId('figures'), 'Maintenance', ['command', 'ok', 'failed', 'before a cras
 if (logs.length > 0) {
   byId('logs').append(element('h2', logs.some(log => log.is_around) ? 'Logs at the time of the violation' : 'The last lines of the logs'));
   for (const { node, lines, is_timed: isTimed } of logs) {
-    const title = gathered.refuted === null || isTimed ? node : `${node}: lines have no times, so these are the last`;
+    const title = gathered.refuted === null || isTimed ? withHost(node) : `${withHost(node)}: lines have no times, so these are the last`;
     byId('logs').append(element('details', [element('summary', title), element('pre', lines.join('\n'))]));
   }
 }

@@ -4,6 +4,9 @@ use std::collections::BTreeSet;
 use std::iter;
 
 use super::data::{PlotData, PlotFault, TimeBucket};
+use crate::report::circumstances::cut;
+use crate::report::fault_words::ends_of;
+use crate::terminal::output::joined;
 
 /// The width reserved for the highest value next to a chart.
 const LABEL_WIDTH: usize = 20;
@@ -13,74 +16,182 @@ const BLOCKS: [char; 8] = ['▁', '▂', '▃', '▄', '▅', '▆', '▇', '█
 /// The rows of faults for which one screen has room: as many as a default run has kinds.
 const FAULT_ROWS_MAX: usize = 3;
 
-/// Draws a row for each kind of fault.
+/// The same for a stack, whose reader needs its services more than the blank lines of the screen.
+const SERVICE_ROWS_MAX: usize = 5;
+
+/// A longer name is cut, so that its row has room.
+const NAME_WIDTH_MAX: usize = 24;
+
+/// The meaning of a row of faults.
+#[derive(Clone, Copy)]
+enum FaultRows {
+    ByKind,
+    /// A row for each node and for each edge, with the kinds in its bars.
+    ByTarget,
+    /// A row for each service, and one for all edges.
+    ByService,
+    One,
+}
+
+/// A time in a row, with a word at its beginning.
+struct Bar<'a> {
+    row: String,
+    word: &'a str,
+    filler: char,
+    from_ms: f64,
+    until_ms: Option<f64>,
+}
+
+/// Draws a row for each kind of fault, or for each node and edge of a stack.
 pub fn chart(data: &PlotData, widest: usize) -> String {
-    draw(data, widest, |fault| &fault.kind)
-}
-
-/// Draws all faults in one row if there are many kinds.
-pub fn short_chart(data: &PlotData, widest: usize) -> String {
-    let effective = data.faults.iter().filter(|fault| fault.effective);
-    let kinds: BTreeSet<&String> = effective.map(|fault| &fault.kind).collect();
-    if kinds.len() > FAULT_ROWS_MAX {
-        return draw(data, widest, |_| "faults");
-    }
-    chart(data, widest)
-}
-
-fn draw(data: &PlotData, widest: usize, row_of: fn(&PlotFault) -> &str) -> String {
-    let effective = || data.faults.iter().filter(|fault| fault.effective);
-    let leader = (!data.leaders.is_empty()).then_some("leader");
-    let kinds = effective().map(row_of);
-    let names = kinds.chain(leader).chain(["ok/s"]);
-    let beside = names.map(str::len).max().unwrap_or(0);
-    let width = widest.saturating_sub(beside + LABEL_WIDTH).clamp(10, 72);
-    let parts = merge_buckets(&data.parts, width);
-    let served = paced_rates(data, &parts);
-    // Latencies differ by orders of magnitude.
-    let slow = parts.iter().map(|part| (part.p95 as f64 + 1.0).log10());
-    let slow: Vec<f64> = slow.collect();
-    let seconds = data.length_ms / 1_000.0;
-    let most = served.iter().copied().fold(0.0, f64::max) * width as f64 / seconds.max(0.001);
-    let slowest = parts.iter().map(|part| part.p95).max().unwrap_or(0) as f64 / 1_000.0;
-    let is_cut = parts
-        .iter()
-        .zip(&served)
-        .any(|(part, shown)| f64::from(part.ok) > *shown);
-    let scale = if is_cut { "cut at" } else { "up to" };
-    let rate = format!("{}  {scale} {most:.0}", sparkline(&served));
-    let latency = format!("{}  up to {slowest:.1} ms", sparkline(&slow));
-    let place = |ms: f64| (ms / data.length_ms.max(0.001) * width as f64) as usize;
-    let columns = |from: f64, until: Option<f64>| {
-        let from = place(from).min(width - 1);
-        (from, until.map_or(width - 1, place).clamp(from, width - 1))
+    let rows = if data.services.is_empty() {
+        FaultRows::ByKind
+    } else {
+        FaultRows::ByTarget
     };
-    let mut led = vec![' '; width];
-    for it in &data.leaders {
-        let (from, until) = columns(it.from_ms as f64, it.until_ms.map(|ms| ms as f64));
-        let name = it.node.chars().chain(iter::repeat('-'));
-        let drawn = led[from..=until].iter_mut().zip(name);
-        drawn.for_each(|(column, letter)| *column = letter);
+    draw(data, widest, rows)
+}
+
+/// Draws all faults in one row if there would be many.
+pub fn short_chart(data: &PlotData, widest: usize) -> String {
+    let (rows, rows_max) = if data.services.is_empty() {
+        (FaultRows::ByKind, FAULT_ROWS_MAX)
+    } else {
+        (FaultRows::ByService, SERVICE_ROWS_MAX)
+    };
+
+    let names = BTreeSet::from_iter(fault_bars(data, rows).into_iter().map(|bar| bar.row));
+    if names.len() > rows_max {
+        return draw(data, widest, FaultRows::One);
     }
-    let mut faults: Vec<(&str, String)> = Vec::new();
-    for fault in effective() {
-        let name = row_of(fault);
-        let (from, until) = columns(fault.from_ms, fault.until_ms);
-        let known = faults.iter().position(|(known, _)| *known == name);
-        let line = known.unwrap_or_else(|| {
-            faults.push((name, " ".repeat(width)));
-            faults.len() - 1
-        });
-        let drawn = "=".repeat(until - from + 1);
-        faults[line].1.replace_range(from..=until, &drawn);
-    }
-    let mut rows = vec![("ok/s", rate), ("p95", latency)];
-    rows.extend(leader.map(|name| (name, led.iter().collect())));
-    rows.extend(faults);
-    let end = format!("{seconds:.1} s");
+    draw(data, widest, rows)
+}
+
+fn draw(data: &PlotData, widest: usize, fault_rows: FaultRows) -> String {
+    let mut bars = leader_bars(data);
+    bars.extend(fault_bars(data, fault_rows));
+    let lengths = bars.iter().map(|bar| bar.row.chars().count());
+    let beside = lengths.fold("ok/s".len(), usize::max).min(NAME_WIDTH_MAX);
+    let width = widest.saturating_sub(beside + LABEL_WIDTH).clamp(10, 72);
+
+    let parts = merge_buckets(&data.parts, width);
+    let mut rows = vec![
+        ("ok/s", rate_row(data, &parts)),
+        ("p95", latency_row(&parts)),
+    ];
+    rows.extend(bar_rows(&bars, data.length_ms, width));
+    let end = format!("{:.1} s", data.length_ms / 1_000.0);
     rows.push(("", format!("0 s{end:>width$}", width = width - 3)));
-    let row = |(name, line): (&str, String)| format!("{name:beside$}  {line}");
+
+    let row = |(name, line): (&str, String)| format!("{:beside$}  {line}", cut(name, beside));
     rows.into_iter().map(row).collect::<Vec<_>>().join("\n")
+}
+
+fn rate_row(data: &PlotData, parts: &[TimeBucket]) -> String {
+    let served = paced_rates(data, parts);
+    let seconds = (data.length_ms / 1_000.0).max(0.001);
+    let most = served.iter().copied().fold(0.0, f64::max) * parts.len() as f64 / seconds;
+
+    let mut pairs = parts.iter().zip(&served);
+    let is_cut = pairs.any(|(part, shown)| f64::from(part.ok) > *shown);
+    let scale = if is_cut { "cut at" } else { "up to" };
+    format!("{}  {scale} {most:.0}", sparkline(&served))
+}
+
+fn latency_row(parts: &[TimeBucket]) -> String {
+    // Latencies differ by orders of magnitude.
+    let slow = Vec::from_iter(parts.iter().map(|part| (part.p95 as f64 + 1.0).log10()));
+    let slowest = parts.iter().map(|part| part.p95).max().unwrap_or(0) as f64 / 1_000.0;
+    format!("{}  up to {slowest:.1} ms", sparkline(&slow))
+}
+
+fn service_of<'a>(data: &'a PlotData, node: &str) -> Option<&'a str> {
+    let mut services = data.services.iter();
+    let service = services.find(|it| it.nodes.iter().any(|other| other == node))?;
+    Some(&service.name)
+}
+
+fn leader_bars(data: &PlotData) -> Vec<Bar<'_>> {
+    let bars = data.leaders.iter().map(|it| Bar {
+        row: joined(
+            service_of(data, &it.node).into_iter().chain(["leader"]),
+            " ",
+        ),
+        word: &it.node,
+        filler: '-',
+        from_ms: it.from_ms as f64,
+        until_ms: it.until_ms.map(|ms| ms as f64),
+    });
+    bars.collect()
+}
+
+fn fault_bars(data: &PlotData, rows: FaultRows) -> Vec<Bar<'_>> {
+    let mut bars = Vec::new();
+    for fault in data.faults.iter().filter(|fault| fault.effective) {
+        for (row, word) in places_of(data, fault, rows) {
+            bars.push(Bar {
+                row: row.to_owned(),
+                word,
+                filler: '=',
+                from_ms: fault.from_ms,
+                until_ms: fault.until_ms,
+            });
+        }
+    }
+
+    // Nodes come in the order of the manifest, and edges after them.
+    let position = |bar: &Bar<'_>| {
+        let mut services = data.services.iter();
+        let found = services.position(|it| it.name == bar.row || it.nodes.contains(&bar.row));
+        (found.unwrap_or(usize::MAX), found.map(|_| bar.row.clone()))
+    };
+    bars.sort_by_cached_key(position);
+    bars
+}
+
+/// The rows in which a fault is drawn, each with the word in its bar.
+fn places_of<'a>(
+    data: &'a PlotData,
+    fault: &'a PlotFault,
+    rows: FaultRows,
+) -> Vec<(&'a str, &'a str)> {
+    let kind = fault.kind.as_str();
+    let place = |target: &'a str| match (rows, ends_of(target)) {
+        (FaultRows::ByKind | FaultRows::One, _) => None,
+        (FaultRows::ByTarget, Some(_)) => Some((target, kind)),
+        (FaultRows::ByTarget, None) => service_of(data, target).map(|_| (target, kind)),
+        (FaultRows::ByService, Some(_)) => Some(("edges", target)),
+        (FaultRows::ByService, None) => service_of(data, target).map(|name| (name, kind)),
+    };
+
+    let places = Vec::from_iter(fault.targets.iter().filter_map(|target| place(target)));
+    match rows {
+        FaultRows::One => vec![("faults", "")],
+        _ if places.is_empty() => vec![(kind, "")],
+        _ => places,
+    }
+}
+
+/// Draws the bars in their rows. Later ones cover earlier ones.
+fn bar_rows<'a>(bars: &'a [Bar<'_>], length_ms: f64, width: usize) -> Vec<(&'a str, String)> {
+    let column = |ms: f64| ((ms / length_ms.max(0.001) * width as f64) as usize).min(width - 1);
+    let mut rows: Vec<(&str, Vec<char>)> = Vec::new();
+    for bar in bars {
+        let known = rows.iter().position(|(name, _)| *name == bar.row);
+        let row = known.unwrap_or_else(|| {
+            rows.push((&bar.row, vec![' '; width]));
+            rows.len() - 1
+        });
+
+        let from = column(bar.from_ms);
+        let until = bar.until_ms.map_or(width - 1, column).max(from);
+        let letters = bar.word.chars().chain(iter::repeat(bar.filler));
+        for (cell, letter) in rows[row].1[from..=until].iter_mut().zip(letters) {
+            *cell = letter;
+        }
+    }
+    let as_text = |(name, cells)| (name, String::from_iter::<Vec<char>>(cells));
+    rows.into_iter().map(as_text).collect()
 }
 
 /// The successful operations in each part. The first race of clients and the final reads are cut
@@ -154,6 +265,7 @@ mod tests {
         let fault = PlotFault {
             kind: "kill".to_owned(),
             label: "kill n1".into(),
+            targets: vec!["n1".into()],
             from_ms: 250.0,
             until_ms: Some(500.0),
             effective: true,

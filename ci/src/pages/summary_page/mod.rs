@@ -97,7 +97,7 @@ fn write_row(body: &mut String, row: &ResultRow, verdict: Conclusion, folder: &P
 
     let mut again = String::new();
     if verdict != Conclusion::Valid {
-        let (why, replay) = (escape(&row.why), escape(&row.replay));
+        let (why, replay) = (escape(&row.why_with_hosts()), escape(&row.replay));
         again = format!("<bdi>{why}</bdi><br><code>{replay}</code>");
     }
 

@@ -21,6 +21,8 @@
 //! | `python_modules` | finds a Python that has the modules of a driver |
 //! | [`fd_exhaustion`] | detects whether the harness ran out of open files |
 //! | [`log_files`] | finds the files of a log, also after a rotation |
+//! | [`log_index`] | the sizes of a log over time, which give each line a time |
+//! | [`log_kinds`] | tells the kinds of line in a log apart |
 //! | [`log_tail`] | the end of a log, including the line with the cause |
 //! | [`log_times`] | reads the time of a line of a log |
 //! | [`process_group`] | protects programs from Ctrl-C at the harness's terminal |
@@ -42,6 +44,8 @@ pub mod driver;
 pub mod fd_exhaustion;
 mod http;
 pub mod log_files;
+pub mod log_index;
+pub mod log_kinds;
 pub mod log_tail;
 pub mod log_times;
 pub mod manifest;

@@ -32,6 +32,30 @@ pub fn parse_time(line: &str, near: f64) -> Option<f64> {
     (0..=WORDS_BEFORE).find_map(|from| from_words(words.get(from..)?, near))
 }
 
+/// Returns the rest of a line that begins with a time, and otherwise the whole line.
+pub fn without_time(line: &str) -> &str {
+    if parse_time(line, 0.0).is_none() {
+        return line;
+    }
+
+    let (mut rest, mut is_after_time) = (line.trim_start(), false);
+    while let Some((word, next)) = rest.split_once(' ') {
+        let has_digit = word.contains(|letter: char| letter.is_ascii_digit());
+        let is_part = if is_after_time {
+            // The zone, and the id of a process.
+            word == "UTC" || has_digit && word.starts_with(['+', '['])
+        } else {
+            has_digit || MONTHS.contains(&word)
+        };
+        if !is_part {
+            break;
+        }
+        is_after_time |= word.matches(':').count() >= 2;
+        rest = next.trim_start();
+    }
+    if is_after_time { rest } else { line }
+}
+
 fn from_json(line: &str) -> Option<f64> {
     let names = ["\"ts\":", "\"time\":", "\"timestamp\":"];
     let (_, value) = names.iter().find_map(|name| line.split_once(name))?;

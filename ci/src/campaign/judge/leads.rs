@@ -1,0 +1,123 @@
+//! Adds to the first violation of a run the faults and the log lines that may lead to its cause.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use tribunal_checker::checkers::Proof;
+
+use super::history::Refutation;
+use crate::campaign::folder::RunFolder;
+use crate::campaign::record::RunRecord;
+use crate::report::circumstances::{ChangedKey, Circumstances, NearbyFault};
+use crate::report::node_logs::LogTime;
+use crate::report::rare_lines::LogSearch;
+use crate::report::run::{Check, LIVENESS, RunReport};
+use crate::report::trail::{RankedFault, Span, TimedFault, Trail};
+use crate::report::witness::WitnessFields;
+use crate::terminal::exit::Conclusion;
+
+/// The time of a log line is that of the next look at its file, or of a coarse clock of the kernel.
+const LOG_PRECISION_MS: LogTime = 25;
+
+pub fn add_to(
+    report: &mut RunReport,
+    record: &RunRecord,
+    refutation: Option<&Refutation>,
+    folder: &RunFolder,
+) {
+    let checks = report.checks.iter_mut();
+    for check in checks.filter(|check| check.verdict == Conclusion::Invalid) {
+        let trail = match refutation.filter(|it| it.checker == check.checker) {
+            Some(refutation) => trail_in_history(refutation),
+            None => trail_in_record(check, record),
+        };
+        if let Some(trail) = trail {
+            let faults = trail.rank(TimedFault::all_of_run(&report.faults));
+            check.circumstances = Some(collect(&trail, &faults, report.began_unix_ms, folder));
+            return;
+        }
+    }
+}
+
+fn trail_in_history(refutation: &Refutation) -> Option<Trail> {
+    let (history, judged) = (&refutation.history, &refutation.judged);
+    match judged.proof()? {
+        Proof::Order(witness) => Trail::of_key(history, witness, &judged.broken),
+        Proof::Operations(witness) => {
+            let invoked = BTreeSet::from_iter(WitnessFields::of(witness).invocations());
+            Trail::of_operations(history, &invoked)
+        }
+    }
+}
+
+/// `None` if the violation has no time, as when the user's own checker has found it.
+fn trail_in_record(check: &Check, record: &RunRecord) -> Option<Trail> {
+    let origin = record.timeline.origin;
+    let witness = WitnessFields::of(check.witness.as_ref()?);
+    if let Some(at_ms) = witness.at_ms {
+        let [from, until] = [witness.began_ms.unwrap_or(at_ms), at_ms].map(Duration::from_millis);
+        return Some(Trail::before(from..until));
+    }
+
+    match check.checker {
+        "crash" => {
+            let mut exits = record.course.exits.iter();
+            let exit = exits.find(|event| !event.exit.from_outside())?;
+            let at = exit.at.saturating_duration_since(origin);
+            Some(Trail::before(at..at))
+        }
+        LIVENESS => {
+            let healed = Duration::from_nanos(record.course.healing.healed_ns);
+            let (_, last_phase) = record.timeline.phases().last()?;
+            let ended = last_phase.start.saturating_duration_since(origin);
+            Some(Trail::before(healed..ended))
+        }
+        _ => None,
+    }
+}
+
+fn collect(
+    trail: &Trail,
+    faults: &[RankedFault],
+    began_unix_ms: u64,
+    folder: &RunFolder,
+) -> Circumstances {
+    let widen = |time: &Span| ms(time.start) - LOG_PRECISION_MS..ms(time.end) + LOG_PRECISION_MS;
+    let close_times = Vec::from_iter(trail.close_times(faults.first()).iter().map(widen));
+    let search = LogSearch {
+        began_unix_ms,
+        window: widen(&trail.window),
+        close_times: &close_times,
+    };
+    let found = search.run(folder.absolute());
+
+    let changes = trail.changes.as_ref().map(|changes| ChangedKey {
+        key: changes.key.clone(),
+        from_ms: ms(changes.time.start),
+        until_ms: ms(changes.time.end),
+        failing_keys: changes.of_failing_keys.len(),
+    });
+    let nearby = faults.iter().map(|ranked| {
+        let TimedFault { id, outline, time } = &ranked.fault;
+        NearbyFault {
+            id: *id,
+            says: outline.describe(),
+            from_ms: ms(time.start),
+            until_ms: (time.end != u64::MAX).then(|| ms(time.end)),
+            failing_keys: changes.as_ref().and(Some(ranked.failing_keys)),
+        }
+    });
+    Circumstances {
+        from_ms: ms(trail.window.start),
+        until_ms: ms(trail.window.end),
+        close_times: close_times.iter().map(|it| [it.start, it.end]).collect(),
+        faults: nearby.collect(),
+        changes,
+        log_lines: found.lines,
+        partial_logs: found.partial_logs,
+    }
+}
+
+fn ms(ns: u64) -> LogTime {
+    (ns / 1_000_000) as LogTime
+}

@@ -1,0 +1,64 @@
+// The faults and the log lines around the violation.
+
+const FAULTS_SHOWN = 3;
+const LINES_SHOWN = 8;
+
+const timeOf = ms => `${(ms / 1000).toFixed(2)} s`;
+
+// The first rows are open, and the others are one click away.
+function foldedTable(title, names, rows, count, what) {
+  table(byId('leads'), title, names, rows.slice(0, count));
+  if (rows.length <= count) return;
+  const rest = element('details', element('summary', `${rows.length - count} more ${what}`));
+  table(rest, '', names, rows.slice(count));
+  byId('leads').append(rest);
+}
+
+function showNearbyFaults({ faults, changes }) {
+  const hasKeys = changes?.failing_keys > 1;
+  const rows = faults.map(({ says, from_ms: from, until_ms: until, failing_keys: keys }) => ({
+    from,
+    until: until ?? whole,
+    cells: [timeOf(from), until === null ? 'not healed' : lengthOf(until - from), ...(hasKeys ? [`${keys} of ${changes.failing_keys}`] : []), says],
+  }));
+  const names = ['from', 'lasted', ...(hasKeys ? ['failing keys changed then'] : []), 'fault'];
+  byId('leads').append(element('h2', quoting(faultHeading[0].toUpperCase() + faultHeading.slice(1))));
+  foldedTable('', names, rows, FAULTS_SHOWN, 'of them');
+}
+
+function showRareLines({ log_lines: lines, partial_logs: partial }) {
+  const rows = lines.map(line => ({
+    from: line.at_ms,
+    until: line.at_ms + 500,
+    kind: line.is_close ? 'line' : 'line far',
+    cells: [timeOf(line.at_ms), line.nodes.map(withHost).join(', '), line.count, line.count_in_run, line.text],
+  }));
+  const close = lines.filter(line => line.is_close).length || lines.length;
+  foldedTable('The rarest log lines from those seconds', ['first at', 'node', 'then', 'in the run', 'line'], rows, Math.min(close, LINES_SHOWN), 'kinds of line');
+  if (partial) byId('leads').append(element('p', `Only parts were read of the long logs of ${partial.map(withHost).join(', ')}.`, { className: 'muted' }));
+}
+
+function showMergedLines({ faults, close_times: times }) {
+  if (mergedLines.length === 0) return;
+  const isClose = fault => times.some(([from, until]) => fault.from_ms <= until && (fault.until_ms ?? whole) >= from);
+  const entries = [
+    ...faults.filter(isClose).flatMap(({ says, from_ms: from, until_ms: until }) => [
+      { at: from, kind: 'fault', cells: ['', says] },
+      ...(until === null ? [] : [{ at: until, kind: 'fault', cells: ['', `over: ${says}`] }]),
+    ]),
+    ...mergedLines.map(({ at_ms: at, node, text: line, more }) => ({
+      at, kind: 'line', cells: [withHost(node), more > 0 ? `${line} (and ${more} more like it)` : line],
+    })),
+  ].sort((one, other) => one.at - other.at);
+
+  const merged = element('details', element('summary', 'The logs of all nodes from those seconds, merged by time'), { id: 'merged' });
+  table(merged, '', ['time', 'node', 'line'], entries.map(({ at, kind, cells }) => ({ kind, cells: [timeOf(at), ...cells] })));
+  byId('leads').append(merged);
+}
+
+if (circumstances && circumstances.faults.length + circumstances.log_lines.length > 0) {
+  showNearbyFaults(circumstances);
+  showRareLines(circumstances);
+  showMergedLines(circumstances);
+  byId('leads').append(element('p', 'These are leads, not proof: they are ranked by time, kind of fault and rarity.', { className: 'muted' }));
+}

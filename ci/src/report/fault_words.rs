@@ -1,0 +1,210 @@
+//! A fault in words: `worker was killed`, or `db's answers to app-1 were lost`.
+
+use std::collections::BTreeMap;
+
+use tribunal_histories::Value;
+use tribunal_histories::faults::FaultSpan;
+use tribunal_nemesis::{FaultKind, FaultReport, Shape, parse_node};
+
+/// The fact with the links between nodes on which a fault on an edge had an effect.
+const LINKS: &str = "links";
+
+/// The parts of a fault that its words need.
+pub struct FaultOutline {
+    name: String,
+    shape: Option<Shape>,
+    /// Nodes, or edges such as `app-1->db`.
+    targets: Vec<String>,
+}
+
+/// Returns the caller and the callee, if a target is an edge.
+pub fn ends_of(target: &str) -> Option<(&str, &str)> {
+    target.split_once("->")
+}
+
+impl FaultOutline {
+    pub fn of_report(fault: &FaultReport) -> FaultOutline {
+        let links = links_in(fault.evidence.facts.get(LINKS));
+        FaultOutline {
+            name: fault.fault.to_string(),
+            shape: fault.shape,
+            targets: links.unwrap_or_else(|| fault.targets.clone()),
+        }
+    }
+
+    pub fn of_span(fault: &FaultSpan<'_>) -> FaultOutline {
+        let shape = fault.first.field("shape");
+        let words = fault.words.iter().skip(usize::from(shape.is_some()));
+        let mut targets: Vec<String> = words.map(|word| word.to_text()).collect();
+        // The faults of other tools have values of any form.
+        if fault.first.fault.is_none() {
+            targets.retain(|word| parse_node(word).is_some());
+        }
+
+        let evidence = fault.last.and_then(|last| last.field("evidence"));
+        let links = evidence.and_then(|it| field_of(field_of(it, "facts")?, LINKS));
+        FaultOutline {
+            name: fault.name().to_owned(),
+            shape: shape.and_then(|shape| shape.to_text().parse().ok()),
+            targets: links_in(links).unwrap_or(targets),
+        }
+    }
+
+    pub fn kind(&self) -> Option<FaultKind> {
+        self.name.parse().ok()
+    }
+
+    pub fn is_on_edge(&self) -> bool {
+        self.targets.iter().any(|target| ends_of(target).is_some())
+    }
+
+    /// A clause that begins with a name, or with `the`.
+    pub fn describe(&self) -> String {
+        let (name, nodes) = (&self.name, list(&self.targets));
+        if self.is_on_edge() {
+            return self.describe_edges();
+        }
+        if self.kind() == Some(FaultKind::Partition) && !self.has_one_side() {
+            let shape = self.shape.map(|shape| format!(" ({shape})"));
+            return format!("the network was partitioned{}", shape.unwrap_or_default());
+        }
+        if self.targets.is_empty() {
+            return format!("the fault `{name}` came");
+        }
+
+        let were = was_or_were(&self.targets);
+        match self.kind() {
+            Some(FaultKind::LostAnswers) => format!("{nodes}'s answers to clients were lost"),
+            Some(FaultKind::LateAnswers) => format!("{nodes}'s answers to clients were delayed"),
+            kind => match kind.and_then(state_under) {
+                Some(state) => format!("{nodes} {were} {state}"),
+                None => format!("{nodes} {were} hit by the fault `{name}`"),
+            },
+        }
+    }
+
+    /// Whether the targets of a partition are one of its two sides.
+    fn has_one_side(&self) -> bool {
+        let has_no_sides =
+            |shape| matches!(shape, Shape::Bridge | Shape::MajoritiesRing | Shape::Links);
+        !self.targets.is_empty() && !self.shape.is_none_or(has_no_sides)
+    }
+
+    fn describe_edges(&self) -> String {
+        let mut callers_of: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+        for (caller, callee) in self.targets.iter().filter_map(|target| ends_of(target)) {
+            let callers = callers_of.entry(callee).or_default();
+            callers.push(caller.to_owned());
+        }
+
+        let clauses = callers_of.iter().map(|(callee, callers)| {
+            let (were, callers) = (was_or_were(callers), list(callers));
+            match self.kind() {
+                Some(FaultKind::LostAnswers) => {
+                    format!("{callee}'s answers to {callers} were lost")
+                }
+                Some(FaultKind::LateAnswers) => {
+                    format!("{callee}'s answers to {callers} were delayed")
+                }
+                _ => format!("{callers} {were} cut off from {callee}"),
+            }
+        });
+        Vec::from_iter(clauses).join(", and ")
+    }
+}
+
+fn field_of<'a>(value: &'a Value, name: &str) -> Option<&'a Value> {
+    match value {
+        Value::Map(fields) => fields.get(name),
+        _ => None,
+    }
+}
+
+fn links_in(fact: Option<&Value>) -> Option<Vec<String>> {
+    match fact {
+        Some(Value::Map(links)) if !links.is_empty() => Some(links.keys().cloned().collect()),
+        _ => None,
+    }
+}
+
+/// The words that follow `n1 was`.
+fn state_under(kind: FaultKind) -> Option<&'static str> {
+    Some(match kind {
+        FaultKind::Partition => "cut off from the other nodes",
+        FaultKind::ClientCut => "cut off from the clients",
+        FaultKind::RestartStorm => "killed again and again",
+        FaultKind::CrashAt => "made to crash",
+        FaultKind::Membership => "removed from the cluster",
+        FaultKind::Starve => "short of processor time",
+        FaultKind::FewFiles => "out of file descriptors",
+        FaultKind::FullDisk => "out of disk space",
+        FaultKind::SlowDisk => "on a slow disk",
+        FaultKind::DiskError => "on a failing disk",
+        FaultKind::Damage => "restarted with a damaged file",
+        FaultKind::Clock => "given a wrong time",
+        other => return other.silent_state(),
+    })
+}
+
+fn was_or_were(names: &[String]) -> &'static str {
+    if names.len() == 1 { "was" } else { "were" }
+}
+
+/// `n1, n2 and n3`.
+fn list(names: &[String]) -> String {
+    match names {
+        [others @ .., last] if !others.is_empty() => format!("{} and {last}", others.join(", ")),
+        _ => names.concat(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_fault_is_named_with_its_nodes_or_its_links() {
+        for (name, shape, targets, words) in [
+            ("kill", "", "worker", "worker was killed"),
+            ("pause", "", "n1 n2 n3", "n1, n2 and n3 were paused"),
+            ("loss", "", "n1", "n1 was hit by the fault `loss`"),
+            (
+                "partition",
+                "bridge",
+                "n1",
+                "the network was partitioned (bridge)",
+            ),
+            (
+                "partition",
+                "halves",
+                "n1",
+                "n1 was cut off from the other nodes",
+            ),
+            (
+                "lost-answers",
+                "",
+                "n1",
+                "n1's answers to clients were lost",
+            ),
+            (
+                "lost-answers",
+                "",
+                "app-1->db",
+                "db's answers to app-1 were lost",
+            ),
+            (
+                "client-cut",
+                "",
+                "a->db b->db",
+                "a and b were cut off from db",
+            ),
+        ] {
+            let fault = FaultOutline {
+                name: name.to_owned(),
+                shape: shape.parse().ok(),
+                targets: targets.split(' ').map(str::to_owned).collect(),
+            };
+            assert_eq!(fault.describe(), words);
+        }
+    }
+}
