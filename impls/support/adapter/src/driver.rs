@@ -37,6 +37,7 @@ use crate::antithesis;
 use crate::command::describe_status;
 use crate::fd_exhaustion::track_fds;
 use crate::log_tail::{cause_in, lines_from, log_tail};
+use crate::node_names::node_name;
 use crate::system::{BoxFuture, Client, CommandLine, Completion, Invocation, NodeNumber};
 
 const VERSION: u32 = 1;
@@ -186,7 +187,7 @@ impl Driver {
         nodes: BTreeMap<NodeNumber, String>,
         processes: u16,
     ) -> Driver {
-        let name = |(node, address)| (format!("n{node}"), address);
+        let name = |(node, address)| (node_name(node), address);
         Driver {
             command,
             folder,
@@ -498,7 +499,7 @@ impl DriverClient {
         let session = self.driver.session(index).await?;
         let request = DriverRequest::Open {
             client,
-            node: &format!("n{}", self.node),
+            node: &node_name(self.node),
             address: &self.address,
         };
         match session.request(RequestKey::Open(client), &request).await? {

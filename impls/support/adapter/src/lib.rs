@@ -7,6 +7,7 @@
 //! | [`contract`] | the faults that a system promises to survive |
 //! | [`manifest`], [`manifest_schema`] | reads and checks a `system.toml`; its fields |
 //! | [`service`] | the services of a manifest: how their nodes are started, probed and stopped |
+//! | [`stack`], [`node_names`] | the numbers and names of the nodes of several services |
 //! | [`settings`] | the settings of a manifest that users can choose |
 //! | [`template`] | texts with placeholders, such as `{address}` |
 //! | [`readiness`] | checks whether a node is ready, or leads |
@@ -52,6 +53,7 @@ pub mod manifest;
 pub mod manifest_schema;
 pub mod manifest_system;
 pub mod model_process;
+pub mod node_names;
 pub mod own_checker;
 pub mod process_group;
 pub mod program_info;
@@ -64,6 +66,7 @@ pub mod settings;
 pub mod shipped;
 pub mod skeleton;
 pub mod span;
+pub mod stack;
 pub mod system;
 pub mod template;
 pub mod toml_fields;

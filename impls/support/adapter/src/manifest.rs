@@ -5,7 +5,9 @@
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
 
-use crate::manifest_schema::{Command, ManifestSchema};
+use crate::manifest_schema::{
+    Command, ManifestSchema, NodeCounts, expand_shipped_services, take_services,
+};
 use crate::service::Service;
 use crate::settings::{Settings, apply_settings, check_chosen};
 use crate::shipped::{self, SYSTEMS};
@@ -19,7 +21,7 @@ pub const FILE: &str = "system.toml";
 const VERSION: u32 = 1;
 
 /// The folder within a run that has the files of a built-in description.
-const SHIPPED_FOLDER: &str = "system";
+pub(crate) const SHIPPED_FOLDER: &str = "system";
 
 /// The description of a system.
 #[derive(Clone, Debug, PartialEq)]
@@ -74,13 +76,22 @@ impl Manifest {
 
     /// Writes the other files of a built-in description into the folder of a run.
     pub(crate) fn supply_files(&self, run: &Path) -> Result<(), String> {
-        let folder = run.join(&self.here);
-        for (name, text) in shipped::files_of(&self.path.to_string_lossy()) {
-            let path = folder.join(name);
-            let wrote = std::fs::create_dir_all(&folder).and_then(|()| std::fs::write(&path, text));
-            wrote.map_err(|error| format!("cannot write {}: {error}", path.display()))?;
+        write_shipped_files(&self.path.to_string_lossy(), &run.join(&self.here))?;
+        for service in &self.says.service_tables {
+            if let Some(system) = &service.own.from {
+                write_shipped_files(system, &run.join(SHIPPED_FOLDER).join(&service.name))?;
+            }
         }
         Ok(())
+    }
+
+    /// The same manifest with other numbers of nodes for some of its services.
+    pub fn with_node_counts(&self, counts: &NodeCounts) -> Result<Manifest, String> {
+        let mut manifest = self.clone();
+        if self.says.stack().is_some() {
+            manifest.says.lay_out_services(counts)?;
+        }
+        Ok(manifest)
     }
 
     /// Describes a mistake in a top-level field or table that only the caller can recognise.
@@ -92,12 +103,18 @@ impl Manifest {
 
     /// The optional capabilities of the system.
     pub fn capabilities(&self) -> &'static [Capability] {
+        Manifest::capabilities_of(&self.says.services().collect::<Vec<_>>())
+    }
+
+    /// The optional capabilities that any of these services has.
+    pub fn capabilities_of(services: &[Service<'_>]) -> &'static [Capability] {
         use Capability::{Leader, Membership, Upgrade};
-        let services = || self.says.services();
         match (
-            services().any(|service| service.leader.is_some()),
-            services().any(|service| service.membership().is_some()),
-            services().any(|service| service.upgrade.is_some()),
+            services.iter().any(|service| service.leader.is_some()),
+            services
+                .iter()
+                .any(|service| service.membership().is_some()),
+            services.iter().any(|service| service.upgrade.is_some()),
         ) {
             (false, false, false) => &[],
             (false, false, true) => &[Upgrade],
@@ -115,11 +132,13 @@ impl Manifest {
         let mut chosen = self.says.settings.clone();
         chosen.extend(changed.clone());
         let text = &self.says.text;
-        let says = read_named(&self.path, text, &chosen)?;
-        Ok(Manifest {
-            says,
+        let changed = Manifest {
+            says: read_named(&self.path, text, &chosen)?,
             ..self.clone()
-        })
+        };
+
+        let services = self.says.services().filter_map(Service::in_stack);
+        changed.with_node_counts(&services.map(|it| (it.name.clone(), it.count)).collect())
     }
 
     /// The values of the placeholders for a node.
@@ -134,6 +153,17 @@ impl Manifest {
     /// The path of a command's program, which may only depend on the manifest's folder.
     pub fn program_of(&self, command: &Command<Template>) -> Result<PathBuf, String> {
         self.command_program(self.says.client_service(), command)
+    }
+
+    /// The files of the programs that the nodes of a service run, as far as they exist.
+    pub fn program_files(&self, service: Service<'_>) -> Vec<PathBuf> {
+        let Some(program) = service.program() else {
+            return Vec::new();
+        };
+        let others = program.programs.iter();
+        let others = others.flat_map(|name| self.service_program(service, name));
+        let main = self.command_program(service, &program.command);
+        main.into_iter().chain(others).collect()
     }
 
     /// Like [`Manifest::program_of`], for a command of this service.
@@ -208,6 +238,15 @@ impl Manifest {
     }
 }
 
+fn write_shipped_files(system: &str, folder: &Path) -> Result<(), String> {
+    for (name, text) in shipped::files_of(system) {
+        let path = folder.join(name);
+        let wrote = std::fs::create_dir_all(folder).and_then(|()| std::fs::write(&path, text));
+        wrote.map_err(|error| format!("cannot write {}: {error}", path.display()))?;
+    }
+    Ok(())
+}
+
 /// Like [`read`], with errors that name the file.
 fn read_named(file: &Path, text: &str, chosen: &Settings) -> Result<ManifestSchema, String> {
     check_chosen(file, text, chosen)?;
@@ -217,7 +256,9 @@ fn read_named(file: &Path, text: &str, chosen: &Settings) -> Result<ManifestSche
 /// Parses a manifest, and checks that its parts fit together.
 fn read(text: &str, chosen: &Settings) -> Result<ManifestSchema, TomlError> {
     let mut fields = toml_fields::parse(text)?;
+    expand_shipped_services(&mut fields)?;
     apply_settings(&mut fields, chosen)?;
+    let services = take_services(&mut fields)?;
     let mut says: ManifestSchema = toml_fields::read_fields(fields)?;
     let mistake = |(field, what)| TomlError {
         what,
@@ -229,6 +270,9 @@ fn read(text: &str, chosen: &Settings) -> Result<ManifestSchema, TomlError> {
         return Err(mistake(("version", what)));
     }
     says.check_operations().map_err(mistake)?;
+    let clients_at = field_offset(text, "services").or_else(|| field_offset(text, "client"));
+    says.set_services(services, clients_at.unwrap_or(0))?;
+    says.check_service_tables()?;
     let has_count = field_offset(text, "nodes").is_some();
     says.name_nodes(has_count).map_err(mistake)?;
     says.check().map_err(mistake)?;

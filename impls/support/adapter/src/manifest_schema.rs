@@ -6,26 +6,34 @@
 //! These types follow the file. [`crate::service`] groups them by the nodes that they describe.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Deserializer, de};
 
 use crate::contract::Contract;
+use crate::service::Service;
 use crate::settings::Settings;
 use crate::span::parse_span;
+use crate::stack::{Stack, StackService};
 use crate::system::NodeNumber;
 use crate::template::Template;
-use crate::toml_fields::parsed_from_text;
+use crate::toml_fields::{TomlError, parsed_from_text};
 
 mod client;
 mod cluster;
 mod node;
+mod service;
+mod shipped_service;
 mod test;
 mod workload;
 
 pub use client::ClientTable;
 pub use cluster::{ClusterTable, CommandList, HostName, MemberWord, MembershipTable, UpgradeTable};
 pub use node::{Commands, Deployment, NodeTable, Program, Restarts};
+pub use service::NodeCounts;
+pub(crate) use service::{ServiceFields, ServiceTable, take_services};
+pub(crate) use shipped_service::expand_shipped_services;
 pub use test::TestTable;
 pub use workload::{HISTORY, WorkloadTable, WorkloadWord};
 
@@ -46,8 +54,15 @@ pub struct ManifestSchema {
     /// The number of nodes, or their addresses.
     #[serde(default)]
     pub nodes: Nodes,
-    /// How a node runs.
+    /// How a node runs. In a manifest with services, this and `nodes` describe the first one that
+    /// gets clients.
+    #[serde(default = "NodeTable::absent")]
     pub node: NodeTable,
+    /// Its services, which are read apart. The key stands here for those who misspell it.
+    #[serde(default, rename = "service", deserialize_with = "read_apart")]
+    pub(crate) service_tables: Vec<ServiceTable>,
+    #[serde(skip)]
+    pub(crate) stack: Option<Arc<Stack>>,
     /// The client. A system that has only tests needs none; see [`ClientTable::has_driver`].
     #[serde(default)]
     pub client: ClientTable,
@@ -85,6 +100,10 @@ pub struct ManifestSchema {
     pub(crate) text: String,
 }
 
+fn read_apart<'de, D: Deserializer<'de>>(_: D) -> Result<Vec<ServiceTable>, D::Error> {
+    Err(de::Error::custom("only `Manifest` can read services"))
+}
+
 /// The number of nodes, or their addresses.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Nodes {
@@ -94,6 +113,8 @@ pub enum Nodes {
     Elsewhere(Vec<NodeAddress>),
     /// The host names of the nodes, from `[cluster]`. They also give the default number.
     Named(Vec<String>),
+    /// The nodes of the service at this position in a stack.
+    InStack(Arc<Stack>, usize),
 }
 
 /// The address of a node that runs elsewhere: `10.0.0.1`, `db1.example.org` or `localhost:7001`.
@@ -139,6 +160,19 @@ pub struct LimitsTable {
     pub recovery: Option<Limit>,
     /// The time after the heal in which the stale and eventual reads of a model must become right.
     pub settle: Option<Limit>,
+}
+
+impl LimitsTable {
+    /// These limits, with those of `other` for missing ones.
+    fn or(&self, other: &LimitsTable) -> LimitsTable {
+        LimitsTable {
+            start: self.start.or(other.start),
+            restart: self.restart.or(other.restart),
+            probe: self.probe.or(other.probe),
+            recovery: self.recovery.or(other.recovery),
+            settle: self.settle.or(other.settle),
+        }
+    }
 }
 
 /// Declares a type with a check, and a text for what it expects.
@@ -251,6 +285,15 @@ impl Nodes {
             Nodes::Count(count) => *count,
             Nodes::Elsewhere(places) => places.len() as u8,
             Nodes::Named(hosts) => hosts.len() as u8,
+            Nodes::InStack(stack, index) => stack.services()[*index].count,
+        }
+    }
+
+    /// The stack and the service, if the nodes are those of a service.
+    pub(crate) fn in_stack(&self) -> Option<(&Stack, &StackService)> {
+        match self {
+            Nodes::InStack(stack, index) => Some((stack, &stack.services()[*index])),
+            Nodes::Count(_) | Nodes::Elsewhere(_) | Nodes::Named(_) => None,
         }
     }
 
@@ -258,10 +301,11 @@ impl Nodes {
     pub fn host(&self, node: NodeNumber) -> String {
         let named = match self {
             Nodes::Count(_) => None,
-            Nodes::Elsewhere(_) => self.place(node).map(|place| &place.host),
-            Nodes::Named(hosts) => hosts.get(usize::from(node).wrapping_sub(1)),
+            Nodes::Elsewhere(_) => self.place(node).map(|place| place.host.clone()),
+            Nodes::Named(hosts) => hosts.get(usize::from(node).wrapping_sub(1)).cloned(),
+            Nodes::InStack(stack, _) => stack.name_of(node),
         };
-        named.cloned().unwrap_or_else(|| format!("n{node}"))
+        named.unwrap_or_else(|| format!("n{node}"))
     }
 
     /// The address of a node that runs elsewhere.
@@ -272,7 +316,7 @@ impl Nodes {
     /// The addresses of the nodes that run elsewhere.
     pub(crate) fn addresses(&self) -> &[NodeAddress] {
         match self {
-            Nodes::Count(_) | Nodes::Named(_) => &[],
+            Nodes::Count(_) | Nodes::Named(_) | Nodes::InStack(..) => &[],
             Nodes::Elsewhere(places) => places,
         }
     }
@@ -357,13 +401,44 @@ impl ManifestSchema {
     /// Finds fields that contradict each other. Returns one of them, and how to correct it.
     pub(crate) fn check(&self) -> Result<(), (&'static str, String)> {
         self.test.iter().try_for_each(TestTable::check)?;
+        if let Some(test) = &self.test {
+            self.check_service_names(test.texts())
+                .map_err(|what| ("test", what))?;
+        }
+        if self.stack.is_some() {
+            return Ok(());
+        }
+
         self.check_changes()?;
         self.node.check(&self.nodes)?;
+        self.check_service(self.client_service())
+    }
 
-        for service in self.services() {
-            service
-                .check_contract()
-                .map_err(|what| ("contract", what))?;
+    /// Like [`ManifestSchema::check`], for each `[service.NAME]`.
+    pub(crate) fn check_service_tables(&self) -> Result<(), TomlError> {
+        for table in &self.service_tables {
+            let checked = self.check_service(table.service());
+            checked.map_err(|(_, what)| table.error(what))?;
+        }
+        Ok(())
+    }
+
+    fn check_service(&self, service: Service<'_>) -> Result<(), (&'static str, String)> {
+        self.check_settings_of(service)?;
+        service
+            .check_contract()
+            .map_err(|what| ("contract", what))?;
+        self.check_service_names(service.inventory().texts())
+            .map_err(|what| ("node", what))
+    }
+
+    /// Checks that the services exist which these texts name, as in `{peers@etcd}`.
+    pub fn check_service_names<'a>(
+        &self,
+        texts: impl IntoIterator<Item = &'a Template>,
+    ) -> Result<(), String> {
+        for name in texts.into_iter().flat_map(Template::services) {
+            service::find_service(&self.service_tables, name)?;
         }
         Ok(())
     }
@@ -373,7 +448,7 @@ impl ManifestSchema {
         let is_used_by_tests = self.test.iter().any(TestTable::has_host);
         let mut local = self.services().filter(|service| !service.is_remote());
         local.any(|service| {
-            let is_named = matches!(service.nodes, Nodes::Named(_));
+            let is_named = matches!(service.nodes, Nodes::Named(_) | Nodes::InStack(..));
             is_named || is_used_by_tests || service.inventory().has_host()
         })
     }

@@ -18,6 +18,7 @@ use crate::command;
 use crate::driver::{Driver, DriverClient};
 use crate::manifest::Manifest;
 use crate::manifest_schema::{FaultTable, Nodes};
+use crate::node_names::node_name;
 use crate::program_info::ProgramInfo;
 use crate::python_helpers;
 use crate::python_modules::find_python;
@@ -25,6 +26,7 @@ use crate::readiness::{CURL, NodeProbe};
 use crate::service::{Placement, Service};
 use crate::shipped::protocols::{Access, VARIABLE};
 use crate::span::Seconds;
+use crate::stack::{Duty, Stack};
 use crate::system::{
     AdminCommand, BoxFuture, Capability, Client, ClientError, ClientOptions, CommandLine,
     Completion, Invocation, MemberCommands, NodeNumber, NodePlan, NodeStatus, NodeTimeouts,
@@ -100,6 +102,11 @@ impl ManifestSystem {
 
     fn services(&self) -> impl Iterator<Item = Service<'_>> {
         self.manifest.says.services()
+    }
+
+    fn has_clients(&self, node: NodeNumber) -> bool {
+        let service = self.manifest.says.service_of(node).in_stack();
+        service.is_none_or(|service| service.duty == Duty::Clients)
     }
 
     async fn run_probe(&self, probe: &NodeProbe, plan: &NodePlan) -> Result<(), String> {
@@ -217,17 +224,10 @@ impl System for ManifestSystem {
     }
 
     fn programs(&self) -> Vec<PathBuf> {
-        let mut found = Vec::new();
-        for service in self.services() {
-            let Some(program) = service.program() else {
-                continue;
-            };
-            found.extend(self.manifest.command_program(service, &program.command));
-            for name in &program.programs {
-                found.extend(self.manifest.service_program(service, name));
-            }
-        }
-        found
+        let services = self.services();
+        services
+            .flat_map(|it| self.manifest.program_files(it))
+            .collect()
     }
 
     fn program_info<'a>(&'a self, plan: &'a NodePlan) -> BoxFuture<'a, ProgramInfo> {
@@ -246,7 +246,7 @@ impl System for ManifestSystem {
                 leads = answer.is_ok();
                 let mut last = self.leader_probe.lock();
                 if *last != Some(Ok(())) {
-                    *last = Some(answer.map_err(|why| format!("n{}: {why}", plan.node)));
+                    *last = Some(answer.map_err(|why| format!("{}: {why}", node_name(plan.node))));
                 }
             }
             Ok(NodeStatus {
@@ -264,6 +264,14 @@ impl System for ManifestSystem {
         self.manifest.says.client_service().ports
     }
 
+    fn ports_of(&self, node: NodeNumber) -> &[u16] {
+        self.manifest.says.service_of(node).ports
+    }
+
+    fn stack(&self) -> Option<&Stack> {
+        self.manifest.says.stack().map(Arc::as_ref)
+    }
+
     fn described_in(&self) -> Option<&Path> {
         Some(&self.manifest.path)
     }
@@ -274,7 +282,17 @@ impl System for ManifestSystem {
     }
 
     fn patience(&self) -> NodeTimeouts {
-        node_timeouts(self.manifest.says.client_service())
+        let longest = |one: NodeTimeouts, other: NodeTimeouts| NodeTimeouts {
+            start: one.start.max(other.start),
+            restart: one.restart.max(other.restart),
+            status: one.status.max(other.status),
+        };
+        let all = self.services().map(node_timeouts);
+        all.reduce(longest).unwrap_or_default()
+    }
+
+    fn patience_with(&self, node: NodeNumber) -> NodeTimeouts {
+        node_timeouts(self.manifest.says.service_of(node))
     }
 
     fn is_elsewhere(&self) -> bool {
@@ -284,6 +302,12 @@ impl System for ManifestSystem {
     fn damageable(&self) -> Vec<String> {
         let programs = self.services().filter_map(Service::program);
         let files = programs.flat_map(|program| &program.damage);
+        files.map(|file| file.0.clone()).collect()
+    }
+
+    fn damageable_at(&self, node: NodeNumber) -> Vec<String> {
+        let program = self.manifest.says.service_of(node).program();
+        let files = program.into_iter().flat_map(|program| &program.damage);
         files.map(|file| file.0.clone()).collect()
     }
 
@@ -317,7 +341,8 @@ impl System for ManifestSystem {
 
             let command = self.driver_command(program, folder)?;
             let places = (folder.to_owned(), folder.join(DRIVER_LOG));
-            let nodes = plans.iter().map(|plan| (plan.node, self.address(plan)));
+            let nodes = plans.iter().filter(|plan| self.has_clients(plan.node));
+            let nodes = nodes.map(|plan| (plan.node, self.address(plan)));
             let processes = self.manifest.says.client.processes.0;
             let mut driver = Driver::new(command, places, nodes.collect(), processes);
             if self.has_own_operations {
@@ -342,9 +367,15 @@ impl System for ManifestSystem {
     }
 
     fn setup_commands(&self, plans: &[NodePlan]) -> Vec<CommandLine> {
-        let first = plans[0].seen_by_clients(plans);
-        let commands = self.manifest.says.service_of(first.node).setup.0.iter();
-        let node = self.node(&first);
+        if self.stack().is_some() {
+            return Vec::new();
+        }
+        self.service_setup_commands(&plans[0].seen_by_clients(plans))
+    }
+
+    fn service_setup_commands(&self, plan: &NodePlan) -> Vec<CommandLine> {
+        let commands = self.manifest.says.service_of(plan.node).setup.0.iter();
+        let node = self.node(plan);
         commands.map(|it| node.command_line(it)).collect()
     }
 

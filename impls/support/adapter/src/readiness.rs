@@ -42,6 +42,8 @@ pub enum NodeProbe {
     Log(Pattern),
     /// Does this command exit with 0?
     Command(Command<Template>),
+    /// Yes, while its process runs. For a service without a port.
+    Running,
 }
 
 /// A regular expression. Two are equal if their texts are.
@@ -141,8 +143,17 @@ impl NodeProbe {
             | NodeProbe::Line(..)
             | NodeProbe::Http(..)
             | NodeProbe::Https(..)
-            | NodeProbe::Log(_) => None,
+            | NodeProbe::Log(_)
+            | NodeProbe::Running => None,
         }
+    }
+
+    /// Whether it names no port, and asks at the first one of the node.
+    pub(crate) fn needs_first_port(&self) -> bool {
+        matches!(
+            self,
+            NodeProbe::Tcp(None) | NodeProbe::Http(None, _) | NodeProbe::Https(None, _)
+        )
     }
 
     async fn probe(&self, context: TemplateContext<'_>) -> Result<(), String> {
@@ -150,6 +161,8 @@ impl NodeProbe {
         let reach = |port| context.reach(port).ok_or("no node is meant");
 
         match self {
+            // Whoever asks has started the process, and sees it end.
+            NodeProbe::Running => Ok(()),
             NodeProbe::Tcp(port) => connect(&reach(*port)?).await.map(drop),
             NodeProbe::Line(port, line, answer) => {
                 let (request, name) = (format!("{line}\n"), format!("`{line}`"));

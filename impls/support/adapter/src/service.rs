@@ -12,9 +12,11 @@ use std::collections::BTreeMap;
 use crate::contract::{Contract, Extent};
 use crate::manifest_schema::{
     ClusterTable, Command, CommandList, Commands, Deployment, FaultTable, HostName, LimitsTable,
-    ManifestSchema, MembershipTable, Name, NodeAddress, NodeTable, Nodes, Program, UpgradeTable,
+    ManifestSchema, MembershipTable, Name, NodeAddress, NodeTable, Nodes, Program, ServiceFields,
+    ServiceTable, UpgradeTable,
 };
 use crate::readiness::NodeProbe;
+use crate::stack::StackService;
 use crate::system::{AdminCommand, NodeNumber};
 use crate::template::Template;
 
@@ -25,6 +27,8 @@ mod search_path;
 #[derive(Clone, Copy, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct Service<'a> {
+    /// Its name, unless it is the `[node]` of its manifest.
+    pub name: Option<&'a str>,
     /// Its nodes: their default number, and their names or addresses.
     pub nodes: &'a Nodes,
     /// Where they run, and how they are started and stopped there.
@@ -89,17 +93,22 @@ pub struct RemoteNodes<'a> {
 impl ManifestSchema {
     /// All services of the system; at least one.
     pub fn services(&self) -> impl Iterator<Item = Service<'_>> {
-        std::iter::once(self.node_service())
+        let only = self.stack().is_none().then(|| self.node_service());
+        let named = self.service_tables.iter().map(ServiceTable::service);
+        only.into_iter().chain(named)
     }
 
     /// The service to which a node belongs.
-    pub fn service_of(&self, _node: NodeNumber) -> Service<'_> {
-        self.node_service()
+    pub fn service_of(&self, node: NodeNumber) -> Service<'_> {
+        match self.service_table_of(node) {
+            Some(table) => table.service(),
+            None => self.node_service(),
+        }
     }
 
-    /// The service to which clients and tests send their requests.
+    /// The service to which clients and tests send their requests; the first, if there are several.
     pub fn client_service(&self) -> Service<'_> {
-        self.node_service()
+        self.service_of(1)
     }
 
     /// The service that `[node]` and the tables next to it describe.
@@ -125,6 +134,9 @@ impl ManifestSchema {
             workloads: _,
             test: _,
             text: _,
+            // These stand in place of `[node]`.
+            service_tables: _,
+            stack: _,
         } = self;
         let NodeTable {
             ports,
@@ -151,6 +163,7 @@ impl ManifestSchema {
         };
 
         Service {
+            name: None,
             nodes,
             placement,
             ports,
@@ -169,7 +182,74 @@ impl ManifestSchema {
     }
 }
 
+impl ServiceTable {
+    pub(crate) fn service(&self) -> Service<'_> {
+        let ServiceFields {
+            setup,
+            limits,
+            contract,
+            fault,
+            maintenance,
+            upgrade,
+            membership,
+            // These give it its place in the stack.
+            nodes: _,
+            depends_on: _,
+            once: _,
+            // Its keys have been copied.
+            from: _,
+        } = &self.own;
+        let NodeTable {
+            ports,
+            ready,
+            leader,
+            standbys,
+            version,
+            needs,
+            runs,
+        } = &self.node;
+        let Deployment::Here(program) = runs else {
+            unreachable!("a service without `command` is refused");
+        };
+
+        Service {
+            name: Some(&self.name),
+            nodes: &self.nodes,
+            placement: Placement::Local(LocalNodes {
+                program,
+                hosts: &[],
+                membership: membership.as_ref(),
+            }),
+            ports,
+            ready,
+            leader: leader.as_ref(),
+            has_standbys: *standbys,
+            version: version.as_ref(),
+            needs,
+            limits,
+            contract,
+            faults: fault,
+            setup,
+            maintenance,
+            upgrade: upgrade.as_ref(),
+        }
+    }
+}
+
 impl<'a> Service<'a> {
+    /// Its place among the services of its manifest, unless it is the `[node]` there.
+    pub fn in_stack(self) -> Option<&'a StackService> {
+        self.nodes.in_stack().map(|(_, service)| service)
+    }
+
+    /// The header of its table, for messages.
+    pub fn table_name(self) -> String {
+        match self.name {
+            Some(name) => format!("[service.{name}]"),
+            None => "[node]".to_owned(),
+        }
+    }
+
     /// Whether its nodes run elsewhere.
     pub fn is_remote(self) -> bool {
         matches!(self.placement, Placement::Remote(_))
@@ -231,6 +311,7 @@ impl<'a> Service<'a> {
             version,
             needs,
             // These come from other tables.
+            name: _,
             nodes: _,
             limits: _,
             contract: _,
@@ -255,9 +336,11 @@ impl<'a> Service<'a> {
         let contract = self.contract;
         let has_damage = self.program().is_some_and(|it| !it.damage.is_empty());
         if !has_damage && (contract.loses_disks || contract.damaged_nodes.is_some()) {
-            let what = "`loses-disks` and `damaged-nodes` are about the fault `damage`, which needs files \
-                        under [node], as in damage = [\"wal/*\"]";
-            return Err(what.to_owned());
+            return Err(format!(
+                "`loses-disks` and `damaged-nodes` are about the fault `damage`, which needs files \
+                 under {}, as in damage = [\"wal/*\"]",
+                self.table_name()
+            ));
         }
 
         if contract.damaged_nodes == Some(Extent::None) {

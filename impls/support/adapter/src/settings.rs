@@ -9,6 +9,7 @@ use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
 use crate::did_you_mean::did_you_mean;
+use crate::manifest_schema::expand_shipped_services;
 use crate::toml_fields::{self, TomlError};
 
 /// The values of settings, by name.
@@ -20,9 +21,12 @@ const PREFIX: &str = "{set:";
 /// the user's choice, so it has no position in the file.
 pub(crate) fn check_chosen(manifest: &Path, text: &str, chosen: &Settings) -> Result<(), String> {
     // Mistakes in the file are reported when it is read.
-    let Ok(fields) = toml_fields::parse(text) else {
+    let Ok(mut fields) = toml_fields::parse(text) else {
         return Ok(());
     };
+    if expand_shipped_services(&mut fields).is_err() {
+        return Ok(());
+    }
     let known: Vec<&str> = match fields.get("settings").map(Spanned::get_ref) {
         Some(DeValue::Table(declared)) => declared.keys().map(|name| &**name.get_ref()).collect(),
         _ => Vec::new(),

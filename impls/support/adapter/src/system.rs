@@ -11,6 +11,7 @@ use std::time::Duration;
 use tribunal_histories::Value;
 
 use crate::program_info::ProgramInfo;
+use crate::stack::Stack;
 
 /// The file that a node leaves in its folder when it notices that the nodes flood each other. It
 /// has the sign of that in words.
@@ -346,6 +347,17 @@ pub trait System: Send + Sync {
         &[]
     }
 
+    /// Like [`System::ports`], for one node. Empty for a node of a service without ports.
+    fn ports_of(&self, node: NodeNumber) -> &[u16] {
+        let _ = node;
+        self.ports()
+    }
+
+    /// Its services, if it has several kinds of node.
+    fn stack(&self) -> Option<&Stack> {
+        None
+    }
+
     /// The file that describes it, if there is one. Errors at the start of nodes refer to it.
     fn described_in(&self) -> Option<&Path> {
         None
@@ -362,6 +374,12 @@ pub trait System: Send + Sync {
         NodeTimeouts::default()
     }
 
+    /// Like [`System::patience`], for one node. That has the longest limits of all nodes.
+    fn patience_with(&self, node: NodeNumber) -> NodeTimeouts {
+        let _ = node;
+        self.patience()
+    }
+
     /// Whether its nodes run elsewhere, so that only an [`AdminCommand`] controls them.
     fn is_elsewhere(&self) -> bool {
         false
@@ -376,6 +394,12 @@ pub trait System: Send + Sync {
     /// be damaged while it is down.
     fn damageable(&self) -> Vec<String> {
         Vec::new()
+    }
+
+    /// Like [`System::damageable`], for one node.
+    fn damageable_at(&self, node: NodeNumber) -> Vec<String> {
+        let _ = node;
+        self.damageable()
     }
 
     /// The command for an action on a node, if there is one.
@@ -415,6 +439,13 @@ pub trait System: Send + Sync {
     /// The commands that run once, when all nodes are ready for the first time.
     fn setup_commands(&self, plans: &[NodePlan]) -> Vec<CommandLine> {
         let _ = plans;
+        Vec::new()
+    }
+
+    /// The commands that run once, when all nodes of this node's service are ready for the first
+    /// time. A system with a [`System::stack`] has these instead of [`System::setup_commands`].
+    fn service_setup_commands(&self, plan: &NodePlan) -> Vec<CommandLine> {
+        let _ = plan;
         Vec::new()
     }
 

@@ -10,6 +10,8 @@
 //! | `{peers:…}` | the text after the colon, once for each node, separated by commas |
 //! | `{others:…}` | the same for all nodes except this one |
 //! | `{lines:…}` | the text after the colon, once for each node, on separate lines |
+//! | `{peers@etcd}`, `{peers@etcd:…}`, `{lines@etcd:…}` | the same for the nodes of another service |
+//! | `{address@db}` | the address of the first node of a service |
 //! | `{data}` | its data folder |
 //! | `{folder}` | its working directory, which has its files |
 //! | `{run}` | the folder of the run |
@@ -17,7 +19,8 @@
 //! | `{tribunal}` | this program |
 //!
 //! After a colon, `{node}`, `{number}`, `{address}` and `{host}` belong to the listed node.
-//! `{{word}}` gives the text `{word}`. Any other brace is plain text.
+//! Within a service, lists and numbers mean the nodes of that service: `{node}` is `app-2`, and its
+//! `{number}` is 2. `{{word}}` gives the text `{word}`. Any other brace is plain text.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -39,6 +42,7 @@ enum Token {
     Address,
     Host,
     AddressOf(NodeNumber),
+    AddressOfService(String),
     Each(NodeList),
     Data,
     Folder,
@@ -49,6 +53,8 @@ enum Token {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct NodeList {
+    /// The service whose nodes it has, unless that is the node's own.
+    service: Option<String>,
     skips_self: bool,
     between: &'static str,
     of: Template,
@@ -94,6 +100,36 @@ impl TemplateContext<'_> {
         let all = others.chain([(plan.node, plan.client_listen.ip())]);
         all.map(|(node, ip)| (node, self.address(node, ip)))
             .collect()
+    }
+
+    /// The nodes of a service with their addresses; without a name, those of the node's own.
+    fn addresses_in(&self, service: Option<&str>, plan: &NodePlan) -> Vec<(NodeNumber, String)> {
+        let mut nodes = self.addresses(plan);
+        if let Some((stack, own)) = self.nodes.and_then(Nodes::in_stack) {
+            let service = service.map_or(Some(own), |name| stack.service(name));
+            nodes.retain(|node, _| service.is_some_and(|it| it.nodes().contains(node)));
+        }
+        nodes.into_iter().collect()
+    }
+
+    /// The address of the node at a position within a service, from 1. Empty without such a node.
+    fn address_at(&self, service: Option<&str>, position: u8, plan: &NodePlan) -> String {
+        let mut nodes = self.addresses_in(service, plan).into_iter();
+        let found = nodes.find(|(node, _)| self.number_of(*node) == position);
+        found.map(|(_, address)| address).unwrap_or_default()
+    }
+
+    fn name_of(&self, node: NodeNumber) -> String {
+        let stack = self.nodes.and_then(Nodes::in_stack);
+        let name = stack.and_then(|(stack, _)| stack.name_of(node));
+        name.unwrap_or_else(|| format!("n{node}"))
+    }
+
+    /// The number of a node within its service.
+    fn number_of(&self, node: NodeNumber) -> u8 {
+        let stack = self.nodes.and_then(Nodes::in_stack);
+        let position = stack.and_then(|(stack, _)| stack.service_of(node)?.position_of(node));
+        position.unwrap_or(node)
     }
 
     /// The address of a node: the one in the manifest if it runs elsewhere, otherwise `ip`.
@@ -143,7 +179,7 @@ impl Template {
             Token::Node | Token::Number | Token::Address | Token::Host => true,
             Token::Data | Token::Folder => true,
             Token::Each(list) => list.skips_self,
-            Token::Text(_) | Token::AddressOf(_) => false,
+            Token::Text(_) | Token::AddressOf(_) | Token::AddressOfService(_) => false,
             Token::Run | Token::Here | Token::Tribunal => false,
         };
         self.0.iter().any(about_one)
@@ -156,6 +192,15 @@ impl Template {
             _ => None,
         });
         named.max()
+    }
+
+    /// The services that it names, as in `{peers@etcd}`.
+    pub fn services(&self) -> impl Iterator<Item = &str> {
+        self.0.iter().filter_map(|token| match token {
+            Token::AddressOfService(name) => Some(name.as_str()),
+            Token::Each(list) => list.service.as_deref(),
+            _ => None,
+        })
     }
 
     /// Whether it has the host name of a node.
@@ -192,16 +237,16 @@ impl Template {
                     let program = std::env::current_exe().unwrap_or_default();
                     program.to_string_lossy().into_owned()
                 }
-                (Token::Node, _, Some((node, _))) => format!("n{node}"),
-                (Token::Number, _, Some((node, _))) => node.to_string(),
+                (Token::Node, _, Some((node, _))) => context.name_of(*node),
+                (Token::Number, _, Some((node, _))) => context.number_of(*node).to_string(),
                 (Token::Address, _, Some((_, address))) => address.clone(),
                 (Token::Host, _, Some((node, _))) => {
                     context.nodes.unwrap_or(&Nodes::default()).host(*node)
                 }
                 (Token::Run, Some(plan), _) => plan.run_folder().to_string_lossy().into_owned(),
-                (Token::AddressOf(node), Some(plan), _) => {
-                    // Without such a node, the address stays empty.
-                    context.addresses(plan).remove(node).unwrap_or_default()
+                (Token::AddressOf(node), Some(plan), _) => context.address_at(None, *node, plan),
+                (Token::AddressOfService(name), Some(plan), _) => {
+                    context.address_at(Some(name), 1, plan)
                 }
                 (Token::Data, Some(plan), _) => plan.data.to_string_lossy().into_owned(),
                 (Token::Folder, Some(plan), _) => {
@@ -209,7 +254,9 @@ impl Template {
                     folder.to_string_lossy().into_owned()
                 }
                 (Token::Each(list), Some(plan), _) => {
-                    let nodes = context.addresses(plan).into_iter();
+                    let nodes = context
+                        .addresses_in(list.service.as_deref(), plan)
+                        .into_iter();
                     let nodes = nodes.filter(|(node, _)| !list.skips_self || *node != plan.node);
                     let each = nodes.map(|listed| list.of.expand(context, Some(&listed)));
                     each.collect::<Vec<String>>().join(list.between)
@@ -244,6 +291,8 @@ fn parse_token(text: &str) -> Result<(Token, usize), String> {
         return brace;
     };
     let (name, behind) = inner.split_at(end);
+    let (service, behind) = split_service(behind);
+    let head = text.len() - behind.len();
 
     if let Some(listed) = behind.strip_prefix(':') {
         let (skips_self, between) = match name {
@@ -260,17 +309,37 @@ fn parse_token(text: &str) -> Result<(Token, usize), String> {
             ));
         }
         let each = Token::Each(NodeList {
+            service: service.map(str::to_owned),
             skips_self,
             between,
             of,
         });
-        return Ok((each, 1 + end + 1 + length + 1));
+        return Ok((each, head + 1 + length + 1));
     }
 
     if !behind.starts_with('}') {
         return brace;
     }
-    Ok((parse_placeholder(name)?, end + 2))
+    let token = match (name, service) {
+        (_, None) => parse_placeholder(name)?,
+        ("address", Some(service)) => Token::AddressOfService(service.to_owned()),
+        ("peers", Some(service)) => {
+            parse_token(&format!("{{peers@{service}:{{node}}={{address}}}}"))?.0
+        }
+        // Such as an address for mail.
+        (_, Some(_)) => return brace,
+    };
+    Ok((token, head + 1))
+}
+
+/// Takes `@NAME` from the beginning of a text.
+fn split_service(text: &str) -> (Option<&str>, &str) {
+    let Some(rest) = text.strip_prefix('@') else {
+        return (None, text);
+    };
+    let is_in_name = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_';
+    let (name, behind) = rest.split_at(rest.find(|c| !is_in_name(c)).unwrap_or(rest.len()));
+    (Some(name), behind)
 }
 
 /// Whether a token can stand within a list of nodes.

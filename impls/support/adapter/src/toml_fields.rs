@@ -124,6 +124,39 @@ pub fn check_fields(fields: &DeTable<'_>, known: &[&str]) -> Result<(), TomlErro
     }
 }
 
+/// The keys of a struct that derives `Deserialize`.
+pub(crate) fn field_names<T: for<'de> Deserialize<'de>>() -> &'static [&'static str] {
+    let mut names: &[&str] = &[];
+    // It stops as soon as it has seen the names.
+    let _ = T::deserialize(NameReader(&mut names));
+    names
+}
+
+struct NameReader<'a>(&'a mut &'static [&'static str]);
+
+impl<'de> Deserializer<'de> for NameReader<'_> {
+    type Error = TomlError;
+
+    fn deserialize_struct<V: Visitor<'de>>(
+        self,
+        _name: &'static str,
+        fields: &'static [&'static str],
+        visitor: V,
+    ) -> Result<V::Value, TomlError> {
+        *self.0 = fields;
+        self.deserialize_any(visitor)
+    }
+
+    fn deserialize_any<V: Visitor<'de>>(self, _: V) -> Result<V::Value, TomlError> {
+        Err(TomlError::custom("there are no values"))
+    }
+
+    serde::forward_to_deserialize_any! {
+        bool i8 i16 i32 i64 i128 u8 u16 u32 u64 u128 f32 f64 char str string bytes byte_buf option
+        unit unit_struct newtype_struct seq tuple tuple_struct map enum identifier ignored_any
+    }
+}
+
 /// Reads a file. Errors begin with their position: `path:line:column: …`.
 pub fn read_file<T: for<'de> Deserialize<'de>>(path: &Path) -> Result<T, String> {
     let shown = path.display();

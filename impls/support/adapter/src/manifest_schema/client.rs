@@ -32,6 +32,8 @@ pub struct ClientTable {
     pub takes_large_values: bool,
     /// The workloads from which a soak draws, if the manifest names them.
     pub workloads: Vec<String>,
+    /// The services that get clients and final reads, if the manifest has services.
+    pub services: Vec<String>,
 }
 
 /// No client.
@@ -46,6 +48,7 @@ impl Default for ClientTable {
             modules: Vec::new(),
             takes_large_values: false,
             workloads: Vec::new(),
+            services: Vec::new(),
         }
     }
 }
@@ -85,6 +88,8 @@ struct ClientFields {
     large_values: Option<bool>,
     #[serde(default)]
     workloads: Vec<String>,
+    #[serde(default)]
+    services: Vec<String>,
 }
 
 struct ProtocolName(&'static ClientProtocol);
@@ -108,6 +113,7 @@ impl TryFrom<ClientFields> for ClientTable {
             modules,
             large_values,
             workloads,
+            services,
         } = fields;
         let protocol = speaks.map(|name| name.0);
 
@@ -137,6 +143,7 @@ impl TryFrom<ClientFields> for ClientTable {
             modules,
             takes_large_values: large_values.unwrap_or(usually_takes_large),
             workloads,
+            services,
         })
     }
 }

@@ -4,6 +4,7 @@ use serde::{Deserialize, Deserializer, de};
 
 use super::{Command, ManifestSchema, Nodes};
 use crate::readiness::NodeProbe;
+use crate::service::Service;
 use crate::settings::Settings;
 use crate::template::{Template, TemplateContext};
 use crate::toml_fields::parsed_from_text;
@@ -172,16 +173,23 @@ impl ManifestSchema {
         Ok(())
     }
 
-    /// Checks `[upgrade]` and `[membership]` against the rest of the manifest.
+    /// Checks `[membership]` against the rest of the manifest.
     pub(super) fn check_changes(&self) -> Result<(), (&'static str, String)> {
         if self.membership.is_some() && self.program().is_none() {
             let what = "expected no [membership] for nodes that run elsewhere; a [fault.NAME] can \
                         remove and add them";
             return Err(("membership", what.to_owned()));
         }
+        Ok(())
+    }
 
-        let upgrade = self.upgrade.iter().map(|it| ("to", &it.to));
-        let join = self.membership.iter().map(|it| ("join", &it.join));
+    /// Checks that the settings exist which an upgrade or a new member changes.
+    pub(super) fn check_settings_of(
+        &self,
+        service: Service<'_>,
+    ) -> Result<(), (&'static str, String)> {
+        let upgrade = service.upgrade.into_iter().map(|it| ("to", &it.to));
+        let join = service.membership().map(|it| ("join", &it.join));
         for (field, settings) in upgrade.chain(join) {
             let mut names = settings.keys();
             if let Some(name) = names.find(|name| !self.settings.contains_key(*name)) {

@@ -12,6 +12,7 @@ use serde::{Deserialize, Deserializer, de};
 use super::{Command, CommandList, FileName, FilePattern, NodeAddress, Nodes, Ports, StopSignal};
 use crate::readiness::{NodeProbe, Pattern};
 use crate::template::Template;
+use crate::toml_fields;
 
 /// How a node runs.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
@@ -83,6 +84,8 @@ pub struct Program {
 pub enum Restarts {
     /// After every end but an exit with 0.
     OnFailure,
+    /// After every end.
+    Always,
 }
 
 /// The commands that control a node that runs elsewhere.
@@ -109,7 +112,7 @@ enum MessageFraming {
 }
 
 /// All fields of `[node]`, for every kind of node.
-#[derive(Deserialize)]
+#[derive(Default, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 struct NodeFields {
     ports: Option<Ports>,
@@ -198,6 +201,66 @@ impl TryFrom<NodeFields> for NodeTable {
     type Error = String;
 
     fn try_from(fields: NodeFields) -> Result<NodeTable, String> {
+        let table = NodeTable::read(fields)?;
+        if matches!(table.runs, Deployment::Here(_)) && table.ports.is_empty() {
+            return Err("missing field `ports`".to_owned());
+        }
+        Ok(table)
+    }
+}
+
+/// The keys of `[node]` within a service. It runs here, and may have no port.
+#[derive(Deserialize)]
+#[serde(try_from = "NodeFields")]
+pub(super) struct ServiceNodeTable(pub NodeTable);
+
+impl TryFrom<NodeFields> for ServiceNodeTable {
+    type Error = String;
+
+    fn try_from(fields: NodeFields) -> Result<ServiceNodeTable, String> {
+        if fields.command.is_none() {
+            let what = "missing field `command`, which starts a node of the service, or `from`, \
+                        which names a known system, as in from = \"etcd\"";
+            return Err(what.to_owned());
+        }
+        if fields.messages.is_some() {
+            let what = "expected no `messages`: services are linked by a switch, which forwards \
+                        packets and knows no messages";
+            return Err(what.to_owned());
+        }
+
+        let has_probe = fields.ready.is_some();
+        let mut table = NodeTable::read(fields)?;
+        if table.ports.is_empty() {
+            if !has_probe {
+                table.ready = NodeProbe::Running;
+            }
+            if [&table.ready]
+                .into_iter()
+                .chain(&table.leader)
+                .any(NodeProbe::needs_first_port)
+            {
+                return Err(
+                    "expected `ports`, or a port in the probe, as in \"7000/health\"".into(),
+                );
+            }
+        }
+        Ok(ServiceNodeTable(table))
+    }
+}
+
+/// All keys of `[node]`.
+pub(super) fn node_keys() -> &'static [&'static str] {
+    toml_fields::field_names::<NodeFields>()
+}
+
+impl NodeTable {
+    /// Stands in a manifest that has services, until these are read.
+    pub(super) fn absent() -> NodeTable {
+        NodeTable::read(NodeFields::default()).expect("a node that runs elsewhere needs no key")
+    }
+
+    fn read(fields: NodeFields) -> Result<NodeTable, String> {
         Ok(NodeTable {
             ports: fields.ports.clone().map_or_else(Vec::new, |ports| ports.0),
             ready: fields.ready.clone().unwrap_or(NodeProbe::Tcp(None)),
@@ -217,7 +280,7 @@ impl TryFrom<NodeFields> for NodeTable {
 fn local_program(command: Command<Template>, fields: NodeFields) -> Result<Program, String> {
     let NodeFields {
         // These belong to every node.
-        ports,
+        ports: _,
         ready: _,
         leader: _,
         standbys: _,
@@ -249,10 +312,6 @@ fn local_program(command: Command<Template>, fields: NodeFields) -> Result<Progr
     refuse_remote_key("kill", kill)?;
     refuse_remote_key("pause", pause)?;
     refuse_remote_key("resume", resume)?;
-
-    if ports.is_none() {
-        return Err("missing field `ports`".to_owned());
-    }
 
     Ok(Program {
         command,
@@ -365,6 +424,7 @@ impl NodeTable {
     /// Checks that the table fits these nodes. Returns a field, and how to correct it.
     pub(super) fn check(&self, nodes: &Nodes) -> Result<(), (&'static str, String)> {
         match (nodes, &self.runs) {
+            (Nodes::InStack(..), _) => Ok(()),
             (Nodes::Count(_) | Nodes::Named(_), Deployment::Here(_)) => Ok(()),
             (Nodes::Count(_) | Nodes::Named(_), Deployment::Elsewhere(_)) => {
                 let what = "missing field `command`, which starts a node; if nodes run elsewhere, \
@@ -388,10 +448,7 @@ impl NodeTable {
         let without_port = addresses.iter().find(|address| !has_port(address));
 
         match (&self.ready, without_port) {
-            (
-                NodeProbe::Tcp(None) | NodeProbe::Http(None, _) | NodeProbe::Https(None, _),
-                Some(address),
-            ) => Err(format!(
+            (probe, Some(address)) if probe.needs_first_port() => Err(format!(
                 "expected `ports`, or a port in the address (\"{}:7000\"), to see when a node is ready",
                 address.text
             )),

@@ -32,8 +32,13 @@ pub struct TestTable {
 
 impl TestTable {
     /// Whether a command or a variable has the host name of a node.
-    #[deny(unused_variables)]
     pub(super) fn has_host(&self) -> bool {
+        self.texts().any(Template::has_host)
+    }
+
+    /// The words of its commands, and the values of its variables.
+    #[deny(unused_variables)]
+    pub(super) fn texts(&self) -> impl Iterator<Item = &Template> {
         let TestTable {
             command,
             finally,
@@ -46,7 +51,7 @@ impl TestTable {
         } = self;
 
         let words = command.iter().chain(finally).flat_map(|it| &it.0);
-        words.chain(environment.values()).any(Template::has_host)
+        words.chain(environment.values())
     }
 
     /// Finds fields that contradict each other. Returns one of them, and how to correct it.

@@ -10,6 +10,7 @@ use super::ManifestSystem;
 use super::node::write_files;
 use crate::manifest::Manifest;
 use crate::manifest_schema::{Command, MemberWord, MembershipTable};
+use crate::node_names::node_name;
 use crate::service::Service;
 use crate::settings::Settings;
 use crate::system::{BoxFuture, CommandLine, MemberCommands, NodeNumber, NodePlan, Versions};
@@ -39,46 +40,49 @@ impl NodeStage {
     }
 }
 
-/// The manifest for each stage, and the stage of each node.
+/// The manifest for each stage of each service, and the stage of each node.
 #[derive(Debug)]
 pub(super) struct NodeManifests {
-    by_stage: BTreeMap<NodeStage, Manifest>,
+    first: Manifest,
+    /// The manifests that differ from the first one, by their changed settings.
+    changed: BTreeMap<Settings, Manifest>,
     stages: Mutex<BTreeMap<NodeNumber, NodeStage>>,
 }
 
 impl NodeManifests {
     pub fn new(manifest: &Manifest) -> Result<NodeManifests, String> {
-        let mut by_stage = BTreeMap::new();
-        for (is_upgraded, has_joined) in
-            [(false, false), (false, true), (true, false), (true, true)]
-        {
+        let mut changed = BTreeMap::new();
+        for (is_upgraded, has_joined) in [(false, true), (true, false), (true, true)] {
             let stage = NodeStage {
                 is_upgraded,
                 has_joined,
             };
-            let services = manifest.says.services();
-            let changed: Settings = services.flat_map(|it| stage.settings_of(it)).collect();
-
-            let of_stage = if changed.is_empty() {
-                manifest.clone()
-            } else {
-                manifest.with_settings(&changed)?
-            };
-            by_stage.insert(stage, of_stage);
+            for service in manifest.says.services() {
+                let settings = stage.settings_of(service);
+                if !settings.is_empty() {
+                    changed.insert(settings.clone(), manifest.with_settings(&settings)?);
+                }
+            }
         }
         Ok(NodeManifests {
-            by_stage,
+            first: manifest.clone(),
+            changed,
             stages: Mutex::default(),
         })
     }
 
     pub fn all(&self) -> impl Iterator<Item = &Manifest> {
-        self.by_stage.values()
+        [&self.first].into_iter().chain(self.changed.values())
     }
 
     /// The manifest with which a node runs now.
     pub fn of(&self, node: NodeNumber) -> &Manifest {
-        &self.by_stage[&self.stage(node)]
+        self.at_stage(node, self.stage(node))
+    }
+
+    fn at_stage(&self, node: NodeNumber, stage: NodeStage) -> &Manifest {
+        let settings = stage.settings_of(self.first.says.service_of(node));
+        self.changed.get(&settings).unwrap_or(&self.first)
     }
 
     fn stage(&self, node: NodeNumber) -> NodeStage {
@@ -103,9 +107,9 @@ impl Versions for ManifestSystem {
         let upgrade = self.manifest.says.service_of(node).upgrade;
         let stage = self.nodes.stage(node);
         if stage.is_upgraded && upgrade.is_none_or(|it| !it.rollback) {
-            let version = self.version(node);
+            let (name, version) = (node_name(node), self.version(node));
             return Err(format!(
-                "n{node} runs with {version} already, and [upgrade] allows no `rollback`"
+                "{name} runs with {version} already, and [upgrade] allows no `rollback`"
             ));
         }
 
@@ -113,9 +117,12 @@ impl Versions for ManifestSystem {
             is_upgraded: !stage.is_upgraded,
             ..stage
         };
-        let next = self.nodes.by_stage[&other].says.service_of(node);
+        let next = self.nodes.at_stage(node, other).says.service_of(node);
         if next.runs_like(self.nodes.of(node).says.service_of(node)) {
-            return Err("the settings of [upgrade] change nothing under [node]".to_owned());
+            let table = next.table_name();
+            return Err(format!(
+                "the settings of [upgrade] change nothing under {table}"
+            ));
         }
 
         // A missing script would look like a crash of that version.

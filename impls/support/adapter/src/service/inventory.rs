@@ -32,6 +32,7 @@ impl<'a> Service<'a> {
             setup,
             maintenance,
             // These have no program and no placeholder.
+            name: _,
             nodes: _,
             ports: _,
             has_standbys: _,
@@ -63,14 +64,22 @@ impl<'a> Service<'a> {
 impl<'a> Inventory<'a> {
     /// Whether a command, a probe, a variable or a file has the host name of a node.
     pub fn has_host(&self) -> bool {
-        let of_probes = self.probes.iter().filter_map(|probe| probe.command());
+        self.texts().any(Template::has_host)
+    }
+
+    /// The words of all commands and probes, the variables and the files.
+    pub fn texts(&self) -> impl Iterator<Item = &'a Template> {
+        let of_probes = self.probes.iter().copied().filter_map(NodeProbe::command);
         let commands = self.commands.iter().copied().chain(of_probes);
         let words = commands.flat_map(|command| &command.0);
-        let member_words = self.member_commands.iter().flat_map(|command| &command.0);
+        let member_words = self
+            .member_commands
+            .iter()
+            .copied()
+            .flat_map(|command| &command.0);
         words
             .chain(member_words.flat_map(MemberWord::parts))
             .chain(self.texts.iter().copied())
-            .any(Template::has_host)
     }
 
     fn add_local(&mut self, local: LocalNodes<'a>) {

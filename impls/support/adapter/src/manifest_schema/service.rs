@@ -1,0 +1,399 @@
+//! `[service.NAME]`: one kind of node among several.
+//!
+//! A service has the keys of `[node]`, and those tables that stand next to `[node]` in a manifest
+//! with one kind of node.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use serde::Deserialize;
+use serde::de::Error as _;
+use toml::Spanned;
+use toml::de::{DeTable, DeValue};
+
+use super::node::{ServiceNodeTable, node_keys};
+use super::{
+    Command, CommandList, FaultTable, LimitsTable, ManifestSchema, MembershipTable, Name,
+    NodeTable, Nodes, UpgradeTable,
+};
+use crate::contract::Contract;
+use crate::did_you_mean::did_you_mean;
+use crate::stack::{Duty, Stack, StackService};
+use crate::template::Template;
+use crate::toml_fields::{self, TomlError};
+
+/// The number of nodes of some services, by their names.
+pub type NodeCounts = BTreeMap<String, u8>;
+
+/// These words stand where a service can, in `--targets` or in a schedule, or name a program's
+/// folder of assertions.
+const RESERVED_NAMES: [&str; 12] = [
+    "one",
+    "minority",
+    "majority",
+    "all",
+    "rolling",
+    "leader",
+    "coordinator",
+    "prepared",
+    "none",
+    "new",
+    "localhost",
+    crate::antithesis::DRIVER,
+];
+
+/// The tables of a manifest with `[node]`, and where a manifest with services has them.
+const TABLES_OF_SERVICES: [(&str, &str); 8] = [
+    ("node", "make it a [service.NAME] too"),
+    ("nodes", "set `nodes` in each service"),
+    (
+        "cluster",
+        "a service has its own `setup`, and names its nodes",
+    ),
+    ("contract", "write [service.NAME.contract]"),
+    ("upgrade", "write [service.NAME.upgrade]"),
+    ("membership", "write [service.NAME.membership]"),
+    ("maintenance", "write [service.NAME.maintenance]"),
+    ("fault", "write [service.NAME.fault.FAULT]"),
+];
+
+/// The keys that say something about running nodes or faults, which a service with `once` lacks.
+const KEYS_OF_LASTING_SERVICES: [&str; 13] = [
+    "ready",
+    "leader",
+    "standbys",
+    "restarts",
+    "stop",
+    "damage",
+    "nodes",
+    "contract",
+    "upgrade",
+    "membership",
+    "maintenance",
+    "fault",
+    "setup",
+];
+
+/// One service, as it is written.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct ServiceTable {
+    pub name: String,
+    pub node: NodeTable,
+    pub own: ServiceFields,
+    /// Its place among all nodes. Only [`ManifestSchema::lay_out_services`] knows it.
+    pub nodes: Nodes,
+    /// The positions of the table and of its `depends-on` in the file.
+    at: usize,
+    dependencies_at: usize,
+}
+
+/// The keys of a service that `[node]` does not have.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case", default)]
+pub(crate) struct ServiceFields {
+    pub nodes: Option<u8>,
+    pub depends_on: Vec<String>,
+    pub once: bool,
+    /// The shipped system whose keys were filled in.
+    pub from: Option<String>,
+    pub setup: CommandList,
+    pub limits: LimitsTable,
+    pub contract: Contract,
+    pub fault: BTreeMap<Name, FaultTable>,
+    pub maintenance: BTreeMap<Name, Command<Template>>,
+    pub upgrade: Option<UpgradeTable>,
+    pub membership: Option<MembershipTable>,
+}
+
+/// Takes the services out of a parsed manifest, in the order of the file.
+pub(crate) fn take_services(fields: &mut DeTable<'_>) -> Result<Vec<ServiceTable>, TomlError> {
+    let Some(tables) = fields.remove("service") else {
+        if !fields.contains_key("node") && !fields.keys().any(is_unknown_table) {
+            let what = "missing field `node`, which starts one kind of node, or a table \
+                        [service.NAME] for each of several kinds";
+            return Err(TomlError::custom(what));
+        }
+        return Ok(Vec::new());
+    };
+    refuse_tables_of_services(fields)?;
+
+    let mut services = Vec::new();
+    let place = tables.span().start;
+    for (name, table) in expect_table(tables, "tables such as [service.db]")? {
+        check_name(name.get_ref()).map_err(|what| error_at(name.span().start, what))?;
+        let table = expect_table(table, "a table with the keys of [node]")?;
+        services.push(read_service(name.get_ref(), name.span().start, table)?);
+    }
+    if services.is_empty() {
+        return Err(error_at(place, "expected tables such as [service.db]"));
+    }
+
+    services.sort_by_key(|service| service.at);
+    Ok(services)
+}
+
+/// A misspelt `[node]` or `[service.NAME]` gets a better error than a missing one.
+fn is_unknown_table(name: &Spanned<toml::de::DeString<'_>>) -> bool {
+    !toml_fields::field_names::<ManifestSchema>().contains(&&**name.get_ref())
+}
+
+fn refuse_tables_of_services(fields: &DeTable<'_>) -> Result<(), TomlError> {
+    for (table, remedy) in TABLES_OF_SERVICES {
+        if let Some((name, _)) = fields.get_key_value(table) {
+            let what = format!("expected no `{table}` in a manifest with services; {remedy}");
+            return Err(error_at(name.span().start, what));
+        }
+    }
+    Ok(())
+}
+
+fn expect_table<'a>(value: Spanned<DeValue<'a>>, what: &str) -> Result<DeTable<'a>, TomlError> {
+    let place = value.span().start;
+    match value.into_inner() {
+        DeValue::Table(table) => Ok(table),
+        _ => Err(error_at(place, format!("expected {what}"))),
+    }
+}
+
+/// The name of a service is also a host name, the name of a folder, and a word in flags.
+fn check_name(name: &str) -> Result<(), String> {
+    Name::new(name.to_owned())?;
+    if !name.starts_with(|first: char| first.is_ascii_alphabetic()) {
+        return Err(format!(
+            "expected a name that begins with a letter, as a host name does, not {name:?}"
+        ));
+    }
+    if RESERVED_NAMES.contains(&name) {
+        return Err(format!(
+            "the word `{name}` has another meaning here; choose another name for the service"
+        ));
+    }
+    Ok(())
+}
+
+fn read_service(name: &str, at: usize, table: DeTable<'_>) -> Result<ServiceTable, TomlError> {
+    let own_keys = toml_fields::field_names::<ServiceFields>();
+    toml_fields::check_fields(&table, &[node_keys(), own_keys].concat())?;
+    refuse_keys_for_once(&table)?;
+    let dependencies_at = table.get("depends-on").map_or(at, |it| it.span().start);
+    let nodes_at = table.get("nodes").map_or(at, |it| it.span().start);
+
+    let (own, node): (DeTable<'_>, DeTable<'_>) = table
+        .into_iter()
+        .partition(|(key, _)| own_keys.contains(&&**key.get_ref()));
+    let own: ServiceFields = toml_fields::read_fields(own)?;
+    let node = toml_fields::read_fields(node).map_err(|error: TomlError| error.or_at(at));
+    let ServiceNodeTable(node) = node?;
+    if own.nodes == Some(0) {
+        return Err(error_at(nodes_at, "expected from 1 to 64 nodes, not 0"));
+    }
+
+    Ok(ServiceTable {
+        name: name.to_owned(),
+        node,
+        own,
+        nodes: Nodes::default(),
+        at,
+        dependencies_at,
+    })
+}
+
+fn refuse_keys_for_once(table: &DeTable<'_>) -> Result<(), TomlError> {
+    let is_once = table.get("once").and_then(|it| it.get_ref().as_bool()) == Some(true);
+    for key in table.keys() {
+        if is_once && KEYS_OF_LASTING_SERVICES.contains(&&**key.get_ref()) {
+            let what = format!(
+                "expected no `{key}` next to `once`: such a service has one node, which is ready \
+                 when it has exited with 0, and no fault hits it"
+            );
+            return Err(error_at(key.span().start, what));
+        }
+    }
+    Ok(())
+}
+
+fn error_at(place: usize, what: impl std::fmt::Display) -> TomlError {
+    TomlError::custom(what).or_at(place)
+}
+
+impl ServiceTable {
+    /// An error about this service as a whole.
+    pub(crate) fn error(&self, what: impl std::fmt::Display) -> TomlError {
+        error_at(self.at, what)
+    }
+}
+
+impl ManifestSchema {
+    /// Makes these the services of the manifest. `clients_at` is the position of the key that names
+    /// those with clients, or of its table.
+    pub(crate) fn set_services(
+        &mut self,
+        mut services: Vec<ServiceTable>,
+        clients_at: usize,
+    ) -> Result<(), TomlError> {
+        if services.is_empty() {
+            if !self.client.services.is_empty() {
+                let what = "expected no `services`: this manifest has no [service.NAME]";
+                return Err(error_at(clients_at, what));
+            }
+            return Ok(());
+        }
+
+        check_dependencies(&services)?;
+        for service in &mut services {
+            service.own.limits = service.own.limits.or(&self.limits);
+        }
+        self.client.services =
+            choose_client_services(self, &services).map_err(|what| error_at(clients_at, what))?;
+
+        let first = services[0].at;
+        self.service_tables = services;
+        self.lay_out_services(&NodeCounts::new())
+            .map_err(|what| error_at(first, what))
+    }
+
+    /// Numbers the nodes of all services. `counts` replace the numbers of the file.
+    pub(crate) fn lay_out_services(&mut self, counts: &NodeCounts) -> Result<(), String> {
+        let describe = |table: &ServiceTable| {
+            let duty = if table.own.once {
+                Duty::Once
+            } else if self.client.services.contains(&table.name) {
+                Duty::Clients
+            } else {
+                Duty::Backend
+            };
+            let count = counts.get(&table.name).copied().or(table.own.nodes);
+            let mut service = StackService::new(&table.name, duty, count.unwrap_or(1));
+            service.depends_on.clone_from(&table.own.depends_on);
+            service
+        };
+        let stack = Stack::new(self.service_tables.iter().map(describe).collect())?;
+
+        let stack = Arc::new(stack);
+        for (index, table) in self.service_tables.iter_mut().enumerate() {
+            table.nodes = Nodes::InStack(Arc::clone(&stack), index);
+        }
+        self.stack = Some(stack);
+
+        // Programs that know only `[node]` see the service that clients use.
+        if let Some(table) = self.service_table_of(1).cloned() {
+            (self.node, self.nodes) = (table.node, table.nodes);
+        }
+        Ok(())
+    }
+
+    /// The services, if the manifest has any instead of `[node]`.
+    pub fn stack(&self) -> Option<&Arc<Stack>> {
+        self.stack.as_ref()
+    }
+
+    pub(crate) fn service_table_of(&self, node: u8) -> Option<&ServiceTable> {
+        let name = &self.stack()?.service_of(node)?.name;
+        self.service_tables.iter().find(|it| it.name == *name)
+    }
+}
+
+fn check_dependencies(services: &[ServiceTable]) -> Result<(), TomlError> {
+    for service in services {
+        for name in &service.own.depends_on {
+            find_service(services, name).map_err(|it| error_at(service.dependencies_at, it))?;
+        }
+    }
+
+    // A service can start when all that it needs can. What is left has a circle, or waits for one.
+    let mut waiting: Vec<&ServiceTable> = services.iter().collect();
+    while let Some(index) = waiting
+        .iter()
+        .position(|it| awaited(it, &waiting).is_none())
+    {
+        waiting.remove(index);
+    }
+    let Some(&first) = waiting.first() else {
+        return Ok(());
+    };
+
+    let circle = follow_to_circle(first, &waiting);
+    let names: Vec<&str> = circle.iter().map(|it| it.name.as_str()).collect();
+    let what = format!(
+        "`depends-on` has a circle, so none of its services could start: {} -> {}; remove one of \
+         these steps",
+        names.join(" -> "),
+        names[0]
+    );
+    Err(error_at(circle[0].dependencies_at, what))
+}
+
+/// The first of `waiting` on which a service depends.
+fn awaited<'a>(service: &ServiceTable, waiting: &[&'a ServiceTable]) -> Option<&'a ServiceTable> {
+    let mut waiting = waiting.iter().copied();
+    waiting.find(|other| service.own.depends_on.contains(&other.name))
+}
+
+/// Each of `waiting` depends on another one, so the way from any of them ends in a circle.
+fn follow_to_circle<'a>(
+    from: &'a ServiceTable,
+    waiting: &[&'a ServiceTable],
+) -> Vec<&'a ServiceTable> {
+    let mut way = vec![from];
+    while let Some(next) = awaited(way[way.len() - 1], waiting) {
+        if let Some(start) = way.iter().position(|it| it.name == next.name) {
+            return way.split_off(start);
+        }
+        way.push(next);
+    }
+    way
+}
+
+pub(super) fn find_service<'a>(
+    services: &'a [ServiceTable],
+    name: &str,
+) -> Result<&'a ServiceTable, String> {
+    if let Some(service) = services.iter().find(|it| it.name == name) {
+        return Ok(service);
+    }
+
+    let known: Vec<&str> = services.iter().map(|it| it.name.as_str()).collect();
+    let remedy = match did_you_mean(name, &known) {
+        Some(near) => format!("did you mean `{near}`?"),
+        None if known.is_empty() => "this manifest has no [service.NAME]".to_owned(),
+        None => format!("known: {}", known.join(", ")),
+    };
+    Err(format!("there is no service `{name}`; {remedy}"))
+}
+
+/// The services that the manifest names, or else the one with a port on which no other depends.
+fn choose_client_services(
+    manifest: &ManifestSchema,
+    services: &[ServiceTable],
+) -> Result<Vec<String>, String> {
+    let named = &manifest.client.services;
+    for name in named {
+        if find_service(services, name)?.own.once {
+            return Err(format!("{name} runs only once, so it cannot get clients"));
+        }
+    }
+    if !named.is_empty() {
+        return Ok(named.clone());
+    }
+
+    let lasting: Vec<&ServiceTable> = services.iter().filter(|it| !it.own.once).collect();
+    let is_outermost = |service: &&ServiceTable| {
+        let is_needed = |other: &ServiceTable| other.own.depends_on.contains(&service.name);
+        !service.node.ports.is_empty() && !services.iter().any(is_needed)
+    };
+    let outermost: Vec<&ServiceTable> = lasting.iter().copied().filter(is_outermost).collect();
+    let Some(likeliest) = outermost.last().or(lasting.last()) else {
+        return Err("expected a service without `once`, which runs during the load".to_owned());
+    };
+
+    // Tests name the services that they use, so a guess only decides their `{address}`.
+    let is_certain = outermost.len() == 1 || lasting.len() == 1;
+    if manifest.client.has_driver() && !is_certain {
+        return Err(format!(
+            "missing field `services` under [client], which names those that get clients, as in \
+             services = [\"{}\"]",
+            likeliest.name
+        ));
+    }
+    Ok(vec![likeliest.name.clone()])
+}
