@@ -84,6 +84,17 @@ pub trait Cluster: Send + Sync {
     /// limit. A node that does not answer must not delay the result for the others.
     fn leader(&self) -> BoxFuture<'_, Option<Leader>>;
 
+    /// Like [`Cluster::leader`], among the nodes of one service.
+    fn leader_among<'a>(&'a self, nodes: &'a [Node]) -> BoxFuture<'a, Option<Leader>> {
+        Box::pin(async { self.leader().await.filter(|it| nodes.contains(&it.node)) })
+    }
+
+    /// Whether the node is started again however often it ends by itself.
+    fn is_kept_alive(&self, node: Node) -> bool {
+        let _ = node;
+        false
+    }
+
     /// The open transactions of each node that reports them, with the same rules as
     /// [`Cluster::leader`].
     fn transactions(&self) -> BoxFuture<'_, BTreeMap<Node, Transactions>> {

@@ -60,7 +60,7 @@ pub use cluster::{
 pub use fault::{
     Carrier, ClockChange, CrashAfter, CrashChoice, CrashOutput, CrashPlace, Cut, Damage, DiskCall,
     DiskError, ExitEffect, FaultInfo, FaultKind, FaultOption, FaultScope, Node, OwnFault, Role,
-    Shape, Strength, Target, faults, node_name, parse_node,
+    ServiceEdge, Shape, Strength, Target, faults, node_name, parse_node,
 };
 #[cfg(unix)]
 pub use nemesis::Nemesis;

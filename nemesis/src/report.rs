@@ -31,6 +31,9 @@ pub const AFTER_ACKNOWLEDGED: &str = "after_acknowledged_write";
 /// The fact that says how many milliseconds a fault waited for its targets.
 pub const LATE: &str = "late_ms";
 
+/// The fact that has the effect of a fault on an edge for each pair of nodes, such as `app-1->db`.
+pub const LINKS: &str = "links";
+
 /// The fact that a fault was skipped or healed early, because all faults were suspended.
 pub const SUSPENDED: &str = "suspended";
 

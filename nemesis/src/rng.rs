@@ -44,6 +44,13 @@ impl FaultRng {
         unreachable!("less was drawn than the sum of the weights")
     }
 
+    /// Fisher and Yates.
+    pub fn shuffle<T>(&mut self, all: &mut [T]) {
+        for last in (1..all.len()).rev() {
+            all.swap(last, self.between(0, last as u64) as usize);
+        }
+    }
+
     pub fn subset(&mut self, mut nodes: Vec<Node>, size: usize) -> Vec<Node> {
         while nodes.len() > size {
             let gone = self.below(nodes.len() as u64) as usize;

@@ -4,7 +4,10 @@ use super::*;
 
 macro_rules! on_clients {
     ($what:literal) => {
-        summary!($what, "needs --net switch")
+        summary!(
+            $what,
+            "among services also an edge, such as app->db; needs --net switch"
+        )
     };
 }
 

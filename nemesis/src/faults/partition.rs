@@ -1,5 +1,7 @@
 //! The links between two groups of nodes are cut.
 
+use tribunal_adapter::node_names::declared_stack;
+
 use super::*;
 use crate::schedule::{NodePair, Targets, plural};
 use crate::vocabulary::{Cut, Shape};
@@ -60,6 +62,8 @@ impl KindOptions for PartitionOptions {
         };
         if shape == Shape::Links || !written.links.is_empty() {
             check_links(shape, &written.links)?;
+        } else if declared_stack().is_some() {
+            check_side_in_stack(shape, &written.targets, nodes)?;
         } else {
             check_side(shape, &written.targets, nodes)?;
         }
@@ -92,6 +96,19 @@ fn check_links(shape: Shape, links: &[NodePair]) -> Result<(), String> {
         );
     }
     Ok(())
+}
+
+/// Among several services, a shape describes one of them, so the number of all nodes says little.
+fn check_side_in_stack(shape: Shape, targets: &Targets, nodes: usize) -> Result<(), String> {
+    match (shape, targets) {
+        (Shape::IsolateLeader, Targets::LeaderOf(_)) => Ok(()),
+        (Shape::MajoritiesRing, Targets::Nodes(_)) => Ok(()),
+        (Shape::IsolateOne, Targets::Nodes(side)) if side.len() == 1 => Ok(()),
+        (Shape::MajorityMinority | Shape::Halves, Targets::Nodes(side)) if side.len() < nodes => {
+            Ok(())
+        }
+        _ => check_side(shape, targets, nodes),
+    }
 }
 
 fn check_side(shape: Shape, targets: &Targets, nodes: usize) -> Result<(), String> {

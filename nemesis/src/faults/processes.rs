@@ -1,7 +1,6 @@
 //! Faults that end, pause or limit the processes of nodes.
 
 use super::*;
-use crate::schedule::Targets;
 
 pub(super) const KILL: FaultDef = FaultDef {
     info: FaultInfo {
@@ -46,7 +45,7 @@ impl KindOptions for KillOptions {
     /// Some nodes are back before another one can take their place, and some leave processes behind.
     fn draw(fault: &mut ScheduledFault, rng: &mut FaultRng, options: &ScheduleOptions) {
         let [is_quiet, is_main_only, is_brief] = [2, 4, 4].map(|in_all| rng.below(in_all) == 0);
-        let is_rolling = fault.targets == Targets::Rolling;
+        let is_rolling = fault.targets.is_rolling();
 
         fault.quiet = is_quiet || is_rolling;
         fault.main_process = is_main_only;

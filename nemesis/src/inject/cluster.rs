@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::future::Future;
 use std::time::{Duration, Instant};
 
+use tribunal_adapter::node_names::declared_stack;
+
 use super::{RetryUntil, join_all, within};
 use crate::cluster::{Administration, Leader, Members, NodeStatus};
 use crate::fault::FaultOption;
@@ -95,6 +97,15 @@ impl NemesisCore {
             Some((node, format!("it is not a voter again: {left}")))
         });
         join_all(rejoining).await.into_iter().flatten().collect()
+    }
+
+    /// The nodes of the same service, including this one.
+    pub(crate) fn peers_of(&self, node: Node) -> Vec<Node> {
+        let stack = declared_stack();
+        match stack.as_ref().and_then(|stack| stack.service_of(node)) {
+            Some(service) => service.nodes().collect(),
+            None => self.cluster.nodes(),
+        }
     }
 
     /// Whether a node runs and no fault on processes has claimed it.

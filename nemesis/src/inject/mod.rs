@@ -143,7 +143,12 @@ impl<'a> Injection<'a> {
 
     /// Announces that the fault is about to be installed on these nodes. Its time counts from now.
     pub fn begin(&mut self, nodes: &[Node]) {
-        self.report.targets = nodes.iter().copied().map(node_name).collect();
+        self.begin_on(nodes.iter().copied().map(node_name).collect());
+    }
+
+    /// The same for targets with these names, which need not be nodes.
+    pub fn begin_on(&mut self, targets: Vec<String>) {
+        self.report.targets = targets;
         self.report.times.began_ns = self.core.now_ns();
         self.heal_at = self.timing.heal_at();
         self.core.announce(&self.report, Edge::Begin);

@@ -11,7 +11,6 @@ use crate::cluster::BoxFuture;
 use crate::nemesis::NemesisCore;
 use crate::process::{KillInfo, PauseInfo, ProcessError, ProcessState};
 use crate::report::AFTER_ACKNOWLEDGED;
-use crate::schedule::Targets;
 use crate::vocabulary::{FaultKind, Node, node_name};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -42,7 +41,7 @@ impl Injection<'_> {
         end: EndNodes,
     ) -> HealResult {
         let nodes = self.claim(nodes)?;
-        let is_rolling = self.plan.targets == Targets::Rolling;
+        let is_rolling = self.plan.targets.is_rolling();
         let together = if is_rolling { 1 } else { nodes.len() };
 
         let mut healed = true;
@@ -388,14 +387,17 @@ impl NemesisCore {
     ) -> Result<(), String> {
         let mut deadline = Instant::now() + limit;
         loop {
-            if let ProcessState::Exited { exit, .. } = self.cluster.processes().state(node) {
-                return Err(exit.to_string());
-            }
             let left = deadline.saturating_duration_since(Instant::now());
-            let why = match within(left, ask()).await {
-                Some(Ok(())) => return Ok(()),
-                Some(Err(why)) => why,
-                None => "no answer".to_owned(),
+            let why = match self.cluster.processes().state(node) {
+                ProcessState::Exited { exit, .. } if self.cluster.is_kept_alive(node) => {
+                    exit.to_string()
+                }
+                ProcessState::Exited { exit, .. } => return Err(exit.to_string()),
+                _ => match within(left, ask()).await {
+                    Some(Ok(())) => return Ok(()),
+                    Some(Err(why)) => why,
+                    None => "no answer".to_owned(),
+                },
             };
             if is_excused() {
                 deadline = Instant::now() + limit;

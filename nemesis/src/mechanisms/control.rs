@@ -120,6 +120,18 @@ pub struct ClientTraffic {
     pub unix_sockets: Vec<PathBuf>,
 }
 
+/// The TCP connections that one node has opened to another.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct ObservedCalls {
+    /// From the node that has opened them to the one that has accepted them.
+    pub link: Link,
+    /// Their number.
+    pub connections: u64,
+    /// When data last passed in that direction, if any did.
+    pub last_data: Option<Instant>,
+}
+
 /// Control of the links between nodes. Cuts are counted: a link carries data again when every cut
 /// is healed.
 pub trait Network: Send + Sync {
@@ -151,6 +163,11 @@ pub trait Network: Send + Sync {
     /// The traffic from clients to nodes so far, if it uses this network.
     fn client_traffic(&self) -> Option<ClientTraffic> {
         None
+    }
+
+    /// Who has connected to whom so far, if the network sees packets. Clients are left out.
+    fn observed_calls(&self) -> Vec<ObservedCalls> {
+        Vec::new()
     }
 
     /// The present cut of a link, if there is one; `reset` outranks `hold`.

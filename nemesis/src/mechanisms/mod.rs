@@ -40,7 +40,7 @@ pub mod switch;
 mod worker;
 
 #[cfg(unix)]
-pub use control::{ClientTraffic, Network, Processes};
+pub use control::{ClientTraffic, Network, ObservedCalls, Processes};
 
 /// A future that a trait object can return.
 ///

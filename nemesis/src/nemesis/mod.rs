@@ -28,8 +28,9 @@ use crate::inject::{FaultTiming, HealResult, Injection, join_all};
 use crate::links::{Link, Probe};
 use crate::process::ProcessState;
 use crate::report::{FaultReport, Healing, LATE, Notice, Outcome, SUSPENDED};
+use crate::schedule::services::nodes_named;
 use crate::schedule::{self, FaultWindow, Schedule, ScheduledFault, Targets};
-use crate::vocabulary::{Edge, FaultKind, Node, node_name};
+use crate::vocabulary::{Edge, FaultKind, Node, Role, node_name};
 
 mod final_fault;
 mod gate;
@@ -339,9 +340,21 @@ impl NemesisCore {
             Targets::Nodes(nodes) => nodes.clone(),
             Targets::All | Targets::Rolling => self.cluster.nodes(),
             Targets::Role(role) => {
-                let node = self.await_role(*role, id, last_call).await?;
+                let node = self.await_role(*role, None, id, last_call).await?;
                 it.fact("role", role.name());
                 vec![node]
+            }
+            Targets::LeaderOf(service) => {
+                let among = nodes_named(service)?;
+                let node = self.await_role(Role::Leader, Some(&among), id, last_call);
+                let node = node.await?;
+                it.fact("role", Role::Leader.name());
+                vec![node]
+            }
+            Targets::RollingOf(service) => nodes_named(service)?,
+            Targets::Edge(edge) => {
+                let (callers, callees) = edge.ends()?;
+                [callers, callees].concat()
             }
         };
 

@@ -23,9 +23,11 @@ pub(super) fn poll_pause(least: Duration, took: Duration) -> Duration {
 
 impl NemesisCore {
     /// Looks for a free node with this role until the last call. Faults take turns on equal ones.
+    /// `among` are the nodes of one service, if the role is within that.
     pub(super) async fn await_role(
         &self,
         role: Role,
+        among: Option<&[Node]>,
         fault: u64,
         last_call: Instant,
     ) -> Result<Node, String> {
@@ -34,7 +36,13 @@ impl NemesisCore {
         loop {
             let began = Instant::now();
             let may_wait = began < last_call && !self.is_stopping();
-            match within(self.limits.leader, self.role_holder(role, fault)).await {
+            let holder = async {
+                match among {
+                    Some(nodes) => self.cluster.leader_among(nodes).await.map(|it| it.node),
+                    None => self.role_holder(role, fault).await,
+                }
+            };
+            match within(self.limits.leader, holder).await {
                 Some(Some(node)) if !may_wait || !is_taken(&node) => return Ok(node),
                 _ if may_wait => {
                     let least = match role {

@@ -8,6 +8,7 @@ use super::roles::{LEADER_POLL, poll_pause};
 use crate::cluster::Leader;
 use crate::disk::{FaultyDisk, HeldCall};
 use crate::inject::{call_filter, first, within};
+use crate::schedule::services::nodes_named;
 use crate::schedule::{AwaitedLeader, FaultPlan, Targets, TriggerEvent};
 
 /// The time between two checks of fast counters. It misses at most a few operations.
@@ -29,7 +30,9 @@ impl NemesisCore {
 
         let nodes = match &plan.targets {
             Targets::Nodes(nodes) => nodes.clone(),
-            _ => self.cluster.nodes(),
+            Targets::LeaderOf(service) | Targets::RollingOf(service) => nodes_named(service)?,
+            Targets::Edge(edge) => edge.ends()?.1,
+            Targets::All | Targets::Rolling | Targets::Role(_) => self.cluster.nodes(),
         };
         let processes = self.cluster.processes();
         let disks = nodes.iter().filter_map(|it| processes.disk(*it));

@@ -84,6 +84,7 @@ impl Budget {
                 _ if self.once.contains(&fault.fault) => others += 1,
                 (Targets::All, _) => return nodes,
                 (Targets::Role(_) | Targets::Rolling, _) => others += 1,
+                (Targets::LeaderOf(_) | Targets::RollingOf(_) | Targets::Edge(_), _) => others += 1,
                 (Targets::Nodes(_), Some(Shape::Bridge)) => others += cut_off(Shape::Bridge, nodes),
                 (Targets::Nodes(ends), Some(Shape::Links)) => named.extend(ends),
                 // Either side of a partition may be named.

@@ -9,6 +9,7 @@ use std::time::Duration;
 use glob::Pattern;
 
 use super::event::check_trigger;
+use super::services::nodes_named;
 use super::{ScheduledFault, Targets, TriggerEvent};
 use crate::fault::{FaultOption, KindOptions};
 use crate::faults::Fault;
@@ -77,8 +78,11 @@ fn infer_from_links(written: &mut ScheduledFault) {
 }
 
 fn check_named_nodes(targets: &Targets, nodes: usize) -> Result<(), String> {
-    let Targets::Nodes(named) = targets else {
-        return Ok(());
+    let named = match targets {
+        Targets::Nodes(named) => named,
+        Targets::LeaderOf(name) | Targets::RollingOf(name) => return nodes_named(name).map(drop),
+        Targets::Edge(edge) => return edge.ends().map(drop),
+        Targets::All | Targets::Rolling | Targets::Role(_) => return Ok(()),
     };
     if named.is_empty() {
         return Err("expected at least one node in `targets`".to_owned());
@@ -126,10 +130,12 @@ fn read_file_pattern(written: &ScheduledFault) -> Result<Option<Pattern>, String
 }
 
 pub(super) fn check_node(node: Node, nodes: usize) -> Result<(), String> {
-    let (found, last) = (node_name(node), node_name(nodes as Node));
+    let (found, first, last) = (node_name(node), node_name(1), node_name(nodes as Node));
     match usize::from(node) <= nodes {
         true => Ok(()),
-        false => Err(format!("expected a node from n1 to {last}, found {found}")),
+        false => Err(format!(
+            "expected a node from {first} to {last}, found {found}"
+        )),
     }
 }
 
@@ -137,7 +143,11 @@ fn check_targets(kind: FaultKind, targets: &Targets) -> Result<(), String> {
     let may_be = |target| kind.targets().contains(&target);
     let (fits, expected) = match targets {
         Targets::Nodes(list) => (list.len() == 1 || may_be(Target::Minority), "one node"),
-        Targets::Rolling => (may_be(Target::Rolling), "nodes, \"all\" or a role"),
+        Targets::Edge(_) => (kind.is_on_clients(), "nodes"),
+        Targets::LeaderOf(_) => (may_be(Target::Leader), "one node"),
+        Targets::Rolling | Targets::RollingOf(_) => {
+            (may_be(Target::Rolling), "nodes, \"all\" or a role")
+        }
         Targets::All => (may_be(Target::All), "one node"),
         Targets::Role(role) => {
             let is_it = |target: &Target| target.role() == Some(*role);

@@ -19,6 +19,7 @@
 //! does not allow it.
 
 mod coverage;
+pub(super) mod stack;
 mod upgrades;
 
 use std::collections::BTreeSet;
@@ -99,7 +100,7 @@ fn draw_slots(seed: u64, options: &ScheduleOptions, kinds: &mut [KindDraw]) -> V
         if kind.fault == FaultKind::Upgrade {
             slots.extend(upgrades::timeline(index, &mut kind.rng, options, kind.pace));
         } else if turn.is_none() || !kind.fault.takes_turns() {
-            slots.extend(kind.timeline(index));
+            slots.extend(draw_timeline(index, kind.pace, &mut kind.rng));
         }
     }
     if let Some(turn) = turn {
@@ -133,6 +134,7 @@ fn make_first_kills_quiet(faults: &mut [ScheduledFault], nodes: usize) {
             Targets::Nodes(hit) => known.extend(hit),
             Targets::All => known.extend(1..=nodes as Node),
             Targets::Rolling | Targets::Role(_) => {}
+            Targets::LeaderOf(_) | Targets::RollingOf(_) | Targets::Edge(_) => {}
         }
         fault.quiet |= known.len() > before;
     }
@@ -146,6 +148,36 @@ struct TimeSlot {
     sure: bool,
     /// The node that it must hit, if that is fixed.
     node: Option<Node>,
+}
+
+/// The times of one kind of fault at its own pace. One of them is sure.
+fn draw_timeline(kind: usize, pace: FaultPace, rng: &mut FaultRng) -> Vec<TimeSlot> {
+    let gap = pace.interval - pace.lasts;
+    let slot = |at, lasts| TimeSlot {
+        kind,
+        at,
+        lasts,
+        sure: false,
+        node: None,
+    };
+    let mut slots = Vec::new();
+    let mut at = pace.start + rng.between(0, gap);
+    loop {
+        let lasts = pace.draw_lasts(rng);
+        if at + lasts > pace.end {
+            break;
+        }
+        slots.push(slot(at, lasts));
+        at += lasts + rng.between(gap.div_ceil(2), gap * 3 / 2);
+    }
+    if slots.is_empty() {
+        let lasts = pace.draw_lasts(rng);
+        let at = rng.between(pace.start, pace.end - lasts);
+        slots.push(slot(at, lasts));
+    }
+    let sure = rng.below(slots.len() as u64) as usize;
+    slots[sure].sure = true;
+    slots
 }
 
 /// The times of faults that take turns of `turn` milliseconds. In the first round they are sure.
@@ -217,16 +249,18 @@ impl HitKind {
         }
     }
 
-    fn sizes(self, nodes: usize) -> Option<RangeInclusive<usize>> {
+    fn sizes(self, options: &ScheduleOptions) -> Option<RangeInclusive<usize>> {
+        let nodes = options.nodes;
         match self {
             HitKind::Nodes(target) => target.sizes(nodes),
+            HitKind::Side(Shape::IsolateOne) if options.has_other_services => Some(1..=1),
             HitKind::Side(shape) => shape.side_sizes(nodes),
         }
     }
 
     /// The maximum number of nodes that it may name.
     fn most_nodes(self, fault: FaultKind, options: &ScheduleOptions) -> usize {
-        let sizes = self.sizes(options.nodes);
+        let sizes = self.sizes(options);
         let most = sizes.map_or(0, |sizes| *sizes.end());
         most.min(options.budget.of(fault))
     }
@@ -235,6 +269,7 @@ impl HitKind {
     fn least_nodes(self, fault: FaultKind, options: &ScheduleOptions) -> usize {
         match self {
             HitKind::Nodes(target) => options.budget.least(fault, target, options.nodes),
+            HitKind::Side(Shape::IsolateOne) if options.has_other_services => 1,
             HitKind::Side(shape) => cut_off(shape, options.nodes),
         }
     }
@@ -307,8 +342,9 @@ impl<'a> KindDraw<'a> {
         let names: Vec<&str> = choices.iter().map(|hit| hit.name()).collect();
         let allowed = names.join(", ");
 
-        let is_enough = nodes >= usize::from(fault.info().nodes_min);
-        choices.retain(|hit| is_enough && hit.sizes(nodes).is_some());
+        let has_other_end = fault.is_on_links() && options.has_other_services;
+        let is_enough = has_other_end || nodes >= usize::from(fault.info().nodes_min);
+        choices.retain(|hit| is_enough && hit.sizes(options).is_some());
         if choices.is_empty() {
             return Err(DrawError::NoTarget {
                 fault,
@@ -354,36 +390,6 @@ impl<'a> KindDraw<'a> {
             _ => options.faults.iter().filter(|it| it.claims_nodes()).count() <= KINDS_FOR_ALL,
         };
         NodeCoverage::new(nodes, spares.max().unwrap_or(0), must_complete)
-    }
-
-    fn timeline(&mut self, kind: usize) -> Vec<TimeSlot> {
-        let pace = self.pace;
-        let gap = pace.interval - pace.lasts;
-        let slot = |at, lasts| TimeSlot {
-            kind,
-            at,
-            lasts,
-            sure: false,
-            node: None,
-        };
-        let mut slots = Vec::new();
-        let mut at = pace.start + self.rng.between(0, gap);
-        loop {
-            let lasts = pace.draw_lasts(&mut self.rng);
-            if at + lasts > pace.end {
-                break;
-            }
-            slots.push(slot(at, lasts));
-            at += lasts + self.rng.between(gap.div_ceil(2), gap * 3 / 2);
-        }
-        if slots.is_empty() {
-            let lasts = pace.draw_lasts(&mut self.rng);
-            let at = self.rng.between(pace.start, pace.end - lasts);
-            slots.push(slot(at, lasts));
-        }
-        let sure = self.rng.below(slots.len() as u64) as usize;
-        slots[sure].sure = true;
-        slots
     }
 
     fn rolling(&self) -> Option<HitKind> {
@@ -496,7 +502,7 @@ impl<'a> KindDraw<'a> {
     /// Draws nodes among those that are free, if there are enough.
     fn draw_nodes(&mut self, hit: HitKind, slot: TimeSlot, placed: &Placement) -> Option<Targets> {
         let nodes = self.options.nodes;
-        let sizes = hit.sizes(nodes)?;
+        let sizes = hit.sizes(self.options)?;
         if let Some(role) = hit.role() {
             return Some(Targets::Role(role));
         }
@@ -546,6 +552,7 @@ fn draw_damaged_nodes(rng: &mut FaultRng, options: &ScheduleOptions) -> Vec<Node
 }
 
 /// The faults with a place, by start time, and whether each is sure.
+#[derive(Default)]
 struct Placement {
     faults: Vec<(ScheduledFault, bool)>,
     guard: u64,
@@ -579,6 +586,7 @@ impl Placement {
                 Targets::Nodes(taken) => nodes.retain(|node| !taken.contains(node)),
                 Targets::All | Targets::Rolling => nodes.clear(),
                 Targets::Role(_) => {}
+                Targets::LeaderOf(_) | Targets::RollingOf(_) | Targets::Edge(_) => {}
             }
         }
     }

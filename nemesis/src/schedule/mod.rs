@@ -25,6 +25,8 @@
 //! | `"rolling"` | every node, one after the other |
 //! | `"leader"`, `"coordinator"`, `"prepared"` | the node with that [`Role`] when the fault is installed |
 //!
+//! A system of several services has more targets, which `services.rs` lists.
+//!
 //! Next to `faults`, `"last": {"fault":"kill","targets":["n2"]}` is a [`LastFault`].
 //!
 //! With `"after": {"ok": 500}`, a fault waits for a [`TriggerEvent`] from its time on; `at` is then
@@ -40,10 +42,11 @@ use std::fmt;
 use std::time::Duration;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use tribunal_adapter::node_names::declared_stack;
 
 use crate::fault::{
-    ClockChange, CrashPlace, Cut, Damage, DiskCall, DiskError, FaultKind, Node, Role, Shape,
-    Strength, node_name, parse_node,
+    ClockChange, CrashPlace, Cut, Damage, DiskCall, DiskError, FaultKind, Node, Role, ServiceEdge,
+    Shape, Strength, node_name, parse_node,
 };
 
 mod budget;
@@ -54,6 +57,7 @@ mod final_fault;
 mod options;
 mod overlap;
 mod read;
+pub(crate) mod services;
 
 pub use crate::rng::stream;
 pub use budget::Budget;
@@ -61,6 +65,7 @@ pub use budget::Budget;
 pub(crate) use check::FaultPlan;
 pub(crate) use check::validate;
 pub use draw::draw;
+pub use draw::stack::{EdgeOptions, ServiceOptions, StackOptions, draw_stack};
 pub use event::{AwaitedLeader, TriggerEvent};
 pub use final_fault::LastFault;
 pub(crate) use options::plural;
@@ -180,7 +185,8 @@ impl From<NodePair> for [String; 2] {
 }
 
 fn node_named(name: &str) -> Result<Node, String> {
-    parse_node(name).ok_or_else(|| format!("expected a node such as \"n1\", found {name:?}"))
+    let example = node_name(1);
+    parse_node(name).ok_or_else(|| format!("expected a node such as {example:?}, found {name:?}"))
 }
 
 /// The nodes that a scheduled fault hits.
@@ -194,6 +200,19 @@ pub enum Targets {
     Rolling,
     /// These nodes, in order. Written as a list of names.
     Nodes(Vec<Node>),
+    /// The node that leads this service when the fault is installed. Written as `"db.leader"`.
+    LeaderOf(String),
+    /// Every node of this service, one after the other. Written as `"app.rolling"`.
+    RollingOf(String),
+    /// The connections between two services, instead of those of clients. Written as `"app->db"`.
+    Edge(ServiceEdge),
+}
+
+impl Targets {
+    /// Whether the nodes are hit one after the other.
+    pub fn is_rolling(&self) -> bool {
+        matches!(self, Targets::Rolling | Targets::RollingOf(_))
+    }
 }
 
 impl Schedule {
@@ -321,6 +340,9 @@ impl fmt::Display for Targets {
             Targets::Role(role) => role.fmt(f),
             Targets::All => f.pad("all"),
             Targets::Rolling => f.pad("rolling"),
+            Targets::LeaderOf(service) => f.pad(&format!("{service}.leader")),
+            Targets::RollingOf(service) => f.pad(&format!("{service}.rolling")),
+            Targets::Edge(edge) => edge.fmt(f),
             Targets::Nodes(nodes) => {
                 let names: Vec<String> = nodes.iter().copied().map(node_name).collect();
                 f.pad(&names.join(","))
@@ -333,8 +355,12 @@ impl Serialize for Targets {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         match self {
             Targets::Role(role) => role.serialize(serializer),
-            Targets::All | Targets::Rolling => serializer.collect_str(self),
             Targets::Nodes(nodes) => serializer.collect_seq(nodes.iter().copied().map(node_name)),
+            Targets::All
+            | Targets::Rolling
+            | Targets::LeaderOf(_)
+            | Targets::RollingOf(_)
+            | Targets::Edge(_) => serializer.collect_str(self),
         }
     }
 }
@@ -361,14 +387,22 @@ impl<'de> serde::de::Visitor<'de> for TargetsVisitor {
         match word {
             "all" => Ok(Targets::All),
             "rolling" => Ok(Targets::Rolling),
-            role => role.parse().map(Targets::Role).map_err(|_| unknown()),
+            other => match other.parse() {
+                Ok(role) => Ok(Targets::Role(role)),
+                Err(_) if declared_stack().is_none() => Err(unknown()),
+                Err(_) => services::parse_targets(other).map_err(E::custom),
+            },
         }
     }
 
     fn visit_seq<A: serde::de::SeqAccess<'de>>(self, mut names: A) -> Result<Targets, A::Error> {
         let mut nodes = Vec::new();
         while let Some(name) = names.next_element::<String>()? {
-            nodes.push(node_named(&name).map_err(serde::de::Error::custom)?);
+            let named = match declared_stack() {
+                Some(stack) => stack.lasting_nodes(&name),
+                None => node_named(&name).map(|node| vec![node]),
+            };
+            nodes.extend(named.map_err(serde::de::Error::custom)?);
         }
         nodes.sort_unstable();
         nodes.dedup();

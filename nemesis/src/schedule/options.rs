@@ -68,6 +68,8 @@ pub struct ScheduleOptions {
     pub damaged_nodes: usize,
     /// Whether damage may take all data of a node.
     pub can_lose_disks: bool,
+    /// Whether there are other nodes, from which a partition can cut even an only node.
+    pub has_other_services: bool,
 }
 
 pub(crate) fn plural(count: u64, noun: &str) -> String {
@@ -111,6 +113,12 @@ pub enum DrawError {
         /// The requested length.
         found: Duration,
     },
+    /// No service or edge may have this fault.
+    #[error("expected a service or an edge that a {fault} may hit")]
+    NoPlace {
+        /// The kind of fault.
+        fault: FaultKind,
+    },
     /// The other faults leave no nodes for this one.
     #[error(
         "expected room for {fault} next to the other faults: allow more time, shorter faults or fewer targets at once"
@@ -152,11 +160,21 @@ impl ScheduleOptions {
     /// The length of the load in which every kind of fault has its turns, and the cluster recovers
     /// from each.
     pub fn time_for_turns(&self) -> Duration {
-        let calm = CALM_MS_MAX.0 + self.quiet_ms().max(CALM_MS_MAX.1);
+        let calm = self.calm_ms();
         let kinds = self.in_turns().into_iter();
         let turns: u64 = kinds.map(|kind| self.turns_of(kind)).sum();
         let upgrades = usize::from(self.faults.contains(&FaultKind::Upgrade)) * self.nodes;
         Duration::from_millis(calm + turns.max(upgrades as u64) * self.whole_turn_ms())
+    }
+
+    /// The time before the first fault and after the last one, in a long load.
+    pub(super) fn calm_ms(&self) -> u64 {
+        CALM_MS_MAX.0 + self.quiet_ms().max(CALM_MS_MAX.1)
+    }
+
+    /// Whether the user has set the interval or the length of any fault.
+    pub(super) fn has_pace(&self) -> bool {
+        self.interval.is_some() || self.lasts.is_some() || !self.paces.is_empty()
     }
 
     pub(crate) fn has_length(&self, fault: FaultKind) -> bool {
@@ -166,11 +184,10 @@ impl ScheduleOptions {
 
     /// The length of a turn in milliseconds, if faults take turns and there is time for it.
     pub(super) fn turn_ms(&self) -> Option<u64> {
-        let has_pace = self.interval.is_some() || self.lasts.is_some() || !self.paces.is_empty();
         let room = (self.end().as_millis() as u64).saturating_sub(self.start_ms());
         let each = room.checked_div(self.in_turns().len() as u64)?;
         let turn = self.whole_turn_ms().min(each);
-        (!has_pace && turn >= 6 * LASTS_MS_MIN).then_some(turn)
+        (!self.has_pace() && turn >= 6 * LASTS_MS_MIN).then_some(turn)
     }
 
     /// A third each for the fault, the recovery and normal service.

@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use super::services::nodes_named;
 use super::{Schedule, ScheduledFault, Seconds, Targets};
 use crate::vocabulary::{FaultKind, Node, node_name};
 
@@ -45,7 +46,8 @@ fn named_nodes(fault: &ScheduledFault, nodes: Node) -> Vec<Node> {
     match &fault.targets {
         Targets::Nodes(named) => named.clone(),
         Targets::All | Targets::Rolling => (1..=nodes).collect(),
-        Targets::Role(_) => Vec::new(),
+        Targets::RollingOf(service) => nodes_named(service).unwrap_or_default(),
+        Targets::Role(_) | Targets::LeaderOf(_) | Targets::Edge(_) => Vec::new(),
     }
 }
 

@@ -2,21 +2,10 @@
 //! schedules, histories and reports.
 
 use tribunal_adapter::did_you_mean::did_you_mean;
+pub use tribunal_adapter::node_names::{node_name, parse_node};
 
 /// The number of a node: 1 is `n1`.
 pub type Node = u8;
-
-/// The name of a node in histories and reports.
-pub fn node_name(node: Node) -> String {
-    format!("n{node}")
-}
-
-/// Parses the name of a node, such as `n1`.
-pub fn parse_node(name: &str) -> Option<Node> {
-    let digits = name.strip_prefix('n')?;
-    let plain = digits.bytes().all(|byte| byte.is_ascii_digit()) && !digits.starts_with('0');
-    digits.parse().ok().filter(|_| plain)
-}
 
 /// The start or the end of a fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -127,6 +116,7 @@ mod clock;
 mod crash;
 mod disk;
 mod own_fault;
+mod service_edge;
 mod strength;
 mod targets;
 
@@ -134,6 +124,7 @@ pub use self::clock::ClockChange;
 pub use self::crash::{Carrier, CrashAfter, CrashChoice, CrashOutput, CrashPlace};
 pub use self::disk::{Damage, DiskCall, DiskError};
 pub use self::own_fault::OwnFault;
+pub use self::service_edge::ServiceEdge;
 pub use self::strength::Strength;
 pub use self::targets::{Cut, Role, Shape, Target};
 pub use crate::faults::FaultKind;

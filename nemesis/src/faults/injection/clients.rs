@@ -1,8 +1,13 @@
-//! Cuts the links between clients and nodes, or delays or loses the answers on them.
+//! Cuts the links between clients and nodes, or delays or loses the answers on them. Among several
+//! services, the clients can be the nodes of another service.
+
+use std::collections::BTreeMap;
 
 use super::*;
 use crate::cluster::Network;
 use crate::links::{Link, LinkError};
+use crate::report::LINKS;
+use crate::schedule::Targets;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
@@ -36,22 +41,79 @@ pub(super) async fn lose_answers(
 async fn inject(it: &mut Injection<'_>, nodes: &[Node], fault: ClientFault) -> HealResult {
     let network = it.cluster().network();
     let clients = network.clients().ok_or("clients do not use this network")?;
-    let nodes = it.claim(nodes)?;
-
-    let mut links: Vec<Link> = nodes
-        .iter()
-        .map(|&from| Link { from, to: clients })
-        .collect();
-    if fault == ClientFault::Cut {
-        links.extend(nodes.iter().map(|&to| Link { from: clients, to }));
+    if let Targets::Edge(edge) = it.plan.targets.clone() {
+        return inject_on_edge(it, &edge, fault).await;
     }
-    let count = || -> u64 {
-        let of_link = |link: &Link| match fault {
-            ClientFault::Cut => network.counters(*link).bytes_held,
-            ClientFault::LateAnswers(_) | ClientFault::LostAnswers(_) => network.treated(*link),
-        };
-        links.iter().map(of_link).sum()
+
+    let nodes = it.claim(nodes)?;
+    let counts = hold(it, &calls_between(&[clients], &nodes), fault).await;
+    if counts.iter().all(|count| *count == 0) {
+        it.because("no client talked to its nodes");
+    }
+    Ok(are_ready(it, &nodes).await)
+}
+
+async fn inject_on_edge(
+    it: &mut Injection<'_>,
+    edge: &ServiceEdge,
+    fault: ClientFault,
+) -> HealResult {
+    let (callers, callees) = edge.ends()?;
+    let calls = calls_between(&callers, &callees);
+
+    it.begin_on(vec![edge.to_string()]);
+    let counts = hold(it, &calls, fault).await;
+
+    let affected = calls.iter().zip(counts).filter(|(_, count)| *count > 0);
+    let affected = affected.map(|(call, count)| (call.to_string(), Value::Int(count as i64)));
+    let affected: BTreeMap<String, Value> = affected.collect();
+    if affected.is_empty() {
+        it.because(format!("{} did not talk to {}", edge.caller, edge.callee));
+    }
+    it.fact(LINKS, Value::Map(affected));
+
+    // Only the links are checked. A caller that stays broken has a bug, and must not pass for a
+    // fault that was not healed. If a link is cut now, another fault did that and will heal it.
+    let links: Vec<Link> = calls.iter().flat_map(|it| [*it, answers_to(*it)]).collect();
+    let probes = it.core.probe(&links).await;
+    let is_healed = probes.iter().all(|it| it.carried() || it.stopped());
+    if !is_healed {
+        it.because("a link does not carry data");
+    }
+    Ok(is_healed)
+}
+
+/// The links on which requests go.
+fn calls_between(callers: &[Node], callees: &[Node]) -> Vec<Link> {
+    let of_caller = |&from: &Node| callees.iter().map(move |&to| Link { from, to });
+    callers.iter().flat_map(of_caller).collect()
+}
+
+fn answers_to(call: Link) -> Link {
+    Link {
+        from: call.to,
+        to: call.from,
+    }
+}
+
+/// The links that a fault changes between a caller and a node that answers.
+fn links_of(call: Link, fault: ClientFault) -> Vec<Link> {
+    match fault {
+        ClientFault::Cut => vec![answers_to(call), call],
+        ClientFault::LateAnswers(_) | ClientFault::LostAnswers(_) => vec![answers_to(call)],
+    }
+}
+
+/// Installs the fault, and heals it after its time. Returns its effect on each of `calls`.
+async fn hold(it: &mut Injection<'_>, calls: &[Link], fault: ClientFault) -> Vec<u64> {
+    let network = it.cluster().network();
+    let links: Vec<Link> = calls.iter().flat_map(|it| links_of(*it, fault)).collect();
+    let of_link = |link: Link| match fault {
+        ClientFault::Cut => network.counters(link).bytes_held,
+        ClientFault::LateAnswers(_) | ClientFault::LostAnswers(_) => network.treated(link),
     };
+    let of_call = |call: &Link| links_of(*call, fault).into_iter().map(of_link).sum();
+    let count = || -> Vec<u64> { calls.iter().map(of_call).collect() };
 
     let before = count();
     for link in &links {
@@ -59,16 +121,19 @@ async fn inject(it: &mut Injection<'_>, nodes: &[Node], fault: ClientFault) -> H
             it.mark_unsure(error.to_string());
         }
     }
-    it.poll_until(POLL_INTERVAL, || count() > before).await;
-    it.took_effect(count() > before);
+    it.poll_until(POLL_INTERVAL, || count() != before).await;
+    it.took_effect(count() != before);
 
     it.await_heal().await;
     for link in &links {
         // A link that refused the fault also refuses its heal.
         let _ = heal(network, *link, fault);
     }
-    report_effect(it, fault, count() - before);
-    Ok(are_ready(it, &nodes).await)
+
+    let counts = count().into_iter().zip(before);
+    let counts: Vec<u64> = counts.map(|(after, before)| after - before).collect();
+    report_effect(it, fault, counts.iter().sum());
+    counts
 }
 
 fn install(network: &dyn Network, link: Link, fault: ClientFault) -> Result<(), LinkError> {
@@ -95,9 +160,6 @@ fn report_effect(it: &mut Injection<'_>, fault: ClientFault, count: u64) {
     };
     it.say(format!("{count} {what}"));
     it.fact(fact, count as i64);
-    if count == 0 {
-        it.because("no client talked to its nodes");
-    }
 }
 
 async fn are_ready(it: &mut Injection<'_>, nodes: &[Node]) -> bool {

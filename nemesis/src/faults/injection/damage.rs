@@ -81,8 +81,11 @@ async fn damage_files(
 fn pick_node(it: &Injection<'_>, wanted: Node) -> Option<(Node, DamageTargets)> {
     let cluster = it.cluster();
     let substitute = it.core.lock().substitutes.get(&wanted).copied();
-    let (before, from): (Vec<Node>, Vec<Node>) =
-        cluster.nodes().into_iter().partition(|node| *node < wanted);
+    let (before, from): (Vec<Node>, Vec<Node>) = it
+        .core
+        .peers_of(wanted)
+        .into_iter()
+        .partition(|node| *node < wanted);
     let order = substitute.into_iter().chain(from).chain(before);
     let all = order.filter_map(|node| Some((node, cluster.damageable(node)?)));
     let all: Vec<(Node, DamageTargets)> = all.collect();

@@ -81,7 +81,7 @@ fn may_remove(core: &NemesisCore, node: Node) -> Result<(), String> {
 }
 
 fn others(core: &NemesisCore, node: Node) -> Vec<Node> {
-    let mut nodes = core.cluster.nodes();
+    let mut nodes = core.peers_of(node);
     nodes.retain(|other| *other != node);
     nodes
 }

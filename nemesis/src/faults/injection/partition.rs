@@ -22,8 +22,8 @@ pub(super) async fn inject(
     let how = options.cut;
     let links = match &options.links {
         CutLinks::AroundTargets => links_across(side, &nodes, how),
-        CutLinks::BesideBridge => beside_bridge(side, &nodes, how),
-        CutLinks::AcrossRing => links_of_pairs(&across_ring(&nodes), how),
+        CutLinks::BesideBridge => beside_bridge(side, &core.peers_of(side[0]), how),
+        CutLinks::AcrossRing => links_of_pairs(&across_ring(side), how),
         CutLinks::Listed(pairs) => links_of_pairs(pairs, how),
     };
     if links.is_empty() {

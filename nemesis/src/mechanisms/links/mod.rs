@@ -30,7 +30,7 @@ use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 
 use crate::mechanisms::{BoxFuture, Network};
-use crate::vocabulary::{Cut, FaultKind, Node, Strength};
+use crate::vocabulary::{Cut, FaultKind, Node, Strength, node_name};
 
 pub(super) mod gate;
 mod messages;
@@ -61,7 +61,7 @@ impl Link {
 
 impl fmt::Display for Link {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "n{}->n{}", self.from, self.to)
+        write!(f, "{}->{}", node_name(self.from), node_name(self.to))
     }
 }
 

@@ -16,6 +16,7 @@ use super::device::{HEADER, Port};
 use super::packet;
 use super::rules::{LinkRules, PacketFate};
 use super::{HARNESS, PROBE_PORT};
+use crate::mechanisms::ObservedCalls;
 use crate::mechanisms::links::{Link, LinkError, Probe};
 use crate::vocabulary::{Cut, Node};
 
@@ -42,6 +43,25 @@ pub(super) struct FabricState {
 }
 
 impl FabricState {
+    pub fn observed_calls(&self) -> Vec<ObservedCalls> {
+        let among_nodes = |link: &Link| link.from != HARNESS && link.to != HARNESS;
+        let mut calls = Vec::new();
+        for (answers, rules) in &self.links {
+            if rules.accepted > 0 && among_nodes(answers) {
+                let link = Link {
+                    from: answers.to,
+                    to: answers.from,
+                };
+                calls.push(ObservedCalls {
+                    link,
+                    connections: rules.accepted,
+                    last_data: self.links[&link].last_data,
+                });
+            }
+        }
+        calls
+    }
+
     fn note_client_packet(&mut self) {
         let (times, now) = (&mut self.client_times, Instant::now());
         let is_new = times.last().is_none_or(|at| now - *at >= CLIENT_TIMES_STEP);

@@ -47,7 +47,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::mechanisms::links::{Counters, DrainResult, Link, LinkError, Probe};
 use crate::mechanisms::worker::Worker;
-use crate::mechanisms::{BoxFuture, ClientTraffic, Network};
+use crate::mechanisms::{BoxFuture, ClientTraffic, Network, ObservedCalls};
 use crate::vocabulary::{Cut, FaultKind, Node, Strength};
 
 pub mod device;
@@ -246,6 +246,10 @@ impl Network for Switch {
             times,
             unix_sockets: Vec::from_iter(self.netns.values().flat_map(NodeNetns::unix_sockets)),
         })
+    }
+
+    fn observed_calls(&self) -> Vec<ObservedCalls> {
+        self.fabric.lock().observed_calls()
     }
 
     fn cut_of(&self, link: Link) -> Option<Cut> {

@@ -95,6 +95,11 @@ impl TcpSegment {
         packet.len() > self.payload
     }
 
+    /// Whether it is the second step of the handshake.
+    pub fn accepts_connection(self, packet: &[u8]) -> bool {
+        self.flags(packet) & (SYN | ACK) == SYN | ACK
+    }
+
     /// Whether it carries more than an acknowledgement.
     pub fn has_content(self, packet: &[u8]) -> bool {
         let flags = self.flags(packet);

@@ -18,6 +18,10 @@ pub struct LinkRules {
     pub cuts: CutCounts,
     pub netem: Netem,
     pub counters: Counters,
+    /// The number of connections that the sender has accepted from the receiver.
+    pub accepted: u64,
+    /// When TCP data last went over the open link.
+    pub last_data: Option<Instant>,
     /// For each connection stopped by a cut, the first packet that its receiver misses.
     stopped: BTreeMap<PortPair, Vec<u8>>,
     reset: BTreeSet<PortPair>,
@@ -56,7 +60,7 @@ impl LinkRules {
                 self.stop(packet);
                 return PacketFate::Dropped;
             }
-            None => self.counters.bytes_forwarded += packet.len() as u64,
+            None => self.observe(packet),
         }
         if self.netem.hits(FaultKind::LostAnswers, rng)
             && TcpSegment::parse(packet).is_some_and(|tcp| tcp.has_data(packet))
@@ -76,6 +80,16 @@ impl LinkRules {
             self.netem.affected = before + 1;
         }
         PacketFate::Passes(times, due)
+    }
+
+    fn observe(&mut self, packet: &[u8]) {
+        self.counters.bytes_forwarded += packet.len() as u64;
+        if let Some(tcp) = TcpSegment::parse(packet) {
+            self.accepted += u64::from(tcp.accepts_connection(packet));
+            if tcp.has_data(packet) {
+                self.last_data = Some(Instant::now());
+            }
+        }
     }
 
     fn reset(&mut self, packet: &[u8]) -> PacketFate {

@@ -14,6 +14,7 @@ pub(super) struct NodeCoverage {
     /// Whether later faults must hit the rest: in the first round, if there is time.
     pub must_complete: bool,
     pub faults_left: usize,
+    has_hit: bool,
 }
 
 impl NodeCoverage {
@@ -25,6 +26,7 @@ impl NodeCoverage {
             missed: (1..=nodes).collect(),
             must_complete: must_complete && most > 0,
             faults_left: 0,
+            has_hit: false,
         }
     }
 
@@ -43,9 +45,15 @@ impl NodeCoverage {
         nodes.into_iter().partition(is_missed)
     }
 
+    /// Whether no fault has hit nodes by their names yet.
+    pub fn is_untouched(&self) -> bool {
+        !self.has_hit
+    }
+
     pub fn record_hit(&mut self, targets: &Targets) {
+        self.has_hit = true;
         match targets {
-            Targets::Role(_) => {}
+            Targets::Role(_) | Targets::LeaderOf(_) | Targets::RollingOf(_) | Targets::Edge(_) => {}
             Targets::All | Targets::Rolling => self.missed.clear(),
             Targets::Nodes(nodes) => self.missed.retain(|node| !nodes.contains(node)),
         }

@@ -1,0 +1,79 @@
+//! The targets of faults in a system of several services.
+//!
+//! | `targets` | meaning |
+//! |---|---|
+//! | `"app"`, `["app-1", "db"]` | the nodes of these services, and these nodes |
+//! | `"db.leader"` | the node that leads that service when the fault is installed |
+//! | `"app.rolling"` | every node of that service, one after the other |
+//! | `"app->db"` | the connections that `app` opens to `db` |
+
+use tribunal_adapter::node_names::declared_stack;
+use tribunal_adapter::stack::StackService;
+
+use super::{ScheduledFault, Targets};
+use crate::vocabulary::{Node, Role, ServiceEdge, Shape};
+
+/// The nodes of a service, or the node with this name.
+pub(crate) fn nodes_named(name: &str) -> Result<Vec<Node>, String> {
+    match declared_stack() {
+        Some(stack) => stack.lasting_nodes(name),
+        None => Err(format!("there is no service `{name}`")),
+    }
+}
+
+/// Parses targets that name a service.
+pub(super) fn parse_targets(word: &str) -> Result<Targets, String> {
+    if word.contains(ServiceEdge::ARROW) {
+        return word.parse().map(Targets::Edge);
+    }
+    match word.split_once('.') {
+        None => nodes_named(word).map(Targets::Nodes),
+        Some((service, "leader")) => Ok(Targets::LeaderOf(service.to_owned())),
+        Some((service, "rolling")) => Ok(Targets::RollingOf(service.to_owned())),
+        Some((service, other)) => Err(format!(
+            "expected \"{service}.leader\" or \"{service}.rolling\", found {other:?} after the service"
+        )),
+    }
+}
+
+impl ServiceEdge {
+    /// The nodes that call, and those that answer. An error if the system has no such edge.
+    pub fn ends(&self) -> Result<(Vec<Node>, Vec<Node>), String> {
+        let (callers, callees) = (nodes_named(&self.caller)?, nodes_named(&self.callee)?);
+        if callers.iter().any(|node| callees.contains(node)) {
+            return Err(format!(
+                "expected an edge with different nodes at its ends, found {self}; a partition cuts \
+                 the nodes of one service apart"
+            ));
+        }
+        Ok((callers, callees))
+    }
+}
+
+impl ScheduledFault {
+    /// This fault as one service sees it, whose nodes then count from 1. `None` if it leaves the
+    /// service alone. A fault on an edge is one on the end that answers.
+    pub fn within(&self, service: &StackService) -> Option<ScheduledFault> {
+        let own = |nodes: &[Node]| {
+            let positions = nodes.iter().filter_map(|node| service.position_of(*node));
+            let positions: Vec<Node> = positions.collect();
+            (!positions.is_empty()).then_some(Targets::Nodes(positions))
+        };
+        let targets = match &self.targets {
+            Targets::All | Targets::Rolling | Targets::Role(_) => self.targets.clone(),
+            Targets::Nodes(nodes) => own(nodes)?,
+            Targets::Edge(edge) => own(&edge.ends().ok()?.1)?,
+            Targets::LeaderOf(name) if *name == service.name => Targets::Role(Role::Leader),
+            Targets::RollingOf(name) if *name == service.name => Targets::Rolling,
+            Targets::LeaderOf(_) | Targets::RollingOf(_) => return None,
+        };
+
+        // The named side is cut off from all other services, even if it has most nodes of this one.
+        let shape = self.shape.filter(|shape| *shape == Shape::Bridge);
+        Some(ScheduledFault {
+            targets,
+            shape,
+            ..self.clone()
+        })
+    }
+}
