@@ -3,9 +3,9 @@
 //!
 //! | module | holds |
 //! |---|---|
-//! | [`start`], [`running`], [`readiness`] | a cluster from its start to its stop |
+//! | [`start`], [`stack_start`], [`running`], [`readiness`] | a cluster from its start to its stop |
 //! | [`purpose`], [`net_choice`], [`net`], [`fd_limit`] | what it needs of this machine |
-//! | [`live`], [`restarts`] | its nodes, as the nemesis and the conductor control them |
+//! | [`live`], [`restarts`], [`restart_policy`] | its nodes, as the nemesis and the conductor control them |
 //! | [`commands`], [`maintenance`] | the commands of nodes and of an operator |
 //! | [`run_state`], [`workers`], [`probes`] | its clients: recorded operations, and others |
 //! | [`client_gate`], [`quiet_period`], [`damage_reads`], [`padded_client`] | what they do around faults, and with large values |
@@ -27,9 +27,11 @@ pub mod probes;
 pub mod purpose;
 mod quiet_period;
 pub mod readiness;
+mod restart_policy;
 mod restarts;
 pub mod run_state;
 pub mod running;
+mod stack_start;
 pub mod start;
 pub mod tested_program;
 pub mod workers;

@@ -11,7 +11,7 @@
 //!
 //! | module | holds |
 //! |---|---|
-//! | [`pressure`], [`load`], [`overtime`], [`minority_loss`] | the phases until everything is healed |
+//! | [`pressure`], [`edges`], [`load`], [`overtime`], [`minority_loss`] | the phases until everything is healed |
 //! | [`after_heal`], [`convergence`], [`final_reads`], [`settling`], [`digests`] | the phases after that |
 //! | [`own_tests`] | the user's tests, in all phases |
 //! | [`leaders`], [`in_doubt`], [`flood`], [`machine`] | what is watched meanwhile |
@@ -19,6 +19,7 @@
 mod after_heal;
 mod convergence;
 mod digests;
+mod edges;
 mod final_reads;
 mod flood;
 mod in_doubt;
@@ -159,6 +160,8 @@ impl<'a> Conductor<'a> {
         let live = Arc::clone(&self.running.live);
         let run = &live.run;
         let program = tested_program::find(&*run.system, &run.plans[0]).await;
+        // Nodes talk to each other while they shut down.
+        let calls = live.links.observed_calls();
         if !keeps_running {
             self.running.stop().await;
         }
@@ -172,6 +175,7 @@ impl<'a> Conductor<'a> {
 
         let nodes = NodeRecord {
             program,
+            calls,
             detects: run.system.detects(self.plan.system.nodes),
             leaders,
             versions: live.version_spans(),

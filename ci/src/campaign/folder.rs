@@ -12,11 +12,12 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::Context;
-use serde::Deserialize;
-use tribunal_adapter::toml_fields;
+use serde::{Deserialize, Deserializer};
+use tribunal_adapter::{node_names, toml_fields};
 use tribunal_nemesis::schedule::Schedule;
 
 use super::Plan;
+use super::plan::node_counts::NodesArg;
 use crate::program;
 use crate::report::files::{CAMPAIGN, HISTORY, LATEST, OUT, PATH, SCHEDULE, VERDICT};
 use crate::report::run::{RunNote, RunReport};
@@ -47,6 +48,7 @@ const LISTED_MAX: usize = 8;
 ///       report.html          the course of the run
 ///       linearizability.html why no order fits
 ///       nodes/1/             data, log and optional trace of node n1
+///       nodes/app-1/         the same for a node of a service
 ///       tests/               the output of the user's tests
 ///       assertions/n1/       what n1 wrote through an SDK of Antithesis
 ///     latest                 links to the newest run
@@ -209,7 +211,7 @@ pub fn create_error(out: &Path, error: &io::Error) -> anyhow::Error {
 }
 
 pub fn node_folder(run: &Path, node: u8) -> PathBuf {
-    run.join("nodes").join(node.to_string())
+    run.join("nodes").join(node_names::folder_name(node))
 }
 
 pub fn trace_of(run: &Path, node: u8) -> PathBuf {
@@ -224,6 +226,7 @@ pub struct CampaignOutline {
     pub system: String,
     pub bug: Option<String>,
     pub seed: Option<u64>,
+    #[serde(deserialize_with = "total_nodes")]
     pub nodes: Option<u64>,
     #[serde(deserialize_with = "or_default")]
     pub faults: Vec<String>,
@@ -233,6 +236,10 @@ pub struct CampaignOutline {
     #[serde(deserialize_with = "or_default")]
     pub set: Vec<String>,
     level: Option<String>,
+}
+
+fn total_nodes<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<u64>, D::Error> {
+    NodesArg::deserialize(deserializer).map(|nodes| Some(nodes.total()))
 }
 
 impl CampaignOutline {

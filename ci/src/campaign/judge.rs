@@ -34,6 +34,8 @@ mod contract;
 #[cfg(unix)]
 mod coverage;
 pub mod detection;
+#[cfg(unix)]
+mod edges;
 pub mod history;
 #[cfg(unix)]
 mod leads;

@@ -2,21 +2,25 @@
 //!
 //! | module | holds |
 //! |---|---|
-//! | [`options`], [`fault_flags`], [`types`] | [`UserOptions`]: the options that the user gave |
+//! | [`options`], [`fault_flags`], [`node_counts`], [`target_choice`], [`types`] | [`UserOptions`]: the options that the user gave |
 //! | [`system`], [`load`], [`faults`], [`time`], [`checks`], [`series`] | the parts of a plan |
 //! | [`variety`] | sizes, pressure and maintenance: their defaults, and where they cannot be |
 //! | [`contract`], [`roles`], [`support`] | what a system promises and can do; all else is refused |
 //! | [`schedule`], [`test_plan`] | the faults of a run, and the commands of the user's tests |
+//! | [`edges`], [`places`] | among several services: who connects to whom, and where faults go |
 //! | [`swarm`] | the options that each run of a soak draws |
 //! | [`file`] | the campaign file in a run's folder |
 
 pub mod checks;
 pub mod contract;
+pub mod edges;
 pub mod fault_flags;
 pub mod faults;
 mod file;
 pub mod load;
+pub mod node_counts;
 mod options;
+mod places;
 mod refusals;
 mod roles;
 pub mod schedule;
@@ -25,6 +29,7 @@ pub mod series;
 mod support;
 pub mod swarm;
 pub mod system;
+mod target_choice;
 pub mod test_plan;
 #[cfg(test)]
 pub mod tests;

@@ -33,6 +33,7 @@ pub mod uptime;
 
 use tribunal_adapter::DetectionBound;
 use tribunal_nemesis::Node;
+use tribunal_nemesis::mechanisms::ObservedCalls;
 use tribunal_nemesis::process::ExitEvent;
 use tribunal_nemesis::schedule::Schedule;
 
@@ -73,6 +74,8 @@ pub struct ClientRecord {
 /// The nodes of a run, as they and their adapter have described them.
 pub struct NodeRecord {
     pub program: TestedProgram,
+    /// Who has connected to whom, if a switch has seen that.
+    pub calls: Vec<ObservedCalls>,
     /// How soon they promise to suspect a failed node, if they are failure detectors.
     pub detects: Option<DetectionBound>,
     /// Which node led when, if the nodes report it.

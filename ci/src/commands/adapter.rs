@@ -11,6 +11,7 @@ use tribunal_adapter::skeleton::{self, Language};
 
 use super::campaigns;
 use crate::campaign::plan::fault_flags::FaultsArg;
+use crate::campaign::plan::node_counts::NodesArg;
 use crate::campaign::{NetKind, UserOptions};
 use crate::program;
 use crate::systems::lookup::{self, NameKind};
@@ -50,9 +51,9 @@ enum AdapterCommand {
     Check {
         /// Its system.toml, or the folder that contains it
         file: PathBuf,
-        /// Number of nodes [default: as in the file]
-        #[arg(long, short = 'n', value_name = "N", value_parser = clap::value_parser!(u8).range(1..=64))]
-        nodes: Option<u8>,
+        /// Number of nodes; for some services: app=3,etcd=5 [default: as in the file]
+        #[arg(long, short = 'n', value_name = "N")]
+        nodes: Option<NodesArg>,
         /// Links between nodes: switch, proxy or auto [default: auto]
         #[arg(long, value_name = "KIND")]
         net: Option<NetKind>,

@@ -13,6 +13,7 @@ use super::failure::{Failure, FailureKind};
 use super::hosts::Hosts;
 use super::note::NoteText;
 use super::phase::Phase;
+use super::stack::{EdgeReport, ServiceReport};
 use super::tested_program::TestedProgram;
 use crate::terminal::exit::Conclusion;
 use crate::terminal::output::joined;
@@ -42,6 +43,12 @@ pub struct RunReport {
     pub nodes: u8,
     #[serde(skip_serializing_if = "Hosts::is_empty")]
     pub hosts: Hosts,
+    /// In the order of the manifest, if it has services.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub services: Vec<ServiceReport>,
+    /// Who has connected to whom.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub edges: Vec<EdgeReport>,
     pub workload: String,
     /// The sizes of its values, as `--sizes` takes them.
     pub sizes: String,

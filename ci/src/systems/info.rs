@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anyhow::Context;
-use tribunal_adapter::manifest_schema::{FaultTable, Program};
+use tribunal_adapter::manifest_schema::{FaultTable, NodeCounts, Program};
 use tribunal_adapter::service::{Placement, Service};
 use tribunal_adapter::settings::Settings;
+use tribunal_adapter::stack::{Duty, Stack, StackService};
 use tribunal_adapter::{
     Capability, Contract, Manifest, ManifestSystem, System, manifest, toml_fields,
 };
@@ -26,6 +27,13 @@ use crate::terminal::exit::usage;
 use crate::terminal::output::{joined, shell_path};
 use crate::workload::{self, TESTS_ONLY, WORKLOADS, WorkloadInfo};
 
+/// The faults between two services.
+const EDGE_FAULTS: [FaultKind; 3] = [
+    FaultKind::LostAnswers,
+    FaultKind::ClientCut,
+    FaultKind::LateAnswers,
+];
+
 /// What a campaign knows of a system before it starts.
 #[derive(Clone, Debug)]
 pub struct SystemInfo {
@@ -38,9 +46,12 @@ pub struct SystemInfo {
     pub own_workloads: Vec<&'static WorkloadInfo>,
     pub nodes: u8,
     pub faults: Vec<FaultKind>,
+    /// Each of several services has its own instead.
     pub contract: Contract,
     pub conventions: Conventions,
     pub source: SystemSource,
+    /// Set if this describes only the service with that name.
+    only_service: Option<String>,
 }
 
 #[derive(Clone, Debug)]
@@ -90,7 +101,10 @@ pub fn find_with(system: &str, chosen: &Settings) -> anyhow::Result<SystemInfo> 
 /// Whether this file is not even a manifest with mistakes. Most likely it is the user's server.
 fn is_other_file(path: &Path) -> bool {
     // A manifest may have any name, but it describes its nodes.
-    let has_node_table = || fs::read_to_string(path).is_ok_and(|text| text.contains("\n[node]"));
+    let has_node_table = || {
+        fs::read_to_string(path)
+            .is_ok_and(|text| text.contains("\n[node]") || text.contains("\n[service."))
+    };
     path.is_file() && !is_manifest(path) && !has_node_table()
 }
 
@@ -122,17 +136,34 @@ fn from_manifest(manifest: Manifest, chosen: &Settings) -> anyhow::Result<System
         maelstrom::NAME => maelstrom::conventions(chosen)?,
         _ => Conventions::default(),
     };
+    let mut whole = Contract::default();
+    for service in manifest.says.services() {
+        let own = contract(&manifest, service)?;
+        if service.name.is_none() {
+            whole = own;
+        }
+    }
+
     Ok(SystemInfo {
         name: manifest.says.name.0.clone(),
         capabilities: manifest.capabilities(),
         workload: workload.name,
         own_workloads,
-        nodes: manifest.says.services().map(|it| it.nodes.count()).sum(),
+        nodes: lasting_nodes(&manifest),
         faults: default_faults(&manifest, &conventions)?,
-        contract: contract(&manifest)?,
+        contract: whole,
         conventions,
         source: SystemSource::File(Arc::new(manifest)),
+        only_service: None,
     })
+}
+
+/// The number of nodes that run all the time.
+fn lasting_nodes(manifest: &Manifest) -> u8 {
+    match manifest.says.stack() {
+        Some(stack) => stack.count_through(Duty::Backend),
+        None => manifest.says.nodes.count(),
+    }
 }
 
 fn default_workload(
@@ -188,15 +219,21 @@ fn default_faults(
         }
     };
 
+    if manifest.says.stack().is_some() {
+        faults.extend(EDGE_FAULTS);
+    }
+
     // The table shows what the user wants to test.
-    faults.extend(service.upgrade.map(|_| FaultKind::Upgrade));
+    if manifest.capabilities().contains(&Capability::Upgrade) {
+        faults.push(FaultKind::Upgrade);
+    }
     Ok(faults)
 }
 
-/// The contract of a manifest, fault by fault. A package means all its faults, and a kill means
+/// The contract of a service, fault by fault. A package means all its faults, and a kill means
 /// all faults that end nodes, unless they are listed themselves.
-fn contract(manifest: &Manifest) -> anyhow::Result<Contract> {
-    let declared = manifest.says.client_service().contract;
+fn contract(manifest: &Manifest, service: Service<'_>) -> anyhow::Result<Contract> {
+    let declared = service.contract;
     let mut stands = BTreeMap::new();
     for (name, extent) in &declared.stands {
         let faults = faults_named(name);
@@ -233,7 +270,10 @@ fn own_faults(manifest: &Manifest) -> anyhow::Result<Vec<FaultKind>> {
             Err(usage(manifest.mistake(&table, taken)))
         }
     });
-    declared.collect()
+    let mut faults = declared.collect::<anyhow::Result<Vec<_>>>()?;
+    faults.sort_by_key(|fault| fault.name());
+    faults.dedup();
+    Ok(faults)
 }
 
 /// Declares the faults of the manifests that these words name, directly or in a campaign file, so
@@ -316,6 +356,7 @@ impl SystemInfo {
             contract: Contract::default(),
             conventions: Conventions::default(),
             source: SystemSource::BuiltIn(server),
+            only_service: None,
         }
     }
 
@@ -329,11 +370,60 @@ impl SystemInfo {
     /// The services of its manifest. A built-in system has none.
     pub fn services(&self) -> impl Iterator<Item = Service<'_>> {
         let manifest = self.manifest().into_iter();
-        manifest.flat_map(|manifest| manifest.says.services())
+        let all = manifest.flat_map(|manifest| manifest.says.services());
+        all.filter(|it| self.only_service.is_none() || it.name == self.only_service.as_deref())
+    }
+
+    /// The names and numbers of its nodes, if its manifest has `[service.NAME]`.
+    pub fn stack(&self) -> Option<&Stack> {
+        let stack = self.manifest()?.says.stack()?;
+        self.only_service.is_none().then_some(stack)
+    }
+
+    /// One of its services as a system of its own, with its contract and its capabilities.
+    pub fn of_service(&self, service: &StackService) -> SystemInfo {
+        let mut alone = SystemInfo {
+            name: service.name.clone(),
+            nodes: service.count,
+            only_service: Some(service.name.clone()),
+            ..self.clone()
+        };
+        if let Some(manifest) = self.manifest() {
+            let own = manifest.says.service_of(*service.nodes().start());
+            alone.capabilities = Manifest::capabilities_of(&[own]);
+            // Its mistakes were refused when the manifest was read.
+            alone.contract = contract(manifest, own).unwrap_or_default();
+        }
+        alone
+    }
+
+    /// The same system with other numbers of nodes for some services.
+    pub fn with_node_counts(self, counts: &NodeCounts) -> Result<SystemInfo, String> {
+        let Some(manifest) = self.manifest() else {
+            return Ok(self);
+        };
+        let manifest = manifest.with_node_counts(counts)?;
+        Ok(SystemInfo {
+            nodes: lasting_nodes(&manifest),
+            source: SystemSource::File(Arc::new(manifest)),
+            ..self
+        })
+    }
+
+    /// The files of the programs that its nodes run.
+    pub fn program_files(&self) -> Vec<PathBuf> {
+        let Some(manifest) = self.manifest() else {
+            return Vec::new();
+        };
+        let services = self.services();
+        services.flat_map(|it| manifest.program_files(it)).collect()
     }
 
     /// The service to which clients send their requests, if it has a manifest.
     pub fn client_service(&self) -> Option<Service<'_>> {
+        if self.only_service.is_some() {
+            return self.services().next();
+        }
         Some(self.manifest()?.says.client_service())
     }
 
@@ -406,7 +496,7 @@ impl SystemInfo {
     }
 
     fn own_fault(&self, fault: FaultKind) -> Option<&FaultTable> {
-        self.manifest()?.says.fault(fault.name())
+        self.services().find_map(|it| it.fault(fault.name()))
     }
 
     pub fn own_faults(&self) -> Vec<FaultKind> {

@@ -51,7 +51,11 @@ impl std::fmt::Debug for OwnPrograms {
 /// Returns the workloads for which a manifest has a table.
 pub fn workloads_of(manifest: &Manifest) -> anyhow::Result<Vec<&'static WorkloadInfo>> {
     let mut tables = manifest.says.workloads.values();
-    if manifest.says.limits.settle.is_some() && tables.all(|table| table.model.is_none()) {
+    let has_settle = manifest
+        .says
+        .services()
+        .any(|it| it.limits.settle.is_some());
+    if has_settle && tables.all(|table| table.model.is_none()) {
         let what = "`settle` limits the reads of a model, and no [workload.NAME] has a `model`; \
                     leave it out";
         return Err(usage(manifest.mistake("settle", what)));

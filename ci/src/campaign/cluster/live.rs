@@ -12,6 +12,7 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tribunal_adapter::log_tail::log_tail;
+use tribunal_adapter::service::Service;
 use tribunal_nemesis::cluster::QuietPeriod;
 use tribunal_nemesis::process::{NodeHost, ProcessState};
 use tribunal_nemesis::{
@@ -24,9 +25,11 @@ use tribunal_runtime::adapter::{
 
 use super::damage_reads::DamageReads;
 use super::maintenance::Maintenance;
+use super::restart_policy::RestartPolicy;
 use super::run_state::RunState;
 use super::{commands, quiet_period};
 use crate::campaign::Plan;
+use crate::campaign::plan::system::SystemPlan;
 use crate::report::phase::Phase;
 use crate::report::run::VersionSpan;
 
@@ -45,6 +48,10 @@ pub struct LiveCluster {
     pub maintenance: Maintenance,
     pub damage_reads: DamageReads,
     pub has_standbys: bool,
+    /// The nodes that are started again when they end by themselves.
+    pub restart_policies: BTreeMap<Node, RestartPolicy>,
+    /// The nodes among which a plain `leader` is looked for: those of one service.
+    electorate: Vec<Node>,
     /// The command that installs a third-party system.
     pub needs: Option<String>,
     version_spans: Mutex<Vec<VersionSpan>>,
@@ -71,7 +78,10 @@ impl LiveCluster {
     ) -> LiveCluster {
         let run = Arc::new(run);
         let service = plan.system.info.client_service();
+        let policy_of = |node| Some((node, RestartPolicy::of(&plan.system.info, node)?));
         LiveCluster {
+            restart_policies: (1..=plan.system.nodes).filter_map(policy_of).collect(),
+            electorate: find_electorate(&plan.system),
             maintenance: Maintenance::new(plan, &run),
             damage_reads: DamageReads::new(),
             needs: service
@@ -97,7 +107,7 @@ impl LiveCluster {
     /// The status of every node that is running and answers.
     pub async fn statuses(&self) -> BTreeMap<Node, NodeStatus> {
         let limit = self.run.system.patience().status;
-        self.statuses_within(limit, false).await
+        self.statuses_within(&self.nodes(), limit, false).await
     }
 
     /// Polls every node. `record` receives the times of the request and of the answer since the run
@@ -151,6 +161,13 @@ impl LiveCluster {
     }
 
     async fn status(&self, plan: &NodePlan) -> Result<NodeStatus, String> {
+        // The probe of a worker may ask nothing of its process.
+        if let ProcessState::Exited { exit, .. } = self.host.state(plan.node)
+            && self.run.system.stack().is_some()
+        {
+            return Err(format!("it {exit}"));
+        }
+
         let limit = self.run.system.patience().status;
         match timeout(limit, self.run.system.status(plan)).await {
             Ok(status) => status.map_err(|error| error.to_string()),
@@ -162,15 +179,15 @@ impl LiveCluster {
     /// once a node has reported that it leads.
     async fn statuses_within(
         &self,
+        nodes: &[Node],
         limit: Duration,
         until_leader: bool,
     ) -> BTreeMap<Node, NodeStatus> {
         let mut requests = JoinSet::new();
-        let is_running = |index: &usize| self.is_running(self.run.plans[*index].node);
-        for index in (0..self.run.plans.len()).filter(is_running) {
+        for &node in nodes.iter().filter(|node| self.is_running(**node)) {
             let run = Arc::clone(&self.run);
             let ask: BoxFuture<'static, _> = Box::pin(async move {
-                let plan = &run.plans[index];
+                let plan = &run.plans[usize::from(node) - 1];
                 let status = timeout(limit, run.system.status(plan)).await;
                 Some((plan.node, status.ok()?.ok()?))
             });
@@ -215,15 +232,28 @@ impl LiveCluster {
     }
 }
 
+/// The nodes of the first service that has a leader, beginning with those that get clients.
+fn find_electorate(system: &SystemPlan) -> Vec<Node> {
+    let with_leader = system.info.services().filter(|it| it.leader.is_some());
+    let first = with_leader
+        .filter_map(Service::in_stack)
+        .min_by_key(|it| it.duty);
+    first.map_or(1..=system.nodes, |it| it.nodes()).collect()
+}
+
 impl Cluster for LiveCluster {
     fn nodes(&self) -> Vec<Node> {
         self.run.plans.iter().map(|plan| plan.node).collect()
     }
 
     fn leader(&self) -> BoxFuture<'_, Option<Leader>> {
+        self.leader_among(&self.electorate)
+    }
+
+    fn leader_among<'a>(&'a self, nodes: &'a [Node]) -> BoxFuture<'a, Option<Leader>> {
         Box::pin(async {
             let limit = self.run.system.patience().status;
-            let statuses = self.statuses_within(limit, true).await.into_iter();
+            let statuses = self.statuses_within(nodes, limit, true).await.into_iter();
             let leaders = statuses.filter(|(_, status)| status.leads);
             let (node, status) = leaders.max_by_key(|(_, status)| status.epoch)?;
             let epoch = status.epoch;
@@ -231,9 +261,18 @@ impl Cluster for LiveCluster {
         })
     }
 
+    fn is_kept_alive(&self, node: Node) -> bool {
+        let policy = self.restart_policies.get(&node);
+        policy.is_some_and(|it| it.is_endless)
+    }
+
     fn transactions(&self) -> BoxFuture<'_, BTreeMap<Node, Transactions>> {
         Box::pin(async {
-            let statuses = self.statuses_within(ROLE_TIMEOUT, false).await.into_iter();
+            let nodes = self.nodes();
+            let statuses = self
+                .statuses_within(&nodes, ROLE_TIMEOUT, false)
+                .await
+                .into_iter();
             let known = statuses.filter_map(|(node, status)| Some((node, status.transactions?)));
             known.collect()
         })
@@ -246,7 +285,7 @@ impl Cluster for LiveCluster {
     fn answers(&self, node: Node) -> BoxFuture<'_, Result<(), String>> {
         Box::pin(async move {
             self.ready(node).await?;
-            if self.run.entry.has_only_tests() {
+            if self.run.entry.has_only_tests() || !self.run.has_clients(node) {
                 return Ok(());
             }
             let RunState { plans, options, .. } = &*self.run;
@@ -313,7 +352,7 @@ impl Cluster for LiveCluster {
     }
 
     fn damageable(&self, node: Node) -> Option<DamageTargets> {
-        let files = self.run.system.damageable();
+        let files = self.run.system.damageable_at(node);
         let folder = self.plan(node).ok()?.data.clone();
         (!files.is_empty()).then_some(DamageTargets { folder, files })
     }

@@ -39,6 +39,8 @@ const STREAM: u64 = 0x6d61_696e_7461_696e;
 pub struct Maintenance {
     run: Arc<RunState>,
     names: Vec<String>,
+    /// The nodes that have each of them.
+    nodes: BTreeMap<String, Vec<Node>>,
     seed: u64,
     state: Arc<Mutex<State>>,
     /// The commands that are running. `None` except during the load.
@@ -58,10 +60,20 @@ impl Maintenance {
     pub fn new(plan: &Plan, run: &Arc<RunState>) -> Maintenance {
         let services = plan.system.info.services();
         let maintained = services.filter(|_| plan.load.maintenance);
-        let names = maintained.flat_map(|service| service.maintenance.keys());
+        let mut nodes: BTreeMap<String, Vec<Node>> = BTreeMap::new();
+        for service in maintained {
+            let own = service
+                .in_stack()
+                .map_or(1..=plan.system.nodes, |it| it.nodes());
+            for name in service.maintenance.keys() {
+                nodes.entry(name.0.clone()).or_default().extend(own.clone());
+            }
+        }
+
         Maintenance {
             run: Arc::clone(run),
-            names: names.map(|name| name.0.clone()).collect(),
+            names: nodes.keys().cloned().collect(),
+            nodes,
             seed: plan.seed ^ STREAM,
             state: Arc::default(),
             tasks: Mutex::new(None),
@@ -83,10 +95,10 @@ impl Maintenance {
     /// Runs a command at one node after the other until it succeeds, since a standby may refuse it.
     pub async fn run_anywhere(&self, name: &str) -> anyhow::Result<()> {
         let mut first_error = None;
-        for plan in &*self.run.plans {
-            match self.command(name, plan.node).await {
+        for &node in &self.nodes[name] {
+            match self.command(name, node).await {
                 Ok(()) => return Ok(()),
-                Err(why) => first_error.get_or_insert(format!("{}: {why}", node_name(plan.node))),
+                Err(why) => first_error.get_or_insert(format!("{}: {why}", node_name(node))),
             };
         }
         Err(usage(format!(
@@ -103,8 +115,8 @@ impl Maintenance {
         let mut rng = ChaCha8Rng::seed_from_u64(self.seed);
         while let Some(name) = self.names.choose(&mut rng) {
             sleep(Duration::from_secs_f64(rng.random_range(PAUSE))).await;
-            let index = rng.random_range(0..self.run.plans.len());
-            self.begin(name, self.run.plans[index].node);
+            let nodes = &self.nodes[name];
+            self.begin(name, nodes[rng.random_range(0..nodes.len())]);
         }
         std::future::pending().await
     }
@@ -117,7 +129,9 @@ impl Maintenance {
     /// See [`tribunal_nemesis::Cluster::begin_maintenance`].
     pub async fn begin_before_crash(&self, nodes: &[Node], seed: u64) -> Option<String> {
         let mut rng = ChaCha8Rng::seed_from_u64(seed ^ STREAM);
-        let name = self.names.choose(&mut rng)?;
+        let mut names: Vec<&String> = self.names.iter().collect();
+        names.retain(|name| nodes.iter().all(|node| self.nodes[*name].contains(node)));
+        let name = *names.choose(&mut rng)?;
         if !rng.random_bool(SHARE_OF_CRASHES) {
             return None;
         }

@@ -11,6 +11,7 @@ use std::os::fd::OwnedFd;
 use std::sync::Arc;
 
 use anyhow::Context;
+use tribunal_adapter::stack::Duty;
 use tribunal_adapter::{NodePlan, System};
 use tribunal_nemesis::links::{Link, Links, MessageLog, ProxyRoute};
 use tribunal_nemesis::loopback::Loopback;
@@ -34,6 +35,8 @@ pub fn publish_names(plan: &Plan, purpose: Purpose, nodes: &[NodePlan]) -> anyho
     let names_of = |node: &NodePlan| {
         let service = manifest.says.service_of(node.node);
         let mut names = vec![service.nodes.host(node.node), node_name(node.node)];
+        // So the name of a service has the addresses of all its nodes.
+        names.extend(service.name.map(str::to_owned));
         names.dedup();
         (node.client_listen.ip(), names)
     };
@@ -88,7 +91,7 @@ pub async fn set_up(system: &dyn System, layout: &NodeLayout<'_>) -> anyhow::Res
 
     #[cfg(target_os = "linux")]
     if is_inside() {
-        return switched::set_up(ports, layout);
+        return switched::set_up(system, layout);
     }
     match ports {
         [] => link_ports(layout).await,
@@ -176,7 +179,9 @@ impl<'a> NodeLayout<'a> {
     }
 
     fn nodes(&self) -> Vec<Node> {
-        (1..=self.system.nodes).collect()
+        let stack = self.system.info.stack();
+        let count = stack.map_or(self.system.nodes, |it| it.count_through(Duty::Once));
+        (1..=count).collect()
     }
 
     /// `own` returns a node's addresses for peers and for clients, and `between` the address at which

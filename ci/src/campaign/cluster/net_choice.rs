@@ -82,6 +82,9 @@ fn find_switch_fault(system: &SystemPlan, schedule: &Schedule) -> Option<String>
 /// Refuses the router or the proxies that the user asked for, if they cannot do the job.
 fn check_without_switch(system: &SystemPlan, needs: &SwitchNeeds) -> anyhow::Result<()> {
     let name = system.name();
+    if system.info.stack().is_some() {
+        refuse!("the services of {name} need a network of their own; try --net switch");
+    }
     if needs.has_host_names {
         refuse!("the host names of {name} need a network of their own; try --net switch");
     }

@@ -139,8 +139,16 @@ impl OutputWatch {
         })?;
 
         // Patterns can be slow, and must not delay the files of the SDKs.
-        let program = manifest.says.client_service().program();
-        if let Some(mut logs) = program.and_then(|it| NodeLogs::new(it, system, plans)) {
+        for service in manifest.says.services() {
+            let mut plans = plans.to_vec();
+            plans.retain(|plan| manifest.says.service_of(plan.node).name == service.name);
+            let logs = service
+                .program()
+                .and_then(|it| NodeLogs::new(it, system, &plans));
+            let Some(mut logs) = logs else {
+                continue;
+            };
+
             logs.declare(&mut watch.shared.findings.lock());
             watch.repeat("watch-logs", move |state| {
                 thread::sleep(POLL_INTERVAL);

@@ -81,7 +81,7 @@ pub async fn await_values(
     deadline: Instant,
     is_behind: fn(&Value) -> bool,
 ) {
-    for index in 0..run.plans.len() {
+    for index in 0..run.client_plans().len() {
         for read in reads {
             let ask = || timeout_at(deadline, run.invoke(index, read));
             while let Ok(Completion::Ok(value)) = ask().await

@@ -23,7 +23,7 @@ const NODE_TIMEOUT: Duration = Duration::from_millis(400);
 /// Stops all clients, and writes one more time, if possible through one of these nodes.
 pub async fn begin(run: &Arc<RunState>, nodes: &[Node]) -> QuietPeriod {
     let (clients, _) = run.gate.close(QUIET_TIMEOUT).await;
-    let mut indices: Vec<usize> = (0..run.plans.len()).collect();
+    let mut indices: Vec<usize> = (0..run.client_plans().len()).collect();
     indices.sort_by_key(|index| !nodes.contains(&run.plans[*index].node));
     let mut open = JoinSet::new();
     let read = write_fresh_key(run, &indices, &mut open).await;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::bail;
 use tokio::time::{Instant, sleep};
 use tribunal_nemesis::process::{Exit, ExitEvent};
-use tribunal_nemesis::{Cluster, node_name};
+use tribunal_nemesis::{Cluster, Node, node_name};
 use tribunal_runtime::runtime::EXIT_REFUSED;
 
 use super::live::LiveCluster;
@@ -151,6 +151,17 @@ async fn await_nodes(cluster: &LiveCluster, deadline: Instant) -> Result<(), Str
         sleep(POLL_INTERVAL).await;
     }
     Ok(())
+}
+
+/// The nodes that are not ready, or else those with clients, which must have failed to answer.
+pub async fn find_failing_nodes(cluster: &LiveCluster) -> Vec<Node> {
+    let ready = cluster.statuses().await;
+    let mut nodes = cluster.nodes();
+    nodes.retain(|node| !ready.contains_key(node));
+    if nodes.is_empty() {
+        nodes.extend(cluster.run.client_plans().iter().map(|plan| plan.node));
+    }
+    nodes
 }
 
 /// `last_error` is that of the last operation, unless it succeeded.

@@ -1,22 +1,18 @@
-//! Restarts nodes that end with a failure, as systemd does: for systems whose `system.toml` says
-//! `restarts = "on-failure"`. Galera, for one, ends a node on purpose that cannot follow the others.
+//! Restarts nodes that end by themselves, as systemd does: for systems whose `system.toml` has
+//! `restarts`. Galera, for one, ends a node on purpose that cannot follow the others.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 use tokio::time::sleep;
-use tribunal_nemesis::Cluster;
-use tribunal_nemesis::process::{Exit, ExitEvent};
+use tribunal_nemesis::process::{ExitEvent, ProcessError};
+use tribunal_nemesis::{Cluster, Node};
 
 use super::live::LiveCluster;
-
-/// systemd's `RestartSec`.
-const RESTART_DELAY: Duration = Duration::from_millis(100);
-
-/// systemd's `StartLimitBurst` and `StartLimitIntervalSec`: a node that fails more often stays down.
-const RESTART_LIMIT: (usize, Duration) = (5, Duration::from_secs(10));
+use super::restart_policy::{RestartPolicy, SERIES_TIME};
+use crate::report::phase::Phase;
 
 /// The ends after which a node was restarted.
 #[derive(Clone, Default)]
@@ -29,34 +25,41 @@ impl Restarts {
         cluster: &Arc<LiveCluster>,
         mut exits: UnboundedReceiver<ExitEvent>,
     ) -> UnboundedReceiver<ExitEvent> {
+        let policies = cluster.restart_policies.clone();
+        if policies.is_empty() {
+            return exits;
+        }
+
         let (send, others) = unbounded_channel();
         let (restarts, weak) = (self.clone(), Arc::downgrade(cluster));
         tokio::spawn(async move {
             while let Some(event) = exits.recv().await {
-                let is_failure = event.exit != Exit::Code(0) && restarts.may_restart(&event);
-                if is_failure {
-                    sleep(RESTART_DELAY).await;
-                }
-                // Nodes end with their cluster.
-                let Some(cluster) = weak.upgrade() else {
-                    return;
-                };
-                if is_failure && cluster.processes().restart(event.node).await.is_ok() {
-                    restarts.0.lock().push(event);
-                } else if send.send(event).is_err() {
-                    return;
-                }
+                let policy = policies.get(&event.node);
+                let delay = policy.and_then(|policy| restarts.delay_for(&event, *policy));
+
+                // One node's pause must not hold up the others.
+                let (restarts, weak, send) = (restarts.clone(), weak.clone(), send.clone());
+                tokio::spawn(async move {
+                    if restart_after(delay, &weak, event.node).await {
+                        restarts.0.lock().push(event);
+                    } else {
+                        // Without a receiver, the run is over.
+                        let _ = send.send(event);
+                    }
+                });
             }
         });
         others
     }
 
-    fn may_restart(&self, event: &ExitEvent) -> bool {
+    /// The pause before a node is restarted after this end. `None` if it stays down.
+    fn delay_for(&self, event: &ExitEvent, policy: RestartPolicy) -> Option<Duration> {
         let all = self.0.lock();
         let lately = all.iter().filter(|it| {
-            it.node == event.node && event.at.saturating_duration_since(it.at) < RESTART_LIMIT.1
+            it.node == event.node && event.at.saturating_duration_since(it.at) < SERIES_TIME
         });
-        lately.count() < RESTART_LIMIT.0
+        let delay = policy.delay_after(lately.count());
+        delay.filter(|_| policy.covers(event.exit))
     }
 
     pub fn events(&self) -> Vec<ExitEvent> {
@@ -64,11 +67,33 @@ impl Restarts {
     }
 }
 
+/// Returns whether the end of the node is dealt with.
+async fn restart_after(delay: Option<Duration>, cluster: &Weak<LiveCluster>, node: Node) -> bool {
+    let Some(delay) = delay else {
+        return false;
+    };
+    sleep(delay).await;
+
+    // Nodes end with their cluster.
+    let Some(cluster) = cluster.upgrade() else {
+        return true;
+    };
+    if cluster.run.timeline().phase() == Phase::Stop {
+        return true;
+    }
+    match cluster.processes().restart(node).await {
+        // The heal of a fault may have come first.
+        Ok(_) | Err(ProcessError::Running { .. }) => true,
+        Err(_) => false,
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use std::time::Instant;
 
-    use tribunal_nemesis::process::ExitRequest;
+    use tribunal_adapter::manifest_schema::Restarts::OnFailure;
+    use tribunal_nemesis::process::{Exit, ExitRequest};
 
     use super::*;
 
@@ -85,12 +110,21 @@ mod tests {
             log: "log".into(),
             at: begin + Duration::from_secs(after),
         };
+        let may_restart = |event: ExitEvent, is_endless| {
+            let policy = RestartPolicy {
+                after: OnFailure,
+                is_endless,
+            };
+            restarts.delay_for(&event, policy).is_some()
+        };
         for after in 0..5 {
-            assert!(restarts.may_restart(&end(2, after)));
+            assert!(may_restart(end(2, after), false));
             restarts.0.lock().push(end(2, after));
         }
-        assert!(!restarts.may_restart(&end(2, 5)));
-        assert!(restarts.may_restart(&end(2, 15)) && restarts.may_restart(&end(3, 5)));
+        assert!(!may_restart(end(2, 5), false));
+        assert!(may_restart(end(2, 15), false) && may_restart(end(3, 5), false));
+        // A service may be waiting for another one.
+        assert!(may_restart(end(2, 5), true));
         assert_eq!(restarts.events().len(), 5);
     }
 }

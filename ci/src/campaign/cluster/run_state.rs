@@ -33,6 +33,7 @@ const FAILURE_POLL_INTERVAL: Duration = Duration::from_millis(50);
 pub struct RunState {
     pub system: Arc<dyn System>,
     pub plans: Arc<[NodePlan]>,
+    client_nodes: usize,
     pub options: ClientOptions,
     pub header: Header,
     pub recorder: Recorder,
@@ -85,6 +86,7 @@ impl RunState {
         Ok(RunState {
             system,
             plans,
+            client_nodes: plan.system.client_nodes().into(),
             options: ClientOptions {
                 timeout: load.timeout.0,
                 retry: load.retry,
@@ -102,7 +104,7 @@ impl RunState {
             workload: Mutex::new(workload),
             unread_writes: Mutex::new(UnreadWrites::for_judge(plan.checks.judge)),
             meter: Mutex::default(),
-            exposure: Mutex::default(),
+            exposure: Mutex::new(FaultExposure::new(&plan.system)),
             next_process: AtomicU64::new(0),
         })
     }
@@ -144,9 +146,18 @@ impl RunState {
         }
     }
 
-    /// A client for the node at `index` in the list, with the number of a new process.
+    /// The nodes that get clients: the first ones of `plans`, and all without services.
+    pub fn client_plans(&self) -> &[NodePlan] {
+        &self.plans[..self.client_nodes]
+    }
+
+    pub fn has_clients(&self, node: Node) -> bool {
+        usize::from(node) <= self.client_nodes
+    }
+
+    /// A client for the node at `index` among those with clients, with the number of a new process.
     pub fn client(&self, index: usize) -> (u64, Box<dyn Client>) {
-        let plan = &self.plans[index % self.plans.len()];
+        let plan = &self.plans[index % self.client_nodes];
         let mut client = self.system.client(plan, &self.plans, &self.options);
         if let Some(padding) = self.padding.clone() {
             client = Box::new(PaddedClient { client, padding });

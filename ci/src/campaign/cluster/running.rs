@@ -1,6 +1,7 @@
 //! A cluster that has been started.
 
 use std::any::Any;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -25,6 +26,8 @@ pub struct RunningCluster {
     /// The beginning of the start, and the processor time that had been used before.
     pub began: Instant,
     pub cpu_before: [f64; 2],
+    /// How long each of several services took to become ready.
+    pub start_times: BTreeMap<String, Duration>,
     /// Reserves the addresses of the nodes.
     pub(super) _leases: Box<dyn Any + Send + Sync>,
 }

@@ -1,16 +1,21 @@
 //! Starts a cluster: its network, the preparation of its nodes, and their processes.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use tokio::sync::mpsc;
+use tribunal_adapter::stack::Stack;
 use tribunal_adapter::{NodePlan, System};
+use tribunal_nemesis::Node;
 use tribunal_nemesis::clock::FakeClock;
 use tribunal_nemesis::disk::FaultyDisk;
 use tribunal_nemesis::disk::crash::CallRecorder;
-use tribunal_nemesis::process::{ExitEvent, NodeHost, NodeSetup, RemoteNodes, Supervisor};
+use tribunal_nemesis::process::{
+    ExitEvent, NodeCommand, NodeHost, NodeSetup, RemoteNodes, Supervisor,
+};
 use tribunal_nemesis::schedule::Schedule;
 
 use super::live::LiveCluster;
@@ -20,6 +25,7 @@ use super::purpose::Purpose;
 use super::restarts::Restarts;
 use super::run_state::RunState;
 use super::running::RunningCluster;
+use super::stack_start::StackStart;
 use super::{commands, cpu};
 use crate::campaign::Plan;
 use crate::campaign::folder::RunFolder;
@@ -37,8 +43,13 @@ pub struct ClusterStart<'a> {
     pub progress: &'a Arc<RunProgress>,
 }
 
-/// The processes of the nodes, and a channel for those that end by themselves.
-type StartedNodes = (Box<dyn NodeHost>, mpsc::UnboundedReceiver<ExitEvent>);
+struct StartedNodes {
+    host: Box<dyn NodeHost>,
+    /// The processes that end by themselves.
+    exits: mpsc::UnboundedReceiver<ExitEvent>,
+    /// How long each of several services took to become ready.
+    times: BTreeMap<String, Duration>,
+}
 
 impl ClusterStart<'_> {
     /// Starts the nodes, and does not wait until they serve.
@@ -55,83 +66,141 @@ impl ClusterStart<'_> {
         let outputs = OutputWatch::start(&plan.system.info, self.purpose, &*system, &network.plans);
         let outputs = outputs.context("watch the output of the nodes")?;
 
-        let prepared = tokio::select! {
+        let starting = async {
+            match plan.system.info.stack() {
+                Some(stack) => self.start_services(stack, &*system, &network).await,
+                None => self.start_nodes(&system, &network).await,
+            }
+        };
+        let started = tokio::select! {
             biased;
-            prepared = prepare(&*system, &network.plans, folder) => prepared,
+            started = starting => started?,
             () = interrupt.wait() => return Err(interrupt.to_error("before the nodes were started")),
         };
-        prepared.map_err(|why| usage(format!("{}: {why}", plan.system.name())))?;
 
-        let (host, mut exits) = if system.is_elsewhere() {
-            connect_to_remote(&system, &network).await?
-        } else {
-            self.start_processes(&*system, &network).await?
-        };
-
-        let is_supervised = system.manners(&network.plans[0]).restarts;
-        let run = RunState::new(
-            system,
-            network.plans,
-            outputs,
-            plan,
-            folder,
-            self.progress,
-            began,
-        )?;
-        let live = Arc::new(LiveCluster::new(plan, run, host, network.links));
+        // What has run once is no node of the run any more.
+        let plans = network.plans[..plan.system.nodes.into()].into();
+        let run = RunState::new(system, plans, outputs, plan, folder, self.progress, began)?;
+        let live = Arc::new(LiveCluster::new(plan, run, started.host, network.links));
         let restarts = Restarts::default();
-        if is_supervised {
-            exits = restarts.supervise(&live, exits);
-        }
+        let exits = restarts.supervise(&live, started.exits);
 
         Ok(RunningCluster {
             live,
             exits,
             restarts,
             began,
+            start_times: started.times,
             cpu_before,
             _leases: network.leases,
         })
     }
 
-    async fn start_processes(
+    /// Prepares all nodes, and starts them together.
+    async fn start_nodes(
         &self,
+        system: &Arc<dyn System>,
+        network: &RunNetwork,
+    ) -> anyhow::Result<StartedNodes> {
+        let prepared = prepare(&**system, &network.plans, self.folder).await;
+        prepared.map_err(|why| self.refusal(&why))?;
+        if system.is_elsewhere() {
+            return connect_to_remote(system, network).await;
+        }
+
+        let (supervisor, exits) = Supervisor::new()?;
+        for (node, (command, setup)) in self.describe_processes(&**system, network)? {
+            supervisor.start_at(node, command, setup).await?;
+        }
+        Ok(StartedNodes {
+            host: Box::new(supervisor),
+            exits,
+            times: BTreeMap::new(),
+        })
+    }
+
+    /// Prepares and starts each service in its turn, and waits until all are ready.
+    async fn start_services(
+        &self,
+        stack: &Stack,
         system: &dyn System,
         network: &RunNetwork,
     ) -> anyhow::Result<StartedNodes> {
-        let (supervisor, exits) = Supervisor::new()?;
+        let prepared = system.prepare(&network.plans, self.folder.absolute()).await;
+        prepared.map_err(|why| self.refusal(&why))?;
+
+        let (supervisor, mut exits) = Supervisor::new()?;
+        let start = StackStart {
+            stack,
+            info: &self.plan.system.info,
+            system,
+            plans: &network.plans,
+            processes: self.describe_processes(system, network)?,
+            supervisor: &supervisor,
+            progress: self.progress,
+        };
+        let times = start
+            .run(&mut exits)
+            .await
+            .map_err(|why| self.refusal(&why))?;
+
+        let clients = system.start_clients().await;
+        clients.map_err(|why| self.refusal(&why))?;
+        Ok(StartedNodes {
+            host: Box::new(supervisor),
+            exits,
+            times,
+        })
+    }
+
+    fn refusal(&self, why: &str) -> anyhow::Error {
+        usage(format!("{}: {why}", self.plan.system.name()))
+    }
+
+    /// The command of each node, with its network, clock and disk.
+    fn describe_processes(
+        &self,
+        system: &dyn System,
+        network: &RunNetwork,
+    ) -> anyhow::Result<BTreeMap<Node, (NodeCommand, NodeSetup)>> {
+        let lasting = &network.plans[..self.plan.system.nodes.into()];
         let mut recorder = None;
         if self.purpose.records_calls() {
-            let folders = network.plans.iter().map(|node| node.data.clone()).collect();
+            let folders = lasting.iter().map(|node| node.data.clone()).collect();
             recorder = Some(Arc::new(CallRecorder::new(folders)?));
         }
         let is_watched = self.purpose == Purpose::Run && !self.plan.system.info.is_built_in();
 
+        let mut processes = BTreeMap::new();
         for (index, node) in network.plans.iter().enumerate() {
             let directory = self.folder.node(node.node);
             std::fs::create_dir_all(&directory)
                 .with_context(|| format!("create {}", directory.display()))?;
 
-            let disk = match (&recorder, self.schedule.asks()) {
-                (Some(recorder), _) => Some(FaultyDisk::recorded(Arc::clone(recorder), index)),
-                (None, Some(calls)) => Some(FaultyDisk::new(node.data.clone(), calls)),
-                (None, None) => None,
-            };
             let manners = system.manners(node);
-            let setup = NodeSetup {
+            let mut setup = NodeSetup {
                 namespace: network.namespaces.get(&node.node).cloned(),
                 marks_log: system.described_in().is_some(),
                 stop: manners.stop.map(|name| name.parse()).transpose()?,
                 user: manners.user,
                 logs: manners.logs,
-                clock: self.make_clock(&directory)?,
-                disk: disk.map(Arc::new),
+                clock: None,
+                disk: None,
             };
+            if index < lasting.len() {
+                let disk = match (&recorder, self.schedule.asks()) {
+                    (Some(recorder), _) => Some(FaultyDisk::recorded(Arc::clone(recorder), index)),
+                    (None, Some(calls)) => Some(FaultyDisk::new(node.data.clone(), calls)),
+                    (None, None) => None,
+                };
+                setup.disk = disk.map(Arc::new);
+                setup.clock = self.make_clock(&directory)?;
+            }
 
             let command = commands::node_command(system, node, is_watched).map_err(usage)?;
-            supervisor.start_at(node.node, command, setup).await?;
+            processes.insert(node.node, (command, setup));
         }
-        Ok((Box::new(supervisor), exits))
+        Ok(processes)
     }
 
     /// The clock of the node in this folder, if any fault changes a clock.
@@ -171,5 +240,9 @@ async fn connect_to_remote(
 ) -> anyhow::Result<StartedNodes> {
     let started = RemoteNodes::start(Arc::clone(system), Arc::clone(&network.plans));
     let host = started.await.map_err(|why| usage(why.to_string()))?;
-    Ok((Box::new(host), mpsc::unbounded_channel().1))
+    Ok(StartedNodes {
+        host: Box::new(host),
+        exits: mpsc::unbounded_channel().1,
+        times: BTreeMap::new(),
+    })
 }

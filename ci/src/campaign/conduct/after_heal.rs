@@ -60,7 +60,8 @@ impl Conductor<'_> {
             Err(last) => {
                 let time = began.elapsed();
                 let why = readiness::why_not_ready(cluster, Some(&last)).await;
-                self.course.stuck = Some(NoRecovery { time, why });
+                let nodes = readiness::find_failing_nodes(cluster).await;
+                self.course.stuck = Some(NoRecovery { time, why, nodes });
             }
         }
 

@@ -36,7 +36,7 @@ pub async fn await_agreement(run: &RunState) -> Option<Digests> {
     loop {
         let Round { held, is_at_rest } = read_all_nodes(run, &probe, began + settles).await;
         let other = held.iter().find(|(_, value)| *value != held[0].1);
-        let is_even = held.len() == run.plans.len() && other.is_none();
+        let is_even = held.len() == run.client_plans().len() && other.is_none();
         if let Some((node, value)) = other {
             let [first, second] = [&held[0].1, value].map(describe_value);
             let (time, one) = (HumanTime(settles), &held[0].0);
@@ -70,7 +70,7 @@ async fn read_all_nodes(run: &RunState, read: &Invocation, deadline: Instant) ->
         held: Vec::new(),
         is_at_rest: true,
     };
-    for (index, plan) in run.plans.iter().enumerate() {
+    for (index, plan) in run.client_plans().iter().enumerate() {
         if let Ok(Completion::Ok(value)) = timeout_at(deadline, run.invoke(index, read)).await {
             round
                 .held

@@ -59,8 +59,9 @@ pub async fn read_everything(
     settles: Duration,
 ) -> anyhow::Result<Vec<MissedReads>> {
     let reads = run.workload().final_reads();
-    run.progress.set_total(reads.len() * run.plans.len());
-    let nodes: Vec<usize> = (0..run.plans.len()).collect();
+    run.progress
+        .set_total(reads.len() * run.client_plans().len());
+    let nodes: Vec<usize> = (0..run.client_plans().len()).collect();
     read_through(run, &reads, &nodes, limit, settles).await
 }
 
@@ -76,7 +77,7 @@ pub async fn read_at_answering_nodes(
     }
 
     let answers = |index: &usize| missed.iter().all(|it| it.node != run.plans[*index].node);
-    let nodes: Vec<usize> = (0..run.plans.len()).filter(answers).collect();
+    let nodes: Vec<usize> = (0..run.client_plans().len()).filter(answers).collect();
     run.progress.set_total(reads.len() * nodes.len());
     missed.extend(read_through(run, reads, &nodes, limit, Duration::ZERO).await?);
     Ok(())
@@ -247,7 +248,7 @@ impl FinalReader {
 
     fn missed_read(&self, read: &Invocation) -> MissedReads {
         let answers = *self.answers.lock();
-        let nodes = self.run.plans.len();
+        let nodes = self.run.client_plans().len();
         MissedReads {
             node: self.run.plans[self.index].node,
             reads: 1,

@@ -41,6 +41,10 @@ impl Conductor<'_> {
             applied = pressure::apply(&self.plan.load, self.plan.seed, &live.run) => applied?,
             () = interrupt.wait() => {}
         }
+        tokio::select! {
+            adapted = self.adapt_to_edges() => adapted?,
+            () = interrupt.wait() => {}
+        }
 
         live.run.enter_phase(Phase::Load);
         self.in_doubt = in_doubt::spawn_poller(&live);

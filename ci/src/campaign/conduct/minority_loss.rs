@@ -37,7 +37,7 @@ pub async fn run(
 ) -> anyhow::Result<(Option<MinorityLoss>, Healing)> {
     // With fewer clients than nodes, some nodes have none.
     let asked = run
-        .plans
+        .client_plans()
         .iter()
         .enumerate()
         .take(plan.load.concurrency.into());

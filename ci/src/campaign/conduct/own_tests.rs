@@ -332,7 +332,11 @@ impl OwnTests {
     /// them, or at any if there are standbys.
     async fn run_until_result(&self, command: &TestCommand) -> anyhow::Result<()> {
         let is_for_each = command.role.meets_faults() && self.plan().names_a_node(command);
-        let count = if is_for_each { self.run.plans.len() } else { 1 };
+        let count = if is_for_each {
+            self.run.client_plans().len()
+        } else {
+            1
+        };
         let mut left: Vec<usize> = (0..count).collect();
 
         let deadline = Instant::now() + RECOVERY_LIMIT;

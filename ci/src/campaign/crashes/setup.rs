@@ -14,6 +14,7 @@ use crate::campaign::cluster::{fd_limit, tested_program};
 use crate::campaign::folder::RunFolder;
 use crate::campaign::judge::time_limit::CheckerDeadline;
 use crate::campaign::plan::fault_flags::FaultsArg;
+use crate::campaign::plan::node_counts::NodesArg;
 use crate::campaign::progress::RunProgress;
 use crate::campaign::{Plan, THREADS, UserOptions};
 use crate::terminal::interrupt::{Interrupt, OutOfTime, new_runtime};
@@ -142,7 +143,7 @@ pub fn resolve(options: UserOptions) -> anyhow::Result<Plan> {
     let with_nodes = |nodes: Option<u8>| {
         Plan::resolve(&UserOptions {
             faults: Some(FaultsArg::NONE),
-            nodes: options.nodes.or(nodes),
+            nodes: options.nodes.clone().or(nodes.map(NodesArg::Count)),
             ..options.clone()
         })
     };

@@ -84,7 +84,7 @@ fn why_incomplete(plan: &Plan, record: &RunRecord) -> Vec<Failure> {
     for fault in &course.healing.unhealed {
         reasons.push(FailureKind::NotHealed.because(format!("not healed: {fault}")));
     }
-    reasons.extend(why_unsettled(course, plan.system.nodes));
+    reasons.extend(why_unsettled(course, plan.system.client_nodes()));
     if let (Some(_), Some(why)) = (&course.unanswered, &record.clients.unread_writes) {
         reasons.push(FailureKind::UnreadWrites.because(why));
     }

@@ -3,21 +3,27 @@
 
 use std::collections::BTreeSet;
 
+use tribunal_adapter::stack::Stack;
 use tribunal_histories::Value;
 use tribunal_nemesis::FaultOption;
 use tribunal_nemesis::report::AFTER_ACKNOWLEDGED;
-use tribunal_nemesis::{FaultKind, FaultReport, node_name};
+use tribunal_nemesis::{FaultKind, FaultReport, ServiceEdge, node_name};
 
 use crate::campaign::Plan;
 use crate::report::run::CoverageGap;
+use crate::report::stack::EdgeReport;
 use crate::terminal::output::joined;
 
 /// Lists what was not reached. If the user chose the targets or the schedule, other nodes are left
 /// out on purpose.
-pub fn find_gaps(plan: &Plan, faults: &[FaultReport]) -> Vec<CoverageGap> {
+pub fn find_gaps(plan: &Plan, faults: &[FaultReport], edges: &[EdgeReport]) -> Vec<CoverageGap> {
     let is_chosen = plan.faults.draw.targets.is_some() || plan.faults.draw.shapes.is_some();
     if is_chosen || !plan.faults.is_drawn() {
         return Vec::new();
+    }
+
+    if let Some(stack) = plan.system.info.stack() {
+        return gaps_in_stack(stack, plan, faults, edges);
     }
 
     let is_on_nodes = |kind: &&FaultKind| {
@@ -29,6 +35,53 @@ pub fn find_gaps(plan: &Plan, faults: &[FaultReport]) -> Vec<CoverageGap> {
     let has_last_write = workload.write_to_fresh_key().is_some();
     let gaps = kinds.flat_map(|kind| gaps_of(*kind, plan.system.nodes, faults, has_last_write));
     gaps.collect()
+}
+
+/// The services and the edges that no fault has hit. An edge may have appeared only under faults.
+fn gaps_in_stack(
+    stack: &Stack,
+    plan: &Plan,
+    faults: &[FaultReport],
+    edges: &[EdgeReport],
+) -> Vec<CoverageGap> {
+    let effective = faults.iter().filter(|it| it.effective);
+    let targets: BTreeSet<&String> = effective.flat_map(|it| &it.targets).collect();
+    let service_of = |name: &str| {
+        let nodes = stack.lasting_nodes(name).ok()?;
+        Some(stack.service_of(nodes[0])?.name.clone())
+    };
+    let place_of = |target: &&String| match target.parse::<ServiceEdge>() {
+        Ok(edge) => {
+            Some(ServiceEdge::new(service_of(&edge.caller)?, service_of(&edge.callee)?).to_string())
+        }
+        Err(_) => service_of(target),
+    };
+    let hit: BTreeSet<String> = targets.iter().filter_map(place_of).collect();
+
+    let services = stack.lasting_services().map(|it| it.name.clone());
+    let lasting_edges = edges.iter().filter(|it| service_of(&it.from).is_some());
+    let edges = lasting_edges.map(|it| ServiceEdge::new(&it.from, &it.to).to_string());
+    let kinds = || plan.faults.kinds.0.iter().copied();
+    let places: [(Option<FaultKind>, Vec<String>); 2] = [
+        (
+            kinds().find(|it| FaultKind::ON_NODES.contains(it)),
+            services.collect(),
+        ),
+        (kinds().find(|it| it.is_on_clients()), edges.collect()),
+    ];
+
+    let mut gaps = Vec::new();
+    for (kind, mut missed) in places {
+        missed.retain(|place| !hit.contains(place));
+        if let Some(fault) = kind.filter(|_| !missed.is_empty()) {
+            gaps.push(CoverageGap {
+                fault,
+                about: format!("no fault took effect on {}", joined(&missed, ", ")),
+                nodes: missed,
+            });
+        }
+    }
+    gaps
 }
 
 /// `has_last_write`: whether the workload has a write for the time right before a kill.

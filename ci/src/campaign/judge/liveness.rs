@@ -6,6 +6,9 @@
 use serde_json::json;
 use tribunal_nemesis::node_name;
 
+use super::edges::NodeEdges;
+use crate::campaign::plan::system::SystemPlan;
+use crate::campaign::record::RunRecord;
 use crate::campaign::record::course::{Course, MinorityLoss, MissedReads, NoRecovery};
 use crate::report::counts::OpCounts;
 use crate::report::failure::FailureKind;
@@ -13,20 +16,34 @@ use crate::report::run::{Check, LIVENESS};
 use crate::terminal::units::{HumanTime, plural};
 
 /// Checks that the healed cluster serves again, with every node. `None` if the run ended before.
-pub fn check(course: &Course, nodes: u8) -> Option<Check> {
+pub fn check(system: &SystemPlan, record: &RunRecord) -> Option<Check> {
+    let mut edges = NodeEdges::of(system.info.stack(), record);
+    // A standby refuses its clients, and may have no more use for another service either.
+    if system
+        .info
+        .client_service()
+        .is_some_and(|it| it.has_standbys)
+    {
+        edges = NodeEdges::default();
+    }
+    check_course(&record.course, system, &edges)
+}
+
+fn check_course(course: &Course, system: &SystemPlan, edges: &NodeEdges) -> Option<Check> {
+    let nodes = system.client_nodes();
     let survivors = course.survivors.as_ref();
     let is_well = course.is_healed() && course.recovered.is_some();
     let reads = course.unanswered.as_ref().filter(|_| is_well);
     let found = [
-        check_recovery(course),
+        check_recovery(course, system, edges),
         survivors.and_then(|it| check_minority(it, course.is_healed())),
-        reads.and_then(|missed| check_final_reads(missed, nodes.into())),
+        reads.and_then(|missed| check_final_reads(missed, nodes.into(), edges)),
     ];
     let found = found.into_iter().flatten();
     found.max_by_key(|check| check.verdict)
 }
 
-fn check_recovery(course: &Course) -> Option<Check> {
+fn check_recovery(course: &Course, system: &SystemPlan, edges: &NodeEdges) -> Option<Check> {
     let (since, healed) = if course.faults.is_empty() {
         ("after the load", "")
     } else {
@@ -42,10 +59,22 @@ fn check_recovery(course: &Course) -> Option<Check> {
         return Some(Check::valid(LIVENESS, about));
     }
 
-    let NoRecovery { time, why } = course.stuck.as_ref()?;
+    let NoRecovery { time, why, nodes } = course.stuck.as_ref()?;
     let about = format!("served nothing for {} {since}", HumanTime(*time));
-    let says = FailureKind::NoRecovery.because(format!("The cluster {about}{healed}."));
-    let outage = Check::invalid(LIVENESS, about, json!({ "why": why }), why.clone()).saying(says);
+    let mut witness = json!({ "why": why });
+    let mut who = "The cluster".to_owned();
+    if let Some(stack) = system.info.stack() {
+        let services = nodes.iter().filter_map(|node| stack.service_of(*node));
+        let mut services: Vec<&str> = services.map(|it| it.name.as_str()).collect();
+        services.dedup();
+        who = services.join(" and ");
+        witness["services"] = json!(services);
+        witness["edges"] = json!(edges.suspects(nodes));
+    }
+
+    let says = format!("{who} {about}{healed}.{}", edges.explain(nodes));
+    let says = FailureKind::NoRecovery.because(says);
+    let outage = Check::invalid(LIVENESS, about, witness, why.clone()).saying(says);
     Some(excuse_outage(outage, course.is_healed()))
 }
 
@@ -65,10 +94,11 @@ fn check_minority(survivors: &MinorityLoss, is_healed: bool) -> Option<Check> {
 }
 
 /// Checks that every node that ever served clients does so after the heal. Others may be standbys.
-fn check_final_reads(unanswered: &[MissedReads], nodes: usize) -> Option<Check> {
+fn check_final_reads(unanswered: &[MissedReads], nodes: usize, edges: &NodeEdges) -> Option<Check> {
     let others_did = does_any_serve(unanswered, nodes);
     let is_silent = |node: &&MissedReads| {
-        let is_answer = node.why.is_none() || node.refused && others_did;
+        let may_refuse = others_did && !edges.has_silent_edge(node.node);
+        let is_answer = node.why.is_none() || node.refused && may_refuse;
         node.served && !is_answer
     };
     let silent = unanswered.iter().find(is_silent)?;
@@ -87,8 +117,16 @@ fn check_final_reads(unanswered: &[MissedReads], nodes: usize) -> Option<Check> 
 
     let why = silent.why.clone().unwrap_or_default();
     let error = why.lines().next().unwrap_or_default();
-    let says = FailureKind::SilentNode.because(format!("{about}. The last error was `{error}`."));
-    let outage = Check::invalid(LIVENESS, about, json!({ "node": node, "why": why }), why);
+    let cause = edges.explain(&[silent.node]);
+    let says = format!("{about}. The last error was `{error}`.{cause}");
+    let says = FailureKind::SilentNode.because(says);
+
+    let mut witness = json!({ "node": node, "why": why });
+    let suspects = edges.suspects(&[silent.node]);
+    if !suspects.is_empty() {
+        witness["edges"] = json!(suspects);
+    }
+    let outage = Check::invalid(LIVENESS, about, witness, why);
     Some(outage.saying(says))
 }
 
@@ -166,31 +204,35 @@ mod tests {
             served: true,
         };
         let silent = [reads(None), reads(Some("no leader"))];
-        let check = check_final_reads(&silent, 5).unwrap();
+        let check = check_final_reads(&silent, 5, &NodeEdges::default()).unwrap();
         let about = "n3 answered no read for 30.0 s after the heal, while others did";
         assert_eq!(
             (check.about.as_str(), check.verdict),
             (about, Conclusion::Invalid)
         );
-        assert!(check_final_reads(&silent[..1], 5).is_none());
+        assert!(check_final_reads(&silent[..1], 5, &NodeEdges::default()).is_none());
         let spare = [MissedReads {
             served: false,
             ..reads(Some("no leader"))
         }];
-        assert!(check_final_reads(&spare, 5).is_none());
+        assert!(check_final_reads(&spare, 5, &NodeEdges::default()).is_none());
         let standby = [MissedReads {
             refused: true,
             ..reads(Some("a standby"))
         }];
-        assert!(check_final_reads(&standby, 2).is_none());
-        let about = check_final_reads(&standby, 1).unwrap().about;
+        assert!(check_final_reads(&standby, 2, &NodeEdges::default()).is_none());
+        let about = check_final_reads(&standby, 1, &NodeEdges::default())
+            .unwrap()
+            .about;
         assert_eq!(about, "n3 answered no read for 30.0 s after the heal");
 
         let stuck = [MissedReads {
             answers: 223,
             ..reads(Some("no leader"))
         }];
-        let about = check_final_reads(&stuck, 3).unwrap().about;
+        let about = check_final_reads(&stuck, 3, &NodeEdges::default())
+            .unwrap()
+            .about;
         let expected = "it answered 223 final reads, and then not `poll 20` of key 4 for 30.0 s";
         assert!(about.ends_with(expected), "{about}");
     }

@@ -60,7 +60,9 @@ pub fn collect(
 /// Names the phases after the load that did not take place.
 fn notes_on_the_end(plan: &Plan, course: &Course) -> Vec<String> {
     let mut notes = Vec::new();
-    let has_replicas = plan.system.nodes > 1 && !plan.load.workload.has_only_tests();
+    let has_replicas = plan.system.nodes > 1
+        && plan.system.info.stack().is_none()
+        && !plan.load.workload.has_only_tests();
     if course.interrupted {
         notes.push(format!(
             "{}: the checks cover only what was recorded, without final reads or a comparison of \

@@ -5,6 +5,7 @@ use std::time::Instant;
 
 use tribunal_nemesis::{FaultKind, FaultReport};
 
+use super::edges::{self, NodeEdges};
 use super::live::LiveResult;
 use super::{coverage, notes, overload, own_tests};
 use crate::campaign::Plan;
@@ -15,6 +16,7 @@ use crate::campaign::record::timeline::Timeline;
 use crate::program;
 use crate::report::phase::Phase;
 use crate::report::run::{Check, PhaseReport, RunNote, RunReport, overall_verdict};
+use crate::terminal::exit::Conclusion;
 use crate::terminal::output::shell_path;
 use crate::terminal::units::unix_ms;
 use crate::workload::WorkloadInfo;
@@ -37,11 +39,19 @@ pub fn summarize(
     let mut notes = notes::collect(plan, folder.absolute(), record, live, load);
     notes.extend(overload::shortage_note(&checks, record).map(RunNote::Telling));
 
+    // A worker answers no client, so only this shows that it has lost its connections.
+    let stack = plan.system.info.stack();
+    if verdict == Conclusion::Invalid && course.recovered.is_some() {
+        let silent = NodeEdges::of(stack, record).describe_silent();
+        notes.extend(silent.into_iter().map(RunNote::Telling));
+    }
+
     let faults = faults_with_figures(plan.load.workload, record);
+    let edges = stack.map_or_else(Vec::new, |it| edges::edge_reports(it, record));
     // A flood ends the run early, and explains every gap.
     let untested = match course.flood {
         Some(_) => Vec::new(),
-        None => coverage::find_gaps(plan, &faults),
+        None => coverage::find_gaps(plan, &faults, &edges),
     };
 
     RunReport {
@@ -53,6 +63,8 @@ pub fn summarize(
         bug: plan.system.bug.clone(),
         nodes: plan.system.nodes,
         hosts: plan.hosts(),
+        services: stack.map(edges::service_reports).unwrap_or_default(),
+        edges,
         workload: plan.load.workload.name.to_owned(),
         sizes: plan.load.sizes.to_string(),
         seed: plan.seed,

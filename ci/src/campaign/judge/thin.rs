@@ -63,10 +63,12 @@ fn nodes_that_only_fail(
 ) -> Vec<Failure> {
     // A standby needs a primary, and a manifest that can be edited.
     let has_primary = meter.by_node().values().any(|it| it.successes > 0);
-    let hint = if has_primary && info.file().is_some() {
-        "; if it is a standby, set `standbys = true` under [node]"
-    } else {
-        ""
+    let hint = match info.client_service() {
+        Some(service) if has_primary => {
+            let table = service.table_name();
+            format!("; if it is a standby, set `standbys = true` under {table}")
+        }
+        _ => String::new(),
     };
 
     let mut failures = Vec::new();
@@ -105,5 +107,5 @@ fn has_only_one_primary(system: &SystemPlan, missed: &[MissedReads]) -> bool {
     let service = system.info.client_service();
     let has_leader = service.is_some_and(|it| it.leader.is_some());
     let refusing = missed.iter().filter(|node| node.refused).count();
-    has_leader && refusing + 1 == usize::from(system.nodes)
+    has_leader && refusing + 1 == usize::from(system.client_nodes())
 }

@@ -105,7 +105,7 @@ async fn check_record(
     checks.extend(replicas::check(course));
     checks.extend(termination::check(course));
     checks.extend(traces::check(system, folder, &course.faults).await?);
-    checks.extend(liveness::check(course, system.nodes));
+    checks.extend(liveness::check(system, record));
     if let Some(wanted) = system.info.conventions.availability {
         checks.push(liveness::check_availability(wanted, clients.meter.all));
     }

@@ -5,8 +5,11 @@ use std::path::Path;
 use std::time::Duration;
 
 use tribunal_adapter::Extent;
-use tribunal_nemesis::schedule::{Budget, LASTS_MS_MIN, LastFault, Schedule, Seconds};
-use tribunal_nemesis::{ClockChange, FaultKind, FaultOption};
+use tribunal_adapter::stack::{Duty, StackService};
+use tribunal_nemesis::schedule::{
+    Budget, LASTS_MS_MIN, LastFault, Schedule, ScheduledFault, Seconds,
+};
+use tribunal_nemesis::{ClockChange, FaultKind, FaultOption, Node};
 
 use super::fault_flags::FaultOptions;
 use super::system::SystemPlan;
@@ -46,8 +49,11 @@ impl SystemPlan {
         }
 
         for target in List::items(&draw.targets) {
+            let Some(part) = target.value.part() else {
+                continue;
+            };
             let is_beyond = |kind: &FaultKind| {
-                let least = budget.least(*kind, target.value, self.nodes.into());
+                let least = budget.least(*kind, part, self.nodes.into());
                 faults.contains(kind) && least > budget.of(*kind)
             };
             if let Some(kind) = target.kinds().into_iter().find(is_beyond) {
@@ -69,6 +75,14 @@ impl SystemPlan {
 
     /// Like [`Self::check_contract`], for a schedule from a file.
     pub fn check_contract_scheduled(&self, path: &Path, schedule: &Schedule) -> anyhow::Result<()> {
+        for (service, alone) in self.services_alone() {
+            let own = Schedule {
+                faults: Vec::from_iter(schedule.faults.iter().filter_map(|it| it.within(service))),
+                ..Schedule::default()
+            };
+            alone.check_contract_scheduled(path, &own)?;
+        }
+
         let path = path.display();
         let budget = self.fault_budget();
         if let Some(index) = budget.exceeded(&schedule.faults, self.nodes.into()).first() {
@@ -108,6 +122,15 @@ impl SystemPlan {
     pub fn unpromised_faults(&self, schedule: &Schedule) -> Vec<usize> {
         let budget = self.fault_budget();
         let mut indices = budget.exceeded(&schedule.faults, self.nodes.into());
+        for (service, alone) in self.services_alone() {
+            let numbered = schedule.faults.iter().enumerate();
+            let (positions, own): (Vec<usize>, Vec<ScheduledFault>) = numbered
+                .filter_map(|(index, fault)| Some((index, fault.within(service)?)))
+                .unzip();
+            let exceeded = alone.fault_budget().exceeded(&own, service.count.into());
+            indices.extend(exceeded.into_iter().map(|index| positions[index]));
+        }
+
         let last = schedule.last.as_ref().filter(|last| !self.must_serve(last));
         indices.extend(last.map(|_| schedule.faults.len()));
         indices
@@ -116,8 +139,27 @@ impl SystemPlan {
     /// Whether the system must serve while these nodes stay broken.
     pub fn must_serve(&self, last: &LastFault) -> bool {
         let away = last.nodes();
-        away.len() <= self.fault_budget().of(last.fault)
-            && self.info.serves_without(self.nodes, away)
+        let is_within =
+            |system: &SystemPlan, hit: usize| hit <= system.fault_budget().of(last.fault);
+        let mut services = self.services_alone().into_iter();
+        services.all(|(service, alone)| is_within(&alone, nodes_within(service, away).len()))
+            && is_within(self, away.len())
+            && self.serves_without(away)
+    }
+
+    /// Whether the other nodes promise to serve while these are gone.
+    pub fn serves_without(&self, away: &[Node]) -> bool {
+        if self.info.stack().is_none() {
+            return self.info.serves_without(self.nodes, away);
+        }
+
+        // That a store can do without a node helps only if the programs that use it turn to another.
+        // Whoever promises nothing of the services with clients has not promised that either.
+        self.services_alone().into_iter().all(|(service, alone)| {
+            let has_promise = alone.info.contract.serves_without != Extent::None;
+            alone.serves_without(&nodes_within(service, away))
+                && (has_promise || service.duty != Duty::Clients)
+        })
     }
 
     fn refusal(&self, kind: FaultKind, prefix: &str) -> anyhow::Error {
@@ -145,6 +187,12 @@ impl SystemPlan {
         };
         format!("{name} {promise}")
     }
+}
+
+/// The positions within a service of those of these nodes that it has.
+fn nodes_within(service: &StackService, nodes: &[Node]) -> Vec<Node> {
+    let positions = nodes.iter().filter_map(|node| service.position_of(*node));
+    positions.collect()
 }
 
 #[cfg(test)]

@@ -10,10 +10,11 @@ use serde::{Deserialize, Deserializer, Serialize, de};
 use tribunal_nemesis::fault::UnknownWord;
 use tribunal_nemesis::schedule::ScheduleOptions;
 use tribunal_nemesis::{
-    ClockChange, CrashChoice, Cut, FaultKind, FaultOption, Shape, Strength, Target, as_typed,
+    ClockChange, CrashChoice, Cut, FaultKind, FaultOption, Shape, Strength, as_typed,
 };
 
 use super::NODES_MAX;
+use super::target_choice::TargetChoice;
 use super::types::List;
 use crate::systems::SystemInfo;
 use crate::systems::lookup::faults_named;
@@ -24,7 +25,7 @@ use crate::terminal::units::{Time, in_range};
 #[derive(Args, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", default)]
 pub struct FaultOptions {
-    /// Nodes that faults may hit (except damage): one, minority, majority, all, rolling (one after the other), or those in a role: leader, coordinator, prepared; for one kind of fault: kill:leader [default: any that the system supports]
+    /// Nodes that faults may hit (except damage): one, minority, majority, all, rolling (one after the other), or those in a role: leader, coordinator, prepared; among services also db, app-1, db.leader, 'app->db'; for one kind of fault: kill:leader [default: any that the system supports]
     #[arg(long, value_name = "LIST", help_heading = "Faults")]
     pub targets: Option<List<TargetArg>>,
     /// Shapes of partitions: isolate-one, majority-minority, halves, bridge, isolate-leader, isolate-coordinator, majorities-ring [default: any that the system supports; the ring only with --faults all]
@@ -111,7 +112,9 @@ impl FaultOptions {
         };
         let named = |kind: Option<FaultKind>| kind.map_or(any.to_vec(), |kind| vec![kind]);
 
-        List::remove(&mut self.targets, |it| is_unused("targets", it, it.kinds()));
+        List::remove(&mut self.targets, |it| {
+            !faults.iter().any(|kind| it.applies_to(*kind)) && is_unused("targets", it, it.kinds())
+        });
         List::remove(&mut self.strength, |it| {
             is_unused("strength", it, named(it.fault))
         });
@@ -142,8 +145,12 @@ impl FaultOptions {
 
     pub fn apply_to(&self, options: &mut ScheduleOptions) {
         for target in List::items(&self.targets) {
+            // The others are for single services.
+            let TargetChoice::Nodes(nodes) = target.value else {
+                continue;
+            };
             for kind in target.kinds() {
-                options.targets.entry(kind).or_default().push(target.value);
+                options.targets.entry(kind).or_default().push(nodes);
             }
         }
 
@@ -292,7 +299,7 @@ pub struct PerFault<T> {
 }
 
 /// The nodes that faults may hit: `leader`, `kill:leader`.
-pub type TargetArg = PerFault<Target>;
+pub type TargetArg = PerFault<TargetChoice>;
 
 /// The strength of a fault: `loss:20%`.
 pub type StrengthArg = PerFault<Strength>;
@@ -306,18 +313,18 @@ pub trait FaultValue: Sized {
     fn parse(text: &str, fault: Option<FaultKind>) -> Result<Self, String>;
 }
 
-impl FaultValue for Target {
+impl FaultValue for TargetChoice {
     fn parse(text: &str, fault: Option<FaultKind>) -> Result<Self, String> {
-        if let Some(kind) = fault.filter(|kind| kind.has_option(FaultOption::Shape)) {
+        let target: TargetChoice = text.parse()?;
+        let Some(kind) = fault.filter(|kind| !target.fits(*kind)) else {
+            return Ok(target);
+        };
+
+        if kind.has_option(FaultOption::Shape) {
             return Err(format!("a {kind} has shapes, not targets"));
         }
-        let target = text.parse();
-        let target = target.map_err(|error: UnknownWord| error.to_string())?;
-        if let Some(kind) = fault.filter(|kind| !kind.targets().contains(&target)) {
-            let allowed = List(kind.targets().to_vec());
-            return Err(format!("a {kind} may hit {allowed}, not {target}"));
-        }
-        Ok(target)
+        let allowed = List(kind.targets().to_vec());
+        Err(format!("a {kind} may hit {allowed}, not {target}"))
     }
 }
 
@@ -350,10 +357,25 @@ impl FaultValue for Time {
 }
 
 impl TargetArg {
+    /// The built-in kinds of fault that it applies to, or the kind that it names.
     pub fn kinds(&self) -> Vec<FaultKind> {
-        let can = |kind: &&FaultKind| kind.targets().contains(&self.value);
-        let all = || FaultKind::ON_NODES.iter().filter(can).copied().collect();
-        self.fault.map_or_else(all, |kind| vec![kind])
+        let all = match self.value {
+            TargetChoice::Nodes(_) => FaultKind::ON_NODES,
+            TargetChoice::Named(..) | TargetChoice::Edge(_) => FaultKind::ALL,
+        };
+        let fitting = || {
+            all.iter()
+                .copied()
+                .filter(|it| self.value.fits(*it))
+                .collect()
+        };
+        self.fault.map_or_else(fitting, |kind| vec![kind])
+    }
+
+    /// Like [`Self::kinds`], but a name also holds for a system's own faults.
+    pub fn applies_to(&self, kind: FaultKind) -> bool {
+        let is_for_own = self.fault.is_none() && matches!(self.value, TargetChoice::Named(..));
+        self.kinds().contains(&kind) || is_for_own && matches!(kind, FaultKind::Own(_))
     }
 }
 

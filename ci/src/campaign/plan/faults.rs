@@ -5,13 +5,18 @@ use std::time::Duration;
 
 use tribunal_adapter::Extent;
 use tribunal_nemesis::netns::{self, is_inside};
-use tribunal_nemesis::schedule::{self, Budget, DrawError, LastFault, Schedule, ScheduleOptions};
+use tribunal_nemesis::schedule::{
+    self, Budget, DrawError, LastFault, Schedule, ScheduleOptions, StackOptions, Targets,
+};
 use tribunal_nemesis::{Cut, FaultKind, FaultOption, Target};
 
-use super::fault_flags::{FaultOptions, FaultsArg, Intervals, PerFault};
+use super::edges::ObservedStart;
+use super::fault_flags::{FaultOptions, FaultsArg, Intervals, PerFault, TargetArg};
+use super::places::{self, Places};
 use super::refusals::require_whole_milliseconds;
 use super::roles::KnownRoles;
 use super::system::SystemPlan;
+use super::target_choice::TargetChoice;
 use super::types::{List, NetKind};
 use super::{UserOptions, support};
 use crate::systems::SystemInfo;
@@ -31,6 +36,10 @@ pub struct FaultPlan {
     /// Whether all kinds were requested at once, so that a single one need not take effect.
     pub has_all_kinds: bool,
     pub is_beyond_contract: bool,
+    /// Whether the user named no kinds, so that those may be left out that have nothing to hit.
+    has_default_kinds: bool,
+    /// Known after the start of a system of several services.
+    pub observed: Option<ObservedStart>,
 }
 
 /// All else on which the drawn faults depend.
@@ -56,7 +65,10 @@ impl FaultPlan {
             draw: with_pace_of(workload, options, setting.time),
             has_all_kinds: asks_for_all || options.all_faults.unwrap_or(false),
             is_beyond_contract: options.beyond_contract.unwrap_or(false),
+            has_default_kinds: options.faults.is_none(),
+            observed: None,
         };
+        places::check_names(info, &requested.draw)?;
         require_whole_milliseconds("--crash-lag", requested.draw.crash_lag)?;
 
         // Faults that do not fit this cluster are left out, unless the user named them.
@@ -133,17 +145,77 @@ impl FaultPlan {
         options
     }
 
+    /// Like [`Self::schedule_options`], if the system has several services.
+    fn stack_options(&self, setting: DrawSetting<'_>) -> Option<StackOptions> {
+        let places = Places {
+            stack: setting.system.info.stack()?,
+            kinds: &self.kinds.0,
+            draw: &self.draw,
+            observed: self.observed.as_ref(),
+            hits_clients: self.has_all_kinds,
+        };
+
+        let mut edges = places.edge_options();
+        let mut services = Vec::new();
+        for (service, system) in &setting.system.services_alone() {
+            let options = self.schedule_options(DrawSetting { system, ..setting });
+
+            // A fault on an edge is one on the clients of the service that answers.
+            for edge in edges.iter_mut().filter(|it| it.services[1] == service.name) {
+                edge.faults
+                    .retain(|kind| options.budget.of(*kind) >= options.nodes);
+            }
+            services.push(places.service_options(service, &system.info, options));
+        }
+
+        Some(StackOptions {
+            common: self.schedule_options(setting),
+            services,
+            edges,
+        })
+    }
+
+    /// Draws faults of these kinds, which are among those of the plan.
+    fn draw_kinds(
+        &self,
+        kinds: &[FaultKind],
+        setting: DrawSetting<'_>,
+    ) -> Result<Schedule, DrawError> {
+        if let Some(mut options) = self.stack_options(setting) {
+            options.common.faults = kinds.to_vec();
+            return schedule::draw_stack(setting.seed, &options);
+        }
+        let mut options = self.schedule_options(setting);
+        options.faults = kinds.to_vec();
+        schedule::draw(setting.seed, &options)
+    }
+
+    /// These faults for the edges that the start of the system has shown.
+    pub fn with_observed(&self, observed: ObservedStart, setting: DrawSetting<'_>) -> FaultPlan {
+        let mut faults = FaultPlan {
+            observed: Some(observed),
+            ..self.clone()
+        };
+        let mut placed = faults.kinds.clone();
+        placed.0.retain(|kind| faults.has_nodes_for(*kind, setting));
+
+        // A kind that the user named stays on the guessed edges, where it shows that it has no effect.
+        if placed != faults.kinds && !self.has_default_kinds && !self.has_all_kinds {
+            return self.clone();
+        }
+        faults.kinds = placed;
+        faults
+    }
+
     /// Draws all faults but the last one.
     pub fn draw_schedule(&self, setting: DrawSetting<'_>) -> anyhow::Result<Schedule> {
-        let mut options = self.schedule_options(setting);
+        let mut kinds = self.kinds.0.clone();
         loop {
-            match schedule::draw(setting.seed, &options) {
+            match self.draw_kinds(&kinds, setting) {
                 Ok(drawn) => return Ok(drawn),
                 // Of all faults, use those that fit into the time.
-                Err(DrawError::NoRoom { fault })
-                    if self.has_all_kinds && options.faults.len() > 1 =>
-                {
-                    options.faults.retain(|kind| *kind != fault);
+                Err(DrawError::NoRoom { fault }) if self.has_all_kinds && kinds.len() > 1 => {
+                    kinds.retain(|kind| *kind != fault);
                 }
                 Err(error) => {
                     let hint = self.draw_hint(&error, setting);
@@ -159,6 +231,9 @@ impl FaultPlan {
         // Chosen settings may change how many nodes the system needs.
         if !system.set.is_empty() {
             return None;
+        }
+        if system.info.stack().is_some() {
+            return self.draw_last_fault_of_service(system, seed);
         }
 
         // A restart may take longer than the rest of the run.
@@ -176,19 +251,41 @@ impl FaultPlan {
         drawn.find(|last| system.must_serve(last))
     }
 
+    /// Draws the last fault within one of the services that must serve without some nodes.
+    fn draw_last_fault_of_service(&self, system: &SystemPlan, seed: u64) -> Option<LastFault> {
+        let mut candidates = Vec::new();
+        for (service, alone) in system.services_alone() {
+            candidates.extend(self.draw_last_fault(&alone, seed).map(|within| {
+                let nodes = within.nodes().iter().filter_map(|it| service.node_at(*it));
+                LastFault {
+                    fault: within.fault,
+                    targets: Targets::Nodes(nodes.collect()),
+                }
+            }));
+        }
+        candidates.retain(|last| system.must_serve(last));
+
+        let turn = seed.checked_rem(candidates.len() as u64)?;
+        Some(candidates.swap_remove(turn as usize))
+    }
+
     /// The length of a load with room for every kind of fault, which is at least that of `setting`.
     pub fn time_needed(&self, setting: DrawSetting<'_>) -> Duration {
         let mut time = setting.time;
         if self.kinds.0.is_empty() {
             return time;
         }
-        if self.draw.recovery.is_some() {
+        if let Some(options) = self.stack_options(setting) {
+            if !self.draw.has_intervals() {
+                let seconds = options.time_for_round().as_secs_f64().ceil();
+                time = time.max(Duration::from_secs_f64(seconds));
+            }
+        } else if self.draw.recovery.is_some() {
             time = time.max(self.schedule_options(setting).time_for_turns());
         }
 
         for _ in 0..EXTENSIONS_MAX {
-            let options = self.schedule_options(DrawSetting { time, ..setting });
-            let drawn = schedule::draw(setting.seed, &options);
+            let drawn = self.draw_kinds(&self.kinds.0, DrawSetting { time, ..setting });
             if !matches!(drawn, Err(DrawError::NoRoom { .. })) {
                 break;
             }
@@ -207,12 +304,18 @@ impl FaultPlan {
 
     /// The kinds for which there are enough nodes, and which the system claims to survive.
     fn fitting_kinds(&self, setting: DrawSetting<'_>) -> List<FaultKind> {
+        let mut kinds = self.kinds.clone();
+        if setting.system.info.stack().is_some() {
+            kinds
+                .0
+                .retain(|kind| self.is_aimed_at_service(*kind, setting));
+            return kinds;
+        }
+
         let mut at_any_target = self.clone();
         at_any_target.draw.targets = None;
         at_any_target.draw.shapes = None;
         let budget = setting.system.fault_budget();
-
-        let mut kinds = self.kinds.clone();
         kinds
             .0
             .retain(|kind| at_any_target.has_nodes_for(*kind, setting));
@@ -220,6 +323,16 @@ impl FaultPlan {
             .0
             .retain(|kind| self.is_beyond_contract || budget.of(*kind) > 0);
         kinds
+    }
+
+    /// Whether a kind has a place. Whoever names only edges or services wants no faults elsewhere.
+    fn is_aimed_at_service(&self, kind: FaultKind, setting: DrawSetting<'_>) -> bool {
+        let targets = List::items(&self.draw.targets);
+        let is_place =
+            |it: &TargetArg| it.fault.is_none() && !matches!(it.value, TargetChoice::Nodes(_));
+        let is_left_out =
+            targets.iter().any(is_place) && !targets.iter().any(|it| it.applies_to(kind));
+        !is_left_out && self.has_nodes_for(kind, setting)
     }
 
     /// The fitting kinds that the system and this machine support. Prints a note about the others.
@@ -249,10 +362,12 @@ impl FaultPlan {
     }
 
     fn has_nodes_for(&self, kind: FaultKind, setting: DrawSetting<'_>) -> bool {
-        let mut options = self.schedule_options(setting);
-        options.faults = vec![kind];
-        let drawn = schedule::draw(setting.seed, &options);
-        !matches!(drawn, Err(DrawError::NoTarget { .. }))
+        match self.draw_kinds(&[kind], setting) {
+            Err(DrawError::NoTarget { .. } | DrawError::NoPlace { .. }) => false,
+            // Each service has its own contract, and none of them allows it.
+            Err(DrawError::Budget { .. }) => setting.system.info.stack().is_none(),
+            _ => true,
+        }
     }
 
     /// Suggests a change if there are too few nodes.
@@ -263,8 +378,18 @@ impl FaultPlan {
                 kinds.0.retain(|kind| self.has_nodes_for(*kind, setting));
                 Some(format!("try more nodes, or --faults {kinds}"))
             }
+            DrawError::NoPlace { .. } => Some(
+                "a service needs the keys for it, a contract that allows it, and a place among \
+                 --targets; or leave it out of --faults"
+                    .to_owned(),
+            ),
             DrawError::Budget { fault, .. } | DrawError::NoRoom { fault } => {
-                self.limit_hint(*fault, setting.system)
+                let services = setting.system.services_alone();
+                let mut systems = services
+                    .iter()
+                    .map(|(_, alone)| alone)
+                    .chain([setting.system]);
+                systems.find_map(|system| self.limit_hint(*fault, system))
             }
             _ => None,
         }

@@ -42,7 +42,7 @@ impl Plan {
 
             system: Some(system.source.clone()),
             bug: system.bug.clone(),
-            nodes: Some(system.nodes),
+            nodes: Some(system.nodes_arg()),
             net: Some(system.net),
             set: system.set.clone(),
             election_timeout: system.election_timeout,

@@ -141,7 +141,7 @@ impl LoadPlan {
         };
         (self.workload.make)(LoadParams {
             seed: seed ^ WORKLOAD_STREAM,
-            nodes: system.nodes,
+            nodes: system.client_nodes(),
             workers: self.concurrency.max(self.clients_under_pressure()).into(),
             keys: self.keys.into(),
             operations_per_key: self.ops_per_key.into(),
@@ -230,14 +230,14 @@ fn usual_limits(
         return test_limits(&system.info, &options.test);
     }
     ClientLimits {
-        concurrency: (2 * u16::from(system.nodes)).max(CLIENTS_MIN),
+        concurrency: (2 * u16::from(system.client_nodes())).max(CLIENTS_MIN),
         timeout: DEFAULT_TIMEOUT,
     }
 }
 
 fn settle_limit(info: &SystemInfo) -> Duration {
-    let limit = info.manifest().and_then(|it| it.says.limits.settle);
-    limit.map_or(DEFAULT_SETTLE, |limit| limit.0)
+    let limits = info.services().filter_map(|it| it.limits.settle);
+    limits.map(|limit| limit.0).max().unwrap_or(DEFAULT_SETTLE)
 }
 
 pub fn test_table(info: &SystemInfo) -> Option<&TestTable> {

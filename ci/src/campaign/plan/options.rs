@@ -11,8 +11,9 @@ use tribunal_adapter::Manifest;
 use tribunal_adapter::toml_fields::{self, TomlError};
 
 use super::fault_flags::{FaultOptions, FaultsArg};
+use super::node_counts::NodesArg;
 use super::types::{NetKind, SettingArg};
-use super::{CONCURRENCY_MAX, NODES_MAX, SEED_MAX};
+use super::{CONCURRENCY_MAX, SEED_MAX};
 use crate::systems::declare_faults;
 use crate::terminal::exit::usage;
 use crate::terminal::units::{Share, Size, Time, in_range};
@@ -27,14 +28,14 @@ pub struct UserOptions {
     /// Run a wrong version of the system (see `tribunal list bugs`)
     #[arg(long, value_name = "NAME")]
     pub bug: Option<String>,
-    /// Number of nodes in the cluster [default: 5]
-    #[arg(long, short = 'n', value_name = "N", value_parser = in_range(1..=NODES_MAX))]
-    pub nodes: Option<u8>,
+    /// Number of nodes in the cluster; for some services: app=3,etcd=5 [default: 5]
+    #[arg(long, short = 'n', value_name = "N")]
+    pub nodes: Option<NodesArg>,
     /// Operations that clients perform (see `tribunal list workloads`) [default: the
     /// workload that fits the system]
     #[arg(long, short, value_name = "NAME", help_heading = "Clients")]
     pub workload: Option<String>,
-    /// Faults to inject (see `tribunal list faults`), none, or all that the system and this machine support [default: kill,pause,partition, if there are enough nodes]
+    /// Faults to inject (see `tribunal list faults`), none, or all that the system and this machine support [default: kill,pause,partition, if there are enough nodes; between services also lost-answers,client-cut,late-answers]
     #[arg(long, short, value_name = "LIST|all|none", help_heading = "Faults")]
     pub faults: Option<FaultsArg>,
     /// Inject exactly the faults in this file, instead of drawing them from the seed
@@ -382,7 +383,7 @@ mod tests {
         let both = flags_over(file, &["--nodes=7", "--trace=false"]);
         assert_eq!(
             (both.nodes, both.retry, both.trace),
-            (Some(7), Some(true), Some(false))
+            (Some(NodesArg::Count(7)), Some(true), Some(false))
         );
         assert_eq!((both.ops_per_key, both.rate), (Some(9), None));
     }

@@ -29,7 +29,11 @@ impl<'a> KnownRoles<'a> {
         for target in List::items(&draw.targets) {
             let may_hit = target.fault.map_or(Target::ALL, FaultKind::targets);
             let prefix = format!("--targets {target}");
-            self.require(&prefix, target.value.role(), self.list_targets(may_hit))?;
+            self.require(
+                &prefix,
+                target.value.part().and_then(Target::role),
+                self.list_targets(may_hit),
+            )?;
         }
 
         for shape in List::items(&draw.shapes) {

@@ -3,11 +3,17 @@
 use std::path::Path;
 use std::time::Duration;
 
-use tribunal_nemesis::schedule::{FaultWindow, Schedule, ScheduleError, ScheduleOptions};
+use tribunal_nemesis::ServiceEdge;
+use tribunal_nemesis::schedule::{
+    FaultWindow, Schedule, ScheduleError, ScheduleOptions, ScheduledFault, Targets,
+};
 
 use super::Plan;
+use super::edges::ObservedStart;
 use super::faults::DrawSetting;
+use super::places::SLOW_START;
 use super::roles::KnownRoles;
+use super::time::LoadTime;
 use crate::report::files::{CAMPAIGN, SCHEDULE};
 use crate::terminal::exit::usage;
 use crate::terminal::units::Time;
@@ -15,10 +21,6 @@ use crate::workload::Judge;
 
 /// How much longer the load may last, if a requested kind of fault has not taken effect.
 pub const OVERTIME: Duration = Duration::from_secs(10);
-
-/// A start that takes longer than the usual gap between faults. By default, each of three kinds of
-/// fault comes every 4 s.
-const SLOW_START: Duration = Duration::from_millis(1500);
 
 impl Plan {
     /// The faults of the run.
@@ -78,6 +80,16 @@ impl Plan {
         }
 
         KnownRoles::of(&self.system.info).check_schedule(path, schedule)?;
+        for (service, alone) in self.system.services_alone() {
+            let is_on_leader =
+                |it: &&ScheduledFault| it.targets == Targets::LeaderOf(service.name.clone());
+            let on_leader = schedule.faults.iter().filter(is_on_leader);
+            let own = Schedule {
+                faults: on_leader.filter_map(|it| it.within(service)).collect(),
+                ..Schedule::default()
+            };
+            KnownRoles::of(&alone.info).check_schedule(path, &own)?;
+        }
         if !self.faults.is_beyond_contract {
             self.system.check_contract_scheduled(path, schedule)?;
         }
@@ -106,6 +118,11 @@ impl Plan {
     /// it gives the cluster as much time to recover from each fault. `None` if the pace stays.
     pub fn paced_for(&self, start: Duration) -> Option<Plan> {
         let (system, faults) = (&self.system, &self.faults);
+        // Each of several services has its own pace: see `with_observed`.
+        if system.info.stack().is_some() {
+            return None;
+        }
+
         let has_pace =
             !faults.is_drawn() || faults.draw.recovery.is_some() || faults.draw.has_intervals();
         // A single node cannot be hit by two faults at once.
@@ -126,6 +143,34 @@ impl Plan {
         paced.faults.draw.recovery = Some(Time(recovery));
         paced.time = self.time.with_room_for(&paced.faults, system, self.seed);
         Some(paced)
+    }
+
+    /// The plan for a system of several services, whose start has shown its edges and its pace.
+    pub fn with_observed(&self, observed: ObservedStart) -> Plan {
+        let faults = self.faults.with_observed(observed, self.draw_setting());
+
+        // The guessed edges may have needed more time.
+        let mut time = self.time;
+        if time.can_grow {
+            time = LoadTime::usual(self.load.workload);
+        }
+        Plan {
+            time: time.with_room_for(&faults, &self.system, self.seed),
+            faults,
+            ..self.clone()
+        }
+    }
+
+    /// The edges between services that the start has shown.
+    pub fn observed_edges(&self) -> Vec<ServiceEdge> {
+        let (Some(stack), Some(observed)) = (self.system.info.stack(), &self.faults.observed)
+        else {
+            return Vec::new();
+        };
+        let edges = observed.edges(stack).into_iter();
+        edges
+            .map(|it| ServiceEdge::new(&it.caller.name, &it.callee.name))
+            .collect()
     }
 
     fn draw_setting(&self) -> DrawSetting<'_> {

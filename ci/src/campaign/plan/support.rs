@@ -30,9 +30,8 @@ pub fn check_faults(
 
     check_commands(info, faults)?;
 
-    let programs = adapter.programs();
     for kind in faults {
-        if let Some(why) = kind.lacking(&programs) {
+        if let Some(why) = find_obstacle(*kind, info, adapter) {
             refuse!("the fault {kind} does not work on {name} here: {why}; leave it out");
         }
     }
@@ -41,11 +40,28 @@ pub fn check_faults(
 
     if let Some(versions) = adapter.versions()
         && faults.contains(&FaultKind::Upgrade)
-        && let Err(why) = versions.may_change(1)
     {
-        refuse!("{name}: {why}");
+        for service in info.services().filter(|it| it.upgrade.is_some()) {
+            let first = service.in_stack().map_or(1, |it| *it.nodes().start());
+            if let Err(why) = versions.may_change(first) {
+                refuse!("{name}: {why}");
+            }
+        }
     }
     Ok(())
+}
+
+/// Why this machine cannot inject a kind of fault into the nodes of any service, if it cannot.
+fn find_obstacle(kind: FaultKind, info: &SystemInfo, adapter: &dyn System) -> Option<String> {
+    let Some(stack) = info.stack() else {
+        return kind.lacking(&adapter.programs());
+    };
+    let services = stack.lasting_services();
+    let obstacles = services.map(|it| kind.lacking(&info.of_service(it).program_files()));
+    obstacles
+        .collect::<Option<Vec<String>>>()?
+        .into_iter()
+        .next()
 }
 
 fn damage_hint(adapter: &dyn System) -> String {

@@ -149,7 +149,9 @@ impl Swarm {
 
         let mut drawn = vec![faults[(seed % faults.len() as u64) as usize]];
         let weigh = |kind: &FaultKind| {
-            if MAIN_KINDS.contains(kind) {
+            let is_between_services =
+                kind.is_on_clients() && self.usual.system.info.stack().is_some();
+            if MAIN_KINDS.contains(kind) || is_between_services {
                 MAIN_WEIGHT
             } else {
                 1

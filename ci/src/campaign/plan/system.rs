@@ -3,10 +3,13 @@
 use std::time::Duration;
 
 use tribunal_adapter::did_you_mean::did_you_mean;
+use tribunal_adapter::node_names;
 use tribunal_adapter::service::Placement;
+use tribunal_adapter::stack::{Duty, Stack, StackService};
 use tribunal_runtime::systems::Tuning;
 
 use super::UserOptions;
+use super::node_counts::NodesArg;
 use super::refusals::{first_given, require_whole_milliseconds};
 use super::types::{NetKind, SettingArg};
 use crate::systems::{self, SystemInfo, lookup};
@@ -21,6 +24,7 @@ pub struct SystemPlan {
     pub source: String,
     pub info: SystemInfo,
     pub bug: Option<String>,
+    /// The number of nodes that run all the time, in all services together.
     pub nodes: u8,
     pub net: NetKind,
     pub set: Vec<SettingArg>,
@@ -44,6 +48,9 @@ impl SystemPlan {
             info.bug(bug)?;
         }
 
+        let (info, nodes) = choose_nodes(options.nodes.as_ref(), info)?;
+        node_names::declare(info.manifest().and_then(|it| it.says.stack()).cloned());
+
         let source = match info.file() {
             Some(file) => file.to_string_lossy().into_owned(),
             None => name.clone(),
@@ -51,7 +58,7 @@ impl SystemPlan {
         let system = SystemPlan {
             source,
             bug: options.bug.clone(),
-            nodes: choose_nodes(options, &info)?,
+            nodes,
             net: options.net.unwrap_or_default(),
             set: options.set.clone(),
             election_timeout: options.election_timeout,
@@ -71,6 +78,33 @@ impl SystemPlan {
 
     pub fn name(&self) -> &str {
         &self.info.name
+    }
+
+    /// The number of nodes that get clients. They are the first ones.
+    pub fn client_nodes(&self) -> u8 {
+        let stack = self.info.stack();
+        stack.map_or(self.nodes, |it| it.count_through(Duty::Clients))
+    }
+
+    /// The `--nodes` that leaves no number open.
+    pub fn nodes_arg(&self) -> NodesArg {
+        let stack = self.info.stack();
+        stack.map_or(NodesArg::Count(self.nodes), NodesArg::of_stack)
+    }
+
+    /// Each service that runs all the time, with the plan for a system of that service alone.
+    pub fn services_alone(&self) -> Vec<(&StackService, SystemPlan)> {
+        let services = self
+            .info
+            .stack()
+            .into_iter()
+            .flat_map(Stack::lasting_services);
+        let alone = |service: &StackService| SystemPlan {
+            info: self.info.of_service(service),
+            nodes: service.count,
+            ..self.clone()
+        };
+        services.map(|service| (service, alone(service))).collect()
     }
 
     /// The settings of the nodes, without their seed.
@@ -178,10 +212,30 @@ fn suggest_operation(operation: &str, known: &[&str]) -> String {
     meant.map_or(String::new(), |name| format!("; did you mean `{name}`?"))
 }
 
-fn choose_nodes(options: &UserOptions, info: &SystemInfo) -> anyhow::Result<u8> {
-    let nodes = options.nodes.unwrap_or(info.nodes);
+/// Returns the system with the requested nodes, and the number of those that run all the time.
+fn choose_nodes(asked: Option<&NodesArg>, info: SystemInfo) -> anyhow::Result<(SystemInfo, u8)> {
+    let (nodes, info) = match (asked, info.stack()) {
+        (None, _) => (info.nodes, info),
+        (Some(asked), Some(stack)) => {
+            let counts = asked.counts_in(stack)?;
+            let changed = info.with_node_counts(&counts);
+            let changed = changed.map_err(|why| usage(format!("--nodes {asked}: {why}")))?;
+            (changed.nodes, changed)
+        }
+        (Some(NodesArg::Count(count)), None) => (*count, info),
+        (Some(asked), None) => {
+            let name = &info.name;
+            refuse!("--nodes {asked}: {name} has no services; expected one number")
+        }
+    };
+    check_addresses(nodes, &info)?;
+    Ok((info, nodes))
+}
+
+/// Refuses a number of nodes for which the manifest lacks names or addresses.
+fn check_addresses(nodes: u8, info: &SystemInfo) -> anyhow::Result<()> {
     let Some(service) = info.client_service() else {
-        return Ok(nodes);
+        return Ok(());
     };
 
     let name = &info.name;
@@ -201,7 +255,7 @@ fn choose_nodes(options: &UserOptions, info: &SystemInfo) -> anyhow::Result<u8> 
             }
         }
     }
-    Ok(nodes)
+    Ok(())
 }
 
 fn in_milliseconds(time: Time) -> u64 {

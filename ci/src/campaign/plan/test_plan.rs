@@ -89,8 +89,13 @@ impl TestPlan {
         // An empty address would look like a violation, above all to `shrink`.
         let words = commands.iter().flat_map(|it| &it.arguments);
         let words = words.chain(table.environment.values());
+        if let Some(manifest) = system.info.manifest()
+            && let Err(why) = manifest.says.check_service_names(words.clone())
+        {
+            refuse!("the command of the test: {why}");
+        }
         if let Some(node) = words.filter_map(Template::highest_node).max()
-            && node > system.nodes
+            && node > system.client_nodes()
         {
             refuse!("a test names {{n{node}}}, so it needs at least --nodes {node}");
         }

@@ -17,12 +17,21 @@ pub struct LoadTime {
 impl LoadTime {
     /// The time that the user or the workload asks for.
     pub fn requested(options: &UserOptions, workload: &WorkloadInfo) -> anyhow::Result<LoadTime> {
-        let length = options.time.unwrap_or(Time(workload.defaults.time));
+        let Some(length) = options.time else {
+            return Ok(LoadTime::usual(workload));
+        };
         require_positive("--time", length)?;
         Ok(LoadTime {
             length,
-            can_grow: options.time.is_none(),
+            can_grow: false,
         })
+    }
+
+    pub fn usual(workload: &WorkloadInfo) -> LoadTime {
+        LoadTime {
+            length: Time(workload.defaults.time),
+            can_grow: true,
+        }
     }
 
     /// Extends the time, if it can grow, until there is room for every kind of fault.

@@ -77,6 +77,8 @@ impl Course {
 pub struct NoRecovery {
     pub time: Duration,
     pub why: String,
+    /// The nodes that are not ready, or do not answer.
+    pub nodes: Vec<NodeNumber>,
 }
 
 /// The service of the remaining nodes while a few stay broken.

@@ -6,8 +6,10 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use tribunal_histories::Value;
-use tribunal_nemesis::{Edge, FaultKind, FaultReport, Notice};
+use tribunal_nemesis::{Edge, FaultKind, FaultReport, Notice, node_name};
 use tribunal_runtime::adapter::Completion;
+
+use crate::campaign::plan::system::SystemPlan;
 
 /// Faults by their position in the schedule.
 #[derive(Default)]
@@ -15,6 +17,8 @@ pub struct FaultExposure {
     faults: BTreeMap<u64, ExposedFault>,
     /// Faults that an operation could still meet.
     current: BTreeSet<u64>,
+    /// The nodes with clients, if there are others too. Any operation may need one of the others.
+    client_nodes: Option<Vec<String>>,
 }
 
 struct ExposedFault {
@@ -38,10 +42,25 @@ impl ExposedFault {
 }
 
 impl FaultExposure {
+    pub fn new(system: &SystemPlan) -> FaultExposure {
+        let client_nodes = (1..=system.client_nodes()).map(node_name);
+        FaultExposure {
+            client_nodes: system.info.stack().map(|_| client_nodes.collect()),
+            ..FaultExposure::default()
+        }
+    }
+
     pub fn on_notice(&mut self, notice: &Notice) {
+        let mut nodes = notice.report.targets.clone();
+        if let Some(with_clients) = &self.client_nodes
+            && nodes.iter().any(|it| !with_clients.contains(it))
+        {
+            nodes.clear();
+        }
+
         let fault = ExposedFault {
             kind: notice.kind,
-            nodes: notice.report.targets.clone(),
+            nodes,
             is_open: true,
             operations: 0,
             answered: Vec::new(),

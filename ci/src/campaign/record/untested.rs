@@ -87,19 +87,25 @@ pub fn faults_without_result<'a>(
 /// Whether clients can hope for an answer while this fault lasts. Otherwise it tests only what
 /// comes after it, as the kill of a single node does.
 fn can_serve_under(system: &SystemPlan, fault: &FaultReport) -> bool {
-    let is_promised = || system.info.serves_without(system.nodes, &nodes_hit(fault));
+    let is_promised = || system.serves_without(&nodes_hit(fault));
     leaves_majority(system, fault) && (!fault.fault.ends_processes() || is_promised())
 }
 
 /// Whether this fault lasts for a time in which most nodes run.
 fn leaves_majority(system: &SystemPlan, fault: &FaultReport) -> bool {
+    // Among several services, any single node may be one that all others need.
+    let hit = nodes_hit(fault);
+    if system.info.stack().is_some() && (hit.is_empty() || !system.serves_without(&hit)) {
+        return false;
+    }
+
     match fault.fault.info().strikes {
         // A request to the cluster may be over before the next operation.
         FaultScope::Cluster => false,
         // It cannot be repeated for longer.
         _ if fault.fault == FaultKind::Upgrade => false,
         FaultScope::Links | FaultScope::Packets => true,
-        _ => 2 * nodes_hit(fault).len() < usize::from(system.nodes),
+        _ => 2 * hit.len() < usize::from(system.nodes),
     }
 }
 

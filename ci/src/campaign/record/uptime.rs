@@ -75,6 +75,10 @@ impl LoadUptime {
 
         let causes = OutageCauses::new(plan, meter, faults);
         for outage in meter.outages_in(load) {
+            // A stack serves nothing while its only database is away, and that is as it should be.
+            if plan.system.info.stack().is_some() && causes.unexplained_part(&outage).is_none() {
+                continue;
+            }
             uptime.add_outage(&outage, &causes);
         }
         uptime
@@ -153,13 +157,18 @@ impl OutageCauses {
 /// How long after a heal the cluster may still be down because of the fault.
 fn time_to_recover(plan: &Plan) -> Duration {
     let between_faults = plan.faults.draw.recovery.unwrap_or_default().0;
-    let service = plan.system.info.client_service();
-    let promised = service.and_then(|it| it.limits.recovery);
+    let promised = plan
+        .system
+        .info
+        .services()
+        .filter_map(|it| it.limits.recovery);
+    let observed = plan.faults.observed.iter().flat_map(|it| it.times.values());
+    let of_services = promised.map(|limit| limit.0).chain(observed.copied()).max();
 
     RECOVERY_USUAL
         .max(2 * plan.system.blocked_after())
         .max(between_faults)
-        .max(promised.map_or(Duration::ZERO, |it| it.0))
+        .max(of_services.unwrap_or_default())
 }
 
 /// A time to recover that is longer than the campaign's.

@@ -7,6 +7,7 @@ use tribunal_nemesis::disk::crash::DiskModel;
 use super::args::{CrashArgs, DiskArg, ReplayArgs};
 use crate::campaign::UserOptions;
 use crate::campaign::crashes::{self, SearchOptions};
+use crate::campaign::plan::node_counts::NodesArg;
 use crate::terminal::exit::Conclusion;
 use crate::terminal::output::OutputFormat;
 
@@ -15,7 +16,7 @@ pub fn run(args: &CrashArgs, format: OutputFormat) -> anyhow::Result<Conclusion>
     let options = UserOptions {
         system: Some(args.system.clone()),
         bug: args.bug.clone(),
-        nodes: args.nodes,
+        nodes: args.nodes.map(NodesArg::Count),
         workload: args.workload.clone(),
         seed: args.seed,
         concurrency: Some(args.concurrency),

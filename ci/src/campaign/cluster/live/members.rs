@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::time::timeout;
 use tribunal_adapter::{CommandLine, Completion, MemberCommands, NodePlan};
-use tribunal_nemesis::{BoxFuture, Cluster, MemberChanges, Node};
+use tribunal_nemesis::{BoxFuture, Cluster, MemberChanges, Node, node_name};
 
 use super::LiveCluster;
 use crate::campaign::cluster::commands::{self, OperatorCommand};
@@ -36,12 +36,12 @@ impl LiveCluster {
             user: None,
         };
         command.run(COMMAND_LIMIT).await.map_err(in_one_line)?;
-        Ok(format!("`{name}` at n{via} exited with code 0"))
+        Ok(format!("`{name}` at {} exited with code 0", node_name(via)))
     }
 
     /// Unlike a node that has restarted, a new one must prove that it can serve.
     async fn serves(&self, plan: &NodePlan) -> Result<(), String> {
-        if self.run.entry.has_only_tests() {
+        if self.run.entry.has_only_tests() || !self.run.has_clients(plan.node) {
             return Ok(());
         }
         let (probe, index) = (self.run.workload().probe(), usize::from(plan.node) - 1);

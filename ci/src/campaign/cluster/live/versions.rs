@@ -44,6 +44,8 @@ impl LiveCluster {
             return Vec::new();
         }
         count_answers(&mut spans, &self.run);
+        // A service without an upgrade has no version.
+        spans.retain(|span| !span.version.is_empty());
         spans.sort_by_key(|span| parse_node(&span.node));
         spans
     }

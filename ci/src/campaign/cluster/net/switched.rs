@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU16, Ordering};
 
 use anyhow::Context;
+use tribunal_adapter::System;
 use tribunal_nemesis::switch::Switch;
 
 use super::{NodeLayout, RunNetwork};
@@ -11,24 +12,26 @@ use super::{NodeLayout, RunNetwork};
 /// The ports for peers and for clients if nodes have their own addresses.
 const PORTS: (u16, u16) = (7000, 8000);
 
-pub fn set_up(ports: &[u16], layout: &NodeLayout<'_>) -> anyhow::Result<RunNetwork> {
+pub fn set_up(system: &dyn System, layout: &NodeLayout<'_>) -> anyhow::Result<RunNetwork> {
     // Nothing that a client of one run has sent may reach a node of the next one.
     static NEXT: AtomicU16 = AtomicU16::new(0);
     let network = NEXT.fetch_add(1, Ordering::Relaxed);
     let nodes = layout.nodes();
     let switch = Switch::set_up_numbered(network, &nodes).context("lay a network of its own")?;
 
-    let (peers_port, clients_port) = match ports {
-        [] => PORTS,
-        [first, ..] => (*first, *first),
+    let own = |node| {
+        let (peers_port, clients_port) = match system.ports_of(node) {
+            [] => PORTS,
+            [first, ..] => (*first, *first),
+        };
+        let at = |port| SocketAddr::from((switch.address(node), port));
+        (at(peers_port), at(clients_port))
     };
-    let at = |node, port| SocketAddr::from((switch.address(node), port));
-    let own = |node| (at(node, peers_port), at(node, clients_port));
 
     let namespaces = nodes.iter();
     let namespaces = namespaces.filter_map(|node| Some((*node, switch.namespace(*node)?)));
     Ok(RunNetwork {
-        plans: layout.with_addresses(own, |_, to| at(to, peers_port)),
+        plans: layout.with_addresses(own, |_, to| own(to).0),
         namespaces: namespaces.collect(),
         links: Box::new(switch),
         leases: Box::new(()),

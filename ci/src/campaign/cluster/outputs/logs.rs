@@ -88,8 +88,8 @@ impl NodeLogs {
         }
         self.was_serving = is_serving;
 
-        if is_last {
-            findings.lock().missing_log = self.missing_log().map(Path::to_owned);
+        if is_last && let Some(missing) = self.missing_log() {
+            findings.lock().missing_log = Some(missing.to_owned());
         }
     }
 

@@ -108,7 +108,7 @@ impl Executor {
     /// Runs a command once, with the placeholders of the node at `index` in the list.
     pub async fn execute(&self, test: &TestCommand, index: usize) -> anyhow::Result<Execution> {
         let plans = &self.run.plans;
-        let plan = plans[index % plans.len()].seen_by_clients(plans);
+        let plan = plans[index % self.run.client_plans().len()].seen_by_clients(plans);
         let number = self.next_number.fetch_add(1, Ordering::Relaxed);
         let folder = self.folder.join(format!("{number}-{}", test.name));
         let command = self.command(test, &plan, &folder)?;
