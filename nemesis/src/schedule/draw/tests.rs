@@ -50,6 +50,7 @@ fn hits(fault: &ScheduledFault, node: Node) -> bool {
         Targets::Nodes(nodes) => nodes.contains(&node),
         Targets::All | Targets::Rolling => true,
         Targets::Role(_) => false,
+        other => panic!("only services have the targets {other}"),
     }
 }
 
