@@ -50,13 +50,27 @@ fn after_the_heal_the_test_must_end_at_every_node() {
 fn executions_without_a_result_prove_nothing() {
     let command =
         format!("{AWAITS_RESTART}; [ -e {{run}}/met ] || {{ touch {{run}}/met; exit 75; }}");
-    let table = format!("[test]\ncommand = ['sh', '-c', '{command}']\nno-result = [75]");
-    let (code, report) = Scripted::new("", &table).run(&[KILL], &["--rate=0.1"]);
+    let system = Scripted::new("", "");
+    let words = [
+        "--rate=0.1",
+        "--no-result=69,75",
+        "--",
+        "sh",
+        "-c",
+        &command,
+    ];
+    let (code, report) = system.run(&[KILL], &words);
     assert_eq!(code, 2, "{report}");
     assert_says(
         &report["reason"],
         &["no execution that met a fault", "code 75"],
     );
+
+    let campaign = system.read("runs/latest/campaign.toml");
+    assert!(campaign.contains("no-result = [69, 75]"), "{campaign}");
+    let (code, report, _) = json(&["run", "raft", "--no-result=75"]);
+    assert_eq!(code, 254);
+    assert_says(&report["error"], &["this run has none"]);
 }
 
 #[test]

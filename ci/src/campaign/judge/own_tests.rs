@@ -198,7 +198,7 @@ fn violation(about: String, failed: &Execution, tests: &TestRecord, record: &Run
     let mut lines = failed.describe_output();
     if !met.is_empty() && tests.plan.no_result.is_empty() {
         let hint = "if this only means that a node did not answer, let the test retry, or exit with a \
-                    code that `no-result` under [test] names";
+                    code that --no-result names, or `no-result` under [test]";
         lines.push(hint.to_owned());
     }
     let witness = json!({

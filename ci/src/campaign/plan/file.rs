@@ -67,6 +67,7 @@ impl Plan {
             pressure: Some(load.pressure),
             maintenance: Some(load.maintenance),
             test: load.test.clone(),
+            no_result: load.no_result.clone(),
             test_directory: load.test_directory.clone(),
 
             faults: Some(FaultsArg::These(faults.kinds.clone())),

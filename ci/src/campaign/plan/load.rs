@@ -70,6 +70,8 @@ pub struct LoadPlan {
     pub test_directory: Option<PathBuf>,
     /// Whether there is such a command, or a `[test]` in the manifest.
     pub has_tests: bool,
+    /// Unless it is empty, it replaces the `no-result` of the manifest.
+    pub no_result: Vec<u8>,
 }
 
 /// The number of clients that work at once, and the time limit of each of their operations.
@@ -111,6 +113,7 @@ impl LoadPlan {
             test: options.test.clone(),
             test_directory: choose_test_directory(options),
             has_tests: !options.test.is_empty() || test_table(info).is_some(),
+            no_result: options.no_result.clone(),
         };
 
         require_positive("--timeout", load.timeout)?;
@@ -164,13 +167,20 @@ impl LoadPlan {
         }
     }
 
-    /// Refuses a test without a system for it, and a run without any client.
+    /// Refuses a test without a system for it, its flag without a test, and a run without any client.
     fn check_tests(&self, info: &SystemInfo) -> anyhow::Result<()> {
         let (name, program) = (&info.name, program::name());
         if !self.test.is_empty() && info.is_built_in() {
             refuse!(
                 "only Tribunal's own clients can talk to {name}, so it takes no command after --; \
                  `{program} adapter new NAME` describes a system of your own"
+            );
+        }
+
+        if !self.no_result.is_empty() && !self.has_tests {
+            refuse!(
+                "--no-result names exit codes of your test, and this run has none; leave it out, or \
+                 name a test after --"
             );
         }
 

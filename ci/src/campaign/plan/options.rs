@@ -16,6 +16,7 @@ use super::types::{NetKind, SettingArg};
 use super::{CONCURRENCY_MAX, SEED_MAX};
 use crate::systems::declare_faults;
 use crate::terminal::exit::usage;
+use crate::terminal::output::joined;
 use crate::terminal::units::{Share, Size, Time, in_range};
 use crate::workload::Sizes;
 
@@ -132,6 +133,11 @@ pub struct UserOptions {
     /// Stop at the first violation that the live check finds
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", help_heading = "Judging")]
     pub stop_on_invalid: Option<bool>,
+    /// Exit codes of your test that mean neither a pass nor a violation, such as 75 if no node
+    /// answered [default: `no-result` in system.toml]
+    #[arg(long, value_name = "CODES", value_delimiter = ',', value_parser = in_range(1..=u8::MAX), help_heading = "Judging")]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub no_result: Vec<u8>,
     /// Time limit for each checker [default: 2m]
     #[arg(long, value_name = "TIME", help_heading = "Judging")]
     pub check_timeout: Option<Time>,
@@ -214,6 +220,9 @@ impl UserOptions {
         for (name, value) in table {
             let number = match (fields.get(&**name.get_ref()), value.get_ref().as_float()) {
                 (Some(Json::Number(number)), _) => number.to_string(),
+                (Some(Json::Array(list)), _) if list.first().is_some_and(Json::is_number) => {
+                    joined(list, ",")
+                }
                 // JSON has no infinite numbers.
                 (_, Some(float)) => float.to_string(),
                 _ => continue,
@@ -298,6 +307,11 @@ impl UserOptions {
             },
             level: self.level.or(other.level),
             stop_on_invalid: self.stop_on_invalid.or(other.stop_on_invalid),
+            no_result: if self.no_result.is_empty() {
+                other.no_result
+            } else {
+                self.no_result
+            },
             check_timeout: self.check_timeout.or(other.check_timeout),
             check_memory: self.check_memory.or(other.check_memory),
             test: if self.test.is_empty() {

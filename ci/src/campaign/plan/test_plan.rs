@@ -108,12 +108,17 @@ impl TestPlan {
         } else {
             test_limits(&system.info, &load.test)
         };
+        let no_result = if load.no_result.is_empty() {
+            table.no_result
+        } else {
+            load.no_result.clone()
+        };
         Ok(Some(TestPlan {
             commands,
             environment: table.environment,
             parallel: limits.concurrency.into(),
             timeout: limits.timeout.0,
-            no_result: table.no_result,
+            no_result,
             has_standbys: manifest.says.client_service().has_standbys,
             notes,
         }))
