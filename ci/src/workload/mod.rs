@@ -132,6 +132,11 @@ pub trait Workload: Send {
         let _ = (worker, invocation, completion);
     }
 
+    /// Learns that the workers from this number on have ended for good.
+    fn dismiss_workers(&mut self, first: usize) {
+        let _ = first;
+    }
+
     /// A write to a key that has no other operations, and the read of that key. What a system loses
     /// there, no later write hides.
     fn write_to_fresh_key(&mut self) -> Option<[Invocation; 2]> {

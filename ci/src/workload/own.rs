@@ -149,6 +149,12 @@ impl OwnPrograms {
         self.table.has_own_operations()
     }
 
+    /// Whether its operations get pressure without a flag. Nobody knows how a checker of the user's
+    /// own copes with a long history, so by default only those of a model do.
+    pub fn wants_pressure(&self) -> bool {
+        self.table.pressure.unwrap_or(self.model.is_some())
+    }
+
     pub fn has_check(&self) -> bool {
         self.table.check.is_some()
     }

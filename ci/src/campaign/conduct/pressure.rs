@@ -27,5 +27,7 @@ pub async fn apply(load: &LoadPlan, seed: u64, run: &Arc<RunState>) -> anyhow::R
     sleep(load.pressure.0).await;
 
     workers.stop();
-    workers.join().await
+    workers.join().await?;
+    run.workload().dismiss_workers(load.concurrency.into());
+    Ok(())
 }

@@ -60,7 +60,8 @@ pub fn choose_pressure(
     time: Time,
 ) -> anyhow::Result<Time> {
     if let Some(asked) = options.pressure {
-        if !asked.0.is_zero() && !workload.can_have_many_clients() {
+        let is_possible = workload.can_have_many_clients() || workload.has_own_operations();
+        if !asked.0.is_zero() && !is_possible {
             let name = workload.name;
             refuse!("the workload {name} keeps its clients; leave out --pressure {asked}");
         }
@@ -68,10 +69,17 @@ pub fn choose_pressure(
     }
 
     let is_fixed = options.rate.is_some() || options.concurrency.is_some();
-    if is_fixed || time.0 < PRESSURE_FROM || !can_raise_load(info, workload) {
+    if is_fixed || time.0 < PRESSURE_FROM || !has_pressure_by_default(info, workload) {
         return Ok(Time::default());
     }
     Ok(Time(PRESSURE_MAX.min(time.0 / PRESSURE_DIVISOR)))
+}
+
+fn has_pressure_by_default(info: &SystemInfo, workload: &WorkloadInfo) -> bool {
+    match workload.own {
+        Some(own) if workload.has_own_operations() => own.wants_pressure() && !has_fixed_load(info),
+        _ => can_raise_load(info, workload),
+    }
 }
 
 /// The number of clients that race for this many keys.
@@ -81,8 +89,11 @@ pub fn clients_under_pressure(keys: u16) -> u16 {
 
 /// Whether a run may have more clients and operations than the user has asked for.
 pub fn can_raise_load(info: &SystemInfo, workload: &WorkloadInfo) -> bool {
-    let is_fixed = info.conventions.has_fixed_load || info.is_remote();
-    workload.can_have_many_clients() && !is_fixed
+    workload.can_have_many_clients() && !has_fixed_load(info)
+}
+
+fn has_fixed_load(info: &SystemInfo) -> bool {
+    info.conventions.has_fixed_load || info.is_remote()
 }
 
 pub fn choose_maintenance(
@@ -152,6 +163,29 @@ mod tests {
         assert_eq!(variety(json!({ "system": system })), "small 0s false");
         let asked = json!({ "system": system, "sizes": "large", "pressure": "1s" });
         assert_eq!(variety(asked), "large 1s false");
+    }
+
+    #[test]
+    fn the_operations_of_a_model_get_pressure_unless_the_manifest_declines() {
+        let folder = tempfile::tempdir().unwrap();
+        let system = folder.path();
+        let model = "from tribunal_model import serve\nclass Key:\n  def put(self): pass\n\
+                     serve(Key, lambda rng, name: (yield 'put'))";
+        std::fs::write(system.join("model.py"), model).unwrap();
+        let write_manifest = |more: &str| {
+            let text = format!(
+                "version = 1\nname = 'mine'\nnode = {{ command = ['true'], ports = [1] }}\n\
+                 client.command = ['true']\n[workload.own]\nmodel = ['python3', 'model.py']\n{more}"
+            );
+            std::fs::write(system.join("system.toml"), text).unwrap();
+        };
+
+        write_manifest("");
+        assert_eq!(variety(json!({ "system": system })), "small 2s false");
+        write_manifest("pressure = false");
+        assert_eq!(variety(json!({ "system": system })), "small 0s false");
+        let asked = json!({ "system": system, "pressure": "1s" });
+        assert_eq!(variety(asked), "small 1s false");
     }
 
     #[test]

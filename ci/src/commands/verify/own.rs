@@ -60,8 +60,8 @@ pub fn given_programs(args: &VerifyArgs) -> anyhow::Result<Option<&'static OwnPr
 
     let table = WorkloadTable {
         model: model.transpose()?.map(to_command).transpose()?,
-        client: None,
         check: check.map(to_command).transpose()?,
+        ..WorkloadTable::default()
     };
     Ok(Some(OwnPrograms::of(
         MODEL,

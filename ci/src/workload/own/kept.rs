@@ -54,6 +54,7 @@ impl OwnPrograms {
             model,
             client,
             check,
+            ..
         } = &self.table;
         let words = [model, client, check]
             .into_iter()

@@ -330,6 +330,17 @@ impl Workload for Visits {
         }
     }
 
+    /// An unfinished visit may hold something, such as a lock, that only it would give back. So its
+    /// key is replaced.
+    fn dismiss_workers(&mut self, first: usize) {
+        for lane in first..self.lanes.len() {
+            if let Some(visit) = self.lanes[lane].visit.take() {
+                self.leave(&visit);
+                self.keys.retire(visit.key);
+            }
+        }
+    }
+
     fn write_to_fresh_key(&mut self) -> Option<[Invocation; 2]> {
         self.plain_reads.first()?;
         let (key, programs) = (self.keys.allocate(), self.programs);

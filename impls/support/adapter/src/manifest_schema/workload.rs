@@ -24,6 +24,9 @@ pub struct WorkloadTable {
     /// The command that judges a history.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub check: Option<Command<WorkloadWord>>,
+    /// Whether its own operations get the phase of pressure. By default they do if it has a model.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub pressure: Option<bool>,
 }
 
 impl WorkloadTable {
@@ -39,6 +42,7 @@ struct WorkloadFields {
     model: Option<Command<WorkloadWord>>,
     client: Option<Command<WorkloadWord>>,
     check: Option<Command<WorkloadWord>>,
+    pressure: Option<bool>,
 }
 
 impl TryFrom<WorkloadFields> for WorkloadTable {
@@ -49,6 +53,7 @@ impl TryFrom<WorkloadFields> for WorkloadTable {
             model,
             client,
             check,
+            pressure,
         } = fields;
         let names_history =
             |command: &Command<WorkloadWord>| command.0.iter().any(|word| word.0.contains(HISTORY));
@@ -64,10 +69,18 @@ impl TryFrom<WorkloadFields> for WorkloadTable {
                 "expected {HISTORY} in `check`, as in [\"python3\", \"{{here}}/check.py\", \"{HISTORY}\"]"
             ));
         }
+        if pressure.is_some() && model.is_none() && client.is_none() {
+            return Err(
+                "expected `pressure` only next to `model` or `client`; a built-in workload takes \
+                 --pressure"
+                    .to_owned(),
+            );
+        }
         Ok(WorkloadTable {
             model,
             client,
             check,
+            pressure,
         })
     }
 }
