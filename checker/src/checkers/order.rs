@@ -9,7 +9,10 @@ use super::report::{CheckerReport, Summary, count_keys, to_json};
 use crate::linearizability::budget::Budget;
 use crate::linearizability::counterexample::witness::Witness;
 use crate::transactions::Level;
-use crate::{ClientNames, Conclusion, Options, Prepared, Report, Spec, Verdict, check};
+use crate::{ClientNames, Conclusion, Options, Prepared, Report, Spec, Verdict, brief, check};
+
+/// The number of failing keys that fit in a line or two.
+const KEYS_LISTED: usize = 20;
 
 pub(super) fn check_order(
     history: &History,
@@ -49,7 +52,10 @@ fn order_report(judged: Report, options: &Options, names: ClientNames<'_>) -> Ch
 
     let describe = |witness: &Witness| {
         let mut text = witness.drawn_with_names(names).to_string();
-        text.extend(describe_others(&judged));
+        match options.spec.model() {
+            Some(_) => text.extend(list_failing_keys(&judged)),
+            None => text.extend(describe_others(&judged)),
+        }
         text
     };
     let mut report = CheckerReport::new(&judged.verdict, |witness| describe(witness), summary);
@@ -106,6 +112,28 @@ fn check_as_transactions(
     let level = Level::StrictSerializable;
     let checked = at_level(&all, level, options.nil, &options.limits, names).ok()?;
     Some(checked.report)
+}
+
+/// A line that lists the failing keys of a model, unless the witness has the only one.
+fn list_failing_keys(judged: &Report) -> Option<String> {
+    let (broken, undecided) = (judged.broken.len(), judged.undecided);
+    if broken == 0 || broken == 1 && undecided == 0 {
+        return None;
+    }
+
+    let mut keys: Vec<&Value> = judged.broken.iter().collect();
+    keys.sort();
+    let listed: Vec<String> = keys.into_iter().take(KEYS_LISTED).map(brief).collect();
+    let (all, listed) = (judged.keys, listed.join(", "));
+    let mut line = format!("\nFailing keys ({broken} of {all}): {listed}");
+    if broken > KEYS_LISTED {
+        let more = broken - KEYS_LISTED;
+        line += &format!(", and {more} more (`broken_keys` in JSON has all)");
+    }
+    if undecided > 0 {
+        line += &format!("; the search left {} undecided", count_keys(undecided));
+    }
+    Some(line + ".\n")
 }
 
 /// A line that names the other objects that are not linearizable, if there are any.

@@ -5,6 +5,8 @@
 //! a difficult key. The results are read only after a round, so the verdict does not depend on the
 //! number of threads.
 
+use std::time::{Duration, Instant};
+
 use parking_lot::Mutex;
 
 use super::budget::Budget;
@@ -23,6 +25,10 @@ const MODEL_MOVES_IN_FIRST_ROUND: u64 = 1 << 11;
 /// quadratic time. Most are not very stale. They first go back by this many operations, which is all
 /// of a usual key, and further only if that leaves no order.
 const FIRST_LOOK_BACK: usize = 256;
+
+/// After a violation, the other keys of a model get this long. The verdict is clear by then, so a
+/// user should not wait for the whole time limit.
+const REMAINING_TIME: Duration = Duration::from_secs(10);
 
 pub(crate) struct KeyJob<'a> {
     pub(crate) key: &'a KeyHistory,
@@ -163,6 +169,14 @@ pub(crate) fn run(jobs: &mut [KeyJob<'_>], budget: &Budget<'_>) {
             return;
         }
         moves = moves.saturating_mul(growth);
+    }
+}
+
+/// Goes on after a refutation, until all keys of a model are decided or a short time is up.
+pub(crate) fn run_remaining(jobs: &mut [KeyJob<'_>], budget: &Budget<'_>) {
+    let deadline = Instant::now() + REMAINING_TIME;
+    while Instant::now() < deadline && budget.may_run() && jobs.iter().any(KeyJob::needs_turn) {
+        run_round(jobs, MODEL_MOVES_IN_FIRST_ROUND, budget);
     }
 }
 

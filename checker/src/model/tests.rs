@@ -10,7 +10,7 @@ use serde_json::{Value as Json, json};
 use tribunal_histories::{Event, Header, Kind, Operation, Outcome, Process};
 
 use super::*;
-use crate::{Online, Resource, check};
+use crate::{Checker, Online, Resource, check};
 
 /// Takes the state and the request, and returns the reply.
 type Step = fn(Json, &StepRequest<'_>) -> StepReply;
@@ -257,6 +257,38 @@ fn a_refutation_names_the_call_the_right_answer_and_the_state() {
         "`take()` returned 1, but the model says 2; its state was [2]. That answer was possible \
          until `take()` (#2)"
     );
+}
+
+#[test]
+fn a_violation_lists_every_failing_key_even_if_it_takes_longer_to_refute() {
+    let mut history = History::new(Header::new("own:test"), Vec::new());
+    for key in 0..25 {
+        // These puts overlap, so that the last key needs more than one round.
+        let puts = if key == 24 { 0..11 } else { 0..1 };
+        let first = history.events.len();
+        for process in puts.clone() {
+            push(&mut history, process, Kind::Invoke, "put", json!(process));
+        }
+        for process in puts {
+            push(&mut history, process, Kind::Ok, "put", Json::Null);
+        }
+        push(&mut history, 0, Kind::Invoke, "list", Json::Null);
+        let answer = if key == 1 { json!([0]) } else { json!([]) };
+        push(&mut history, 0, Kind::Ok, "list", answer);
+        for event in &mut history.events[first..] {
+            event.key = Some(Value::Int(key));
+        }
+    }
+
+    let judged = Checker::Order(bag().spec()).judge(&history, None, None, Limits::default());
+    let judged = judged.expect("a history");
+    assert_eq!(judged.broken.last(), Some(&Value::Int(24)));
+    let (_, shown) = judged.witness.expect("a violation");
+    assert!(
+        shown.contains("Failing keys (24 of 25): 0, 2, 3"),
+        "{shown}"
+    );
+    assert!(shown.contains("19, 20, and 4 more"), "{shown}");
 }
 
 #[test]

@@ -228,6 +228,9 @@ pub struct Check {
     /// Only the first violation that has a time has them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub circumstances: Option<Circumstances>,
+    /// All keys that are known to have no order.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub broken_keys: Vec<tribunal_histories::Value>,
     /// The witness for the terminal.
     #[serde(skip)]
     pub shown: Option<String>,

@@ -32,6 +32,9 @@ pub struct Violation {
     pub kind: Option<FailureKind>,
     pub says: String,
     pub witness: Option<serde_json::Value>,
+    /// All keys that are known to have no order.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub broken_keys: Vec<tribunal_histories::Value>,
     #[serde(skip)]
     pub shown: String,
     /// Whether the first restart was right, and only the one after another kill was not.

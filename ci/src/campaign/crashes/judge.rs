@@ -196,6 +196,7 @@ impl CrashReport {
             kind,
             says,
             witness: Some(witness),
+            broken_keys: judged.broken,
             shown,
             ..Violation::default()
         }))

@@ -63,6 +63,7 @@ pub async fn check(
     };
 
     let mut check = Check::invalid(name, about, witness, shown);
+    check.broken_keys.clone_from(&judged.broken);
     if let Some(mut mistake) = diagnosis::find_anomaly(&history, &judged, ClientNames::NONE) {
         // The node that answered is named only if more than its answer points to it.
         let role = role(&history, &judged);
