@@ -799,7 +799,7 @@ fn judge_history(
             limits.clone(),
             names,
         );
-        own::check_model(case)?;
+        own::check_model(case, args)?;
         judged.map_err(read_error)?
     };
     if judged.verdict == Conclusion::Valid

@@ -5,12 +5,14 @@
 //! | [`protocol`] | the lines that are exchanged with a model |
 //! | [`program`] | the processes of a model |
 //! | [`visits`] | the operations that its clients draw |
+//! | [`needed_files`] | the files without which its programs do not run |
 //! | [`kept`] | the copies in the folder of a run |
 //!
 //! Describing such a workload starts nothing. Commands that only read a run's folder describe it
 //! too, and must not run a program that the folder names.
 
 pub mod kept;
+mod needed_files;
 mod program;
 mod protocol;
 mod visits;
@@ -170,6 +172,7 @@ impl OwnPrograms {
     /// Starts the model and the clients of a manifest, and looks for its checker.
     pub fn start(&self, manifest: &Manifest) -> anyhow::Result<()> {
         self.find_checker(manifest).map_err(usage)?;
+        self.find_listed_files(manifest).map_err(usage)?;
         self.start_model()?;
         if let Some(clients) = &self.clients {
             clients.start().map_err(usage)?;

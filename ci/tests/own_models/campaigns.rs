@@ -128,6 +128,51 @@ fn a_run_is_judged_again_only_on_request_and_by_the_model_that_it_kept() {
 }
 
 #[test]
+fn a_run_keeps_what_a_wrapper_needs_and_says_what_is_missing() {
+    let rooms = Rooms::new();
+    fs::create_dir(rooms.path("../lib")).unwrap();
+    for (name, text) in [
+        ("wrapper.sh", "exec sh \"$(dirname \"$0\")/inner.sh\""),
+        ("inner.sh", "PYTHONPATH=../lib:$PYTHONPATH exec python3 model.py"),
+        (
+            "../lib/names.py",
+            "ROOMS = open('rooms.txt').read().split()",
+        ),
+        ("rooms.txt", "red green"),
+    ] {
+        fs::write(rooms.path(name), text).unwrap();
+    }
+    let table = "['sh', 'wrapper.sh']\nfiles = ['rooms.txt']";
+    rooms
+        .edit("system.toml", r#"["python3", "{here}/model.py"]"#, table)
+        .edit(
+            "model.py",
+            "serve(Day",
+            "from names import ROOMS\nserve(Day",
+        );
+    let (code, report, stderr) = rooms.command("run", &["--faults", "none", "--time", "500ms"]);
+    assert_ne!(code, 254, "{report} {stderr}");
+
+    // Nothing but the folder of the run is left.
+    let elsewhere = tempfile::tempdir().unwrap();
+    let run = elsewhere.path().join("run");
+    fs::rename(fs::canonicalize(rooms.path("runs/latest")).unwrap(), &run).unwrap();
+    drop(rooms);
+    let verify = || json(&["verify", run.to_str().unwrap(), "--trust"]);
+    let (code, report, _) = verify();
+    assert_eq!(code, 0, "{report}");
+
+    fs::remove_file(run.join("workload/rooms/rooms.txt")).unwrap();
+    let (code, report, _) = verify();
+    let error = error_of(&report);
+    assert!(code == 254 && error.contains("rooms.txt"), "{report}");
+    assert!(
+        error.contains("`files` under [workload.booking]"),
+        "{error}"
+    );
+}
+
+#[test]
 fn the_same_seed_draws_the_same_visits() {
     let rooms = Rooms::new();
     let rooms_by_guest = |seed: &str| {

@@ -11,7 +11,7 @@ use tribunal_histories::{History, Kind, Meanings};
 
 use super::{FilePrompt, FileReport, InputFile, VerifyArgs, recorded};
 use crate::campaign::judge::own_check;
-use crate::terminal::exit::{Conclusion, read_error, usage};
+use crate::terminal::exit::{Conclusion, is_usage, read_error, usage};
 use crate::terminal::output::{shell_path, shell_words};
 use crate::workload::own::{OwnPrograms, kept};
 
@@ -27,9 +27,21 @@ pub fn programs(file: &Path, args: &VerifyArgs) -> anyhow::Result<Option<&'stati
     };
 
     if let Some(programs) = programs {
-        programs.start_model()?;
+        let started = programs.start_model();
+        started.map_err(|error| with_advice(error, file, args))?;
     }
     Ok(programs)
+}
+
+/// Adds to the failure of a program what to do if it is a run's copy, and lacks a file.
+fn with_advice(error: anyhow::Error, file: &Path, args: &VerifyArgs) -> anyhow::Error {
+    if !args.trust || !is_usage(&error) {
+        return error;
+    }
+    match kept::advise_on_failure(run_folder(file)) {
+        Some(advice) => usage(format!("{error:#}\n{advice}")),
+        None => error,
+    }
 }
 
 /// The folder that may keep programs: the one that the user named, or that of the file.
@@ -132,15 +144,17 @@ pub fn require_programs(history: &History, prompt: &FilePrompt) -> anyhow::Resul
 }
 
 /// Fails if the model has made a mistake. The next file then gets another chance.
-pub fn check_model(case: &InputFile) -> anyhow::Result<()> {
+pub fn check_model(case: &InputFile, args: &VerifyArgs) -> anyhow::Result<()> {
     let model = case.programs.and_then(OwnPrograms::model);
-    match model.and_then(|model| model.take_failure()) {
-        Some(why) => refuse!(
-            "{why}\nthis is a mistake in the model, so {} has no verdict",
-            case.file.display()
-        ),
-        None => Ok(()),
-    }
+    let Some(why) = model.and_then(|model| model.take_failure()) else {
+        return Ok(());
+    };
+
+    let file = case.file.display();
+    let error = usage(format!(
+        "{why}\nthis is a mistake in the model, so {file} has no verdict"
+    ));
+    Err(with_advice(error, &case.file, args))
 }
 
 /// The report on a history before its only checker has run.
@@ -253,7 +267,8 @@ pub fn add_check(
         return Ok(());
     };
 
-    let check = own_check::check_history(programs, &*case.full_history(args)?, args.time())?;
+    let check = own_check::check_history(programs, &*case.full_history(args)?, args.time());
+    let check = check.map_err(|error| with_advice(error, &case.file, args))?;
     if let Some(check) = check.filter(|check| check.verdict > report.verdict) {
         report.checker = check.checker;
         report.verdict = check.verdict;

@@ -263,10 +263,12 @@ def _list_operations(initial: object) -> list[Message]:
 
 
 def _imported_files() -> list[str]:
-    """The modules from the model's own folder, which the folder of a run keeps with it."""
-    folder = os.path.join(sys.path[0], "")
+    """The user's own modules, which the folder of a run keeps with the model."""
+    folders = {os.path.dirname(os.__file__), os.path.dirname(__file__)} - {sys.path[0]}
+    foreign = tuple(os.path.join(folder, "") for folder in folders)
     files = [getattr(module, "__file__", None) for module in list(sys.modules.values())]
-    return [file for file in files if file and file.startswith(folder) and "site-packages" not in file]
+    is_installed = re.compile(r"\b(site|dist)-packages\b").search
+    return [file for file in files if file and not file.startswith(foreign) and not is_installed(file)]
 
 
 # Steps

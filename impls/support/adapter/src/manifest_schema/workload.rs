@@ -27,6 +27,9 @@ pub struct WorkloadTable {
     /// Whether its own operations get the phase of pressure. By default they do if it has a model.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub pressure: Option<bool>,
+    /// Further files and folders that the programs need, and that the folder of a run keeps.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub files: Vec<WorkloadWord>,
 }
 
 impl WorkloadTable {
@@ -43,6 +46,8 @@ struct WorkloadFields {
     client: Option<Command<WorkloadWord>>,
     check: Option<Command<WorkloadWord>>,
     pressure: Option<bool>,
+    #[serde(default)]
+    files: Vec<WorkloadWord>,
 }
 
 impl TryFrom<WorkloadFields> for WorkloadTable {
@@ -54,6 +59,7 @@ impl TryFrom<WorkloadFields> for WorkloadTable {
             client,
             check,
             pressure,
+            files,
         } = fields;
         let names_history =
             |command: &Command<WorkloadWord>| command.0.iter().any(|word| word.0.contains(HISTORY));
@@ -61,7 +67,8 @@ impl TryFrom<WorkloadFields> for WorkloadTable {
         if model.is_none() && check.is_none() {
             return Err("missing field `model` or `check`, which judges the operations".to_owned());
         }
-        if model.iter().chain(&client).any(names_history) {
+        let is_in_files = files.iter().any(|file| file.0.contains(HISTORY));
+        if is_in_files || model.iter().chain(&client).any(names_history) {
             return Err(format!("expected {HISTORY} only in `check`"));
         }
         if !check.iter().all(names_history) {
@@ -81,12 +88,13 @@ impl TryFrom<WorkloadFields> for WorkloadTable {
             client,
             check,
             pressure,
+            files,
         })
     }
 }
 
 /// A word of a workload's command, as it is written. It may contain `{here}` and `{history}`.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct WorkloadWord(String);
 
 impl WorkloadWord {

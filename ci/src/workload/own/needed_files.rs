@@ -1,0 +1,193 @@
+//! Finds the files that a workload's programs need: those that a command names, those that a shell
+//! script among them names, those that a model reports, and those that the manifest lists.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::io;
+use std::path::{Component, Path, PathBuf};
+
+use tribunal_adapter::Manifest;
+
+use super::OwnPrograms;
+
+/// A listed folder with more files is probably a whole project, which every run would copy.
+const LISTED_FILES_MAX: usize = 1_000;
+
+/// A larger file is no wrapper that somebody has written.
+const SCRIPT_BYTES_MAX: u64 = 1 << 16;
+
+impl OwnPrograms {
+    /// Fails if `files` in the manifest names something that cannot be kept.
+    pub(super) fn find_listed_files(&self, manifest: &Manifest) -> Result<(), String> {
+        for path in self.listed_paths() {
+            let what = if !path.exists() {
+                format!("there is no file {}", path.display())
+            } else if !path.starts_with(&self.here) {
+                format!(
+                    "expected a path relative to this file, not {}",
+                    path.display()
+                )
+            } else {
+                continue;
+            };
+            return Err(manifest.mistake("files", what));
+        }
+        Ok(())
+    }
+
+    /// The needed files, relative to the folder of the programs. Only the beginning of a path may
+    /// have `..`. A listed folder may contain the folder of the `run`, which is left out.
+    pub(super) fn needed_files(&self, run: &Path) -> io::Result<BTreeSet<PathBuf>> {
+        let mut files = BTreeSet::new();
+        for word in self.command_words() {
+            self.add_named(&self.here.join(&word), &mut files);
+            // As in `sh -c "exec ./model"`.
+            if word.contains(' ') {
+                self.add_mentioned(&word, &self.here, &mut files);
+            }
+        }
+
+        let (run, mut listed) = (run.canonicalize()?, Vec::new());
+        for path in self.listed_paths() {
+            list_files(&path, &run, &mut listed)?;
+        }
+        files.extend(listed.iter().filter_map(|file| self.relative_path(file)));
+
+        for file in self.reported_files().filter(|file| file.is_file()) {
+            let relative = self.relative_path(file);
+            files.extend(relative.or_else(|| self.path_over_ancestor(file)));
+        }
+        Ok(files)
+    }
+
+    /// The words of all commands, with their placeholders filled.
+    fn command_words(&self) -> impl Iterator<Item = String> {
+        let commands = [&self.table.model, &self.table.client, &self.table.check];
+        let words = commands.into_iter().flatten().flat_map(|it| &it.0);
+        words.map(|word| word.fill(&self.here, Path::new("")))
+    }
+
+    fn listed_paths(&self) -> impl Iterator<Item = PathBuf> {
+        let words = self.table.files.iter();
+        words.map(|word| self.here.join(word.fill(&self.here, Path::new(""))))
+    }
+
+    /// The `files` in the replies to `hello`.
+    fn reported_files(&self) -> impl Iterator<Item = &PathBuf> {
+        let model = self.model.as_ref().map(|(program, _)| &**program);
+        let clients = self.clients.as_ref().map(|it| it.program());
+        let descriptions = model
+            .into_iter()
+            .chain(clients)
+            .flat_map(|it| it.describe());
+        descriptions.flat_map(|description| &description.files)
+    }
+
+    /// Adds a file if it exists. A shell script brings along the files that it mentions.
+    fn add_named(&self, path: &Path, files: &mut BTreeSet<PathBuf>) {
+        let Some(relative) = self.relative_path(path).filter(|_| path.is_file()) else {
+            return;
+        };
+        if files.insert(relative)
+            && let (Some(script), Some(folder)) = (read_shell_script(path), path.parent())
+        {
+            self.add_mentioned(&script, folder, files);
+        }
+    }
+
+    /// Adds the files that a script in `folder` mentions. Hidden ones may hold secrets, so they
+    /// must be listed.
+    fn add_mentioned(&self, script: &str, folder: &Path, files: &mut BTreeSet<PathBuf>) {
+        for path in possible_paths(script).filter(|path| !is_hidden(path)) {
+            self.add_named(&folder.join(path), files);
+            self.add_named(&self.here.join(path), files);
+        }
+    }
+
+    /// `None` unless the path goes through the folder of the programs. A command would not find the
+    /// copy of any other file.
+    fn relative_path(&self, path: &Path) -> Option<PathBuf> {
+        let mut relative = PathBuf::new();
+        for component in path.strip_prefix(&self.here).ok()?.components() {
+            match component {
+                Component::CurDir => {}
+                Component::ParentDir if relative.file_name().is_some() => drop(relative.pop()),
+                _ => relative.push(component),
+            }
+        }
+        Some(relative)
+    }
+
+    /// The way to a file over a common folder, such as `../lib/names.py`. `None` if that is the root.
+    fn path_over_ancestor(&self, file: &Path) -> Option<PathBuf> {
+        let (here, file) = (self.here.canonicalize().ok()?, file.canonicalize().ok()?);
+        let mut upwards = PathBuf::new();
+        for ancestor in here.ancestors().filter(|it| it.parent().is_some()) {
+            if let Ok(downwards) = file.strip_prefix(ancestor) {
+                return Some(upwards.join(downwards));
+            }
+            upwards.push("..");
+        }
+        None
+    }
+}
+
+/// Adds a file, or the visible files within a folder.
+fn list_files(path: &Path, run: &Path, files: &mut Vec<PathBuf>) -> io::Result<()> {
+    if path.is_file() {
+        files.push(path.to_owned());
+    }
+    if files.len() > LISTED_FILES_MAX {
+        return Err(io::Error::other(format!(
+            "`files` in the manifest has more than {LISTED_FILES_MAX} files; list only those that \
+             the workload needs"
+        )));
+    }
+    if !path.is_dir() {
+        return Ok(());
+    }
+
+    for entry in fs::read_dir(path)? {
+        let inner = entry?.path();
+        let holds_run = inner.canonicalize().is_ok_and(|it| run.starts_with(it));
+        if !holds_run && !is_hidden(&inner) {
+            list_files(&inner, run, files)?;
+        }
+    }
+    Ok(())
+}
+
+fn is_hidden(path: &Path) -> bool {
+    let name = path.file_name().unwrap_or_default();
+    name.as_encoded_bytes().starts_with(b".")
+}
+
+fn read_shell_script(path: &Path) -> Option<String> {
+    if fs::metadata(path).ok()?.len() > SCRIPT_BYTES_MAX {
+        return None;
+    }
+    let text = fs::read_to_string(path).ok()?;
+
+    let interpreter = text.lines().next()?.strip_prefix("#!").unwrap_or_default();
+    let has_shell = interpreter.split(' ').any(|word| word.ends_with("sh"));
+    if has_shell || path.extension().is_some_and(|it| it == "sh") {
+        return Some(text);
+    }
+    None
+}
+
+/// Every word of a script, and each of its endings after a slash: `$HERE/bin/model` may mean
+/// `bin/model`.
+fn possible_paths(script: &str) -> impl Iterator<Item = &Path> {
+    let is_separator = |letter: char| !letter.is_alphanumeric() && !"./_-+".contains(letter);
+    let lines = script
+        .lines()
+        .filter(|it| !it.trim_start().starts_with('#'));
+    let words = lines.flat_map(move |line| line.split(is_separator));
+
+    let endings = words.flat_map(|word| {
+        let after_slashes = word.match_indices('/').map(|(at, _)| &word[at + 1..]);
+        after_slashes.chain([word])
+    });
+    endings.map(Path::new).filter(|path| path.is_relative())
+}
