@@ -133,7 +133,10 @@ fn a_run_keeps_what_a_wrapper_needs_and_says_what_is_missing() {
     fs::create_dir(rooms.path("../lib")).unwrap();
     for (name, text) in [
         ("wrapper.sh", "exec sh \"$(dirname \"$0\")/inner.sh\""),
-        ("inner.sh", "PYTHONPATH=../lib:$PYTHONPATH exec python3 model.py"),
+        (
+            "inner.sh",
+            "PYTHONPATH=../lib:$PYTHONPATH exec python3 model.py",
+        ),
         (
             "../lib/names.py",
             "ROOMS = open('rooms.txt').read().split()",

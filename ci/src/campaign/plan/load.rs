@@ -132,7 +132,7 @@ impl LoadPlan {
         if self.pressure.0.is_zero() {
             return 0;
         }
-        variety::clients_under_pressure(self.keys)
+        variety::clients_under_pressure(self.keys, self.workload)
     }
 
     /// Creates the source of the operations of one run.

@@ -20,6 +20,10 @@ const CLIENTS_UNDER_PRESSURE: u16 = 48;
 /// With more clients on one key, the search for an order of their operations can take very long.
 const CLIENTS_PER_KEY_MAX: u16 = 8;
 
+/// The steps of a model are far slower. With 8 clients for each key, the queue in `docs/examples`
+/// took ten times as long to check.
+const OWN_CLIENTS_PER_KEY_MAX: u16 = 4;
+
 pub fn choose_sizes(
     asked: Option<Sizes>,
     info: &SystemInfo,
@@ -83,8 +87,13 @@ fn has_pressure_by_default(info: &SystemInfo, workload: &WorkloadInfo) -> bool {
 }
 
 /// The number of clients that race for this many keys.
-pub fn clients_under_pressure(keys: u16) -> u16 {
-    CLIENTS_UNDER_PRESSURE.min(keys.saturating_mul(CLIENTS_PER_KEY_MAX))
+pub fn clients_under_pressure(keys: u16, workload: &WorkloadInfo) -> u16 {
+    let per_key = if workload.has_own_operations() {
+        OWN_CLIENTS_PER_KEY_MAX
+    } else {
+        CLIENTS_PER_KEY_MAX
+    };
+    CLIENTS_UNDER_PRESSURE.min(keys.saturating_mul(per_key))
 }
 
 /// Whether a run may have more clients and operations than the user has asked for.
