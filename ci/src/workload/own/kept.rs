@@ -123,6 +123,15 @@ pub fn read(run: &Path) -> anyhow::Result<Option<&'static OwnPrograms>> {
 /// The advice for a failure of the programs that a run has kept, which may lack a file.
 pub fn advise_on_failure(run: &Path) -> Option<String> {
     let kept = KeptWorkload::read(run).ok()??;
+    if let Some(file) = read(run).ok()??.missing_outside_file() {
+        return Some(format!(
+            "{} is missing, and a run keeps no file with an absolute path. Name the program in its \
+             new place with --model or --check. To keep it with later runs, write its path \
+             relative to the manifest",
+            shell_path(&file)
+        ));
+    }
+
     let copy = shell_path(&kept.folder(run));
     let original = match &kept.from {
         Some(folder) => shell_path(Path::new(folder)),

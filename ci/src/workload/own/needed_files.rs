@@ -60,6 +60,12 @@ impl OwnPrograms {
         Ok(files)
     }
 
+    /// A file that a command names by its absolute path, and that does not exist.
+    pub(super) fn missing_outside_file(&self) -> Option<PathBuf> {
+        let mut paths = self.command_words().map(PathBuf::from);
+        paths.find(|path| path.is_absolute() && !path.starts_with(&self.here) && !path.exists())
+    }
+
     /// The words of all commands, with their placeholders filled.
     fn command_words(&self) -> impl Iterator<Item = String> {
         let commands = [&self.table.model, &self.table.client, &self.table.check];
