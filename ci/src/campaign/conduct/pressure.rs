@@ -24,7 +24,11 @@ pub async fn apply(load: &LoadPlan, seed: u64, run: &Arc<RunState>) -> anyhow::R
     };
     let all = Vec::from_iter(0..load.clients_under_pressure().into());
     let mut workers = Workers::spawn(run, &all, pace);
-    sleep(load.pressure.0).await;
+    tokio::select! {
+        () = sleep(load.pressure.0) => {}
+        // The load then ends the run at once.
+        () = run.await_own_failure() => {}
+    }
 
     workers.stop();
     workers.join().await?;
