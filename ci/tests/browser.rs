@@ -201,6 +201,47 @@ mod needs_browser {
         }
     }
 
+    #[test]
+    #[ignore = "needs a browser: run by .ci/run"]
+    fn services_have_a_map_and_their_logs_stay_text() {
+        let run = tempfile::tempdir().unwrap();
+        let write = |file: &str, text: &str| fs::write(run.path().join(file), text).unwrap();
+        fs::create_dir_all(run.path().join("nodes/db")).unwrap();
+        write("history.jsonl", HEADER);
+        write("nodes/db/log", "<i>reset</i>\n");
+        write("nodes/db/log-times", "1100 13 log\n");
+
+        let says = "db's answers to app-1 were lost";
+        let fault =
+            serde_json::json!({ "id": 0, "says": says, "from_ms": 1_000, "until_ms": 2_000 });
+        let around = serde_json::json!({ "close_times": [[900, 2_000]], "faults": [fault], "log_lines": [] });
+        let verdict = serde_json::json!({
+            "system": "shop", "seed": 1, "verdict": "invalid", "began_unix_ms": 0,
+            "services": [
+                { "name": "db", "nodes": ["db"] },
+                { "name": "<i>", "nodes": ["<i>"], "depends_on": ["db"], "once": true },
+                { "name": "app", "nodes": ["app-1", "app-2"], "clients": true },
+            ],
+            // A circle must not keep the map from being drawn.
+            "edges": [{ "from": "app", "to": "db" }, { "from": "db", "to": "app" }],
+            "faults": [{
+                "id": 0, "fault": "lost-answers", "targets": ["app-1->db"], "outcome": "installed",
+                "effective": true, "began_ns": 1_000_000_000,
+            }],
+            "checks": [{ "checker": "linearizability", "verdict": "invalid", "circumstances": around }],
+        });
+        write("verdict.json", &verdict.to_string());
+
+        let (_, told, _) = json(&["report", run.path().to_str().unwrap()]);
+        let (document, complaints) = opened(&at(Path::new(told["page"].as_str().unwrap())), 1280);
+        assert_eq!(complaints, [""; 0]);
+        let marked_edge = "closest\"><title>app-&gt;db: lost-answers</title>";
+        assert!(document.contains(marked_edge), "{document}");
+        let merged = document.split("id=\"merged\"").nth(1).unwrap();
+        let [fault, line] = [says, "&lt;i&gt;reset"].map(|text| merged.find(text).unwrap());
+        assert!(fault < line && !document.contains("<i>reset"), "{merged}");
+    }
+
     /// The page of a history with a pause, a write, a restart, and a read that misses the write.
     /// Each operation is given as the fields of its invocation and of its completion.
     fn page_of_lost_write(folder: &Path, write: &str, [read, answer]: [&str; 2]) -> String {

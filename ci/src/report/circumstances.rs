@@ -21,7 +21,7 @@ pub struct Circumstances {
     /// From the first operation of the witness until the violation.
     pub from_ms: LogTime,
     pub until_ms: LogTime,
-    /// Set if the witness is a single read. The time begins with the changes of its key then.
+    /// Set if the wrong read waits for work in the background. The time begins with the changes of its key then.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub changes: Option<ChangedKey>,
     /// The times of the operations and of the likeliest fault, each from and until.
@@ -86,6 +86,11 @@ impl Room {
         faults: 2,
         log_lines: 3,
     };
+    /// Enough for a line of each service of a usual stack.
+    pub const FOR_SERVICES: Room = Room {
+        faults: 3,
+        log_lines: 6,
+    };
     pub const VERBOSE: Room = Room {
         faults: 10,
         log_lines: 20,
@@ -105,11 +110,11 @@ impl Circumstances {
             count => plural(count, "fault"),
         };
         let (from, until) = (seconds(self.from_ms), seconds(self.until_ms));
+        let order = match self.faults.len() {
+            0 | 1 => "",
+            _ => ", the likeliest cause first",
+        };
         let Some(changes) = &self.changes else {
-            let order = match self.faults.len() {
-                0 | 1 => "",
-                _ => ", the likeliest cause first",
-            };
             return format!("{faults} from {from} until the violation at {until}{order}");
         };
 
@@ -119,14 +124,17 @@ impl Circumstances {
             .map(|key| format!("key {}", brief(key)));
         let key = key.unwrap_or_else(|| "the object".to_owned());
         let last = seconds(changes.until_ms);
-        let order = match self.faults.len() {
-            0 | 1 => "",
-            _ => ", the closest to the changes first",
-        };
         format!("{key} changed from {from} to {last}, and was wrong at {until}; {faults}{order}")
     }
 
-    /// Empty if there is neither a fault nor a line.
+    pub fn line_heading(&self) -> &'static str {
+        if self.log_lines.iter().any(|line| line.is_close) {
+            return "the rarest log lines from those seconds";
+        }
+        "no node logged anything then; the rarest other lines before the violation"
+    }
+
+    /// Empty if there is nothing to show.
     pub fn lines(&self, hosts: &Hosts, room: Room, width: usize) -> Vec<String> {
         if self.faults.is_empty() && self.log_lines.is_empty() {
             return Vec::new();
@@ -169,13 +177,12 @@ impl Circumstances {
         let Some(name_width) = names.iter().map(|name| name.chars().count()).max() else {
             return Vec::new();
         };
-        let mut rows = vec![match &self.partial_logs[..] {
-            [] => "the rarest log lines from those seconds:".to_owned(),
-            nodes => format!(
-                "the rarest log lines from those seconds (only parts were read of {}):",
-                joined(nodes, ", ")
-            ),
-        }];
+        let mut heading = self.line_heading().to_owned();
+        if !self.partial_logs.is_empty() {
+            let nodes = joined(&self.partial_logs, ", ");
+            heading += &format!(" (only parts were read of {nodes})");
+        }
+        let mut rows = wrap_beside("", &(heading + ":"), width);
         for (line, name) in shown.iter().zip(names) {
             let label = format!("{:>9}  {name:name_width$}  ", seconds(line.at_ms));
             let repeats = match line.count {
@@ -193,7 +200,7 @@ impl RareLine {
     /// `app-1`, or `app-1 +2` if two other nodes wrote such lines too.
     fn writers(&self, hosts: &Hosts) -> String {
         let first = hosts.label(self.nodes.first().map_or("", String::as_str));
-        let first = cut(&first, NODE_WIDTH_MAX);
+        let first = cut_name(&first, NODE_WIDTH_MAX);
         match self.nodes.len() {
             0 | 1 => first,
             count => format!("{first} +{}", count - 1),
@@ -213,4 +220,14 @@ pub fn cut(text: &str, width: usize) -> String {
     }
     let kept = text.chars().take(width.saturating_sub(1));
     kept.chain(['…']).collect()
+}
+
+/// Cuts the middle out of a name, since the nodes of a service, and its edges, differ at the end.
+pub fn cut_name(name: &str, width: usize) -> String {
+    let length = name.chars().count();
+    if length <= width {
+        return name.to_owned();
+    }
+    let end = name.chars().skip(length - width / 2);
+    cut(name, width - width / 2) + &String::from_iter(end)
 }

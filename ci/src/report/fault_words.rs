@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use tribunal_histories::Value;
 use tribunal_histories::faults::FaultSpan;
-use tribunal_nemesis::{FaultKind, FaultReport, Shape, parse_node};
+use tribunal_nemesis::{FaultKind, FaultReport, ServiceEdge, Shape, parse_node};
 
 /// The fact with the links between nodes on which a fault on an edge had an effect.
 const LINKS: &str = "links";
@@ -19,7 +19,7 @@ pub struct FaultOutline {
 
 /// Returns the caller and the callee, if a target is an edge.
 pub fn ends_of(target: &str) -> Option<(&str, &str)> {
-    target.split_once("->")
+    target.split_once(ServiceEdge::ARROW)
 }
 
 impl FaultOutline {
@@ -56,6 +56,12 @@ impl FaultOutline {
 
     pub fn is_on_edge(&self) -> bool {
         self.targets.iter().any(|target| ends_of(target).is_some())
+    }
+
+    /// The nodes that it hit. Of an edge, that is the caller.
+    pub fn nodes_and_callers(&self) -> impl Iterator<Item = &str> {
+        let targets = self.targets.iter();
+        targets.map(|target| ends_of(target).map_or(target.as_str(), |(caller, _)| caller))
     }
 
     /// A clause that begins with a name, or with `the`.

@@ -8,7 +8,7 @@ use super::note::NoteText;
 use super::run::{Check, RunReport};
 use super::run_text::{self, Warning};
 use crate::terminal::exit::Conclusion;
-use crate::terminal::output::{self, SUMMARY_HEIGHT, Screen, wrap_beside};
+use crate::terminal::output::{self, Detail, SUMMARY_HEIGHT, Screen, wrap_beside};
 use crate::terminal::units::HumanTime;
 
 /// The parts of a report in their order, as lines that fit the width.
@@ -46,8 +46,13 @@ impl RunScreen {
         }
         blocks.push(checker_lines(report, width));
         blocks.extend(run_text::figure_tables(report).map(|table| split_lines(&table)));
-        blocks.extend(run_text::evidence(report).map(|shown| split_lines(&shown)));
-        blocks.push(run_text::circumstances(report, Room::FOR_NODES));
+        blocks.extend(run_text::evidence(report, Detail::Summary).map(|shown| split_lines(&shown)));
+        let room = if report.services.is_empty() {
+            Room::FOR_NODES
+        } else {
+            Room::FOR_SERVICES
+        };
+        blocks.push(run_text::circumstances(report, room));
         blocks.retain(|block| !block.is_empty());
 
         let mut verdict = output::wrap_line(&figures(report), width);

@@ -14,7 +14,7 @@ use super::circumstances::Room;
 use super::counts::{Latencies, OUTAGE, OpCounts};
 use super::note::NoteText;
 use super::run::{CheckTable, RunNote, RunReport};
-use crate::terminal::output::{self, Screen, joined};
+use crate::terminal::output::{self, Detail, Screen, joined};
 use crate::terminal::units::HumanTime;
 
 /// The width of the fault table without the column for evidence.
@@ -55,7 +55,7 @@ pub fn show(report: &RunReport) -> String {
     for part in parts.iter().filter(|part| !part.is_empty()) {
         let _ = writeln!(text, "{part}\n");
     }
-    for shown in evidence(report) {
+    for shown in evidence(report, Detail::Full) {
         let _ = writeln!(text, "{shown}\n");
     }
     let leads = circumstances(report, Room::VERBOSE);
@@ -106,9 +106,19 @@ pub fn figure_tables(report: &RunReport) -> impl Iterator<Item = String> {
 }
 
 /// The witness of each checker that has one, below a heading.
-pub fn evidence(report: &RunReport) -> impl Iterator<Item = String> {
-    report.checks.iter().filter_map(|check| {
-        let shown = check.shown.as_ref()?.trim_end();
+pub fn evidence(report: &RunReport, detail: Detail) -> impl Iterator<Item = String> {
+    report.checks.iter().filter_map(move |check| {
+        let mut shown = check.shown.as_ref()?.trim_end();
+        // For missing work in the background, the drawing has only final reads, which would push the
+        // leads off the screen. Its last paragraph lists the failing keys, if there are several.
+        let changes = check
+            .circumstances
+            .iter()
+            .find_map(|it| it.changes.as_ref());
+        if let Some(changes) = changes.filter(|_| detail == Detail::Summary) {
+            let keys = shown.rsplit("\n\n").next();
+            shown = keys.filter(|_| changes.failing_keys > 1).unwrap_or("");
+        }
         let says = check.says.as_ref().map(|says| report.hosts.label_in(says));
         let says = says.map(|says| format!("{says}\n"));
         let says = says.unwrap_or_default();

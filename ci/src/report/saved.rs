@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Deserializer, Serialize};
+use serde::{Deserialize, Deserializer};
 use serde_json::Value as Json;
 use tribunal_nemesis::Outcome;
 
@@ -22,6 +22,7 @@ use super::hosts::Hosts;
 use super::phase::Phase;
 use super::run::Leadership;
 use super::saved_path::SavedProperty;
+use super::stack::ServiceReport;
 use super::witness::WitnessFields;
 use crate::terminal::exit::Conclusion;
 
@@ -49,7 +50,7 @@ pub struct SavedReport {
     #[serde(deserialize_with = "or_default")]
     pub hosts: Hosts,
     #[serde(deserialize_with = "or_default")]
-    pub services: Vec<SavedService>,
+    pub services: Vec<ServiceReport>,
     #[serde(deserialize_with = "or_default")]
     pub workload: String,
     pub began_unix_ms: Option<u64>,
@@ -104,15 +105,6 @@ pub struct SavedCheck {
     pub circumstances: Option<Circumstances>,
     /// The crash that left the disk.
     crash: Option<String>,
-}
-
-#[derive(Clone, Debug, Default, Deserialize, Serialize)]
-#[serde(default)]
-pub struct SavedService {
-    pub name: String,
-    pub nodes: Vec<String>,
-    /// Whether it only prepares the others, and then exits.
-    pub once: bool,
 }
 
 /// A fault. Its kind stays text, because it may come from a manifest that is gone.

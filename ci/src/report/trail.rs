@@ -19,9 +19,12 @@ use super::node_logs::merge_ranges;
 /// Nanoseconds since the history began. One that has no end lasts until `u64::MAX`.
 pub type Span = Range<u64>;
 
-/// A system may work on a request for about this long after its answer: it syncs, replicates, or
-/// takes it from a queue. A fault that comes this much later counts half.
+/// A system may work on a request for about this long after its answer: it syncs or replicates it. A
+/// fault that comes this much later counts half.
 const AFTERMATH_NS: u64 = 500_000_000;
+
+/// The same for work in the background, which waits in a queue first.
+const BACKGROUND_NS: u64 = 1_000_000_000;
 
 /// A violation that is a single moment is searched this far back, which covers a usual timeout.
 const LOOK_BACK_NS: u64 = 2_000_000_000;
@@ -32,9 +35,15 @@ const LOOK_BACK_NS: u64 = 2_000_000_000;
 /// of these outweighs any fault that was merely close.
 const LOSS_WEIGHT: f64 = 1.5;
 
-/// The weight of a crash if no lost change explains the answer, and of any fault that comes right
-/// before the wrong answer.
+/// The weight of a fault that comes right before the wrong answer, and of one on the calls of a node
+/// that has served the operations.
 const HINT_WEIGHT: f64 = 0.3;
+
+/// The factor for a fault that hits only nodes with clients, if work in the background is missing.
+const FOREGROUND_FACTOR: f64 = 0.3;
+
+/// The logs of this many faults matter, if several may have lost work in the background.
+const LIKELY_FAULTS_MAX: usize = 3;
 
 /// The factor for a fault after which the same request still got a right answer.
 const CLEARED_FACTOR: f64 = 0.25;
@@ -48,8 +57,10 @@ pub struct Trail {
     wrong: Span,
     /// The invocation of the last equal request that the same node answered correctly.
     last_right: u64,
-    /// Set if the proof is one read that is wrong in every state, or one that waits for work in the
-    /// background. Then the trail has the changes of the key.
+    /// The nodes that have served the operations.
+    serving_nodes: BTreeSet<String>,
+    /// Set if the wrong read waits for work in the background. Its proof does not say which work is
+    /// missing, so the trail has all changes of the key.
     pub changes: Option<KeyChanges>,
 }
 
@@ -85,6 +96,7 @@ impl Trail {
             window,
             wrong: until..until,
             last_right: 0,
+            serving_nodes: BTreeSet::new(),
             changes: None,
         }
     }
@@ -101,6 +113,7 @@ impl Trail {
             wrong: operations.pop()?,
             operations,
             last_right: 0,
+            serving_nodes: BTreeSet::new(),
             changes: None,
         })
     }
@@ -113,121 +126,158 @@ impl Trail {
         let refuted = witness.refuted.as_ref()?.invoked;
         let refuted = *on_key.iter().find(|it| it.invoked == refuted)?;
 
-        let is_alone = witness.needed.len() == 1 && !is_change(witness, refuted);
-        let is_alone = is_alone || is_eventual(witness, &refuted.f);
-        let listed = witness.needed.iter().chain(&witness.optional);
-        let listed: BTreeSet<u64> = listed.map(|it| it.invoked).collect();
-        let is_in_trail = |it: &Operation| match witness.needed.len() {
-            _ if is_alone => is_change(witness, it),
-            // A proof that is too large to list covers its whole window.
-            0 => it.invoked >= witness.window.first && is_change(witness, it),
-            _ => listed.contains(&it.invoked),
-        };
-        let others = on_key.iter().filter(|it| it.invoked != refuted.invoked);
-        let in_trail = others.filter(|it| is_in_trail(it));
-        let operations: Vec<Span> = in_trail.map(|it| span_of(history, it)).collect();
+        let is_eventual = is_eventual(witness, &refuted.f);
+        let mut others = on_key.clone();
+        others.retain(|it| it.invoked != refuted.invoked);
+        others.retain(in_trail_of(witness, is_eventual));
+        let operations: Vec<Span> = others.iter().map(|it| span_of(history, it)).collect();
 
         let wrong = span_of(history, refuted);
         let earlier = hull(&operations);
         let from = earlier.as_ref().map_or(wrong.start, |time| time.start);
-        let changes = earlier.filter(|_| is_alone).map(|time| KeyChanges {
-            key: witness.key.clone(),
-            time,
-            of_failing_keys: changes_by_key(history, &all, witness, failing_keys),
-        });
-        // The earlier answers to an eventual read may be just as wrong.
-        let last_right = last_right_answer(&on_key, refuted).filter(|_| !is_alone);
-        Some(Trail {
+        let served = others.iter().chain([&refuted]);
+        let serving_nodes = served.flat_map(|it| it.node.clone()).collect();
+        let mut trail = Trail {
             window: from.min(wrong.start)..wrong.end,
             operations,
             wrong,
-            last_right: last_right.map_or(0, |it| time_at(history, it)),
-            changes,
-        })
+            last_right: 0,
+            serving_nodes,
+            changes: None,
+        };
+
+        // The earlier answers to an eventual read may be just as wrong.
+        if is_eventual {
+            trail.serving_nodes = all.iter().flat_map(|it| it.node.clone()).collect();
+            trail.changes = earlier.map(|time| KeyChanges {
+                key: witness.key.clone(),
+                time,
+                of_failing_keys: changes_by_key(history, &all, witness, failing_keys),
+            });
+        } else if let Some(invoked) = last_right_answer(&on_key, refuted) {
+            trail.last_right = time_at(history, invoked);
+        }
+        Some(trail)
     }
 
-    /// Returns the faults in the window, and those close to other failing keys. The likeliest cause
-    /// comes first, and the later one of two that are equally likely.
+    /// Returns the faults that may have caused the violation. The likeliest comes first, and the later
+    /// one of two that are equally likely.
     pub fn rank(&self, faults: Vec<TimedFault>) -> Vec<RankedFault> {
-        let mut ranked = Vec::new();
-        for fault in faults.into_iter().rev() {
-            let failing_keys = self.count_failing_keys(&fault.time);
-            let is_inside = overlaps(&fault.time, &self.window);
-            if !is_inside && failing_keys == 0 {
-                continue;
-            }
+        let unranked = faults.into_iter().rev().map(|fault| RankedFault {
+            fault,
+            weight: 0.0,
+            failing_keys: 0,
+        });
+        let mut ranked: Vec<RankedFault> = unranked.collect();
 
-            let own = if is_inside { self.weigh(&fault) } else { 0.0 };
-            let all_keys = self.changes.as_ref().map(|it| it.of_failing_keys.len());
-            let share = failing_keys as f64 / all_keys.unwrap_or(0).max(1) as f64;
-            ranked.push(RankedFault {
-                fault,
-                weight: own + share,
-                failing_keys,
-            });
+        match &self.changes {
+            Some(changes) => {
+                for of_key in &changes.of_failing_keys {
+                    self.share_blame(of_key, &mut ranked);
+                }
+            }
+            None => {
+                for it in &mut ranked {
+                    it.weight = self.weigh(&it.fault);
+                }
+            }
         }
+
+        ranked.retain(|it| it.failing_keys > 0 || overlaps(&it.fault.time, &self.window));
         ranked.sort_by(|one, other| other.weight.total_cmp(&one.weight));
         ranked
     }
 
     fn weigh(&self, fault: &TimedFault) -> f64 {
-        let (time, kind) = (&fault.time, fault.outline.kind());
-        let is_crash = kind.is_some_and(FaultKind::ends_processes);
-        let mut weight = closeness(time, &self.operations);
-        if self.changes.is_some() {
-            return weight + if is_crash { HINT_WEIGHT } else { 0.0 };
+        let (time, outline) = (&fault.time, &fault.outline);
+        let mut weight = closeness(time, &self.operations, AFTERMATH_NS);
+        if overlaps(time, &self.wrong) {
+            weight = 1.0;
         }
 
-        let may_repeat = kind == Some(FaultKind::LostAnswers) || fault.outline.is_on_edge();
+        let may_repeat = outline.kind() == Some(FaultKind::LostAnswers) || outline.is_on_edge();
         let hits_operation = self.operations.iter().any(|it| overlaps(time, it));
-        if is_crash || may_repeat && hits_operation {
+        if fault.is_crash() || may_repeat && hits_operation {
             weight += LOSS_WEIGHT;
-        }
-        if overlaps(time, &self.wrong) {
-            weight = weight.max(1.0);
         }
         if self.operations.iter().all(|it| it.start < time.end) {
             weight += HINT_WEIGHT;
         }
+        let is_serving = |node: &str| self.serving_nodes.contains(node);
+        if outline.is_on_edge() && outline.nodes_and_callers().any(is_serving) {
+            weight += 2.0 * HINT_WEIGHT;
+        }
+
         if time.end < self.last_right {
             weight *= CLEARED_FACTOR;
         }
         weight
     }
 
-    fn count_failing_keys(&self, fault: &Span) -> usize {
-        let keys = self.changes.iter().flat_map(|it| &it.of_failing_keys);
-        keys.filter(|it| closeness(fault, it) >= 0.5).count()
+    /// Divides the one vote of a failing key among the faults. So a key that changed for a moment says
+    /// more than one that met every fault of the run.
+    fn share_blame(&self, changes: &[Span], faults: &mut [RankedFault]) {
+        let mut shares = Vec::new();
+        for it in faults.iter_mut() {
+            // A crash cannot lose the work for a later change.
+            let Span { start, end } = it.fault.time;
+            let time = start..if it.fault.is_crash() { start } else { end };
+            let closeness = closeness(&time, changes, BACKGROUND_NS);
+            it.failing_keys += usize::from(closeness >= 0.5);
+
+            let is_serving = |node: &str| self.serving_nodes.contains(node);
+            let is_in_foreground = it.fault.outline.nodes_and_callers().all(is_serving);
+            let factor = if is_in_foreground {
+                FOREGROUND_FACTOR
+            } else {
+                1.0
+            };
+            // The square keeps many distant faults from outweighing a close one.
+            shares.push(factor * closeness * closeness);
+        }
+
+        let sum = shares.iter().sum::<f64>().max(f64::MIN_POSITIVE);
+        for (it, share) in faults.iter_mut().zip(shares) {
+            it.weight += share / sum;
+        }
     }
 
-    /// The times whose log lines matter most: the operations since the last right answer, and the
-    /// likeliest fault.
-    pub fn close_times(&self, likeliest: Option<&RankedFault>) -> Vec<Span> {
-        let mut times = self.operations.clone();
-        times.retain(|time| time.end >= self.last_right);
-        if self.changes.is_none() {
-            times.push(self.wrong.clone());
+    /// The first of the ranked faults, if more than its place in the window points to it.
+    pub fn likeliest<'a>(&self, ranked: &'a [RankedFault]) -> Option<&'a RankedFault> {
+        ranked.first().filter(|first| match self.changes {
+            Some(_) => first.failing_keys > 0,
+            None => first.weight >= HINT_WEIGHT,
+        })
+    }
+
+    /// The times whose log lines matter most: those of the likeliest fault, and of the operations since
+    /// the last right answer.
+    pub fn close_times(&self, ranked: &[RankedFault]) -> Vec<Span> {
+        let likeliest = self.likeliest(ranked);
+        let mut times = Vec::new();
+        if let Some(first) = likeliest.filter(|_| self.changes.is_some()) {
+            // A key may change during the whole run, so only faults can narrow the search.
+            let best = ranked.iter().take(LIKELY_FAULTS_MAX);
+            let likely = best.filter(|it| it.weight >= first.weight / 2.0);
+            times.extend(likely.map(|it| it.fault.time.clone()));
+        } else {
+            let all = self.operations.iter().chain([&self.wrong]);
+            let recent = all.filter(|time| time.end >= self.last_right);
+            times.extend(recent.map(|time| time.start..time.end.saturating_add(AFTERMATH_NS)));
+            times.extend(likeliest.map(|it| it.fault.time.clone()));
         }
-        let likeliest = likeliest.filter(|it| it.is_likely());
-        times.extend(likeliest.map(|it| it.fault.time.clone()));
 
         // A line that comes after the violation cannot show its cause.
-        let with_aftermath = |time: &Span| {
-            let end = time.end.saturating_add(AFTERMATH_NS);
-            time.start..end.min(self.window.end)
-        };
-        merge_ranges(times.iter().map(with_aftermath).collect())
-    }
-}
-
-impl RankedFault {
-    /// Whether anything but its place in the window points to it.
-    pub fn is_likely(&self) -> bool {
-        self.weight >= HINT_WEIGHT
+        let until_violation = |time: Span| time.start..time.end.min(self.window.end);
+        merge_ranges(times.into_iter().map(until_violation).collect())
     }
 }
 
 impl TimedFault {
+    fn is_crash(&self) -> bool {
+        self.outline.kind().is_some_and(FaultKind::ends_processes)
+    }
+
     pub fn all_of_run(faults: &[FaultReport]) -> Vec<TimedFault> {
         let effective = faults.iter().filter(|fault| fault.effective);
         let timed = effective.map(|fault| TimedFault {
@@ -280,16 +330,30 @@ fn overlaps(one: &Span, other: &Span) -> bool {
 }
 
 /// 1 for a fault during one of the operations, and less the later it comes after one.
-fn closeness(fault: &Span, operations: &[Span]) -> f64 {
+fn closeness(fault: &Span, operations: &[Span], half_life_ns: u64) -> f64 {
     let before = operations.iter().filter(|it| it.start <= fault.end);
     let gap = before.map(|it| fault.start.saturating_sub(it.end)).min();
-    gap.map_or(0.0, |gap| 1.0 / (1.0 + gap as f64 / AFTERMATH_NS as f64))
+    gap.map_or(0.0, |gap| 1.0 / (1.0 + gap as f64 / half_life_ns as f64))
 }
 
 /// Whether the operation with this name is a read that is repeated after the heal.
 pub fn is_eventual(witness: &Witness, f: &str) -> bool {
     let operation = witness.spec.model().and_then(|model| model.operation(f));
     operation.is_some_and(|it| it.access == Access::Eventually)
+}
+
+/// Selects the operations of the proof, or the changes of the key if the proof names none.
+fn in_trail_of(witness: &Witness, is_eventual: bool) -> impl Fn(&&Operation) -> bool {
+    let listed = witness.needed.iter().chain(&witness.optional);
+    let listed: BTreeSet<u64> = listed.map(|it| it.invoked).collect();
+    move |operation| match listed.len() {
+        // A proof that is too large to list covers its whole window.
+        0 if !is_eventual => {
+            operation.invoked >= witness.window.first && is_change(witness, operation)
+        }
+        2.. if !is_eventual => listed.contains(&operation.invoked),
+        _ => is_change(witness, operation),
+    }
 }
 
 /// Whether an operation may have changed its key.
@@ -325,4 +389,77 @@ fn last_right_answer(on_key: &[&Operation], refuted: &Operation) -> Option<u64> 
             && it.completed.is_some_and(|at| at < refuted.invoked)
     };
     on_key.iter().rfind(is_right).map(|it| it.invoked)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn seconds(time: Range<f64>) -> Span {
+        (time.start * 1e9) as u64..(time.end * 1e9) as u64
+    }
+
+    /// The ids of the faults of one run, the likeliest first.
+    fn ranked(trail: &Trail) -> Vec<u64> {
+        let all = [
+            ("pause", "db", 0.1..0.5),
+            ("kill", "cache", 1.6..3.0),
+            ("lost-answers", "app->db", 4.1..5.0),
+            ("kill", "db", 9.0..10.0),
+        ];
+        let reports = all.into_iter().zip(0..).map(|((kind, target, time), id)| {
+            let time = seconds(time);
+            let fault = json!({
+                "id": id, "fault": kind, "targets": [target], "outcome": "installed",
+                "effective": true, "healed": true, "evidence": { "says": "", "facts": {} },
+                "began_ns": time.start, "healed_ns": time.end,
+            });
+            serde_json::from_value(fault).unwrap()
+        });
+        let ranked = trail.rank(TimedFault::all_of_run(&Vec::from_iter(reports)));
+        ranked.iter().flat_map(|it| it.fault.id).collect()
+    }
+
+    /// A change at 1 s, one more at this time, and a wrong read at 20 s.
+    fn trail(second_change: Range<f64>) -> Trail {
+        Trail {
+            window: seconds(1.0..20.1),
+            operations: vec![seconds(1.0..1.1), seconds(second_change)],
+            wrong: seconds(20.0..20.1),
+            last_right: 0,
+            serving_nodes: BTreeSet::new(),
+            changes: None,
+        }
+    }
+
+    #[test]
+    fn a_crash_comes_first_unless_answers_were_lost_during_a_change() {
+        assert_eq!(ranked(&trail(3.9..4.0)), [1, 3, 2]);
+        assert_eq!(ranked(&trail(4.2..4.4)), [2, 1, 3]);
+
+        let with_right_answer = Trail {
+            last_right: seconds(3.5..3.5).start,
+            ..trail(3.9..4.0)
+        };
+        assert_eq!(ranked(&with_right_answer), [3, 2, 1]);
+    }
+
+    #[test]
+    fn missing_work_is_blamed_on_a_fault_after_the_changes_and_behind_the_clients() {
+        let mut trail = trail(3.9..4.0);
+        let other_key = vec![seconds(2.5..2.6)];
+        trail.changes = Some(KeyChanges {
+            key: None,
+            time: seconds(1.0..4.0),
+            of_failing_keys: vec![trail.operations.clone(), other_key],
+        });
+        // The other key changed while the cache was dead already.
+        assert_eq!(ranked(&trail), [2, 1, 3]);
+
+        trail.changes.as_mut().unwrap().of_failing_keys.pop();
+        trail.serving_nodes.insert("app".to_owned());
+        assert_eq!(ranked(&trail), [1, 2, 3]);
+    }
 }

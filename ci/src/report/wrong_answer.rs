@@ -29,11 +29,15 @@ fn describe_likeliest_fault(
 ) -> Option<String> {
     let trail = Trail::of_key(history, witness, failing_keys)?;
     let ranked = trail.rank(TimedFault::all_of_history(history));
-    let likeliest = ranked.first().filter(|it| it.is_likely())?;
+    let likeliest = trail.likeliest(&ranked)?;
 
     let clause = likeliest.fault.outline.describe();
-    if trail.changes.is_some() {
-        return Some(format!("Closest to the changes of this key, {clause}."));
+    if let Some(changes) = &trail.changes {
+        let keys = match changes.of_failing_keys.len() {
+            1 => "The key".to_owned(),
+            all => format!("{} of {all} failing keys", likeliest.failing_keys),
+        };
+        return Some(format!("{keys} changed around the time when {clause}."));
     }
     // The name of a node stays as it is, also at the beginning of a sentence.
     Some(match clause.strip_prefix("the ") {

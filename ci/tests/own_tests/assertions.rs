@@ -33,6 +33,13 @@ fn a_forbidden_line_has_its_node_and_the_fault_before_it() {
         check(&report, "log-lines")["about"],
         "4 patterns: 1 failed, 1 not met, 1 met, 1 held"
     );
+
+    // The line has no time of its own, and the rarest of those seconds is this one.
+    let around = &check(&report, "log-lines")["circumstances"];
+    assert_eq!(
+        around["log_lines"][0]["text"],
+        "ASSERTION FAILED: two tickets"
+    );
 }
 
 #[test]

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use tribunal_adapter::stack::{Stack, StackService};
 use tribunal_checker::checkers::CheckerReport;
 use tribunal_histories::History;
 use tribunal_nemesis::FaultReport;
@@ -32,6 +33,7 @@ pub fn describe(fault: &FaultReport) -> String {
 /// Describes the node that gave the unexplained answer: whether it led, and its version.
 pub fn describe_node(
     nodes: &NodeRecord,
+    stack: Option<&Stack>,
     history: &History,
     judged: &CheckerReport,
 ) -> Option<String> {
@@ -40,7 +42,15 @@ pub fn describe_node(
     let answer = events.find(|event| event.index == completed)?;
     let (node, at) = (answer.node.as_deref()?, Duration::from_nanos(answer.time));
 
-    let role = describe_role(&nodes.leaders, node, at.as_millis() as u64);
+    // The leader of another service says nothing about this node.
+    let mut leaders = nodes.leaders.clone();
+    if let Some(stack) = stack {
+        let mut services = stack.lasting_services().map(StackService::node_names);
+        let peers = services.find(|names| names.iter().any(|name| name == node))?;
+        leaders.retain(|leader| peers.contains(&leader.node));
+    }
+
+    let role = describe_role(&leaders, node, at.as_millis() as u64);
     let version = version_at(&nodes.versions, node, at);
     let version = version.map(|version| format!("{node} answered with {version}."));
     let sentences: Vec<String> = role.into_iter().chain(version).collect();

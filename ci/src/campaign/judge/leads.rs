@@ -12,6 +12,7 @@ use crate::report::circumstances::{ChangedKey, Circumstances, NearbyFault};
 use crate::report::node_logs::LogTime;
 use crate::report::rare_lines::LogSearch;
 use crate::report::run::{Check, LIVENESS, RunReport};
+use crate::report::stack::{EdgeReport, ServiceReport};
 use crate::report::trail::{RankedFault, Span, TimedFault, Trail};
 use crate::report::witness::WitnessFields;
 use crate::terminal::exit::Conclusion;
@@ -25,6 +26,7 @@ pub fn add_to(
     refutation: Option<&Refutation>,
     folder: &RunFolder,
 ) {
+    let hint = background_hint(&report.services, &report.edges);
     let checks = report.checks.iter_mut();
     for check in checks.filter(|check| check.verdict == Conclusion::Invalid) {
         let trail = match refutation.filter(|it| it.checker == check.checker) {
@@ -32,10 +34,39 @@ pub fn add_to(
             None => trail_in_record(check, record),
         };
         if let Some(trail) = trail {
-            let faults = trail.rank(TimedFault::all_of_run(&report.faults));
-            check.circumstances = Some(collect(&trail, &faults, report.began_unix_ms, folder));
+            // The headline has ranked those of the history, and the list must agree with it.
+            let faults = trail.rank(match refutation {
+                Some(refutation) => TimedFault::all_of_history(&refutation.history),
+                None => TimedFault::all_of_run(&report.faults),
+            });
+            let found = collect(&trail, &faults, report.began_unix_ms, folder);
+            if let Some(says) = check.says.as_mut().filter(|_| trail.changes.is_some()) {
+                says.extend(hint);
+            }
+            check.circumstances = Some(found);
             return;
         }
+    }
+}
+
+/// Names the services that nobody calls, so that all their calls are work in the background. The
+/// sentence has a space before it.
+fn background_hint(services: &[ServiceReport], edges: &[EdgeReport]) -> Option<String> {
+    let calls = || edges.iter().filter(|edge| edge.from != edge.to);
+    let is_in_background = |service: &&ServiceReport| {
+        let is_called = service.clients || calls().any(|edge| edge.to == service.name);
+        !service.once && !is_called && calls().any(|edge| edge.from == service.name)
+    };
+    let found = services.iter().filter(is_in_background);
+    match Vec::from_iter(found.map(|service| service.name.as_str()))[..] {
+        [] => None,
+        [only] => Some(format!(
+            " Look at {only} first: it is the one service that only works in the background."
+        )),
+        ref all => Some(format!(
+            " Look first at the services that only work in the background: {}.",
+            all.join(", ")
+        )),
     }
 }
 
@@ -83,7 +114,7 @@ fn collect(
     folder: &RunFolder,
 ) -> Circumstances {
     let widen = |time: &Span| ms(time.start) - LOG_PRECISION_MS..ms(time.end) + LOG_PRECISION_MS;
-    let close_times = Vec::from_iter(trail.close_times(faults.first()).iter().map(widen));
+    let close_times = Vec::from_iter(trail.close_times(faults).iter().map(widen));
     let search = LogSearch {
         began_unix_ms,
         window: widen(&trail.window),

@@ -17,7 +17,8 @@ use tribunal_nemesis::Outcome;
 use crate::report::outages::OutageLog;
 use crate::report::phase::Phase;
 use crate::report::run::Leadership;
-use crate::report::saved::{SavedFault, SavedReport, SavedService};
+use crate::report::saved::{SavedFault, SavedReport};
+use crate::report::stack::ServiceReport;
 use crate::terminal::output::joined;
 
 const OPERATIONS_MAX: usize = 100_000;
@@ -54,7 +55,7 @@ pub struct PlotData {
     pub faults: Vec<PlotFault>,
     pub leaders: Vec<Leadership>,
     /// Those that run all the time. Empty for a system with one kind of node.
-    pub services: Vec<SavedService>,
+    pub services: Vec<ServiceReport>,
     /// Outages while no fault was active.
     pub outages: Vec<PlotOutage>,
     /// When the first race of clients ended, and when the final reads began, in milliseconds. No

@@ -3,6 +3,7 @@
 const FAULTS_SHOWN = 3;
 const LINES_SHOWN = 8;
 
+const asHeading = words => words[0].toUpperCase() + words.slice(1);
 const timeOf = ms => `${(ms / 1000).toFixed(2)} s`;
 
 // The first rows are open, and the others are one click away.
@@ -22,7 +23,7 @@ function showNearbyFaults({ faults, changes }) {
     cells: [timeOf(from), until === null ? 'not healed' : lengthOf(until - from), ...(hasKeys ? [`${keys} of ${changes.failing_keys}`] : []), says],
   }));
   const names = ['from', 'lasted', ...(hasKeys ? ['failing keys changed then'] : []), 'fault'];
-  byId('leads').append(element('h2', quoting(faultHeading[0].toUpperCase() + faultHeading.slice(1))));
+  byId('leads').append(element('h2', quoting(asHeading(sentences.fault_heading))));
   foldedTable('', names, rows, FAULTS_SHOWN, 'of them');
 }
 
@@ -34,7 +35,7 @@ function showRareLines({ log_lines: lines, partial_logs: partial }) {
     cells: [timeOf(line.at_ms), line.nodes.map(withHost).join(', '), line.count, line.count_in_run, line.text],
   }));
   const close = lines.filter(line => line.is_close).length || lines.length;
-  foldedTable('The rarest log lines from those seconds', ['first at', 'node', 'then', 'in the run', 'line'], rows, Math.min(close, LINES_SHOWN), 'kinds of line');
+  foldedTable(asHeading(sentences.line_heading), ['first at', 'node', 'then', 'in the run', 'line'], rows, Math.min(close, LINES_SHOWN), 'kinds of line');
   if (partial) byId('leads').append(element('p', `Only parts were read of the long logs of ${partial.map(withHost).join(', ')}.`, { className: 'muted' }));
 }
 
@@ -56,6 +57,11 @@ function showMergedLines({ faults, close_times: times }) {
   byId('leads').append(merged);
 }
 
+for (const { broken_keys: keys = [] } of broken) {
+  if (keys.length < 2) continue;
+  const sorted = keys.map(written).sort((one, other) => one.localeCompare(other, 'en', { numeric: true }));
+  byId('leads').append(element('p', [`${keys.length} failing keys: `, theirs(sorted.join(', '))], { className: 'lead' }));
+}
 if (circumstances && circumstances.faults.length + circumstances.log_lines.length > 0) {
   showNearbyFaults(circumstances);
   showRareLines(circumstances);

@@ -1,7 +1,8 @@
 // The services and their edges: callers on the left, and the services that they call on the right.
 
 const BOX_HEIGHT = 54;
-const LETTER_WIDTH = 7.5;
+const NAME_LETTER_WIDTH = 9;
+const LETTER_WIDTH = 7;
 const LETTERS_MAX = 26;
 const COLUMN_GAP = 84;
 const ROW_GAP = 16;
@@ -126,9 +127,9 @@ function newBox({ name, nodes = [], once }) {
   const hits = faultsOn(name);
   const about = once ? 'runs once' : nodes.length > 1 ? `${nodes.length} nodes` : '';
   const lines = [name === CLIENTS ? 'clients' : name, about, hits.words].filter(Boolean);
-  const letters = Math.min(LETTERS_MAX, Math.max(...lines.map(line => line.length)));
+  const widths = lines.map((line, place) => Math.min(LETTERS_MAX, line.length) * (place === 0 ? NAME_LETTER_WIDTH : LETTER_WIDTH));
   const kind = name === CLIENTS ? 'clients' : once ? 'once' : hits.isClosest ? 'closest' : '';
-  return { name, lines, kind, column: name === CLIENTS ? 0 : 1, before: [], height: BOX_HEIGHT, width: letters * LETTER_WIDTH + 24 };
+  return { name, lines, kind, column: name === CLIENTS ? 0 : 1, before: [], height: BOX_HEIGHT, width: Math.max(...widths) + 24 };
 }
 
 function drawBox({ lines, kind, left, right, y }) {

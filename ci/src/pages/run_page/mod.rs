@@ -63,6 +63,7 @@ struct PageData<'a> {
     logs: RunLogs,
     /// The sentence above the faults around the violation.
     fault_heading: Option<String>,
+    line_heading: Option<&'static str>,
 }
 
 /// Everything that the report shows.
@@ -137,6 +138,7 @@ impl RunPage {
             gathered: &self.plots,
             logs: logs::read(folder, report, self.plots.refuted),
             fault_heading: report.circumstances().map(Circumstances::fault_heading),
+            line_heading: report.circumstances().map(Circumstances::line_heading),
         });
         let title = match report.seed.zip(report.verdict) {
             Some((seed, verdict)) => format!("{} with seed {seed}: {verdict}", report.system),

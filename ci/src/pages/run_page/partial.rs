@@ -12,7 +12,8 @@ use crate::program;
 use crate::report::counts::OpCounts;
 use crate::report::files::HISTORY;
 use crate::report::node_logs::{NodeFolder, node_folders};
-use crate::report::saved::{SavedService, or_default};
+use crate::report::saved::or_default;
+use crate::report::stack::ServiceReport;
 use crate::terminal::exit::{Conclusion, read_error};
 use crate::terminal::output::shell_path;
 
@@ -69,14 +70,14 @@ pub fn of_run(folder: &Path) -> anyhow::Result<Json> {
 }
 
 /// Stands in for the services of a run without a verdict: each node with a name is one.
-pub fn services(folder: &Path) -> Vec<SavedService> {
+pub fn services(folder: &Path) -> Vec<ServiceReport> {
     let named = node_folders(folder)
         .into_iter()
         .filter(NodeFolder::has_name);
-    let as_service = |node: NodeFolder| SavedService {
+    let as_service = |node: NodeFolder| ServiceReport {
         name: node.name.clone(),
         nodes: vec![node.name],
-        once: false,
+        ..ServiceReport::default()
     };
     named.map(as_service).collect()
 }

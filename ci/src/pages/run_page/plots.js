@@ -1,6 +1,6 @@
 // The plots: one canvas, one stretch of time, which everything on it shares.
 
-const { verdict, gathered, logs, merged_lines: mergedLines, fault_heading: faultHeading } = JSON.parse(document.getElementById('data').textContent);
+const { verdict, gathered, logs, merged_lines: mergedLines, ...sentences } = JSON.parse(document.getElementById('data').textContent);
 const byId = id => document.getElementById(id);
 
 const withHost = node => (Object.hasOwn(verdict.hosts ?? {}, node) ? `${node} (${verdict.hosts[node]})` : node);
@@ -33,7 +33,8 @@ const LANE = 15;
 const HUES = [265, 160, 320, 90, 190, 55, 235, 130];
 const kinds = [...new Set(gathered.faults.map(fault => fault.kind))];
 const USUAL = ['kill', 'pause', 'partition'];
-const hue = kind => HUES[(USUAL.includes(kind) ? USUAL.indexOf(kind) : USUAL.length + kinds.indexOf(kind)) % HUES.length];
+const others = kinds.filter(kind => !USUAL.includes(kind));
+const hue = kind => HUES[USUAL.includes(kind) ? USUAL.indexOf(kind) : USUAL.length + others.indexOf(kind) % (HUES.length - USUAL.length)];
 
 const namedNodes = gathered.services.flatMap(service => service.nodes);
 

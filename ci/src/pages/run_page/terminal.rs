@@ -4,12 +4,15 @@ use std::collections::BTreeSet;
 use std::iter;
 
 use super::data::{PlotData, PlotFault, TimeBucket};
-use crate::report::circumstances::cut;
+use crate::report::circumstances::{cut, cut_name};
 use crate::report::fault_words::ends_of;
 use crate::terminal::output::joined;
 
 /// The width reserved for the highest value next to a chart.
 const LABEL_WIDTH: usize = 20;
+
+/// The same without the gaps at both sides of the chart.
+const LABELS_LENGTH_MAX: usize = LABEL_WIDTH - 4;
 
 const BLOCKS: [char; 8] = ['▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
 
@@ -26,20 +29,36 @@ const NAME_WIDTH_MAX: usize = 24;
 #[derive(Clone, Copy)]
 enum FaultRows {
     ByKind,
-    /// A row for each node and for each edge, with the kinds in its bars.
+    /// A row for each node and for each edge.
     ByTarget,
-    /// A row for each service, and one for all edges.
+    /// A row for each service, which has the faults on its calls too.
     ByService,
     One,
 }
 
-/// A time in a row, with a word at its beginning.
+/// A time in a row.
 struct Bar<'a> {
     row: String,
+    /// The bar begins with this word.
     word: &'a str,
+    /// The end of the row lists this one.
+    label: String,
     filler: char,
     from_ms: f64,
     until_ms: Option<f64>,
+}
+
+impl Bar<'_> {
+    fn of_fault(fault: &PlotFault, row: &str, label: &str) -> Self {
+        Bar {
+            row: row.to_owned(),
+            word: "",
+            label: label.to_owned(),
+            filler: '=',
+            from_ms: fault.from_ms,
+            until_ms: fault.until_ms,
+        }
+    }
 }
 
 /// Draws a row for each kind of fault, or for each node and edge of a stack.
@@ -83,7 +102,7 @@ fn draw(data: &PlotData, widest: usize, fault_rows: FaultRows) -> String {
     let end = format!("{:.1} s", data.length_ms / 1_000.0);
     rows.push(("", format!("0 s{end:>width$}", width = width - 3)));
 
-    let row = |(name, line): (&str, String)| format!("{:beside$}  {line}", cut(name, beside));
+    let row = |(name, line): (&str, String)| format!("{:beside$}  {line}", cut_name(name, beside));
     rows.into_iter().map(row).collect::<Vec<_>>().join("\n")
 }
 
@@ -118,6 +137,7 @@ fn leader_bars(data: &PlotData) -> Vec<Bar<'_>> {
             " ",
         ),
         word: &it.node,
+        label: String::new(),
         filler: '-',
         from_ms: it.from_ms as f64,
         until_ms: it.until_ms.map(|ms| ms as f64),
@@ -128,15 +148,15 @@ fn leader_bars(data: &PlotData) -> Vec<Bar<'_>> {
 fn fault_bars(data: &PlotData, rows: FaultRows) -> Vec<Bar<'_>> {
     let mut bars = Vec::new();
     for fault in data.faults.iter().filter(|fault| fault.effective) {
-        for (row, word) in places_of(data, fault, rows) {
-            bars.push(Bar {
-                row: row.to_owned(),
-                word,
-                filler: '=',
-                from_ms: fault.from_ms,
-                until_ms: fault.until_ms,
+        let targets = fault.targets.iter();
+        let mut own = Vec::from_iter(targets.filter_map(|it| bar_of_target(data, fault, it, rows)));
+        if own.is_empty() {
+            own.push(match rows {
+                FaultRows::One => Bar::of_fault(fault, "faults", ""),
+                _ => Bar::of_fault(fault, &fault.kind, ""),
             });
         }
+        bars.extend(own);
     }
 
     // Nodes come in the order of the manifest, and edges after them.
@@ -149,26 +169,26 @@ fn fault_bars(data: &PlotData, rows: FaultRows) -> Vec<Bar<'_>> {
     bars
 }
 
-/// The rows in which a fault is drawn, each with the word in its bar.
-fn places_of<'a>(
-    data: &'a PlotData,
-    fault: &'a PlotFault,
+/// `None` if the rows are not those of a stack, or the target is neither a node nor an edge.
+fn bar_of_target<'a>(
+    data: &PlotData,
+    fault: &PlotFault,
+    target: &str,
     rows: FaultRows,
-) -> Vec<(&'a str, &'a str)> {
-    let kind = fault.kind.as_str();
-    let place = |target: &'a str| match (rows, ends_of(target)) {
+) -> Option<Bar<'a>> {
+    let service = service_of(data, target);
+    match (rows, ends_of(target)) {
         (FaultRows::ByKind | FaultRows::One, _) => None,
-        (FaultRows::ByTarget, Some(_)) => Some((target, kind)),
-        (FaultRows::ByTarget, None) => service_of(data, target).map(|_| (target, kind)),
-        (FaultRows::ByService, Some(_)) => Some(("edges", target)),
-        (FaultRows::ByService, None) => service_of(data, target).map(|name| (name, kind)),
-    };
-
-    let places = Vec::from_iter(fault.targets.iter().filter_map(|target| place(target)));
-    match rows {
-        FaultRows::One => vec![("faults", "")],
-        _ if places.is_empty() => vec![(kind, "")],
-        _ => places,
+        (FaultRows::ByTarget, None) if service.is_none() => None,
+        (FaultRows::ByTarget, _) => Some(Bar::of_fault(fault, target, &fault.kind)),
+        (FaultRows::ByService, None) => Some(Bar::of_fault(fault, service?, &fault.kind)),
+        (FaultRows::ByService, Some((caller, callee))) => {
+            let [caller, callee] = [caller, callee].map(|it| service_of(data, it).unwrap_or(it));
+            Some(Bar {
+                filler: '>',
+                ..Bar::of_fault(fault, caller, &format!("->{callee}"))
+            })
+        }
     }
 }
 
@@ -190,8 +210,33 @@ fn bar_rows<'a>(bars: &'a [Bar<'_>], length_ms: f64, width: usize) -> Vec<(&'a s
             *cell = letter;
         }
     }
-    let as_text = |(name, cells)| (name, String::from_iter::<Vec<char>>(cells));
+    let as_text = |(name, cells): (&'a str, Vec<char>)| {
+        (name, String::from_iter(cells) + &labels_of(bars, name))
+    };
     rows.into_iter().map(as_text).collect()
+}
+
+/// The end of a row.
+fn labels_of(bars: &[Bar<'_>], row: &str) -> String {
+    let mut labels = Vec::new();
+    for bar in bars.iter().filter(|bar| bar.row == row) {
+        if !bar.label.is_empty() && !labels.contains(&&bar.label) {
+            labels.push(&bar.label);
+        }
+    }
+    if labels.is_empty() {
+        return String::new();
+    }
+
+    let mut text = joined(labels, " ");
+    if text.chars().count() > LABELS_LENGTH_MAX {
+        text = cut(&text, LABELS_LENGTH_MAX);
+        // The last word is not whole.
+        if let Some((whole, _)) = text.rsplit_once(' ') {
+            text = format!("{whole} …");
+        }
+    }
+    format!("  {text}")
 }
 
 /// The successful operations in each part. The first race of clients and the final reads are cut
@@ -235,6 +280,7 @@ pub fn sparkline(values: &[f64]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::report::stack::ServiceReport;
 
     #[test]
     fn pressure_and_final_reads_do_not_flatten_the_rate() {
@@ -252,6 +298,39 @@ mod tests {
         let chart = chart(&data, 100);
         let rate = chart.lines().next().unwrap();
         assert!(!rate.contains('▁') && rate.contains(" cut at "), "{chart}");
+    }
+
+    #[test]
+    fn a_stack_has_rows_for_its_services_and_edges_however_long_their_names() {
+        let long = "worker".repeat(20);
+        let service = |name: &str, node: &str| ServiceReport {
+            name: name.to_owned(),
+            nodes: vec![node.to_owned()],
+            ..ServiceReport::default()
+        };
+        let fault = |kind: &str, target: &str| PlotFault {
+            kind: kind.to_owned(),
+            label: String::new(),
+            targets: vec![target.to_owned()],
+            from_ms: 0.0,
+            until_ms: Some(40.0),
+            effective: true,
+            evidence: String::new(),
+            silence_ms: 0.0,
+        };
+        let data = PlotData {
+            length_ms: 1_000.0,
+            services: vec![service("app", "app-1"), service(&long, &long)],
+            faults: vec![fault("kill", &long), fault("lost-answers", "app-1->db")],
+            ..PlotData::default()
+        };
+
+        let row = |chart: String, place: usize| {
+            assert!(chart.lines().all(|it| it.chars().count() <= 80), "{chart}");
+            joined(chart.lines().nth(place).unwrap().split_whitespace(), " ")
+        };
+        assert_eq!(row(short_chart(&data, 80), 2), "app >> ->db");
+        assert_eq!(row(chart(&data, 80), 3), "app-1->db == lost-answers");
     }
 
     #[test]

@@ -1,5 +1,7 @@
 //! Tells the kinds of line in a log apart, and shortens a line to its message.
 
+use std::borrow::Cow;
+
 use serde_json::{Map, Value as Json};
 
 use crate::log_times::without_time;
@@ -29,6 +31,7 @@ const ROUTINE_FIELDS: [&str; 5] = ["ts", "time", "timestamp", "caller", "logger"
 /// statement of a program prints.
 pub fn kind_of(line: &str) -> String {
     let mut kind = String::new();
+    let line = without_colours(line);
     let words = line.split(|letter: char| !letter.is_alphanumeric());
     for word in words.filter(|word| !is_variable(word)) {
         if kind.len() >= KIND_BYTES_MAX {
@@ -51,10 +54,23 @@ pub fn is_complaint(line: &str) -> bool {
     COMPLAINTS.iter().any(|word| line.contains(word))
 }
 
-/// Returns a line without its time. A line in JSON begins with its level and its message.
+/// Returns a line without its time and its colours. A line in JSON begins with its level and its message.
 pub fn message_of(line: &str) -> String {
+    let line = &*without_colours(line);
     let from_json = serde_json::from_str(line).ok().and_then(message_of_fields);
     from_json.unwrap_or_else(|| without_time(line).to_owned())
+}
+
+/// Removes the escape sequences with parameters (ECMA-48: CSI), each of which ends with a letter.
+fn without_colours(line: &str) -> Cow<'_, str> {
+    let Some((start, rest)) = line.split_once("\x1b[") else {
+        return Cow::Borrowed(line);
+    };
+    let texts = rest.split("\x1b[").map(|part| {
+        let after_sequence = part.split_once(|letter: char| letter.is_ascii_alphabetic());
+        after_sequence.map_or("", |(_, text)| text)
+    });
+    Cow::Owned([start].into_iter().chain(texts).collect())
 }
 
 fn message_of_fields(mut fields: Map<String, Json>) -> Option<String> {
@@ -88,6 +104,7 @@ mod tests {
             ("2026-12-20 08:12:13.123 UTC [12] LOG:  up", "LOG:  up"),
             ("12:M 20 Dec 2026 08:12:13.123 * Ready", "* Ready"),
             ("[2026-12-20 08:12:13,123] 3 left", "3 left"),
+            ("\x1b[1;31mPANIC\x1b[0m: é", "PANIC: é"),
             ("404 not found", "404 not found"),
             (
                 r#"{"level":"warn","ts":1797754333.1,"msg":"slow","took":3}"#,
