@@ -22,7 +22,10 @@ fn shop(seconds: u64) -> StackOptions {
     let time = Duration::from_secs(seconds);
 
     let service = |service: &StackService| ServiceOptions {
-        options: ScheduleOptions::new(&ON_SERVICES, &[], service.count.into(), time),
+        options: ScheduleOptions {
+            has_other_services: true,
+            ..ScheduleOptions::new(&ON_SERVICES, &[], service.count.into(), time)
+        },
         only: BTreeMap::new(),
         starts_after: Vec::from_iter((service.name == "worker").then(|| "db".to_owned())),
         service: service.clone(),

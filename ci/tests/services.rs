@@ -1,0 +1,213 @@
+//! Systems of several services. `services.py` has their programs.
+
+use std::fs;
+
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+use crate::support::{self, Done};
+
+const MANIFEST: &str = r#"
+version = 1
+name = "counters"
+operations = ["increment", "read"]
+
+[settings]
+BUG = "none"
+
+[service.store]
+command = ["python3", "{here}/services.py", "store"]
+ports = [6000]
+
+[service.greeting]
+command = ["python3", "{here}/services.py", "greet"]
+depends-on = ["store"]
+once = true
+
+[service.app]
+command = ["python3", "{here}/services.py", "app"]
+environment = { BUG = "{set:BUG}" }
+depends-on = ["greeting"]
+nodes = 2
+ports = [7000]
+
+[service.worker]
+command = ["python3", "{here}/services.py", "worker"]
+depends-on = ["store"]
+restarts = "on-failure"
+
+[client]
+command = ["python3", "{here}/services.py", "driver"]
+"#;
+
+/// A folder with a manifest and its programs.
+struct Stack(TempDir);
+
+impl Stack {
+    fn new(manifest: &str) -> Stack {
+        let folder = tempfile::tempdir().unwrap();
+        fs::write(folder.path().join("system.toml"), manifest).unwrap();
+        fs::write(
+            folder.path().join("services.py"),
+            include_str!("services.py"),
+        )
+        .unwrap();
+        Stack(folder)
+    }
+
+    /// `flags` are separated by spaces.
+    fn run(&self, flags: &str) -> (Done, Value) {
+        let folder = self.0.path().to_str().unwrap();
+        let mut words = vec![
+            "run", folder, "--out", folder, "--format", "json", "--seed", "1",
+        ];
+        words.extend(flags.split_whitespace());
+        let done = support::tribunal(&words);
+        let report = support::object(&done.stdout);
+        (done, report)
+    }
+
+    fn refusal(&self, flags: &str) -> String {
+        let (done, report) = self.run(flags);
+        assert_eq!(done.code, 254, "{flags}: {}", done.stderr);
+        report["error"].as_str().unwrap().to_owned()
+    }
+
+    fn read(&self, path: &str) -> String {
+        fs::read_to_string(self.0.path().join("latest").join(path)).unwrap()
+    }
+}
+
+#[test]
+fn flags_that_name_no_service_are_refused_with_what_there_is() {
+    let stack = Stack::new(MANIFEST);
+    for (flags, expected) in [
+        ("--targets stor", "did you mean `store`?"),
+        ("--targets kill:greeting", "greeting runs only once"),
+        ("--targets app-", "an edge needs quotes in a shell"),
+        ("--targets app->ap", "there is no service or node `ap`"),
+        ("--targets app->app-1", "different nodes at its ends"),
+        ("--targets store.leader", "[service.store] has no `leader`"),
+        ("--targets kill:app->store", "a kill may hit"),
+        ("--nodes ap=3", "the numbers are now app=2,store=1,worker=1"),
+        ("--nodes app=63", "at most 64 nodes in all services"),
+        ("--net proxy", "need a network of their own"),
+    ] {
+        let error = stack.refusal(flags);
+        assert!(error.contains(expected), "{flags}: {error}");
+    }
+}
+
+#[test]
+fn each_service_has_its_own_contract() {
+    let contract = "[service.store.contract]\nstands = { kill = \"none\" }\n[client]";
+    let stack = Stack::new(&MANIFEST.replace("[client]", contract));
+    let schedule = stack.0.path().join("faults.json");
+    let kill = json!({ "at": "1s", "for": "1s", "fault": "kill", "targets": ["app", "store"] });
+    fs::write(&schedule, json!({ "faults": [kill] }).to_string()).unwrap();
+
+    let scheduled = format!("--schedule {}", schedule.display());
+    for flags in ["--faults kill --targets store", &scheduled] {
+        let error = stack.refusal(flags);
+        assert!(
+            error.contains("store does not claim to survive the fault kill"),
+            "{error}"
+        );
+    }
+}
+
+mod needs_switch {
+    use super::*;
+
+    fn failed_check(report: &Value) -> &Value {
+        let mut checks = report["checks"].as_array().unwrap().iter();
+        checks.find(|check| check["verdict"] == "invalid").unwrap()
+    }
+
+    #[test]
+    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run"]
+    fn services_have_their_names_and_every_edge_gets_faults() {
+        let stack = Stack::new(MANIFEST);
+        let (done, report) = stack.run("--nodes app=3 --faults kill,lost-answers --time 10s");
+        assert_eq!(done.code, 0, "{}{}", done.stdout, done.stderr);
+
+        assert_eq!(
+            report["services"][2]["nodes"],
+            json!(["app-1", "app-2", "app-3"])
+        );
+        assert!(
+            stack
+                .read("nodes/greeting/log")
+                .contains("the store says 1")
+        );
+        let history = stack.read("history.jsonl");
+        assert!(history.contains(r#""node":"app-3""#) && !history.contains(r#""node":"store""#));
+
+        // `depends-on` names `greeting`, and the switch has seen the rest.
+        let edges = report["edges"].as_array().unwrap().iter();
+        let edges: Vec<_> = edges.map(|it| json!([it["from"], it["to"]])).collect();
+        assert_eq!(
+            json!(edges),
+            json!([["app", "store"], ["greeting", "store"], ["worker", "store"]])
+        );
+        let schedule = stack.read("schedule.json");
+        for targets in [
+            r#""app->store""#,
+            r#""worker->store""#,
+            r#"["store"]"#,
+            r#"["worker"]"#,
+        ] {
+            assert!(schedule.contains(targets), "{schedule}");
+        }
+        assert!(!schedule.contains("greeting"), "{schedule}");
+        assert!(report["notes"].to_string().contains("worker was restarted"));
+    }
+
+    #[test]
+    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run"]
+    fn a_lost_answer_shows_a_blind_retry_and_the_run_can_be_repeated() {
+        let stack = Stack::new(MANIFEST);
+        let flags = "--set BUG=blind-retry --faults lost-answers --targets app->store --time 4s";
+        let (done, report) = stack.run(flags);
+        assert_eq!(done.code, 1, "{}{}", done.stdout, done.stderr);
+        assert_eq!(report["faults"][0]["targets"], json!(["app->store"]));
+
+        let schedule = stack.read("schedule.json");
+        let again = support::tribunal(&["replay", report["run"].as_str().unwrap()]);
+        assert_eq!(again.code, 1, "{}", again.stderr);
+        assert_eq!(stack.read("schedule.json"), schedule);
+    }
+
+    #[test]
+    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run"]
+    fn a_pool_that_never_reconnects_is_named_with_its_edge() {
+        let stack = Stack::new(MANIFEST);
+        let flags = "--set BUG=never-reconnects --faults kill --targets store --time 3s";
+        let (done, report) = stack.run(flags);
+        assert_eq!(done.code, 1, "{}{}", done.stdout, done.stderr);
+
+        let check = failed_check(&report);
+        assert_eq!(check["witness"]["services"], json!(["app"]));
+        assert_eq!(check["witness"]["edges"], json!(["app->store"]));
+    }
+
+    #[test]
+    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run"]
+    fn a_service_that_does_not_start_is_shown_with_its_log() {
+        let store = r#"["python3", "{here}/services.py", "store"]"#;
+        let idle = "[\"sh\", \"-c\", \"echo no licence; exec sleep 600\"]\nlimits.start = \"2s\"";
+        let error = Stack::new(&MANIFEST.replace(store, idle)).refusal("");
+        assert!(
+            error.contains("store was not ready within 2.0 s"),
+            "{error}"
+        );
+        assert!(
+            error.contains("nodes/store/log") && error.ends_with("no licence"),
+            "{error}"
+        );
+
+        let error = Stack::new(&MANIFEST.replace("\"greet\"", "\"grete\"")).refusal("");
+        assert!(error.contains("`greeting` exited with code 1"), "{error}");
+        assert!(error.contains("KeyError"), "{error}");
+    }
+}
