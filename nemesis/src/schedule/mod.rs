@@ -387,6 +387,10 @@ impl<'de> serde::de::Visitor<'de> for TargetsVisitor {
         match word {
             "all" => Ok(Targets::All),
             "rolling" => Ok(Targets::Rolling),
+            // A service hides a role with its name.
+            name if services::nodes_named(name).is_ok() => {
+                services::parse_targets(name).map_err(E::custom)
+            }
             other => match other.parse() {
                 Ok(role) => Ok(Targets::Role(role)),
                 Err(_) if declared_stack().is_none() => Err(unknown()),

@@ -14,7 +14,11 @@ pub async fn find(system: &dyn System, plan: &NodePlan) -> TestedProgram {
     let version = match (info.version, system.described_in()) {
         (Some(version), _) => version,
         (None, None) => Ok(concat!("tribunal ", env!("CARGO_PKG_VERSION")).to_owned()),
-        (None, Some(file)) if file.is_file() => Err("no `version` under [node]".to_owned()),
+        (None, Some(file)) if file.is_file() => {
+            let service = system.stack().and_then(|stack| stack.service_of(plan.node));
+            let table = service.map_or("node".to_owned(), |it| format!("service.{}", it.name));
+            Err(format!("no `version` under [{table}]"))
+        }
         (None, Some(_)) => Err("it cannot be asked".to_owned()),
     };
 

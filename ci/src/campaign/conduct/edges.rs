@@ -1,8 +1,11 @@
 //! Sees who connects to whom before the first fault, and draws the schedule for these edges.
 
+use std::collections::BTreeSet;
+use std::fs;
 use std::time::Duration;
 
 use tokio::time::sleep;
+use tribunal_adapter::NodePlan;
 
 use super::Conductor;
 use crate::campaign::cluster::workers::{LoadPace, Workers};
@@ -32,6 +35,7 @@ impl Conductor<'_> {
         self.plan = self.plan.with_observed(ObservedStart {
             calls: calls.map(|it| (it.link.from, it.link.to)).collect(),
             times: self.running.start_times.clone(),
+            with_files: self.services_with_files(),
         });
         self.schedule = self.plan.load_schedule()?;
         self.folder.save_plan(&self.plan, &self.schedule)?;
@@ -39,6 +43,16 @@ impl Conductor<'_> {
         let progress = &self.running.live.run.progress;
         progress.print_line(&self.describe_edges());
         Ok(())
+    }
+
+    fn services_with_files(&self) -> BTreeSet<String> {
+        let run = &self.running.live.run;
+        let has_files = |plan: &&NodePlan| {
+            fs::read_dir(&plan.data).is_ok_and(|mut entries| entries.next().is_some())
+        };
+        let plans = run.plans.iter().filter(has_files);
+        let services = plans.filter_map(|plan| run.system.stack()?.service_of(plan.node));
+        services.map(|service| service.name.clone()).collect()
     }
 
     async fn warm_up(&self) -> anyhow::Result<()> {

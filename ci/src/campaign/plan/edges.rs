@@ -16,6 +16,8 @@ pub struct ObservedStart {
     pub calls: BTreeSet<(Node, Node)>,
     /// How long each service took from the start of its processes until it was ready.
     pub times: BTreeMap<String, Duration>,
+    /// The services that have something in their data folders.
+    pub with_files: BTreeSet<String>,
 }
 
 /// The nodes of one service that connect to another service.

@@ -428,7 +428,10 @@ as_typed!(TargetArg, Intervals, StrengthArg);
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
+    use crate::campaign::plan::tests::drawn;
 
     #[test]
     fn a_package_stands_for_its_faults_in_flags_and_files() {
@@ -461,11 +464,9 @@ mod tests {
         assert_eq!(error, "a membership may hit one,leader, not coordinator");
         let error = "transfer:leader".parse::<TargetArg>().unwrap_err();
         assert_eq!(error, "a transfer may hit one, not leader");
-        assert!(
-            "kill:everyone"
-                .parse::<TargetArg>()
-                .unwrap_err()
-                .contains("majority")
-        );
+
+        // Only the system can tell that this is no service.
+        let error = drawn(json!({ "system": "raft", "targets": "kill:everyone" })).unwrap_err();
+        assert!(error.contains("majority"), "{error}");
     }
 }

@@ -36,10 +36,12 @@ pub struct FaultPlan {
     /// Whether all kinds were requested at once, so that a single one need not take effect.
     pub has_all_kinds: bool,
     pub is_beyond_contract: bool,
-    /// Whether the user named no kinds, so that those may be left out that have nothing to hit.
-    has_default_kinds: bool,
+    /// Whether kinds are left out if the start shows no edge for them: the user has named none.
+    can_drop_kinds: bool,
     /// Known after the start of a system of several services.
     pub observed: Option<ObservedStart>,
+    /// The services that the fault `clock` leaves out.
+    without_clock: Vec<String>,
 }
 
 /// All else on which the drawn faults depend.
@@ -59,13 +61,20 @@ impl FaultPlan {
     ) -> anyhow::Result<FaultPlan> {
         let info = &setting.system.info;
         let asks_for_all = options.faults == Some(FaultsArg::All);
+        let kinds = requested_kinds(options, info);
+        let mut without_clock = Vec::new();
+        if kinds.0.contains(&FaultKind::Clock) {
+            without_clock = places::find_services_without_clock(info);
+        }
+
         let requested = FaultPlan {
-            kinds: requested_kinds(options, info),
+            kinds,
+            without_clock,
             schedule_file: options.schedule.clone(),
-            draw: with_pace_of(workload, options, setting.time),
+            draw: places::prefer_services(info, with_pace_of(workload, options, setting.time)),
             has_all_kinds: asks_for_all || options.all_faults.unwrap_or(false),
             is_beyond_contract: options.beyond_contract.unwrap_or(false),
-            has_default_kinds: options.faults.is_none(),
+            can_drop_kinds: info.stack().is_some() && options.faults.is_none(),
             observed: None,
         };
         places::check_names(info, &requested.draw)?;
@@ -153,6 +162,7 @@ impl FaultPlan {
             draw: &self.draw,
             observed: self.observed.as_ref(),
             hits_clients: self.has_all_kinds,
+            without_clock: &self.without_clock,
         };
 
         let mut edges = places.edge_options();
@@ -200,7 +210,7 @@ impl FaultPlan {
         placed.0.retain(|kind| faults.has_nodes_for(*kind, setting));
 
         // A kind that the user named stays on the guessed edges, where it shows that it has no effect.
-        if placed != faults.kinds && !self.has_default_kinds && !self.has_all_kinds {
+        if placed != faults.kinds && !self.can_drop_kinds && !self.has_all_kinds {
             return self.clone();
         }
         faults.kinds = placed;

@@ -7,7 +7,7 @@ use tribunal_adapter::Capability;
 use tribunal_adapter::stack::{Duty, Stack, StackService};
 use tribunal_nemesis::fault::UnknownWord;
 use tribunal_nemesis::schedule::{EdgeOptions, ScheduleOptions, ServiceOptions};
-use tribunal_nemesis::{FaultKind, FaultScope, Node, Role, ServiceEdge, Shape, Target};
+use tribunal_nemesis::{FaultKind, Node, Role, ServiceEdge, Shape, Target};
 
 use super::edges::{self, KnownEdge, ObservedStart};
 use super::fault_flags::{FaultOptions, TargetArg};
@@ -27,6 +27,8 @@ pub struct Places<'a> {
     pub observed: Option<&'a ObservedStart>,
     /// Whether the faults on edges also come between the clients and their services.
     pub hits_clients: bool,
+    /// See [`find_services_without_clock`].
+    pub without_clock: &'a [String],
 }
 
 impl Places<'_> {
@@ -87,11 +89,18 @@ impl Places<'_> {
             FaultKind::Own(_) => info.has_command_for(kind),
             FaultKind::Damage => info.programs().any(|it| !it.damage.is_empty()),
             _ if kind.is_on_clients() => service.duty == Duty::Clients && self.is_at_clients(kind),
-            _ if kind.info().strikes == FaultScope::Clocks => {
-                kind.lacking(&info.program_files()).is_none()
-            }
+            FaultKind::Clock => !self.without_clock.contains(&service.name),
+            _ if kind.is_on_disks() => self.has_use_for_disk(service, kind),
             _ => kind.info().needs.is_none_or(has),
         }
+    }
+
+    /// A service without files has nothing to lose. The user may know better, or want to see that.
+    fn has_use_for_disk(&self, service: &StackService, kind: FaultKind) -> bool {
+        let is_named = |it: &&TargetArg| matches!(it.value, TargetChoice::Named(..));
+        let with_files = self.observed.map(|it| &it.with_files);
+        with_files.is_none_or(|all| all.is_empty() || all.contains(&service.name))
+            || self.targets_of(kind).iter().any(is_named)
     }
 
     /// Whether a kind of fault for edges comes between the clients and a service.
@@ -245,6 +254,32 @@ impl Places<'_> {
         let of_node = || self.stack.service_of(self.stack.node(name)?);
         self.stack.service(name).or_else(of_node)
     }
+}
+
+/// The services whose programs cannot get a wrong clock. This reads their files, which takes a while.
+pub fn find_services_without_clock(info: &SystemInfo) -> Vec<String> {
+    let services = info.stack().into_iter().flat_map(Stack::lasting_services);
+    let lacks_clock = |service: &&StackService| {
+        let programs = info.of_service(service).program_files();
+        FaultKind::Clock.lacking(&programs).is_some()
+    };
+    services
+        .filter(lacks_clock)
+        .map(|it| it.name.clone())
+        .collect()
+}
+
+/// Lets a service hide a role with its name, such as `coordinator`.
+pub fn prefer_services(info: &SystemInfo, mut draw: FaultOptions) -> FaultOptions {
+    let is_service = |word: &str| info.stack().is_some_and(|it| it.service(word).is_some());
+    for target in draw.targets.iter_mut().flat_map(|all| &mut all.0) {
+        if let TargetChoice::Nodes(word) = target.value
+            && is_service(word.name())
+        {
+            target.value = TargetChoice::Named(word.name().to_owned(), None);
+        }
+    }
+    draw
 }
 
 /// Refuses targets that name what the system does not have.

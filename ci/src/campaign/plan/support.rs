@@ -67,10 +67,11 @@ fn find_obstacle(kind: FaultKind, info: &SystemInfo, adapter: &dyn System) -> Op
 fn damage_hint(adapter: &dyn System) -> String {
     match adapter.described_in() {
         _ if adapter.is_elsewhere() => ", since they run elsewhere; leave out damage".to_owned(),
-        Some(file) => format!(
-            "; list some in {}, as in damage = [\"wal/*\"] under [node]",
-            file.display()
-        ),
+        Some(file) => {
+            let table = adapter.stack().map_or("[node]", |_| "[service.NAME]");
+            let file = file.display();
+            format!("; list some in {file}, as in damage = [\"wal/*\"] under {table}")
+        }
         None => "; leave out damage".to_owned(),
     }
 }
@@ -107,7 +108,8 @@ fn check_capabilities(adapter: &dyn System, faults: &[FaultKind]) -> anyhow::Res
     let fits = List(faults.iter().copied().filter(|kind| !lacks(kind)).collect());
     let table = match (kind, adapter.described_in().filter(|it| it.is_file())) {
         (FaultKind::Membership | FaultKind::Upgrade, Some(file)) => {
-            format!("add the table [{kind}] to {}, or ", file.display())
+            let service = adapter.stack().map_or("", |_| "service.NAME.");
+            format!("add the table [{service}{kind}] to {}, or ", file.display())
         }
         _ => String::new(),
     };

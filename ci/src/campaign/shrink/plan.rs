@@ -92,6 +92,10 @@ impl ShrinkPlan {
 
     /// Applies these reductions to a plan. Fails if the result cannot be run.
     pub fn apply_to(&self, whole: &Plan) -> anyhow::Result<(Plan, Schedule)> {
+        if whole.system.info.stack().is_some() && self.nodes != whole.system.nodes {
+            refuse!("the nodes of services stay as they are, because faults name them");
+        }
+
         // The result must be a valid schedule file.
         let file = PathBuf::from(SCHEDULE);
         let schedule = Schedule {

@@ -68,7 +68,12 @@ async fn inject_on_edge(
     let affected = affected.map(|(call, count)| (call.to_string(), Value::Int(count as i64)));
     let affected: BTreeMap<String, Value> = affected.collect();
     if affected.is_empty() {
-        it.because(format!("{} did not talk to {}", edge.caller, edge.callee));
+        let ServiceEdge { caller, callee } = edge;
+        it.because(match fault {
+            ClientFault::Cut => format!("{caller} did not talk to {callee}"),
+            ClientFault::LateAnswers(_) => format!("{callee} sent no answer to {caller}"),
+            ClientFault::LostAnswers(_) => format!("{callee} sent too few answers to {caller}"),
+        });
     }
     it.fact(LINKS, Value::Map(affected));
 

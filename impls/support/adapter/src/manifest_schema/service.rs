@@ -26,16 +26,13 @@ use crate::toml_fields::{self, TomlError};
 pub type NodeCounts = BTreeMap<String, u8>;
 
 /// These words stand where a service can, in `--targets` or in a schedule, or name a program's
-/// folder of assertions.
-const RESERVED_NAMES: [&str; 12] = [
+/// folder of assertions. A service may have the name of a role, such as `coordinator`, and hides it.
+const RESERVED_NAMES: [&str; 9] = [
     "one",
     "minority",
     "majority",
     "all",
     "rolling",
-    "leader",
-    "coordinator",
-    "prepared",
     "none",
     "new",
     "localhost",
@@ -397,3 +394,6 @@ fn choose_client_services(
     }
     Ok(vec![likeliest.name.clone()])
 }
+
+#[cfg(test)]
+mod tests;
