@@ -8,7 +8,8 @@ use std::net::IpAddr;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
-use nix::mount::{MsFlags, mount};
+use nix::errno::Errno;
+use nix::mount::{MntFlags, MsFlags, mount, umount2};
 
 const HOSTS: &str = "/etc/hosts";
 
@@ -44,7 +45,13 @@ pub fn publish(names: &[(IpAddr, Vec<String>)], folder: &Path) -> io::Result<()>
 fn mount_new_file(folder: &Path) -> io::Result<File> {
     let (path, none) = (folder.join("hosts"), None::<&str>);
     let file = File::create(&path)?;
-    let mounted = mount(Some(&path), HOSTS, none, MsFlags::MS_BIND, none);
+    let cover = || mount(Some(&path), HOSTS, none, MsFlags::MS_BIND, none);
+
+    let mut mounted = cover();
+    // The thread has inherited the file of another one. Nothing can cover a file without a name.
+    if mounted == Err(Errno::ENOENT) {
+        mounted = umount2(HOSTS, MntFlags::MNT_DETACH).and_then(|()| cover());
+    }
     fs::remove_file(&path)?;
     mounted?;
     Ok(file)
