@@ -109,7 +109,7 @@ async fn await_recovery(cluster: &LiveCluster, node: Node) -> anyhow::Result<Str
         }
 
         let is_refusal = matches!(answered, Completion::Fail(_)) && !answered.is_timeout();
-        if cluster.has_standbys && is_refusal && cluster.ready(node).await.is_ok() {
+        if run.has_standbys && is_refusal && cluster.ready(node).await.is_ok() {
             return Ok(format!(
                 "it was a standby {time} after its restart: a request {}",
                 describe(&answered)

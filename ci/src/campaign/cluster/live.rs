@@ -47,7 +47,6 @@ pub struct LiveCluster {
     pub links: Box<dyn Network>,
     pub maintenance: Maintenance,
     pub damage_reads: DamageReads,
-    pub has_standbys: bool,
     /// The nodes that are started again when they end by themselves.
     pub restart_policies: BTreeMap<Node, RestartPolicy>,
     /// The nodes among which a plain `leader` is looked for: those of one service.
@@ -87,7 +86,6 @@ impl LiveCluster {
             needs: service
                 .map(|it| it.needs.to_owned())
                 .filter(|it| !it.is_empty()),
-            has_standbys: service.is_some_and(|it| it.has_standbys),
             version_spans: Mutex::new(versions::first_spans(&run)),
             run,
             host,

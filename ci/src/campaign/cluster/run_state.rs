@@ -34,6 +34,8 @@ pub struct RunState {
     pub system: Arc<dyn System>,
     pub plans: Arc<[NodePlan]>,
     client_nodes: usize,
+    /// Whether a node with clients may refuse them all while others serve.
+    pub has_standbys: bool,
     pub options: ClientOptions,
     pub header: Header,
     pub recorder: Recorder,
@@ -78,6 +80,7 @@ impl RunState {
         began: Instant,
     ) -> anyhow::Result<RunState> {
         let load = &plan.load;
+        let service = plan.system.info.client_service();
         let workload = load.make_workload(&plan.system, plan.seed);
         let header = load.workload.header(workload.initial());
         let recorder = Recorder::create(&folder.history(), &header)
@@ -87,6 +90,7 @@ impl RunState {
             system,
             plans,
             client_nodes: plan.system.client_nodes().into(),
+            has_standbys: service.is_some_and(|it| it.has_standbys),
             options: ClientOptions {
                 timeout: load.timeout.0,
                 retry: load.retry,

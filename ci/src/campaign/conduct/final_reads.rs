@@ -1,6 +1,7 @@
 //! The reads at the end of a run: everything that clients wrote, through every node.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -27,6 +28,8 @@ struct NodeAnswers {
     count: u64,
     /// The time of the last one, or else the beginning of the final reads.
     last: Instant,
+    /// The number of readers that have performed all their reads.
+    finished: usize,
 }
 
 #[derive(Clone, Copy)]
@@ -48,6 +51,8 @@ struct FinalReader {
     client: Box<dyn Client>,
     answers: Arc<Mutex<NodeAnswers>>,
     limits: ReadLimits,
+    /// Set when some node has answered all reads.
+    is_all_read: Arc<AtomicBool>,
 }
 
 /// Performs the final reads at every node, and returns the nodes that did not complete them. A node
@@ -98,11 +103,13 @@ async fn read_through(
         catches_up_by: began + CATCH_UP_TIME,
     };
 
+    let is_all_read = Arc::new(AtomicBool::new(false));
     let mut readers = JoinSet::new();
     for &index in nodes {
         let answers = Arc::new(Mutex::new(NodeAnswers {
             count: 0,
             last: began,
+            finished: 0,
         }));
         for part in 0..READERS {
             let (process, client) = run.client(index);
@@ -113,6 +120,7 @@ async fn read_through(
                 client,
                 answers: Arc::clone(&answers),
                 limits,
+                is_all_read: Arc::clone(&is_all_read),
             };
             let share = reads.iter().skip(part).step_by(READERS).cloned().collect();
             let reading: BoxFuture<'static, _> = Box::pin(reader.read_all(share));
@@ -145,6 +153,12 @@ impl FinalReader {
                 return Ok(Some(missed));
             }
             self.run.progress.advance();
+        }
+
+        let mut answers = self.answers.lock();
+        answers.finished += 1;
+        if answers.finished == READERS {
+            self.is_all_read.store(true, Ordering::Relaxed);
         }
         Ok(None)
     }
@@ -223,10 +237,11 @@ impl FinalReader {
             };
 
             let silent_since = self.answers.lock().last.max(began);
-            if silent_since.elapsed() >= self.limits.silence {
+            let refused = is_refusal(&self.run, &done, took);
+            if silent_since.elapsed() >= self.limits.silence || refused && self.may_be_standby() {
                 return Ok(Err(MissedReads {
                     why: Some(why),
-                    refused: is_refusal(&self.run, &done, took),
+                    refused,
                     slow: waited > began.elapsed() * 9 / 10,
                     ..self.missed_read(read)
                 }));
@@ -238,6 +253,13 @@ impl FinalReader {
                 sleep(REST_AFTER_FAILURE).await;
             }
         }
+    }
+
+    /// Whether the node may refuse until the end, because another one serves in its place.
+    fn may_be_standby(&self) -> bool {
+        self.run.has_standbys
+            && self.answers.lock().count == 0
+            && self.is_all_read.load(Ordering::Relaxed)
     }
 
     fn count_answer(&self) {

@@ -48,7 +48,7 @@ impl LiveCluster {
         let answer = timeout(self.run.options.timeout, self.run.invoke(index, &probe)).await;
         match answer.map_err(|_| "it answers no client".to_owned())? {
             done if self.run.entry.is_answer(&done) => Ok(()),
-            done @ Completion::Fail(_) if self.has_standbys && !done.is_timeout() => Ok(()),
+            done @ Completion::Fail(_) if self.run.has_standbys && !done.is_timeout() => Ok(()),
             Completion::Fail(why) | Completion::Refused(why) | Completion::Info(why) => Err(why),
             Completion::Ok(_) => Ok(()),
         }
