@@ -40,7 +40,11 @@ const RABBITMQ: &str = "aphyr.com/posts/315-jepsen-rabbitmq: mirrored queues los
 const MONGODB: &str = "aphyr.com/posts/284-jepsen-mongodb: writes that a majority has not confirmed are rolled back \
                        when their primary is cut off";
 
-pub const FINDINGS: [Finding; 23] = [
+const PATRONI: &str = "patroni.readthedocs.io/en/latest/replication_modes.html: in asynchronous mode, a failover loses \
+                       committed transactions that the standby lacks; in synchronous mode, only a standby that has \
+                       all acknowledged ones is promoted";
+
+pub const FINDINGS: [Finding; 25] = [
     Finding {
         name: "redis-sentinel-loses-writes",
         run: "redis --time 20s --pressure 0s --faults partition --shapes isolate-leader --cuts hold --fault-interval 10s --fault-lasts 6s",
@@ -178,5 +182,17 @@ pub const FINDINGS: [Finding; 23] = [
         run: "mongodb --time 20s --faults partition --shapes isolate-leader --fault-interval 10s --fault-lasts 6s",
         expected: Conclusion::Valid,
         source: MONGODB,
+    },
+    Finding {
+        name: "patroni-asynchronous-failover-loses-writes",
+        run: "patroni --set synchronous-mode=false --nodes etcd=1 --time 14s --pressure 0s --faults partition --targets pg.leader --fault-interval 12s --fault-lasts 11s --sizes small --maintenance=false",
+        expected: Conclusion::Invalid,
+        source: PATRONI,
+    },
+    Finding {
+        name: "patroni-synchronous-failover-does-not",
+        run: "patroni --nodes etcd=1 --time 14s --pressure 0s --faults partition --targets pg.leader --fault-interval 12s --fault-lasts 11s --sizes small --maintenance=false",
+        expected: Conclusion::Valid,
+        source: PATRONI,
     },
 ];

@@ -78,6 +78,7 @@ struct ClientFields {
     password: Option<String>,
     database: Option<String>,
     isolation: Option<Isolation>,
+    before_commit: Option<String>,
     #[serde(default)]
     environment: BTreeMap<String, GlobalTemplate>,
     processes: Option<Processes>,
@@ -107,6 +108,7 @@ impl TryFrom<ClientFields> for ClientTable {
             password,
             database,
             isolation,
+            before_commit,
             environment,
             processes,
             needs,
@@ -121,6 +123,7 @@ impl TryFrom<ClientFields> for ClientTable {
         let password = taken_by(protocol, "password", password)?;
         let database = taken_by(protocol, "database", database)?;
         let isolation = taken_by(protocol, "isolation", isolation)?;
+        let before_commit = taken_by(protocol, "before-commit", before_commit)?;
         if protocol.is_some() && !modules.is_empty() {
             return Err("expected no `modules`: they are for a driver in Python".to_owned());
         }
@@ -132,6 +135,7 @@ impl TryFrom<ClientFields> for ClientTable {
             password,
             database,
             isolation: isolation.unwrap_or_default(),
+            before_commit,
         });
         let usually_takes_large = protocol.is_some_and(|it| it.takes_large_values);
         Ok(ClientTable {

@@ -42,6 +42,9 @@ const TABLES_OF_SETTINGS: [&str; 2] = ["join", "to"];
 /// Its nodes are the user's program, so it describes no server.
 const NOT_A_SERVER: &str = "maelstrom";
 
+/// The shipped systems that have services themselves.
+const STACKS: [&str; 1] = ["patroni"];
+
 /// The number of nodes of a manifest that names none.
 const DEFAULT_NODES: &str = "nodes = 3";
 
@@ -98,8 +101,16 @@ fn expand<'a>(name: &str, service: &mut DeTable<'a>) -> Result<DeTable<'a>, Toml
 }
 
 fn find_shipped(from: &DeValue<'_>) -> Result<&'static str, TomlError> {
-    let servers = || SYSTEMS.iter().filter(|(name, _)| *name != NOT_A_SERVER);
     let name = from.as_str().unwrap_or_default();
+    if STACKS.contains(&name) {
+        return Err(TomlError::custom(format!(
+            "{name} has several services, so it cannot be one; copy it with `tribunal adapter new \
+             NAME --copy {name}`, and add your services to the copy"
+        )));
+    }
+
+    let is_server = |name: &str| name != NOT_A_SERVER && !STACKS.contains(&name);
+    let servers = || SYSTEMS.iter().filter(|(name, _)| is_server(name));
     if let Some((_, text)) = servers().find(|(known, _)| *known == name) {
         return Ok(text);
     }

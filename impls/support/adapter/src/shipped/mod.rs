@@ -42,7 +42,7 @@ macro_rules! of_postgres {
 }
 
 /// The manifests, by name.
-pub const SYSTEMS: [(&str, &str); 13] = [
+pub const SYSTEMS: [(&str, &str); 14] = [
     ("maelstrom", include_str!("../../systems/maelstrom.toml")),
     ("etcd", include_str!("../../systems/etcd.toml")),
     (
@@ -71,6 +71,7 @@ pub const SYSTEMS: [(&str, &str); 13] = [
         "rabbitmq",
         include_str!("../../systems/rabbitmq/system.toml"),
     ),
+    ("patroni", include_str!("../../systems/patroni.toml")),
 ];
 
 /// The names and texts of the files next to a manifest, such as a driver in Python.
@@ -303,6 +304,23 @@ mod tests {
             assert_eq!(Manifest::shipped(name).unwrap().unwrap().says.name.0, name);
         }
         assert!(Manifest::shipped("no-such").is_none());
+    }
+
+    #[test]
+    fn a_system_with_services_is_refused_as_a_service() {
+        let has_services = |name: &&str| {
+            let manifest = Manifest::shipped(name).unwrap().unwrap();
+            manifest.says.stack().is_some()
+        };
+        let folder = tempfile::tempdir().unwrap();
+
+        for name in SYSTEMS.iter().map(|it| it.0).filter(has_services) {
+            let text = format!("version = 1\nname = 'mine'\nservice.db.from = '{name}'\n");
+            std::fs::write(folder.path().join("system.toml"), text).unwrap();
+            let error = Manifest::read(folder.path()).unwrap_err().to_string();
+            assert!(error.contains(":3:19: "), "{error}");
+            assert!(error.contains(&format!("--copy {name}")), "{error}");
+        }
     }
 
     #[test]

@@ -24,14 +24,13 @@ const CREATE_TABLE: &str = "CREATE TABLE IF NOT EXISTS tribunal (key text PRIMAR
 /// A client of one node, which keeps its connection until that breaks.
 pub fn client(access: Access, address: &str) -> OpHandler {
     let at = host_port(address, access.port.unwrap_or(PORT));
-    let begin = format!("BEGIN ISOLATION LEVEL {}", access.isolation.as_sql());
     let mut open: Option<PgConnection> = None;
     Box::new(move |op| {
         let mut connection = match open.take() {
             Some(connection) => connection,
             None => log_in(&access, &at)?,
         };
-        let done = transaction(&mut connection, &begin, op);
+        let done = transaction(&mut connection, &access, op);
         let is_over = match &done {
             Ok(_) => true,
             // Who does not know what came of it does not know what comes next.
@@ -54,9 +53,14 @@ fn log_in(access: &Access, at: &HostPort) -> Result<PgConnection, OpError> {
     }
 }
 
-fn transaction(on: &mut PgConnection, begin: &str, op: &DriverOp) -> Result<Value, OpError> {
-    execute(on, begin)?;
+fn transaction(on: &mut PgConnection, access: &Access, op: &DriverOp) -> Result<Value, OpError> {
+    let level = access.isolation.as_sql();
+    execute(on, &format!("BEGIN ISOLATION LEVEL {level}"))?;
     let value = perform(on, op)?;
+    if let Some(statement) = &access.before_commit {
+        execute(on, statement)?;
+    }
+
     match on.query("COMMIT") {
         // What was refused before is not committed, and no error.
         Ok(QueryResult { tag: done, .. }) if done == "ROLLBACK" => {
@@ -289,10 +293,15 @@ mod tests {
             ("INSERT", "57P01", "Never"),
             ("INSERT", "", "Never"),
             ("INSERT", "INSERT 0 0", "No"),
+            ("SELECT last", "", "Never"),
         ] {
             std::thread::scope(|scope| {
                 scope.spawn(|| serve(&server, at, answer));
-                let done = client(Access::default(), &node)(&write);
+                let access = Access {
+                    before_commit: Some("SELECT last()".to_owned()),
+                    ..Access::default()
+                };
+                let done = client(access, &node)(&write);
                 let came_of_it = match done {
                     Ok(_) => "Ok",
                     Err(OpError::Failed(_)) => "Never",

@@ -28,7 +28,7 @@ pub static PROTOCOLS: [ClientProtocol; 5] = [
     ClientProtocol {
         name: "postgres",
         operations: &["txn", "read", "write", "cas", "transfer", "scan"],
-        takes: &["user", "password", "database", "isolation"],
+        takes: &["user", "password", "database", "isolation", "before-commit"],
         takes_large_values: true,
         client: postgres::client,
     },
@@ -140,6 +140,9 @@ pub struct Access {
     pub database: Option<String>,
     /// The isolation level.
     pub isolation: Isolation,
+    /// A statement with which every transaction ends.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub before_commit: Option<String>,
 }
 
 impl Access {
