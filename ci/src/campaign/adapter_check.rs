@@ -3,6 +3,7 @@
 
 mod faults;
 mod operations;
+mod services;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,7 +11,7 @@ use std::time::Duration;
 use serde::Serialize;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep};
-use tribunal_adapter::Capability;
+use tribunal_adapter::{Capability, NodePlan};
 use tribunal_nemesis::process::ExitEvent;
 use tribunal_nemesis::schedule::Schedule;
 use tribunal_nemesis::{Cluster, FaultKind, node_name};
@@ -107,6 +108,7 @@ async fn run_steps(plan: &Plan, folder: &RunFolder, report: &mut OnStep<'_>) -> 
     };
 
     let cluster = &Arc::clone(&running.live);
+    services::report_starts(&cluster.run, report).await?;
     report("start", describe_start(plan, &cluster.run, began).await)?;
 
     if let Some(tests) = tests {
@@ -129,7 +131,10 @@ async fn run_steps(plan: &Plan, folder: &RunFolder, report: &mut OnStep<'_>) -> 
         () = interrupt.wait() => refuse!("interrupted before all steps were done"),
     };
     if let Some(ExitEvent { node, exit, .. }) = ended {
-        let why = format!("{} {exit}", node_name(node));
+        let mut why = format!("{} {exit}", node_name(node));
+        if plan.system.info.stack().is_some() {
+            why += "; if it may end while another service is away, give it `restarts`";
+        }
         return Err(usage(cluster.with_log_tail(node, &why)));
     }
 
@@ -144,15 +149,22 @@ async fn run_steps(plan: &Plan, folder: &RunFolder, report: &mut OnStep<'_>) -> 
 async fn describe_start(plan: &Plan, run: &RunState, began: Instant) -> StepResult {
     let nodes = plural(plan.system.nodes, "node");
     let served = HumanTime(began.elapsed());
-    let tested = tested_program::find(&*run.system, &run.plans[0]).await;
     let done = if run.entry.has_only_tests() {
         ""
     } else {
         ", and a first operation done,"
     };
+
+    let about = format!("{nodes} ready{done} after {served}");
+    // Each service has had a step of its own.
+    if plan.system.info.stack().is_some() {
+        return StepResult::without_note(about);
+    }
+
+    let tested = tested_program::find(&*run.system, &run.plans[0]).await;
     StepResult {
-        about: format!("{nodes} ready{done} after {served}; program: {tested}"),
-        note: find_closed_port(run).await,
+        about: format!("{about}; program: {tested}"),
+        note: find_closed_port(run, &run.plans[0]).await,
     }
 }
 
@@ -175,19 +187,22 @@ async fn check_faults(
         report("maintenance", StepResult::without_note(about))?;
     }
 
-    let killed = if plan.system.info.has_command_for(FaultKind::Kill) {
-        StepResult::without_note(check_restart(cluster, nodes).await?)
+    if plan.system.info.stack().is_some() {
+        services::check_each(plan, cluster, FaultKind::Kill, report).await?;
+    } else if plan.system.info.has_command_for(FaultKind::Kill) {
+        let about = check_restart(cluster, nodes).await?;
+        report("kill", StepResult::without_note(about))?;
     } else {
-        StepResult::not_tried()
-    };
-    report("kill", killed)?;
+        report("kill", StepResult::not_tried())?;
+    }
 
     let files = cluster.run.system.damageable();
     if !files.is_empty() {
         report("damage", check_damage(cluster, &files))?;
     }
     for fault in plan.system.info.own_faults() {
-        let about = try_fault(cluster, fault, nodes).await?;
+        let node = services::find_node_with(plan, fault).unwrap_or(nodes);
+        let about = try_fault(cluster, fault, node).await?;
         report("fault", StepResult::without_note(about))?;
     }
 
@@ -224,6 +239,9 @@ async fn check_driver(
         report("checker", result)?;
     }
 
+    if plan.system.info.stack().is_some() {
+        return services::check_each(plan, cluster, FaultKind::Pause, report).await;
+    }
     let paused = if plan.system.info.has_command_for(FaultKind::Pause) {
         check_pauses(cluster, plan.system.nodes).await?
     } else {
@@ -243,15 +261,16 @@ fn note_unknown_operations(plan: &Plan, run: &RunState) -> Option<String> {
 }
 
 /// A port without a listener. Clients could not reach it through a proxy.
-async fn find_closed_port(run: &RunState) -> Option<String> {
+async fn find_closed_port(run: &RunState, plan: &NodePlan) -> Option<String> {
     if run.system.is_elsewhere() {
         return None;
     }
-    let address = run.plans[0].client_listen.ip();
-    for port in run.system.ports() {
+    let address = plan.client_listen.ip();
+    for port in run.system.ports_of(plan.node) {
         if let Err(error) = TcpStream::connect((address, *port)).await {
             return Some(format!(
-                "n1 does not accept connections on port {port}, which `ports` names: {error}"
+                "{} does not accept connections on port {port}, which `ports` names: {error}",
+                node_name(plan.node)
             ));
         }
     }

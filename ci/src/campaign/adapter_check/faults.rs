@@ -32,7 +32,7 @@ pub async fn check_pauses(cluster: &LiveCluster, nodes: u8) -> anyhow::Result<St
 }
 
 /// Pauses a node. Only clients of that node should have to wait.
-async fn check_pause(cluster: &LiveCluster, paused: Node) -> anyhow::Result<StepResult> {
+pub async fn check_pause(cluster: &LiveCluster, paused: Node) -> anyhow::Result<StepResult> {
     let (processes, run) = (cluster.processes(), &cluster.run);
     processes.pause(paused).await.map_err(to_usage)?;
 
@@ -207,7 +207,7 @@ pub async fn check_stop(cluster: &LiveCluster) -> anyhow::Result<StepResult> {
 }
 
 /// Turns the failure of a command from the manifest into a usage error.
-fn to_usage(error: ProcessError) -> anyhow::Error {
+pub fn to_usage(error: ProcessError) -> anyhow::Error {
     match error {
         ProcessError::Command { .. } => usage(error.to_string()),
         other => other.into(),
@@ -228,12 +228,12 @@ fn some_write(run: &RunState) -> Invocation {
 }
 
 /// Performs a read that is not recorded.
-async fn send_probe(run: &RunState, node: Node) -> Completion {
+pub async fn send_probe(run: &RunState, node: Node) -> Completion {
     let probe = run.workload().probe();
     run.invoke(usize::from(node) - 1, &probe).await
 }
 
-fn describe(completion: &Completion) -> String {
+pub fn describe(completion: &Completion) -> String {
     match completion {
         Completion::Ok(_) => "succeeded".to_owned(),
         Completion::Refused(why) | Completion::Fail(why) => format!("failed ({why})"),

@@ -100,7 +100,7 @@ pub async fn check_operations(plan: &Plan, run: &RunState) -> anyhow::Result<Str
         missing: plan.load.operations().map(str::to_owned).collect(),
         ..OperationTally::default()
     };
-    let places = 0..run.plans.len();
+    let places = 0..run.client_plans().len();
     let mut clients: Vec<_> = places.map(|index| run.client(index)).collect();
 
     for count in 0..=OPERATIONS_MAX {
