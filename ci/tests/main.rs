@@ -22,6 +22,7 @@ mod own_tests;
 mod protocols;
 mod replay;
 mod serve;
+mod service_disks;
 mod services;
 mod simulate;
 mod specifications;

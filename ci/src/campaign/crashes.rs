@@ -8,7 +8,7 @@
 //! |---|---|
 //! | start the nodes | `setup` |
 //! | record the workload and its calls | `recording`, `recorded_run` |
-//! | choose the next disk | `search`, `recoveries`, `scenario` |
+//! | choose the next disk | `targets`, `search`, `recoveries`, `scenario` |
 //! | restart on it, with several clusters at once | `trial`, `jobs` |
 //! | judge the answers | `histories`, `judge`, `confirmation` |
 //! | report the violations, and keep their disks | `case`, `report`, `kept_disk`, `replay` |
@@ -28,6 +28,7 @@ mod scenario;
 mod search;
 mod setup;
 mod status;
+mod targets;
 mod trial;
 mod untried;
 
@@ -35,6 +36,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use tokio::runtime::Runtime;
+use tribunal_adapter::stack::Duty;
 use tribunal_nemesis::disk::crash::{DiskModel, PrivateMachine};
 
 use self::jobs::JobCount;
@@ -43,7 +45,7 @@ use self::recorded_run::RecordedRun;
 pub use self::replay::replay;
 pub use self::report::CrashReport;
 use self::search::{Search, SearchTimes};
-use self::setup::{CrashSetup, TimeBudget, resolve};
+use self::setup::{CrashSetup, TimeBudget, enter_network, resolve};
 use self::status::StatusLine;
 use self::trial::{TrialCluster, TrialDisk};
 use super::UserOptions;
@@ -58,6 +60,8 @@ const USUAL_TIME: Time = Time(Duration::from_secs(90));
 pub struct SearchOptions {
     pub model: DiskModel,
     pub writes: u32,
+    /// The services or nodes that lose power. Empty for all that write files.
+    pub targets: Vec<String>,
     /// The time after which everything ends, even if crash points are left.
     pub limit: Option<Time>,
     /// Whether the search ends at the first violation, or when each crash point has had a disk.
@@ -96,8 +100,10 @@ pub fn run(
     out: &Path,
 ) -> anyhow::Result<CrashReport> {
     let began = Instant::now();
-    let rights = PrivateMachine::obtain_rights();
     let plan = resolve(options)?;
+    targets::check_names(&plan.system, &search.targets)?;
+    let plan = enter_network(plan)?;
+    let rights = PrivateMachine::obtain_rights();
 
     let folder = RunFolder::create_named(out, &plan.system.info.name, BY_CRASHES)?;
     let setup = CrashSetup {
@@ -114,7 +120,7 @@ pub fn run(
 
     let on_interrupt = "reporting the disks so far";
     setup.with_cluster(on_interrupt, |runtime, cluster, mut report| {
-        let Some(run) = runtime.block_on(cluster.record(search.writes, began, &mut report))? else {
+        let Some(run) = runtime.block_on(cluster.record(search, began, &mut report))? else {
             return Ok(report);
         };
         cluster.search(runtime, &run, report, search, began)
@@ -168,7 +174,7 @@ impl TrialCluster {
             runtime.block_on(self.confirm(case, run, &mut report))?;
         }
         if options.keeps_disks {
-            self.keep_cases(run, &mut report)?;
+            runtime.block_on(self.keep_cases(run, &mut report))?;
         }
         Ok(report)
     }
@@ -177,7 +183,10 @@ impl TrialCluster {
     /// the first start.
     fn needs_set_up(&self) -> bool {
         let run = &self.running.live.run;
-        let has_commands = !run.system.setup_commands(&run.plans).is_empty();
+        let has_commands = self.plan.system.info.services().any(|service| {
+            let runs_once = service.in_stack().is_some_and(|it| it.duty == Duty::Once);
+            runs_once || !service.setup.0.is_empty()
+        });
         run.workload().set_up().is_some() || has_commands
     }
 

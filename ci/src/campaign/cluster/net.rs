@@ -160,6 +160,9 @@ pub struct NodeLayout<'a> {
     folder: &'a RunFolder,
     /// A name that is unique on this machine, unless a later run opens the same disks.
     cluster_name: String,
+    /// Whether other clusters open the same disks, and so need the same addresses.
+    #[cfg(target_os = "linux")]
+    shares_disks: bool,
 }
 
 impl<'a> NodeLayout<'a> {
@@ -175,6 +178,8 @@ impl<'a> NodeLayout<'a> {
             seed: plan.seed,
             folder,
             cluster_name,
+            #[cfg(target_os = "linux")]
+            shares_disks: purpose.records_calls(),
         }
     }
 

@@ -101,6 +101,7 @@ impl<'a> StackStart<'a> {
     async fn start(&self, service: &'a StackService) -> Result<StartingService<'a>, String> {
         for node in service.nodes() {
             commands::prepare_node(self.system, self.plan(node)).await?;
+            self.show_files_to_recorder(node)?;
         }
         for node in service.nodes() {
             let (command, setup) = self.processes[&node].clone();
@@ -114,6 +115,16 @@ impl<'a> StackStart<'a> {
             took: Duration::ZERO,
             is_announced: false,
         })
+    }
+
+    /// A recording of calls has begun before the node was prepared.
+    fn show_files_to_recorder(&self, node: Node) -> Result<(), String> {
+        let (_, setup) = &self.processes[&node];
+        let Some(recorder) = setup.disk.as_ref().and_then(|disk| disk.recorder()) else {
+            return Ok(());
+        };
+        let adopted = recorder.adopt_folder(usize::from(node) - 1);
+        adopted.map_err(|error| error.to_string())
     }
 
     /// Returns how long it ran.

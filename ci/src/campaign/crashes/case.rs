@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use tribunal_adapter::Invocation;
 use tribunal_histories::History;
 use tribunal_nemesis::disk::crash::{CrashState, DiskModel, Recording, UnsyncedFile};
+use tribunal_nemesis::{Node, node_name};
 
 use super::histories::acknowledged_writes;
 use super::recorded_run::RecordedRun;
@@ -72,6 +73,9 @@ pub struct CrashCase {
     crash: String,
     /// The position of the node that crashed.
     pub node: usize,
+    /// The service of that node, if the system has services.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub service: Option<String>,
     pub model: DiskModel,
     #[serde(default)]
     pub phase: CrashPhase,
@@ -197,7 +201,7 @@ impl CrashCase {
         };
 
         let changes = UnsafeChanges::at(recording, &scenario.first, asked);
-        let event = describe_crash(recording, &scenario.first, &changes, asked);
+        let event = describe_crash(run, recording, &scenario.first, &changes);
         let last_write = acknowledged_writes(&before, run.plan.load.workload).last();
         let mut crash = match phase {
             CrashPhase::FirstStart => format!("During the first start, {event}."),
@@ -206,7 +210,7 @@ impl CrashCase {
         let mut recovery = None;
         if let Some((recording, second)) = &scenario.second {
             let changes = recovery.insert(UnsafeChanges::at(recording, second, asked));
-            let event = describe_crash(recording, second, changes, asked);
+            let event = describe_crash(run, recording, second, changes);
             crash += &format!("\nDuring the recovery, {event}.");
         }
 
@@ -215,9 +219,13 @@ impl CrashCase {
         let may_refuse =
             is_before_any_write || model == DiskModel::Zeros && asked != DiskModel::Posix;
         let (last_recording, last) = scenario.last(recording);
+        let node = last_recording.calls[last.call].node;
+        let stack = run.plan.system.info.stack();
+        let service = stack.and_then(|stack| stack.service_of(node_at(node)));
         CrashCase {
             crash,
-            node: last_recording.calls[last.call].node,
+            node,
+            service: service.map(|it| it.name.clone()),
             model,
             phase,
             changes,
@@ -233,6 +241,11 @@ impl CrashCase {
 
     /// Whether two cases probably have the same cause.
     pub fn is_like(&self, other: &CrashCase) -> bool {
+        // If nothing was lost, it makes no difference which service was meant to lose it.
+        if self.service != other.service && self.model.max(other.model) != DiskModel::Kill {
+            return false;
+        }
+
         let (own, others) = (&self.violation, &other.violation);
         match (&own.witness, &others.witness) {
             // One loss shows as many kinds of anomaly, so only the files tell causes apart.
@@ -303,8 +316,8 @@ impl CrashCase {
 
         writeln!(text, "Seen {}. {}", times(self.count), self.conclusion())?;
         if let Some(kept) = self.kept.as_deref().map(shell_path) {
-            let (node, program) = (self.node + 1, program::name());
-            writeln!(text, "start the node on it: sh {kept}/start-n{node}.sh")?;
+            let (node, program) = (node_name(node_at(self.node)), program::name());
+            writeln!(text, "start the node on it: sh {kept}/start-{node}.sh")?;
             writeln!(text, "judge it again: {program} replay {kept}")?;
         }
         writeln!(text)
@@ -338,21 +351,35 @@ impl CrashCase {
     }
 }
 
+/// The node at a position of a recording.
+pub fn node_at(position: usize) -> Node {
+    Node::try_from(position + 1).expect("a recording has a folder for each node")
+}
+
 fn describe_crash(
+    run: &RecordedRun,
     recording: &Recording,
     crash: &CrashState,
     changes: &UnsafeChanges,
-    asked: DiskModel,
 ) -> String {
-    let node = recording.calls[crash.call].node + 1;
-    let moment = describe_moment(recording, crash.call, asked);
-    if asked == DiskModel::Kill {
-        return format!("n{node} was killed {moment}");
+    let name_at = |place: usize| node_name(node_at(recording.calls[place].node));
+    let next_call = recording.next_real_call(crash.call);
+    let mut moment = describe_moment(recording, next_call, run.model);
+
+    let are_all_killed = run.plan.system.info.stack().is_some() && crash.model == DiskModel::Kill;
+    if (are_all_killed || next_call != crash.call) && !recording.is_phase_end(next_call) {
+        moment += &format!(" at {}", name_at(next_call));
     }
-    format!(
-        "the power of n{node} failed {moment}{}",
-        changes.describe_loss()
-    )
+    if are_all_killed {
+        return format!("all services were killed {moment}");
+    }
+
+    let node = name_at(crash.call);
+    if run.model == DiskModel::Kill {
+        return format!("{node} was killed {moment}");
+    }
+    let loss = changes.describe_loss();
+    format!("the power of {node} failed {moment}{loss}")
 }
 
 fn describe_moment(recording: &Recording, place: usize, asked: DiskModel) -> String {

@@ -34,6 +34,7 @@ impl TrialCluster {
             suspects.insert(0, &intact);
         }
 
+        let mut shortage = None;
         for suspect in suspects {
             let mut disk = run.trial_disk(suspect);
             (self.slowest, disk.starts_twice) = (None, true);
@@ -50,6 +51,7 @@ impl TrialCluster {
                 report.add(again);
                 return Ok(());
             }
+            shortage = restart.failure.and_then(|failure| failure.shortage);
         }
 
         if are_checkers_stopped() {
@@ -57,7 +59,10 @@ impl TrialCluster {
             return Ok(());
         }
 
-        let why = "a second start on the same disk did not repeat this";
+        let why = match shortage {
+            Some(shortage) => format!("this could not be confirmed, because {shortage}"),
+            None => "a second start on the same disk did not repeat this".to_owned(),
+        };
         report.unknown = Some(format!("{why}: {}", case.violation.says));
         if report.jobs > 1 {
             let note = "several clusters ran at once; if they disturb each other, use --jobs 1";

@@ -5,7 +5,7 @@
 
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use std::{fs, thread};
 
 use anyhow::{Context, bail};
@@ -21,6 +21,7 @@ use super::status::StatusLine;
 use super::trial::{Request, TrialCluster};
 use crate::campaign::block_on;
 use crate::campaign::folder::RunFolder;
+use crate::campaign::progress::RunProgress;
 use crate::terminal::exit::first_lines;
 use crate::terminal::interrupt::Interrupt;
 
@@ -191,8 +192,11 @@ impl Jobs<'_, '_> {
         sleep(self.delay).await;
         let (run, folder) = (self.run, RunFolder::open(&self.folder)?);
         let (plan, interrupt) = (run.plan.clone(), self.interrupt.clone());
-        let mut cluster =
-            TrialCluster::start(plan, folder, run.model, Some(machine), interrupt).await?;
+        // With a prefix, it prints no lines about its services.
+        let progress = RunProgress::new(Instant::now(), Some(String::new()));
+        let start =
+            TrialCluster::start(plan, folder, run.model, Some(machine), interrupt, progress);
+        let mut cluster = start.await?;
         // The first disk replaces what this start would create, so nothing waits for it.
         cluster.recorder.finish();
         cluster.requests = self.requests.clone();

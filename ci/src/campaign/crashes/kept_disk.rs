@@ -1,6 +1,7 @@
 //! Saves the disk of a violation, so that `replay` and the user can start the nodes on it.
 
 use std::fs::File;
+use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
@@ -35,13 +36,36 @@ pub struct KeptDisk {
 }
 
 impl TrialCluster {
-    pub fn keep_cases(&self, run: &RecordedRun, report: &mut CrashReport) -> anyhow::Result<()> {
+    pub async fn keep_cases(
+        &self,
+        run: &RecordedRun,
+        report: &mut CrashReport,
+    ) -> anyhow::Result<()> {
+        if report.cases.is_empty() {
+            return Ok(());
+        }
+
+        let plans = self.prepare_for_scripts().await?;
         for (case, number) in report.cases.iter_mut().zip(1..) {
             let (scenario, before) = case.origin.take().expect("the search found this case");
             let image = scenario.disk(&run.recording);
-            case.kept = Some(self.keep(number, case, &image, &before)?);
+            case.kept = Some(self.keep(number, case, &image, &before, &plans)?);
         }
         Ok(())
+    }
+
+    /// Returns the nodes as their scripts start them. The switch of services is gone by then, so
+    /// these get addresses of this machine, also in their files.
+    async fn prepare_for_scripts(&self) -> anyhow::Result<Vec<NodePlan>> {
+        let run = &self.running.live.run;
+        if self.plan.system.info.stack().is_none() {
+            return Ok(run.plans.to_vec());
+        }
+
+        let plans = Vec::from_iter(run.plans.iter().map(move_to_loopback));
+        let prepared = run.system.prepare(&plans, self.folder.absolute()).await;
+        prepared.map_err(anyhow::Error::msg)?;
+        Ok(plans)
     }
 
     /// Saves the disk of the case with this number, with all that `replay` needs and a start script.
@@ -51,6 +75,7 @@ impl TrialCluster {
         case: &CrashCase,
         image: &DiskImage,
         before: &History,
+        plans: &[NodePlan],
     ) -> anyhow::Result<PathBuf> {
         let name = format!("disk-{number}");
         let run = &self.running.live.run;
@@ -68,12 +93,24 @@ impl TrialCluster {
         write(&folder.join(KEPT), &serde_json::to_string_pretty(&kept)?)?;
         write(&folder.join(OPTIONS), &self.plan.to_toml()?)?;
 
-        for (plan, copy) in run.plans.iter().zip(&copies) {
+        for (plan, copy) in plans.iter().zip(&copies) {
             let file = folder.join(format!("start-{}.sh", node_name(plan.node)));
             write(&file, &start_script(&*run.system, plan, copy))?;
         }
         Ok(self.folder.shown().join(name))
     }
+}
+
+/// Node N gets the address 127.77.0.N, where no server of this machine is likely to listen.
+fn move_to_loopback(plan: &NodePlan) -> NodePlan {
+    let mut moved = plan.clone();
+    let address_of = |node| IpAddr::from([127, 77, 0, node]);
+    moved.peer_listen.set_ip(address_of(plan.node));
+    moved.client_listen.set_ip(address_of(plan.node));
+    for (node, peer) in &mut moved.peers {
+        peer.set_ip(address_of(*node));
+    }
+    moved
 }
 
 /// A shell script that starts a node on a fresh copy of its kept data.

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use tribunal_histories::History;
-use tribunal_nemesis::disk::crash::{CrashState, DiskModel, Recording};
+use tribunal_nemesis::disk::crash::{CrashPlan, CrashState, DiskModel, Recording};
 
 use super::histories::history_until;
 use super::scenario::Scenario;
@@ -16,6 +16,8 @@ pub struct RecordedRun {
     pub model: DiskModel,
     pub recording: Recording,
     pub history: History,
+    /// The nodes whose crashes are tried, in the order of their turns.
+    pub targets: Vec<DiskTarget>,
     /// The moment from which the history counts its times.
     pub started: Instant,
     /// The crash point at the end of the workload.
@@ -24,7 +26,25 @@ pub struct RecordedRun {
     pub first_start: Duration,
 }
 
+/// Nodes of one service that lose power, each in its turn.
+pub struct DiskTarget {
+    /// The service, or its only node that was asked for. `None` for a system without services.
+    pub name: Option<String>,
+    /// The positions of the nodes.
+    pub nodes: Vec<usize>,
+}
+
 impl RecordedRun {
+    /// The positions of the nodes of each target.
+    pub fn target_nodes(&self) -> Vec<Vec<usize>> {
+        self.targets.iter().map(|it| it.nodes.clone()).collect()
+    }
+
+    /// The disks of the workload and the shutdown.
+    pub fn plan_crashes(&self, groups: &[Vec<usize>]) -> CrashPlan<'_> {
+        CrashPlan::new(&self.recording, self.model, self.plan.seed).for_groups(groups)
+    }
+
     pub fn trial_disk(&self, scenario: &Scenario) -> TrialDisk {
         let (recording, crash) = scenario.last(&self.recording);
         let own = self.plan.load.workload.own;

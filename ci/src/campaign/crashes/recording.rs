@@ -21,6 +21,7 @@ use super::recorded_run::RecordedRun;
 use super::report::CrashReport;
 use super::trial::{TrialCluster, with_refusal};
 use super::untried::Untried;
+use super::{SearchOptions, targets};
 use crate::campaign::cluster::live::LiveCluster;
 use crate::campaign::cluster::run_state::RunState;
 use crate::terminal::exit::usage;
@@ -33,10 +34,11 @@ impl TrialCluster {
     /// Records the workload, and the shutdown after it. `None` if the verdict is unknown.
     pub async fn record(
         &mut self,
-        wanted: u32,
+        options: &SearchOptions,
         began: Instant,
         report: &mut CrashReport,
     ) -> anyhow::Result<Option<RecordedRun>> {
+        let wanted = options.writes;
         let first_start = began.elapsed();
         self.recorder.end_start();
         let Some(writes) = self.run_workload(wanted).await? else {
@@ -51,12 +53,19 @@ impl TrialCluster {
         self.keep_own_programs()?;
 
         let complete_calls = workload_calls.as_ref().ok().copied();
-        let recording = self.record_shutdown(complete_calls).await?;
+        let mut recording = self.record_shutdown(complete_calls).await?;
         add_recording_notes(&recording, report);
-        let workload_calls = match workload_calls {
-            Ok(calls) => calls,
-            Err(path) => {
-                report.unknown = Some(describe_unrecorded_change(&path, &recording));
+        if let Err(path) = workload_calls {
+            report.unknown = Some(describe_unrecorded_change(&path, &recording));
+            return Ok(None);
+        }
+
+        let system = &self.plan.system;
+        targets::add_crash_points(system, self.model, &mut recording);
+        let targets = match targets::choose(system, &options.targets, &recording, report) {
+            Ok(targets) => targets,
+            Err(why) => {
+                report.unknown = Some(why);
                 return Ok(None);
             }
         };
@@ -65,7 +74,8 @@ impl TrialCluster {
             plan: self.plan.clone(),
             model: self.model,
             started: self.running.live.run.recorder.started(),
-            last_call: workload_calls - 1,
+            last_call: find_end_of_workload(&recording),
+            targets,
             first_start,
             recording,
             history,
@@ -170,6 +180,13 @@ impl TrialCluster {
         }
         Ok(())
     }
+}
+
+/// The workload is the first phase that ends, and its end has a crash point for each node.
+fn find_end_of_workload(recording: &Recording) -> usize {
+    let mut ends = (0..recording.calls.len()).filter(|call| recording.is_phase_end(*call));
+    let last = ends.nth(recording.folders.len() - 1);
+    last.expect("the workload has ended")
 }
 
 fn add_recording_notes(recording: &Recording, report: &mut CrashReport) {

@@ -43,6 +43,8 @@ struct CrashKind {
 pub struct Recoveries {
     model: DiskModel,
     seed: u64,
+    /// The nodes that may lose power.
+    groups: Vec<Vec<usize>>,
     kinds: HashSet<CrashKind>,
     turns: VecDeque<Turn>,
 }
@@ -67,17 +69,18 @@ impl CrashKind {
 }
 
 impl Recoveries {
-    pub fn new(model: DiskModel, seed: u64) -> Recoveries {
+    pub fn new(model: DiskModel, seed: u64, groups: Vec<Vec<usize>>) -> Recoveries {
         Recoveries {
             model,
             seed,
+            groups,
             kinds: HashSet::new(),
             turns: VecDeque::new(),
         }
     }
 
     pub fn add_first_start(&mut self, run: &Recording) {
-        let plan = CrashPlan::of_start(run, self.model, self.seed);
+        let plan = CrashPlan::of_start(run, self.model, self.seed).for_groups(&self.groups);
         let disks = first_disks(plan).map(Scenario::of);
         self.turns.push_back(Turn::Disks(disks.collect()));
     }
@@ -91,7 +94,7 @@ impl Recoveries {
 
     pub fn add_recorded(&mut self, first: &CrashState, recovery: Recording) {
         let recovery = Arc::new(recovery);
-        let plan = CrashPlan::new(&recovery, self.model, self.seed);
+        let plan = CrashPlan::new(&recovery, self.model, self.seed).for_groups(&self.groups);
         let disks = first_disks(plan).map(|second| Scenario {
             first: first.clone(),
             second: Some((Arc::clone(&recovery), second)),

@@ -9,7 +9,7 @@ use tribunal_nemesis::disk::crash::{DiskImage, PrivateMachine};
 
 use super::kept_disk::{KEPT, KeptDisk, OPTIONS, WORKLOAD};
 use super::report::CrashReport;
-use super::setup::{CrashSetup, resolve};
+use super::setup::{CrashSetup, enter_network, resolve};
 use super::trial::{self, TrialDisk, WAIT_FACTOR};
 use crate::campaign::folder::{BY_CRASHES, RunFolder};
 use crate::campaign::{Plan, UserOptions};
@@ -47,13 +47,14 @@ impl KeptFolder {
 
 /// Restarts the nodes on a disk that was kept in this folder, at most so many times.
 pub fn replay(kept_in: &Path, out: Option<&Path>, times: u32) -> anyhow::Result<CrashReport> {
-    let rights = PrivateMachine::obtain_rights();
     let KeptFolder {
         mut kept,
         plan,
         before,
         image,
     } = KeptFolder::read(kept_in)?;
+    let plan = enter_network(plan)?;
+    let rights = PrivateMachine::obtain_rights();
 
     let setup = CrashSetup {
         folder: prepare_folder(kept_in, &kept, &plan, out)?,

@@ -1,5 +1,6 @@
 //! The violations that crashes caused: grouped, and with the smallest case of each group.
 
+use std::collections::BTreeSet;
 use std::fmt::{self, Write};
 use std::path::PathBuf;
 use std::time::Instant;
@@ -13,10 +14,11 @@ use super::untried::Untried;
 use crate::campaign::Plan;
 use crate::campaign::folder::{RunFolder, write};
 use crate::campaign::plan::contract::beyond_contract_reason;
+use crate::campaign::plan::system::SystemPlan;
 use crate::report::files::CRASHES;
 use crate::report::tested_program::TestedProgram;
 use crate::terminal::exit::Conclusion;
-use crate::terminal::output::{CliOutput, OutputFormat};
+use crate::terminal::output::{CliOutput, OutputFormat, joined};
 use crate::terminal::units::{HumanTime, plural, times};
 
 /// How many cases are reported.
@@ -39,6 +41,9 @@ pub struct CrashReport {
     pub writes: u32,
     /// The number of crash points that were tried.
     pub crash_points: u64,
+    /// The services whose disks were tried, in that order.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub services: Vec<ServiceCoverage>,
     /// The number of different disks on which the nodes were started.
     pub disks: u64,
     /// The number of crashes during recoveries, and during the first start.
@@ -58,18 +63,37 @@ pub struct CrashReport {
     pub notes: Vec<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     beyond_contract: Option<String>,
+    /// The positions of the nodes whose services do not claim to survive a power failure.
+    #[serde(skip)]
+    pub excluded_nodes: BTreeSet<usize>,
     #[serde(skip)]
     pub unknown: Option<String>,
 }
 
+/// The crash points of one service.
+#[derive(Serialize)]
+pub struct ServiceCoverage {
+    pub name: String,
+    /// The number of those that were tried.
+    pub crash_points: usize,
+    pub all_crash_points: usize,
+}
+
+/// The fault of a crash that a system's contract excludes, if there is one.
+fn find_excluded_fault(system: &SystemPlan, model: DiskModel) -> Option<FaultKind> {
+    let budget = system.fault_budget();
+    if model != DiskModel::Kill && budget.of(FaultKind::PowerLoss) == 0 {
+        return Some(FaultKind::PowerLoss);
+    }
+    if budget.of(FaultKind::Kill) < system.nodes.into() {
+        return Some(FaultKind::Kill);
+    }
+    None
+}
+
 impl CrashReport {
     pub fn new(plan: &Plan, folder: &RunFolder, model: DiskModel) -> CrashReport {
-        let (budget, nodes) = (plan.system.fault_budget(), plan.system.nodes.into());
-        let losses = usize::from(model != DiskModel::Kill);
-        let hit = [(FaultKind::PowerLoss, losses), (FaultKind::Kill, nodes)];
-        let excess = hit.iter().find(|(fault, nodes)| budget.of(*fault) < *nodes);
-        CrashReport {
-            beyond_contract: excess.map(|(fault, _)| fault.to_string()),
+        let mut report = CrashReport {
             system: plan.system.info.name.clone(),
             bug: plan.system.bug.clone(),
             nodes: plan.system.nodes.into(),
@@ -80,7 +104,43 @@ impl CrashReport {
             run: folder.shown().to_owned(),
             disk: ["kill", "ext4", "ext4", "posix"][model as usize],
             ..CrashReport::default()
+        };
+        report.read_contracts(&plan.system, model);
+        report
+    }
+
+    fn read_contracts(&mut self, system: &SystemPlan, model: DiskModel) {
+        if system.info.stack().is_none() {
+            self.beyond_contract = find_excluded_fault(system, model).map(|it| it.to_string());
         }
+
+        for (service, alone) in system.services_alone() {
+            // Every crash kills all services, and takes the power from only one.
+            if let Some(fault) = find_excluded_fault(&alone, DiskModel::Kill) {
+                self.beyond_contract = Some(format!("{fault} of {}", service.name));
+            }
+            if find_excluded_fault(&alone, model) == Some(FaultKind::PowerLoss) {
+                let positions = service.nodes().map(|node| usize::from(node) - 1);
+                self.excluded_nodes.extend(positions);
+            }
+        }
+    }
+
+    /// The fault that excuses the violations, if all are losses of services that exclude it.
+    fn find_excluded_loss(&self) -> Option<String> {
+        let mut services = BTreeSet::new();
+        for case in self.cases.iter().filter(|it| it.is_counted) {
+            if case.model == DiskModel::Kill || !self.excluded_nodes.contains(&case.node) {
+                return None;
+            }
+            services.extend(&case.service);
+        }
+
+        if services.is_empty() {
+            return None;
+        }
+        let services = joined(services, " and ");
+        Some(format!("{} of {services}", FaultKind::PowerLoss))
     }
 
     pub fn add(&mut self, mut case: CrashCase) {
@@ -124,7 +184,10 @@ impl CrashReport {
         }
     }
 
-    pub fn print(self, began: Instant, format: OutputFormat) -> anyhow::Result<Conclusion> {
+    pub fn print(mut self, began: Instant, format: OutputFormat) -> anyhow::Result<Conclusion> {
+        if self.beyond_contract.is_none() {
+            self.beyond_contract = self.find_excluded_loss();
+        }
         let (verdict, reason) = match (self.verdict(), &self.beyond_contract) {
             (Conclusion::Invalid, Some(fault)) => {
                 let reason = beyond_contract_reason(&self.violations(), &self.system, fault);
@@ -172,6 +235,14 @@ impl CrashReport {
             let tried = format!("{writes}, {points}, {disks} of the model {}", self.disk);
             let time = HumanTime(began.elapsed());
             writeln!(text, "{tried}; seed {}; {time}", self.seed)?;
+        }
+
+        if !self.services.is_empty() {
+            let counts = self.services.iter().map(|service| {
+                let (tried, all) = (service.crash_points, service.all_crash_points);
+                format!("{tried} of {all} at {}", service.name)
+            });
+            writeln!(text, "crash points: {}", joined(counts, ", "))?;
         }
 
         if self.recovery_crashes + self.first_start_crashes > 0 {

@@ -15,7 +15,7 @@ use super::case::CrashCase;
 use super::histories::acknowledged_writes;
 use super::recorded_run::RecordedRun;
 use super::recoveries::{Recoveries, RecoveryJob};
-use super::report::CrashReport;
+use super::report::{CrashReport, ServiceCoverage};
 use super::scenario::Scenario;
 use super::trial::{Restart, TrialDisk, WAIT_FACTOR, WAIT_MIN};
 use super::untried::Untried;
@@ -87,8 +87,8 @@ impl<'a> Search<'a> {
         Search {
             report,
             run,
-            plan: CrashPlan::new(&run.recording, run.model, run.plan.seed),
-            recoveries: Recoveries::new(run.model, run.plan.seed),
+            plan: run.plan_crashes(&run.target_nodes()),
+            recoveries: Recoveries::new(run.model, run.plan.seed, run.target_nodes()),
             crashes_recoveries: false,
             disks: HashMap::new(),
             hasher: RandomState::new(),
@@ -268,6 +268,9 @@ impl<'a> Search<'a> {
         let (tried, points) = (self.tried.len(), self.plan.points);
         self.report.crash_points = tried as u64;
         self.report.is_exhaustive &= self.running_jobs == 0 && !are_checkers_stopped();
+        self.report.services = self.count_points_by_service();
+        // Each call of another service changes what a crash leaves, and only its syncs are points.
+        self.report.is_exhaustive &= self.report.services.is_empty();
 
         // One round ends by request, and not for lack of time.
         let has_run_out =
@@ -288,6 +291,22 @@ impl<'a> Search<'a> {
             self.report.notes.push(note.to_owned());
         }
         self.report
+    }
+
+    fn count_points_by_service(&self) -> Vec<ServiceCoverage> {
+        let calls = &self.run.recording.calls;
+        let mut services = Vec::new();
+        for target in &self.run.targets {
+            let Some(name) = &target.name else { continue };
+            let is_own = |call: &&usize| target.nodes.contains(&calls[**call].node);
+            let plan = self.run.plan_crashes(std::slice::from_ref(&target.nodes));
+            services.push(ServiceCoverage {
+                name: name.clone(),
+                crash_points: self.tried.iter().filter(is_own).count(),
+                all_crash_points: plan.points,
+            });
+        }
+        services
     }
 
     /// Counts the crashes without a result, and estimates their time from the pace so far.

@@ -10,7 +10,7 @@ use tribunal_nemesis::disk::crash::{DiskModel, PrivateMachine};
 use super::report::CrashReport;
 use super::trial::TrialCluster;
 use super::untried::Untried;
-use crate::campaign::cluster::{fd_limit, tested_program};
+use crate::campaign::cluster::{fd_limit, net_choice, tested_program};
 use crate::campaign::folder::RunFolder;
 use crate::campaign::judge::time_limit::CheckerDeadline;
 use crate::campaign::plan::fault_flags::FaultsArg;
@@ -58,11 +58,18 @@ impl CrashSetup {
         work: impl FnOnce(&Runtime, &mut TrialCluster, CrashReport) -> anyhow::Result<CrashReport>,
     ) -> anyhow::Result<CrashReport> {
         let (plan, folder) = (self.plan, self.folder);
-        print_first_line(&plan, &folder);
+        let progress = RunProgress::new(Instant::now(), None);
+        print_first_line(&plan, &folder, &progress);
         let mut report = CrashReport::new(&plan, &folder, self.model);
 
         // The threads of the runtime inherit the machine, so it comes first.
         let machine = enter_machine(self.rights, &folder, &mut report);
+        if let Some(machine) = &machine
+            && plan.system.info.stack().is_some()
+        {
+            // Without it, the search only leaves more garbage behind.
+            let _ = machine.isolate_shared_memory(folder.absolute());
+        }
         add_plan_notes(&plan, &mut report);
 
         let runtime = new_runtime(THREADS)?;
@@ -74,8 +81,8 @@ impl CrashSetup {
         let _deadline = CheckerDeadline::start(&interrupt);
 
         let started = runtime.block_on(async {
-            let mut cluster =
-                TrialCluster::start(plan, folder, self.model, machine, interrupt).await?;
+            let start = TrialCluster::start(plan, folder, self.model, machine, interrupt, progress);
+            let mut cluster = start.await?;
             cluster.await_service().await.map(|()| cluster)
         });
         let mut cluster = match (started, self.time_budget) {
@@ -96,10 +103,10 @@ impl CrashSetup {
     }
 }
 
-fn print_first_line(plan: &Plan, folder: &RunFolder) {
+fn print_first_line(plan: &Plan, folder: &RunFolder, progress: &RunProgress) {
     let (name, seed, shown) = (&plan.system.info.name, plan.seed, folder.shown().display());
     let line = format!("{name} with seed {seed} in {shown}");
-    RunProgress::new(Instant::now(), None).print_line(&line);
+    progress.print_line(&line);
 }
 
 /// Moves this thread to a private machine. If that fails, a note says what the search loses.
@@ -134,7 +141,17 @@ fn add_plan_notes(plan: &Plan, report: &mut CrashReport) {
     }
 }
 
-/// The campaign without faults, and with as few nodes as the system allows.
+/// Services need a switch, so for them this runs the program again in a network of its own, and never
+/// returns. Other nodes have addresses of this machine.
+pub fn enter_network(plan: Plan) -> anyhow::Result<Plan> {
+    if plan.system.info.stack().is_none() {
+        return Ok(plan);
+    }
+    net_choice::enter_namespace(plan, false)
+}
+
+/// The campaign without faults, and with as few nodes as the system allows. Services keep the numbers
+/// of their manifest, because others may count on them.
 pub fn resolve(options: UserOptions) -> anyhow::Result<Plan> {
     if let Some(why) = FaultScope::Disks.lacking(&[]) {
         refuse!("the calls of a node cannot be recorded here: {why}");
@@ -143,12 +160,16 @@ pub fn resolve(options: UserOptions) -> anyhow::Result<Plan> {
     let with_nodes = |nodes: Option<u8>| {
         Plan::resolve(&UserOptions {
             faults: Some(FaultsArg::NONE),
+            schedule: None,
             nodes: options.nodes.clone().or(nodes.map(NodesArg::Count)),
             ..options.clone()
         })
     };
     let smallest = (1..=5).find_map(|nodes| with_nodes(Some(nodes)).ok());
-    let plan = smallest.map_or_else(|| with_nodes(None), Ok)?;
+    let plan = match smallest {
+        Some(plan) if plan.system.info.stack().is_none() => plan,
+        _ => with_nodes(None)?,
+    };
 
     fd_limit::raise(&plan.system, &plan.load)?;
     check_support(&plan)?;

@@ -1,6 +1,7 @@
 //! Restarts the nodes on one disk, and reads every key.
 
 mod catch_up;
+mod services;
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -80,7 +81,9 @@ impl StartFailure {
 /// The state of the wait for the nodes after one start.
 struct StartAttempt {
     began: Instant,
-    /// How often a node that exits is still started again.
+    /// The nodes that have been started.
+    nodes: Vec<Node>,
+    /// How often a node without a service is still started again if it exits.
     restarts_left: u32,
 }
 
@@ -179,6 +182,7 @@ impl TrialCluster {
         model: DiskModel,
         machine: Option<PrivateMachine>,
         mut interrupt: Interrupt,
+        progress: RunProgress,
     ) -> anyhow::Result<Self> {
         let purpose = Purpose::Crashes {
             has_private_mounts: machine.is_some(),
@@ -189,7 +193,7 @@ impl TrialCluster {
             schedule: &Schedule::default(),
             purpose,
             folder: &folder,
-            progress: &Arc::new(RunProgress::new(Instant::now(), None)),
+            progress: &Arc::new(progress),
         };
         let running = start.run(system, &mut interrupt).await?;
 
@@ -225,7 +229,7 @@ impl TrialCluster {
         if let Err(why) = service.into_result() {
             let why = format!(
                 "{why}\nit was started with --nodes {}",
-                self.plan.system.nodes
+                self.plan.system.nodes_arg()
             );
             return Err(with_refusal(usage(why), &self.recorder));
         }
@@ -235,6 +239,7 @@ impl TrialCluster {
     }
 
     pub async fn stop(&self) {
+        self.end_supervision();
         self.running.live.host.stop_all(STOP_GRACE).await;
     }
 
@@ -259,6 +264,7 @@ impl TrialCluster {
     }
 
     pub async fn kill(&self) {
+        self.end_supervision();
         for node in 1..=self.plan.system.nodes {
             // It may be dead already.
             let _ = self.running.live.host.kill(node).await;
@@ -369,7 +375,10 @@ impl TrialCluster {
         let nodes = live.nodes();
         for node in &nodes {
             File::create(self.folder.node(*node).join("log"))?;
-            live.host.restart_in_doubt(*node).await?;
+            // Services take their turns within the time limit.
+            if self.plan.system.info.stack().is_none() {
+                live.host.restart_in_doubt(*node).await?;
+            }
         }
         self.events.try_iter().for_each(drop);
 
@@ -385,20 +394,29 @@ impl TrialCluster {
         };
 
         let (mut waiting, mut interrupt) = (String::new(), self.interrupt.clone());
+        let serving = async {
+            if let Some(failure) = self.start_services(&mut waiting).await? {
+                return Ok(Err(failure));
+            }
+            self.send_requests(requests, crashed, &mut waiting).await
+        };
         let served = tokio::select! {
-            served = timeout(limit, self.send_requests(requests, crashed, &mut waiting)) => served,
+            served = timeout(limit, serving) => served,
             () = interrupt.wait() => return Ok(None),
         };
 
-        let result = served.unwrap_or_else(|_| {
-            let cause = self.last_words(nodes[crashed]);
-            let waited = began..Instant::now();
-            Ok(Err(StartFailure {
-                why: format!("Within {}, {waiting}\n  {cause}", HumanTime(limit)),
-                is_early_timeout,
-                shortage: machine.and_then(|watch| watch.finish().shortage(&waited)),
-            }))
-        })?;
+        let waited = began..Instant::now();
+        let result = match served {
+            Ok(result) => result?,
+            Err(_) => {
+                let cause = self.find_cause_of_silence(nodes[crashed]).await;
+                Err(StartFailure {
+                    why: format!("Within {}, {waiting}\n  {cause}", HumanTime(limit)),
+                    is_early_timeout,
+                    shortage: machine.and_then(|watch| watch.finish().shortage(&waited)),
+                })
+            }
+        };
         if result.is_ok() {
             self.slowest = self.slowest.max(Some(began.elapsed()));
         }
@@ -406,7 +424,11 @@ impl TrialCluster {
     }
 
     pub fn restart_limit(&self) -> Duration {
-        self.running.live.run.system.patience().restart
+        let system = &*self.running.live.run.system;
+        match self.plan.system.info.stack() {
+            Some(stack) => services::restart_limit(stack, system),
+            None => system.patience().restart,
+        }
     }
 
     fn last_words(&self, node: Node) -> String {
@@ -414,19 +436,33 @@ impl TrialCluster {
         cause_in(&lines).unwrap_or_else(|| joined(log_tail(lines, 2), "\n  "))
     }
 
+    fn begin_attempt(&self, nodes: Vec<Node>) -> StartAttempt {
+        let run = &self.running.live.run;
+        let restarts = run.system.stack().is_none() && run.system.manners(&run.plans[0]).restarts;
+        StartAttempt {
+            began: Instant::now(),
+            nodes,
+            restarts_left: RESTARTS_MAX * u32::from(restarts),
+        }
+    }
+
     /// Waits a little. Returns how a node has ended, if one has and no restart is left for it.
     async fn find_exit(&self, attempt: &mut StartAttempt, what: &str) -> Option<StartFailure> {
         sleep((attempt.began.elapsed() / 20).min(Duration::from_millis(100))).await;
 
-        let host = &self.running.live.host;
-        for node in 1..=self.plan.system.nodes {
-            if let ProcessState::Exited { exit, .. } = host.state(node) {
-                if attempt.restarts_left == 0 || host.restart_in_doubt(node).await.is_err() {
+        let live = &self.running.live;
+        for &node in &attempt.nodes {
+            if let ProcessState::Exited { exit, .. } = live.host.state(node) {
+                let may_restart = match live.restart_policies.get(&node) {
+                    Some(policy) if policy.is_endless => policy.covers(exit),
+                    _ => attempt.restarts_left > 0,
+                };
+                if !may_restart || live.host.restart_in_doubt(node).await.is_err() {
                     let (name, cause) = (node_name(node), self.last_words(node));
                     let why = format!("{name} {what}: it {exit}:\n  {cause}");
                     return Some(StartFailure::of_exit(why));
                 }
-                attempt.restarts_left -= 1;
+                attempt.restarts_left = attempt.restarts_left.saturating_sub(1);
             }
         }
         None
@@ -458,10 +494,7 @@ impl TrialCluster {
         waiting: &mut String,
     ) -> anyhow::Result<StartResult> {
         let run = &self.running.live.run;
-        let mut attempt = StartAttempt {
-            began: Instant::now(),
-            restarts_left: RESTARTS_MAX * u32::from(run.system.manners(&run.plans[0]).restarts),
-        };
+        let mut attempt = self.begin_attempt(self.running.live.nodes());
         if let Err(failure) = self.await_readiness(&mut attempt, waiting).await {
             return Ok(Err(failure));
         }

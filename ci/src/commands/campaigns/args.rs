@@ -5,6 +5,8 @@ use std::path::PathBuf;
 use clap::{ArgAction, Args, ValueEnum};
 
 use crate::campaign::plan::SEED_MAX;
+use crate::campaign::plan::node_counts::NodesArg;
+use crate::campaign::plan::types::List;
 use crate::campaign::{Plan, SettingArg, UserOptions};
 use crate::report::files::OUT;
 use crate::terminal::units::{Time, in_range, parse_shard};
@@ -117,9 +119,12 @@ pub struct CrashArgs {
     /// Run the system's commands for maintenance between the writes [default: if it has any]
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     pub maintenance: Option<bool>,
-    /// Number of nodes; one loses power, and the others are killed [default: as few as possible]
-    #[arg(long, short = 'n', value_name = "N", value_parser = in_range(1..=9_u8))]
-    pub nodes: Option<u8>,
+    /// Number of nodes; one loses power, and the others are killed; for some services: app=3,etcd=1 [default: as few as possible; services as in their file]
+    #[arg(long, short = 'n', value_name = "N")]
+    pub nodes: Option<NodesArg>,
+    /// Services or nodes that lose power, one after the other: db, etcd-1 [default: all services that write files]
+    #[arg(long, value_name = "LIST")]
+    pub targets: Option<List<String>>,
     /// Change a setting of the system (see `tribunal list settings`)
     #[arg(long, value_name = "NAME=VALUE")]
     pub set: Vec<SettingArg>,

@@ -7,7 +7,7 @@ use tribunal_nemesis::disk::crash::DiskModel;
 use super::args::{CrashArgs, DiskArg, ReplayArgs};
 use crate::campaign::UserOptions;
 use crate::campaign::crashes::{self, SearchOptions};
-use crate::campaign::plan::node_counts::NodesArg;
+use crate::campaign::plan::types::List;
 use crate::terminal::exit::Conclusion;
 use crate::terminal::output::OutputFormat;
 
@@ -16,7 +16,7 @@ pub fn run(args: &CrashArgs, format: OutputFormat) -> anyhow::Result<Conclusion>
     let options = UserOptions {
         system: Some(args.system.clone()),
         bug: args.bug.clone(),
-        nodes: args.nodes.map(NodesArg::Count),
+        nodes: args.nodes.clone(),
         workload: args.workload.clone(),
         seed: args.seed,
         concurrency: Some(args.concurrency),
@@ -33,6 +33,7 @@ pub fn run(args: &CrashArgs, format: OutputFormat) -> anyhow::Result<Conclusion>
             DiskArg::Posix => DiskModel::Posix,
         },
         writes: args.writes,
+        targets: List::items(&args.targets).to_vec(),
         limit: args.limit,
         is_one_round: args.one_round,
         is_workload_only: args.workload_only,

@@ -15,7 +15,12 @@ const PORTS: (u16, u16) = (7000, 8000);
 pub fn set_up(system: &dyn System, layout: &NodeLayout<'_>) -> anyhow::Result<RunNetwork> {
     // Nothing that a client of one run has sent may reach a node of the next one.
     static NEXT: AtomicU16 = AtomicU16::new(0);
-    let network = NEXT.fetch_add(1, Ordering::Relaxed);
+    let network = if layout.shares_disks {
+        // Each of these clusters has its clients in another namespace.
+        0
+    } else {
+        NEXT.fetch_add(1, Ordering::Relaxed)
+    };
     let nodes = layout.nodes();
     let switch = Switch::set_up_numbered(network, &nodes).context("lay a network of its own")?;
 

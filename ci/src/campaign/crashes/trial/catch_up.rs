@@ -66,6 +66,9 @@ impl TrialCluster {
             machine.get_or_insert_with(MachineWatch::start);
             sleep(poll_interval(waited).min(limit - waited)).await;
             waited = began.elapsed();
+            if let Some(failure) = self.find_ended_service().await {
+                return Ok(Some(failure));
+            }
             match self.read_again(&keys, node).await? {
                 Some(events) => answers.extend(events),
                 // The node no longer serves, so its last answers stand.

@@ -11,6 +11,7 @@
 
 pub(crate) mod attributes;
 mod dependencies;
+mod foreign_syncs;
 mod image;
 #[cfg_attr(target_os = "linux", path = "machine/linux.rs")]
 #[cfg_attr(not(target_os = "linux"), path = "machine/unsupported.rs")]

@@ -14,6 +14,7 @@
 //!
 //! [`Dependencies`] turns each selection into a possible disk, and no disk comes twice.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeSet, HashMap, HashSet, VecDeque};
 use std::hash::{BuildHasher, RandomState};
 use std::ops::Range;
@@ -180,7 +181,8 @@ impl Selection {
 fn crash_points(recording: &Recording, calls: Range<usize>, weakest: DiskModel) -> Vec<usize> {
     let points = calls.filter(|&place| {
         let call = &recording.calls[place];
-        let is_wanted = weakest == DiskModel::Kill || call.is_sync || recording.is_phase_end(place);
+        let is_at_sync = recording.calls[recording.next_real_call(place)].is_sync;
+        let is_wanted = weakest == DiskModel::Kill || is_at_sync || recording.is_phase_end(place);
         is_wanted && call.time.is_some()
     });
     let mut points: Vec<_> = points.collect();
@@ -262,6 +264,25 @@ impl CrashPlan<'_> {
             hasher: RandomState::new(),
             rng: FaultRng(stream(seed, "crashes")),
         }
+    }
+
+    /// Keeps only the crash points of the nodes at these positions. Each round of disks takes one
+    /// group of nodes after the other.
+    #[must_use]
+    pub fn for_groups(mut self, groups: &[Vec<usize>]) -> Self {
+        let calls = &self.recording.calls;
+        let group_of = |point: &PointProgress| {
+            let node = calls[point.call].node;
+            groups.iter().position(|group| group.contains(&node))
+        };
+
+        self.queue.retain(|point| group_of(point).is_some());
+        let queue = self.queue.make_contiguous();
+        queue.sort_by_key(|point| (Reverse(point.model), group_of(point)));
+
+        let points: BTreeSet<usize> = queue.iter().map(|point| point.call).collect();
+        self.points = points.len();
+        self
     }
 
     /// The next disk of a point that has not been tried yet, under this model or another.

@@ -65,6 +65,21 @@ impl CallRecorder {
         Ok(())
     }
 
+    /// Adds the files that a command has put into the folder of the node at this position, before
+    /// the node's first start. They count as synced.
+    pub fn adopt_folder(&self, node: usize) -> io::Result<()> {
+        let mut recording = self.lock();
+        let folder = recording.folders[node].clone();
+        let Some(root) = recording.import(&folder) else {
+            let why = format!("cannot read {}", folder.display());
+            return Err(io::Error::other(why));
+        };
+
+        recording.first.roots[node] = root;
+        recording.latest.roots[node] = root;
+        Ok(())
+    }
+
     /// A sentence for the user, if a call was refused since the recording began or ended.
     pub fn refusal(&self) -> Option<&'static str> {
         let recording = self.lock();

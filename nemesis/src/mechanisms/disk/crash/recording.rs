@@ -50,6 +50,8 @@ pub struct Recording {
     pub(super) stage: RecordingStage,
     /// The positions in `calls` that stand for the end of a phase.
     pub(super) phase_ends: BTreeSet<usize>,
+    /// The positions in `calls` that stand for the moment before a sync of another node.
+    pub(super) foreign_syncs: BTreeSet<usize>,
     /// The files that a call on names has met: an open file may have lost its name since.
     pub(super) met: BTreeMap<FileId, InodeId>,
     pub(super) steps: Vec<Step>,

@@ -191,3 +191,51 @@ fn either_half_of_a_write_can_arrive_alone_under_posix() {
     }
     assert_eq!(Vec::from_iter(found), ["abcd", "abxx", "xxcd", "xxxx"]);
 }
+
+#[test]
+fn a_service_with_unsynced_changes_loses_power_at_the_syncs_of_others() {
+    let folder = tempfile::tempdir().unwrap();
+    let folders = ["queue", "db-1", "db-2"].map(|name| folder.path().join(name));
+    let recorder = CallRecorder::new(folders.to_vec()).unwrap();
+    recorder.end_start();
+
+    let (queue, db, replica) = (0, 1, 2);
+    for (node, text) in [
+        (db, "sync early"),
+        (queue, "create"),
+        (replica, "create"),
+        (db, "sync meanwhile"),
+        (queue, "sync queue"),
+        (db, "sync late"),
+    ] {
+        let mut recording = recorder.lock();
+        let began = recording.begin_call(node, text.into());
+        if text == "create" {
+            let id = recording.create(0o600);
+            recording.set_names(node, &[(&folders[node].join("new"), Some(id))]);
+        } else {
+            recording.sync(None, 0..u64::MAX, began);
+        }
+    }
+    recorder.lock().add_phase_end(queue);
+    let mut recording = recorder.finish();
+    recording.add_points_at_foreign_syncs(&["queue", "db", "db"]);
+
+    let plan = CrashPlan::new(&recording, DiskModel::Ext4, 1);
+    let plan = plan.for_groups(&[vec![replica], vec![queue]]);
+    let points = plan.points;
+    let first_round = plan.take(points).map(|crash| {
+        let next = &recording.calls[recording.next_real_call(crash.call)].text;
+        (recording.calls[crash.call].node, &**next, crash.lost.len())
+    });
+    let mut first_round = Vec::from_iter(first_round);
+    first_round[1..].sort_unstable();
+
+    let expected = [
+        (replica, "sync queue", 1),
+        (queue, "", 0),
+        (queue, "sync meanwhile", 1),
+        (queue, "sync queue", 1),
+    ];
+    assert_eq!(first_round, expected);
+}

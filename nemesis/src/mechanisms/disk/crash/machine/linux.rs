@@ -25,6 +25,8 @@ const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
 /// Holds another random id each time it is read.
 const RANDOM_ID: &str = "/proc/sys/kernel/random/uuid";
 
+const SHARED_MEMORY: &str = "/dev/shm";
+
 const NONE: Option<&str> = None;
 
 /// The mounts of a thread, with a boot id of their own.
@@ -74,6 +76,19 @@ impl PrivateMachine {
         device::set_up("lo", 0)?;
         loopback::prefer_cluster_of(address);
         Ok(machine)
+    }
+
+    /// Gives this thread shared memory that ends with the machine. A server that is killed leaves
+    /// its segments behind, and cannot find them again from another disk.
+    ///
+    /// `folder` stays visible, even if it is in `/dev/shm`.
+    pub fn isolate_shared_memory(&self, folder: &Path) -> io::Result<()> {
+        unshare(CloneFlags::CLONE_NEWIPC)?;
+        if !folder.starts_with(SHARED_MEMORY) {
+            let tmpfs = Some("tmpfs");
+            mount(tmpfs, SHARED_MEMORY, tmpfs, MsFlags::empty(), NONE)?;
+        }
+        Ok(())
     }
 
     /// Changes the boot id.

@@ -24,6 +24,11 @@ impl PrivateMachine {
         Err(io::ErrorKind::Unsupported.into())
     }
 
+    /// Gives this thread shared memory that ends with the machine.
+    pub fn isolate_shared_memory(&self, _: &Path) -> io::Result<()> {
+        match *self {}
+    }
+
     /// Changes the boot id.
     pub fn reboot(&self) -> io::Result<()> {
         match *self {}
