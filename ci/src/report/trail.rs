@@ -35,8 +35,8 @@ const LOOK_BACK_NS: u64 = 2_000_000_000;
 /// of these outweighs any fault that was merely close.
 const LOSS_WEIGHT: f64 = 1.5;
 
-/// The weight of a fault that comes right before the wrong answer, and of one on the calls of a node
-/// that has served the operations.
+/// The weight of a weaker sign: the fault came right before the wrong answer, held up an operation, or
+/// hit the calls of a node that served one.
 const HINT_WEIGHT: f64 = 0.3;
 
 /// The factor for a fault that hits only nodes with clients, if work in the background is missing.
@@ -193,22 +193,32 @@ impl Trail {
         let mut weight = closeness(time, &self.operations, AFTERMATH_NS);
         if overlaps(time, &self.wrong) {
             weight = 1.0;
+        } else if self.operations.iter().all(|it| it.start < time.end) {
+            weight = weight.max(HINT_WEIGHT);
         }
 
+        // An operation that waited during a fault was probably affected by it.
+        let hit = Vec::from_iter(self.operations.iter().filter(|it| overlaps(time, it)));
+        let waited = |it: &&Span| {
+            it.end
+                .min(time.end)
+                .saturating_sub(it.start.max(time.start))
+        };
+        let longest_wait = hit.iter().map(waited).max().unwrap_or(0);
+        weight += HINT_WEIGHT * (longest_wait as f64 / AFTERMATH_NS as f64).min(1.0);
+
         let may_repeat = outline.kind() == Some(FaultKind::LostAnswers) || outline.is_on_edge();
-        let hits_operation = self.operations.iter().any(|it| overlaps(time, it));
-        if fault.is_crash() || may_repeat && hits_operation {
+        if fault.is_crash() || may_repeat && !hit.is_empty() {
             weight += LOSS_WEIGHT;
-        }
-        if self.operations.iter().all(|it| it.start < time.end) {
-            weight += HINT_WEIGHT;
         }
         let is_serving = |node: &str| self.serving_nodes.contains(node);
         if outline.is_on_edge() && outline.nodes_and_callers().any(is_serving) {
             weight += 2.0 * HINT_WEIGHT;
         }
 
-        if time.end < self.last_right {
+        // An operation that it has hit may take effect after its heal.
+        let over = hit.iter().map(|it| it.end).fold(time.end, u64::max);
+        if over < self.last_right {
             weight *= CLEARED_FACTOR;
         }
         weight
@@ -444,6 +454,19 @@ mod tests {
             ..trail(3.9..4.0)
         };
         assert_eq!(ranked(&with_right_answer), [3, 2, 1]);
+    }
+
+    #[test]
+    fn a_fault_that_held_up_an_operation_outweighs_a_later_one() {
+        let trail = Trail {
+            window: seconds(0.0..4.2),
+            operations: vec![seconds(0.0..0.6)],
+            wrong: seconds(4.15..4.2),
+            last_right: seconds(0.55..0.55).start,
+            serving_nodes: BTreeSet::new(),
+            changes: None,
+        };
+        assert_eq!(ranked(&trail), [1, 0, 2]);
     }
 
     #[test]

@@ -151,7 +151,7 @@ fn finished_row(path: &Path, name: &str, report: &SavedReport) -> RunRow {
         began_unix_ms: report.began_unix_ms,
         seconds: report.seconds,
         ok: report.operations.map(|counts| counts.ok),
-        why,
+        why: report.hosts.label_in(&why),
         pages: pages.filter(|page| path.join(page).is_file()).collect(),
         ..RunRow::default()
     }
