@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::thread;
 
+use tribunal_checker::model::Access;
 use tribunal_histories::Value;
 use tribunal_nemesis::report::LATE;
 use tribunal_nemesis::{FaultReport, node_name};
@@ -151,7 +152,12 @@ pub fn unused_operations(workload: &WorkloadInfo, meter: &LoadMeter) -> Option<S
         .filter_map(|it| model.operation(&it.f))
         .collect();
 
-    let names = model.operations().iter().map(|operation| &operation.name);
+    // No client sends an eventual read, and a run that ends early never comes to it.
+    let of_clients = model
+        .operations()
+        .iter()
+        .filter(|it| it.access != Access::Eventually);
+    let names = of_clients.map(|operation| &operation.name);
     let unused = joined(
         names.filter(|name| drawn.iter().all(|it| it.name != **name)),
         "`, `",
