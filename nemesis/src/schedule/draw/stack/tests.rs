@@ -115,6 +115,24 @@ fn any_load_has_every_kind_and_no_service_has_two_faults_at_once() {
 }
 
 #[test]
+fn no_kill_cures_a_caller_after_its_last_lost_answers() {
+    for (seed, seconds) in (0..40).zip([5, 20].into_iter().cycle()) {
+        let mut options = shop(seconds);
+        options.common.faults = vec![FaultKind::Kill, FaultKind::LostAnswers];
+        let faults = draw_stack(seed, &options).unwrap().faults;
+
+        for caller in ["app", "worker"] {
+            let last_at = |place: &str| faults.iter().rposition(|it| place_of(it) == place);
+            let lost = last_at(&format!("{caller}->db"));
+            assert!(
+                lost.is_some() && last_at(caller) < lost,
+                "{seed}: {faults:?}"
+            );
+        }
+    }
+}
+
+#[test]
 fn a_service_keeps_to_its_own_contract_and_has_its_own_leader() {
     let mut options = shop(300);
     let db = &mut options.services[1].options;

@@ -88,7 +88,8 @@ pub(super) fn draw(
     };
     let FaultPace { start, end, .. } = FaultPace::new(first, options)?;
     let mut rng = FaultRng(stream(seed, "nemesis/visits"));
-    let visits = choose_visits(places, options, end - start, &mut rng);
+    let mut visits = choose_visits(places, options, end - start, &mut rng);
+    order::postpone_lost_answers(&mut visits, places);
     calendar.fill_in_order(&visits, &mut rng);
     Ok(fit(calendar.visits.into_values().collect(), start, end))
 }
