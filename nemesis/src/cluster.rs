@@ -20,6 +20,15 @@ pub struct Leader {
     pub epoch: u64,
 }
 
+/// A service that must be ready when a node of another one starts.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Dependency {
+    /// Its nodes.
+    pub nodes: Vec<Node>,
+    /// The number of them without which it serves.
+    pub spare: usize,
+}
+
 /// A time without requests of clients.
 pub struct QuietPeriod {
     /// Whether that write was acknowledged.
@@ -87,6 +96,12 @@ pub trait Cluster: Send + Sync {
     /// Like [`Cluster::leader`], among the nodes of one service.
     fn leader_among<'a>(&'a self, nodes: &'a [Node]) -> BoxFuture<'a, Option<Leader>> {
         Box::pin(async { self.leader().await.filter(|it| nodes.contains(&it.node)) })
+    }
+
+    /// The services without which the node would not survive its start.
+    fn needed_at_start(&self, node: Node) -> Vec<Dependency> {
+        let _ = node;
+        Vec::new()
     }
 
     /// Whether the node is started again however often it ends by itself.

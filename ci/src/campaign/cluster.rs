@@ -5,7 +5,7 @@
 //! |---|---|
 //! | [`start`], [`stack_start`], [`running`], [`readiness`] | a cluster from its start to its stop |
 //! | [`purpose`], [`net_choice`], [`net`], [`fd_limit`] | what it needs of this machine |
-//! | [`live`], [`restarts`], [`restart_policy`] | its nodes, as the nemesis and the conductor control them |
+//! | [`live`], [`lifetimes`], [`restarts`], [`restart_policy`] | its nodes, as the nemesis and the conductor control them |
 //! | [`commands`], [`maintenance`] | the commands of nodes and of an operator |
 //! | [`run_state`], [`workers`], [`probes`] | its clients: recorded operations, and others |
 //! | [`client_gate`], [`quiet_period`], [`damage_reads`], [`padded_client`] | what they do around faults, and with large values |
@@ -17,6 +17,7 @@ mod commands;
 pub mod cpu;
 mod damage_reads;
 pub mod fd_limit;
+mod lifetimes;
 pub mod live;
 mod maintenance;
 mod net;

@@ -11,6 +11,7 @@
 //! |---|---|
 //! | `processes` | ends, pauses and restarts nodes |
 //! | `cluster` | requests to the cluster, and the status of its nodes |
+//! | `dependencies` | lets a node start only when the services that it needs are ready |
 //! | `deadlines` | time limits, stopping early |
 
 use std::sync::Arc;
@@ -28,6 +29,7 @@ use crate::vocabulary::{DiskCall, Edge, FaultKind, Node, node_name};
 
 mod cluster;
 mod deadlines;
+mod dependencies;
 mod processes;
 
 pub(crate) use deadlines::{FaultTiming, RetryUntil, within};

@@ -329,6 +329,7 @@ impl Injection<'_> {
 
 impl NemesisCore {
     pub(crate) async fn restart_node(&self, node: Node) -> Result<RestartInfo, String> {
+        let _starting = self.prepare_start(node).await;
         let begin = Instant::now();
         let processes = self.cluster.processes();
         let pid = match processes.state(node) {

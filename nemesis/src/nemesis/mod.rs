@@ -132,6 +132,8 @@ pub(crate) struct NemesisState {
     /// For a node without files, the node whose files are damaged instead.
     pub substitutes: BTreeMap<Node, Node>,
     pub killed: BTreeSet<Node>,
+    /// The nodes that a heal is restarting, until they are ready.
+    pub starting: BTreeSet<Node>,
     /// Nodes that the cluster was ever asked to remove. A request may take effect late.
     pub removed: BTreeSet<Node>,
 }
@@ -367,6 +369,9 @@ impl NemesisCore {
             self.lock().requested.insert(id, kind);
             last_call = last_call.max(latest.if_only);
             self.are_free_by(&nodes, kind, last_call).await;
+        }
+        if self.await_starts(kind, &nodes).await {
+            last_call = last_call.max(Instant::now());
         }
         if self.gate.is_closed() {
             return Err(SKIPPED_AT_GATE.to_owned());

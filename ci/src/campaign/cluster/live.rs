@@ -13,7 +13,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tribunal_adapter::log_tail::log_tail;
 use tribunal_adapter::service::Service;
-use tribunal_nemesis::cluster::QuietPeriod;
+use tribunal_nemesis::cluster::{Dependency, QuietPeriod};
 use tribunal_nemesis::process::{NodeHost, ProcessState};
 use tribunal_nemesis::{
     Administration, BoxFuture, Cluster, CrashPlace, DamageTargets, Edge, FaultCommand, Leader,
@@ -24,11 +24,13 @@ use tribunal_runtime::adapter::{
 };
 
 use super::damage_reads::DamageReads;
+use super::lifetimes::Lifetimes;
 use super::maintenance::Maintenance;
 use super::restart_policy::RestartPolicy;
 use super::run_state::RunState;
 use super::{commands, quiet_period};
 use crate::campaign::Plan;
+use crate::campaign::plan::edges;
 use crate::campaign::plan::system::SystemPlan;
 use crate::report::phase::Phase;
 use crate::report::run::VersionSpan;
@@ -51,6 +53,9 @@ pub struct LiveCluster {
     pub restart_policies: BTreeMap<Node, RestartPolicy>,
     /// The nodes among which a plain `leader` is looked for: those of one service.
     electorate: Vec<Node>,
+    /// What each node needs at its start, unless it is restarted anyway.
+    dependencies: BTreeMap<Node, Vec<Dependency>>,
+    lifetimes: Lifetimes,
     /// The command that installs a third-party system.
     pub needs: Option<String>,
     version_spans: Mutex<Vec<VersionSpan>>,
@@ -74,12 +79,15 @@ impl LiveCluster {
         run: RunState,
         host: Box<dyn NodeHost>,
         links: Box<dyn Network>,
+        lifetimes: Lifetimes,
     ) -> LiveCluster {
         let run = Arc::new(run);
         let service = plan.system.info.client_service();
         let policy_of = |node| Some((node, RestartPolicy::of(&plan.system.info, node)?));
         LiveCluster {
             restart_policies: (1..=plan.system.nodes).filter_map(policy_of).collect(),
+            dependencies: find_dependencies(&plan.system),
+            lifetimes,
             electorate: find_electorate(&plan.system),
             maintenance: Maintenance::new(plan, &run),
             damage_reads: DamageReads::new(),
@@ -158,13 +166,12 @@ impl LiveCluster {
         matches!(self.host.state(node), ProcessState::Running { .. })
     }
 
+    fn check_alive(&self, node: Node) -> Result<(), String> {
+        self.lifetimes.check(node, self.host.state(node))
+    }
+
     async fn status(&self, plan: &NodePlan) -> Result<NodeStatus, String> {
-        // The probe of a worker may ask nothing of its process.
-        if let ProcessState::Exited { exit, .. } = self.host.state(plan.node)
-            && self.run.system.stack().is_some()
-        {
-            return Err(format!("it {exit}"));
-        }
+        self.check_alive(plan.node)?;
 
         let limit = self.run.system.patience().status;
         match timeout(limit, self.run.system.status(plan)).await {
@@ -182,7 +189,8 @@ impl LiveCluster {
         until_leader: bool,
     ) -> BTreeMap<Node, NodeStatus> {
         let mut requests = JoinSet::new();
-        for &node in nodes.iter().filter(|node| self.is_running(**node)) {
+        let is_alive = |node: &&Node| self.is_running(**node) && self.check_alive(**node).is_ok();
+        for &node in nodes.iter().filter(is_alive) {
             let run = Arc::clone(&self.run);
             let ask: BoxFuture<'static, _> = Box::pin(async move {
                 let plan = &run.plans[usize::from(node) - 1];
@@ -239,6 +247,26 @@ fn find_electorate(system: &SystemPlan) -> Vec<Node> {
     first.map_or(1..=system.nodes, |it| it.nodes()).collect()
 }
 
+fn find_dependencies(system: &SystemPlan) -> BTreeMap<Node, Vec<Dependency>> {
+    let mut dependencies = BTreeMap::new();
+    let Some(stack) = system.info.stack() else {
+        return dependencies;
+    };
+
+    let services = system.services_alone();
+    for (service, alone) in &services {
+        let names = edges::needed_at_start(stack, service, &alone.info);
+        let needed = services.iter().filter(|(it, _)| names.contains(&it.name));
+        let needed = needed.map(|(service, alone)| Dependency {
+            nodes: service.nodes().collect(),
+            spare: alone.info.contract.serves_without.of(service.count.into()),
+        });
+        let needed: Vec<Dependency> = needed.collect();
+        dependencies.extend(service.nodes().map(|node| (node, needed.clone())));
+    }
+    dependencies
+}
+
 impl Cluster for LiveCluster {
     fn nodes(&self) -> Vec<Node> {
         self.run.plans.iter().map(|plan| plan.node).collect()
@@ -257,6 +285,10 @@ impl Cluster for LiveCluster {
             let epoch = status.epoch;
             Some(Leader { node, epoch })
         })
+    }
+
+    fn needed_at_start(&self, node: Node) -> Vec<Dependency> {
+        self.dependencies.get(&node).cloned().unwrap_or_default()
     }
 
     fn is_kept_alive(&self, node: Node) -> bool {

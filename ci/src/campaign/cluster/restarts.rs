@@ -1,13 +1,14 @@
 //! Restarts nodes that end by themselves, as systemd does: for systems whose `system.toml` has
 //! `restarts`. Galera, for one, ends a node on purpose that cannot follow the others.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 use tokio::time::sleep;
-use tribunal_nemesis::process::{ExitEvent, ProcessError};
+use tribunal_nemesis::process::{Exit, ExitEvent, ProcessError};
 use tribunal_nemesis::{Cluster, Node};
 
 use super::live::LiveCluster;
@@ -62,6 +63,19 @@ impl Restarts {
         delay.filter(|_| policy.covers(event.exit))
     }
 
+    /// The last failure of each service's node that has failed just now, and may be about to fail
+    /// again. The pause before a restart and a start fit into that time.
+    pub fn recent_failures(&self, cluster: &LiveCluster) -> Vec<ExitEvent> {
+        const RECENT: Duration = Duration::from_secs(3);
+        let mut last = BTreeMap::new();
+        for event in self.0.lock().iter().filter(|it| it.at.elapsed() < RECENT) {
+            if event.exit != Exit::Code(0) && cluster.is_kept_alive(event.node) {
+                last.insert(event.node, event.clone());
+            }
+        }
+        last.into_values().collect()
+    }
+
     pub fn events(&self) -> Vec<ExitEvent> {
         self.0.lock().clone()
     }
@@ -93,7 +107,7 @@ mod tests {
     use std::time::Instant;
 
     use tribunal_adapter::manifest_schema::Restarts::OnFailure;
-    use tribunal_nemesis::process::{Exit, ExitRequest};
+    use tribunal_nemesis::process::ExitRequest;
 
     use super::*;
 

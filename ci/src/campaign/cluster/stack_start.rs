@@ -8,12 +8,11 @@ use tokio::time::{Instant, sleep, timeout};
 use tribunal_adapter::log_tail::log_tail;
 use tribunal_adapter::stack::{Duty, Stack, StackService};
 use tribunal_adapter::{NodePlan, System};
-use tribunal_nemesis::process::{
-    Exit, ExitEvent, NodeCommand, NodeSetup, ProcessState, Supervisor,
-};
+use tribunal_nemesis::process::{Exit, ExitEvent, NodeCommand, NodeSetup, Supervisor};
 use tribunal_nemesis::{Node, Processes, node_name};
 
 use super::commands;
+use super::lifetimes::Lifetimes;
 use super::restart_policy::RestartPolicy;
 use crate::campaign::progress::RunProgress;
 use crate::systems::SystemInfo;
@@ -39,6 +38,7 @@ pub struct StackStart<'a> {
     /// The process of each of them.
     pub processes: BTreeMap<Node, (NodeCommand, NodeSetup)>,
     pub supervisor: &'a Supervisor,
+    pub lifetimes: &'a Lifetimes,
     pub progress: &'a RunProgress,
 }
 
@@ -70,7 +70,8 @@ impl<'a> StackStart<'a> {
             due.sort_by_key(|service| service.duty == Duty::Once);
             for service in due {
                 if service.duty == Duty::Once {
-                    ready.insert(service.name.clone(), self.run_once(service).await?);
+                    let took = self.restart_during(self.run_once(service), exits).await?;
+                    ready.insert(service.name.clone(), took);
                 } else {
                     starting.push(self.start(service).await?);
                 }
@@ -161,7 +162,9 @@ impl<'a> StackStart<'a> {
             self.progress.print_line(&describe_ready(starting));
             return Ok(true);
         };
-        starting.took = asked;
+        if self.lifetimes.has_probe(node) {
+            starting.took = asked;
+        }
 
         let (name, limit) = (node_name(node), self.system.patience_with(node).start);
         if asked >= limit {
@@ -184,8 +187,8 @@ impl<'a> StackStart<'a> {
     /// The first node of a service that is not ready, and why.
     async fn find_unready(&self, service: &StackService) -> Option<(Node, String)> {
         for node in service.nodes() {
-            if let ProcessState::Exited { exit, .. } = self.supervisor.state(node) {
-                return Some((node, format!("it {exit}")));
+            if let Err(why) = self.lifetimes.check(node, self.supervisor.state(node)) {
+                return Some((node, why));
             }
             let limit = self.system.patience_with(node).status;
             match timeout(limit, self.system.status(self.plan(node))).await {
@@ -195,6 +198,22 @@ impl<'a> StackStart<'a> {
             }
         }
         None
+    }
+
+    /// Deals with the ends of nodes while this work goes on.
+    async fn restart_during<T>(
+        &self,
+        work: impl Future<Output = Result<T, String>>,
+        exits: &mut UnboundedReceiver<ExitEvent>,
+    ) -> Result<T, String> {
+        let mut work = std::pin::pin!(work);
+        loop {
+            tokio::select! {
+                biased;
+                Some(event) = exits.recv() => self.restart(&event).await?,
+                done = &mut work => return done,
+            }
+        }
     }
 
     /// Starts a node again that has ended, if its service allows that.

@@ -18,6 +18,7 @@ use tribunal_nemesis::process::{
 };
 use tribunal_nemesis::schedule::Schedule;
 
+use super::lifetimes::Lifetimes;
 use super::live::LiveCluster;
 use super::net::{self, NodeLayout, RunNetwork};
 use super::outputs::OutputWatch;
@@ -66,9 +67,13 @@ impl ClusterStart<'_> {
         let outputs = OutputWatch::start(&plan.system.info, self.purpose, &*system, &network.plans);
         let outputs = outputs.context("watch the output of the nodes")?;
 
+        let lifetimes = Lifetimes::new(&plan.system.info);
         let starting = async {
             match plan.system.info.stack() {
-                Some(stack) => self.start_services(stack, &*system, &network).await,
+                Some(stack) => {
+                    self.start_services(stack, &*system, &network, &lifetimes)
+                        .await
+                }
                 None => self.start_nodes(&system, &network).await,
             }
         };
@@ -81,7 +86,13 @@ impl ClusterStart<'_> {
         // What has run once is no node of the run any more.
         let plans = network.plans[..plan.system.nodes.into()].into();
         let run = RunState::new(system, plans, outputs, plan, folder, self.progress, began)?;
-        let live = Arc::new(LiveCluster::new(plan, run, started.host, network.links));
+        let live = Arc::new(LiveCluster::new(
+            plan,
+            run,
+            started.host,
+            network.links,
+            lifetimes,
+        ));
         let restarts = Restarts::default();
         let exits = restarts.supervise(&live, started.exits);
 
@@ -125,6 +136,7 @@ impl ClusterStart<'_> {
         stack: &Stack,
         system: &dyn System,
         network: &RunNetwork,
+        lifetimes: &Lifetimes,
     ) -> anyhow::Result<StartedNodes> {
         let prepared = system.prepare(&network.plans, self.folder.absolute()).await;
         prepared.map_err(|why| self.refusal(&why))?;
@@ -137,6 +149,7 @@ impl ClusterStart<'_> {
             plans: &network.plans,
             processes: self.describe_processes(system, network)?,
             supervisor: &supervisor,
+            lifetimes,
             progress: self.progress,
         };
         let times = start

@@ -11,8 +11,9 @@ use tribunal_nemesis::schedule::{
 };
 use tribunal_nemesis::{ClockChange, FaultKind, FaultOption, Node};
 
-use super::fault_flags::FaultOptions;
+use super::fault_flags::{FaultOptions, TargetArg};
 use super::system::SystemPlan;
+use super::target_choice::TargetChoice;
 use super::types::List;
 use crate::terminal::exit::usage;
 
@@ -71,6 +72,31 @@ impl SystemPlan {
             Some((kind, clock)) => Err(self.refusal(*kind, &format!("--clocks '{clock}': "))),
             None => Ok(()),
         }
+    }
+
+    /// Refuses targets that name a service, and go beyond its contract.
+    pub fn check_named_targets(
+        &self,
+        faults: &[FaultKind],
+        draw: &FaultOptions,
+    ) -> anyhow::Result<()> {
+        for (service, alone) in self.services_alone() {
+            let budget = alone.fault_budget();
+            let is_named = |it: &&TargetArg| matches!(&it.value, TargetChoice::Named(name, _) if *name == service.name);
+            for target in List::items(&draw.targets).iter().filter(is_named) {
+                // A target without a kind means the kinds that the service can have.
+                let mut kinds = faults.to_vec();
+                kinds.retain(|it| target.applies_to(*it));
+                kinds.retain(|it| target.fault.is_some() || budget.of(*it) > 0);
+
+                let only_this = FaultOptions {
+                    targets: Some(List(vec![target.clone()])),
+                    ..FaultOptions::default()
+                };
+                alone.check_contract(&kinds, &only_this)?;
+            }
+        }
+        Ok(())
     }
 
     /// Like [`Self::check_contract`], for a schedule from a file.

@@ -9,6 +9,8 @@ use std::time::Duration;
 use tribunal_adapter::stack::{Duty, Stack, StackService};
 use tribunal_nemesis::Node;
 
+use crate::systems::SystemInfo;
+
 /// What the start of a system of several services has shown.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ObservedStart {
@@ -70,6 +72,15 @@ fn edges_where(
     }
     edges.retain(|edge| !edge.calling_nodes.is_empty());
     edges
+}
+
+/// The services without which one must not be started. `alone` describes that one.
+pub fn needed_at_start(stack: &Stack, service: &StackService, alone: &SystemInfo) -> Vec<String> {
+    // A node that is restarted after every failure may start at any time.
+    if alone.programs().any(|it| it.restarts.is_some()) {
+        return Vec::new();
+    }
+    lasting_dependencies(stack, service)
 }
 
 /// The services on which one depends, directly or through services that run only once.

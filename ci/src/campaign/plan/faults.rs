@@ -78,6 +78,10 @@ impl FaultPlan {
             observed: None,
         };
         places::check_names(info, &requested.draw)?;
+        if requested.is_drawn() && !requested.is_beyond_contract {
+            let system = setting.system;
+            system.check_named_targets(&requested.kinds.0, &requested.draw)?;
+        }
         require_whole_milliseconds("--crash-lag", requested.draw.crash_lag)?;
 
         // Faults that do not fit this cluster are left out, unless the user named them.

@@ -48,17 +48,11 @@ impl Places<'_> {
             .retain(|kind| self.can_have(service, info, *kind));
         self.keep_possible_shapes(service, &mut options);
 
-        // A node that is restarted anyway may start at any time.
-        let mut starts_after = edges::lasting_dependencies(self.stack, service);
-        if info.programs().any(|it| it.restarts.is_some()) {
-            starts_after.clear();
-        }
-
         let mut service = ServiceOptions {
             service: service.clone(),
             options,
             only: Default::default(),
-            starts_after,
+            starts_after: edges::needed_at_start(self.stack, service, info),
         };
         for kind in service.options.faults.clone() {
             if !self.aim(kind, &mut service) {
@@ -291,6 +285,34 @@ pub fn check_names(info: &SystemInfo, draw: &FaultOptions) -> anyhow::Result<()>
         };
         if let Err(why) = checked {
             refuse!("--targets {target}: {why}");
+        }
+    }
+    info.stack()
+        .map_or(Ok(()), |it| refuse_mixed_targets(it, draw))
+}
+
+/// A fault takes either some named nodes of a service, or a part of all its nodes.
+fn refuse_mixed_targets(stack: &Stack, draw: &FaultOptions) -> anyhow::Result<()> {
+    let targets = List::items(&draw.targets);
+    for named in targets {
+        let TargetChoice::Named(name, None) = &named.value else {
+            continue;
+        };
+        let service = stack.node(name).and_then(|node| stack.service_of(node));
+        let Some(service) = service.filter(|it| it.name != *name) else {
+            continue;
+        };
+
+        let is_rival = |other: &&TargetArg| {
+            other.value.is_part_of(&service.name)
+                && other.kinds().iter().any(|it| named.applies_to(*it))
+        };
+        if let Some(part) = targets.iter().find(is_rival) {
+            refuse!(
+                "--targets {named},{part}: a fault takes either nodes of {} by their names, or a part \
+                 of it; give each its own kind, as in kill:{name}",
+                service.name
+            );
         }
     }
     Ok(())

@@ -25,6 +25,15 @@ impl TargetChoice {
         }
     }
 
+    /// Whether it means a part of this service, such as its leader.
+    pub fn is_part_of(&self, service: &str) -> bool {
+        match self {
+            TargetChoice::Nodes(_) => true,
+            TargetChoice::Named(name, part) => name == service && part.is_some(),
+            TargetChoice::Edge(_) => false,
+        }
+    }
+
     /// Whether a fault of this kind can have it.
     pub fn fits(&self, kind: FaultKind) -> bool {
         match self {

@@ -1,0 +1,87 @@
+//! Keeps the promise of `depends-on` while faults come and go: a node starts when the services that
+//! it needs are ready, and no fault takes them away while it starts.
+//!
+//! A schedule leaves time for that, but nobody knows in advance how long a restart takes.
+
+use std::time::{Duration, Instant};
+
+use super::{join_all, within};
+use crate::cluster::Dependency;
+use crate::nemesis::NemesisCore;
+use crate::vocabulary::{FaultKind, Node};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// A node is starting until this is dropped.
+pub(crate) struct StartGuard<'a> {
+    core: &'a NemesisCore,
+    node: Node,
+}
+
+impl Drop for StartGuard<'_> {
+    fn drop(&mut self) {
+        self.core.lock().starting.remove(&self.node);
+    }
+}
+
+impl NemesisCore {
+    /// Waits until a node may start, for at most the time of a restart.
+    pub(crate) async fn prepare_start(&self, node: Node) -> StartGuard<'_> {
+        self.lock().starting.insert(node);
+        self.await_dependencies(node).await;
+        StartGuard { core: self, node }
+    }
+
+    /// Waits until a fault on these nodes can disturb no start. Returns whether it had to wait.
+    pub(crate) async fn await_starts(&self, kind: FaultKind, nodes: &[Node]) -> bool {
+        let began = Instant::now();
+        if starts_nodes_itself(kind) {
+            join_all(nodes.iter().map(|node| self.await_dependencies(*node))).await;
+        }
+        while self.are_needed_by_a_start(nodes)
+            && began.elapsed() < self.limits.ready
+            && self.until(Instant::now() + POLL_INTERVAL).await
+        {}
+        began.elapsed() >= POLL_INTERVAL
+    }
+
+    async fn await_dependencies(&self, node: Node) {
+        let needed = self.cluster.needed_at_start(node);
+        let waiting = async {
+            for dependency in &needed {
+                while !self.is_ready_enough(dependency).await {
+                    tokio::time::sleep(POLL_INTERVAL).await;
+                }
+            }
+        };
+        within(self.limits.ready, waiting).await;
+    }
+
+    async fn is_ready_enough(&self, dependency: &Dependency) -> bool {
+        let ask = |node: &Node| within(self.limits.leader, self.cluster.ready(*node));
+        let answers = join_all(dependency.nodes.iter().map(ask)).await;
+        let missing = answers.iter().filter(|it| !matches!(it, Some(Ok(()))));
+        missing.count() <= dependency.spare
+    }
+
+    fn are_needed_by_a_start(&self, nodes: &[Node]) -> bool {
+        let state = self.lock();
+        let claims = state.claims.iter();
+        let under_faults = claims.filter(|(_, (_, kind))| starts_nodes_itself(*kind));
+        let starting = state
+            .starting
+            .iter()
+            .chain(under_faults.map(|(node, _)| node));
+
+        let mut needed = starting.flat_map(|node| self.cluster.needed_at_start(*node));
+        needed.any(|it| it.nodes.iter().any(|node| nodes.contains(node)))
+    }
+}
+
+/// Whether a fault starts its nodes at moments of its own, and not only in its heal.
+fn starts_nodes_itself(kind: FaultKind) -> bool {
+    matches!(
+        kind,
+        FaultKind::RestartStorm | FaultKind::Damage | FaultKind::Membership
+    )
+}
