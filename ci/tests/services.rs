@@ -89,6 +89,10 @@ fn flags_that_name_no_service_are_refused_with_what_there_is() {
         ("--targets app->app-1", "different nodes at its ends"),
         ("--targets store.leader", "[service.store] has no `leader`"),
         ("--targets kill:app->store", "a kill may hit"),
+        (
+            "--targets app-1,app.one",
+            "either nodes of app by their names",
+        ),
         ("--nodes ap=3", "the numbers are now app=2,store=1,worker=1"),
         ("--nodes app=63", "at most 64 nodes in all services"),
         ("--net proxy", "need a network of their own"),
@@ -107,7 +111,11 @@ fn each_service_has_its_own_contract() {
     fs::write(&schedule, json!({ "faults": [kill] }).to_string()).unwrap();
 
     let scheduled = format!("--schedule {}", schedule.display());
-    for flags in ["--faults kill --targets store", &scheduled] {
+    for flags in [
+        "--faults kill --targets store",
+        "--targets kill:store,app",
+        &scheduled,
+    ] {
         let error = stack.refusal(flags);
         assert!(
             error.contains("store does not claim to survive the fault kill"),
@@ -193,6 +201,20 @@ mod needs_switch {
 
     #[test]
     #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run"]
+    fn a_node_is_restarted_when_what_it_depends_on_is_ready() {
+        let stack = Stack::new(MANIFEST);
+        let schedule = stack.0.path().join("faults.json");
+        let kill = |at, lasts, targets| json!({ "at": at, "for": lasts, "fault": "kill", "targets": targets });
+        let faults = [kill("1s", "1s", "app"), kill("1.5s", "3s", "store")];
+        fs::write(&schedule, json!({ "faults": faults }).to_string()).unwrap();
+
+        // The application exits if it starts without its store.
+        let (done, _) = stack.run(&format!("--schedule {} --time 6s", schedule.display()));
+        assert_eq!(done.code, 0, "{}{}", done.stdout, done.stderr);
+    }
+
+    #[test]
+    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run"]
     fn a_service_that_does_not_start_is_shown_with_its_log() {
         let store = r#"["python3", "{here}/services.py", "store"]"#;
         let idle = "[\"sh\", \"-c\", \"echo no licence; exec sleep 600\"]\nlimits.start = \"2s\"";
@@ -205,6 +227,11 @@ mod needs_switch {
             error.contains("nodes/store/log") && error.ends_with("no licence"),
             "{error}"
         );
+
+        let worker = r#"["python3", "{here}/services.py", "worker"]"#;
+        let failing = "[\"sh\", \"-c\", \"echo no module; exit 1\"]\nlimits.start = \"2s\"";
+        let error = Stack::new(&MANIFEST.replace(worker, failing)).refusal("");
+        assert!(error.contains("worker was not ready within"), "{error}");
 
         let error = Stack::new(&MANIFEST.replace("\"greet\"", "\"grete\"")).refusal("");
         assert!(error.contains("`greeting` exited with code 1"), "{error}");

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
+use tribunal_nemesis::node_name;
 
 use super::settling::Settling;
 use super::{Conductor, convergence, digests, final_reads, in_doubt};
@@ -23,6 +24,8 @@ const CRASHED_LIMIT: Duration = Duration::from_secs(3);
 
 /// How long a lagging node may make no progress, or ten election timeouts if that is longer.
 const CATCH_UP_LIMIT: Duration = Duration::from_secs(30);
+
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 impl Conductor<'_> {
     pub(super) async fn run_after_heal(&mut self) -> anyhow::Result<()> {
@@ -56,7 +59,13 @@ impl Conductor<'_> {
         let began = Instant::now();
         let limit = self.limit(RECOVERY_LIMIT.max(cluster.run.system.patience().restart));
         match readiness::await_all_ready(cluster, began + limit).await {
-            Ok(()) => self.course.recovered = Some(began.elapsed()),
+            Ok(()) => {
+                let time = began.elapsed();
+                match self.await_steady_nodes(began, limit).await {
+                    Ok(()) => self.course.recovered = Some(time),
+                    Err(stuck) => self.course.stuck = Some(stuck),
+                }
+            }
             Err(last) => {
                 let time = began.elapsed();
                 let why = readiness::why_not_ready(cluster, Some(&last)).await;
@@ -68,6 +77,30 @@ impl Conductor<'_> {
         if self.in_doubt.is_some() {
             let limit = self.limit(RECOVERY_LIMIT.max(3 * self.plan.system.blocked_after()));
             self.course.termination = in_doubt::await_decisions(cluster, limit).await;
+        }
+    }
+
+    /// Waits until no node fails any more. One that is restarted each time may look ready in between.
+    async fn await_steady_nodes(&self, began: Instant, limit: Duration) -> Result<(), NoRecovery> {
+        let cluster = &*self.running.live;
+        loop {
+            let failures = self.running.restarts.recent_failures(cluster);
+            let Some(first) = failures.first() else {
+                return Ok(());
+            };
+            if began.elapsed() >= limit {
+                let why = format!(
+                    "{} fails again and again: it {}",
+                    node_name(first.node),
+                    first.exit
+                );
+                return Err(NoRecovery {
+                    time: began.elapsed(),
+                    why: cluster.with_log_tail(first.node, &why),
+                    nodes: failures.iter().map(|it| it.node).collect(),
+                });
+            }
+            sleep(POLL_INTERVAL).await;
         }
     }
 

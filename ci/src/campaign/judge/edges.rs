@@ -13,8 +13,12 @@ use tribunal_nemesis::{Node, ServiceEdge, node_name};
 use crate::campaign::record::RunRecord;
 use crate::report::phase::Phase;
 use crate::report::stack::{EdgeReport, ServiceReport};
+use crate::systems::SystemInfo;
 use crate::terminal::output::joined;
 use crate::terminal::units::HumanTime;
+
+/// A program that is asked all the time does not rest for this long.
+const LONG_SILENCE: Duration = Duration::from_secs(2);
 
 /// The edges of a run, from each node.
 #[derive(Default)]
@@ -25,11 +29,15 @@ struct NodeEdge {
     edge: ServiceEdge,
     /// The time of its last data, if that was during the load and not after the heal.
     silent_since: Option<Duration>,
+    /// Whether it was silent for the whole end of the load, too.
+    is_long_silent: bool,
+    /// A standby refuses its clients, and may have no more use for another service either.
+    may_stand_by: bool,
 }
 
 impl NodeEdges {
-    pub fn of(stack: Option<&Stack>, record: &RunRecord) -> NodeEdges {
-        let Some(stack) = stack else {
+    pub fn of(info: &SystemInfo, record: &RunRecord) -> NodeEdges {
+        let (Some(stack), Some(manifest)) = (info.stack(), info.manifest()) else {
             return NodeEdges::default();
         };
 
@@ -43,24 +51,31 @@ impl NodeEdges {
         }
 
         let start_of = |phase| record.timeline.phases().find(|(it, _)| *it == phase);
+        let load_end = start_of(Phase::Load).map(|(_, load)| load.end);
         let under_faults = start_of(Phase::Load).zip(start_of(Phase::Recovery));
         let under_faults =
             under_faults.map(|((_, load), (_, recovery))| load.start..recovery.start);
 
         let edges = last_data.into_iter().map(|((node, edge), last)| {
             let is_silent = |at: &Instant| under_faults.as_ref().is_some_and(|it| it.contains(at));
+            let service = manifest.says.service_of(node);
             NodeEdge {
                 node,
                 edge,
+                is_long_silent: last
+                    .zip(load_end)
+                    .is_some_and(|(at, end)| at + LONG_SILENCE < end),
+                may_stand_by: service.has_standbys || service.leader.is_some(),
                 silent_since: last.filter(is_silent).map(|at| at - record.timeline.origin),
             }
         });
         NodeEdges(edges.collect())
     }
 
-    /// Whether the node has stopped talking to a service.
-    pub fn has_silent_edge(&self, node: Node) -> bool {
-        self.of_nodes(&[node]).any(|it| it.silent_since.is_some())
+    /// Whether the node has stopped talking to a service, and has no reason to.
+    pub fn is_cut_off(&self, node: Node) -> bool {
+        self.of_nodes(&[node])
+            .any(|it| it.silent_since.is_some() && !it.may_stand_by)
     }
 
     /// Names the edges that may be why these nodes do not serve, in a sentence that follows another.
@@ -71,14 +86,14 @@ impl NodeEdges {
             .collect();
         if !silent.is_empty() {
             let silent = silent.join(", and ");
-            return format!(" It may never connect again: {silent}.");
+            return format!(" Look at its connections first: {silent}.");
         }
 
         let edges = self.names(nodes);
         if edges.is_empty() {
             return String::new();
         }
-        format!(" Its edges still carry data: {}.", joined(edges, ", "))
+        format!(" It depends on the edges {}.", joined(edges, ", "))
     }
 
     /// The silent edges of these nodes, or else all their edges.
@@ -91,9 +106,16 @@ impl NodeEdges {
         silent
     }
 
-    /// Describes each node that has stopped talking to a service.
+    /// Describes each node that stopped talking to a service under faults, although the load went on.
     pub fn describe_silent(&self) -> Vec<String> {
-        self.0.iter().filter_map(NodeEdge::describe).collect()
+        let silent = self
+            .0
+            .iter()
+            .filter(|it| it.is_long_silent && !it.may_stand_by);
+        let silent = silent.filter_map(NodeEdge::describe);
+        silent
+            .map(|it| format!("{it}: it may have failed to connect again"))
+            .collect()
     }
 
     fn names(&self, nodes: &[Node]) -> Vec<String> {

@@ -17,15 +17,7 @@ use crate::terminal::units::{HumanTime, plural};
 
 /// Checks that the healed cluster serves again, with every node. `None` if the run ended before.
 pub fn check(system: &SystemPlan, record: &RunRecord) -> Option<Check> {
-    let mut edges = NodeEdges::of(system.info.stack(), record);
-    // A standby refuses its clients, and may have no more use for another service either.
-    if system
-        .info
-        .client_service()
-        .is_some_and(|it| it.has_standbys)
-    {
-        edges = NodeEdges::default();
-    }
+    let edges = NodeEdges::of(&system.info, record);
     check_course(&record.course, system, &edges)
 }
 
@@ -60,7 +52,7 @@ fn check_recovery(course: &Course, system: &SystemPlan, edges: &NodeEdges) -> Op
     }
 
     let NoRecovery { time, why, nodes } = course.stuck.as_ref()?;
-    let about = format!("served nothing for {} {since}", HumanTime(*time));
+    let mut about = format!("served nothing for {} {since}", HumanTime(*time));
     let mut witness = json!({ "why": why });
     let mut who = "The cluster".to_owned();
     if let Some(stack) = system.info.stack() {
@@ -68,6 +60,9 @@ fn check_recovery(course: &Course, system: &SystemPlan, edges: &NodeEdges) -> Op
         let mut services: Vec<&str> = services.map(|it| it.name.as_str()).collect();
         services.dedup();
         who = services.join(" and ");
+        if nodes.iter().all(|node| *node > system.client_nodes()) {
+            about = format!("did not recover in {} {since}", HumanTime(*time));
+        }
         witness["services"] = json!(services);
         witness["edges"] = json!(edges.suspects(nodes));
     }
@@ -97,7 +92,7 @@ fn check_minority(survivors: &MinorityLoss, is_healed: bool) -> Option<Check> {
 fn check_final_reads(unanswered: &[MissedReads], nodes: usize, edges: &NodeEdges) -> Option<Check> {
     let others_did = does_any_serve(unanswered, nodes);
     let is_silent = |node: &&MissedReads| {
-        let may_refuse = others_did && !edges.has_silent_edge(node.node);
+        let may_refuse = others_did && !edges.is_cut_off(node.node);
         let is_answer = node.why.is_none() || node.refused && may_refuse;
         node.served && !is_answer
     };

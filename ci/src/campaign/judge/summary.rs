@@ -16,7 +16,6 @@ use crate::campaign::record::timeline::Timeline;
 use crate::program;
 use crate::report::phase::Phase;
 use crate::report::run::{Check, PhaseReport, RunNote, RunReport, overall_verdict};
-use crate::terminal::exit::Conclusion;
 use crate::terminal::output::shell_path;
 use crate::terminal::units::unix_ms;
 use crate::workload::WorkloadInfo;
@@ -41,8 +40,8 @@ pub fn summarize(
 
     // A worker answers no client, so only this shows that it has lost its connections.
     let stack = plan.system.info.stack();
-    if verdict == Conclusion::Invalid && course.recovered.is_some() {
-        let silent = NodeEdges::of(stack, record).describe_silent();
+    if course.recovered.is_some() {
+        let silent = NodeEdges::of(&plan.system.info, record).describe_silent();
         notes.extend(silent.into_iter().map(RunNote::Telling));
     }
 
