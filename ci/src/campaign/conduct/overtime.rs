@@ -66,6 +66,7 @@ impl RunningLoad<'_> {
 
         // A schedule from a file is carried out as it is written.
         if self.plan.faults.is_drawn() && self.can_gain_from_time() {
+            self.add_edge_faults().await?;
             self.add_faults().await?;
         }
         Ok(uptime)
@@ -97,6 +98,29 @@ impl RunningLoad<'_> {
         LoadUptime::measure(self.plan, &self.run.meter(), &faults, load)
     }
 
+    /// Repeats faults on edges, one at a time and each for longer, until every kind has taken effect.
+    async fn add_edge_faults(&mut self) -> anyhow::Result<()> {
+        if self.plan.system.info.stack().is_none() {
+            return Ok(());
+        }
+
+        for (turn, lasts) in ADDED_FAULTS.into_iter().enumerate() {
+            if untested::edge_faults_without_effect(&self.nemesis.reports()).is_empty() {
+                break;
+            }
+            // A fault that is still in place may yet take effect.
+            self.nemesis.await_idle().await;
+            let reports = self.nemesis.reports();
+            let in_vain = untested::edge_faults_without_effect(&reports);
+            let Some(fault) = self.scheduled_in_turn(&in_vain, turn) else {
+                break;
+            };
+            let why = format!("no {} took effect", fault.fault);
+            self.add_fault(fault, lasts, &why).await?;
+        }
+        Ok(())
+    }
+
     /// Repeats faults of the schedule, one at a time and each for longer, until an operation takes
     /// effect under one.
     async fn add_faults(&mut self) -> anyhow::Result<()> {
@@ -112,7 +136,8 @@ impl RunningLoad<'_> {
             let Some(fault) = self.fault_to_repeat(turn) else {
                 break;
             };
-            self.add_fault(fault, lasts).await?;
+            let why = "no operation took effect under any fault";
+            self.add_fault(fault, lasts, why).await?;
         }
         Ok(())
     }
@@ -120,8 +145,11 @@ impl RunningLoad<'_> {
     /// One of the faults under which nothing took effect; another one in each turn.
     fn fault_to_repeat(&self, turn: usize) -> Option<ScheduledFault> {
         let reports = self.nemesis.reports();
-        let untested = self.untested_faults(&reports);
-        let report = untested.get(turn.checked_rem(untested.len())?)?;
+        self.scheduled_in_turn(&self.untested_faults(&reports), turn)
+    }
+
+    fn scheduled_in_turn(&self, faults: &[&FaultReport], turn: usize) -> Option<ScheduledFault> {
+        let report = faults.get(turn.checked_rem(faults.len())?)?;
         self.schedule.faults.get(report.id as usize).cloned()
     }
 
@@ -146,7 +174,12 @@ impl RunningLoad<'_> {
         true
     }
 
-    async fn add_fault(&mut self, like: ScheduledFault, lasts: Duration) -> anyhow::Result<()> {
+    async fn add_fault(
+        &mut self,
+        like: ScheduledFault,
+        lasts: Duration,
+        why: &str,
+    ) -> anyhow::Result<()> {
         // A schedule has whole milliseconds.
         let now = Duration::from_millis(self.began.elapsed().as_millis() as u64);
         let fault = ScheduledFault {
@@ -155,7 +188,7 @@ impl RunningLoad<'_> {
             ..like
         };
         self.run.progress.print_line(&format!(
-            "no operation took effect under any fault, so the load goes on with a {} of {}",
+            "{why}, so the load goes on with a {} of {}",
             fault.fault,
             Time(fault.lasts)
         ));
