@@ -201,6 +201,39 @@ mod needs_switch {
 
     #[test]
     #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run"]
+    fn a_worker_that_exits_under_a_fault_is_told_of_restarts() {
+        let stack = Stack::new(&MANIFEST.replace("restarts = \"on-failure\"\n", ""));
+        let (done, report) = stack.run("--faults kill --targets store --time 2s");
+        assert_eq!(done.code, 1, "{}{}", done.stdout, done.stderr);
+
+        let says = failed_check(&report)["says"].as_str().unwrap();
+        assert!(says.starts_with("worker exited with code 1."), "{says}");
+        assert!(
+            says.contains("`restarts = \"on-failure\"` to [service.worker]"),
+            "{says}"
+        );
+    }
+
+    #[test]
+    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run"]
+    fn a_fault_on_an_edge_without_traffic_is_repeated_and_the_real_edges_are_named() {
+        let stack = Stack::new(MANIFEST);
+        let (done, report) = stack.run("--faults client-cut --targets app->worker --time 2s");
+        assert_eq!(done.code, 2, "{}{}", done.stdout, done.stderr);
+
+        let faults = report["faults"].as_array().unwrap();
+        let schedule = stack.read("schedule.json");
+        assert!(
+            faults.len() > 3 && schedule.contains(r#""8s""#),
+            "{schedule}"
+        );
+        let notes = report["notes"].to_string();
+        let expected = "app never connected to worker; the edges were app->store";
+        assert!(notes.contains(expected), "{notes}");
+    }
+
+    #[test]
+    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run"]
     fn a_node_is_restarted_when_what_it_depends_on_is_ready() {
         let stack = Stack::new(MANIFEST);
         let schedule = stack.0.path().join("faults.json");

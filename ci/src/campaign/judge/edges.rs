@@ -3,12 +3,12 @@
 //! If `app-1` talked to `db` during the load, and has sent it nothing since the heal although
 //! clients kept asking, then its connections to `db` are the first thing to look at.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use tribunal_adapter::stack::{Duty, Stack, StackService};
 use tribunal_nemesis::mechanisms::ObservedCalls;
-use tribunal_nemesis::{Node, ServiceEdge, node_name};
+use tribunal_nemesis::{FaultReport, Node, ServiceEdge, node_name};
 
 use crate::campaign::record::RunRecord;
 use crate::report::phase::Phase;
@@ -154,6 +154,33 @@ fn between_services<'a>(
         Some((stack.service_of(from)?, stack.service_of(to)?, calls))
     });
     with_services.filter(|(caller, callee, _)| caller.name != callee.name)
+}
+
+/// Describes the edges that faults were aimed at, and on which no connection was ever opened.
+pub fn describe_unused(stack: &Stack, faults: &[FaultReport], edges: &[EdgeReport]) -> Vec<String> {
+    let service_with = |name: &str| {
+        let of_node = || stack.service_of(stack.node(name)?);
+        stack.service(name).or_else(of_node).map(|it| &it.name)
+    };
+    let is_used = |edge: &ServiceEdge| {
+        let ends = service_with(&edge.caller).zip(service_with(&edge.callee));
+        edges.iter().any(|it| ends == Some((&it.from, &it.to)))
+    };
+
+    let targets = faults.iter().flat_map(|fault| &fault.targets);
+    let aimed_at: BTreeSet<ServiceEdge> = targets.filter_map(|it| it.parse().ok()).collect();
+    let known = edges.iter().map(|it| ServiceEdge::new(&it.from, &it.to));
+    let known = match joined(known, ", ") {
+        none if none.is_empty() => "no service connected to another".to_owned(),
+        all => format!("the edges were {all}"),
+    };
+
+    let describe = |edge: &ServiceEdge| {
+        let ServiceEdge { caller, callee } = edge;
+        format!("{edge} is no edge, since {caller} never connected to {callee}; {known}")
+    };
+    let unused = aimed_at.iter().filter(|edge| !is_used(edge));
+    unused.map(describe).collect()
 }
 
 pub fn service_reports(stack: &Stack) -> Vec<ServiceReport> {

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use tribunal_checker::checkers::Proof;
 
+use super::edges::NodeEdges;
 use super::history::Refutation;
 use crate::campaign::folder::RunFolder;
 use crate::campaign::record::RunRecord;
@@ -23,10 +24,11 @@ const LOG_PRECISION_MS: LogTime = 25;
 pub fn add_to(
     report: &mut RunReport,
     record: &RunRecord,
+    edges: &NodeEdges,
     refutation: Option<&Refutation>,
     folder: &RunFolder,
 ) {
-    let hint = background_hint(&report.services, &report.edges);
+    let hint = silence_hint(edges).or_else(|| background_hint(&report.services, &report.edges));
     let checks = report.checks.iter_mut();
     for check in checks.filter(|check| check.verdict == Conclusion::Invalid) {
         let trail = match refutation.filter(|it| it.checker == check.checker) {
@@ -47,6 +49,12 @@ pub fn add_to(
             return;
         }
     }
+}
+
+/// Names the nodes that have stopped talking to a service. The sentence has a space before it.
+fn silence_hint(edges: &NodeEdges) -> Option<String> {
+    let silent = edges.describe_silent();
+    (!silent.is_empty()).then(|| format!(" Look here first: {}.", silent.join("; ")))
 }
 
 /// Names the services that nobody calls, so that all their calls are work in the background. The

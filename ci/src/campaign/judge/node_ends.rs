@@ -3,16 +3,18 @@
 use std::fs::File;
 use std::io::{BufRead, BufReader};
 use std::path::Path;
+use std::time::Duration;
 
 use serde_json::json;
 use tribunal_nemesis::nemesis::PUT_BACK;
 use tribunal_nemesis::process::ExitEvent;
 use tribunal_nemesis::{ExitEffect, FaultReport, Node, Outcome, node_name};
 
-use super::circumstances::describe_versions;
+use super::circumstances::{describe, describe_versions};
 use crate::campaign::folder::RunFolder;
 use crate::campaign::plan::system::SystemPlan;
 use crate::campaign::record::RunRecord;
+use crate::campaign::record::fault_times::fault_before;
 use crate::report::failure::FailureKind;
 use crate::report::run::Check;
 use crate::terminal::units::times;
@@ -29,7 +31,8 @@ pub fn check(system: &SystemPlan, record: &RunRecord, folder: &RunFolder) -> Che
         let mut check = crash_result(event, 1 + by_itself.count());
         let at = event.at.saturating_duration_since(record.timeline.origin);
         let versions = describe_versions(&record.nodes.versions, at);
-        check.says = check.says.map(|says| says + &versions);
+        let advice = restart_advice(system, record, event.node, at).unwrap_or_default();
+        check.says = check.says.map(|says| says + &versions + &advice);
         return check;
     }
 
@@ -53,6 +56,26 @@ pub fn check(system: &SystemPlan, record: &RunRecord, folder: &RunFolder) -> Che
     let why = "another process sent the signal, or the kernel ran out of memory";
     let reason = FailureKind::KilledFromOutside.because(format!("{node} {exit}: {why}"));
     Check::unknown("crash", about, reason)
+}
+
+/// Many programs exit while their database is away, and leave the rest to a supervisor. The sentence
+/// has a space before it.
+fn restart_advice(
+    system: &SystemPlan,
+    record: &RunRecord,
+    node: Node,
+    at: Duration,
+) -> Option<String> {
+    let service = system.info.stack()?.service_of(node)?;
+    let alone = system.info.of_service(service);
+    let has_restarts = alone.programs().any(|it| it.restarts.is_some());
+    let fault = fault_before(&record.course.faults, at).filter(|_| !has_restarts)?;
+    Some(format!(
+        " That was after {}. If it is meant to exit then, add `restarts = \"on-failure\"` to \
+         [service.{}].",
+        describe(fault),
+        service.name
+    ))
 }
 
 /// A node may panic over damaged files, over calls that failed, and if it expects to be restarted.

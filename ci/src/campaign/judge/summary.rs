@@ -47,6 +47,11 @@ pub fn summarize(
 
     let faults = faults_with_figures(plan.load.workload, record);
     let edges = stack.map_or_else(Vec::new, |it| edges::edge_reports(it, record));
+    if let Some(stack) = stack {
+        let unused = edges::describe_unused(stack, &faults, &edges);
+        notes.extend(unused.into_iter().map(RunNote::Telling));
+    }
+
     // A flood ends the run early, and explains every gap.
     let untested = match course.flood {
         Some(_) => Vec::new(),

@@ -1,6 +1,7 @@
 //! Runs every checker that applies to a run.
 
 use super::circumstances::describe_node;
+use super::edges::NodeEdges;
 use super::history::{self, Refutation};
 use super::live::{self, LiveResult};
 use super::{
@@ -55,7 +56,8 @@ pub async fn judge_run(
     contract::excuse_violations(&mut checks, plan.system.name(), &unpromised);
 
     let mut report = summary::summarize(plan, record, live, folder, checks, unpromised);
-    leads::add_to(&mut report, record, refutation.as_ref(), folder);
+    let edges = NodeEdges::of(&plan.system.info, record);
+    leads::add_to(&mut report, record, &edges, refutation.as_ref(), folder);
     Ok(Judgement { report, refutation })
 }
 

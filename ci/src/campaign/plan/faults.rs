@@ -403,7 +403,11 @@ impl FaultPlan {
                     .iter()
                     .map(|(_, alone)| alone)
                     .chain([setting.system]);
-                systems.find_map(|system| self.limit_hint(*fault, system))
+                let is_short = setting.system.info.stack().is_some()
+                    && matches!(error, DrawError::NoRoom { .. });
+                let longer = || format!("try --time {}", Time(self.time_needed(setting)));
+                let limit = systems.find_map(|system| self.limit_hint(*fault, system));
+                is_short.then(longer).or(limit)
             }
             _ => None,
         }
