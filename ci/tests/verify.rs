@@ -939,7 +939,7 @@ fn a_history_of_others_is_drawn_with_its_faults_if_it_has_times() {
     let (code, told, stderr) = drawn(&|at| at * 1_000_000);
     assert_eq!(code, 0, "{stderr}");
     let page = fs::read_to_string(told["page"].as_str().unwrap()).unwrap();
-    let fault = r#""label":"partition halves","from_ms":1.0,"until_ms":2.0"#;
+    let fault = r#""label":"partition halves","targets":["halves"],"from_ms":1.0,"until_ms":2.0"#;
     assert!(page.contains(fault), "{page}");
     let (code, told, _) = drawn(&|_| 0);
     assert_eq!(code, 254);
