@@ -197,6 +197,8 @@ mod needs_switch {
         let check = failed_check(&report);
         assert_eq!(check["witness"]["services"], json!(["app"]));
         assert_eq!(check["witness"]["edges"], json!(["app->store"]));
+        let cause = &check["circumstances"]["faults"][0]["says"];
+        assert_eq!(cause, "store was killed", "{check}");
     }
 
     #[test]

@@ -78,6 +78,13 @@ impl NodeEdges {
             .any(|it| it.silent_since.is_some() && !it.may_stand_by)
     }
 
+    /// The earliest time at which a node fell silent on one of the edges with these names.
+    pub fn first_silence(&self, names: &[&str]) -> Option<Duration> {
+        let is_named = |it: &&NodeEdge| names.contains(&it.edge.to_string().as_str());
+        let named = self.0.iter().filter(is_named);
+        named.filter_map(|it| it.silent_since).min()
+    }
+
     /// Names the edges that may be why these nodes do not serve, in a sentence that follows another.
     pub fn explain(&self, nodes: &[Node]) -> String {
         let silent: Vec<String> = self

@@ -21,6 +21,9 @@ use crate::terminal::exit::Conclusion;
 /// The time of a log line is that of the next look at its file, or of a coarse clock of the kernel.
 const LOG_PRECISION_MS: LogTime = 25;
 
+/// A program notices a broken connection, and logs that, soon after its last data.
+const SILENCE_AFTERMATH: Duration = Duration::from_secs(1);
+
 pub fn add_to(
     report: &mut RunReport,
     record: &RunRecord,
@@ -33,7 +36,7 @@ pub fn add_to(
     for check in checks.filter(|check| check.verdict == Conclusion::Invalid) {
         let trail = match refutation.filter(|it| it.checker == check.checker) {
             Some(refutation) => trail_in_history(refutation),
-            None => trail_in_record(check, record),
+            None => trail_in_record(check, record, edges),
         };
         if let Some(trail) = trail {
             // The headline has ranked those of the history, and the list must agree with it.
@@ -90,7 +93,7 @@ fn trail_in_history(refutation: &Refutation) -> Option<Trail> {
 }
 
 /// `None` if the violation has no time, as when the user's own checker has found it.
-fn trail_in_record(check: &Check, record: &RunRecord) -> Option<Trail> {
+fn trail_in_record(check: &Check, record: &RunRecord, edges: &NodeEdges) -> Option<Trail> {
     let origin = record.timeline.origin;
     let witness = WitnessFields::of(check.witness.as_ref()?);
     if let Some(at_ms) = witness.at_ms {
@@ -106,6 +109,11 @@ fn trail_in_record(check: &Check, record: &RunRecord) -> Option<Trail> {
             Some(Trail::before(at..at))
         }
         LIVENESS => {
+            // What broke the connections is over by the time of the heal.
+            if let Some(at) = first_silence(check, edges) {
+                return Some(Trail::before(at..at + SILENCE_AFTERMATH));
+            }
+
             let healed = Duration::from_nanos(record.course.healing.healed_ns);
             let (_, last_phase) = record.timeline.phases().last()?;
             let ended = last_phase.start.saturating_duration_since(origin);
@@ -113,6 +121,12 @@ fn trail_in_record(check: &Check, record: &RunRecord) -> Option<Trail> {
         }
         _ => None,
     }
+}
+
+/// When the first of the edges that a violation names fell silent.
+fn first_silence(check: &Check, edges: &NodeEdges) -> Option<Duration> {
+    let names = check.witness.as_ref()?.get("edges")?.as_array()?;
+    edges.first_silence(&Vec::from_iter(names.iter().filter_map(|it| it.as_str())))
 }
 
 fn collect(
