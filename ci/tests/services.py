@@ -37,6 +37,15 @@ def serve(port, answer):
     socketserver.ThreadingTCPServer(("0.0.0.0", port), Handler).serve_forever()
 
 
+def append(file, *words):
+    try:
+        print(*words, file=file, flush=True)
+    except OSError:
+        # Like a database that waits for its children, it ends long after it has given up.
+        threading.Event().wait(5)
+        os._exit(1)
+
+
 def store():
     lock, requests = threading.Lock(), {}
     with open("data/requests", "a+") as file:
@@ -50,7 +59,7 @@ def store():
                 if f == "read":
                     return len(known)
                 if request not in known:
-                    print(key, request, file=file, flush=True)
+                    append(file, key, request)
                     known.append(request)
                 return known.index(request) + 1
 

@@ -236,6 +236,22 @@ mod needs_switch {
 
     #[test]
     #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run"]
+    fn a_service_may_end_some_seconds_after_a_disk_error() {
+        let stack = Stack::new(MANIFEST);
+        let schedule = stack.0.path().join("faults.json");
+        let fault = json!({
+            "at": "1s", "for": "2s", "fault": "disk-error", "call": "write", "targets": "store",
+        });
+        fs::write(&schedule, json!({ "faults": [fault] }).to_string()).unwrap();
+
+        let (done, report) = stack.run(&format!("--schedule {} --time 12s", schedule.display()));
+        assert_eq!(done.code, 0, "{}{}", done.stdout, done.stderr);
+        let notes = report["notes"].to_string();
+        assert!(notes.contains("store was restarted once"), "{notes}");
+    }
+
+    #[test]
+    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run"]
     fn a_node_is_restarted_when_what_it_depends_on_is_ready() {
         let stack = Stack::new(MANIFEST);
         let schedule = stack.0.path().join("faults.json");

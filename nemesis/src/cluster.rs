@@ -104,6 +104,11 @@ pub trait Cluster: Send + Sync {
         Vec::new()
     }
 
+    /// Learns that a node has lived until the heal of a fault that may end it.
+    fn note_survivor(&self, node: Node) {
+        let _ = node;
+    }
+
     /// Whether the node is started again however often it ends by itself.
     fn is_kept_alive(&self, node: Node) -> bool {
         let _ = node;

@@ -309,6 +309,12 @@ impl Injection<'_> {
         let mut ended = Vec::new();
         for (node, goes_on) in nodes.iter().zip(goes_on) {
             let name = node_name(*node);
+            if self.report.effective
+                && matches!(processes.state(*node), ProcessState::Running { .. })
+            {
+                core.cluster.note_survivor(*node);
+            }
+
             // From now on, an exit is unexpected again.
             if processes.expect_exit(*node, None).is_ok() {
                 core.lock().killed.remove(node);

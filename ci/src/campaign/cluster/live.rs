@@ -41,6 +41,10 @@ const LEADER_GRACE: Duration = Duration::from_millis(500);
 /// The time limit for questions about short-lived states, such as an open transaction.
 const ROLE_TIMEOUT: Duration = Duration::from_millis(50);
 
+/// A node that has given up may need this long to end: PostgreSQL waits 5 s for its children. Only a
+/// client's request would show that sooner, since a line in its log still says that it is ready.
+const LATE_EXIT: Duration = Duration::from_secs(15);
+
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 pub struct LiveCluster {
@@ -56,6 +60,8 @@ pub struct LiveCluster {
     /// What each node needs at its start, unless it is restarted anyway.
     dependencies: BTreeMap<Node, Vec<Dependency>>,
     lifetimes: Lifetimes,
+    /// When nodes that no client can ask were healed of a fault that may end them.
+    survivors: Mutex<BTreeMap<Node, Instant>>,
     /// The command that installs a third-party system.
     pub needs: Option<String>,
     version_spans: Mutex<Vec<VersionSpan>>,
@@ -88,6 +94,7 @@ impl LiveCluster {
             restart_policies: (1..=plan.system.nodes).filter_map(policy_of).collect(),
             dependencies: find_dependencies(&plan.system),
             lifetimes,
+            survivors: Mutex::default(),
             electorate: find_electorate(&plan.system),
             maintenance: Maintenance::new(plan, &run),
             damage_reads: DamageReads::new(),
@@ -236,6 +243,16 @@ impl LiveCluster {
         let answer = self.run.system.administer(self.plan(node)?, request).await;
         answer.map_err(|error| error.to_string())
     }
+
+    /// Whether an exit may still be the effect of a healed fault. That holds for one exit only.
+    pub fn excuse_late_exit(&self, node: Node) -> bool {
+        let healed = self.survivors.lock().remove(&node);
+        healed.is_some_and(|at| at.elapsed() < LATE_EXIT)
+    }
+
+    fn can_ask_as_client(&self, node: Node) -> bool {
+        !self.run.entry.has_only_tests() && self.run.has_clients(node)
+    }
 }
 
 /// The nodes of the first service that has a leader, beginning with those that get clients.
@@ -291,6 +308,12 @@ impl Cluster for LiveCluster {
         self.dependencies.get(&node).cloned().unwrap_or_default()
     }
 
+    fn note_survivor(&self, node: Node) {
+        if self.run.system.stack().is_some() && !self.can_ask_as_client(node) {
+            self.survivors.lock().insert(node, Instant::now());
+        }
+    }
+
     fn is_kept_alive(&self, node: Node) -> bool {
         let policy = self.restart_policies.get(&node);
         policy.is_some_and(|it| it.is_endless)
@@ -315,7 +338,7 @@ impl Cluster for LiveCluster {
     fn answers(&self, node: Node) -> BoxFuture<'_, Result<(), String>> {
         Box::pin(async move {
             self.ready(node).await?;
-            if self.run.entry.has_only_tests() || !self.run.has_clients(node) {
+            if !self.can_ask_as_client(node) {
                 return Ok(());
             }
             let RunState { plans, options, .. } = &*self.run;

@@ -1,5 +1,7 @@
 //! Restarts nodes that end by themselves, as systemd does: for systems whose `system.toml` has
 //! `restarts`. Galera, for one, ends a node on purpose that cannot follow the others.
+//!
+//! A service that ends soon after a disk error is restarted too, as it would have been at the heal.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
@@ -27,7 +29,7 @@ impl Restarts {
         mut exits: UnboundedReceiver<ExitEvent>,
     ) -> UnboundedReceiver<ExitEvent> {
         let policies = cluster.restart_policies.clone();
-        if policies.is_empty() {
+        if policies.is_empty() && cluster.run.system.stack().is_none() {
             return exits;
         }
 
@@ -37,6 +39,10 @@ impl Restarts {
             while let Some(event) = exits.recv().await {
                 let policy = policies.get(&event.node);
                 let delay = policy.and_then(|policy| restarts.delay_for(&event, *policy));
+                let is_late = weak
+                    .upgrade()
+                    .is_some_and(|it| it.excuse_late_exit(event.node));
+                let delay = delay.or(is_late.then_some(Duration::ZERO));
 
                 // One node's pause must not hold up the others.
                 let (restarts, weak, send) = (restarts.clone(), weak.clone(), send.clone());
