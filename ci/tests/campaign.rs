@@ -96,7 +96,9 @@ fn tells_apart(workload: &str, bug: &str, checker: &str) {
     for bug in [&[][..], &["--bug", bug]] {
         let words = ["run", "two-phase", "--workload", workload, "--out", &path];
         let arguments = [&words[..], &crowded, &more, bug].concat();
-        let is_enough = |report: &Value| bug.is_empty() || is_invalid(report);
+        // On a busy machine, all of these transactions may abort each other for seconds.
+        let is_enough =
+            |report: &Value| is_invalid(report) || bug.is_empty() && report["verdict"] == "valid";
         let (code, report, stderr) = json_until(&arguments, ("--time", 4), is_enough);
         let judged = &report["checks"][0];
         assert_eq!(code, i32::from(!bug.is_empty()), "{workload}: {stderr}");
