@@ -10,6 +10,7 @@ use tribunal_adapter::stack::{Duty, Stack, StackService};
 use tribunal_nemesis::mechanisms::ObservedCalls;
 use tribunal_nemesis::{FaultReport, Node, ServiceEdge, node_name};
 
+use crate::campaign::plan::edges::service_with;
 use crate::campaign::record::RunRecord;
 use crate::report::phase::Phase;
 use crate::report::stack::{EdgeReport, ServiceReport};
@@ -165,12 +166,9 @@ fn between_services<'a>(
 
 /// Describes the edges that faults were aimed at, and on which no connection was ever opened.
 pub fn describe_unused(stack: &Stack, faults: &[FaultReport], edges: &[EdgeReport]) -> Vec<String> {
-    let service_with = |name: &str| {
-        let of_node = || stack.service_of(stack.node(name)?);
-        stack.service(name).or_else(of_node).map(|it| &it.name)
-    };
+    let service_name = |name: &str| service_with(stack, name).map(|it| &it.name);
     let is_used = |edge: &ServiceEdge| {
-        let ends = service_with(&edge.caller).zip(service_with(&edge.callee));
+        let ends = service_name(&edge.caller).zip(service_name(&edge.callee));
         edges.iter().any(|it| ends == Some((&it.from, &it.to)))
     };
 

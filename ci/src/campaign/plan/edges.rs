@@ -46,6 +46,12 @@ impl ObservedStart {
     }
 }
 
+/// The service with this name, or with the node of this name.
+pub fn service_with<'a>(stack: &'a Stack, name: &str) -> Option<&'a StackService> {
+    let of_node = || stack.service_of(stack.node(name)?);
+    stack.service(name).or_else(of_node)
+}
+
 /// The edges that `depends-on` suggests.
 pub fn guess_edges(stack: &Stack) -> Vec<KnownEdge<'_>> {
     edges_where(stack, |caller, callee| {

@@ -9,7 +9,7 @@ use tribunal_nemesis::fault::UnknownWord;
 use tribunal_nemesis::schedule::{EdgeOptions, ScheduleOptions, ServiceOptions};
 use tribunal_nemesis::{FaultKind, Node, Role, ServiceEdge, Shape, Target};
 
-use super::edges::{self, KnownEdge, ObservedStart};
+use super::edges::{self, KnownEdge, ObservedStart, service_with};
 use super::fault_flags::{FaultOptions, TargetArg};
 use super::target_choice::{TargetChoice, shape_around};
 use super::types::List;
@@ -199,7 +199,7 @@ impl Places<'_> {
 
         let is_wanted = |edge: &KnownEdge<'_>| {
             let is_end = |name: &str| {
-                let service = self.service_with(name);
+                let service = service_with(self.stack, name);
                 service.is_some_and(|it| it == edge.caller || it == edge.callee)
             };
             let mut choices = targets.iter().map(|it| &it.value);
@@ -221,8 +221,8 @@ impl Places<'_> {
 
     fn named_edge(&self, edge: &ServiceEdge, kind: FaultKind) -> Option<EdgeOptions> {
         let (caller, callee) = (
-            self.service_with(&edge.caller)?,
-            self.service_with(&edge.callee)?,
+            service_with(self.stack, &edge.caller)?,
+            service_with(self.stack, &edge.callee)?,
         );
         Some(EdgeOptions {
             edge: edge.clone(),
@@ -241,12 +241,6 @@ impl Places<'_> {
             services: [caller.clone(), callee.clone()],
             callers: edge.calling_nodes.iter().filter_map(name_of).collect(),
         }
-    }
-
-    /// The service with this name, or with the node of this name.
-    fn service_with(&self, name: &str) -> Option<&StackService> {
-        let of_node = || self.stack.service_of(self.stack.node(name)?);
-        self.stack.service(name).or_else(of_node)
     }
 }
 
