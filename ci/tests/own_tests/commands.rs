@@ -209,9 +209,10 @@ mod sweeps {
     #[test]
     #[ignore = "a sweep: run by .ci/run"]
     fn a_fault_is_added_if_no_execution_under_the_others_had_a_result() {
-        // The trial passes. After it, nothing has a result until the seed's two kills are over.
-        let command =
-            "mkdir {run}/tried || [ $(grep -c edge.:.end {run}/history.jsonl) -ge 2 ] || exit 75";
+        // The trial passes. After it, nothing has a result until the seed's two kills are over. The
+        // execution that first sees their end may have begun under the second one.
+        let command = "mkdir {run}/tried || [ -d {run}/healed ] || { \
+            [ $(grep -c edge.:.end {run}/history.jsonl) -ge 2 ] && mkdir {run}/healed; exit 75; }";
         let tables = format!("[test]\ncommand = ['sh', '-c', '{command}']\nno-result = [75]");
         let system = Scripted::new("", &tables);
 
