@@ -46,11 +46,11 @@ mod rng;
 pub mod schedule;
 pub mod vocabulary;
 
-pub use mechanisms::netns;
 #[cfg(target_os = "linux")]
 pub use mechanisms::switch;
 #[cfg(unix)]
 pub use mechanisms::{clock, commands, disk, hangup, host_names, links, loopback, ports, process};
+pub use mechanisms::{container_paths, netns};
 
 #[cfg(unix)]
 pub use cluster::{

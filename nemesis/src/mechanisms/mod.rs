@@ -9,6 +9,7 @@ mod claim;
 pub mod clock;
 #[cfg(unix)]
 pub mod commands;
+pub mod container_paths;
 #[cfg(unix)]
 mod control;
 #[cfg(unix)]

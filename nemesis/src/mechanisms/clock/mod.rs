@@ -228,6 +228,11 @@ fn probe(folder: &Path) -> Result<(), String> {
 #[doc(hidden)] // former names
 pub use self::{ClockReads as Seen, FakeClock as Clock};
 
+/// The library that the programs of a node load for its clock.
+pub fn library() -> &'static [u8] {
+    LIBRARY
+}
+
 #[cfg(all(test, target_os = "linux"))]
 mod tests {
     use std::time::{SystemTime, UNIX_EPOCH};

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use glob::Pattern;
 
+use super::container::{ContainerView, is_layered, outside_path};
 use super::synced::DeviceInode;
 use crate::vocabulary::DiskCall;
 
@@ -92,12 +93,35 @@ impl OpenFile {
 
     /// What the kernel knows of it.
     pub fn metadata(self) -> Option<Metadata> {
-        fs::metadata(self.proc_link()).ok()
+        let seen = fs::metadata(self.proc_link()).ok()?;
+        if !seen.is_file() {
+            return Some(seen);
+        }
+        Some(self.metadata_in_layer().unwrap_or(seen))
+    }
+
+    /// An overlay shows other numbers for a file than its layer in the data folder has.
+    fn metadata_in_layer(self) -> Option<Metadata> {
+        let view = ContainerView::of(self.process)?;
+        loop {
+            let inside = fs::read_link(self.proc_link()).ok()?;
+            let outside = view.outside(&inside);
+            if !is_layered(&outside) {
+                return None;
+            }
+
+            // Another thread may rename the file meanwhile.
+            let about = fs::metadata(outside).ok();
+            if fs::read_link(self.proc_link()).ok()? == inside {
+                return about;
+            }
+        }
     }
 
     /// Where it is.
     pub fn path(self) -> Option<PathBuf> {
-        fs::read_link(self.proc_link()).ok()
+        let path = fs::read_link(self.proc_link()).ok()?;
+        Some(outside_path(self.process, path))
     }
 
     /// Whether a part of this range has no room on the disk yet.

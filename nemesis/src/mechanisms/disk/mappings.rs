@@ -7,6 +7,8 @@ use std::fs;
 use std::ops::Range;
 use std::path::PathBuf;
 
+use super::container::ContainerView;
+
 /// A part of a file that is mapped into memory.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct FileMapping {
@@ -33,7 +35,15 @@ pub(super) fn read_smaps(process: u32) -> Vec<FileMapping> {
 }
 
 fn read(process: u32, file: &str) -> Vec<FileMapping> {
-    parse(&fs::read_to_string(format!("/proc/{process}/{file}")).unwrap_or_default())
+    let text = fs::read_to_string(format!("/proc/{process}/{file}")).unwrap_or_default();
+    let mut mappings = parse(&text);
+
+    if let Some(view) = ContainerView::of(process) {
+        for mapping in &mut mappings {
+            mapping.path = view.outside(&mapping.path);
+        }
+    }
+    mappings
 }
 
 /// Both files have one line for each mapping. `smaps` adds details below it, and ends them with the

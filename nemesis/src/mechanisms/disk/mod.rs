@@ -26,6 +26,7 @@ use parking_lot::{Condvar, Mutex, MutexGuard};
 use tokio::sync::watch;
 
 mod calls;
+pub mod container;
 pub mod crash;
 mod failed_syncs;
 mod mappings;

@@ -71,15 +71,20 @@ impl SeccompFilter {
 
     /// Intercepts calls of this process and its children. Safe between fork and exec.
     pub fn install(&self) -> io::Result<()> {
-        // Without root, a filter requires this.
-        prctl::set_no_new_privs()?;
+        // Without root, a filter requires this. It would break `sudo` in a container.
+        let listener = match self.listen() {
+            Err(Errno::EACCES) => prctl::set_no_new_privs().and_then(|()| self.listen()),
+            other => other,
+        };
+        self.send(&listener?)
+    }
 
+    fn listen(&self) -> Result<OwnedFd, Errno> {
         let flags = libc::SECCOMP_FILTER_FLAG_NEW_LISTENER;
         // Otherwise a signal makes a waiting process repeat its call. Kernels before 5.19 cannot
         // prevent that.
         let patiently = flags | libc::SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV;
-        let listener = self.load(patiently).or_else(|_| self.load(flags))?;
-        self.send(&listener)
+        self.load(patiently).or_else(|_| self.load(flags))
     }
 
     /// Hands the filter to the kernel. The flags must ask for a listener, which is returned.

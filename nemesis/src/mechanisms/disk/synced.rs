@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use super::calls::OpenFile;
+use super::container::is_copied_up;
 use super::pages::{FilePages, PAGE};
 use crate::rng::FaultRng;
 
@@ -129,7 +130,10 @@ impl SyncedData {
     pub fn drop_unsynced(&self, folder: &Path, rng: &mut FaultRng) -> io::Result<Vec<LostData>> {
         let mut lost = Vec::new();
         for (path, about) in list_files(folder) {
-            if self.write_through.contains(&FileId::of(&about)) {
+            let identity = FileId::of(&about);
+            // Nobody knows which part of a new copy is the image's.
+            let is_new_copy = !self.lengths.contains_key(&identity) && is_copied_up(&path);
+            if self.write_through.contains(&identity) || is_new_copy {
                 continue;
             }
             let mut of_file = self.drop_from_file(&path, &about, rng)?;

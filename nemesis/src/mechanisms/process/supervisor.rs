@@ -228,6 +228,11 @@ impl Processes for Supervisor {
     fn kill_main(&self, node: Node) -> ProcessFuture<'_, KillInfo> {
         Box::pin(async move {
             let child = self.living(node)?;
+            // The main process of a container takes all others with it.
+            if child.tree.has_container() {
+                return self.kill(node).await;
+            }
+
             let sent = child.kill_main();
             sent.map_err(|source| ProcessError::Signal { node, source })?;
             until_dead(&child).await

@@ -10,9 +10,14 @@ use std::os::fd::AsRawFd;
 /// The values of a file's attributes, by name.
 pub type Attributes = BTreeMap<CString, Vec<u8>>;
 
+/// Marks a folder that hides the one with its name in an image.
+const OPAQUE: &CStr = c"user.overlay.opaque";
+
 /// The other namespaces hold access rights and labels, which the kernel sets by itself.
 pub fn is_kept(name: &CStr) -> bool {
-    name.to_bytes().starts_with(b"user.")
+    // Of an overlay's own notes, only this one changes what programs see.
+    let is_overlay_note = name.to_bytes().starts_with(b"user.overlay.") && name != OPAQUE;
+    name.to_bytes().starts_with(b"user.") && !is_overlay_note
 }
 
 /// The attributes of a file. Empty if its file system has none.

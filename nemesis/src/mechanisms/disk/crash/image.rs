@@ -6,11 +6,12 @@ use std::fs::{self, File, Permissions};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash, Hasher};
 use std::io;
 use std::ops::Range;
-use std::os::unix::fs::{FileExt, MetadataExt, PermissionsExt, symlink};
+use std::os::unix::fs::{FileExt, FileTypeExt, MetadataExt, PermissionsExt, lchown, symlink};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use nix::errno::Errno;
+use nix::sys::stat::{Mode, SFlag, mknod};
 use nix::unistd::{Whence, lseek};
 
 use super::attributes::{self, Attributes};
@@ -18,6 +19,9 @@ use crate::disk::pages::{EMPTY, PAGE};
 
 /// The position of a file or folder in [`DiskImage::inodes`].
 pub type InodeId = usize;
+
+/// The user and the group of a file.
+pub type Owner = (u32, u32);
 
 /// The content of a page, and its hash.
 #[derive(Clone, Debug, PartialEq)]
@@ -55,6 +59,7 @@ pub struct NameChange {
 pub struct Inode {
     /// The type and the permissions.
     pub mode: u32,
+    pub owner: Option<Owner>,
     pub size: u64,
     /// Missing pages hold zeros.
     pub pages: BTreeMap<u64, Page>,
@@ -112,6 +117,18 @@ impl Inode {
         self.mode & 0o170_000 == 0o040_000
     }
 
+    fn is_whiteout(&self) -> bool {
+        self.mode & 0o170_000 == 0o020_000
+    }
+
+    /// Only root can give a file away, and only the nodes of root can have another owner.
+    fn write_owner(&self, path: &Path) {
+        let present = fs::symlink_metadata(path).map(|about| (about.uid(), about.gid()));
+        if let Some((user, group)) = self.owner.filter(|owner| present.ok() != Some(*owner)) {
+            let _ = lchown(path, Some(user), Some(group));
+        }
+    }
+
     /// Identifies what a program can see, which excludes data behind the end.
     fn fingerprint(&self) -> u64 {
         let last = self.size / PAGE;
@@ -124,6 +141,18 @@ impl Inode {
         }
         hasher.finish()
     }
+}
+
+/// Whether an overlay has marked this name as deleted, by a device with the number 0.
+pub(crate) fn is_whiteout_at(path: &Path) -> bool {
+    let about = fs::symlink_metadata(path);
+    about.is_ok_and(|about| about.file_type().is_char_device() && about.rdev() == 0)
+}
+
+/// Sockets and pipes hold no data.
+pub(super) fn is_kept_at(path: &Path) -> bool {
+    let kind = fs::symlink_metadata(path).map(|about| about.file_type());
+    kind.is_ok_and(|it| it.is_file() || it.is_dir() || it.is_symlink()) || is_whiteout_at(path)
 }
 
 /// The pages of a file that hold more than zeros. Holes cost no time.
@@ -161,6 +190,7 @@ impl DiskImage {
         let about = fs::symlink_metadata(path)?;
         let mut inode = Inode {
             mode: about.mode(),
+            owner: Some((about.uid(), about.gid())),
             target: fs::read_link(path).ok(),
             ..Inode::default()
         };
@@ -174,9 +204,7 @@ impl DiskImage {
             inode.size = about.len();
         } else if about.is_dir() {
             for entry in fs::read_dir(path)?.flatten() {
-                // Sockets and pipes hold no data.
-                let kind = entry.file_type()?;
-                if kind.is_file() || kind.is_dir() || kind.is_symlink() {
+                if is_kept_at(&entry.path()) {
                     let id = self.import(&entry.path())?;
                     inode.entries.insert(entry.file_name(), id);
                 }
@@ -203,13 +231,32 @@ impl DiskImage {
             } else if inode.is_folder() {
                 fs::create_dir_all(&path)?;
                 inode.write_metadata(&File::open(&path)?)?;
+            } else if inode.is_whiteout() {
+                mknod(&path, SFlag::S_IFCHR, Mode::empty(), 0)?;
             } else if *first != path {
                 fs::hard_link(first, &path)?;
             } else {
                 inode.create_file(&path)?;
             }
+            inode.write_owner(&path);
         }
         Ok(())
+    }
+
+    /// The paths in these data folders that do not belong to root, with their owners.
+    pub fn owners(&self, folders: &[PathBuf]) -> BTreeMap<PathBuf, Owner> {
+        let paths = self.list(folders).into_iter();
+        let owners = paths.filter_map(|(path, id)| Some((path, self.inodes[id].owner?)));
+        owners.filter(|(_, owner)| *owner != (0, 0)).collect()
+    }
+
+    /// Gives paths the owners that [`DiskImage::owners`] has returned.
+    pub fn set_owners(&mut self, folders: &[PathBuf], owners: &BTreeMap<PathBuf, Owner>) {
+        for (path, id) in self.list(folders) {
+            if let Some(owner) = owners.get(&path) {
+                self.inodes[id].owner = Some(*owner);
+            }
+        }
     }
 
     /// Every path in these data folders, with a fingerprint of its content.

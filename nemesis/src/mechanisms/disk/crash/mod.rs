@@ -24,8 +24,10 @@ mod summary;
 mod tests;
 
 pub use dependencies::DiskModel;
-pub use image::DiskImage;
 pub(crate) use image::InodeId;
+#[cfg(target_os = "linux")]
+pub(crate) use image::is_whiteout_at;
+pub use image::{DiskImage, Owner};
 pub use machine::PrivateMachine;
 pub use plan::{CrashPlan, CrashState};
 pub use recorder::CallRecorder;

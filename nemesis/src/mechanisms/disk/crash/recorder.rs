@@ -122,11 +122,13 @@ impl CallRecorder {
     pub fn finish(&self) -> Recording {
         let mut recording = self.lock();
 
-        // Changes of permissions are not recorded. Files get their last ones, and owners lose none.
+        // Changes of permissions and owners are not recorded. Files get their last ones, and owners
+        // lose no permission.
         for (path, id) in recording.latest.list(&recording.folders) {
-            let mode = &mut recording.first.inodes[id].mode;
+            let inode = &mut recording.first.inodes[id];
             if let Ok(about) = fs::symlink_metadata(path) {
-                *mode = about.mode() | (*mode & 0o700);
+                inode.mode = about.mode() | (inode.mode & 0o700);
+                inode.owner = Some((about.uid(), about.gid()));
             }
         }
         recording.watched.clear();
@@ -149,6 +151,7 @@ fn find_lasting_difference(recording: &mut Recording) -> io::Result<Option<PathB
     let mut difference = Ok(None);
     for _ in 0..READS_MAX {
         recording.compare_watched();
+        recording.adopt_all_copies();
         difference = find_difference(recording);
         if matches!(difference, Ok(None)) {
             break;

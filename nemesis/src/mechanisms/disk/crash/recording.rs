@@ -10,6 +10,7 @@
 //!   sync log                       a sync of the five steps above
 //! ```
 
+mod layers;
 mod watched;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,7 +22,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use self::watched::WatchedFile;
-use super::image::{Change, DiskImage, Inode, InodeId, NameChange, Page};
+use super::image::{Change, DiskImage, Inode, InodeId, NameChange, Owner, Page};
 use crate::disk::calls::OpenFile;
 use crate::disk::pages::PAGE;
 use crate::disk::synced::FileId;
@@ -132,6 +133,7 @@ impl Recording {
     /// The recorded file behind a descriptor. Adds a file of the data folder that has no name yet.
     pub(crate) fn find_open(&mut self, node: usize, file: OpenFile) -> Option<InodeId> {
         let path = file.path()?;
+        self.adopt_copies(node, &path);
         if let Some(id) = self.find(node, &path) {
             return Some(id);
         }
@@ -323,6 +325,10 @@ impl Recording {
         self.first.inodes.push(inode.clone());
         self.latest.inodes.push(inode);
         self.latest.inodes.len() - 1
+    }
+
+    pub(crate) fn set_owner(&mut self, id: InodeId, owner: Option<Owner>) {
+        self.first.inodes[id].owner = owner;
     }
 
     /// Adds what has appeared at this path, without a name. During the start, it counts as synced.

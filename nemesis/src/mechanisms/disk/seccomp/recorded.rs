@@ -5,6 +5,8 @@
 //! succeed, and [`CallRecorder::end_phase`] checks that.
 
 mod attributes;
+mod caller;
+mod layers;
 mod names;
 mod synced_files;
 mod writes;
@@ -29,7 +31,7 @@ use super::system_call::{CWD, LEGACY, ON_NAMES, PARTS_MAX, SystemCall, proc_fiel
 use super::{SeccompFilter, SeccompServer};
 use crate::disk::CallReply;
 use crate::disk::calls::{OpenFile, read_memory};
-use crate::disk::crash::{CallRecorder, InodeId, Recording};
+use crate::disk::crash::{CallRecorder, InodeId, Recording, is_whiteout_at};
 
 /// How long a sync takes. An answer that does not wait for it reaches its client meanwhile.
 const SYNC_TIME: Duration = Duration::from_millis(10);
@@ -167,6 +169,7 @@ impl NodeCall<'_> {
 
         match call.number {
             SYS_truncate => {
+                self.copy_up(CWD, 0);
                 let path = call.path_in(CWD, 0).canonicalize().ok()?;
                 let id = self.recording.find(self.node, &path)?;
                 self.resize(id, &path, call.arguments[1]);
@@ -225,15 +228,22 @@ impl NodeCall<'_> {
     fn open(&mut self) -> Option<()> {
         let flags = self.call.open_flags()?;
         let mode = self.call.open_mode()?;
-        let path = self.call.resolved_path(0)?;
-        let path = path.canonicalize().unwrap_or(path);
+        let path = self.call.followed_path(0)?;
+        self.copy_up(self.call.arguments[0], 1);
         let name = self.recording.name_of(self.node, &path)?.display();
 
-        match self.recording.find(self.node, &path) {
-            None if flags & O_CREAT != 0 && !path.exists() => {
+        let is_deleted = is_whiteout_at(&path);
+        let is_free = is_deleted || !path.exists() && path.parent().is_some_and(Path::exists);
+        match self
+            .recording
+            .find(self.node, &path)
+            .filter(|_| !is_deleted)
+        {
+            None if flags & O_CREAT != 0 && is_free => {
                 let mode = mode & 0o777 & !self.call.umask()?;
                 self.begin(format!("create {name}"));
                 let id = self.recording.create(mode);
+                self.recording.set_owner(id, self.call.owner());
                 self.recording.set_names(self.node, &[(&path, Some(id))]);
             }
             Some(id) if flags & (O_TRUNC | O_EXCL) == O_TRUNC && self.recording.size(id) > 0 => {

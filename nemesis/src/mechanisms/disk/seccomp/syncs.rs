@@ -10,6 +10,7 @@ use nix::unistd::{SysconfVar, gettid, sysconf};
 
 use super::system_call::{SystemCall, proc_field};
 use crate::disk::calls::OpenFile;
+use crate::disk::container::is_layered;
 use crate::disk::mappings::{FileMapping, read_smaps};
 use crate::disk::pages::PAGE;
 
@@ -95,6 +96,11 @@ fn synced_part(mapping: FileMapping, addresses: Range<u64>) -> Option<MappedRang
 
 /// Returns whether a file is on the file system that holds a folder.
 pub(super) fn is_on_file_system_of(file: OpenFile, folder: &Path) -> bool {
+    // An overlay syncs the file system of its upper layer.
+    if file.path().is_some_and(|path| is_layered(&path)) {
+        return true;
+    }
+
     let Ok(folder) = File::open(folder) else {
         return true;
     };

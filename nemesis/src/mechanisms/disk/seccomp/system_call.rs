@@ -4,11 +4,12 @@ use std::ffi::OsStr;
 use std::fs::{self, File};
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::FileExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use nix::libc::{self, c_long};
 
 use crate::disk::calls::{OpenFile, read_memory};
+use crate::disk::container::ContainerView;
 
 /// Linux refuses a write with more parts (`IOV_MAX`).
 pub(super) const PARTS_MAX: u64 = 1024;
@@ -103,29 +104,75 @@ impl SystemCall {
 
     /// The path in an argument, which begins in the folder with this descriptor.
     pub fn path_in(self, folder: u64, argument: usize) -> PathBuf {
-        let folder = match (self.process, folder as i32) {
-            (process, number @ 0..) => OpenFile { process, number }.proc_link(),
-            (process, _) => PathBuf::from(format!("/proc/{process}/cwd")),
-        };
-        let path = folder.join(self.read_path(argument));
-
-        // For the harness, these links lead to its own process.
-        let process = PathBuf::from(format!("/proc/{}", self.process));
-        for own in ["/proc/self", "/proc/thread-self"] {
-            if let Ok(rest) = path.strip_prefix(own) {
-                return process.join(rest);
-            }
-        }
-        match path.strip_prefix("/dev/fd") {
-            Ok(rest) => process.join("fd").join(rest),
-            Err(_) => path,
+        match self.in_container(folder, argument) {
+            Some((view, path)) => view.outside(&view.resolve(&path)),
+            None => self.written_path(folder, argument),
         }
     }
 
     /// The path in the argument after a folder. A link at its end is not followed.
     pub fn resolved_path(self, folder: usize) -> Option<PathBuf> {
-        let path = self.path_in(self.arguments[folder], folder + 1);
+        if let Some((view, path)) = self.resolved_in_container(folder) {
+            return Some(view.outside(&path));
+        }
+        let path = self.written_path(self.arguments[folder], folder + 1);
         Some(path.parent()?.canonicalize().ok()?.join(path.file_name()?))
+    }
+
+    /// The same, and a link at its end is followed if it leads to a file.
+    pub fn followed_path(self, folder: usize) -> Option<PathBuf> {
+        if let Some((view, path)) = self.in_container(self.arguments[folder], folder + 1) {
+            return Some(view.outside(&view.resolve(&path)));
+        }
+        let path = self.resolved_path(folder)?;
+        Some(path.canonicalize().unwrap_or(path))
+    }
+
+    /// Like [`SystemCall::resolved_path`], as the container of the process has it.
+    pub fn resolved_in_container(self, folder: usize) -> Option<(ContainerView, PathBuf)> {
+        let (view, path) = self.in_container(self.arguments[folder], folder + 1)?;
+        let resolved = view.resolve(path.parent()?).join(path.file_name()?);
+        Some((view, resolved))
+    }
+
+    /// The container of the process, and the whole path of an argument there. `None` also for a path
+    /// that names a descriptor.
+    pub fn in_container(self, folder: u64, argument: usize) -> Option<(ContainerView, PathBuf)> {
+        let view = ContainerView::of(self.process)?;
+        let path = self.read_path(argument);
+        if path.as_os_str().is_empty() || self.own_link(&path).is_some() {
+            return None;
+        }
+
+        if path.is_absolute() {
+            return Some((view, path));
+        }
+        let folder = fs::read_link(self.folder_link(folder)).ok()?;
+        Some((view, folder.join(path)))
+    }
+
+    fn written_path(self, folder: u64, argument: usize) -> PathBuf {
+        let path = self.folder_link(folder).join(self.read_path(argument));
+        self.own_link(&path).unwrap_or(path)
+    }
+
+    fn folder_link(self, folder: u64) -> PathBuf {
+        match (self.process, folder as i32) {
+            (process, number @ 0..) => OpenFile { process, number }.proc_link(),
+            (process, _) => PathBuf::from(format!("/proc/{process}/cwd")),
+        }
+    }
+
+    /// For the harness, these links would lead to its own process.
+    fn own_link(self, path: &Path) -> Option<PathBuf> {
+        let process = PathBuf::from(format!("/proc/{}", self.process));
+        for own in ["/proc/self", "/proc/thread-self"] {
+            if let Ok(rest) = path.strip_prefix(own) {
+                return Some(process.join(rest));
+            }
+        }
+        let rest = path.strip_prefix("/dev/fd").ok()?;
+        Some(process.join("fd").join(rest))
     }
 
     pub fn read_path(self, argument: usize) -> PathBuf {

@@ -25,6 +25,7 @@ use nix::unistd::{SysconfVar, sysconf};
 use parking_lot::Mutex;
 
 use super::ThreadCounts;
+use crate::mechanisms::disk::container::is_contained;
 use crate::mechanisms::process::mark::VARIABLE;
 
 #[derive(Debug)]
@@ -109,6 +110,10 @@ impl ProcessTree {
             }
         }
         census
+    }
+
+    pub fn has_container(&self) -> bool {
+        self.living().iter().any(|it| is_contained(it.pid))
     }
 
     /// Lets stopped processes run for about `time`, and returns the actual time.

@@ -43,6 +43,10 @@ impl ProcessTree {
         }
     }
 
+    pub fn has_container(&self) -> bool {
+        false
+    }
+
     pub fn resume(&self) {
         let stopped = self.living().filter(|&(_, status)| status == libc::SSTOP);
         for (pid, _) in stopped {

@@ -58,6 +58,7 @@ impl NodeCall<'_> {
             return Some((self.find_open()?, self.call.file(0).proc_link()));
         }
 
+        self.copy_up(CWD, 0);
         let path = self.call.path_in(CWD, 0);
         // A symbolic link cannot have the attributes that are kept.
         if matches!(self.call.number, SYS_lsetxattr | SYS_lremovexattr) && path.is_symlink() {

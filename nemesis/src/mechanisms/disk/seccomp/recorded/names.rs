@@ -1,10 +1,11 @@
 //! Performs and records calls on names: renames, links, deletions and new folders.
 
-use std::ffi::CString;
+use std::ffi::{CString, OsStr};
 use std::fs::Permissions;
 use std::os::unix::fs::PermissionsExt;
 
 use super::*;
+use crate::disk::container::ContainerView;
 
 impl NodeCall<'_> {
     /// Performs a call on names, and records it if it succeeds.
@@ -19,10 +20,17 @@ impl NodeCall<'_> {
         }
         let text = format!("{verb} {}", names.join(" to "));
 
+        for folder in folders {
+            if let Some((view, path)) = self.call.resolved_in_container(*folder) {
+                self.copy_up_resolved(&view, &path);
+            }
+        }
+
         let mut before = Vec::new();
         for path in &paths {
             self.recording.check_is_known(self.node, path, &text);
-            before.push(self.recording.meet(self.node, path));
+            let id = self.recording.meet(self.node, path);
+            before.push(id.filter(|_| !is_whiteout_at(path)));
         }
         if self.call.follows_link_source() {
             before[0] = self.find_link_source(&paths[0]);
@@ -58,6 +66,8 @@ impl NodeCall<'_> {
         for (path, known) in changed.skip(usize::from(verb == "link")) {
             let exists = recording.name_of(node, path).is_some() && path.symlink_metadata().is_ok();
             let id = if exists {
+                // An overlay marks the name that a file of an image has lost.
+                let known = known.filter(|_| !is_whiteout_at(path));
                 known.or_else(|| recording.import(path))
             } else {
                 None
@@ -76,7 +86,11 @@ impl SystemCall {
 
     /// Performs a call on names in the harness, with these paths in place of the node's.
     fn perform(self, folders: &[usize], paths: &[PathBuf]) -> Option<nix::Result<c_long>> {
-        let texts: Vec<_> = paths.iter().map(|it| c_path(it)).collect::<Option<_>>()?;
+        let way = |(folder, path): (&usize, &PathBuf)| match self.resolved_in_container(*folder) {
+            Some((view, inside)) => c_path(&view.through_mounts(&inside)),
+            None => c_path(path),
+        };
+        let texts: Vec<_> = folders.iter().zip(paths).map(way).collect::<Option<_>>()?;
         let target = c_path(&self.read_path(0))?;
         let umask = self.umask()?;
 
@@ -93,13 +107,18 @@ impl SystemCall {
         }
 
         // SAFETY: the paths outlive the call, and its other arguments are numbers.
-        let result = unsafe { syscall(self.number, a[0], a[1], a[2], a[3], a[4]) };
-        if result == 0 && self.number == SYS_mkdirat {
+        let call = || Errno::result(unsafe { syscall(self.number, a[0], a[1], a[2], a[3], a[4]) });
+        let result = match ContainerView::of(self.process) {
+            Some(_) => self.as_caller(call)?,
+            None => call(),
+        };
+
+        if result.is_ok() && self.number == SYS_mkdirat {
             // The kernel has applied the umask of the harness.
-            let _ = set_permissions(&paths[0], a[2] as u32 & !umask);
-            return Some(Ok(0));
+            let folder = Path::new(OsStr::from_bytes(texts[0].as_bytes()));
+            let _ = set_permissions(folder, a[2] as u32 & !umask);
         }
-        Some(Errno::result(result))
+        Some(result)
     }
 }
 

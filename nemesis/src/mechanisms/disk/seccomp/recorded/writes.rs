@@ -185,7 +185,8 @@ impl SystemCall {
         };
 
         // A thread can have other descriptors than its process.
-        let (borrowed, meant) = (file.metadata().ok()?, self.file(0).metadata()?);
+        let borrowed = file.metadata().ok()?;
+        let meant = fs::metadata(self.file(0).proc_link()).ok()?;
         if (borrowed.dev(), borrowed.ino()) != (meant.dev(), meant.ino()) {
             return None;
         }

@@ -1,0 +1,63 @@
+//! Adds the files that an overlay has copied from an image into a data folder.
+//!
+//! No call creates such a copy. A program cannot tell it from the original, so the recording has it
+//! from its beginning.
+
+use std::fs;
+use std::path::Path;
+
+use super::Recording;
+use crate::container_paths::LAYERS;
+use crate::disk::container::is_layered;
+use crate::disk::crash::image::{InodeId, is_kept_at};
+
+impl Recording {
+    /// Adds a path in a layer, and the folders above it, as far as they exist and are unknown.
+    pub(crate) fn adopt_copies(&mut self, node: usize, path: &Path) {
+        let Some(name) = self.name_of(node, path).filter(|name| is_layered(name)) else {
+            return;
+        };
+
+        let mut place = self.folders[node].clone();
+        let mut folder = Some(self.latest.roots[node]);
+        for part in name {
+            place.push(part);
+            folder = folder.and_then(|folder| self.find_or_adopt(folder, &place));
+        }
+    }
+
+    /// Adds all that is unknown in the layers of all nodes, such as the copies of a `chown`.
+    pub(crate) fn adopt_all_copies(&mut self) {
+        for node in 0..self.folders.len() {
+            let mut left = vec![self.folders[node].join(LAYERS)];
+            while let Some(path) = left.pop() {
+                self.adopt_copies(node, &path);
+                if !path.is_symlink() {
+                    let entries = fs::read_dir(&path).into_iter().flatten().flatten();
+                    left.extend(entries.map(|entry| entry.path()));
+                }
+            }
+        }
+    }
+
+    fn find_or_adopt(&mut self, folder: InodeId, path: &Path) -> Option<InodeId> {
+        let name = path.file_name()?;
+        if let Some(id) = self.latest.inodes[folder].entries.get(name) {
+            return Some(*id);
+        }
+        if !is_kept_at(path) {
+            return None;
+        }
+
+        let imported = self.latest.import(path);
+        let new = &self.latest.inodes[self.first.inodes.len()..];
+        self.first.inodes.extend_from_slice(new);
+
+        let id = imported.ok()?;
+        for image in [&mut self.first, &mut self.latest] {
+            let entries = &mut image.inodes[folder].entries;
+            entries.entry(name.to_owned()).or_insert(id);
+        }
+        Some(id)
+    }
+}
