@@ -120,6 +120,26 @@ impl Port {
         })
     }
 
+    /// Gives the device another address, without a subnet.
+    pub(super) fn add_address(&self, address: Ipv4Addr) -> Result<()> {
+        // A label of its own keeps the first address (`man 7 netdevice`).
+        let label = format!("{DEVICE}:{:x}", address.to_bits());
+        for (call, given) in [
+            (libc::SIOCSIFADDR, address),
+            (libc::SIOCSIFNETMASK, Ipv4Addr::BROADCAST),
+        ] {
+            let mut request = if_request(&label);
+            request.ifr_ifru.ifru_addr = socket_address(given);
+            ioctl(&self.control, call as _, &mut request)?;
+        }
+        Ok(())
+    }
+
+    /// Sends the packets for a single address to the switch.
+    pub(super) fn add_route_to(&self, address: Ipv4Addr) -> Result<()> {
+        add_route(&self.control, address, Ipv4Addr::BROADCAST)
+    }
+
     /// Allows TCP segments of up to 64 KiB, unless a fault must select single packets.
     pub(super) fn pass_segments(&self, whole: bool) -> Result<()> {
         let mut value = [ETHTOOL_STSO, u32::from(whole)];

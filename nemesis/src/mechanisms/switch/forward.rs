@@ -2,13 +2,14 @@
 
 use std::cmp::Reverse;
 use std::collections::binary_heap::PeekMut;
-use std::collections::{BTreeMap, BinaryHeap};
+use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
+use std::net::Ipv4Addr;
 use std::os::fd::AsFd;
 use std::os::unix::net::UnixStream;
 use std::time::{Duration, Instant};
 
 use nix::poll::{PollFd, PollFlags, ppoll};
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::{Mutex, MutexGuard, RwLock};
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
 
@@ -32,6 +33,8 @@ const CLIENT_TIMES_MAX: usize = 100_000;
 pub(super) struct SwitchFabric {
     ports: BTreeMap<Node, Port>,
     state: Mutex<FabricState>,
+    /// The nodes that have a second address, by that address.
+    second_addresses: RwLock<BTreeMap<Ipv4Addr, Node>>,
 }
 
 pub(super) struct FabricState {
@@ -40,6 +43,8 @@ pub(super) struct FabricState {
     pub probes: BTreeMap<u64, Probe>,
     /// The times at which clients have sent something to a node.
     pub client_times: Vec<Instant>,
+    /// The links between nodes that share no network. Only probes pass, so faults still heal.
+    pub separated: BTreeSet<Link>,
 }
 
 impl FabricState {
@@ -88,10 +93,12 @@ impl SwitchFabric {
             links: links.collect(),
             probes: BTreeMap::new(),
             client_times: Vec::new(),
+            separated: BTreeSet::new(),
         };
         SwitchFabric {
             ports,
             state: Mutex::new(state),
+            second_addresses: RwLock::default(),
         }
     }
 
@@ -156,14 +163,23 @@ impl SwitchFabric {
             for &to in self.ports.keys().filter(|to| **to != from) {
                 self.send(Link { from, to }, &mut packet.to_vec(), queue);
             }
-        } else if let Some(to) = packet::destination(packet) {
+        } else if let Some(to) = self.find_receiver(packet) {
             self.send(Link { from, to }, packet, queue);
         }
+    }
+
+    fn find_receiver(&self, packet: &[u8]) -> Option<Node> {
+        let address = packet::destination_address(packet)?;
+        let by_second_address = self.second_addresses.read().get(&address).copied();
+        by_second_address.or_else(|| packet::destination(packet))
     }
 
     fn send(&self, link: Link, packet: &mut [u8], queue: &mut DelayQueue) {
         let Link { from, to } = link;
         let mut state = self.lock();
+        if state.separated.contains(&link) && packet::datagram(packet, PROBE_PORT).is_none() {
+            return;
+        }
         if from == HARNESS && packet::is_from_program(packet) {
             state.note_client_packet();
         }
@@ -227,6 +243,19 @@ impl SwitchFabric {
         if let Err(error) = port.pass_segments(whole) {
             tracing::warn!(%error, "packets of n{from} are picked by segments of up to 64 KiB");
         }
+    }
+
+    /// Gives a node a second address, and all others a route to it.
+    pub fn add_address(&self, node: Node, address: Ipv4Addr) -> std::io::Result<()> {
+        for (owner, port) in &self.ports {
+            if *owner == node {
+                port.add_address(address)?;
+            } else {
+                port.add_route_to(address)?;
+            }
+        }
+        self.second_addresses.write().insert(address, node);
+        Ok(())
     }
 
     fn write(&self, to: Node, packet: &[u8]) {

@@ -150,6 +150,21 @@ impl Switch {
         address_in(self.network, node)
     }
 
+    /// Gives a node another address of its choice, at which all others reach it.
+    ///
+    /// # Errors
+    ///
+    /// If the kernel refuses the address.
+    pub fn add_address(&self, node: Node, address: Ipv4Addr) -> io::Result<()> {
+        self.fabric.add_address(node, address)
+    }
+
+    /// Lets nothing pass between two nodes, for good.
+    pub fn separate(&self, one: Node, other: Node) {
+        let links = [(one, other), (other, one)].map(|(from, to)| Link { from, to });
+        self.fabric.lock().separated.extend(links);
+    }
+
     /// The network namespace of a node.
     pub fn namespace(&self, node: Node) -> Option<Arc<OwnedFd>> {
         let room = self.netns.get(&node)?;

@@ -33,6 +33,14 @@ pub fn destination(packet: &[u8]) -> Option<u8> {
     }
 }
 
+/// The whole destination address.
+pub fn destination_address(packet: &[u8]) -> Option<Ipv4Addr> {
+    match packet.get(IP..IP + 20)? {
+        &[version, .., a, b, c, d] if version >> 4 == 4 => Some(Ipv4Addr::new(a, b, c, d)),
+        _ => None,
+    }
+}
+
 /// Whether it is a multicast, or a broadcast to the subnet or to everybody. The kernel's reports on
 /// its multicast groups do not count: every port gets every group anyway.
 pub fn is_for_all(packet: &[u8]) -> bool {
