@@ -14,6 +14,7 @@
 //! limit, and the report shows what was not observed in time.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -191,10 +192,23 @@ impl Nemesis {
 
     /// Like [`Nemesis::run`], but a fault that has to wait for a leader can start late.
     pub fn run_within<'a>(&'a self, plan: &'a Schedule, window: FaultWindow) -> BoxFuture<'a, ()> {
+        self.run_part(plan, 0..plan.faults.len(), Duration::ZERO, window)
+    }
+
+    /// Like [`Nemesis::run_within`], for the faults at these positions. `now` is the present time of
+    /// the schedule, so a caller can stop that time between two parts.
+    pub fn run_part<'a>(
+        &'a self,
+        plan: &'a Schedule,
+        part: Range<usize>,
+        now: Duration,
+        window: FaultWindow,
+    ) -> BoxFuture<'a, ()> {
         Box::pin(async move {
-            let begin = Instant::now();
+            let begin = Instant::now() - now;
             self.core.lock().seed = plan.seed;
-            for (id, fault) in plan.faults.iter().enumerate() {
+
+            for (id, fault) in part.clone().zip(&plan.faults[part]) {
                 let latest = LatestStart {
                     usual: begin + plan.last_call(fault, window),
                     if_only: begin + window.end.saturating_sub(fault.lasts / 2),
