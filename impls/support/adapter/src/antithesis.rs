@@ -34,6 +34,9 @@ const FILE_VARIABLE: &str = "ANTITHESIS_SDK_LOCAL_OUTPUT";
 
 const STOP_FAULTS_VARIABLE: &str = "ANTITHESIS_STOP_FAULTS";
 
+/// All variables that the harness gives to programs with an SDK.
+pub const VARIABLES: [&str; 3] = [FOLDER_VARIABLE, FILE_VARIABLE, STOP_FAULTS_VARIABLE];
+
 /// The field of a line that has an assertion, and its name in quotes.
 const FIELD: &str = "antithesis_assert";
 const KEY: &str = "\"antithesis_assert\"";
@@ -168,6 +171,13 @@ pub fn parse_line(line: &str) -> Vec<Option<AssertionEvent>> {
         rest = after.trim_ascii_start();
     }
     events
+}
+
+/// Whether a line says that the system is ready for its tests: the SDKs' `setup_complete`.
+pub fn is_setup_complete(line: &str) -> bool {
+    let record = LooseObject::parse(line.trim_start_matches('\u{feff}').trim_ascii_start());
+    let setup = record.field("antithesis_setup").map(LooseObject::parse);
+    setup.is_some_and(|setup| setup.value("status") == "complete")
 }
 
 /// Reads as much as possible of each assertion in a text that is not well-formed.

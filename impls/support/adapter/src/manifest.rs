@@ -6,7 +6,8 @@ use std::fmt::Display;
 use std::path::{Path, PathBuf};
 
 use crate::manifest_schema::{
-    Command, ManifestSchema, NodeCounts, expand_shipped_services, take_services,
+    Command, ManifestSchema, NodeCounts, add_compose_services, expand_shipped_services,
+    take_services,
 };
 use crate::service::Service;
 use crate::settings::{Settings, apply_settings, check_chosen};
@@ -37,7 +38,10 @@ pub struct Manifest {
 impl Manifest {
     /// Whether a system is given as a path instead of a name.
     pub fn is_file(name: &str) -> bool {
-        name.contains('/') || name.ends_with(".toml")
+        name.contains('/')
+            || [".toml", ".yaml", ".yml"]
+                .iter()
+                .any(|end| name.ends_with(end))
     }
 
     /// Reads a manifest, given its path or its folder. The error is one line with the position.
@@ -56,6 +60,30 @@ impl Manifest {
         let says = read_named(&file, &text, chosen)?;
         let path = file.canonicalize().map_err(unreadable)?;
         let here = path.parent().unwrap_or(Path::new("/")).to_owned();
+        Ok(Manifest { path, here, says })
+    }
+
+    /// Reads the text of a manifest with `compose`, for a caller that has read its Compose file.
+    /// `services` has a table `[service.NAME]` for each service there. A chosen setting need not be
+    /// declared, because it may be a variable of that file.
+    pub fn read_with_services(
+        file: &Path,
+        text: &str,
+        services: &str,
+        chosen: &Settings,
+    ) -> Result<Manifest, String> {
+        let says =
+            read_over(text, services, chosen).map_err(|mistake| mistake.in_file(file, text))?;
+
+        // Compose takes the folder of a link, not that of its target.
+        let unreadable = |error| format!("{}: {error}", file.display());
+        let whole = std::path::absolute(file).map_err(unreadable)?;
+        let here = whole
+            .parent()
+            .unwrap_or(Path::new("/"))
+            .canonicalize()
+            .map_err(unreadable)?;
+        let path = here.join(file.file_name().unwrap_or_default());
         Ok(Manifest { path, here, says })
     }
 
@@ -132,8 +160,14 @@ impl Manifest {
         let mut chosen = self.says.settings.clone();
         chosen.extend(changed.clone());
         let text = &self.says.text;
+        let says = match &*self.says.compose_services {
+            "" => read_named(&self.path, text, &chosen)?,
+            services => {
+                read_over(text, services, &chosen).map_err(|it| it.in_file(&self.path, text))?
+            }
+        };
         let changed = Manifest {
-            says: read_named(&self.path, text, &chosen)?,
+            says,
             ..self.clone()
         };
 
@@ -255,11 +289,22 @@ fn read_named(file: &Path, text: &str, chosen: &Settings) -> Result<ManifestSche
 
 /// Parses a manifest, and checks that its parts fit together.
 fn read(text: &str, chosen: &Settings) -> Result<ManifestSchema, TomlError> {
+    read_over(text, "", chosen)
+}
+
+/// Like [`read`], with the services of its Compose file.
+fn read_over(
+    text: &str,
+    compose_services: &str,
+    chosen: &Settings,
+) -> Result<ManifestSchema, TomlError> {
     let mut fields = toml_fields::parse(text)?;
+    add_compose_services(&mut fields, compose_services)?;
     expand_shipped_services(&mut fields)?;
     apply_settings(&mut fields, chosen)?;
     let services = take_services(&mut fields)?;
     let mut says: ManifestSchema = toml_fields::read_fields(fields)?;
+    says.compose_services = compose_services.to_owned();
     let mistake = |(field, what)| TomlError {
         what,
         at: field_offset(text, field),

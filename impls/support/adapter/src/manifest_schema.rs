@@ -22,6 +22,7 @@ use crate::toml_fields::{TomlError, parsed_from_text};
 
 mod client;
 mod cluster;
+mod compose;
 mod node;
 mod service;
 mod shipped_service;
@@ -30,8 +31,10 @@ mod workload;
 
 pub use client::ClientTable;
 pub use cluster::{ClusterTable, CommandList, HostName, MemberWord, MembershipTable, UpgradeTable};
+pub(crate) use compose::add_compose_services;
+pub use compose::{ComposeKeys, container_command};
 pub use node::{Commands, Deployment, NodeTable, Program, Restarts};
-pub use service::NodeCounts;
+pub use service::{NodeCounts, service_name_for};
 pub(crate) use service::{ServiceFields, ServiceTable, take_services};
 pub(crate) use shipped_service::expand_shipped_services;
 pub use test::TestTable;
@@ -98,6 +101,10 @@ pub struct ManifestSchema {
     /// The text of the file, to read it again with other settings.
     #[serde(skip)]
     pub(crate) text: String,
+    /// The tables that its Compose file has added, for the same purpose. The key stands here for those
+    /// who misspell it.
+    #[serde(default, rename = "compose")]
+    pub(crate) compose_services: String,
 }
 
 fn read_apart<'de, D: Deserializer<'de>>(_: D) -> Result<Vec<ServiceTable>, D::Error> {
@@ -400,8 +407,8 @@ impl NodeAddress {
 impl ManifestSchema {
     /// Finds fields that contradict each other. Returns one of them, and how to correct it.
     pub(crate) fn check(&self) -> Result<(), (&'static str, String)> {
-        self.test.iter().try_for_each(TestTable::check)?;
         if let Some(test) = &self.test {
+            test.check(!self.compose_services.is_empty())?;
             self.check_service_names(test.texts())
                 .map_err(|what| ("test", what))?;
         }

@@ -256,6 +256,13 @@ async fn run_command(words: &[String], here: &Path) -> Result<(), String> {
     }
     let printed = String::from_utf8_lossy(&[output.stderr, output.stdout].concat()).into_owned();
     let last = printed.trim().lines().last().unwrap_or_default().to_owned();
+    // The probe of a container says all by itself.
+    if words
+        .get(1..3)
+        .is_some_and(|job| job == ["container", "ready"])
+    {
+        return Err(last);
+    }
     Err(format!("`{}` {}: {last}", words[0], output.status))
 }
 

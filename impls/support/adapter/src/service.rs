@@ -134,6 +134,7 @@ impl ManifestSchema {
             workloads: _,
             test: _,
             text: _,
+            compose_services: _,
             // These stand in place of `[node]`.
             service_tables: _,
             stack: _,

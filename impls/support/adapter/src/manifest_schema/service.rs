@@ -55,7 +55,7 @@ const TABLES_OF_SERVICES: [(&str, &str); 8] = [
 ];
 
 /// The keys that say something about running nodes or faults, which a service with `once` lacks.
-const KEYS_OF_LASTING_SERVICES: [&str; 13] = [
+pub(super) const KEYS_OF_LASTING_SERVICES: [&str; 13] = [
     "ready",
     "leader",
     "standbys",
@@ -166,6 +166,15 @@ fn check_name(name: &str) -> Result<(), String> {
         ));
     }
     Ok(())
+}
+
+/// The nearest name that a service can have, for one that another tool has named.
+pub fn service_name_for(other: &str) -> String {
+    let name = other.replace('.', "-");
+    if check_name(&name).is_ok() {
+        return name;
+    }
+    format!("service-{name:.32}")
 }
 
 fn read_service(name: &str, at: usize, table: DeTable<'_>) -> Result<ServiceTable, TomlError> {

@@ -170,7 +170,7 @@ fn keys_of_nodes(mut shipped: DeTable<'static>) -> Result<DeTable<'static>, Toml
     Ok(keys)
 }
 
-fn add_missing<'a>(table: &mut DeTable<'a>, others: DeTable<'a>) {
+pub(super) fn add_missing<'a>(table: &mut DeTable<'a>, others: DeTable<'a>) {
     for (key, value) in others {
         table.entry(key).or_insert(value);
     }

@@ -54,11 +54,14 @@ impl TestTable {
         words.chain(environment.values())
     }
 
-    /// Finds fields that contradict each other. Returns one of them, and how to correct it.
-    pub(super) fn check(&self) -> Result<(), (&'static str, String)> {
+    /// Finds fields that contradict each other. Returns one of them, and how to correct it. The
+    /// commands may be missing if images can have them.
+    pub(super) fn check(&self, has_images: bool) -> Result<(), (&'static str, String)> {
         let (field, what) = match (&self.command, &self.folder, &self.finally) {
             (Some(_), Some(_), _) => ("folder", "expected `command` or `folder`, not both"),
-            (None, None, None) => ("test", "missing field `command`, `folder` or `finally`"),
+            (None, None, None) if !has_images => {
+                ("test", "missing field `command`, `folder` or `finally`")
+            }
             _ if self.no_result.contains(&0) => (
                 "no-result",
                 "expected exit codes from 1: the code 0 is a pass",
