@@ -1,0 +1,210 @@
+//! Asks Compose for its project. It reads its own file, so nothing here knows YAML.
+//!
+//! | module | holds |
+//! |---|---|
+//! | [`schema`] | the JSON that it prints |
+//! | [`keys`] | the keys that are refused, or have no effect |
+//! | [`builds`] | decides which images must be built again |
+
+pub mod builds;
+pub mod keys;
+pub mod schema;
+
+use std::collections::{BTreeMap, VecDeque};
+use std::io::{self, BufRead, BufReader};
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+
+use serde_json::Value as Json;
+use tribunal_adapter::did_you_mean::did_you_mean;
+
+use self::schema::Project;
+use crate::Progress;
+use crate::stack::{FILE_NAMES, StackRequest};
+use crate::tools::{ComposeProgram, output_of, run_to_success};
+
+/// The number of last lines of a failed build that its error repeats.
+const LINES_KEPT: usize = 6;
+
+/// Compose, with the files and variables of one project.
+pub struct Compose<'a> {
+    program: ComposeProgram,
+    files: Vec<PathBuf>,
+    request: &'a StackRequest,
+}
+
+impl<'a> Compose<'a> {
+    pub fn new(request: &'a StackRequest) -> Result<Compose<'a>, String> {
+        let mut files = request.files.clone();
+        if let [only] = &files[..] {
+            files.extend(override_file(only));
+        }
+
+        Ok(Compose {
+            program: ComposeProgram::find()?,
+            files,
+            request,
+        })
+    }
+
+    /// Returns the project, and passes the warnings of Compose on.
+    pub fn read_project(&self, progress: Progress<'_>) -> Result<Project, String> {
+        let output = run_to_success(&mut self.config()).map_err(|it| without_log_fields(&it))?;
+        let warnings = without_log_fields(&String::from_utf8_lossy(&output.stderr));
+        // Nearly all older files have this key, and it says nothing about a run.
+        for warning in warnings
+            .lines()
+            .filter(|it| !it.contains("`version` is obsolete"))
+        {
+            progress(&format!("note: {warning}"));
+        }
+
+        let unreadable = |error| format!("cannot read what Compose has printed: {error}");
+        let mut project: Json = serde_json::from_slice(&output.stdout).map_err(unreadable)?;
+        self.check_variables(&project)?;
+        unescape_dollars(&mut project);
+        serde_json::from_value(project).map_err(unreadable)
+    }
+
+    /// The value of a variable, as Compose has it without its `.env` file.
+    pub fn variable(&self, name: &str) -> Option<String> {
+        let chosen = self.request.variables.get(name).cloned();
+        chosen.or_else(|| std::env::var(name).ok())
+    }
+
+    /// Runs `build` or `pull` for these services, and shows its output as it comes.
+    pub fn fetch(
+        &self,
+        verb: &str,
+        services: &[&str],
+        progress: Progress<'_>,
+    ) -> Result<(), String> {
+        let mut command = self.command();
+        command.args(["--ansi", "never", verb, "--"]).args(services);
+
+        let failed = |why| format!("Compose could not {verb} {}{why}", services.join(", "));
+        match run_with_progress(command, progress) {
+            Ok(Ok(())) => Ok(()),
+            Ok(Err(last_lines)) => Err(failed(format!(":\n  {}", last_lines.join("\n  ")))),
+            Err(error) => Err(failed(format!(": {error}"))),
+        }
+    }
+
+    fn command(&self) -> Command {
+        let mut command = self.program.command();
+        for file in &self.files {
+            command.arg("--file").arg(file);
+        }
+        command.envs(&self.request.variables);
+        command
+    }
+
+    fn config(&self) -> Command {
+        let mut command = self.command();
+        command.args(["config", "--format", "json"]);
+        command
+    }
+
+    /// Refuses a variable of the command line that the files do not use.
+    fn check_variables(&self, project: &Json) -> Result<(), String> {
+        if self.request.undeclared.is_empty() {
+            return Ok(());
+        }
+        // Versions before 2.26 cannot list them.
+        let listed = output_of(self.config().arg("--variables")).ok();
+        let listed = listed.and_then(|it| serde_json::from_str::<BTreeMap<String, Json>>(&it).ok());
+        let Some(listed) = listed else {
+            return Ok(());
+        };
+
+        for name in &self.request.undeclared {
+            if !listed.contains_key(name) && !self.changes_project(name, project) {
+                return Err(unknown_variable(name, &listed));
+            }
+        }
+        Ok(())
+    }
+
+    /// The list lacks the variables of other files, and those that a service only passes on.
+    fn changes_project(&self, name: &str, project: &Json) -> bool {
+        let without = output_of(self.config().env_remove(name)).ok();
+        let without = without.and_then(|it| serde_json::from_str::<Json>(&it).ok());
+        name.starts_with("COMPOSE_") || without.as_ref() != Some(project)
+    }
+}
+
+fn unknown_variable(name: &str, listed: &BTreeMap<String, Json>) -> String {
+    let known: Vec<&str> = listed.keys().map(String::as_str).collect();
+    let remedy = match did_you_mean(name, &known) {
+        Some(near) => format!("did you mean `{near}`?"),
+        None if known.is_empty() => format!("write ${{{name}}} where its value belongs"),
+        None => format!("known: {}", known.join(", ")),
+    };
+    format!("--set: it has no variable `{name}`; {remedy}")
+}
+
+/// The file that Compose adds to one with a usual name, unless it is given any with `--file`.
+fn override_file(file: &Path) -> Option<PathBuf> {
+    if !FILE_NAMES.contains(&file.file_name()?.to_str()?) {
+        return None;
+    }
+    let paths = FILE_NAMES.map(|name| file.with_file_name(name.replace('.', ".override.")));
+    paths.into_iter().find(|path| path.is_file())
+}
+
+/// Compose prints a file that it could read again, so it doubles each dollar.
+fn unescape_dollars(value: &mut Json) {
+    match value {
+        Json::String(text) => *text = text.replace("$$", "$"),
+        Json::Array(items) => items.iter_mut().for_each(unescape_dollars),
+        Json::Object(fields) => fields.values_mut().for_each(unescape_dollars),
+        _ => {}
+    }
+}
+
+/// Keeps the message of each line of the form `time="…" level=warning msg="…"`.
+fn without_log_fields(text: &str) -> String {
+    let message_of = |line: &str| {
+        let (_, quoted) = line.split_once(" msg=")?;
+        serde_json::from_str::<String>(quoted).ok()
+    };
+    let lines = text
+        .lines()
+        .map(|line| message_of(line).unwrap_or_else(|| line.to_owned()));
+    let mut lines: Vec<String> = lines.collect();
+    lines.dedup();
+    lines.join("\n")
+}
+
+/// The inner error has the last lines of a command that has failed.
+fn run_with_progress(
+    mut command: Command,
+    progress: Progress<'_>,
+) -> io::Result<Result<(), Vec<String>>> {
+    let (reader, writer) = io::pipe()?;
+    command
+        .stdin(Stdio::null())
+        .stdout(writer.try_clone()?)
+        .stderr(writer);
+    let mut child = command.spawn()?;
+    // It holds the pipe open.
+    drop(command);
+
+    let mut last_lines = VecDeque::new();
+    for line in BufReader::new(reader).split(b'\n') {
+        let line = without_log_fields(String::from_utf8_lossy(&line?).trim());
+        if line.is_empty() {
+            continue;
+        }
+        progress(&format!("  {line}"));
+        last_lines.push_back(line);
+        if last_lines.len() > LINES_KEPT {
+            last_lines.pop_front();
+        }
+    }
+
+    if child.wait()?.success() {
+        return Ok(Ok(()));
+    }
+    Ok(Err(last_lines.into()))
+}

@@ -1,0 +1,126 @@
+//! Decides which images must be built again.
+//!
+//! `docker compose up` builds only a missing image, so a run after an edit would test the old code.
+//! A build that changes nothing still takes seconds. So the cache notes what each build was made of.
+
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+
+use serde_json::Value as Json;
+
+use crate::images::cache;
+use crate::short_hash;
+
+/// Runs write below this folder, or else into folders with this file. Neither is a source.
+pub const RUNS: &str = "tribunal-runs";
+const RUN_FILE: &str = "campaign.toml";
+
+/// Folders that change without an edit.
+const DERIVED_FOLDERS: [&str; 4] = [RUNS, ".git", "__pycache__", ".pytest_cache"];
+
+/// The sources of one image as they are now.
+pub struct BuildState {
+    file: PathBuf,
+    fingerprint: String,
+}
+
+impl BuildState {
+    /// `build` is the table of that name in a service.
+    pub fn of(image: &str, build: &Json) -> Result<BuildState, String> {
+        let mut listing = build.to_string();
+        for source in sources_of(build) {
+            list_files(&source, &mut listing);
+        }
+
+        Ok(BuildState {
+            file: cache::builds_folder()?.join(short_hash(image)),
+            fingerprint: short_hash(&listing),
+        })
+    }
+
+    /// Whether the image with this id was built from the same sources.
+    pub fn has_given(&self, id: &str) -> bool {
+        fs::read_to_string(&self.file).is_ok_and(|noted| noted == self.note_for(id))
+    }
+
+    pub fn note_result(&self, id: &str) {
+        // Without the note, the image is only built again.
+        let _ = fs::write(&self.file, self.note_for(id));
+    }
+
+    fn note_for(&self, id: &str) -> String {
+        format!("{} {id}\n", self.fingerprint)
+    }
+}
+
+/// The folder from which a service is built, unless that is an address.
+pub fn context_of(build: &Json) -> Option<PathBuf> {
+    let context = PathBuf::from(build["context"].as_str()?);
+    context.is_absolute().then_some(context)
+}
+
+fn sources_of(build: &Json) -> Vec<PathBuf> {
+    let Some(context) = context_of(build) else {
+        return Vec::new();
+    };
+    let dockerfile = context.join(build["dockerfile"].as_str().unwrap_or("Dockerfile"));
+
+    let others = build["additional_contexts"]
+        .as_object()
+        .into_iter()
+        .flatten();
+    let others = others
+        .filter_map(|(_, place)| place.as_str())
+        .map(PathBuf::from);
+    let mut sources = vec![dockerfile, context];
+    sources.extend(others.filter(|it| it.is_absolute()));
+    sources
+}
+
+/// Adds a line for each file at or below a path.
+fn list_files(path: &Path, listing: &mut String) {
+    let Ok(about) = fs::symlink_metadata(path) else {
+        return;
+    };
+    if !about.is_dir() {
+        let state = (about.len(), about.mode(), about.mtime(), about.mtime_nsec());
+        *listing += &format!("{path:?} {state:?}\n");
+        return;
+    }
+
+    let entries = fs::read_dir(path).into_iter().flatten().flatten();
+    let mut paths: Vec<PathBuf> = entries.map(|entry| entry.path()).collect();
+    paths.sort();
+    for path in paths.iter().filter(|path| !is_derived(path)) {
+        list_files(path, listing);
+    }
+}
+
+fn is_derived(path: &Path) -> bool {
+    DERIVED_FOLDERS.iter().any(|name| path.ends_with(name)) || path.join(RUN_FILE).is_file()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_edit_changes_the_listing_and_a_run_does_not() {
+        let context = tempfile::tempdir().unwrap();
+        let write = |name: &str, text: &str| {
+            let path = context.path().join(name);
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            fs::write(path, text).unwrap();
+
+            let mut listing = String::new();
+            list_files(context.path(), &mut listing);
+            listing
+        };
+
+        let first = write("src/app.py", "1");
+        assert_eq!(write("tribunal-runs/index.html", ""), first);
+        assert_eq!(write("out/shop-0001/campaign.toml", ""), first);
+        assert_ne!(write("src/app.py", "12"), first);
+    }
+}

@@ -1,0 +1,282 @@
+//! The keys of a Compose file that a run refuses, and those that have no effect in it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::os::unix::fs::FileTypeExt;
+use std::path::Path;
+
+use serde_json::Value as Json;
+
+use super::schema::{OtherKeys, Project, Service};
+
+/// Docker's default capabilities. `MKNOD` is missing, because no cgroup keeps a container from the
+/// devices that it would make.
+pub const USUAL_CAPABILITIES: [&str; 13] = [
+    "AUDIT_WRITE",
+    "CHOWN",
+    "DAC_OVERRIDE",
+    "FOWNER",
+    "FSETID",
+    "KILL",
+    "NET_BIND_SERVICE",
+    "NET_RAW",
+    "SETFCAP",
+    "SETGID",
+    "SETPCAP",
+    "SETUID",
+    "SYS_CHROOT",
+];
+
+/// The capabilities that a file may add. They give no access to anything outside the run.
+pub const FURTHER_CAPABILITIES: [&str; 7] = [
+    "IPC_LOCK",
+    "IPC_OWNER",
+    "NET_ADMIN",
+    "NET_BROADCAST",
+    "SYS_NICE",
+    "SYS_PTRACE",
+    "SYS_RESOURCE",
+];
+
+/// The keys by which a container gets a part of this machine, with that part.
+const KEYS_FOR_THE_MACHINE: [(&str, &str); 5] = [
+    ("privileged", "all of this machine"),
+    ("devices", "devices of this machine"),
+    ("device_cgroup_rules", "devices of this machine"),
+    ("gpus", "devices of this machine"),
+    ("use_api_socket", "Docker's socket"),
+];
+
+/// Compose has applied these before it prints the project.
+const APPLIED_KEYS: [&str; 3] = ["profiles", "env_file", "extends"];
+
+/// The folders that show this machine's kernel, or have the sockets of its daemons.
+const KERNEL_FOLDERS: [&str; 3] = ["/dev", "/proc", "/sys"];
+const SOCKET_FOLDERS: [&str; 3] = ["/", "/run", "/var/run"];
+
+/// The name of a capability without its prefix.
+pub fn capability_name(written: &str) -> String {
+    written.to_uppercase().trim_start_matches("CAP_").to_owned()
+}
+
+/// Why a service cannot be part of a run, if it cannot.
+pub fn find_obstacle(service: &Service) -> Option<String> {
+    for (key, part) in KEYS_FOR_THE_MACHINE {
+        if service.others.get(key).is_some_and(is_set) {
+            return Some(format!("`{key}` would give it {part}"));
+        }
+    }
+    let resources = service.deploy.others.get("resources");
+    if resources
+        .and_then(|it| it.pointer("/reservations/devices"))
+        .is_some()
+    {
+        return Some(
+            "`deploy.resources.reservations.devices` would give it devices of this machine".into(),
+        );
+    }
+
+    match service.network_mode.as_deref() {
+        Some("host") => {
+            return Some("`network_mode: host` would put it outside the run's network".into());
+        }
+        Some(mode) if mode.contains(':') => {
+            return Some(format!(
+                "`network_mode: {mode}` shares a network, and each node has its own"
+            ));
+        }
+        _ => {}
+    }
+
+    if let Some(platform) = service
+        .platform
+        .as_deref()
+        .filter(|it| !it.starts_with("linux"))
+    {
+        return Some(format!(
+            "its `platform` is {platform}, and only images for Linux can run"
+        ));
+    }
+    if service.others.contains_key("volumes_from") {
+        return Some("`volumes_from` is not supported; name the volumes under `volumes`".into());
+    }
+    if service.others.contains_key("provider") {
+        return Some("its `provider` runs it outside of any container".into());
+    }
+    find_mount_obstacle(service)
+}
+
+fn find_mount_obstacle(service: &Service) -> Option<String> {
+    for volume in &service.volumes {
+        let source = volume.source.as_deref().unwrap_or_default();
+        match &*volume.kind {
+            "volume" | "tmpfs" => {}
+            "bind" => {
+                if let Some(what) = describe_machine_part(Path::new(source)) {
+                    return Some(format!("it mounts {source}, which is {what}"));
+                }
+            }
+            other => return Some(format!("a mount of the type `{other}` is not supported")),
+        }
+    }
+    None
+}
+
+fn describe_machine_part(source: &Path) -> Option<&'static str> {
+    if source.ends_with("docker.sock") {
+        return Some("Docker's socket");
+    }
+    // Files use this one to hide a file of the image.
+    if source == Path::new("/dev/null") {
+        return None;
+    }
+
+    let is_kernel_folder = KERNEL_FOLDERS.iter().any(|it| source.starts_with(it));
+    let is_socket_folder = SOCKET_FOLDERS.iter().any(|it| source == Path::new(it));
+    if is_kernel_folder && !source.starts_with("/dev/shm") || is_socket_folder {
+        return Some("a part of this machine");
+    }
+
+    let kind = fs::metadata(source).ok()?.file_type();
+    if kind.is_socket() || kind.is_fifo() {
+        return Some("a way out of the run");
+    }
+    (kind.is_block_device() || kind.is_char_device()).then_some("a device")
+}
+
+/// Compose prints some keys although they are empty.
+fn is_set(value: &Json) -> bool {
+    match value {
+        Json::Null | Json::Bool(false) => false,
+        Json::Object(fields) => fields.values().any(is_set),
+        Json::Array(items) => !items.is_empty(),
+        _ => true,
+    }
+}
+
+fn set_keys<'a>(prefix: &'a str, keys: &'a OtherKeys) -> impl Iterator<Item = String> + 'a {
+    let is_meant = |name: &str| !name.starts_with("x-") && !APPLIED_KEYS.contains(&name);
+    let set = keys
+        .iter()
+        .filter(move |(name, value)| is_meant(name) && is_set(value));
+    set.map(move |(name, _)| format!("{prefix}{name}"))
+}
+
+/// Names each key without effect once, with the places that have it.
+pub fn describe_idle_keys(project: &Project) -> Option<String> {
+    let mut places: BTreeMap<String, BTreeSet<&str>> = BTreeMap::new();
+    for (name, service) in &project.services {
+        for key in idle_keys_of(service) {
+            places.entry(key).or_default().insert(name);
+        }
+    }
+
+    // Every network is internal, and its addresses are those of the run.
+    let is_implied =
+        |key: &str| ["networks.internal", "networks.ipam", "networks.driver"].contains(&key);
+    for (prefix, resources) in [
+        ("networks.", &project.networks),
+        ("volumes.", &project.volumes),
+    ] {
+        for (name, resource) in resources {
+            for key in set_keys(prefix, &resource.others).filter(|key| !is_implied(key)) {
+                places.entry(key).or_default().insert(name);
+            }
+        }
+    }
+
+    if places.is_empty() {
+        return None;
+    }
+    let describe = |(key, names): (String, BTreeSet<&str>)| {
+        format!("{key} ({})", Vec::from_iter(names).join(", "))
+    };
+    let keys: Vec<String> = places.into_iter().map(describe).collect();
+    Some(format!("without effect in a run: {}", keys.join(", ")))
+}
+
+fn idle_keys_of(service: &Service) -> Vec<String> {
+    let mut keys: Vec<String> = set_keys("", &service.others).collect();
+    keys.extend(set_keys("deploy.", &service.deploy.others));
+    if let Some(policy) = &service.deploy.restart_policy {
+        keys.extend(set_keys("deploy.restart_policy.", &policy.others));
+    }
+    for network in service.networks.values().flatten() {
+        keys.extend(set_keys("networks.", &network.others));
+    }
+
+    if service
+        .restart
+        .as_deref()
+        .is_some_and(|it| it.contains(':'))
+    {
+        keys.push("the number in restart".to_owned());
+    }
+    if service
+        .ports
+        .iter()
+        .any(|port| port.published.is_some() && !port.is_tcp())
+    {
+        keys.push("published UDP ports".to_owned());
+    }
+    if service
+        .extra_hosts
+        .pairs()
+        .iter()
+        .any(|(_, at)| *at == "host-gateway")
+    {
+        keys.push("host-gateway".to_owned());
+    }
+
+    for name in service.cap_add.iter().map(|it| capability_name(it)) {
+        if !USUAL_CAPABILITIES.contains(&&*name) && !FURTHER_CAPABILITIES.contains(&&*name) {
+            keys.push(format!("cap_add {name}"));
+        }
+    }
+    keys
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn obstacle(service: Json) -> String {
+        find_obstacle(&serde_json::from_value(service).unwrap()).unwrap_or_default()
+    }
+
+    #[test]
+    fn every_way_out_of_a_run_is_refused() {
+        let bind =
+            |source: &str| json!({"volumes": [{"type": "bind", "source": source, "target": "/a"}]});
+        assert!(obstacle(json!({"network_mode": "host"})).contains("outside the run"));
+        assert!(obstacle(json!({"privileged": true})).contains("`privileged`"));
+        assert!(obstacle(json!({"devices": ["/dev/kvm"]})).contains("`devices`"));
+        assert!(obstacle(bind("/home/a/.docker/docker.sock")).contains("Docker's socket"));
+        assert!(obstacle(bind("/var/run")).contains("this machine"));
+        assert!(obstacle(bind("/sys/fs/cgroup")).contains("this machine"));
+
+        assert_eq!(obstacle(bind("/dev/null")), "");
+        assert_eq!(
+            obstacle(json!({"privileged": false, "network_mode": "none"})),
+            ""
+        );
+    }
+
+    #[test]
+    fn a_key_without_effect_is_named_once() {
+        let project = json!({
+            "services": {
+                "a": {"mem_limit": "5", "x-own": 1, "deploy": {"placement": {}}, "cap_add": ["sys_admin", "NET_ADMIN"]},
+                "b": {"mem_limit": "6", "profiles": ["p"], "restart": "always"},
+            },
+            "networks": {"default": {"name": "n", "ipam": {}}},
+            "volumes": {"kept": {"name": "v", "external": true}},
+        });
+        assert_eq!(
+            describe_idle_keys(&serde_json::from_value(project).unwrap()).unwrap(),
+            "without effect in a run: cap_add SYS_ADMIN (a), mem_limit (a, b), volumes.external (kept)"
+        );
+    }
+}

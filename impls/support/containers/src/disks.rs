@@ -1,0 +1,163 @@
+//! Creates the volumes and overlays of a run. The files of the user and of images are only read.
+
+pub mod overlay;
+
+use std::fs::{self, Permissions};
+use std::io;
+use std::os::unix::fs::{MetadataExt, PermissionsExt, chown};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use nix::mount::{MntFlags, umount2};
+use nix::sys::stat::{Mode, SFlag, mknod};
+
+use crate::launcher::LAUNCH_FILE;
+use crate::layout::{Launch, RunLayout, Storage, has_entries};
+use crate::session;
+use crate::tools::output_of;
+
+/// The disks of a run's containers. When it is dropped, the folder of the run has only files that
+/// its user can read and delete.
+#[derive(Debug)]
+pub struct RunDisks {
+    run: PathBuf,
+    mounted: Vec<PathBuf>,
+}
+
+impl RunDisks {
+    /// Creates all that the launchers need. The calling thread must have mounts of its own.
+    pub fn create(layout: &RunLayout, run: &Path) -> Result<RunDisks, String> {
+        session::entrust(run);
+        let mut disks = RunDisks {
+            run: run.to_owned(),
+            mounted: Vec::new(),
+        };
+
+        for launch in &layout.launches {
+            let name = &launch.node.name;
+            prepare_node(launch)
+                .map_err(|why| format!("cannot create the disk of {name}: {why}"))?;
+        }
+        for storage in &layout.shared {
+            disks.mount_shared(storage)?;
+        }
+        Ok(disks)
+    }
+
+    /// Two overlays with the same layers would not see each other's changes.
+    fn mount_shared(&mut self, storage: &Storage) -> Result<(), String> {
+        if let Storage::Overlay {
+            lower,
+            upper,
+            mounted_at: Some(target),
+        } = storage
+        {
+            overlay::mount(lower, upper, &target.with_added_extension("work"), target)?;
+            self.mounted.push(target.clone());
+        }
+        Ok(())
+    }
+}
+
+impl Drop for RunDisks {
+    fn drop(&mut self) {
+        for target in &self.mounted {
+            // A mount that stays ends with this process.
+            let _ = umount2(target, MntFlags::MNT_DETACH);
+        }
+        session::clean_up(&self.run);
+    }
+}
+
+fn prepare_node(launch: &Launch) -> io::Result<()> {
+    let scratch = launch.node.scratch();
+    fs::create_dir_all(&scratch)?;
+    // The variables of a service can be secrets.
+    fs::set_permissions(&scratch, Permissions::from_mode(0o700))?;
+    fs::write(scratch.join(LAUNCH_FILE), serde_json::to_vec(launch)?)?;
+    create_missing_storage(launch)
+}
+
+/// Creates the places of a container's files, as far as they do not exist.
+pub fn create_missing_storage(launch: &Launch) -> io::Result<()> {
+    for storage in launch.mounts.iter().map(|mount| &mount.storage) {
+        let Some(place) = storage.place().filter(|place| !place.exists()) else {
+            continue;
+        };
+        fs::create_dir_all(place.parent().unwrap_or(place))?;
+
+        match storage {
+            Storage::Folder { seeds, .. } => create_folder(place, seeds)?,
+            Storage::Overlay { lower, .. } => create_layer(place, lower, &launch.run)?,
+            Storage::Copy { of, .. } => {
+                fs::copy(of, place).map_err(|error| naming(of, &error))?;
+                copy_owner_and_mode(of, place)?;
+            }
+            Storage::Text { file, .. } => {
+                fs::write(place, &file.text)?;
+                chown(place, Some(file.owner.0), Some(file.owner.1))?;
+                fs::set_permissions(place, Permissions::from_mode(file.mode))?;
+            }
+            Storage::Memory(_) => {}
+        }
+    }
+    Ok(())
+}
+
+/// Like Docker, gives a new volume the files, the owner and the permissions of the image's folder.
+fn create_folder(path: &Path, seeds: &[PathBuf]) -> io::Result<()> {
+    let mut folders = seeds.iter().filter(|seed| seed.is_dir());
+    let seed = folders
+        .clone()
+        .find(|seed| has_entries(seed))
+        .or(folders.next_back());
+    let Some(seed) = seed else {
+        fs::create_dir(path)?;
+        return fs::set_permissions(path, Permissions::from_mode(0o755));
+    };
+
+    let copied = output_of(Command::new("cp").arg("-a").arg(seed.join(".")).arg(path));
+    copied.map(drop).map_err(io::Error::other)
+}
+
+/// An overlay shows the owner and the permissions of its upper layer.
+fn create_layer(upper: &Path, lower: &Path, run: &Path) -> io::Result<()> {
+    fs::create_dir(upper)?;
+    copy_owner_and_mode(lower, upper)?;
+    hide_runs(upper, lower, run)
+}
+
+/// A service that mounts its project would see the runs in it, and among them its own changes.
+fn hide_runs(upper: &Path, lower: &Path, run: &Path) -> io::Result<()> {
+    let lower = lower.canonicalize()?;
+    let runs = run.parent().filter(|runs| *runs != lower).unwrap_or(run);
+    let Ok(hidden) = runs.strip_prefix(&lower) else {
+        return Ok(());
+    };
+
+    let mut way = PathBuf::new();
+    for name in hidden.parent().into_iter().flatten() {
+        way.push(name);
+        fs::create_dir(upper.join(&way))?;
+        copy_owner_and_mode(&lower.join(&way), &upper.join(&way))?;
+    }
+
+    // A device with the number 0 marks a name as deleted.
+    Ok(mknod(
+        &upper.join(hidden),
+        SFlag::S_IFCHR,
+        Mode::empty(),
+        0,
+    )?)
+}
+
+fn copy_owner_and_mode(from: &Path, to: &Path) -> io::Result<()> {
+    let about = fs::metadata(from).map_err(|error| naming(from, &error))?;
+    // The owner may have no id in this user namespace.
+    let _ = chown(to, Some(about.uid()), Some(about.gid()));
+    fs::set_permissions(to, about.permissions())
+}
+
+fn naming(path: &Path, error: &io::Error) -> io::Error {
+    io::Error::other(format!("{}: {error}", path.display()))
+}

@@ -1,0 +1,49 @@
+//! Mounts an overlay. Source: docs.kernel.org/filesystems/overlayfs.html.
+
+use std::fs::{self, File};
+use std::io;
+use std::os::fd::AsRawFd;
+use std::path::Path;
+
+use nix::mount::MsFlags;
+
+/// `userxattr` lets it work without root, since Linux 5.11. `volatile` leaves out the sync of the
+/// whole file system at the end of each container; only the harness takes unsynced data away.
+const OPTIONS: &str = "userxattr,volatile";
+
+/// Shows `lower` at `target`, with all changes in `upper`. `work` is on the same file system, and is
+/// emptied first.
+pub fn mount(lower: &Path, upper: &Path, work: &Path, target: &Path) -> Result<(), String> {
+    try_mount(lower, upper, work, target).map_err(|error| {
+        format!(
+            "cannot mount an overlay over {}: {error}; that needs Linux 5.11, no other mounts within \
+             that folder, and an --out on a local file system that is no overlay itself",
+            lower.display()
+        )
+    })
+}
+
+fn try_mount(lower: &Path, upper: &Path, work: &Path, target: &Path) -> io::Result<()> {
+    // The kernel refuses the folder of an earlier volatile mount.
+    if work.exists() {
+        fs::remove_dir_all(work)?;
+    }
+    fs::create_dir_all(work)?;
+    fs::create_dir_all(target)?;
+
+    // The options cannot have the commas and colons of a path.
+    let folders = [File::open(lower)?, File::open(upper)?, File::open(work)?];
+    let [lower, upper, work] = folders
+        .each_ref()
+        .map(|it| format!("/proc/self/fd/{}", it.as_raw_fd()));
+    let options = format!("lowerdir={lower},upperdir={upper},workdir={work},{OPTIONS}");
+
+    let kind = Some("overlay");
+    Ok(nix::mount::mount(
+        kind,
+        target,
+        kind,
+        MsFlags::empty(),
+        Some(&*options),
+    )?)
+}

@@ -1,0 +1,65 @@
+//! The hidden command by which this program does jobs for containers in other processes.
+//!
+//! | words | job |
+//! |---|---|
+//! | `run` | is the node in the working folder: starts its container, and serves it |
+//! | `ready FOLDER` | exits with 0 if the container of that node serves |
+//! | `exec FOLDER COMMAND…` | runs a command in it |
+//! | `unpack FOLDER NAME ID`, `remove FOLDER` | change the cache of images |
+//! | `clean-up` | is the janitor |
+
+use std::ffi::OsString;
+use std::path::Path;
+use std::process::Command;
+
+use crate::images::unpack;
+use crate::launcher::{self, client};
+use crate::{HELPER_COMMAND, START_FAILURE, session};
+
+/// This program, about to do a job.
+pub fn command(job: &str) -> Result<Command, String> {
+    let program =
+        std::env::current_exe().map_err(|error| format!("cannot find this program: {error}"))?;
+    let mut command = Command::new(program);
+    command.args([HELPER_COMMAND, job]);
+    Ok(command)
+}
+
+/// Does the job that the words after [`HELPER_COMMAND`] name, and returns the exit code.
+pub fn run_helper(words: &[OsString]) -> u8 {
+    let words: Vec<String> = words
+        .iter()
+        .map(|word| word.to_string_lossy().into_owned())
+        .collect();
+    let words: Vec<&str> = words.iter().map(String::as_str).collect();
+
+    run_job(&words).unwrap_or_else(|why| {
+        eprintln!("{why}");
+        START_FAILURE
+    })
+}
+
+fn run_job(words: &[&str]) -> Result<u8, String> {
+    match words {
+        ["run"] => return launcher::run(),
+        ["ready", folder] => return Ok(client::ask_ready(Path::new(folder))),
+        ["exec", folder, command @ ..] if !command.is_empty() => {
+            return client::execute(Path::new(folder), command);
+        }
+        ["unpack", folder, name, id] => {
+            session::become_root()?;
+            unpack::unpack(Path::new(folder), name, id)?;
+        }
+        ["remove", folder] => {
+            session::become_root()?;
+            unpack::remove(Path::new(folder))?;
+        }
+        ["clean-up"] => session::clean_up_after_end(),
+        _ => {
+            return Err(format!(
+                "`{HELPER_COMMAND}` is started by a run; try `run compose.yaml`"
+            ));
+        }
+    }
+    Ok(0)
+}

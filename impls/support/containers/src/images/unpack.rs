@@ -1,0 +1,166 @@
+//! Copies the files of an image out of Docker. This runs in a helper that has the image's user ids.
+//!
+//! Docker exports only containers, so one is created, and never started.
+
+use std::fs;
+use std::io::{self, BufReader, Read};
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+use nix::unistd::{getpid, getppid, setsid, syncfs};
+use tar::{Archive, EntryType};
+
+use super::cache::{FACTS, ROOT};
+use crate::short_hash;
+use crate::stack::{CachedImage, Image, newest_glibc};
+use crate::tools::output_of;
+
+/// The places of the GNU C library in Debian and Red Hat, whatever the processor.
+const GLIBC_FOLDERS: [&str; 4] = [
+    "/lib/x86_64-linux-gnu",
+    "/lib/aarch64-linux-gnu",
+    "/lib64",
+    "/usr/lib",
+];
+
+/// Alpine's loader. Its images can have glibc too, for single programs.
+const MUSL_LOADERS: [&str; 2] = ["/lib/ld-musl-x86_64.so.1", "/lib/ld-musl-aarch64.so.1"];
+
+/// Fills the folder of an image in the cache.
+pub fn unpack(folder: &Path, name: &str, id: &str) -> Result<(), String> {
+    // The container must be removed even if the user's command is killed.
+    let _ = setsid();
+    let container = format!("tribunal-unpack-{}-{}", short_hash(id), getpid());
+    remove(folder)?;
+
+    // An image may have no command, and a container needs one.
+    let mut create = Command::new("docker");
+    create.args([
+        "create",
+        "--name",
+        &container,
+        "--network",
+        "none",
+        "--entrypoint",
+        "none",
+        id,
+    ]);
+    output_of(&mut create)?;
+
+    let exported = export(&container, &folder.join(ROOT));
+    let removed = output_of(Command::new("docker").args(["rm", "--volumes", &container]));
+    let bytes = exported.inspect_err(|_| drop(remove(folder)))?;
+    removed?;
+
+    let facts = CachedImage {
+        name: name.to_owned(),
+        id: id.to_owned(),
+        bytes,
+        glibc: find_glibc(&folder.join(ROOT)),
+    };
+    write_facts(folder, &facts).map_err(|error| error.to_string())
+}
+
+/// Removes the folder of an image, if there is one.
+pub fn remove(folder: &Path) -> Result<(), String> {
+    // Without this file, nobody uses the rest.
+    let _ = fs::remove_file(folder.join(FACTS));
+    match fs::remove_dir_all(folder) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error.to_string()),
+        _ => Ok(()),
+    }
+}
+
+/// Returns the size of the files.
+fn export(container: &str, root: &Path) -> Result<u64, String> {
+    let mut command = Command::new("docker");
+    command.args(["export", container]).stdin(Stdio::null());
+    let docker = command
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn();
+    let mut docker = docker.map_err(|error| error.to_string())?;
+
+    let archive = docker.stdout.take().expect("its output is a pipe");
+    let extracted = extract(BufReader::with_capacity(1 << 20, archive), root);
+    let output = docker
+        .wait_with_output()
+        .map_err(|error| error.to_string())?;
+
+    let bytes = extracted.map_err(|error| describe(&error))?;
+    if !output.status.success() {
+        return Err(String::from_utf8_lossy(&output.stderr).trim().to_owned());
+    }
+    Ok(bytes)
+}
+
+fn extract(input: impl Read, root: &Path) -> io::Result<u64> {
+    let parent = getppid();
+    fs::create_dir_all(root)?;
+    fs::set_permissions(root, std::os::unix::fs::PermissionsExt::from_mode(0o755))?;
+
+    let mut archive = Archive::new(input);
+    archive.set_preserve_permissions(true);
+    archive.set_preserve_ownerships(true);
+    archive.set_unpack_xattrs(true);
+
+    let mut bytes = 0;
+    for entry in archive.entries()? {
+        if getppid() != parent {
+            return Err(io::Error::other("nobody waits for the image any more"));
+        }
+        let mut entry = entry?;
+        // A container gets its devices from the runtime.
+        if !matches!(
+            entry.header().entry_type(),
+            EntryType::Char | EntryType::Block
+        ) {
+            bytes += entry.size();
+            entry.unpack_in(root)?;
+        }
+    }
+
+    io::copy(&mut archive.into_inner(), &mut io::sink())?;
+    Ok(bytes)
+}
+
+/// The library hides the kernel's error behind its own.
+fn describe(error: &io::Error) -> String {
+    let mut causes = vec![error.to_string()];
+    let mut next = std::error::Error::source(error);
+    while let Some(cause) = next {
+        causes.push(cause.to_string());
+        next = cause.source();
+    }
+
+    let text = causes.join(": ");
+    if text.contains("ownership") {
+        return format!(
+            "{text}; /etc/subuid and /etc/subgid must give your user at least that many ids"
+        );
+    }
+    text
+}
+
+fn find_glibc(root: &Path) -> Option<u32> {
+    let image = Image {
+        root: root.to_owned(),
+        ..Image::default()
+    };
+    if MUSL_LOADERS
+        .iter()
+        .any(|path| image.file(Path::new(path)).exists())
+    {
+        return None;
+    }
+
+    let read = |folder: &&str| fs::read(image.file(&Path::new(folder).join("libc.so.6"))).ok();
+    newest_glibc(&GLIBC_FOLDERS.iter().find_map(read)?)
+}
+
+/// The files reach the disk first. Otherwise the first syncs of a node would wait for them, and a
+/// power failure could leave half an image for good.
+fn write_facts(folder: &Path, facts: &CachedImage) -> io::Result<()> {
+    syncfs(fs::File::open(folder)?)?;
+    fs::write(folder.join(FACTS), serde_json::to_vec(facts)?)
+}

@@ -1,0 +1,111 @@
+//! The process of a node: it starts the node's container, and ends as that one does.
+//!
+//! ```text
+//!   harness ── launcher ── the container's first process, which the runtime has left to it
+//!                 ├─ copies the output to the node's log, and passes the stop signal on
+//!                 ├─ answers the container's questions about names
+//!                 └─ runs probes and commands in it, so that they are part of the node too
+//! ```
+//!
+//! All its mounts are its own, so they end with it, however it ends.
+//!
+//! | module | holds |
+//! |---|---|
+//! | `bundle`, `specification`, `user` | what the runtime gets |
+//! | `harness_files` | the files and variables of the harness in a container |
+//! | `container`, `signals` | the running container |
+//! | `resolver` | the name server |
+//! | `requests`, [`client`], `readiness` | probes and commands |
+
+mod bundle;
+pub mod client;
+mod container;
+mod harness_files;
+mod readiness;
+mod requests;
+mod resolver;
+mod signals;
+mod specification;
+mod user;
+
+use std::fs;
+use std::path::Path;
+use std::sync::Arc;
+use std::thread;
+use std::time::Duration;
+
+use self::bundle::Bundle;
+use self::container::{Container, ContainerEnd};
+use self::requests::RequestServer;
+use crate::layout::{FINISHED, Launch, SCRATCH};
+use crate::stack::Restart;
+
+/// The file in a node's scratch folder that has its [`Launch`].
+pub const LAUNCH_FILE: &str = "launch.json";
+
+/// The pause before a job that has failed runs again.
+const RETRY_DELAY: Duration = Duration::from_millis(500);
+
+/// Is the node in the working folder. Returns the exit code of its container.
+pub fn run() -> Result<u8, String> {
+    let launch = Arc::new(read_launch()?);
+    signals::block();
+    let finished = launch.node.scratch().join(FINISHED);
+    if finished.exists() {
+        return stay_as_finished(&RequestServer::start(&launch)?);
+    }
+
+    // A process with threads cannot get its own mounts.
+    let bundle = Arc::new(Bundle::create(&launch)?);
+    resolver::start(&launch)?;
+    let server = RequestServer::start(&launch)?;
+
+    let end = run_container(&launch, &bundle, &server)?;
+    if !is_finished_job(&launch, end) {
+        return Ok(end.imitate());
+    }
+
+    fs::write(&finished, "")
+        .map_err(|error| format!("cannot write {}: {error}", finished.display()))?;
+    stay_as_finished(&server)
+}
+
+fn read_launch() -> Result<Launch, String> {
+    let file = Path::new(SCRATCH).join(LAUNCH_FILE);
+    let text =
+        fs::read(&file).map_err(|error| format!("cannot read {}: {error}", file.display()))?;
+    serde_json::from_slice(&text).map_err(|error| format!("{}: {error}", file.display()))
+}
+
+/// The harness restarts only lasting nodes, so a job with `restart` is repeated here.
+fn run_container(
+    launch: &Arc<Launch>,
+    bundle: &Arc<Bundle>,
+    server: &RequestServer,
+) -> Result<ContainerEnd, String> {
+    let is_repeated = launch.node.is_once && launch.service.restart != Restart::Never;
+    loop {
+        let (container, output) = Container::start(launch, bundle)?;
+        server.serve(Arc::clone(&container));
+        let end = container.wait();
+        let _ = output.join();
+
+        if !is_repeated || end.is_success() || end.was_asked {
+            return Ok(end);
+        }
+        thread::sleep(RETRY_DELAY);
+    }
+}
+
+/// Many files have a container that fills a database or creates a bucket, and nothing waits for it.
+/// Only its exit shows that it is no server.
+fn is_finished_job(launch: &Launch, end: ContainerEnd) -> bool {
+    let may_be_job = !launch.node.is_once && launch.service.restart != Restart::Always;
+    may_be_job && end.is_success() && !end.was_asked && !readiness::has_served(launch)
+}
+
+fn stay_as_finished(server: &RequestServer) -> Result<u8, String> {
+    server.note_finished();
+    signals::await_stop();
+    Ok(0)
+}

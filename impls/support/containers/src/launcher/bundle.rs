@@ -1,0 +1,190 @@
+//! The folder that the runtime gets: the container's root folder and its `config.json`. It is in
+//! memory, and only the launcher sees it.
+
+use std::fs;
+use std::io;
+use std::path::{Path, PathBuf};
+
+use nix::mount::{MsFlags, mount};
+use nix::sched::{CloneFlags, unshare};
+use serde_json::Value as Json;
+use tribunal_nemesis::container_paths::below;
+use tribunal_nemesis::disk::container::{self, ContainerMount};
+
+use super::harness_files::{self, HarnessFiles};
+use super::resolver::RESOLV_CONF;
+use super::specification::{self, bind, memory};
+use crate::disks::{self, overlay};
+use crate::layout::{Launch, NodeMount, Storage};
+
+const NONE: Option<&str> = None;
+
+/// Docker's defaults: any user can listen on a low port, and can ping.
+const USUAL_SYSCTLS: [(&str, &str); 2] = [
+    ("net.ipv4.ip_unprivileged_port_start", "0"),
+    ("net.ipv4.ping_group_range", "0 65535"),
+];
+
+pub struct Bundle {
+    pub folder: PathBuf,
+    /// The `process` of its configuration.
+    pub process: Json,
+}
+
+impl Bundle {
+    pub fn create(launch: &Launch) -> Result<Bundle, String> {
+        let folder = launch.node.scratch().join("bundle");
+        let failed = |error: io::Error| {
+            format!(
+                "cannot prepare the container of {}: {error}",
+                launch.node.name
+            )
+        };
+
+        enter_own_mounts(&folder).map_err(failed)?;
+        // A change of members empties the disk.
+        disks::create_missing_storage(launch).map_err(failed)?;
+        set_network_sysctls(launch);
+
+        let harness = HarnessFiles::share(launch, &folder).map_err(failed)?;
+        let mut mounts = write_own_files(launch, &folder).map_err(failed)?;
+        mounts.extend(harness.mounts);
+
+        let root = source_of(launch, 0, &folder)?;
+        for (index, own) in launch.mounts.iter().enumerate().skip(1) {
+            mounts.push(match &own.storage {
+                Storage::Memory(options) => memory(&own.target, options),
+                _ => bind(
+                    &source_of(launch, index, &folder)?,
+                    &own.target,
+                    own.is_read_only,
+                ),
+            });
+        }
+
+        let process = specification::process(launch, &root, &harness.environment)?;
+        let configuration = specification::container(launch, &root, &process, mounts);
+        fs::write(folder.join("config.json"), configuration.to_string()).map_err(failed)?;
+        Ok(Bundle { folder, process })
+    }
+}
+
+fn enter_own_mounts(folder: &Path) -> io::Result<()> {
+    unshare(CloneFlags::CLONE_NEWNS)?;
+    mount(NONE, "/", NONE, MsFlags::MS_REC | MsFlags::MS_SLAVE, NONE)?;
+    protect_cgroups();
+
+    fs::create_dir_all(folder)?;
+    let tmpfs = Some("tmpfs");
+    Ok(mount(
+        tmpfs,
+        folder,
+        tmpfs,
+        MsFlags::empty(),
+        Some("mode=755"),
+    )?)
+}
+
+/// runc creates cgroups wherever it can, and does without them where it cannot.
+fn protect_cgroups() {
+    let table = fs::read_to_string("/proc/self/mounts").unwrap_or_default();
+    let is_cgroup =
+        |fields: &Vec<&str>| fields.get(2).is_some_and(|kind| kind.starts_with("cgroup"));
+    let rows = table.lines().map(|line| line.split(' ').collect());
+
+    // A user namespace cannot drop the last three flags.
+    let read_only = MsFlags::MS_REMOUNT | MsFlags::MS_BIND | MsFlags::MS_RDONLY;
+    let flags = read_only | MsFlags::MS_NOSUID | MsFlags::MS_NODEV | MsFlags::MS_NOEXEC;
+    for fields in rows.filter(is_cgroup) {
+        let _ = mount(NONE, fields[1], NONE, flags, NONE);
+    }
+}
+
+/// The runtime refuses them, because the network is the node's and not its own.
+fn set_network_sysctls(launch: &Launch) {
+    let set = |name: &str, value: &str| {
+        fs::write(Path::new("/proc/sys").join(name.replace('.', "/")), value)
+    };
+    for (name, value) in USUAL_SYSCTLS {
+        // Few programs need them.
+        let _ = set(name, value);
+    }
+
+    let own = launch.service.process.sysctls.iter();
+    for (name, value) in own.filter(|(name, _)| name.starts_with("net.")) {
+        if let Err(error) = set(name, value) {
+            println!("tribunal: the sysctl {name} cannot be set: {error}");
+        }
+    }
+}
+
+/// Returns the path that has the files of a mount, and mounts its overlay first if it has one.
+fn source_of(launch: &Launch, index: usize, bundle: &Path) -> Result<PathBuf, String> {
+    match &launch.mounts[index].storage {
+        Storage::Overlay {
+            mounted_at: Some(shared),
+            ..
+        } => Ok(shared.clone()),
+        Storage::Overlay { lower, upper, .. } => {
+            let work = launch.node.scratch().join(format!("work-{index}"));
+            let target = bundle.join(format!("overlay-{index}"));
+            overlay::mount(lower, upper, &work, &target)?;
+            Ok(target)
+        }
+        other => Ok(other.place().map(Path::to_owned).unwrap_or_default()),
+    }
+}
+
+/// Writes the files that Docker gives every container, and the table for faults on its disk. Returns
+/// their mounts.
+fn write_own_files(launch: &Launch, bundle: &Path) -> io::Result<Vec<Json>> {
+    let table = container::write_table(&disk_mounts(launch));
+    fs::write(below(bundle, Path::new(container::TABLE)), table)?;
+
+    let mut mounts = Vec::new();
+    for (name, text) in [
+        ("hosts", &*launch.names.hosts_file),
+        ("hostname", &format!("{}\n", launch.names.host_name)),
+        ("resolv.conf", RESOLV_CONF),
+    ] {
+        let path = bundle.join(name);
+        fs::write(&path, text)?;
+        harness_files::set_mode(&path, 0o644)?;
+        mounts.push(bind(&path, &Path::new("/etc").join(name), false));
+    }
+
+    // Programs look for this file to learn that they run in a container.
+    let marker = bundle.join("dockerenv");
+    fs::write(&marker, "")?;
+    mounts.push(bind(&marker, Path::new("/.dockerenv"), true));
+    Ok(mounts)
+}
+
+fn disk_mounts(launch: &Launch) -> Vec<ContainerMount> {
+    let on_disk = |mount: &NodeMount| {
+        let place = mount
+            .storage
+            .place()
+            .filter(|it| it.starts_with(&launch.node.data));
+        ContainerMount {
+            inside: mount.target.clone(),
+            outside: place.map(Path::to_owned),
+        }
+    };
+    let elsewhere = |inside: &str| ContainerMount {
+        inside: inside.into(),
+        outside: None,
+    };
+
+    let others = [
+        "/dev",
+        "/proc",
+        "/sys",
+        "/etc/hosts",
+        "/etc/hostname",
+        "/etc/resolv.conf",
+        harness_files::FOLDER,
+    ];
+    let others = others.into_iter().map(elsewhere);
+    others.chain(launch.mounts.iter().map(on_disk)).collect()
+}

@@ -1,0 +1,63 @@
+//! The short-lived process that stands for a probe or a command in a container.
+
+use std::io::{self, BufRead, BufReader, Write};
+use std::os::unix::net::UnixStream;
+use std::path::Path;
+
+use nix::sys::signal::Signal;
+
+use super::container::die_of;
+use super::harness_files::sdk_variables;
+use super::requests::{Reply, Request, SOCKET};
+use crate::layout::SCRATCH;
+
+const NOT_RUNNING: &str = "its container does not run";
+
+/// Returns 0 if the container of the node in this folder serves. Otherwise prints the reason.
+pub fn ask_ready(folder: &Path) -> u8 {
+    ask(folder, &Request::Ready).unwrap_or_else(|_| {
+        println!("{NOT_RUNNING}");
+        1
+    })
+}
+
+/// Returns the exit code of a command in that container. If the container is down or goes down, this
+/// process is killed, as the command would be. The folder may also be named after a service with
+/// several nodes, and then stands for the first one.
+pub fn execute(folder: &Path, command: &[&str]) -> Result<u8, String> {
+    let first_node = folder.with_file_name(format!(
+        "{}-1",
+        folder.file_name().unwrap_or_default().display()
+    ));
+    let mut folders = [folder, &first_node].into_iter();
+    let Some(folder) = folders.find(|it| it.join(SCRATCH).is_dir()) else {
+        let name = folder.file_name().unwrap_or_default();
+        return Err(format!("{} is no container of this run", name.display()));
+    };
+
+    let request = Request::Execute {
+        command: command.iter().map(|word| word.to_string()).collect(),
+        variables: sdk_variables(),
+    };
+    Ok(ask(folder, &request).unwrap_or_else(|_| {
+        println!("tribunal: the command was killed, or {NOT_RUNNING}");
+        die_of(Signal::SIGKILL)
+    }))
+}
+
+/// Prints the output, and returns the exit code.
+fn ask(folder: &Path, request: &Request) -> io::Result<u8> {
+    // The whole path may be too long for a socket.
+    std::env::set_current_dir(folder.join(SCRATCH))?;
+    let mut launcher = UnixStream::connect(SOCKET)?;
+    launcher.write_all((serde_json::to_string(request)? + "\n").as_bytes())?;
+
+    let mut output = io::stdout();
+    for line in BufReader::new(launcher).lines() {
+        match serde_json::from_str(&line?)? {
+            Reply::Output(text) => output.write_all(text.as_bytes())?,
+            Reply::Exit(code) => return output.flush().map(|()| code),
+        }
+    }
+    Err(io::ErrorKind::UnexpectedEof.into())
+}

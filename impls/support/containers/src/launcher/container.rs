@@ -1,0 +1,210 @@
+//! A running container.
+
+use std::fs;
+use std::io::{self, PipeReader, PipeWriter, Read, Write};
+use std::process::{Command, Stdio};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::thread::{self, JoinHandle};
+use std::time::Instant;
+
+use nix::sys::resource::{Resource, setrlimit};
+use nix::sys::signal::{SigHandler, Signal, kill, raise, signal};
+use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
+use nix::unistd::Pid;
+
+use super::bundle::Bundle;
+use super::signals;
+use crate::layout::Launch;
+
+pub struct Container {
+    pub launch: Arc<Launch>,
+    pub bundle: Arc<Bundle>,
+    pub began: Instant,
+    id: String,
+    first: Pid,
+    is_ending: AtomicBool,
+    /// Keeps its input open.
+    _input: Option<PipeWriter>,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub struct ContainerEnd {
+    status: WaitStatus,
+    /// Whether the harness has asked for a shutdown.
+    pub was_asked: bool,
+}
+
+/// A number for each container and each command of this launcher.
+pub fn next_number() -> u64 {
+    static NEXT: AtomicU64 = AtomicU64::new(1);
+    NEXT.fetch_add(1, Ordering::Relaxed)
+}
+
+impl Container {
+    /// Also returns the thread that copies its output.
+    pub fn start(
+        launch: &Arc<Launch>,
+        bundle: &Arc<Bundle>,
+    ) -> Result<(Arc<Container>, JoinHandle<()>), String> {
+        let failed = |error: io::Error| format!("cannot run {}: {error}", launch.runtime.display());
+        let id = format!("{}-{}", launch.node.name, next_number());
+        let pid_file = bundle.folder.join(&id);
+
+        // Programs open /dev/stdout again, which would truncate a file.
+        let (output, output_end) = io::pipe().map_err(failed)?;
+        let (input_end, input) = io::pipe().map_err(failed)?;
+        let has_input = launch.service.process.has_input;
+
+        let mut command = runtime_command(launch, bundle);
+        command
+            .args(["run", "--detach", "--no-new-keyring", "--pid-file"])
+            .arg(&pid_file);
+        command.arg("--bundle").arg(&bundle.folder).arg(&id);
+        command.stdin(if has_input {
+            input_end.into()
+        } else {
+            Stdio::null()
+        });
+        command
+            .stdout(output_end.try_clone().map_err(failed)?)
+            .stderr(output_end);
+
+        let copying = thread::spawn(|| copy_output(output));
+        let status = command.status().map_err(failed)?;
+        drop(command);
+
+        let pid = fs::read_to_string(&pid_file)
+            .ok()
+            .and_then(|it| it.trim().parse().ok());
+        let Some(pid) = pid.filter(|_| status.success()) else {
+            let _ = copying.join();
+            return Err(format!(
+                "the container of {} could not be started",
+                launch.node.name
+            ));
+        };
+
+        let container = Container {
+            launch: Arc::clone(launch),
+            bundle: Arc::clone(bundle),
+            began: Instant::now(),
+            id,
+            first: Pid::from_raw(pid),
+            is_ending: AtomicBool::new(false),
+            _input: has_input.then_some(input),
+        };
+        Ok((Arc::new(container), copying))
+    }
+
+    /// Waits for its end. The launcher adopts orphans, so the first process is its child.
+    pub fn wait(self: &Arc<Self>) -> ContainerEnd {
+        let mut was_asked = false;
+        loop {
+            match waitpid(self.first, Some(WaitPidFlag::WNOHANG)) {
+                Ok(WaitStatus::StillAlive) => {}
+                status => {
+                    self.is_ending.store(true, Ordering::Relaxed);
+                    let status =
+                        status.unwrap_or(WaitStatus::Signaled(self.first, Signal::SIGKILL, false));
+                    return ContainerEnd { status, was_asked };
+                }
+            }
+
+            if signals::next_is_stop() {
+                was_asked = true;
+                self.stop();
+            }
+        }
+    }
+
+    fn stop(&self) {
+        self.is_ending.store(true, Ordering::Relaxed);
+        let stop_signal = self.launch.service.stop_signal;
+
+        if signals::is_deaf(self.first, stop_signal) {
+            println!(
+                "tribunal: the first process ignores its stop signal, so it is killed, as Docker would after a wait"
+            );
+            let _ = kill(self.first, Signal::SIGKILL);
+        } else {
+            // SAFETY: the call takes numbers. The process is not reaped yet, so its id is still its own.
+            unsafe { libc::kill(self.first.as_raw(), stop_signal) };
+        }
+    }
+
+    /// Whether it shuts down or has ended, so that the end of a command in it says nothing.
+    pub fn is_ending(&self) -> bool {
+        // A process that exits has no command line any more.
+        let words = fs::read(format!("/proc/{}/cmdline", self.first));
+        self.is_ending.load(Ordering::Relaxed) || words.is_ok_and(|words| words.is_empty())
+    }
+
+    /// The runtime, about to run a process in it. It writes the id of that one to `pid_file`.
+    pub fn exec_command(&self, process_file: &str, pid_file: &str) -> Command {
+        let mut command = runtime_command(&self.launch, &self.bundle);
+        command.args([
+            "exec",
+            "--process",
+            process_file,
+            "--pid-file",
+            pid_file,
+            &self.id,
+        ]);
+        command.current_dir(&self.bundle.folder);
+        command
+    }
+}
+
+/// The runtime gets no cgroup, which would stay after a SIGKILL. Signals do all that faults need.
+fn runtime_command(launch: &Launch, bundle: &Bundle) -> Command {
+    let mut command = Command::new(&launch.runtime);
+    command.arg("--root").arg(bundle.folder.join("state"));
+    if launch.runtime.ends_with("crun") {
+        command.args(["--cgroup-manager", "disabled"]);
+    } else {
+        command.args(["--rootless", "true"]);
+    }
+
+    // The libraries of the harness are for the container, and so is a socket of systemd.
+    command.env_remove("LD_PRELOAD").env_remove("NOTIFY_SOCKET");
+    signals::detach(&mut command);
+    command
+}
+
+/// Goes on reading after an error of the log, or the container would stand still.
+fn copy_output(mut output: PipeReader) {
+    let mut buffer = vec![0; 1 << 16];
+    loop {
+        match output.read(&mut buffer) {
+            Ok(0) => return,
+            Ok(size) => drop(io::stderr().write_all(&buffer[..size])),
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+            Err(_) => return,
+        }
+    }
+}
+
+impl ContainerEnd {
+    pub fn is_success(self) -> bool {
+        matches!(self.status, WaitStatus::Exited(_, 0))
+    }
+
+    /// Dies of the same signal, or returns the same exit code.
+    pub fn imitate(self) -> u8 {
+        match self.status {
+            WaitStatus::Exited(_, code) => code as u8,
+            WaitStatus::Signaled(_, by, _) => die_of(by),
+            _ => die_of(Signal::SIGKILL),
+        }
+    }
+}
+
+/// Returns the exit code that a shell would report, if the signal is blocked.
+pub fn die_of(cause: Signal) -> u8 {
+    let _ = setrlimit(Resource::RLIMIT_CORE, 0, 0);
+    // SAFETY: this installs no handler function.
+    let _ = unsafe { signal(cause, SigHandler::SigDfl) };
+    let _ = raise(cause);
+    128 + cause as u8
+}

@@ -1,0 +1,166 @@
+//! The files and variables of the harness in a container: its libraries for clocks and disks, and
+//! the folders for Antithesis's SDKs. `RUN/x` is `/.tribunal/run/x` there.
+
+use std::collections::BTreeMap;
+use std::env;
+use std::fs::{self, Permissions};
+use std::io;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+
+use serde_json::Value as Json;
+use tribunal_adapter::antithesis;
+use tribunal_nemesis::container_paths::{below, join};
+
+use super::specification::bind;
+use crate::layout::Launch;
+
+pub const FOLDER: &str = "/.tribunal";
+const RUN_INSIDE: &str = "/.tribunal/run";
+
+/// The folder of a run that has the output of each execution of a test.
+const TESTS: &str = "tests";
+
+const PRELOAD: &str = "LD_PRELOAD";
+const CLOCK: &str = "TRIBUNAL_CLOCK";
+
+/// Every user of a container can write there, and none can remove the files of another.
+const OPEN_FOLDER: u32 = 0o1777;
+
+#[derive(Default)]
+pub struct HarnessFiles {
+    pub mounts: Vec<Json>,
+    pub environment: BTreeMap<String, String>,
+}
+
+impl HarnessFiles {
+    /// Passes on what the harness has given to the launcher.
+    pub fn share(launch: &Launch, bundle: &Path) -> io::Result<HarnessFiles> {
+        let own = below(bundle, Path::new(FOLDER));
+        fs::create_dir_all(&own)?;
+        let mut files = HarnessFiles {
+            mounts: vec![bind(&own, Path::new(FOLDER), false)],
+            environment: translate(launch, sdk_variables())?,
+        };
+
+        let stop_faults = antithesis::stop_faults_program(&launch.run);
+        let mut folders = vec![antithesis::output_folder(&launch.run, &launch.node.name)];
+        folders.extend(stop_faults.parent().map(Path::to_owned));
+        for folder in folders.iter().filter(|folder| folder.is_dir()) {
+            files.add_mount(launch, folder, false);
+        }
+        if launch.service.image.templates().is_some() {
+            fs::create_dir_all(launch.run.join(TESTS))?;
+            files.add_mount(launch, &launch.run.join(TESTS), false);
+        }
+
+        let requests = stop_faults.with_file_name("requests");
+        if requests.is_dir() {
+            set_mode(&requests, OPEN_FOLDER)?;
+        }
+
+        files.add_libraries(launch)?;
+        Ok(files)
+    }
+
+    /// A library that the image cannot load would keep every program in it from starting.
+    fn add_libraries(&mut self, launch: &Launch) -> io::Result<()> {
+        let given = env::var(PRELOAD).unwrap_or_default();
+        let mut libraries = Vec::new();
+        for library in given
+            .split(':')
+            .map(Path::new)
+            .filter(|it| it.starts_with(&launch.run))
+        {
+            if launch
+                .service
+                .image
+                .why_no_preload(&fs::read(library)?)
+                .is_none()
+            {
+                set_mode(library, 0o644)?;
+                libraries.push(self.add_mount(launch, library, true));
+            }
+        }
+        if libraries.is_empty() {
+            return Ok(());
+        }
+
+        let own = &launch.service.process.environment;
+        libraries.extend(own.get(PRELOAD).cloned());
+        self.environment
+            .insert(PRELOAD.to_owned(), libraries.join(":"));
+
+        // A program with AddressSanitizer refuses to start if another library is loaded first.
+        let options = own
+            .get("ASAN_OPTIONS")
+            .map_or(String::new(), |own| format!("{own}:"));
+        self.environment.insert(
+            "ASAN_OPTIONS".to_owned(),
+            options + "verify_asan_link_order=0",
+        );
+
+        if let Some(page) = env::var_os(CLOCK).map(PathBuf::from) {
+            set_mode(&page, 0o666)?;
+            let inside = self.add_mount(launch, &page, false);
+            self.environment.insert(CLOCK.to_owned(), inside);
+        }
+        Ok(())
+    }
+
+    /// Returns its path in the container.
+    fn add_mount(&mut self, launch: &Launch, path: &Path, is_read_only: bool) -> String {
+        let inside = inside_path(launch, path).unwrap_or_default();
+        self.mounts
+            .push(bind(path, Path::new(&inside), is_read_only));
+        inside
+    }
+}
+
+/// The variables that this process has for the SDKs.
+pub fn sdk_variables() -> BTreeMap<String, String> {
+    let value_of = |name: &str| Some((name.to_owned(), env::var(name).ok()?));
+    antithesis::VARIABLES
+        .into_iter()
+        .filter_map(value_of)
+        .collect()
+}
+
+/// Gives such variables the paths of the container, and lets all its users write the output.
+pub fn translate(
+    launch: &Launch,
+    variables: BTreeMap<String, String>,
+) -> io::Result<BTreeMap<String, String>> {
+    let mut translated = BTreeMap::new();
+    for (name, value) in variables {
+        let path = Path::new(&value);
+        if path.starts_with(&launch.run) && path.is_dir() {
+            set_mode(path, OPEN_FOLDER)?;
+            // The harness opens the files that it puts there later.
+            let _ = set_mode(&path.join(antithesis::FILE), 0o666);
+        }
+        translated.extend(inside_path(launch, path).map(|inside| (name, inside)));
+    }
+    Ok(translated)
+}
+
+/// Whether the container has the folder that these variables name.
+pub fn can_take(launch: &Launch, variables: &BTreeMap<String, String>) -> bool {
+    let is_of_test = variables
+        .values()
+        .any(|it| Path::new(it).starts_with(launch.run.join(TESTS)));
+    is_of_test && launch.service.image.templates().is_some()
+}
+
+fn inside_path(launch: &Launch, path: &Path) -> Option<String> {
+    let rest = path.strip_prefix(&launch.run).ok()?;
+    Some(
+        join(Path::new(RUN_INSIDE), rest)
+            .to_string_lossy()
+            .into_owned(),
+    )
+}
+
+pub fn set_mode(path: &Path, mode: u32) -> io::Result<()> {
+    fs::set_permissions(path, Permissions::from_mode(mode))
+}

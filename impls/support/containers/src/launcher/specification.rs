@@ -1,0 +1,191 @@
+//! The `config.json` of a container, as close to Docker's as a node allows.
+//!
+//! Source: the OCI Runtime Specification, github.com/opencontainers/runtime-spec, `config.md` and
+//! `config-linux.md`.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use nix::sys::resource::{Resource, getrlimit, setrlimit};
+use serde_json::{Value as Json, json};
+
+use super::user::ContainerUser;
+use crate::layout::Launch;
+
+/// The place of the program for `init: true`.
+const INIT: &str = "/sbin/docker-init";
+
+/// The parts of `/proc` and `/sys` that Docker hides, and those that it protects. They belong to the
+/// whole machine.
+const MASKED_PATHS: [&str; 9] = [
+    "/proc/acpi",
+    "/proc/asound",
+    "/proc/kcore",
+    "/proc/keys",
+    "/proc/latency_stats",
+    "/proc/sched_debug",
+    "/proc/scsi",
+    "/proc/timer_list",
+    "/sys/firmware",
+];
+const READ_ONLY_PATHS: [&str; 5] = [
+    "/proc/bus",
+    "/proc/fs",
+    "/proc/irq",
+    "/proc/sys",
+    "/proc/sysrq-trigger",
+];
+
+const LIMITS: [(&str, Resource); 15] = [
+    ("as", Resource::RLIMIT_AS),
+    ("core", Resource::RLIMIT_CORE),
+    ("cpu", Resource::RLIMIT_CPU),
+    ("data", Resource::RLIMIT_DATA),
+    ("fsize", Resource::RLIMIT_FSIZE),
+    ("locks", Resource::RLIMIT_LOCKS),
+    ("memlock", Resource::RLIMIT_MEMLOCK),
+    ("msgqueue", Resource::RLIMIT_MSGQUEUE),
+    ("nice", Resource::RLIMIT_NICE),
+    ("nofile", Resource::RLIMIT_NOFILE),
+    ("nproc", Resource::RLIMIT_NPROC),
+    ("rss", Resource::RLIMIT_RSS),
+    ("rtprio", Resource::RLIMIT_RTPRIO),
+    ("sigpending", Resource::RLIMIT_SIGPENDING),
+    ("stack", Resource::RLIMIT_STACK),
+];
+
+/// Docker's usual limit on open files.
+const OPEN_FILES: u64 = 1 << 20;
+
+pub fn bind(source: &Path, target: &Path, is_read_only: bool) -> Json {
+    let access = if is_read_only { "ro" } else { "rw" };
+    json!({"destination": target, "type": "bind", "source": source, "options": ["bind", access]})
+}
+
+/// A tmpfs. Later options override Docker's defaults.
+pub fn memory(target: &Path, options: &[String]) -> Json {
+    let all = ["noexec", "nosuid", "nodev"]
+        .into_iter()
+        .chain(options.iter().map(String::as_str));
+    json!({"destination": target, "type": "tmpfs", "source": "tmpfs", "options": Vec::from_iter(all)})
+}
+
+/// The first process. `further` are the variables of the harness.
+pub fn process(
+    launch: &Launch,
+    root: &Path,
+    further: &BTreeMap<String, String>,
+) -> Result<Json, String> {
+    let own = &launch.service.process;
+    let user = ContainerUser::find(root, &own.user, &own.groups)?;
+
+    let mut environment = BTreeMap::from([
+        ("HOME".to_owned(), user.home),
+        ("HOSTNAME".to_owned(), launch.names.host_name.clone()),
+    ]);
+    environment.extend(own.environment.clone());
+    environment.extend(further.clone());
+
+    let mut arguments = own.arguments.clone();
+    if own.init.is_some() {
+        arguments.splice(..0, [INIT.to_owned(), "--".to_owned()]);
+    }
+
+    Ok(json!({
+        "args": arguments,
+        "env": variable_list(&environment),
+        "cwd": own.folder,
+        "user": {"uid": user.id, "gid": user.group, "additionalGids": user.groups},
+        "capabilities": {"bounding": own.capabilities, "effective": own.capabilities, "permitted": own.capabilities},
+        "rlimits": limits(&own.limits),
+    }))
+}
+
+pub fn variable_list(variables: &BTreeMap<String, String>) -> Vec<String> {
+    variables
+        .iter()
+        .map(|(name, value)| format!("{name}={value}"))
+        .collect()
+}
+
+/// Limits above what this user may have become that much.
+fn limits(wanted: &BTreeMap<String, (u64, u64)>) -> Vec<Json> {
+    let mut wanted = wanted.clone();
+    wanted
+        .entry("nofile".to_owned())
+        .or_insert((OPEN_FILES, OPEN_FILES));
+
+    let mut limits = Vec::new();
+    for (name, resource) in LIMITS {
+        let (Some(&(soft, mut hard)), Ok((own_soft, own_hard))) =
+            (wanted.get(name), getrlimit(resource))
+        else {
+            continue;
+        };
+        if hard > own_hard && setrlimit(resource, own_soft, hard).is_err() {
+            hard = own_hard;
+        }
+        let kind = format!("RLIMIT_{}", name.to_uppercase());
+        limits.push(json!({"type": kind, "soft": soft.min(hard), "hard": hard}));
+    }
+    limits
+}
+
+/// The whole file. The container has no network namespace of its own: it stays in that of its node.
+pub fn container(launch: &Launch, root: &Path, process: &Json, own_mounts: Vec<Json>) -> Json {
+    let own = &launch.service.process;
+    let mut mounts = kernel_mounts(own.shared_memory);
+    mounts.extend(
+        own.init
+            .iter()
+            .map(|init| bind(init, Path::new(INIT), true)),
+    );
+    mounts.extend(own_mounts);
+
+    let mut sysctls = own.sysctls.clone();
+    sysctls.retain(|name, _| !name.starts_with("net."));
+    sysctls.extend(
+        launch
+            .service
+            .network
+            .domain
+            .clone()
+            .map(|it| ("kernel.domainname".to_owned(), it)),
+    );
+
+    json!({
+        "ociVersion": "1.0.2",
+        "root": {"path": root, "readonly": own.is_read_only},
+        "hostname": launch.names.host_name,
+        "process": process,
+        "mounts": mounts,
+        "linux": {
+            "namespaces": (["pid", "mount", "ipc", "uts"].map(|kind| json!({"type": kind}))),
+            "maskedPaths": MASKED_PATHS,
+            "readonlyPaths": READ_ONLY_PATHS,
+            "sysctl": sysctls,
+        },
+    })
+}
+
+fn kernel_mounts(shared_memory: u64) -> Vec<Json> {
+    let shared_memory = format!("nosuid,noexec,nodev,mode=1777,size={shared_memory}");
+    let table = [
+        ("/proc", "proc", "nosuid,noexec,nodev"),
+        ("/dev", "tmpfs", "nosuid,strictatime,mode=755,size=65536k"),
+        (
+            "/dev/pts",
+            "devpts",
+            "nosuid,noexec,newinstance,ptmxmode=0666,mode=0620",
+        ),
+        ("/dev/shm", "tmpfs", &shared_memory),
+        ("/dev/mqueue", "mqueue", "nosuid,noexec,nodev"),
+        ("/sys", "sysfs", "nosuid,noexec,nodev,ro"),
+    ];
+
+    let describe = |(target, kind, options): (&str, &str, &str)| {
+        let options = Vec::from_iter(options.split(','));
+        json!({"destination": target, "type": kind, "source": kind, "options": options})
+    };
+    table.map(describe).into()
+}

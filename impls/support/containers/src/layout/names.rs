@@ -1,0 +1,170 @@
+//! The names that a container can resolve: those of the containers with which it shares a network.
+
+use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
+
+use serde::{Deserialize, Serialize};
+
+use super::Member;
+use crate::stack::{Attachment, ContainerStack};
+
+/// The names that a container can resolve.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct NameTable {
+    /// The addresses of each name, which is in lower case.
+    pub addresses: BTreeMap<String, Vec<Ipv4Addr>>,
+    /// The name of each address.
+    pub reverse: BTreeMap<Ipv4Addr, String>,
+    /// The container's own host name.
+    pub host_name: String,
+    /// The text of its `/etc/hosts`.
+    pub hosts_file: String,
+}
+
+/// The first lines of `/etc/hosts` in every container of Docker's.
+const LOOPBACK_HOSTS: &str = "127.0.0.1\tlocalhost\n::1\tlocalhost ip6-localhost ip6-loopback\n";
+
+impl NameTable {
+    pub(super) fn seen_by(
+        stack: &ContainerStack,
+        own: Member<'_>,
+        all: &[Member<'_>],
+    ) -> NameTable {
+        let mut table = NameTable {
+            host_name: host_name(own),
+            hosts_file: hosts_file(own),
+            ..NameTable::default()
+        };
+
+        for other in all {
+            if other.service.is_none() {
+                table.add(&all_names(stack, *other), other.node.address);
+            } else if let Some((network, first)) = shared_networks(own, *other).next() {
+                table.add_container(
+                    stack,
+                    own,
+                    *other,
+                    first.address.unwrap_or(other.node.address),
+                );
+                let name = format!("{}.{network}", container_name(stack, *other));
+                table.reverse.insert(other.node.address, name.clone());
+                table
+                    .reverse
+                    .extend(first.address.map(|address| (address, name)));
+            }
+        }
+        table
+    }
+
+    fn add_container(
+        &mut self,
+        stack: &ContainerStack,
+        own: Member<'_>,
+        other: Member<'_>,
+        address: Ipv4Addr,
+    ) {
+        for (network, attachment) in shared_networks(own, other) {
+            let names = [usual_names(stack, other), attachment.aliases.clone()].concat();
+            self.add(&names, address);
+
+            let qualified: Vec<String> = names
+                .iter()
+                .map(|name| format!("{name}.{network}"))
+                .collect();
+            self.add(&qualified, attachment.address.unwrap_or(other.node.address));
+        }
+
+        let links = own.service.into_iter().flat_map(|it| &it.network.links);
+        for (alias, service) in links {
+            if other.service.is_some_and(|it| it.compose_name == *service) {
+                self.add(std::slice::from_ref(alias), address);
+            }
+        }
+    }
+
+    fn add(&mut self, names: &[String], address: Ipv4Addr) {
+        for name in names {
+            let addresses = self.addresses.entry(name.to_lowercase()).or_default();
+            if !addresses.contains(&address) {
+                addresses.push(address);
+            }
+        }
+    }
+}
+
+/// A node that is no container is in all networks.
+pub(super) fn can_connect(one: Member<'_>, other: Member<'_>) -> bool {
+    one.service.is_none() || other.service.is_none() || shared_networks(one, other).next().is_some()
+}
+
+/// The names of a node in any of its networks.
+pub(super) fn all_names(stack: &ContainerStack, member: Member<'_>) -> Vec<String> {
+    let mut names = usual_names(stack, member);
+    for (_, attachment) in attachments(member) {
+        names.extend(attachment.aliases.iter().cloned());
+    }
+    names
+}
+
+fn attachments(member: Member<'_>) -> impl Iterator<Item = (&String, &Attachment)> {
+    member
+        .service
+        .into_iter()
+        .flat_map(|it| &it.network.attachments)
+}
+
+/// The attachments of `other` to the networks that both are in.
+fn shared_networks<'a>(
+    own: Member<'a>,
+    other: Member<'a>,
+) -> impl Iterator<Item = (&'a String, &'a Attachment)> {
+    attachments(other)
+        .filter(move |(network, _)| attachments(own).any(|(name, _)| name == *network))
+}
+
+/// The names that a node has in each of its networks.
+fn usual_names(stack: &ContainerStack, member: Member<'_>) -> Vec<String> {
+    let mut names = vec![member.node.name.clone(), member.node.service.clone()];
+    if let Some(service) = member.service {
+        names.extend([
+            service.compose_name.clone(),
+            container_name(stack, member),
+            host_name(member),
+        ]);
+    }
+    names
+}
+
+fn container_name(stack: &ContainerStack, member: Member<'_>) -> String {
+    let Some(service) = member.service else {
+        return member.node.name.clone();
+    };
+    let usual = || {
+        format!(
+            "{}-{}-{}",
+            stack.project, service.compose_name, member.node.position
+        )
+    };
+    service.network.container_name.clone().unwrap_or_else(usual)
+}
+
+/// Docker's default is a random id. The name of the node serves as well, and explains a log.
+fn host_name(member: Member<'_>) -> String {
+    let given = member.service.and_then(|it| it.network.host_name.clone());
+    given.unwrap_or_else(|| member.node.name.clone())
+}
+
+fn hosts_file(member: Member<'_>) -> String {
+    let mut text = LOOPBACK_HOSTS.to_owned();
+    let network = member.service.map(|it| &it.network);
+    for (address, name) in network.into_iter().flat_map(|it| &it.extra_hosts) {
+        text += &format!("{address}\t{name}\n");
+    }
+
+    let mut names = host_name(member);
+    if let Some(domain) = network.and_then(|it| it.domain.as_ref()) {
+        names = format!("{names}.{domain} {names}");
+    }
+    let fixed = attachments(member).find_map(|(_, it)| it.address);
+    text + &format!("{}\t{names}\n", fixed.unwrap_or(member.node.address))
+}

@@ -1,0 +1,269 @@
+//! Decides where the volumes and bind mounts of containers keep their files.
+//!
+//! What only one lasting node mounts is part of its disk. What several mount is the disk of none: a
+//! power loss of one would take data from under the others.
+
+use std::path::{Path, PathBuf};
+
+use serde::{Deserialize, Serialize};
+use tribunal_nemesis::container_paths::{LAYERS, join};
+
+use super::{Member, RunLayout, RunNode};
+use crate::stack::{ContainerService, Mount, MountSource, TextFile};
+
+// The other folders of a disk.
+const VOLUMES: &str = "volumes";
+const FILES: &str = "files";
+
+/// The folder of a run that has what several nodes mount.
+pub const SHARED: &str = "shared";
+
+/// The folder within that one in which overlays are mounted during the run.
+pub const SHARED_MOUNTS: &str = "mounted";
+
+/// A mount of one container.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct NodeMount {
+    /// Its path in the container.
+    pub target: PathBuf,
+    /// Its files.
+    pub storage: Storage,
+    /// Whether the container cannot change them.
+    pub is_read_only: bool,
+}
+
+/// The place of some files, and what it begins with.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub enum Storage {
+    /// A folder.
+    Folder {
+        /// Its place.
+        path: PathBuf,
+        /// It begins as a copy of the first of these that has files.
+        seeds: Vec<PathBuf>,
+    },
+    /// An overlay over a folder that must not change.
+    Overlay {
+        /// That folder.
+        lower: PathBuf,
+        /// The place of the changes.
+        upper: PathBuf,
+        /// Where the harness mounts it for several nodes. Otherwise the launcher mounts it.
+        mounted_at: Option<PathBuf>,
+    },
+    /// A copy of a file.
+    Copy {
+        /// Its place.
+        path: PathBuf,
+        /// The original.
+        of: PathBuf,
+    },
+    /// A file with a given content.
+    Text {
+        /// Its place.
+        path: PathBuf,
+        /// Its content.
+        file: TextFile,
+    },
+    /// A tmpfs with these options.
+    Memory(Vec<String>),
+}
+
+/// The nodes that mount the same volume or folder, each with its mount.
+struct Sharers<'a>(Vec<(&'a RunNode, &'a Mount)>);
+
+impl Storage {
+    /// The place that takes its changes.
+    pub fn place(&self) -> Option<&Path> {
+        match self {
+            Storage::Folder { path, .. }
+            | Storage::Copy { path, .. }
+            | Storage::Text { path, .. } => Some(path),
+            Storage::Overlay { upper, .. } => Some(upper),
+            Storage::Memory(_) => None,
+        }
+    }
+}
+
+impl RunLayout {
+    pub(super) fn place_mounts(
+        &mut self,
+        node: &RunNode,
+        service: &ContainerService,
+        members: &[Member<'_>],
+        run: &Path,
+    ) -> Vec<NodeMount> {
+        let root = Storage::Overlay {
+            lower: service.image.root.clone(),
+            upper: node.data.join(LAYERS).join("root"),
+            mounted_at: None,
+        };
+        let mut mounts = vec![NodeMount {
+            target: "/".into(),
+            storage: root,
+            is_read_only: service.process.is_read_only,
+        }];
+
+        let shared = run.join(SHARED);
+        for mount in &service.mounts {
+            let sharers = Sharers::of(node, mount, members);
+            let storage = choose_storage(node, mount, &sharers, &shared);
+            if storage.place().is_some_and(|it| it.starts_with(&shared))
+                && !self.shared.contains(&storage)
+            {
+                self.add_shared(&storage, mount, &sharers);
+            }
+
+            mounts.push(NodeMount {
+                target: mount.target.clone(),
+                storage,
+                is_read_only: mount.is_read_only,
+            });
+        }
+        mounts
+    }
+
+    fn add_shared(&mut self, storage: &Storage, mount: &Mount, sharers: &Sharers<'_>) {
+        self.shared.push(storage.clone());
+        if let MountSource::Volume {
+            name: Some(name), ..
+        } = &mount.source
+            && sharers.writers().any(|node| !node.is_once)
+        {
+            self.written_shared_volumes.push(name.clone());
+        }
+    }
+}
+
+impl<'a> Sharers<'a> {
+    fn of(node: &'a RunNode, mount: &'a Mount, members: &[Member<'a>]) -> Sharers<'a> {
+        if matches!(mount.source, MountSource::Volume { name: None, .. }) {
+            return Sharers(vec![(node, mount)]);
+        }
+
+        let mut sharers = Vec::new();
+        for member in members {
+            let mounts = member.service.into_iter().flat_map(|it| &it.mounts);
+            let same = mounts.filter(|other| is_same_source(&mount.source, &other.source));
+            sharers.extend(same.map(|other| (member.node, other)));
+        }
+        Sharers(sharers)
+    }
+
+    fn writers(&self) -> impl Iterator<Item = &'a RunNode> {
+        self.0
+            .iter()
+            .filter(|(_, mount)| !mount.is_read_only)
+            .map(|(node, _)| *node)
+    }
+
+    /// The only lasting node among them, if there is one.
+    fn only_lasting_node(&self) -> Option<&'a RunNode> {
+        let mut lasting = self
+            .0
+            .iter()
+            .map(|(node, _)| *node)
+            .filter(|node| !node.is_once);
+        let first = lasting.next()?;
+        lasting.all(|node| node == first).then_some(first)
+    }
+
+    fn seeds(&self) -> Vec<PathBuf> {
+        let seed_of = |(_, mount): &(&RunNode, &Mount)| match &mount.source {
+            MountSource::Volume { seed, .. } => seed.clone(),
+            MountSource::Bind(source) => Some(source.clone()),
+            MountSource::Text(_) | MountSource::Memory(_) => None,
+        };
+        self.0.iter().filter_map(seed_of).collect()
+    }
+}
+
+fn is_same_source(one: &MountSource, other: &MountSource) -> bool {
+    match (one, other) {
+        (MountSource::Volume { name, .. }, MountSource::Volume { name: other, .. }) => {
+            name == other
+        }
+        (MountSource::Bind(source), MountSource::Bind(other)) => source == other,
+        _ => false,
+    }
+}
+
+fn choose_storage(node: &RunNode, mount: &Mount, sharers: &Sharers<'_>, shared: &Path) -> Storage {
+    let own_name = flat_name(&mount.target);
+    let disk = sharers
+        .only_lasting_node()
+        .map_or(shared, |owner| &owner.data);
+
+    match &mount.source {
+        MountSource::Memory(options) => Storage::Memory(options.clone()),
+        MountSource::Text(file) => Storage::Text {
+            path: node.scratch().join(FILES).join(own_name),
+            file: file.clone(),
+        },
+        MountSource::Volume { name, part, .. } => {
+            let path = match name {
+                Some(name) => disk.join(VOLUMES).join(name),
+                None => node.data.join(VOLUMES).join(own_name),
+            };
+            Storage::Folder {
+                path: join(&path, part),
+                seeds: if part.as_os_str().is_empty() {
+                    sharers.seeds()
+                } else {
+                    Vec::new()
+                },
+            }
+        }
+        MountSource::Bind(source) if source.is_file() => {
+            // A secret must not stay in the folder of the run.
+            let folder = if mount.is_read_only {
+                node.scratch()
+            } else {
+                node.data.clone()
+            };
+            Storage::Copy {
+                path: folder.join(FILES).join(own_name),
+                of: source.clone(),
+            }
+        }
+        MountSource::Bind(source) if !has_entries(source) => Storage::Folder {
+            path: disk.join(VOLUMES).join(shared_name(source)),
+            seeds: sharers.seeds(),
+        },
+        MountSource::Bind(source) if sharers.0.len() > 1 && sharers.writers().next().is_some() => {
+            let name = shared_name(source);
+            Storage::Overlay {
+                lower: source.clone(),
+                upper: shared.join(LAYERS).join(&name),
+                mounted_at: Some(shared.join(SHARED_MOUNTS).join(name)),
+            }
+        }
+        MountSource::Bind(source) => Storage::Overlay {
+            lower: source.clone(),
+            upper: node.data.join(LAYERS).join(own_name),
+            mounted_at: None,
+        },
+    }
+}
+
+/// A folder that cannot be read may have any.
+pub fn has_entries(folder: &Path) -> bool {
+    match folder.read_dir() {
+        Ok(mut entries) => entries.next().is_some(),
+        Err(_) => folder.exists(),
+    }
+}
+
+/// A path as one name, which no volume can have: `/var/lib/db` is `@var@lib@db`.
+fn flat_name(path: &Path) -> String {
+    path.to_string_lossy().replace('/', "@")
+}
+
+/// The same for a path of this machine, which can be too long for that.
+fn shared_name(source: &Path) -> String {
+    let last = source.file_name().unwrap_or_default().to_string_lossy();
+    format!(
+        "{last:.40}@{:.8}",
+        crate::short_hash(&source.to_string_lossy())
+    )
+}

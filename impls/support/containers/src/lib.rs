@@ -1,0 +1,72 @@
+//! Runs the services of a Compose file as nodes. Docker only supplies images; an OCI runtime starts
+//! each container as a child of its node. So it is on the node's network and under its filter.
+//!
+//! ```text
+//!   compose.yaml ── Compose ──> project ─┬─> ContainerStack ──> RunLayout ──> launcher ── runc
+//!   Docker ── export ──> cache of images ┘    once a command     once a run    once a start
+//! ```
+//!
+//! | module | holds |
+//! |---|---|
+//! | [`stack`] | the services, with all that their images add |
+//! | [`layout`] | their containers in one run: disks, names and ports |
+//! | [`tools`] | finds Docker, Compose and a runtime |
+//! | `compose` | asks Compose for its project, and lets it build and pull |
+//! | `images` | asks Docker for images, and keeps their files in a cache |
+//! | `resolve` | makes a stack of both |
+//! | `launcher` | the process of a node, which starts its container and serves it |
+//! | `disks` | creates volumes and overlays |
+//! | `session` | the user namespace of a command, and the clean-up after it |
+//! | `helper` | the hidden command by which this program does these jobs in other processes |
+//!
+//! Containers need Linux. Elsewhere, [`resolve()`] refuses every Compose file.
+
+pub mod layout;
+pub mod stack;
+pub mod tools;
+
+#[cfg(target_os = "linux")]
+mod compose;
+#[cfg(target_os = "linux")]
+mod disks;
+#[cfg(target_os = "linux")]
+mod helper;
+#[cfg(target_os = "linux")]
+mod images;
+#[cfg(target_os = "linux")]
+mod launcher;
+#[cfg(target_os = "linux")]
+mod resolve;
+#[cfg(target_os = "linux")]
+mod session;
+#[cfg(not(target_os = "linux"))]
+mod unsupported;
+
+#[cfg(not(target_os = "linux"))]
+pub use self::unsupported::*;
+#[cfg(target_os = "linux")]
+pub use self::{
+    disks::RunDisks,
+    helper::run_helper,
+    images::cache::{clear_cache, list_cache},
+    resolve::resolve,
+    session::{Session, lacking_ids},
+};
+
+/// The hidden command of the program that calls [`run_helper`].
+pub const HELPER_COMMAND: &str = "container";
+
+/// The exit code of a node whose container could not be started, as in `docker run`.
+pub const START_FAILURE: u8 = 125;
+
+/// Shows the user a line about work that takes time.
+pub type Progress<'a> = &'a dyn Fn(&str);
+
+/// A name for a text that no other text gets by chance.
+fn short_hash(text: &str) -> String {
+    let digest = <sha2::Sha256 as sha2::Digest>::digest(text);
+    digest[..12]
+        .iter()
+        .map(|byte| format!("{byte:02x}"))
+        .collect()
+}

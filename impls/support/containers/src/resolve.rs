@@ -1,0 +1,250 @@
+//! Makes a stack of a project of Compose and its images.
+//!
+//! | module | holds |
+//! |---|---|
+//! | `service` | one service: what its file says, and else what its image says |
+//! | `process`, `mounts`, `network` | its parts |
+
+mod mounts;
+mod network;
+mod process;
+mod service;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use tribunal_adapter::did_you_mean::did_you_mean;
+
+use self::service::ServiceSource;
+use crate::compose::builds::{self, BuildState};
+use crate::compose::schema::Project;
+use crate::compose::{Compose, keys};
+use crate::images::DockerImage;
+use crate::images::cache::ImageCache;
+use crate::stack::{ContainerStack, StackRequest};
+use crate::{Progress, session, tools};
+
+/// Reads the Compose files, and gets their images. The error is for the user, and names no file.
+///
+/// A process does that once for each request, and the one that it starts in its namespaces not at
+/// all: from there, Docker may be out of reach.
+pub fn resolve(
+    request: &StackRequest,
+    progress: Progress<'_>,
+) -> Result<Arc<ContainerStack>, String> {
+    if let Some(stack) = session::known_stack(request) {
+        return Ok(stack);
+    }
+
+    let stack = Arc::new(resolve_anew(request, progress)?);
+    session::remember_stack(request, &stack);
+    Ok(stack)
+}
+
+fn resolve_anew(request: &StackRequest, progress: Progress<'_>) -> Result<ContainerStack, String> {
+    let compose = Compose::new(request)?;
+    let mut project = compose.read_project(progress)?;
+    leave_out(&mut project, &request.without)?;
+    refuse_obstacles(&project, &request.without)?;
+    if let Some(note) = keys::describe_idle_keys(&project) {
+        progress(&format!("note: {note}"));
+    }
+
+    // What is missing shows before a long build.
+    let runtime = tools::find_runtime()?;
+    if let Some(why) = session::lacking_ids() {
+        return Err(why);
+    }
+    let images = obtain_images(&compose, &project, progress)?;
+
+    let cache = ImageCache::open(progress)?;
+    let mut services = Vec::new();
+    for (name, file) in &project.services {
+        let image_name = project.image_of(name);
+        let docker_image = &images[&image_name];
+        let source = ServiceSource {
+            name,
+            file,
+            project: &project,
+            config: &docker_image.config,
+            image: &cache.get(&image_name, docker_image, progress)?,
+            variable: &|name| compose.variable(name),
+        };
+        services.push(
+            source
+                .resolve()
+                .map_err(|why| format!("the service {name}: {why}"))?,
+        );
+    }
+    cache.shrink_to_limit()?;
+
+    Ok(ContainerStack {
+        project: project.name,
+        services,
+        runtime,
+    })
+}
+
+/// Removes these services, and those without replicas. Nothing waits for them any more.
+fn leave_out(project: &mut Project, without: &[String]) -> Result<(), String> {
+    let known: Vec<&str> = project.services.keys().map(String::as_str).collect();
+    if let Some(name) = without.iter().find(|it| !known.contains(&it.as_str())) {
+        let remedy = match did_you_mean(name, &known) {
+            Some(near) => format!("did you mean `{near}`?"),
+            None => format!("known: {}", known.join(", ")),
+        };
+        return Err(format!(
+            "there is no service `{name}` to leave out; {remedy}"
+        ));
+    }
+
+    project
+        .services
+        .retain(|name, service| !without.contains(name) && service.replicas() > 0);
+    if project.services.is_empty() {
+        return Err(
+            "no service is left to run; one with `profiles` needs --set COMPOSE_PROFILES=NAME"
+                .into(),
+        );
+    }
+
+    let names: BTreeSet<String> = project.services.keys().cloned().collect();
+    for service in project.services.values_mut() {
+        service.depends_on.retain(|name, _| names.contains(name));
+    }
+    Ok(())
+}
+
+fn refuse_obstacles(project: &Project, without: &[String]) -> Result<(), String> {
+    let mut reasons = Vec::new();
+    let mut names = without.to_vec();
+    for (name, service) in &project.services {
+        if let Some(why) = keys::find_obstacle(service) {
+            reasons.push(format!("the service {name} cannot run here: {why}"));
+            names.push(name.clone());
+        }
+    }
+    if reasons.is_empty() {
+        return Ok(());
+    }
+
+    let remedy = if reasons.len() == project.services.len() {
+        "no other service is left, so change the file, or a copy of it".to_owned()
+    } else {
+        format!(
+            "to run the other services, add --without {}",
+            names.join(",")
+        )
+    };
+    Err(format!("{}\n{remedy}", reasons.join("\n")))
+}
+
+/// Returns the image of every service by its name, after Compose has built or pulled what it must.
+fn obtain_images(
+    compose: &Compose<'_>,
+    project: &Project,
+    progress: Progress<'_>,
+) -> Result<BTreeMap<String, DockerImage>, String> {
+    let names = BTreeSet::from_iter(project.services.keys().map(|it| project.image_of(it)));
+    let names = Vec::from_iter(names);
+    let mut images = DockerImage::find_all(&names);
+    if images.is_empty() {
+        tools::check_docker()?;
+    }
+
+    let to_build = find_outdated_builds(project, &images)?;
+    let to_pull = find_missing_images(project, &images);
+    if !to_pull.is_empty() {
+        progress(&format!("pulling the images of {}", to_pull.join(", ")));
+        compose.fetch("pull", &to_pull, progress)?;
+    }
+    if !to_build.is_empty() {
+        let services: Vec<&str> = to_build.keys().copied().collect();
+        progress(&format!("building the images of {}", services.join(", ")));
+        warn_of_runs_in_contexts(project, &services, progress);
+        compose.fetch("build", &services, progress)?;
+    }
+    if !to_pull.is_empty() || !to_build.is_empty() {
+        images = DockerImage::find_all(&names);
+    }
+
+    for service in project.services.keys() {
+        let name = project.image_of(service);
+        let image = images
+            .get(&name)
+            .ok_or(format!("Docker has no image {name} for {service}"))?;
+        if image.os != "linux" {
+            return Err(format!(
+                "the image {name} is for {}; add --without {service}",
+                image.os
+            ));
+        }
+        if let Some(state) = to_build.get(service.as_str()) {
+            state.note_result(&image.id);
+        }
+    }
+    Ok(images)
+}
+
+fn find_outdated_builds<'a>(
+    project: &'a Project,
+    images: &BTreeMap<String, DockerImage>,
+) -> Result<BTreeMap<&'a str, BuildState>, String> {
+    let mut outdated = BTreeMap::new();
+    for (name, service) in &project.services {
+        let Some(build) = &service.build else {
+            continue;
+        };
+
+        let image = project.image_of(name);
+        let state = BuildState::of(&image, build)?;
+        let is_current = images.get(&image).is_some_and(|it| state.has_given(&it.id));
+        if !is_current || service.pull_policy.as_deref() == Some("build") {
+            outdated.insert(name.as_str(), state);
+        }
+    }
+    Ok(outdated)
+}
+
+/// The services whose images must be pulled. A service may use the image that another one builds.
+fn find_missing_images<'a>(
+    project: &'a Project,
+    images: &BTreeMap<String, DockerImage>,
+) -> Vec<&'a str> {
+    let builders = project
+        .services
+        .iter()
+        .filter(|(_, service)| service.build.is_some());
+    let built: Vec<String> = builders.map(|(name, _)| project.image_of(name)).collect();
+
+    let mut missing = Vec::new();
+    for (name, service) in &project.services {
+        let image = project.image_of(name);
+        let is_wanted =
+            !images.contains_key(&image) || service.pull_policy.as_deref() == Some("always");
+        if is_wanted && !built.contains(&image) {
+            missing.push(name.as_str());
+        }
+    }
+    missing
+}
+
+/// Docker would copy all earlier runs for each build, and `COPY . .` would put them into the image.
+fn warn_of_runs_in_contexts(project: &Project, services: &[&str], progress: Progress<'_>) {
+    let tables = services
+        .iter()
+        .filter_map(|name| project.services[*name].build.as_ref());
+    for context in BTreeSet::from_iter(tables.filter_map(builds::context_of)) {
+        let file = context.join(".dockerignore");
+        let is_ignored = std::fs::read_to_string(&file).is_ok_and(|it| it.contains(builds::RUNS));
+        if context.join(builds::RUNS).is_dir() && !is_ignored {
+            progress(&format!(
+                "note: the build gets all earlier runs; add the line {} to {}",
+                builds::RUNS,
+                file.display()
+            ));
+        }
+    }
+}

@@ -1,0 +1,171 @@
+//! One service: what its file says, and else what its image says.
+
+use std::time::Duration;
+
+use nix::sys::signal::Signal;
+use tribunal_adapter::manifest_schema::service_name_for;
+
+use super::network::parse_port_range;
+use crate::compose::schema::{GoDuration, HealthCheck, Project, Service};
+use crate::images::ImageConfig;
+use crate::stack::{ContainerService, Image, Readiness, Restart};
+
+// Docker's defaults for a health check.
+const HEALTH_INTERVAL: Duration = Duration::from_secs(30);
+const HEALTH_TIMEOUT: Duration = Duration::from_secs(30);
+const HEALTH_RETRIES: u32 = 3;
+
+/// All that is known about a service.
+pub struct ServiceSource<'a> {
+    pub name: &'a str,
+    pub file: &'a Service,
+    pub project: &'a Project,
+    pub config: &'a ImageConfig,
+    pub image: &'a Image,
+    /// Returns a variable of Compose.
+    pub variable: &'a dyn Fn(&str) -> Option<String>,
+}
+
+impl ServiceSource<'_> {
+    pub fn resolve(&self) -> Result<ContainerService, String> {
+        let replicas = self.file.replicas();
+        let dependencies = self.file.depends_on.iter();
+        let dependencies = dependencies.map(|(name, it)| (service_name_for(name), it.condition));
+
+        let mut ports = self.ports_of_file();
+        for port in self.ports_of_image() {
+            if !ports.contains(&port) {
+                ports.push(port);
+            }
+        }
+
+        Ok(ContainerService {
+            name: service_name_for(self.name),
+            compose_name: self.name.to_owned(),
+            image: self.image.clone(),
+            replicas: u8::try_from(replicas)
+                .map_err(|_| format!("{replicas} replicas are too many"))?,
+            process: self.process()?,
+            stop_signal: self.stop_signal()?,
+            restart: self.restart(),
+            readiness: self.readiness(),
+            ports,
+            depends_on: dependencies.collect(),
+            network: self.network()?,
+            mounts: self.mounts()?,
+        })
+    }
+
+    fn ports_of_file(&self) -> Vec<u16> {
+        let published = self.file.ports.iter().filter(|port| port.is_tcp());
+        let exposed = self
+            .file
+            .expose
+            .iter()
+            .flat_map(|word| tcp_ports(&word.text()));
+        published.map(|port| port.target).chain(exposed).collect()
+    }
+
+    fn ports_of_image(&self) -> Vec<u16> {
+        let exposed = self.config.exposed_ports.iter().flatten();
+        exposed.flat_map(|(text, _)| tcp_ports(text)).collect()
+    }
+
+    fn stop_signal(&self) -> Result<i32, String> {
+        let written = self
+            .file
+            .stop_signal
+            .as_ref()
+            .unwrap_or(&self.config.stop_signal);
+        parse_signal(written).ok_or(format!(
+            "expected a stop signal such as SIGINT, not `{written}`"
+        ))
+    }
+
+    fn restart(&self) -> Restart {
+        let word = match &self.file.deploy.restart_policy {
+            Some(policy) => policy.condition.as_deref().unwrap_or("any"),
+            None => self.file.restart.as_deref().unwrap_or("no"),
+        };
+        match word {
+            "always" | "unless-stopped" | "any" => Restart::Always,
+            _ if word.starts_with("on-failure") => Restart::OnFailure,
+            _ => Restart::Never,
+        }
+    }
+
+    fn readiness(&self) -> Readiness {
+        if let Some(health) = self.health_check() {
+            return health;
+        }
+
+        let has_own_command = self.file.command.is_some() || self.file.entrypoint.is_some();
+        if !self.ports_of_file().is_empty() {
+            Readiness::Listens
+        } else if self.ports_of_image().is_empty() {
+            Readiness::StaysUp
+        } else if has_own_command {
+            Readiness::MayListen
+        } else {
+            Readiness::Listens
+        }
+    }
+
+    /// Each value of the file replaces that of the image.
+    fn health_check(&self) -> Option<Readiness> {
+        let unset = HealthCheck::default();
+        let own = self.file.healthcheck.as_ref().unwrap_or(&unset);
+        let usual = self.config.healthcheck.clone().unwrap_or_default();
+        if own.disable {
+            return None;
+        }
+
+        let test = if own.test.is_empty() {
+            usual.test?
+        } else {
+            own.test.clone()
+        };
+        let command = match test.split_first()? {
+            (form, words) if form == "CMD" => words.to_vec(),
+            (form, words) if form == "CMD-SHELL" => {
+                [&["/bin/sh".to_owned(), "-c".to_owned()], words].concat()
+            }
+            _ => return None,
+        };
+
+        let time = |own: Option<GoDuration>, usual: u64, default: Duration| {
+            let given = own.map_or(Duration::from_nanos(usual), |it| it.0);
+            if given.is_zero() { default } else { given }
+        };
+        let retries = own.retries.or(Some(usual.retries)).filter(|it| *it > 0);
+        let interval = time(own.interval, usual.interval, HEALTH_INTERVAL);
+        let start_period = time(own.start_period, usual.start_period, Duration::ZERO);
+
+        Some(Readiness::Health {
+            command,
+            timeout: time(own.timeout, usual.timeout, HEALTH_TIMEOUT),
+            patience: start_period + interval * retries.unwrap_or(HEALTH_RETRIES),
+        })
+    }
+}
+
+/// The ports of `80`, `80/tcp` or `80-82/tcp`; none for another protocol.
+fn tcp_ports(text: &str) -> Vec<u16> {
+    let ports = parse_port_range(text.trim_end_matches("/tcp"));
+    ports.into_iter().flatten().collect()
+}
+
+fn parse_signal(written: &str) -> Option<i32> {
+    let upper = written.to_uppercase();
+    let name = upper.trim_start_matches("SIG");
+    if name.is_empty() {
+        return Some(Signal::SIGTERM as i32);
+    }
+
+    // systemd stops at SIGRTMIN+3.
+    if let Some(offset) = name.strip_prefix("RTMIN+") {
+        return Some(libc::SIGRTMIN() + i32::from(offset.parse::<u8>().ok()?));
+    }
+    let named = format!("SIG{name}").parse::<Signal>();
+    named.map(|signal| signal as i32).ok().or(name.parse().ok())
+}

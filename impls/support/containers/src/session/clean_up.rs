@@ -1,0 +1,80 @@
+//! Leaves only files in the folder of a run that its user can read and delete.
+
+use std::ffi::OsStr;
+use std::fs::{self, Permissions};
+use std::io::{self, Read};
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::{MetadataExt, PermissionsExt, lchown};
+use std::path::Path;
+
+use nix::unistd::setsid;
+
+use crate::layout::{SCRATCH, SHARED, SHARED_MOUNTS};
+
+/// After a SIGKILL, containers may write for a moment longer. So the work is repeated until it finds
+/// nothing, at most so many times.
+const PASSES_MAX: usize = 10;
+
+/// The janitor: reads the folders of runs until all other processes have ended, and cleans them up.
+pub fn clean_up_after_end() {
+    let _ = setsid();
+    let mut paths = Vec::new();
+    let _ = io::stdin().read_to_end(&mut paths);
+
+    for path in paths
+        .split(|byte| *byte == 0)
+        .filter(|path| !path.is_empty())
+    {
+        clean_up(Path::new(OsStr::from_bytes(path)));
+    }
+}
+
+/// Removes the files of the launchers, and gives all others to the user. Nobody could act on an error.
+pub fn clean_up(run: &Path) {
+    let _ = fs::remove_dir_all(run.join(SHARED).join(SHARED_MOUNTS));
+    for node in fs::read_dir(run.join("nodes"))
+        .into_iter()
+        .flatten()
+        .flatten()
+    {
+        let _ = fs::remove_dir_all(node.path().join(SCRATCH));
+    }
+
+    for _ in 0..PASSES_MAX {
+        if !hand_back(run) {
+            break;
+        }
+    }
+}
+
+/// Root is the user here. Returns whether any file had another owner.
+fn hand_back(run: &Path) -> bool {
+    let mut has_changed = false;
+    let mut left = vec![run.to_owned()];
+
+    while let Some(path) = left.pop() {
+        let Ok(about) = fs::symlink_metadata(&path) else {
+            continue;
+        };
+        if about.uid() != 0 {
+            has_changed |= lchown(&path, Some(0), Some(0)).is_ok();
+        }
+
+        // No program of a container keeps the right to become its owner.
+        let mode = about.mode() & 0o7777;
+        let wanted = if about.is_dir() {
+            mode | 0o700
+        } else {
+            (mode | 0o600) & 0o777
+        };
+        if mode != wanted && !about.is_symlink() {
+            let _ = fs::set_permissions(&path, Permissions::from_mode(wanted));
+        }
+
+        if about.is_dir() {
+            let entries = fs::read_dir(&path).into_iter().flatten().flatten();
+            left.extend(entries.map(|entry| entry.path()));
+        }
+    }
+    has_changed
+}
