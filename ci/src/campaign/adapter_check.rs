@@ -108,7 +108,7 @@ async fn run_steps(plan: &Plan, folder: &RunFolder, report: &mut OnStep<'_>) -> 
     };
 
     let cluster = &Arc::clone(&running.live);
-    services::report_starts(&cluster.run, report).await?;
+    services::report_starts(plan, &cluster.run, report).await?;
     report("start", describe_start(plan, &cluster.run, began).await)?;
 
     if let Some(tests) = tests {
@@ -161,7 +161,7 @@ async fn describe_start(plan: &Plan, run: &RunState, began: Instant) -> StepResu
         return StepResult::without_note(about);
     }
 
-    let tested = tested_program::find(&*run.system, &run.plans[0]).await;
+    let tested = tested_program::find(&plan.system.info, &*run.system, &run.plans[0]).await;
     StepResult {
         about: format!("{about}; program: {tested}"),
         note: find_closed_port(run, &run.plans[0]).await,

@@ -5,6 +5,7 @@
 //! |---|---|
 //! | [`start`], [`stack_start`], [`running`], [`readiness`] | a cluster from its start to its stop |
 //! | [`purpose`], [`net_choice`], [`net`], [`fd_limit`] | what it needs of this machine |
+//! | [`containers`] | the disks and the published ports of containers |
 //! | [`live`], [`lifetimes`], [`restarts`], [`restart_policy`] | its nodes, as the nemesis and the conductor control them |
 //! | [`commands`], [`maintenance`] | the commands of nodes and of an operator |
 //! | [`run_state`], [`workers`], [`probes`] | its clients: recorded operations, and others |
@@ -14,6 +15,7 @@
 
 mod client_gate;
 mod commands;
+mod containers;
 pub mod cpu;
 mod damage_reads;
 pub mod fd_limit;

@@ -13,7 +13,7 @@
 //! |---|---|
 //! | [`pressure`], [`edges`], [`load`], [`overtime`], [`minority_loss`] | the phases until everything is healed |
 //! | [`after_heal`], [`convergence`], [`final_reads`], [`settling`], [`digests`] | the phases after that |
-//! | [`own_tests`] | the user's tests, in all phases |
+//! | [`own_tests`], [`suite_pace`] | the user's tests, in all phases |
 //! | [`leaders`], [`in_doubt`], [`flood`], [`machine`] | what is watched meanwhile |
 
 mod after_heal;
@@ -31,6 +31,7 @@ mod overtime;
 pub mod own_tests;
 mod pressure;
 pub mod settling;
+mod suite_pace;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -153,13 +154,15 @@ impl<'a> Conductor<'a> {
 
     /// Returns the record, and the cluster, which is stopped unless it is to keep running.
     pub async fn finish(mut self, keeps_running: bool) -> (RunRecord, RunningCluster) {
+        let finished_jobs = self.finished_jobs();
         let machine = self.machine.finish();
         // Stopping the nodes one after the other can cause elections, which do not count.
         let leaders = self.leaders.map(leaders::finish).unwrap_or_default();
 
         let live = Arc::clone(&self.running.live);
         let run = &live.run;
-        let program = tested_program::find(&*run.system, &run.plans[0]).await;
+        let program =
+            tested_program::find(&self.plan.system.info, &*run.system, &run.plans[0]).await;
         // Nodes talk to each other while they shut down.
         let calls = live.links.observed_calls();
         if !keeps_running {
@@ -182,6 +185,7 @@ impl<'a> Conductor<'a> {
             maintenance: live.maintenance.counts(),
             restarts: self.running.restarts.events(),
             troubles: run.system.troubles(),
+            finished_jobs,
         };
         let record = RunRecord {
             schedule: self.schedule,

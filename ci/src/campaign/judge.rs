@@ -30,6 +30,7 @@ mod assertions;
 #[cfg(unix)]
 mod circumstances;
 #[cfg(unix)]
+mod containers;
 mod contract;
 #[cfg(unix)]
 mod coverage;

@@ -131,6 +131,7 @@ impl Plan {
 
     /// Refuses what the system's adapter, or this machine, cannot do.
     pub fn check_support(&self, adapter: &dyn System, schedule: &Schedule) -> anyhow::Result<()> {
+        support::check_use(&self.system, &self.load)?;
         let kinds = self.faults.requested_kinds(schedule);
         support::check_faults(&self.system.info, adapter, &kinds)?;
         support::check_load(adapter, &self.load)?;

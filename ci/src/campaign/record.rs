@@ -31,6 +31,8 @@ pub mod timeline;
 pub mod untested;
 pub mod uptime;
 
+use std::collections::BTreeSet;
+
 use tribunal_adapter::DetectionBound;
 use tribunal_nemesis::Node;
 use tribunal_nemesis::mechanisms::ObservedCalls;
@@ -87,6 +89,8 @@ pub struct NodeRecord {
     pub restarts: Vec<ExitEvent>,
     /// The problems of the adapter, such as a driver that had to be restarted.
     pub troubles: Vec<String>,
+    /// The services whose containers have exited with 0 before they ever served.
+    pub finished_jobs: BTreeSet<String>,
 }
 
 impl NodeRecord {

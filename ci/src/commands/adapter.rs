@@ -10,6 +10,7 @@ use tribunal_adapter::shipped;
 use tribunal_adapter::skeleton::{self, Language};
 
 use super::campaigns;
+use crate::campaign::SettingArg;
 use crate::campaign::plan::fault_flags::FaultsArg;
 use crate::campaign::plan::node_counts::NodesArg;
 use crate::campaign::{NetKind, UserOptions};
@@ -19,6 +20,7 @@ use crate::systems::maelstrom;
 use crate::terminal::exit::{Conclusion, usage};
 use crate::terminal::output::{self, OutputFormat, shell_path};
 use crate::terminal::units::one_of;
+use tribunal_containers::stack::compose_file_in;
 
 /// `tribunal adapter`.
 #[derive(Args, Debug)]
@@ -49,7 +51,7 @@ enum AdapterCommand {
     },
     /// Check a system step by step: start it, try every operation, pause, kill and stop nodes
     Check {
-        /// Its system.toml, or the folder that contains it
+        /// Its system.toml or Compose file, or the folder that contains it
         file: PathBuf,
         /// Number of nodes; for some services: app=3,etcd=5 [default: as in the file]
         #[arg(long, short = 'n', value_name = "N")]
@@ -57,6 +59,12 @@ enum AdapterCommand {
         /// Links between nodes: switch, proxy or auto [default: auto]
         #[arg(long, value_name = "KIND")]
         net: Option<NetKind>,
+        /// Change a setting of the system, or a variable of a Compose file
+        #[arg(long, value_name = "NAME=VALUE")]
+        set: Vec<SettingArg>,
+        /// Leave these services of a Compose file out
+        #[arg(long, value_name = "SERVICES", value_delimiter = ',')]
+        without: Vec<String>,
     },
 }
 
@@ -79,8 +87,14 @@ pub fn run(args: AdapterArgs, format: OutputFormat) -> anyhow::Result<Conclusion
             model,
             from: None,
         } => create(&folder, driver, model, format),
-        AdapterCommand::Check { file, nodes, net } => {
-            let file = match file.is_dir() {
+        AdapterCommand::Check {
+            file,
+            nodes,
+            net,
+            set,
+            without,
+        } => {
+            let file = match file.is_dir() && compose_file_in(&file).is_none() {
                 true => file.join(tribunal_adapter::manifest::FILE),
                 false => file,
             };
@@ -94,6 +108,8 @@ pub fn run(args: AdapterArgs, format: OutputFormat) -> anyhow::Result<Conclusion
                 faults: Some(FaultsArg::NONE),
                 nodes,
                 net,
+                set,
+                without,
                 ..UserOptions::default()
             };
             campaigns::check_adapter(&options, format)

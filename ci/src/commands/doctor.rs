@@ -3,6 +3,7 @@
 use std::time::Instant;
 
 use serde::Serialize;
+use tribunal_containers::tools::{self, ComposeProgram};
 use tribunal_nemesis::FaultScope;
 use tribunal_nemesis::netns::{self, Kind};
 
@@ -15,6 +16,7 @@ const PROXY: &str = "--net proxy: nodes reach each other through proxies";
 const CLOCK: &str = "--faults clock: every node gets a clock of its own";
 const DISK: &str =
     "--faults power-loss,disk-error,slow-disk,full-disk: syncs and writes fail or take long";
+const COMPOSE: &str = "run compose.yaml: the services of a Compose file run as nodes";
 
 #[derive(Serialize)]
 struct Diagnostic {
@@ -35,6 +37,7 @@ pub fn run(format: OutputFormat) -> anyhow::Result<Conclusion> {
         diagnostic("proxy", PROXY, platform),
         diagnostic("clock", CLOCK, FaultScope::Clocks.lacking(&[])),
         diagnostic("disk", DISK, FaultScope::Disks.lacking(&[])),
+        diagnostic("compose", COMPOSE, lacking_for_compose()),
     ];
     items.extend(probe_addresses().into_iter().chain(probe_user()));
     let shown = |item: &Diagnostic| {
@@ -57,6 +60,19 @@ fn probe_switch() -> Diagnostic {
             ..diagnostic("switch", what, Some(obstacle.to_string()))
         },
     }
+}
+
+/// All that is missing, each with its remedy.
+fn lacking_for_compose() -> Option<String> {
+    let missing = [
+        tools::check_docker().err(),
+        ComposeProgram::find().err(),
+        tools::find_runtime().err(),
+        tribunal_containers::lacking_ids(),
+        netns::probe().err().map(|_| "it needs a switch".to_owned()),
+    ];
+    let missing: Vec<String> = missing.into_iter().flatten().collect();
+    Some(missing.join("\n            ")).filter(|text| !text.is_empty())
 }
 
 fn diagnostic(name: &'static str, what: &str, lacking: Option<String>) -> Diagnostic {

@@ -28,7 +28,15 @@ const GROUPS: [(&str, &[&str]); 5] = [
     ("Run it in CI", &["suite", "soak", "merge"]),
     (
         "Other commands",
-        &["list", "doctor", "findings", "files", "completions", "man"],
+        &[
+            "list",
+            "doctor",
+            "images",
+            "findings",
+            "files",
+            "completions",
+            "man",
+        ],
     ),
 ];
 
@@ -36,7 +44,7 @@ const SHORT_RUN_HELP: &str = "\
 {about-with-newline}
 {usage-heading} {usage}
 
-  SYSTEM   A name from `tribunal list systems`, or a folder with a system.toml
+  SYSTEM   A name from `tribunal list systems`, a system.toml, or a compose.yaml
   COMMAND  Your own test, which runs again and again under faults
 
   -n, --nodes <N>         Number of nodes in the cluster

@@ -28,6 +28,7 @@ mod findings;
 #[cfg(test)]
 mod flag_tests;
 mod help;
+mod images;
 mod input;
 mod list;
 mod maelstrom;
@@ -122,6 +123,8 @@ enum CliCommand {
     Findings(findings::FindingsArgs),
     /// Copy files to and from a cluster of the file system `files`
     Files(files::FilesArgs),
+    /// Show or empty the cache of images for Compose files
+    Images(images::ImagesArgs),
     /// Show which faults and networks work on this machine
     Doctor,
     /// Print the completions for a shell
@@ -141,6 +144,14 @@ enum CliCommand {
 
 /// Runs a command line, and returns the exit code.
 pub fn main(words: &[OsString]) -> u8 {
+    // Probes start this many times a second, so it comes before the parser of flags.
+    if words
+        .get(1)
+        .is_some_and(|word| word == tribunal_containers::HELPER_COMMAND)
+    {
+        return tribunal_containers::run_helper(&words[2..]);
+    }
+
     let command = words.get(command_index(words));
     let command = command.map(|word| word.to_string_lossy().into_owned());
     let command = command.unwrap_or_default();
@@ -272,6 +283,7 @@ impl Cli {
             CliCommand::Merge(args) => merge::run(&args, self.format),
             CliCommand::Completions(args) => shell::completions(&args, Cli::command(), self.format),
             CliCommand::Man(args) => shell::man(&args, Cli::command(), self.format),
+            CliCommand::Images(args) => images::run(&args, self.format),
             CliCommand::Doctor => doctor::run(self.format),
             CliCommand::Node(_) | CliCommand::Driver { .. } => unreachable!("`main` ran them"),
         }

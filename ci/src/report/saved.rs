@@ -23,8 +23,15 @@ use super::phase::Phase;
 use super::run::Leadership;
 use super::saved_path::SavedProperty;
 use super::stack::ServiceReport;
+use super::tested_program::TestedImage;
 use super::witness::WitnessFields;
 use crate::terminal::exit::Conclusion;
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct SavedProgram {
+    pub images: Vec<TestedImage>,
+}
 
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
@@ -49,6 +56,8 @@ pub struct SavedReport {
     pub nodes: Option<u64>,
     #[serde(deserialize_with = "or_default")]
     pub hosts: Hosts,
+    #[serde(deserialize_with = "or_default")]
+    pub program: SavedProgram,
     #[serde(deserialize_with = "or_default")]
     pub services: Vec<ServiceReport>,
     #[serde(deserialize_with = "or_default")]

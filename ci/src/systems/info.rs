@@ -7,13 +7,14 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anyhow::Context;
-use tribunal_adapter::manifest_schema::{FaultTable, NodeCounts, Program};
+use tribunal_adapter::manifest_schema::{ComposeKeys, FaultTable, NodeCounts, Program};
 use tribunal_adapter::service::{Placement, Service};
 use tribunal_adapter::settings::Settings;
 use tribunal_adapter::stack::{Duty, Stack, StackService};
 use tribunal_adapter::{
     Capability, Contract, Manifest, ManifestSystem, System, manifest, toml_fields,
 };
+use tribunal_containers::stack::{ContainerService, ContainerStack};
 use tribunal_machine::NodeId;
 use tribunal_machine::bugs::Bug;
 use tribunal_nemesis::{CrashChoice, FaultKind, OwnFault};
@@ -21,7 +22,7 @@ use tribunal_runtime::systems::{BuiltIn, LocalSystem, Tuning};
 
 use super::conventions::Conventions;
 use super::lookup::{self, faults_named};
-use super::{find_entry, find_server, is_manifest, maelstrom, model};
+use super::{compose, find_entry, find_server, is_manifest, maelstrom, model};
 use crate::program;
 use crate::terminal::exit::usage;
 use crate::terminal::output::{joined, shell_path};
@@ -50,6 +51,8 @@ pub struct SystemInfo {
     pub contract: Contract,
     pub conventions: Conventions,
     pub source: SystemSource,
+    /// The services of its Compose file, if it has one.
+    pub containers: Option<Arc<ContainerStack>>,
     /// Set if this describes only the service with that name.
     only_service: Option<String>,
 }
@@ -69,17 +72,28 @@ impl PartialEq for SystemInfo {
 
 /// Finds a system by its name, or by the path of its manifest.
 pub fn find(system: &str) -> anyhow::Result<SystemInfo> {
-    find_with(system, &Settings::new())
+    find_with(system, &Settings::new(), &[])
 }
 
-/// Like [`find`], with chosen settings. Built-in systems check theirs later.
-pub fn find_with(system: &str, chosen: &Settings) -> anyhow::Result<SystemInfo> {
+/// Like [`find`], with chosen settings, and without some services of a Compose file. Built-in systems
+/// check their settings later.
+pub fn find_with(
+    system: &str,
+    chosen: &Settings,
+    without: &[String],
+) -> anyhow::Result<SystemInfo> {
     let path = Path::new(system);
     let shipped = Manifest::shipped_with(system, chosen);
     let is_ours = program::has_server(system);
     // A folder without a manifest is read too, for an error that names the missing file.
     let is_place = path.join(manifest::FILE).is_file() || path.is_dir() && shipped.is_none();
     if Manifest::is_file(system) || !is_ours && is_place {
+        if let Some(composed) = compose::read(path, chosen, without)? {
+            return Ok(SystemInfo {
+                containers: Some(composed.containers),
+                ..from_manifest(composed.manifest, chosen)?
+            });
+        }
         return match Manifest::read_with(path, chosen) {
             Ok(manifest) => from_manifest(manifest, chosen),
             Err(_) if is_other_file(path) => Err(no_manifest_error(path)),
@@ -154,6 +168,7 @@ fn from_manifest(manifest: Manifest, chosen: &Settings) -> anyhow::Result<System
         contract: whole,
         conventions,
         source: SystemSource::File(Arc::new(manifest)),
+        containers: None,
         only_service: None,
     })
 }
@@ -295,6 +310,19 @@ pub fn declare_faults<'a>(words: impl IntoIterator<Item = &'a OsStr>) {
         };
         if let Ok(manifest) = Manifest::read(&system) {
             let _ = own_faults(&manifest);
+        } else {
+            declare_faults_of_containers(&system);
+        }
+    }
+}
+
+/// Reads only the manifest, because the variables for its Compose file are not known yet.
+fn declare_faults_of_containers(system: &Path) {
+    let text =
+        fs::read_to_string(system).or_else(|_| fs::read_to_string(system.join(manifest::FILE)));
+    if let Ok(Some(keys)) = ComposeKeys::read(&text.unwrap_or_default()) {
+        for name in &keys.faults {
+            OwnFault::declare(name);
         }
     }
 }
@@ -356,6 +384,7 @@ impl SystemInfo {
             contract: Contract::default(),
             conventions: Conventions::default(),
             source: SystemSource::BuiltIn(server),
+            containers: None,
             only_service: None,
         }
     }
@@ -415,8 +444,37 @@ impl SystemInfo {
         let Some(manifest) = self.manifest() else {
             return Vec::new();
         };
-        let services = self.services();
-        services.flat_map(|it| manifest.program_files(it)).collect()
+        let files_of = |service: Service<'_>| match self.container_of(service.name) {
+            Some(container) => container.process.programs.clone(),
+            None => manifest.program_files(service),
+        };
+        self.services().flat_map(files_of).collect()
+    }
+
+    /// The containers of the service with this name, if it has any.
+    pub fn container_of(&self, service: Option<&str>) -> Option<&ContainerService> {
+        self.containers.as_ref()?.service(service?)
+    }
+
+    /// Whether an image of it has test templates for Antithesis.
+    pub fn has_templates(&self) -> bool {
+        self.containers
+            .as_ref()
+            .is_some_and(|it| it.has_templates())
+    }
+
+    /// Why this machine cannot inject a kind of fault into the one service that this describes.
+    pub fn find_obstacle(&self, kind: FaultKind) -> Option<String> {
+        #[cfg(unix)]
+        if kind == FaultKind::Clock
+            && let Some(container) = self.container_of(self.only_service.as_deref())
+            && let Some(why) = container
+                .image
+                .why_no_preload(tribunal_nemesis::clock::library())
+        {
+            return Some(why);
+        }
+        kind.lacking(&self.program_files())
     }
 
     /// The service to which clients send their requests, if it has a manifest.

@@ -4,9 +4,11 @@
 //! | module | holds |
 //! |---|---|
 //! | [`info`] | the description of a system that a campaign works with |
+//! | [`compose`] | systems that a Compose file describes |
 //! | [`conventions`], [`maelstrom`] | the ways in which a campaign treats a system differently |
 //! | [`lookup`] | names that the user typed, and suggestions for unknown ones |
 
+mod compose;
 mod conventions;
 mod info;
 pub mod lookup;

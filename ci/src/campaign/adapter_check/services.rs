@@ -16,7 +16,11 @@ use crate::terminal::exit::usage;
 use crate::terminal::units::{HumanTime, plural};
 
 /// Reports a step for each service. The start has already printed how long each one took.
-pub async fn report_starts(run: &RunState, report: &mut OnStep<'_>) -> anyhow::Result<()> {
+pub async fn report_starts(
+    plan: &Plan,
+    run: &RunState,
+    report: &mut OnStep<'_>,
+) -> anyhow::Result<()> {
     let services = run.system.stack().map_or(&[][..], |it| it.services());
 
     for service in services {
@@ -29,7 +33,8 @@ pub async fn report_starts(run: &RunState, report: &mut OnStep<'_>) -> anyhow::R
 
         let first = &run.plans[usize::from(*service.nodes().start()) - 1];
         let nodes = plural(service.count, "node");
-        let program = tested_program::find(&*run.system, first).await;
+        let program =
+            tested_program::find(&plan.system.info.of_service(service), &*run.system, first).await;
         let result = StepResult {
             about: format!("{name}: {nodes} ready; program: {program}"),
             note: find_closed_port(run, first).await,

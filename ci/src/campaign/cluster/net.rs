@@ -19,6 +19,7 @@ use tribunal_nemesis::netns::is_inside;
 use tribunal_nemesis::ports::{self, PortLease};
 use tribunal_nemesis::{Network, Node, host_names, node_name};
 
+use super::containers::RunContainers;
 use super::purpose::Purpose;
 use crate::campaign::folder::{RunFolder, trace_of};
 use crate::campaign::plan::system::SystemPlan;
@@ -27,7 +28,8 @@ use crate::report::files::JOURNAL;
 use crate::terminal::exit::usage;
 
 /// Lets the names of the nodes resolve, if this thread has its own mounts.
-pub fn publish_names(plan: &Plan, purpose: Purpose, nodes: &[NodePlan]) -> anyhow::Result<()> {
+pub fn publish_names(plan: &Plan, purpose: Purpose, network: &RunNetwork) -> anyhow::Result<()> {
+    let nodes = &network.plans;
     let info = &plan.system.info;
     let (Some(manifest), false) = (info.manifest(), info.is_remote()) else {
         return Ok(());
@@ -37,6 +39,10 @@ pub fn publish_names(plan: &Plan, purpose: Purpose, nodes: &[NodePlan]) -> anyho
         let mut names = vec![service.nodes.host(node.node), node_name(node.node)];
         // So the name of a service has the addresses of all its nodes.
         names.extend(service.name.map(str::to_owned));
+        if let Some(containers) = &network.containers {
+            names.clone_from(&containers.layout.host_names[usize::from(node.node) - 1]);
+            names.retain(|name| name != "localhost");
+        }
         names.dedup();
         (node.client_listen.ip(), names)
     };
@@ -64,6 +70,7 @@ pub struct RunNetwork {
     pub links: Box<dyn Network>,
     /// The network namespace of each node, if it has its own.
     pub namespaces: BTreeMap<Node, Arc<OwnedFd>>,
+    pub containers: Option<RunContainers>,
     /// Reserves the addresses for this run until it is dropped.
     pub leases: Box<dyn Any + Send + Sync>,
 }
@@ -74,6 +81,7 @@ impl RunNetwork {
             plans,
             links: Box::new(links),
             namespaces: BTreeMap::new(),
+            containers: None,
             leases: Box::new(leases),
         }
     }

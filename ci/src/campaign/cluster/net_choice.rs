@@ -1,6 +1,7 @@
 //! Decides how the nodes of a run are linked: by a switch, a router or proxies.
 
 use anyhow::Context;
+use tribunal_containers::Session;
 use tribunal_nemesis::netns::{self, is_inside};
 use tribunal_nemesis::schedule::Schedule;
 use tribunal_nemesis::{Cut, loopback};
@@ -8,6 +9,7 @@ use tribunal_nemesis::{Cut, loopback};
 use crate::campaign::plan::faults::is_beyond_routers;
 use crate::campaign::plan::system::SystemPlan;
 use crate::campaign::{NetKind, Plan};
+use crate::terminal::exit::usage;
 
 /// Returns the plan with the network that its run will have. If that needs a network namespace, runs
 /// this program again inside one, and exits with its result.
@@ -132,8 +134,7 @@ fn try_switch(
     }
 
     let Err(obstacle) = netns::probe() else {
-        let arguments = std::env::args_os().skip(1).collect();
-        std::process::exit(netns::run_again(arguments).context("run in a network of its own")?)
+        std::process::exit(run_again(system)?)
     };
     let hint = obstacle.hint();
     if is_needed {
@@ -145,4 +146,19 @@ fn try_switch(
          addresses; a network of their own is not possible here: {obstacle}; try: {hint}"
     );
     Ok(NetKind::Proxy)
+}
+
+/// Runs this program again in its own namespaces, and returns its exit code.
+fn run_again(system: &SystemPlan) -> anyhow::Result<i32> {
+    let mut session = None;
+    if system.info.containers.is_some() {
+        session = Some(Session::enter().map_err(usage)?);
+    }
+
+    let arguments = std::env::args_os().skip(1).collect();
+    let code = netns::run_again(arguments).context("run in a network of its own")?;
+    if let Some(session) = session {
+        session.end();
+    }
+    Ok(code)
 }

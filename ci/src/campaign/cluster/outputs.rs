@@ -221,6 +221,11 @@ impl OutputWatch {
         }
     }
 
+    /// Whether a program has reported `setup_complete`.
+    pub fn is_set_up(&self) -> bool {
+        self.shared.findings.lock().is_set_up
+    }
+
     pub fn has_violation(&self) -> bool {
         !self.shared.findings.lock().failures().is_empty()
     }

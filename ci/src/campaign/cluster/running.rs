@@ -28,7 +28,7 @@ pub struct RunningCluster {
     pub cpu_before: [f64; 2],
     /// How long each of several services took to become ready.
     pub start_times: BTreeMap<String, Duration>,
-    /// Reserves the addresses of the nodes.
+    /// Reserves the addresses of the nodes, and has the disks of containers.
     pub(super) _leases: Box<dyn Any + Send + Sync>,
 }
 

@@ -8,6 +8,8 @@ use tokio::time::{Instant, sleep, timeout};
 use tribunal_adapter::log_tail::log_tail;
 use tribunal_adapter::stack::{Duty, Stack, StackService};
 use tribunal_adapter::{NodePlan, System};
+use tribunal_containers::START_FAILURE;
+use tribunal_containers::stack::Condition;
 use tribunal_nemesis::process::{Exit, ExitEvent, NodeCommand, NodeSetup, Supervisor};
 use tribunal_nemesis::{Node, Processes, node_name};
 
@@ -25,6 +27,11 @@ const WAIT_NOTICE: Duration = Duration::from_secs(4);
 
 /// The pause before a node that has ended during the start is started again.
 const RESTART_DELAY: Duration = Duration::from_millis(200);
+
+/// With `service_started`, a container waits this long for another one to be ready. Docker does not
+/// wait, and is so slow that many files work all the same. But the other one may need this one first,
+/// as the members of a cluster do.
+const HEAD_START: Duration = Duration::from_secs(3);
 
 const LOG_LINES: usize = 8;
 
@@ -62,8 +69,12 @@ impl<'a> StackStart<'a> {
         let mut ready = BTreeMap::new();
 
         while !waiting.is_empty() || !starting.is_empty() {
-            let can_start =
-                |it: &mut &StackService| it.depends_on.iter().all(|name| ready.contains_key(name));
+            let can_start = |service: &mut &StackService| {
+                let is_met = |name: &String| {
+                    ready.contains_key(name) || self.is_started_for(service, name, &starting)
+                };
+                service.depends_on.iter().all(is_met)
+            };
             let mut due: Vec<&StackService> = waiting.extract_if(.., can_start).collect();
 
             // What runs once may need a service that it does not name.
@@ -93,6 +104,19 @@ impl<'a> StackStart<'a> {
             }
         }
         Ok(ready)
+    }
+
+    /// Whether a container waits only for the start of another one, and has given it enough time.
+    fn is_started_for(
+        &self,
+        service: &StackService,
+        needed: &str,
+        starting: &[StartingService<'_>],
+    ) -> bool {
+        let container = self.info.container_of(Some(&service.name));
+        let condition = container.and_then(|it| it.depends_on.get(needed));
+        let mut others = starting.iter().filter(|it| it.service.name == needed);
+        condition == Some(&Condition::Started) && others.any(|it| it.began.elapsed() >= HEAD_START)
     }
 
     fn plan(&self, node: Node) -> &NodePlan {
@@ -219,13 +243,22 @@ impl<'a> StackStart<'a> {
     /// Starts a node again that has ended, if its service allows that.
     async fn restart(&self, event: &ExitEvent) -> Result<(), String> {
         let (node, exit) = (event.node, event.exit);
+        let service = self.stack.service_of(node).map(|it| it.name.as_str());
+        let is_container = self.info.container_of(service).is_some();
+        if is_container && exit == Exit::Code(START_FAILURE.into()) {
+            return Err(self.with_log_tail(node, &format!("{} cannot start", node_name(node))));
+        }
+
         if RestartPolicy::of(self.info, node).is_some_and(|it| it.covers(exit)) {
             sleep(RESTART_DELAY).await;
             let restarted = Processes::restart(self.supervisor, node).await;
             return restarted.map(drop).map_err(|error| error.to_string());
         }
 
-        let remedy = if exit == Exit::Code(0) {
+        let remedy = if is_container {
+            "if it needs another service, let it wait with `depends_on` and `condition: \
+             service_healthy`, or give it `restart: on-failure`"
+        } else if exit == Exit::Code(0) {
             "if it is meant to end, set `once = true`"
         } else {
             "if it needs another service, name that in `depends-on`"

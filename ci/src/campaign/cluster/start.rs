@@ -63,7 +63,8 @@ impl ClusterStart<'_> {
         let (began, cpu_before) = (Instant::now(), cpu::seconds_used());
 
         let network = net::set_up(&*system, &NodeLayout::new(plan, self.purpose, folder)).await?;
-        net::publish_names(plan, self.purpose, &network.plans)?;
+        net::publish_names(plan, self.purpose, &network)?;
+        self.check_shared_volumes(&network)?;
         let outputs = OutputWatch::start(&plan.system.info, self.purpose, &*system, &network.plans);
         let outputs = outputs.context("watch the output of the nodes")?;
 
@@ -103,7 +104,7 @@ impl ClusterStart<'_> {
             began,
             start_times: started.times,
             cpu_before,
-            _leases: network.leases,
+            _leases: Box::new((network.leases, network.containers)),
         })
     }
 
@@ -164,6 +165,21 @@ impl ClusterStart<'_> {
             exits,
             times,
         })
+    }
+
+    /// `crashes` takes every disk back to the moment of a crash, and such a volume is on none.
+    fn check_shared_volumes(&self, network: &RunNetwork) -> anyhow::Result<()> {
+        let mut volumes = network
+            .containers
+            .iter()
+            .flat_map(|it| &it.layout.written_shared_volumes);
+        match volumes.next() {
+            Some(name) if self.purpose.records_calls() => Err(self.refusal(&format!(
+                "several containers mount the volume {name}, so `crashes` cannot take it back to a \
+                 crash; leave all but one of them out with --without, or use `run`"
+            ))),
+            _ => Ok(()),
+        }
     }
 
     fn refusal(&self, why: &str) -> anyhow::Error {

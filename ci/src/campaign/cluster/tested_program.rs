@@ -5,11 +5,26 @@ use std::time::UNIX_EPOCH;
 
 use tribunal_runtime::adapter::{NodePlan, System};
 
-use crate::report::tested_program::TestedProgram;
+use crate::report::tested_program::{TestedImage, TestedProgram};
+use crate::systems::SystemInfo;
 use crate::terminal::units::format_utc;
 
 /// Asks for the program of a node. Nodes that run elsewhere must still be up.
-pub async fn find(system: &dyn System, plan: &NodePlan) -> TestedProgram {
+pub async fn find(described: &SystemInfo, system: &dyn System, plan: &NodePlan) -> TestedProgram {
+    let containers = described
+        .services()
+        .filter_map(|it| described.container_of(it.name));
+    let images: Vec<TestedImage> = containers.map(TestedImage::of).collect();
+    if !images.is_empty() {
+        return TestedProgram {
+            path: described.file().map(Path::to_owned),
+            version: None,
+            modified: None,
+            reason: None,
+            images,
+        };
+    }
+
     let info = system.program_info(plan).await;
     let version = match (info.version, system.described_in()) {
         (Some(version), _) => version,
@@ -27,6 +42,7 @@ pub async fn find(system: &dyn System, plan: &NodePlan) -> TestedProgram {
         path: info.path,
         version: version.clone().ok(),
         reason: version.err(),
+        images: Vec::new(),
     }
 }
 

@@ -2,10 +2,14 @@
 
 use std::collections::BTreeSet;
 use std::fs;
+use std::path::Path;
 use std::time::Duration;
 
 use tokio::time::sleep;
 use tribunal_adapter::NodePlan;
+use tribunal_adapter::stack::Stack;
+use tribunal_containers::layout::has_finished;
+use tribunal_nemesis::Node;
 
 use super::Conductor;
 use crate::campaign::cluster::workers::{LoadPace, Workers};
@@ -36,6 +40,7 @@ impl Conductor<'_> {
             calls: calls.map(|it| (it.link.from, it.link.to)).collect(),
             times: self.running.start_times.clone(),
             with_files: self.services_with_files(),
+            finished: self.finished_jobs(),
         });
         self.schedule = self.plan.load_schedule()?;
         self.folder.save_plan(&self.plan, &self.schedule)?;
@@ -47,12 +52,30 @@ impl Conductor<'_> {
 
     fn services_with_files(&self) -> BTreeSet<String> {
         let run = &self.running.live.run;
-        let has_files = |plan: &&NodePlan| {
-            fs::read_dir(&plan.data).is_ok_and(|mut entries| entries.next().is_some())
+        let has_files = |plan: &&NodePlan| match self.plan.system.info.containers {
+            // A container always has folders, and empty files for its mounts.
+            Some(_) => has_data(&plan.data),
+            None => fs::read_dir(&plan.data).is_ok_and(|mut entries| entries.next().is_some()),
         };
         let plans = run.plans.iter().filter(has_files);
         let services = plans.filter_map(|plan| run.system.stack()?.service_of(plan.node));
         services.map(|service| service.name.clone()).collect()
+    }
+
+    /// The services whose containers have all turned out to be jobs, and are done.
+    pub(super) fn finished_jobs(&self) -> BTreeSet<String> {
+        let plans = &self.running.live.run.plans;
+        let is_done = |node: Node| has_finished(&plans[usize::from(node) - 1].data);
+
+        let services = self
+            .plan
+            .system
+            .info
+            .stack()
+            .into_iter()
+            .flat_map(Stack::lasting_services);
+        let finished = services.filter(|service| service.nodes().all(is_done));
+        finished.map(|service| service.name.clone()).collect()
     }
 
     async fn warm_up(&self) -> anyhow::Result<()> {
@@ -80,4 +103,17 @@ impl Conductor<'_> {
         let faults = plural(self.schedule.faults.len() as u64, "fault");
         format!("{seen}; {faults} in {}", self.plan.time.length)
     }
+}
+
+/// Whether a file at or below a path is not empty.
+fn has_data(path: &Path) -> bool {
+    let Ok(about) = fs::symlink_metadata(path) else {
+        return false;
+    };
+    if !about.is_dir() {
+        return about.is_file() && about.len() > 0;
+    }
+
+    let mut entries = fs::read_dir(path).into_iter().flatten().flatten();
+    entries.any(|entry| has_data(&entry.path()))
 }

@@ -8,11 +8,10 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tribunal_adapter::{System, command};
 use tribunal_nemesis::nemesis::Limits;
-use tribunal_nemesis::schedule::{FaultWindow, Schedule};
 use tribunal_nemesis::{BoxFuture, Cluster, Nemesis, Notice};
 
 use super::overtime::RunningLoad;
-use super::{Conductor, flood, in_doubt, leaders, minority_loss, pressure};
+use super::{Conductor, flood, in_doubt, leaders, minority_loss, pressure, suite_pace};
 use crate::campaign::cluster::live::LiveCluster;
 use crate::campaign::cluster::workers::{LoadPace, Workers, join_all};
 use crate::report::phase::Phase;
@@ -28,6 +27,8 @@ struct LoadTasks {
     /// The user's tests.
     drivers: JoinSet<anyhow::Result<()>>,
     nemesis: Nemesis,
+    /// Carries out the schedule at the pace of a test suite, if it must. See [`suite_pace::carry_out`].
+    pace: JoinSet<bool>,
     /// The errors from recording the notices of the nemesis.
     errors: mpsc::UnboundedReceiver<anyhow::Error>,
 }
@@ -87,13 +88,34 @@ impl Conductor<'_> {
             Some(tests) => tests.spawn_drivers(!self.schedule.faults.is_empty()),
             None => JoinSet::new(),
         };
-        let (nemesis, errors) = spawn_nemesis(live, &self.schedule, self.plan.fault_window());
+        let (nemesis, errors) = create_nemesis(live);
         LoadTasks {
             workers,
             drivers,
+            pace: self.spawn_schedule(&nemesis),
             nemesis,
             errors,
         }
+    }
+
+    /// The set is empty unless the faults wait for a test suite.
+    fn spawn_schedule(&self, nemesis: &Nemesis) -> JoinSet<bool> {
+        let (nemesis, schedule, window) = (
+            nemesis.clone(),
+            self.schedule.clone(),
+            self.plan.fault_window(),
+        );
+        let mut pace = JoinSet::new();
+
+        if let Some(tests) = self.tests.clone().filter(|it| it.shows_recovery_only()) {
+            let carry_out =
+                async move { suite_pace::carry_out(&nemesis, &schedule, window, &tests).await };
+            pace.spawn(Box::pin(carry_out) as BoxFuture<'static, bool>);
+        } else {
+            let carry_out = async move { nemesis.run_within(&schedule, window).await };
+            tokio::spawn(Box::pin(carry_out) as BoxFuture<'static, ()>);
+        }
+        pace
     }
 
     /// Waits until the load has tested enough, or something ends it early.
@@ -118,7 +140,7 @@ impl Conductor<'_> {
         };
 
         tokio::select! {
-            uptime = load.await_end() => course.uptime = Some(uptime?),
+            uptime = load.await_end(&mut tasks.pace) => course.uptime = Some(uptime?),
             () = live.maintenance.run_during_load() => unreachable!("it never ends"),
 
             // The run ends early.
@@ -154,6 +176,7 @@ impl Conductor<'_> {
         interrupt: &mut Interrupt,
     ) -> anyhow::Result<()> {
         self.running.live.maintenance.stop();
+        tasks.pace.abort_all();
         tasks.workers.stop();
         if let Some(tests) = &self.tests {
             tests.end_load();
@@ -217,12 +240,8 @@ impl Conductor<'_> {
     }
 }
 
-/// Starts the nemesis. The receiver gets errors from recording its notices.
-fn spawn_nemesis(
-    cluster: &Arc<LiveCluster>,
-    schedule: &Schedule,
-    window: FaultWindow,
-) -> (Nemesis, mpsc::UnboundedReceiver<anyhow::Error>) {
+/// The receiver gets errors from recording the notices of the nemesis.
+fn create_nemesis(cluster: &Arc<LiveCluster>) -> (Nemesis, mpsc::UnboundedReceiver<anyhow::Error>) {
     let (errors, receiver) = mpsc::unbounded_channel();
     let recording = Arc::clone(&cluster.run);
     let sink = move |notice: Notice| {
@@ -237,11 +256,6 @@ fn spawn_nemesis(
     let limits = nemesis_limits(&*run.system);
     let nemesis = Nemesis::with_limits(target, run.recorder.started(), sink, limits);
     run.outputs.control_faults(nemesis.gate());
-
-    let (carrying, schedule) = (nemesis.clone(), schedule.clone());
-    let carry_out: BoxFuture<'static, ()> =
-        Box::pin(async move { carrying.run_within(&schedule, window).await });
-    tokio::spawn(carry_out);
     (nemesis, receiver)
 }
 

@@ -4,7 +4,8 @@
 use std::time::Duration;
 
 use tokio::sync::mpsc::UnboundedReceiver;
-use tokio::time::{Instant, sleep};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep, sleep_until};
 use tribunal_nemesis::process::ExitEvent;
 use tribunal_nemesis::schedule::{Schedule, ScheduledFault};
 use tribunal_nemesis::{FaultReport, Nemesis};
@@ -48,9 +49,15 @@ pub struct RunningLoad<'a> {
 impl RunningLoad<'_> {
     /// Waits until the load's time is up, and then until the run has tested enough or more time does
     /// not help. Added faults become part of the run's plan.
-    pub async fn await_end(&mut self) -> anyhow::Result<LoadUptime> {
-        let planned_end = self.began + self.plan.time.length.0;
-        sleep(self.plan.time.length.0).await;
+    ///
+    /// `pace` may have a task that delays the schedule, and says whether the load is to go on.
+    pub async fn await_end(&mut self, pace: &mut JoinSet<bool>) -> anyhow::Result<LoadUptime> {
+        if pace.join_next().await.transpose()? == Some(false) {
+            return Ok(self.uptime());
+        }
+
+        let planned_end = Instant::now().max(self.began + self.plan.time.length.0);
+        sleep_until(planned_end).await;
 
         while self.lacks_effect() && planned_end.elapsed() < OVERTIME {
             sleep(POLL_INTERVAL).await;

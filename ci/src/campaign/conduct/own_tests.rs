@@ -7,6 +7,7 @@
 //! ```
 
 mod execution;
+mod setup_signal;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -45,6 +46,8 @@ const RECOVERY_LIMIT: Duration = Duration::from_secs(30);
 /// The pause after an execution that did not pass. A command may fail within a millisecond.
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
 pub struct OwnTests {
     executor: Executor,
     run: Arc<RunState>,
@@ -54,6 +57,7 @@ pub struct OwnTests {
     /// A serial driver holds it alone.
     turn: RwLock<()>,
     needs_host_names: bool,
+    awaits_setup_signal: bool,
     after_heal: Mutex<AfterHeal>,
 }
 
@@ -69,6 +73,7 @@ impl OwnTests {
             interval: Duration::from_secs_f64(interval),
             turn: RwLock::default(),
             needs_host_names: plan.needs_host_names(),
+            awaits_setup_signal: plan.system.info.has_templates(),
             after_heal: Mutex::default(),
         }))
     }
@@ -80,6 +85,10 @@ impl OwnTests {
     /// Runs the tests once without faults. An error is the user's: a test that fails now says nothing
     /// about faults. If a node has ended meanwhile, the error says so.
     pub async fn try_on(self: &Arc<Self>, running: &mut RunningCluster) -> anyhow::Result<()> {
+        if self.awaits_setup_signal {
+            setup_signal::wait(running).await?;
+        }
+
         let Err(error) = self.try_without_faults().await else {
             return Ok(());
         };
@@ -230,6 +239,36 @@ impl OwnTests {
         Ok(())
     }
 
+    pub fn shows_recovery_only(&self) -> bool {
+        self.plan().shows_recovery_only
+    }
+
+    /// The time of the last execution without faults. Whole seconds keep runs with one seed similar.
+    pub fn suite_time(&self) -> Duration {
+        let executions = self.executor.executions();
+        let last = executions.iter().rfind(|it| it.stage == TestStage::Trial);
+        Duration::from_secs(last.map_or(0, |it| (it.ended - it.began).as_secs()))
+    }
+
+    /// Waits until an execution passes that begins from now on. Returns false if none does in time.
+    pub async fn await_pass(&self) -> bool {
+        let healed = self.run.recorder.started().elapsed();
+        loop {
+            let ends = self.executor.ends_since(healed);
+            if ends.iter().any(|(_, end)| *end == TestEnd::Passed) {
+                return true;
+            }
+            if ends
+                .iter()
+                .any(|(began, _)| *began >= healed + RECOVERY_LIMIT)
+            {
+                self.after_heal.lock().has_stopped_faults = true;
+                return false;
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+
     /// Lets no more executions begin.
     pub fn end_load(&self) {
         self.executor.enter(TestStage::Heal);
@@ -273,7 +312,9 @@ impl OwnTests {
             self.run_destructive(command, cluster).await?;
         }
 
-        if self.run.entry.has_only_tests() {
+        // A command in a container is a part of its node.
+        let is_in_container = plan.commands.iter().any(TestCommand::is_in_container);
+        if self.run.entry.has_only_tests() && !is_in_container {
             self.after_heal.lock().contact = Some(Arc::new(self.contact_evidence(cluster)));
         }
         Ok(())
@@ -339,19 +380,27 @@ impl OwnTests {
         };
         let mut left: Vec<usize> = (0..count).collect();
 
-        let deadline = Instant::now() + RECOVERY_LIMIT;
+        let mut deadline = Instant::now();
+        // Otherwise it has had that time already.
+        if !self.after_heal.lock().has_stopped_faults {
+            deadline += RECOVERY_LIMIT;
+        }
         loop {
             for node in std::mem::take(&mut left) {
                 let execution = self.executor.execute(command, node).await?;
                 match execution.end {
-                    TestEnd::NoResultCode => left.push(node),
+                    TestEnd::NoResultCode | TestEnd::Excused => left.push(node),
                     // The run has its verdict, and the other nodes could take as long.
                     TestEnd::TimedOut => return Ok(()),
                     _ => {}
                 }
             }
             let is_enough = left.is_empty() || self.plan().has_standbys && left.len() < count;
-            if is_enough || Instant::now() >= deadline {
+            if is_enough {
+                return Ok(());
+            }
+            if Instant::now() >= deadline {
+                self.executor.blame_last();
                 return Ok(());
             }
             sleep(RETRY_INTERVAL).await;

@@ -315,10 +315,18 @@ impl CrashCase {
         }
 
         writeln!(text, "Seen {}. {}", times(self.count), self.conclusion())?;
-        if let Some(kept) = self.kept.as_deref().map(shell_path) {
-            let (node, program) = (node_name(node_at(self.node)), program::name());
-            writeln!(text, "start the node on it: sh {kept}/start-{node}.sh")?;
-            writeln!(text, "judge it again: {program} replay {kept}")?;
+        if let Some(kept) = &self.kept {
+            // A container has no script.
+            let script = kept.join(format!("start-{}.sh", node_name(node_at(self.node))));
+            if script.exists() {
+                writeln!(text, "start the node on it: sh {}", shell_path(&script))?;
+            }
+            writeln!(
+                text,
+                "judge it again: {} replay {}",
+                program::name(),
+                shell_path(kept)
+            )?;
         }
         writeln!(text)
     }

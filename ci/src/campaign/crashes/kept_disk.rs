@@ -1,5 +1,6 @@
 //! Saves the disk of a violation, so that `replay` and the user can start the nodes on it.
 
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
@@ -8,7 +9,7 @@ use anyhow::Context;
 use serde::{Deserialize, Serialize};
 use tribunal_adapter::{NodePlan, System};
 use tribunal_histories::History;
-use tribunal_nemesis::disk::crash::{DiskImage, DiskModel};
+use tribunal_nemesis::disk::crash::{DiskImage, DiskModel, Owner};
 use tribunal_nemesis::node_name;
 
 use super::case::CrashCase;
@@ -33,6 +34,9 @@ pub struct KeptDisk {
     /// The folder of the run.
     pub run: PathBuf,
     pub requests: Vec<Request>,
+    /// The owners of files in containers, by their paths in this folder. On disk, all are the user's.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub owners: BTreeMap<PathBuf, Owner>,
 }
 
 impl TrialCluster {
@@ -84,7 +88,14 @@ impl TrialCluster {
         image.write(&copies).context("keep a disk")?;
         before.write(File::create(folder.join(WORKLOAD))?)?;
 
+        let has_containers = self.plan.system.info.containers.is_some();
+        let mut owners = BTreeMap::new();
+        if has_containers {
+            owners = image.owners(&data_folders(Path::new(""), self.plan.system.nodes));
+        }
+
         let kept = KeptDisk {
+            owners,
             case: case.clone(),
             asked: self.model,
             run: self.folder.absolute().to_owned(),
@@ -93,7 +104,8 @@ impl TrialCluster {
         write(&folder.join(KEPT), &serde_json::to_string_pretty(&kept)?)?;
         write(&folder.join(OPTIONS), &self.plan.to_toml()?)?;
 
-        for (plan, copy) in plans.iter().zip(&copies) {
+        // A container starts only within a run.
+        for (plan, copy) in plans.iter().zip(&copies).filter(|_| !has_containers) {
             let file = folder.join(format!("start-{}.sh", node_name(plan.node)));
             write(&file, &start_script(&*run.system, plan, copy))?;
         }

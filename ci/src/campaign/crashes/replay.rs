@@ -31,11 +31,15 @@ impl KeptFolder {
         let unreadable = |why: &dyn Display| usage(format!("{}: {why}", file.display()));
 
         let text = fs::read_to_string(&file).map_err(|why| unreadable(&why))?;
-        let kept = serde_json::from_str(&text).map_err(|why| unreadable(&why))?;
+        let kept: KeptDisk = serde_json::from_str(&text).map_err(|why| unreadable(&why))?;
         let plan = resolve(UserOptions::read_recorded(&folder.join(OPTIONS))?)?;
         let before = History::open(&folder.join(WORKLOAD)).map_err(|why| unreadable(&why))?;
         let image = DiskImage::read(&trial::data_folders(folder, plan.system.nodes));
-        let image = image.map_err(|why| unreadable(&format!("cannot read its disk: {why}")))?;
+        let mut image = image.map_err(|why| unreadable(&format!("cannot read its disk: {why}")))?;
+        image.set_owners(
+            &trial::data_folders(Path::new(""), plan.system.nodes),
+            &kept.owners,
+        );
         Ok(KeptFolder {
             kept,
             plan,

@@ -94,7 +94,7 @@ impl CrashSetup {
         };
 
         let run = &cluster.running.live.run;
-        let program = tested_program::find(&*run.system, &run.plans[0]);
+        let program = tested_program::find(&cluster.plan.system.info, &*run.system, &run.plans[0]);
         report.program = Some(runtime.block_on(program));
 
         let report = work(&runtime, &mut cluster, report);

@@ -9,7 +9,7 @@ use tribunal_nemesis::report::LATE;
 use tribunal_nemesis::{FaultReport, node_name};
 
 use super::live::LiveResult;
-use super::{assertions, node_ends, outages, own_tests, thin, unmet_faults};
+use super::{assertions, containers, node_ends, outages, own_tests, thin, unmet_faults};
 use crate::campaign::Plan;
 use crate::campaign::folder::messages;
 use crate::campaign::plan::CONCURRENCY_MAX;
@@ -42,6 +42,10 @@ pub fn collect(
     }
     notes.extend(unused_operations(plan.load.workload, &record.clients.meter));
     notes.extend(own_tests::notes(record));
+    notes.extend(containers::notes(record));
+    for (service, why) in &plan.faults.without_clock {
+        notes.push(format!("the fault clock leaves {service} out: {why}"));
+    }
     notes.extend(assertions::notes(&plan.system.info, record));
     notes.extend(node_ends::restart_notes(&record.nodes.restarts));
     notes.extend(record.nodes.troubles.iter().cloned());

@@ -196,7 +196,11 @@ fn violation(about: String, failed: &Execution, tests: &TestRecord, record: &Run
     );
 
     let mut lines = failed.describe_output();
-    if !met.is_empty() && tests.plan.no_result.is_empty() {
+    if tests.plan.shows_recovery_only && failed.stage == TestStage::Last {
+        let hint = "it passed before the faults, and not once after their heal; either a service has not \
+            recovered, or an execution that was cut short has left data on which the test fails";
+        lines.push(hint.to_owned());
+    } else if !met.is_empty() && tests.plan.no_result.is_empty() {
         let hint = "if this only means that a node did not answer, let the test retry, or exit with a \
                     code that --no-result names, or `no-result` under [test]";
         lines.push(hint.to_owned());

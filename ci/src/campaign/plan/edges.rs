@@ -20,6 +20,8 @@ pub struct ObservedStart {
     pub times: BTreeMap<String, Duration>,
     /// The services that have something in their data folders.
     pub with_files: BTreeSet<String>,
+    /// The services whose containers have turned out to be jobs, and are done.
+    pub finished: BTreeSet<String>,
 }
 
 /// The nodes of one service that connect to another service.

@@ -1,5 +1,6 @@
 //! The part of a plan that says which faults a run has.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -41,7 +42,7 @@ pub struct FaultPlan {
     /// Known after the start of a system of several services.
     pub observed: Option<ObservedStart>,
     /// The services that the fault `clock` leaves out.
-    without_clock: Vec<String>,
+    pub without_clock: BTreeMap<String, String>,
 }
 
 /// All else on which the drawn faults depend.
@@ -62,7 +63,7 @@ impl FaultPlan {
         let info = &setting.system.info;
         let asks_for_all = options.faults == Some(FaultsArg::All);
         let kinds = requested_kinds(options, info);
-        let mut without_clock = Vec::new();
+        let mut without_clock = BTreeMap::new();
         if kinds.0.contains(&FaultKind::Clock) {
             without_clock = places::find_services_without_clock(info);
         }

@@ -45,6 +45,7 @@ impl Plan {
             nodes: Some(system.nodes_arg()),
             net: Some(system.net),
             set: system.set.clone(),
+            without: system.without.clone(),
             election_timeout: system.election_timeout,
             heartbeat: system.heartbeat,
             disk_delay: system.disk_delay,

@@ -112,7 +112,9 @@ impl LoadPlan {
             maintenance: variety::choose_maintenance(options.maintenance, info, workload)?,
             test: options.test.clone(),
             test_directory: choose_test_directory(options),
-            has_tests: !options.test.is_empty() || test_table(info).is_some(),
+            has_tests: !options.test.is_empty()
+                || test_table(info).is_some()
+                || info.has_templates(),
             no_result: options.no_result.clone(),
         };
 
@@ -184,7 +186,8 @@ impl LoadPlan {
             );
         }
 
-        if let Some(file) = info.file()
+        // `adapter check` takes a Compose file without tests.
+        if let Some(file) = info.file().filter(|_| info.containers.is_none())
             && self.workload.has_only_tests()
             && !self.has_tests
         {
@@ -258,7 +261,9 @@ pub fn test_table(info: &SystemInfo) -> Option<&TestTable> {
 /// `--`.
 pub fn test_limits(info: &SystemInfo, typed: &[String]) -> ClientLimits {
     let table = test_table(info);
-    let has_template = typed.is_empty() && table.is_some_and(|it| it.folder.is_some());
+    let has_folder = table.is_some_and(|it| it.folder.is_some());
+    let has_command = !typed.is_empty() || table.is_some_and(|it| it.command.is_some());
+    let has_template = !has_command && (has_folder || info.has_templates());
     let usual_parallel = if has_template {
         TEMPLATE_PARALLEL
     } else {

@@ -124,9 +124,18 @@ pub struct UserOptions {
     /// Run the system's commands for maintenance during the load [default: if it has any]
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", help_heading = "Nodes")]
     pub maintenance: Option<bool>,
-    /// Change a setting of the system (see `tribunal list settings`)
+    /// Change a setting of the system (see `tribunal list settings`), or a variable of a Compose file
     #[arg(long, value_name = "NAME=VALUE", help_heading = "Nodes")]
     pub set: Vec<SettingArg>,
+    /// Leave these services of a Compose file out
+    #[arg(
+        long,
+        value_name = "SERVICES",
+        value_delimiter = ',',
+        help_heading = "Nodes"
+    )]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub without: Vec<String>,
     /// Isolation level to check for (see `tribunal list levels`) [default: depends on the workload]
     #[arg(long, value_name = "LEVEL", help_heading = "Judging")]
     pub level: Option<String>,
@@ -304,6 +313,11 @@ impl UserOptions {
                 other.set
             } else {
                 self.set
+            },
+            without: if self.without.is_empty() {
+                other.without
+            } else {
+                self.without
             },
             level: self.level.or(other.level),
             stop_on_invalid: self.stop_on_invalid.or(other.stop_on_invalid),

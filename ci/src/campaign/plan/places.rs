@@ -1,6 +1,7 @@
 //! Decides which kinds of fault each service and each edge gets, from `--targets`, from what the
 //! service can do, and from what the start has shown.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use tribunal_adapter::Capability;
@@ -28,7 +29,7 @@ pub struct Places<'a> {
     /// Whether the faults on edges also come between the clients and their services.
     pub hits_clients: bool,
     /// See [`find_services_without_clock`].
-    pub without_clock: &'a [String],
+    pub without_clock: &'a BTreeMap<String, String>,
 }
 
 impl Places<'_> {
@@ -79,14 +80,32 @@ impl Places<'_> {
 
     fn can_have(&self, service: &StackService, info: &SystemInfo, kind: FaultKind) -> bool {
         let has = |need: Capability| info.capabilities.contains(&need);
+        let has_finished = self
+            .observed
+            .is_some_and(|it| it.finished.contains(&service.name));
+        if has_finished || self.is_spared(service, info, kind) {
+            return false;
+        }
+
         match kind {
             FaultKind::Own(_) => info.has_command_for(kind),
             FaultKind::Damage => info.programs().any(|it| !it.damage.is_empty()),
             _ if kind.is_on_clients() => service.duty == Duty::Clients && self.is_at_clients(kind),
-            FaultKind::Clock => !self.without_clock.contains(&service.name),
+            FaultKind::Clock => !self.without_clock.contains_key(&service.name),
             _ if kind.is_on_disks() => self.has_use_for_disk(service, kind),
             _ => kind.info().needs.is_none_or(has),
         }
+    }
+
+    /// Antithesis pauses a container with test commands and cuts it off, and ends it only on request.
+    fn is_spared(&self, service: &StackService, info: &SystemInfo, kind: FaultKind) -> bool {
+        let container = info.container_of(Some(&service.name));
+        let is_named = |it: &&TargetArg| matches!(it.value, TargetChoice::Named(..));
+
+        (kind.ends_processes() || kind.is_on_disks())
+            && container.is_some_and(|it| it.image.templates().is_some())
+            && self.stack.lasting_services().count() > 1
+            && !self.targets_of(kind).iter().any(is_named)
     }
 
     /// A service without files has nothing to lose. The user may know better, or want to see that.
@@ -244,17 +263,15 @@ impl Places<'_> {
     }
 }
 
-/// The services whose programs cannot get a wrong clock. This reads their files, which takes a while.
-pub fn find_services_without_clock(info: &SystemInfo) -> Vec<String> {
+/// The services whose programs cannot get a wrong clock, each with the reason. This reads their files,
+/// which takes a while.
+pub fn find_services_without_clock(info: &SystemInfo) -> BTreeMap<String, String> {
     let services = info.stack().into_iter().flat_map(Stack::lasting_services);
-    let lacks_clock = |service: &&StackService| {
-        let programs = info.of_service(service).program_files();
-        FaultKind::Clock.lacking(&programs).is_some()
+    let with_reason = |service: &StackService| {
+        let why = info.of_service(service).find_obstacle(FaultKind::Clock)?;
+        Some((service.name.clone(), why))
     };
-    services
-        .filter(lacks_clock)
-        .map(|it| it.name.clone())
-        .collect()
+    services.filter_map(with_reason).collect()
 }
 
 /// Lets a service hide a role with its name, such as `coordinator`.

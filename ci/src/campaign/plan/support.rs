@@ -1,13 +1,18 @@
 //! Refuses what a system or this machine cannot do. Only the system's adapter knows that.
 
+use std::path::Path;
+
 use tribunal_nemesis::schedule::Schedule;
 use tribunal_nemesis::{Carrier, FaultKind, FaultOption, FaultScope};
 use tribunal_runtime::adapter::{Capability, System};
 
 use super::fault_flags::FaultOptions;
 use super::load::LoadPlan;
+use super::system::SystemPlan;
 use super::types::List;
+use crate::program;
 use crate::systems::SystemInfo;
+use crate::terminal::output::shell_path;
 use crate::workload::WORKLOADS;
 
 /// Refuses kinds of fault that cannot be injected.
@@ -57,7 +62,7 @@ fn find_obstacle(kind: FaultKind, info: &SystemInfo, adapter: &dyn System) -> Op
         return kind.lacking(&adapter.programs());
     };
     let services = stack.lasting_services();
-    let obstacles = services.map(|it| kind.lacking(&info.of_service(it).program_files()));
+    let obstacles = services.map(|it| info.of_service(it).find_obstacle(kind));
     obstacles
         .collect::<Option<Vec<String>>>()?
         .into_iter()
@@ -114,6 +119,20 @@ fn check_capabilities(adapter: &dyn System, faults: &[FaultKind]) -> anyhow::Res
         _ => String::new(),
     };
     refuse!("{name} does not support the fault {kind}; {table}try --faults {fits}")
+}
+
+/// Refuses a run of containers in which nothing would use them.
+pub fn check_use(system: &SystemPlan, load: &LoadPlan) -> anyhow::Result<()> {
+    if load.has_tests || !load.workload.has_only_tests() {
+        return Ok(());
+    }
+
+    let (name, program) = (system.name(), program::name());
+    let file = shell_path(Path::new(&system.source));
+    refuse!(
+        "nothing would use {name}, and no image has commands for Antithesis; name your tests, as in \
+         `{program} run {file} -- pytest tests/`"
+    )
 }
 
 /// Refuses a workload that the system cannot serve, and options that do not work with it.

@@ -28,6 +28,7 @@ pub struct SystemPlan {
     pub nodes: u8,
     pub net: NetKind,
     pub set: Vec<SettingArg>,
+    pub without: Vec<String>,
 
     // Only built-in systems have these.
     pub election_timeout: Option<Time>,
@@ -43,7 +44,13 @@ impl SystemPlan {
         let Some(name) = &options.system else {
             refuse!("expected a system, such as `tribunal run raft`");
         };
-        let info = systems::find_with(name, &SettingArg::settings(&options.set))?;
+        let info = systems::find_with(name, &SettingArg::settings(&options.set), &options.without)?;
+        if !options.without.is_empty() && info.containers.is_none() {
+            refuse!(
+                "--without names services of a Compose file, and {} has none; leave it out",
+                info.name
+            );
+        }
         if let Some(bug) = &options.bug {
             info.bug(bug)?;
         }
@@ -61,6 +68,7 @@ impl SystemPlan {
             nodes,
             net: options.net.unwrap_or_default(),
             set: options.set.clone(),
+            without: options.without.clone(),
             election_timeout: options.election_timeout,
             heartbeat: options.heartbeat,
             disk_delay: options.disk_delay,

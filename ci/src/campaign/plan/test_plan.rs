@@ -7,12 +7,14 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use tribunal_adapter::Manifest;
-use tribunal_adapter::manifest_schema::{Command, TestTable};
+use tribunal_adapter::manifest_schema::{Command, TestTable, container_command};
 use tribunal_adapter::settings::fill_text;
 use tribunal_adapter::template::Template;
+use tribunal_containers::HELPER_COMMAND;
 
 use super::load::{ClientLimits, LoadPlan, test_limits, test_table};
 use super::system::SystemPlan;
+use crate::systems::SystemInfo;
 use crate::terminal::exit::usage;
 
 /// When a command runs. All but the first two are the prefixes of Antithesis's test templates.
@@ -50,6 +52,15 @@ pub struct TestCommand {
     pub directory: Option<PathBuf>,
 }
 
+impl TestCommand {
+    /// Whether it runs in the container of a node, and so meets that node's faults.
+    pub fn is_in_container(&self) -> bool {
+        let words = self.arguments.iter().take(2);
+        let words = words.map(|word| word.fill_without_node(Path::new("")));
+        words.eq([HELPER_COMMAND, "exec"])
+    }
+}
+
 /// The tests of one run.
 #[derive(Debug)]
 pub struct TestPlan {
@@ -60,6 +71,9 @@ pub struct TestPlan {
     pub no_result: Vec<u8>,
     /// Whether a node may refuse all clients, so that a test has no result there.
     pub has_standbys: bool,
+    /// Whether the command may fail from a fault until it has passed again, as an ordinary test suite
+    /// does.
+    pub shows_recovery_only: bool,
     /// What of a template does not run, and why.
     pub notes: Vec<String>,
 }
@@ -76,7 +90,7 @@ impl TestPlan {
         };
         let table = test_table(&system.info).cloned().unwrap_or_default();
 
-        let (mut commands, notes) = find_main_commands(manifest, &table, load, seed)?;
+        let (mut commands, notes) = find_main_commands(&system.info, manifest, &table, load, seed)?;
         if let Some(command) = &table.finally {
             commands.push(table_command(
                 manifest,
@@ -84,6 +98,13 @@ impl TestPlan {
                 ("finally", TestRole::Audit),
                 command,
             )?);
+        }
+
+        if commands.is_empty() {
+            refuse!(
+                "{}",
+                manifest.mistake("test", "missing field `command`, `folder` or `finally`")
+            );
         }
 
         // An empty address would look like a violation, above all to `shrink`.
@@ -113,7 +134,11 @@ impl TestPlan {
         } else {
             load.no_result.clone()
         };
+        let has_suite = commands.iter().any(|it| it.role == TestRole::Command);
         Ok(Some(TestPlan {
+            shows_recovery_only: has_suite
+                && system.info.containers.is_some()
+                && no_result.is_empty(),
             commands,
             environment: table.environment,
             parallel: limits.concurrency.into(),
@@ -141,6 +166,7 @@ impl TestPlan {
 
 /// The commands that run before the heal, and the notes about those of a template that do not.
 fn find_main_commands(
+    info: &SystemInfo,
     manifest: &Manifest,
     table: &TestTable,
     load: &LoadPlan,
@@ -160,6 +186,9 @@ fn find_main_commands(
     }
 
     let Some(folder) = &table.folder else {
+        if info.has_templates() {
+            return template::read_images(info, seed).map_err(usage);
+        }
         return Ok((Vec::new(), Vec::new()));
     };
     let folder = manifest.here.join(folder.fill(&manifest.here));
@@ -195,6 +224,10 @@ fn typed_test(
         let word = fill_text(word, &manifest.says.settings).map_err(|mistake| mistake.what)?;
         Template::parse(&word)
     };
+    let mut typed = typed.to_vec();
+    if let Some(words) = container_command(&typed[0]) {
+        typed.splice(..1, words);
+    }
     let words: Vec<Template> = typed.iter().map(parse).collect::<Result<_, _>>()?;
     find_command(manifest, ("test", TestRole::Command), &words, directory)
 }

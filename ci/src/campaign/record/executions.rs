@@ -27,6 +27,8 @@ pub enum TestEnd {
     Failed,
     /// It exited with one of the manifest's codes for that.
     NoResultCode,
+    /// It failed after a fault, as an ordinary test suite may until the system has recovered.
+    Excused,
     TimedOut,
     /// The run went on without it.
     Stopped,
@@ -62,6 +64,8 @@ pub struct Execution {
     pub may_hang: bool,
     /// The end in words, such as `exited with code 1`.
     pub how: String,
+    /// The last line of its output, if it is excused.
+    pub last_line: Option<String>,
     /// Only the first executions of each outcome keep this.
     pub output: Option<Box<TestOutput>>,
 }
@@ -86,7 +90,8 @@ impl Execution {
 
     pub fn has_result_under_fault(&self, faults: &[FaultReport]) -> bool {
         let met = faults_during(faults, self.began, self.ended);
-        self.outcome() != TestOutcome::NoResult && met.iter().any(|fault| fault.effective)
+        let has_result = self.outcome() != TestOutcome::NoResult || self.end == TestEnd::Excused;
+        has_result && met.iter().any(|fault| fault.effective)
     }
 
     /// The lines for the user: the command, and the end of its output.

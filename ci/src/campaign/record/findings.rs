@@ -39,6 +39,8 @@ pub struct Findings {
     pub log_gaps: BTreeMap<(Node, PathBuf, LogGap), u64>,
     /// Whether a node has declared or reached an assertion of an SDK.
     pub has_node_assertions: bool,
+    /// Whether a program has reported `setup_complete`.
+    pub is_set_up: bool,
     /// The number of quiet periods that commands have asked for.
     pub quiet_periods: u64,
     /// A file from `logs` that no node has written.

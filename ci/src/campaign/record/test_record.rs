@@ -23,8 +23,10 @@ pub struct TestRecord {
 /// The observations of the last phase.
 #[derive(Clone, Default)]
 pub struct AfterHeal {
-    /// `None` if the run ended before, or a workload used the nodes too.
+    /// `None` if the run ended before, a workload used the nodes too, or the tests ran in containers.
     pub contact: Option<Arc<ContactEvidence>>,
+    /// Whether the later faults were left out, because the suite did not pass again after a heal.
+    pub has_stopped_faults: bool,
     /// The nodes that ended during the last command of a template, and how.
     pub ended_nodes: Vec<(Node, Exit)>,
 }

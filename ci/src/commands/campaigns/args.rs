@@ -15,7 +15,7 @@ use crate::workload::Sizes;
 /// A campaign as it is asked for, and where its runs are kept.
 #[derive(Args, Debug)]
 pub struct CampaignArgs {
-    /// The system to run (see `tribunal list systems`)
+    /// The system to run: a name from `tribunal list systems`, a system.toml, or a Compose file
     pub system: Option<String>,
     #[command(flatten)]
     pub options: UserOptions,
@@ -128,6 +128,9 @@ pub struct CrashArgs {
     /// Change a setting of the system (see `tribunal list settings`)
     #[arg(long, value_name = "NAME=VALUE")]
     pub set: Vec<SettingArg>,
+    /// Leave these services of a Compose file out
+    #[arg(long, value_name = "SERVICES", value_delimiter = ',')]
+    pub without: Vec<String>,
     /// Number of log entries after which a built-in node compacts its log
     #[arg(long, value_name = "N", value_parser = in_range(1..=u32::MAX))]
     pub compact_after: Option<u32>,

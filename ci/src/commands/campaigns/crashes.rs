@@ -24,6 +24,7 @@ pub fn run(args: &CrashArgs, format: OutputFormat) -> anyhow::Result<Conclusion>
         maintenance: args.maintenance,
         compact_after: args.compact_after,
         set: args.set.clone(),
+        without: args.without.clone(),
         ..UserOptions::default()
     };
     let search = SearchOptions {

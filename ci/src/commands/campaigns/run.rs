@@ -13,6 +13,7 @@ use crate::program;
 use crate::report::files::{OUT, PATH};
 use crate::report::run::RunReport;
 use crate::report::saved::SavedReport;
+use crate::report::tested_program::TestedImage;
 use crate::terminal::exit::Conclusion;
 use crate::terminal::interrupt::Interrupt;
 use crate::terminal::output::{self, Detail, OutputFormat};
@@ -66,6 +67,7 @@ pub fn replay(
         return crashes::replay(&args, format);
     }
     let plan = prepare_machine(read_plan(&args.run, "replay")?, false)?;
+    note_changed_images(&plan, &args.run);
     let out = folder::out_for(args.out.clone(), &args.run);
     let verdict = match args.times {
         1 => run_and_show(&plan, &out, false, format, detail, began)?,
@@ -81,6 +83,29 @@ pub fn replay(
         );
     }
     Ok(verdict)
+}
+
+/// Says which images are not those of the original run.
+fn note_changed_images(plan: &Plan, run: &Path) {
+    let (Some(containers), Some(original)) =
+        (&plan.system.info.containers, SavedReport::of_run(run))
+    else {
+        return;
+    };
+
+    for now in containers.services.iter().map(TestedImage::of) {
+        let before = original
+            .program
+            .images
+            .iter()
+            .find(|it| it.service == now.service);
+        if let Some(before) = before.filter(|it| it.id != now.id) {
+            let (service, before, now) = (&now.service, before.short_id(), now.short_id());
+            eprintln!(
+                "note: the image of {service} has changed: the original run had {before}, and this one has {now}"
+            );
+        }
+    }
 }
 
 fn run_and_show(

@@ -53,7 +53,8 @@ byId('why').append(...quoting(broken.length > 0 ? broken.map(check => check.says
 
 for (const [name, value] of [
   ['program', verdict.program?.path ?? undefined],
-  ['version', verdict.program && (verdict.program.version ?? 'unknown')],
+  ['version', verdict.program && !verdict.program.images ? verdict.program.version ?? 'unknown' : undefined],
+  ...(verdict.program?.images ?? []).map(image => [`image of ${image.service}`, `${image.name} ${image.id.slice(7, 19)}`]),
   ['seed', verdict.seed],
   ['nodes', verdict.nodes],
   ['hosts', verdict.hosts && Object.keys(verdict.hosts).map(withHost).join(', ')],

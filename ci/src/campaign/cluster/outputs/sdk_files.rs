@@ -164,6 +164,10 @@ impl LineJudge {
         file: &Path,
         at: Instant,
     ) -> bool {
+        if antithesis::is_setup_complete(line) {
+            findings.lock().is_set_up = true;
+        }
+
         let events = antithesis::parse_line(line);
         let is_readable = events.iter().all(Option::is_some);
         for event in events.into_iter().flatten() {

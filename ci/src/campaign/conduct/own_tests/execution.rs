@@ -4,6 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use anyhow::Context;
 use parking_lot::Mutex;
@@ -81,6 +82,27 @@ impl Executor {
         self.executions.lock().clone()
     }
 
+    /// The executions that began at this time of the run or later, with their beginnings.
+    pub fn ends_since(&self, time: Duration) -> Vec<(Duration, TestEnd)> {
+        let executions = self.executions.lock();
+        let recent = executions.iter().rev().take_while(|it| it.ended >= time);
+        recent
+            .filter(|it| it.began >= time)
+            .map(|it| (it.began, it.end))
+            .collect()
+    }
+
+    /// Lets the last execution count as a failure if it was excused, because its time is up.
+    pub fn blame_last(&self) {
+        let mut executions = self.executions.lock();
+        if let Some(last) = executions
+            .last_mut()
+            .filter(|it| it.end == TestEnd::Excused)
+        {
+            last.end = TestEnd::Failed;
+        }
+    }
+
     /// Whether an execution of the load did not end by itself.
     pub fn was_any_killed(&self) -> bool {
         let executions = self.executions.lock();
@@ -134,7 +156,10 @@ impl Executor {
             .run(command.clone(), NodeSetup::default(), stop)
             .await;
         let end = end.map_err(|error| start_error(&command.program, &error))?;
-        let (end, how) = self.classify(end);
+        let (mut end, how) = self.classify(end);
+        if end == TestEnd::Failed && self.may_fail(test) {
+            end = TestEnd::Excused;
+        }
         let mut execution = Execution {
             name: test.name.clone(),
             stage,
@@ -145,6 +170,7 @@ impl Executor {
             may_hang: test.role == TestRole::SingletonDriver
                 || stage == TestStage::Load && self.run.exposure().has_any_fault(),
             how,
+            last_line: None,
             output: None,
         };
 
@@ -211,6 +237,12 @@ impl Executor {
         }
     }
 
+    fn may_fail(&self, test: &TestCommand) -> bool {
+        self.plan.shows_recovery_only
+            && test.role == TestRole::Command
+            && self.run.exposure().has_any_fault()
+    }
+
     fn classify(&self, end: CommandEnd) -> (TestEnd, String) {
         let is_no_result = |code| self.plan.no_result.iter().any(|it| i32::from(*it) == code);
         match end {
@@ -240,6 +272,10 @@ impl Executor {
 
     /// Adds an execution to the record, and removes its folder unless the user may need it.
     fn keep(&self, execution: &mut Execution, command: &NodeCommand, has_evidence: bool) {
+        if execution.end == TestEnd::Excused {
+            execution.last_line = read_output(command).last_lines.pop();
+        }
+
         let outcome = execution.outcome();
         let has_room =
             || self.ended[outcome as usize].fetch_add(1, Ordering::Relaxed) < OUTPUTS_KEPT;

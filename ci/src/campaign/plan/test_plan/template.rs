@@ -2,15 +2,21 @@
 //!
 //! Source: antithesis.com/docs/test_templates, "Test commands". A timeline there is a run here.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
+use tribunal_adapter::manifest_schema::container_command;
+use tribunal_adapter::stack::Stack;
+use tribunal_adapter::template::Template;
+use tribunal_containers::stack::{Image, TEMPLATES};
 use tribunal_nemesis::schedule::stream;
 
 use super::TestRole::*;
 use super::{TestCommand, TestRole};
+use crate::systems::SystemInfo;
 use crate::terminal::output::joined;
 
 const PREFIXES: [(&str, TestRole); 7] = [
@@ -29,29 +35,118 @@ const HELPER: &str = "helper_";
 /// The number of later seeds among which a note looks for one that runs a command.
 const SEEDS_TRIED: u64 = 1000;
 
+/// A file in a template.
+struct TemplateFile {
+    name: String,
+    /// Its place on this machine.
+    path: PathBuf,
+    /// The node in whose container it runs, and its path there.
+    container: Option<(String, PathBuf)>,
+}
+
 /// Returns the commands for the run with this seed, and notes on those that are left out. A folder
 /// without commands may hold several templates, of which the seed chooses one.
 pub fn read(folder: &Path, seed: u64) -> Result<(Vec<TestCommand>, Vec<String>), String> {
-    let mut notes = Vec::new();
-
-    let mut templates = vec![folder.to_owned()];
-    if !has_commands(folder) {
-        templates = entries(folder)?;
-        templates.retain(|it| has_commands(it) && !name_of(it).starts_with(HELPER));
+    let mut folders = vec![folder.to_owned()];
+    if !has_commands(&files_in(folder)) {
+        folders = entries(folder)?;
+        folders.retain(|it| !name_of(it).starts_with(HELPER));
     }
+
+    let templates = folders.into_iter().map(|it| (it.clone(), files_in(&it)));
+    choose_commands(folder, templates.collect(), seed)
+}
+
+/// Like [`read`], for the templates in the images of a system. Those with the same name are one.
+pub fn read_images(
+    info: &SystemInfo,
+    seed: u64,
+) -> Result<(Vec<TestCommand>, Vec<String>), String> {
+    let mut templates: BTreeMap<PathBuf, Vec<TemplateFile>> = BTreeMap::new();
+    for service in info.stack().into_iter().flat_map(Stack::lasting_services) {
+        let image = info.container_of(Some(&service.name)).map(|it| &it.image);
+        let Some((image, folder)) = image.and_then(|it| Some((it, it.templates()?))) else {
+            continue;
+        };
+
+        for name in entries(&folder)?.iter().map(|it| name_of(it)) {
+            let template = Path::new(TEMPLATES).join(&name);
+            if !name.starts_with(HELPER) {
+                let files = files_in_image(image, &template, &service.node_names());
+                templates.entry(template).or_default().extend(files);
+            }
+        }
+    }
+
+    templates
+        .values_mut()
+        .for_each(|files| tell_copies_apart(files));
+    choose_commands(Path::new(TEMPLATES), templates, seed)
+}
+
+fn files_in(folder: &Path) -> Vec<TemplateFile> {
+    let paths = entries(folder)
+        .into_iter()
+        .flatten()
+        .filter(|it| it.is_file());
+    let file = |path: PathBuf| TemplateFile {
+        name: name_of(&path),
+        path,
+        container: None,
+    };
+    paths.map(file).collect()
+}
+
+/// Each file once for each of these nodes. A link leads to a file of the image.
+fn files_in_image(image: &Image, template: &Path, nodes: &[String]) -> Vec<TemplateFile> {
+    let mut files = Vec::new();
+    for entry in entries(&image.file(template)).into_iter().flatten() {
+        let inside = template.join(name_of(&entry));
+        files.extend(nodes.iter().map(|node| TemplateFile {
+            name: name_of(&entry),
+            path: image.file(&inside),
+            container: Some((node.clone(), inside.clone())),
+        }));
+    }
+    files.retain(|file| file.path.is_file());
+    files
+}
+
+/// Adds its node to the name of a file that several containers have.
+fn tell_copies_apart(files: &mut [TemplateFile]) {
+    let names: Vec<String> = files.iter().map(|file| file.name.clone()).collect();
+    for file in files {
+        if let Some((node, _)) = &file.container
+            && names.iter().filter(|name| **name == file.name).count() > 1
+        {
+            file.name = format!("{}@{node}", file.name);
+        }
+    }
+}
+
+/// `templates` has the files of each folder within `folder`.
+fn choose_commands(
+    folder: &Path,
+    mut templates: BTreeMap<PathBuf, Vec<TemplateFile>>,
+    seed: u64,
+) -> Result<(Vec<TestCommand>, Vec<String>), String> {
+    templates.retain(|_, files| has_commands(files));
+    let templates = Vec::from_iter(templates);
     if templates.is_empty() {
         let (folder, prefixes) = (folder.display(), PREFIXES.map(|(prefix, _)| prefix));
         let prefixes = prefixes.join(", ");
         return Err(format!("no name in {folder} begins with one of {prefixes}"));
     }
+
+    let mut notes = Vec::new();
     let (index, mut rng) = choose_template(seed, templates.len());
-    let template = &templates[index];
+    let (template, files) = &templates[index];
     if templates.len() > 1 {
         let (name, count) = (name_of(template), templates.len());
         notes.push(format!("this seed runs `{name}`, one of {count} templates"));
     }
 
-    let (commands, unknown) = commands_in(template)?;
+    let (commands, unknown) = commands_in(template, files)?;
     if !unknown.is_empty() {
         let names = unknown.join(", ");
         notes.push(format!("not run, for lack of a known prefix: {names}"));
@@ -106,22 +201,23 @@ fn is_last(role: TestRole) -> bool {
 }
 
 /// Returns the commands of a template, and the names of the other files that could be meant as one.
-fn commands_in(template: &Path) -> Result<(Vec<TestCommand>, Vec<String>), String> {
+fn commands_in(
+    template: &Path,
+    files: &[TemplateFile],
+) -> Result<(Vec<TestCommand>, Vec<String>), String> {
     let (mut commands, mut unknown) = (Vec::new(), Vec::new());
-    for file in entries(template)?.into_iter().filter(|it| it.is_file()) {
-        let name = name_of(&file);
-        match (role_of(&name), is_executable(&file)) {
-            (Some(role), true) => commands.push(TestCommand {
-                name,
-                role,
-                program: file,
-                arguments: Vec::new(),
-                directory: None,
-            }),
+    for file in files {
+        let name = file.name.clone();
+        match (role_of(&name), is_executable(&file.path)) {
+            (Some(role), true) => commands.push(command_of(file, role)?),
             (Some(_), false) => {
+                let path = file
+                    .container
+                    .as_ref()
+                    .map_or(&file.path, |(_, inside)| inside);
                 return Err(format!(
                     "{} is not executable; try chmod +x",
-                    file.display()
+                    path.display()
                 ));
             }
             (None, true) if !name.starts_with(HELPER) => unknown.push(name),
@@ -165,9 +261,30 @@ fn choose(all: &[TestCommand], rng: &mut ChaCha8Rng) -> (Vec<TestCommand>, Vec<T
     })
 }
 
-fn has_commands(folder: &Path) -> bool {
-    let mut files = entries(folder).into_iter().flatten();
-    files.any(|file| file.is_file() && role_of(&name_of(&file)).is_some())
+fn command_of(file: &TemplateFile, role: TestRole) -> Result<TestCommand, String> {
+    let mut command = TestCommand {
+        name: file.name.clone(),
+        role,
+        program: file.path.clone(),
+        arguments: Vec::new(),
+        directory: None,
+    };
+
+    if let Some((node, inside)) = &file.container {
+        let words = container_command(&format!("{{container@{node}}}"))
+            .into_iter()
+            .flatten();
+        let words = words.skip(1).chain([inside.to_string_lossy().into_owned()]);
+        command.arguments = words
+            .map(|word| Template::parse(&word))
+            .collect::<Result<_, _>>()?;
+        command.program = std::env::current_exe().map_err(|error| error.to_string())?;
+    }
+    Ok(command)
+}
+
+fn has_commands(files: &[TemplateFile]) -> bool {
+    files.iter().any(|file| role_of(&file.name).is_some())
 }
 
 fn role_of(name: &str) -> Option<TestRole> {

@@ -14,7 +14,7 @@ use nix::errno::Errno;
 use nix::fcntl::{OFlag, open};
 use nix::libc::{self, c_int};
 use nix::sys::signal::{SigSet, Signal};
-use nix::sys::stat::Mode;
+use nix::sys::stat::{Mode, fchmod};
 use nix::sys::time::TimeSpec;
 use nix::unistd::gettid;
 
@@ -55,6 +55,12 @@ impl LeaseKeeper {
         // No lease is granted on a file that anybody has open for writing.
         let flags = OFlag::O_RDONLY | OFlag::O_CREAT | OFlag::O_CLOEXEC;
         let file = File::from(open(path, flags, Mode::from_bits_truncate(0o666))?);
+
+        // The folder of a container is open to all its users, and so must the file be.
+        let folder = path.parent().and_then(|folder| folder.metadata().ok());
+        if folder.is_some_and(|folder| folder.mode() & 0o002 != 0) {
+            fchmod(&file, Mode::from_bits_truncate(0o666))?;
+        }
 
         let (fd, owner) = (file.as_raw_fd(), [F_OWNER_TID, *self.thread.wait()]);
         // SAFETY: `owner` has the layout of `struct f_owner_ex`, and the others take a number.

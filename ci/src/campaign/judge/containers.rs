@@ -1,0 +1,86 @@
+//! The notes on a run of containers.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use crate::campaign::record::RunRecord;
+use crate::campaign::record::executions::{Execution, TestEnd};
+use crate::campaign::record::test_record::TestRecord;
+use crate::terminal::units::times;
+
+/// The number of kinds of failure that the notes list, and the length of the line of each.
+const KINDS_LISTED: usize = 5;
+const LINE_LENGTH_MAX: usize = 160;
+
+pub fn notes(record: &RunRecord) -> Vec<String> {
+    let mut notes = Vec::new();
+    for name in &record.nodes.finished_jobs {
+        notes.push(format!(
+            "{name} exited with 0 before it ever served, so it counts as a job that is done; if it \
+             should keep running, give it a health check or a port"
+        ));
+    }
+
+    if let Some(tests) = record
+        .tests
+        .as_ref()
+        .filter(|it| it.plan.shows_recovery_only)
+    {
+        notes.extend(notes_on_recovery(tests));
+    }
+    notes
+}
+
+fn notes_on_recovery(tests: &TestRecord) -> Vec<String> {
+    let mut notes = vec![
+        "this run shows recovery only: the test may fail under a fault, and must pass again after the \
+         heal. To make its failures count, let it exit with 75 when a server does not answer, and add \
+         --no-result 75"
+            .to_owned(),
+    ];
+    if tests.after_heal.has_stopped_faults {
+        notes.push(
+            "the later faults were left out, because the test did not pass again after a heal"
+                .to_owned(),
+        );
+    }
+
+    let kinds = group_excused(&tests.executions);
+    for (first, count) in kinds.iter().take(KINDS_LISTED) {
+        let end = match &first.last_line {
+            Some(line) => format!("`{:.LINE_LENGTH_MAX$}`", line.trim()),
+            None => format!("it {} and printed nothing", first.how),
+        };
+        notes.push(format!("failed under faults, {}: {end}", times(*count)));
+    }
+
+    let others: u64 = kinds
+        .iter()
+        .skip(KINDS_LISTED)
+        .map(|(_, count)| count)
+        .sum();
+    if others > 0 {
+        notes.push(format!(
+            "failed under faults, {}, with other last lines",
+            times(others)
+        ));
+    }
+    notes
+}
+
+/// The first execution of each kind, and their number; the most frequent kind first. Last lines that
+/// differ only in their numbers are of one kind.
+fn group_excused(executions: &[Execution]) -> Vec<(&Execution, u64)> {
+    let mut kinds: BTreeMap<String, (&Execution, u64)> = BTreeMap::new();
+    for execution in executions.iter().filter(|it| it.end == TestEnd::Excused) {
+        let kind = match &execution.last_line {
+            Some(line) => line.replace(|it: char| it.is_ascii_digit(), ""),
+            None => execution.how.clone(),
+        };
+        kinds.entry(kind).or_insert((execution, 0)).1 += 1;
+    }
+
+    let mut kinds: Vec<(&Execution, u64)> = kinds.into_values().collect();
+    kinds.sort_by_key(|(_, count)| Reverse(*count));
+    kinds
+}
