@@ -1,5 +1,5 @@
-//! Compiles the libraries that nodes preload, for programs that use the C library of GNU. One moves
-//! clocks, and the other repeats interrupted calls on files.
+//! Compiles the libraries that nodes load, for programs that use the C library of GNU. One moves
+//! clocks, one repeats interrupted calls on files, and one takes the reports of Antithesis's SDKs.
 //!
 //! Without them everything else works. The program then says that it cannot move clocks, and why.
 
@@ -13,10 +13,12 @@ fn main() {
     println!("cargo::rerun-if-changed=src/mechanisms/clock/preload.rs");
     println!("cargo::rerun-if-changed=src/mechanisms/clock/page.rs");
     println!("cargo::rerun-if-changed=src/mechanisms/disk/retry/preload.rs");
+    println!("cargo::rerun-if-changed=src/mechanisms/voidstar/library.rs");
 
     let why = build("clock", "src/mechanisms/clock/preload.rs");
     println!("cargo::rustc-env=TRIBUNAL_NO_CLOCK={why}");
     build("retry", "src/mechanisms/disk/retry/preload.rs");
+    build("voidstar", "src/mechanisms/voidstar/library.rs");
 }
 
 /// Writes `NAME.so`. If that cannot be compiled, the file is empty, and the reason is returned.

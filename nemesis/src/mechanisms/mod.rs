@@ -37,6 +37,8 @@ pub mod ports;
 pub mod process;
 #[cfg(target_os = "linux")]
 pub mod switch;
+#[cfg(target_os = "linux")]
+pub mod voidstar;
 #[cfg(unix)]
 mod worker;
 

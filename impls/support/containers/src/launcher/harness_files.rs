@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use serde_json::Value as Json;
 use tribunal_adapter::antithesis;
 use tribunal_nemesis::container_paths::{below, join};
+use tribunal_nemesis::mechanisms::voidstar;
 
 use super::specification::bind;
 use crate::layout::Launch;
@@ -60,6 +61,7 @@ impl HarnessFiles {
         }
 
         files.add_libraries(launch)?;
+        files.replace_voidstar(launch, bundle)?;
         Ok(files)
     }
 
@@ -105,6 +107,25 @@ impl HarnessFiles {
             let inside = self.add_mount(launch, &page, false);
             self.environment.insert(CLOCK.to_owned(), inside);
         }
+        Ok(())
+    }
+
+    /// The library in an image would swallow all assertions, and the run would look valid.
+    fn replace_voidstar(&mut self, launch: &Launch, bundle: &Path) -> io::Result<()> {
+        let target = Path::new(voidstar::PATH);
+        if !launch.service.image.file(target).is_file() {
+            return Ok(());
+        }
+        if voidstar::LIBRARY.is_empty() {
+            return Err(io::Error::other(
+                "this build of Tribunal cannot replace libvoidstar.so",
+            ));
+        }
+
+        let own = bundle.join("libvoidstar.so");
+        fs::write(&own, voidstar::LIBRARY)?;
+        set_mode(&own, 0o755)?;
+        self.mounts.push(bind(&own, target, true));
         Ok(())
     }
 
