@@ -5,6 +5,7 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use nix::errno::Errno;
 use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, unshare};
 use serde_json::Value as Json;
@@ -45,6 +46,9 @@ impl Bundle {
         // A change of members empties the disk.
         disks::create_missing_storage(launch).map_err(failed)?;
         set_network_sysctls(launch);
+        if let Some(domain) = &launch.service.network.domain {
+            set_domain(domain).map_err(failed)?;
+        }
 
         let harness = HarnessFiles::share(launch, &folder).map_err(failed)?;
         let mut mounts = write_own_files(launch, &folder).map_err(failed)?;
@@ -116,6 +120,14 @@ fn set_network_sysctls(launch: &Launch) {
             println!("tribunal: the sysctl {name} cannot be set: {error}");
         }
     }
+}
+
+/// The container inherits it. The runtime could set it only as the machine's own root.
+fn set_domain(domain: &str) -> io::Result<()> {
+    unshare(CloneFlags::CLONE_NEWUTS)?;
+    // SAFETY: the length is that of the name.
+    Errno::result(unsafe { libc::setdomainname(domain.as_ptr().cast(), domain.len()) })?;
+    Ok(())
 }
 
 /// Returns the path that has the files of a mount, and mounts its overlay first if it has one.

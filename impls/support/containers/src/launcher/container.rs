@@ -97,23 +97,31 @@ impl Container {
         Ok((Arc::new(container), copying))
     }
 
-    /// Waits for its end. The launcher adopts orphans, so the first process is its child.
-    pub fn wait(self: &Arc<Self>) -> ContainerEnd {
+    /// Waits for its end.
+    pub fn wait(&self) -> ContainerEnd {
         let mut was_asked = false;
         loop {
-            match waitpid(self.first, Some(WaitPidFlag::WNOHANG)) {
-                Ok(WaitStatus::StillAlive) => {}
-                status => {
-                    self.is_ending.store(true, Ordering::Relaxed);
-                    let status =
-                        status.unwrap_or(WaitStatus::Signaled(self.first, Signal::SIGKILL, false));
-                    return ContainerEnd { status, was_asked };
-                }
+            if let Some(status) = self.reap() {
+                self.is_ending.store(true, Ordering::Relaxed);
+                return ContainerEnd { status, was_asked };
             }
 
             if signals::next_is_stop() {
                 was_asked = true;
                 self.stop();
+            }
+        }
+    }
+
+    /// Returns the status of the first process, if it has ended. This thread adopts that one when the
+    /// runtime's helpers are gone, and other orphans, which would keep the container from ending.
+    fn reap(&self) -> Option<WaitStatus> {
+        // The other threads wait for their own children.
+        let flags = WaitPidFlag::WNOHANG | WaitPidFlag::__WNOTHREAD;
+        loop {
+            let status = waitpid(None, Some(flags)).ok()?;
+            if status.pid()? == self.first {
+                return Some(status);
             }
         }
     }

@@ -144,14 +144,6 @@ pub fn container(launch: &Launch, root: &Path, process: &Json, own_mounts: Vec<J
 
     let mut sysctls = own.sysctls.clone();
     sysctls.retain(|name, _| !name.starts_with("net."));
-    sysctls.extend(
-        launch
-            .service
-            .network
-            .domain
-            .clone()
-            .map(|it| ("kernel.domainname".to_owned(), it)),
-    );
 
     json!({
         "ociVersion": "1.0.2",
