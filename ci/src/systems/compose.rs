@@ -8,7 +8,7 @@ use std::time::Duration;
 use toml::{Table, Value};
 use tribunal_adapter::manifest_schema::{ComposeKeys, service_name_for};
 use tribunal_adapter::settings::Settings;
-use tribunal_adapter::{Manifest, manifest};
+use tribunal_adapter::{Manifest, manifest, toml_fields};
 use tribunal_containers::HELPER_COMMAND;
 use tribunal_containers::stack::{
     ContainerService, ContainerStack, Readiness, Restart, StackRequest, compose_file_in,
@@ -40,19 +40,20 @@ pub fn read(
         let own = Some(path.join(manifest::FILE)).filter(|it| it.is_file());
         file = own.or_else(|| compose_file_in(path)).unwrap_or_default();
     }
-    if is_compose_file(&file) {
+
+    // A manifest may have any name. Other readers report a file that cannot be read.
+    let text = fs::read_to_string(&file).unwrap_or_default();
+    let is_manifest = toml_fields::parse(&text).is_ok_and(|it| !it.is_empty());
+    if is_compose_file(&file) && !is_manifest {
         return read_alone(&file, chosen, without).map(Some);
     }
 
-    // Any other reader reports the mistakes of such a file better.
-    let Ok(text) = fs::read_to_string(&file) else {
+    if !is_manifest {
         return Ok(None);
-    };
-    match ComposeKeys::read(&text) {
-        Ok(Some(keys)) => read_with_manifest(&file, &text, keys, chosen, without).map(Some),
-        Err(mistake) if text.contains("compose") => refuse!("{}", mistake.in_file(&file, &text)),
-        Ok(None) | Err(_) => Ok(None),
     }
+    let keys = ComposeKeys::read(&text).map_err(|mistake| usage(mistake.in_file(&file, &text)))?;
+    let read = |keys| read_with_manifest(&file, &text, keys, chosen, without);
+    keys.map(read).transpose()
 }
 
 fn read_alone(

@@ -159,6 +159,13 @@ fn why_no_contact(tests: &TestRecord, record: &RunRecord) -> Option<Failure> {
     if contact(tests, record)? != Contact::Never || has_other_evidence(tests, record) {
         return None;
     }
+    if !record.nodes.program.images.is_empty() {
+        return Some(FailureKind::NoContact.because(
+            "the tests contacted no container, so they met no fault; they reach a service by its name, \
+             as in db:5432, and its published ports at localhost",
+        ));
+    }
+
     Some(FailureKind::NoContact.because(
         "no command contacted a node, and faults hit only nodes, so the tests met no fault; give them \
          an address such as {n1} in `environment` under [test], or, to test a library, run a program \

@@ -66,6 +66,9 @@ impl FaultPlan {
         let mut without_clock = BTreeMap::new();
         if kinds.0.contains(&FaultKind::Clock) {
             without_clock = places::find_services_without_clock(info);
+            if !asks_for_all {
+                places::require_any_clock(info, &without_clock)?;
+            }
         }
 
         let requested = FaultPlan {

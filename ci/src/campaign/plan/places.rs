@@ -274,6 +274,23 @@ pub fn find_services_without_clock(info: &SystemInfo) -> BTreeMap<String, String
     services.filter_map(with_reason).collect()
 }
 
+/// Refuses the fault `clock` if no service can get it.
+pub fn require_any_clock(
+    info: &SystemInfo,
+    without_clock: &BTreeMap<String, String>,
+) -> anyhow::Result<()> {
+    let count = info.stack().map_or(0, |it| it.lasting_services().count());
+    match without_clock.values().next() {
+        Some(why) if without_clock.len() == count => {
+            refuse!(
+                "the fault clock does not work on {} here: {why}; leave it out",
+                info.name
+            )
+        }
+        _ => Ok(()),
+    }
+}
+
 /// Lets a service hide a role with its name, such as `coordinator`.
 pub fn prefer_services(info: &SystemInfo, mut draw: FaultOptions) -> FaultOptions {
     let is_service = |word: &str| info.stack().is_some_and(|it| it.service(word).is_some());
