@@ -4,6 +4,7 @@
 mod adapters;
 mod browser;
 mod campaign;
+mod compose;
 mod crashes;
 mod engines;
 mod environment;
