@@ -69,6 +69,11 @@ pub fn stop_faults_program(run: &Path) -> PathBuf {
     run.join("quiet-periods").join("stop-faults")
 }
 
+/// The folder into which that program puts its requests.
+pub fn stop_faults_requests(run: &Path) -> PathBuf {
+    stop_faults_program(run).with_file_name("requests")
+}
+
 /// Names that program in an environment that names no other, if the run has it.
 pub fn supply_stop_faults(environment: &mut BTreeMap<String, String>, run: &Path) {
     let program = stop_faults_program(run);

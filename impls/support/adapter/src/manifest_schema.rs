@@ -32,7 +32,7 @@ mod workload;
 pub use client::ClientTable;
 pub use cluster::{ClusterTable, CommandList, HostName, MemberWord, MembershipTable, UpgradeTable};
 pub(crate) use compose::add_compose_services;
-pub use compose::{ComposeKeys, container_command};
+pub use compose::{CONTAINER_COMMAND, ComposeKeys, container_command};
 pub use node::{Commands, Deployment, NodeTable, Program, Restarts};
 pub use service::{NodeCounts, service_name_for};
 pub(crate) use service::{ServiceFields, ServiceTable, take_services};

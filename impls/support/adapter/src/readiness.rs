@@ -12,7 +12,7 @@ use tokio::task::spawn_blocking;
 
 use crate::fd_exhaustion::track_fds;
 use crate::http::{self, AnswerHead, HostPort};
-use crate::manifest_schema::Command;
+use crate::manifest_schema::{CONTAINER_COMMAND, Command};
 use crate::shipped;
 use crate::system::BoxFuture;
 use crate::template::{Template, TemplateContext};
@@ -259,7 +259,7 @@ async fn run_command(words: &[String], here: &Path) -> Result<(), String> {
     // The probe of a container says all by itself.
     if words
         .get(1..3)
-        .is_some_and(|job| job == ["container", "ready"])
+        .is_some_and(|job| job == [CONTAINER_COMMAND, "ready"])
     {
         return Err(last);
     }

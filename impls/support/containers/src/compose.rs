@@ -66,10 +66,16 @@ impl<'a> Compose<'a> {
         serde_json::from_value(project).map_err(unreadable)
     }
 
-    /// The value of a variable, as Compose has it without its `.env` file.
+    /// The value of a variable. Only Compose knows those of the `.env` file.
     pub fn variable(&self, name: &str) -> Option<String> {
         let chosen = self.request.variables.get(name).cloned();
-        chosen.or_else(|| std::env::var(name).ok())
+        chosen.or_else(|| std::env::var(name).ok()).or_else(|| {
+            let all = output_of(self.command().args(["config", "--environment"])).ok()?;
+            let value = all
+                .lines()
+                .find_map(|line| line.strip_prefix(name)?.strip_prefix('='));
+            value.map(str::to_owned)
+        })
     }
 
     /// Runs `build` or `pull` for these services, and shows its output as it comes.

@@ -15,11 +15,12 @@
 //! | `harness_files` | the files and variables of the harness in a container |
 //! | `container`, `signals` | the running container |
 //! | `resolver` | the name server |
-//! | `requests`, [`client`], `readiness` | probes and commands |
+//! | `requests`, [`client`], `execution`, `readiness` | probes and commands |
 
 mod bundle;
 pub mod client;
 mod container;
+mod execution;
 mod harness_files;
 mod readiness;
 mod requests;

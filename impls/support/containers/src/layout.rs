@@ -16,13 +16,14 @@ mod tests;
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddrV4};
 use std::path::{Path, PathBuf};
+use std::time::SystemTime;
 
 use serde::{Deserialize, Serialize};
 
 pub use self::names::NameTable;
-pub use self::storage::{NodeMount, Storage};
 #[cfg(target_os = "linux")]
-pub(crate) use self::storage::{SHARED, SHARED_MOUNTS, has_entries};
+pub(crate) use self::storage::{FILES, SHARED, SHARED_MOUNTS, has_entries};
+pub use self::storage::{NodeMount, Storage};
 use crate::stack::{ContainerService, ContainerStack};
 
 /// The folder of a node that has the files of its launcher.
@@ -189,8 +190,9 @@ impl RunNode {
     }
 }
 
-/// Whether the container of the node with this data folder has exited with 0, and was a job that
-/// nothing had declared as one. Its launcher stays, so that the node does not look crashed.
-pub fn has_finished(data: &Path) -> bool {
-    data.with_file_name(SCRATCH).join(FINISHED).exists()
+/// When the container of the node with this data folder exited with 0, if it may be a job that nothing
+/// has declared as one. Its launcher stays, so that the node does not look crashed.
+pub fn finished_at(data: &Path) -> Option<SystemTime> {
+    let note = data.with_file_name(SCRATCH).join(FINISHED);
+    note.metadata().and_then(|it| it.modified()).ok()
 }

@@ -54,7 +54,7 @@ pub use self::{
 };
 
 /// The hidden command of the program that calls [`run_helper`].
-pub const HELPER_COMMAND: &str = "container";
+pub const HELPER_COMMAND: &str = tribunal_adapter::manifest_schema::CONTAINER_COMMAND;
 
 /// The exit code of a node whose container could not be started, as in `docker run`.
 pub const START_FAILURE: u8 = 125;

@@ -12,6 +12,7 @@ mod service;
 #[cfg(test)]
 mod tests;
 
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -192,6 +193,7 @@ fn find_outdated_builds<'a>(
     project: &'a Project,
     images: &BTreeMap<String, DockerImage>,
 ) -> Result<BTreeMap<&'a str, BuildState>, String> {
+    let local = LazyCell::new(builds::list_local_images);
     let mut outdated = BTreeMap::new();
     for (name, service) in &project.services {
         let Some(build) = &service.build else {
@@ -199,7 +201,7 @@ fn find_outdated_builds<'a>(
         };
 
         let image = project.image_of(name);
-        let state = BuildState::of(&image, build)?;
+        let state = BuildState::of(&image, build, &local)?;
         let is_current = images.get(&image).is_some_and(|it| state.has_given(&it.id));
         if !is_current || service.pull_policy.as_deref() == Some("build") {
             outdated.insert(name.as_str(), state);

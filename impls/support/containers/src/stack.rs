@@ -136,6 +136,8 @@ pub enum Readiness {
     Health {
         /// The check.
         command: Vec<String>,
+        /// The time between two checks under Docker.
+        interval: Duration,
         /// Its time limit.
         timeout: Duration,
         /// The time after which Docker would call a new container unhealthy.
@@ -143,9 +145,8 @@ pub enum Readiness {
     },
     /// It listens on one of its ports.
     Listens,
-    /// The same, or it stays up without a port. Its image names the ports, and it has its own
-    /// command, as a worker in the image of a server has.
-    MayListen,
+    /// The same, or it stays up for this time. Only its image names the ports, and it may be a worker.
+    MayListen(Duration),
     /// Its process stays up.
     #[default]
     StaysUp,

@@ -16,6 +16,9 @@ use crate::did_you_mean::did_you_mean;
 use crate::settings::Settings;
 use crate::toml_fields::{self, TomlError};
 
+/// The hidden command of this program that runs containers, and commands in them.
+pub const CONTAINER_COMMAND: &str = "container";
+
 /// The keys that say how a process starts. The Compose file says that for a container.
 const KEYS_OF_PROCESSES: [&str; 10] = [
     "command",
@@ -96,7 +99,7 @@ pub fn container_command(first_word: &str) -> Option<[String; 4]> {
     };
     Some([
         "{tribunal}".to_owned(),
-        "container".to_owned(),
+        CONTAINER_COMMAND.to_owned(),
         "exec".to_owned(),
         folder,
     ])

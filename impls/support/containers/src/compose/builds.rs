@@ -6,11 +6,13 @@
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use serde_json::Value as Json;
 
 use crate::images::cache;
 use crate::short_hash;
+use crate::tools::output_of;
 
 /// Runs write below this folder, or else into folders with this file. Neither is a source.
 pub const RUNS: &str = "tribunal-runs";
@@ -26,10 +28,22 @@ pub struct BuildState {
 }
 
 impl BuildState {
-    /// `build` is the table of that name in a service.
-    pub fn of(image: &str, build: &Json) -> Result<BuildState, String> {
-        let mut listing = build.to_string();
-        for source in sources_of(build) {
+    /// `build` is the table of that name in a service, and `local` is from [`list_local_images`].
+    pub fn of(image: &str, build: &Json, local: &str) -> Result<BuildState, String> {
+        let sources = sources_of(build);
+        let dockerfile = sources.first().and_then(|it| fs::read_to_string(it).ok());
+        let recipe = format!("{build}{}", dockerfile.unwrap_or_default());
+
+        // Any image that the recipe mentions may be its base.
+        let is_mentioned = |line: &&str| {
+            line.split_once(' ')
+                .is_some_and(|(name, _)| recipe.contains(name) && name != image)
+        };
+        let mut bases: Vec<&str> = local.lines().filter(is_mentioned).collect();
+        bases.sort_unstable();
+
+        let mut listing = format!("{recipe}{bases:?}");
+        for source in sources.iter().filter_map(|it| it.canonicalize().ok()) {
             list_files(&source, &mut listing);
         }
 
@@ -54,12 +68,20 @@ impl BuildState {
     }
 }
 
+/// A line for each image that Docker has, which begins with its name and has its id.
+pub fn list_local_images() -> String {
+    let mut command = Command::new("docker");
+    output_of(command.args(["images", "--format", "{{.Repository}} {{.Tag}} {{.ID}}"]))
+        .unwrap_or_default()
+}
+
 /// The folder from which a service is built, unless that is an address.
 pub fn context_of(build: &Json) -> Option<PathBuf> {
     let context = PathBuf::from(build["context"].as_str()?);
     context.is_absolute().then_some(context)
 }
 
+/// The Dockerfile comes first.
 fn sources_of(build: &Json) -> Vec<PathBuf> {
     let Some(context) = context_of(build) else {
         return Vec::new();

@@ -201,6 +201,9 @@ fn idle_keys_of(service: &Service) -> Vec<String> {
     if let Some(policy) = &service.deploy.restart_policy {
         keys.extend(set_keys("deploy.restart_policy.", &policy.others));
     }
+    if let Some(check) = &service.healthcheck {
+        keys.extend(set_keys("healthcheck.", &check.others));
+    }
     for network in service.networks.values().flatten() {
         keys.extend(set_keys("networks.", &network.others));
     }

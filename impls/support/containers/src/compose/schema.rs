@@ -123,6 +123,8 @@ pub struct HealthCheck {
     pub timeout: Option<GoDuration>,
     pub start_period: Option<GoDuration>,
     pub retries: Option<u32>,
+    #[serde(flatten)]
+    pub others: OtherKeys,
 }
 
 /// A time as Go prints it, such as `1m0.5s`.

@@ -14,6 +14,14 @@ const OPTIONS: &str = "userxattr,volatile";
 /// Shows `lower` at `target`, with all changes in `upper`. `work` is on the same file system, and is
 /// emptied first.
 pub fn mount(lower: &Path, upper: &Path, work: &Path, target: &Path) -> Result<(), String> {
+    if let Err(error) = File::open(lower) {
+        return Err(format!(
+            "cannot read {}: {error}; if it has the data of a container of Docker's, mount a named volume \
+             instead, which begins empty",
+            lower.display()
+        ));
+    }
+
     try_mount(lower, upper, work, target).map_err(|error| {
         format!(
             "cannot mount an overlay over {}: {error}; that needs Linux 5.11, no other mounts within \

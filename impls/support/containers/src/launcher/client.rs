@@ -1,6 +1,6 @@
 //! The short-lived process that stands for a probe or a command in a container.
 
-use std::io::{self, BufRead, BufReader, Write};
+use std::io::{self, Write};
 use std::os::unix::net::UnixStream;
 use std::path::Path;
 
@@ -53,11 +53,10 @@ fn ask(folder: &Path, request: &Request) -> io::Result<u8> {
     launcher.write_all((serde_json::to_string(request)? + "\n").as_bytes())?;
 
     let mut output = io::stdout();
-    for line in BufReader::new(launcher).lines() {
-        match serde_json::from_str(&line?)? {
-            Reply::Output(text) => output.write_all(text.as_bytes())?,
-            Reply::Exit(code) => return output.flush().map(|()| code),
+    loop {
+        match Reply::receive(&launcher)? {
+            Reply::Output(bytes) => output.write_all(&bytes).and_then(|()| output.flush())?,
+            Reply::Exit(code) => return Ok(code),
         }
     }
-    Err(io::ErrorKind::UnexpectedEof.into())
 }

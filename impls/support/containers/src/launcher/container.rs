@@ -1,7 +1,9 @@
 //! A running container.
 
+use std::collections::VecDeque;
 use std::fs;
 use std::io::{self, PipeReader, PipeWriter, Read, Write};
+use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -12,10 +14,14 @@ use nix::sys::resource::{Resource, setrlimit};
 use nix::sys::signal::{SigHandler, Signal, kill, raise, signal};
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::Pid;
+use parking_lot::Mutex;
 
 use super::bundle::Bundle;
 use super::signals;
 use crate::layout::Launch;
+
+/// As many as the most clients of a run, which can each have a command.
+const ENDS_KEPT: usize = 1024;
 
 pub struct Container {
     pub launch: Arc<Launch>,
@@ -24,6 +30,8 @@ pub struct Container {
     id: String,
     first: Pid,
     is_ending: AtomicBool,
+    /// The other processes that were left to the launcher and have ended, with the time of each end.
+    ended: Mutex<VecDeque<(Instant, WaitStatus)>>,
     /// Keeps its input open.
     _input: Option<PipeWriter>,
 }
@@ -92,6 +100,7 @@ impl Container {
             id,
             first: Pid::from_raw(pid),
             is_ending: AtomicBool::new(false),
+            ended: Mutex::default(),
             _input: has_input.then_some(input),
         };
         Ok((Arc::new(container), copying))
@@ -114,7 +123,7 @@ impl Container {
     }
 
     /// Returns the status of the first process, if it has ended. This thread adopts that one when the
-    /// runtime's helpers are gone, and other orphans, which would keep the container from ending.
+    /// runtime's helpers are gone, and also each command in the container.
     fn reap(&self) -> Option<WaitStatus> {
         // The other threads wait for their own children.
         let flags = WaitPidFlag::WNOHANG | WaitPidFlag::__WNOTHREAD;
@@ -123,7 +132,21 @@ impl Container {
             if status.pid()? == self.first {
                 return Some(status);
             }
+
+            let mut ended = self.ended.lock();
+            ended.push_front((Instant::now(), status));
+            ended.truncate(ENDS_KEPT);
         }
+    }
+
+    /// The status of a command that began at this time, if it has ended. Earlier ones may have had its id.
+    pub fn status_of(&self, command: Pid, began: Instant) -> Option<WaitStatus> {
+        let ended = self.ended.lock();
+        let mut statuses = ended
+            .iter()
+            .take_while(|(at, _)| *at >= began)
+            .map(|(_, status)| *status);
+        statuses.find(|status| status.pid() == Some(command))
     }
 
     fn stop(&self) {
@@ -149,17 +172,12 @@ impl Container {
     }
 
     /// The runtime, about to run a process in it. It writes the id of that one to `pid_file`.
-    pub fn exec_command(&self, process_file: &str, pid_file: &str) -> Command {
+    pub fn exec_command(&self, process_file: &Path, pid_file: &Path) -> Command {
         let mut command = runtime_command(&self.launch, &self.bundle);
-        command.args([
-            "exec",
-            "--process",
-            process_file,
-            "--pid-file",
-            pid_file,
-            &self.id,
-        ]);
-        command.current_dir(&self.bundle.folder);
+        command
+            .args(["exec", "--detach", "--process"])
+            .arg(process_file);
+        command.arg("--pid-file").arg(pid_file).arg(&self.id);
         command
     }
 }

@@ -55,7 +55,7 @@ impl HarnessFiles {
             files.add_mount(launch, &launch.run.join(TESTS), false);
         }
 
-        let requests = stop_faults.with_file_name("requests");
+        let requests = antithesis::stop_faults_requests(&launch.run);
         if requests.is_dir() {
             set_mode(&requests, OPEN_FOLDER)?;
         }

@@ -11,9 +11,11 @@ use tribunal_nemesis::container_paths::{LAYERS, join};
 use super::{Member, RunLayout, RunNode};
 use crate::stack::{ContainerService, Mount, MountSource, TextFile};
 
-// The other folders of a disk.
+/// The folder of a disk that has its volumes.
 const VOLUMES: &str = "volumes";
-const FILES: &str = "files";
+
+/// The one that has the copies of single files. It is removed after the run, because many are secrets.
+pub const FILES: &str = "mounted-files";
 
 /// The folder of a run that has what several nodes mount.
 pub const SHARED: &str = "shared";
@@ -215,14 +217,14 @@ fn choose_storage(node: &RunNode, mount: &Mount, sharers: &Sharers<'_>, shared: 
             }
         }
         MountSource::Bind(source) if source.is_file() => {
-            // A secret must not stay in the folder of the run.
-            let folder = if mount.is_read_only {
-                node.scratch()
+            let is_written = sharers.writers().next().is_some();
+            let folder = if is_written {
+                disk.to_owned()
             } else {
-                node.data.clone()
+                node.scratch()
             };
             Storage::Copy {
-                path: folder.join(FILES).join(own_name),
+                path: folder.join(FILES).join(shared_name(source)),
                 of: source.clone(),
             }
         }

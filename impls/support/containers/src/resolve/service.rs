@@ -15,6 +15,11 @@ const HEALTH_INTERVAL: Duration = Duration::from_secs(30);
 const HEALTH_TIMEOUT: Duration = Duration::from_secs(30);
 const HEALTH_RETRIES: u32 = 3;
 
+/// The times for which a container may open a port of its image, at its first start. MySQL needs up to
+/// half a minute for its files. With another program, it is more likely a worker.
+const SERVER_WAIT: Duration = Duration::from_secs(45);
+const WORKER_WAIT: Duration = Duration::from_secs(8);
+
 /// All that is known about a service.
 pub struct ServiceSource<'a> {
     pub name: &'a str,
@@ -99,16 +104,23 @@ impl ServiceSource<'_> {
             return health;
         }
 
-        let has_own_command = self.file.command.is_some() || self.file.entrypoint.is_some();
         if !self.ports_of_file().is_empty() {
             Readiness::Listens
         } else if self.ports_of_image().is_empty() {
             Readiness::StaysUp
-        } else if has_own_command {
-            Readiness::MayListen
+        } else if self.has_other_program() {
+            Readiness::MayListen(WORKER_WAIT)
         } else {
-            Readiness::Listens
+            Readiness::MayListen(SERVER_WAIT)
         }
+    }
+
+    /// Whether the file starts another program than the image would. A command may have only flags.
+    fn has_other_program(&self) -> bool {
+        let usual = self.config.cmd.iter().flatten().next();
+        let own = self.file.command.iter().flatten().next();
+        self.file.entrypoint.is_some()
+            || own.is_some_and(|own| !own.starts_with('-') && Some(own) != usual)
     }
 
     /// Each value of the file replaces that of the image.
@@ -143,6 +155,7 @@ impl ServiceSource<'_> {
 
         Some(Readiness::Health {
             command,
+            interval,
             timeout: time(own.timeout, usual.timeout, HEALTH_TIMEOUT),
             patience: start_period + interval * retries.unwrap_or(HEALTH_RETRIES),
         })

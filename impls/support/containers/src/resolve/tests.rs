@@ -39,11 +39,10 @@ fn an_entry_point_of_the_file_drops_the_command_of_the_image() {
 fn a_health_check_decides_and_else_the_ports() {
     let image = json!({"Cmd": ["server"], "ExposedPorts": {"80/tcp": {}, "53/udp": {}}});
     let readiness = |file| resolved(file, image.clone()).readiness;
-    assert_eq!(readiness(json!({})), Readiness::Listens);
-    assert_eq!(
-        readiness(json!({"command": ["worker"]})),
-        Readiness::MayListen
-    );
+    let waits = |seconds| Readiness::MayListen(Duration::from_secs(seconds));
+    assert_eq!(readiness(json!({})), waits(45));
+    assert_eq!(readiness(json!({"command": ["--flag"]})), waits(45));
+    assert_eq!(readiness(json!({"command": ["worker"]})), waits(8));
     assert_eq!(
         readiness(json!({"command": ["other"], "expose": ["81"]})),
         Readiness::Listens
@@ -64,6 +63,7 @@ fn a_health_check_decides_and_else_the_ports() {
         readiness(json!({"healthcheck": {"interval": "2s"}})),
         Readiness::Health {
             command: ["/bin/sh", "-c", "true"].map(str::to_owned).into(),
+            interval: Duration::from_secs(2),
             timeout: Duration::from_secs(30),
             patience: Duration::from_secs(10),
         }

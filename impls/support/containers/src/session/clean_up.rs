@@ -9,7 +9,7 @@ use std::path::Path;
 
 use nix::unistd::setsid;
 
-use crate::layout::{SCRATCH, SHARED, SHARED_MOUNTS};
+use crate::layout::{FILES, SCRATCH, SHARED, SHARED_MOUNTS};
 
 /// After a SIGKILL, containers may write for a moment longer. So the work is repeated until it finds
 /// nothing, at most so many times.
@@ -29,15 +29,18 @@ pub fn clean_up_after_end() {
     }
 }
 
-/// Removes the files of the launchers, and gives all others to the user. Nobody could act on an error.
+/// Removes the files of the launchers and the copies of mounted files, and gives all others to the
+/// user. Nobody could act on an error.
 pub fn clean_up(run: &Path) {
     let _ = fs::remove_dir_all(run.join(SHARED).join(SHARED_MOUNTS));
+    let _ = fs::remove_dir_all(run.join(SHARED).join(FILES));
     for node in fs::read_dir(run.join("nodes"))
         .into_iter()
         .flatten()
         .flatten()
     {
         let _ = fs::remove_dir_all(node.path().join(SCRATCH));
+        let _ = fs::remove_dir_all(node.path().join("data").join(FILES));
     }
 
     for _ in 0..PASSES_MAX {
