@@ -15,6 +15,8 @@
 
 mod client_gate;
 mod commands;
+// Only Linux has a switch, which containers need.
+#[cfg_attr(not(target_os = "linux"), allow(dead_code))]
 mod containers;
 pub mod cpu;
 mod damage_reads;

@@ -31,7 +31,8 @@ pub mod timeline;
 pub mod untested;
 pub mod uptime;
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
+use std::time::Duration;
 
 use tribunal_adapter::DetectionBound;
 use tribunal_nemesis::Node;
@@ -89,8 +90,8 @@ pub struct NodeRecord {
     pub restarts: Vec<ExitEvent>,
     /// The problems of the adapter, such as a driver that had to be restarted.
     pub troubles: Vec<String>,
-    /// The services whose containers have exited with 0 before they ever served.
-    pub finished_jobs: BTreeSet<String>,
+    /// The containers that have exited with 0 before they ever served, each with that time of the run.
+    pub finished_jobs: BTreeMap<Node, Duration>,
 }
 
 impl NodeRecord {

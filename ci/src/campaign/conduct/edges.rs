@@ -1,6 +1,6 @@
 //! Sees who connects to whom before the first fault, and draws the schedule for these edges.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
 use std::time::Duration;
@@ -8,7 +8,7 @@ use std::time::Duration;
 use tokio::time::sleep;
 use tribunal_adapter::NodePlan;
 use tribunal_adapter::stack::Stack;
-use tribunal_containers::layout::has_finished;
+use tribunal_containers::layout::finished_at;
 use tribunal_nemesis::Node;
 
 use super::Conductor;
@@ -40,7 +40,7 @@ impl Conductor<'_> {
             calls: calls.map(|it| (it.link.from, it.link.to)).collect(),
             times: self.running.start_times.clone(),
             with_files: self.services_with_files(),
-            finished: self.finished_jobs(),
+            finished: self.finished_services(),
         });
         self.schedule = self.plan.load_schedule()?;
         self.folder.save_plan(&self.plan, &self.schedule)?;
@@ -62,11 +62,21 @@ impl Conductor<'_> {
         services.map(|service| service.name.clone()).collect()
     }
 
-    /// The services whose containers have all turned out to be jobs, and are done.
-    pub(super) fn finished_jobs(&self) -> BTreeSet<String> {
-        let plans = &self.running.live.run.plans;
-        let is_done = |node: Node| has_finished(&plans[usize::from(node) - 1].data);
+    /// The containers that have exited with 0 before they ever served, each with that time of the run.
+    pub(super) fn finished_jobs(&self) -> BTreeMap<Node, Duration> {
+        let run = &self.running.live.run;
+        let with_time = |plan: &NodePlan| {
+            let ago = finished_at(&plan.data)?.elapsed().unwrap_or_default();
+            Some((
+                plan.node,
+                run.recorder.started().elapsed().saturating_sub(ago),
+            ))
+        };
+        run.plans.iter().filter_map(with_time).collect()
+    }
 
+    fn finished_services(&self) -> BTreeSet<String> {
+        let jobs = self.finished_jobs();
         let services = self
             .plan
             .system
@@ -74,7 +84,8 @@ impl Conductor<'_> {
             .stack()
             .into_iter()
             .flat_map(Stack::lasting_services);
-        let finished = services.filter(|service| service.nodes().all(is_done));
+        let finished =
+            services.filter(|service| service.nodes().all(|node| jobs.contains_key(&node)));
         finished.map(|service| service.name.clone()).collect()
     }
 

@@ -40,6 +40,9 @@ use crate::terminal::units::Time;
 /// How long a first execution that fails is repeated: ready nodes may still be electing a leader.
 const WARM_UP: Duration = Duration::from_secs(3);
 
+/// The same for containers, of which most have no health check. An open port says little.
+const CONTAINER_WARM_UP: Duration = Duration::from_secs(10);
+
 /// How long an execution without a result is repeated after the heal.
 const RECOVERY_LIMIT: Duration = Duration::from_secs(30);
 
@@ -57,6 +60,7 @@ pub struct OwnTests {
     /// A serial driver holds it alone.
     turn: RwLock<()>,
     needs_host_names: bool,
+    has_containers: bool,
     awaits_setup_signal: bool,
     after_heal: Mutex<AfterHeal>,
 }
@@ -73,6 +77,7 @@ impl OwnTests {
             interval: Duration::from_secs_f64(interval),
             turn: RwLock::default(),
             needs_host_names: plan.needs_host_names(),
+            has_containers: plan.system.info.containers.is_some(),
             awaits_setup_signal: plan.system.info.has_templates(),
             after_heal: Mutex::default(),
         }))
@@ -137,6 +142,7 @@ impl OwnTests {
         loop {
             let execution = self.executor.execute(command, 0).await?;
             let limit = match execution.end {
+                TestEnd::Failed if self.has_containers => CONTAINER_WARM_UP,
                 TestEnd::Failed => WARM_UP,
                 TestEnd::NoResultCode => self.run.system.patience().start,
                 _ => Duration::ZERO,

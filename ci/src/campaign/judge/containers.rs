@@ -1,24 +1,61 @@
-//! The notes on a run of containers.
+//! The notes on a run of containers, and the check of those that have ended as jobs do.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::time::Duration;
 
+use tribunal_nemesis::node_name;
+use tribunal_nemesis::process::Exit;
+
+use super::circumstances::describe_fault_before;
 use crate::campaign::record::RunRecord;
 use crate::campaign::record::executions::{Execution, TestEnd};
+use crate::campaign::record::fault_times::fault_before;
 use crate::campaign::record::test_record::TestRecord;
+use crate::report::failure::FailureKind;
+use crate::report::run::Check;
 use crate::terminal::units::times;
 
 /// The number of kinds of failure that the notes list, and the length of the line of each.
 const KINDS_LISTED: usize = 5;
 const LINE_LENGTH_MAX: usize = 160;
 
+/// A container that exits with 0 after a fault may be a long job, or a worker that has given up.
+pub fn check_jobs(record: &RunRecord) -> Option<Check> {
+    let mut jobs = record.nodes.finished_jobs.iter();
+    let (node, at) = jobs.find(|(_, at)| is_after_fault(record, **at))?;
+
+    let (name, fault) = (
+        node_name(*node),
+        describe_fault_before(&record.course.faults, *at),
+    );
+    let why = format!(
+        "{name} exited with 0 at {:.1} s, and stayed down. {fault} If it is a worker, it has not \
+         recovered, and needs `restart: always`. If it is a job, let a service wait for it with \
+         `condition: service_completed_successfully`",
+        at.as_secs_f64()
+    );
+    let reason = FailureKind::NodeEnded(Exit::Code(0).to_string()).because(why);
+    Some(Check::unknown(
+        "jobs",
+        format!("{name} has ended under faults"),
+        reason,
+    ))
+}
+
+fn is_after_fault(record: &RunRecord, time: Duration) -> bool {
+    fault_before(&record.course.faults, time).is_some()
+}
+
 pub fn notes(record: &RunRecord) -> Vec<String> {
     let mut notes = Vec::new();
-    for name in &record.nodes.finished_jobs {
-        notes.push(format!(
-            "{name} exited with 0 before it ever served, so it counts as a job that is done; if it \
-             should keep running, give it a health check or a port"
-        ));
+    for (node, at) in &record.nodes.finished_jobs {
+        if !is_after_fault(record, *at) {
+            let name = node_name(*node);
+            notes.push(format!(
+                "{name} exited with 0 before any fault, so it counts as a job that is done"
+            ));
+        }
     }
 
     if let Some(tests) = record

@@ -70,11 +70,17 @@ fn restart_advice(
     let alone = system.info.of_service(service);
     let has_restarts = alone.programs().any(|it| it.restarts.is_some());
     let fault = fault_before(&record.course.faults, at).filter(|_| !has_restarts)?;
+
+    let (fault, name) = (describe(fault), &service.name);
+    if system.info.container_of(Some(name)).is_some() {
+        return Some(format!(
+            " That was after {fault}. If it is meant to exit then, give {name} `restart: on-failure`. If \
+             it is a job, let a service wait for it with `condition: service_completed_successfully`."
+        ));
+    }
     Some(format!(
-        " That was after {}. If it is meant to exit then, add `restarts = \"on-failure\"` to \
-         [service.{}].",
-        describe(fault),
-        service.name
+        " That was after {fault}. If it is meant to exit then, add `restarts = \"on-failure\"` to \
+         [service.{name}]."
     ))
 }
 

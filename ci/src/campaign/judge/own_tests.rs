@@ -252,6 +252,11 @@ fn why_too_little(tests: &TestRecord, record: &RunRecord) -> Option<Failure> {
         return Some(FailureKind::NoTestAfterHeal.because(why));
     }
 
+    if tests.after_heal.has_stopped_faults {
+        let why = "the test passed again only at the very end, more than 30 s after a heal, and the later \
+            faults were left out";
+        return Some(FailureKind::NoTestAfterHeal.because(why));
+    }
     if tests.has_skipped_finally {
         let why = "no finally_ command ran, because an execution before it was killed; try a longer \
                    `timeout` under [test]";

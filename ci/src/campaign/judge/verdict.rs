@@ -5,8 +5,8 @@ use super::edges::NodeEdges;
 use super::history::{self, Refutation};
 use super::live::{self, LiveResult};
 use super::{
-    activity, assertions, contract, detection, leads, liveness, node_ends, overload, own_check,
-    own_tests, replicas, summary, termination, time_limit, traces,
+    activity, assertions, containers, contract, detection, leads, liveness, node_ends, overload,
+    own_check, own_tests, replicas, summary, termination, time_limit, traces,
 };
 use crate::campaign::Plan;
 use crate::campaign::folder::RunFolder;
@@ -114,6 +114,7 @@ async fn check_record(
         checks.push(liveness::check_availability(wanted, clients.meter.all));
     }
     checks.push(node_ends::check(system, record, folder));
+    checks.extend(containers::check_jobs(record));
     checks.push(activity::check(plan, record));
     Ok(checks)
 }

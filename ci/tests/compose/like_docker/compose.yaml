@@ -20,7 +20,7 @@ services:
     working_dir: /not/yet/there
     hostname: own-name
     domainname: example.test
-    environment: { NAMED: "yes" }
+    environment: { HAS_HOST_NAME: "yes" }
 
   numbers:
     <<: *base

@@ -11,7 +11,7 @@ env | grep -v -e '^HOSTNAME=' -e '^ANTITHESIS_' | sort
 
 # Without a name of its own, a container gets a random one.
 env | grep -qx "HOSTNAME=$(hostname)" && [ "$(hostname)" = "$(cat /etc/hostname)" ] && echo "one host name"
-[ "$NAMED" ] && hostname && hostname -f
+[ "$HAS_HOST_NAME" ] && hostname && hostname -f
 hostname -i | grep -qv '^127' && echo "an address of its own"
 
 for path in $PATHS; do

@@ -21,8 +21,8 @@ fn containers_share_their_changes_and_the_source_of_a_mount_has_none() {
             volumes: [".:/all", "./own:/one", "./missing:/new", "./private:/private"]
           reader:
             image: ${IMAGE}
-            command: sh -c 'echo "read $$(cat /all/own)"; sleep 1000'
-            volumes: [".:/all:ro"]
+            command: sh -c 'echo "read $$(cat /all/own) $$(cat /one)"; sleep 1000'
+            volumes: [".:/all:ro", "./own:/one"]
             depends_on: { writer: { condition: service_completed_successfully } }
         "#,
     );
@@ -36,7 +36,7 @@ fn containers_share_their_changes_and_the_source_of_a_mount_has_none() {
     );
     assert_eq!(code, 0, "{said}");
 
-    assert_has(&project.log("reader"), &["read changed"]);
+    assert_has(&project.log("reader"), &["read changed changed"]);
     assert!(!project.log("writer").contains("tribunal-runs"));
     assert_eq!(
         [project.read("own"), project.read("private/file")],

@@ -27,8 +27,6 @@ true >"$request" || exit
 while [ -e "$request" ]; do command -p sleep 0.02; done
 "#;
 
-const REQUESTS: &str = "requests";
-
 /// A request waits this long for the heals to be verified. Only a node that is slow to start takes
 /// longer, or one that asks for a quiet period before it is ready.
 const HEAL_WAIT_MAX: Duration = Duration::from_secs(5);
@@ -39,6 +37,7 @@ const PERIOD_MAX: Duration = Duration::from_secs(1 << 30);
 /// Removes its files when it is dropped.
 pub struct QuietPeriods {
     folder: PathBuf,
+    requests: PathBuf,
     /// `None` until the load begins.
     gate: Option<FaultGate>,
     /// The time since which requests have waited for the heals.
@@ -51,12 +50,14 @@ impl QuietPeriods {
     /// Writes the program into the folder of a run.
     pub fn create(run: &Path) -> io::Result<QuietPeriods> {
         let program = antithesis::stop_faults_program(run);
-        fs::create_dir_all(program.with_file_name(REQUESTS))?;
+        let requests = antithesis::stop_faults_requests(run);
+        fs::create_dir_all(&requests)?;
         fs::write(&program, SCRIPT)?;
         fs::set_permissions(&program, fs::Permissions::from_mode(0o755))?;
 
         Ok(QuietPeriods {
             folder: program.with_file_name(""),
+            requests,
             gate: None,
             waiting_since: None,
             quiet_until: Instant::now(),
@@ -74,7 +75,7 @@ impl QuietPeriods {
 
     /// Takes the next step: heals for new requests, answers them, or lets faults begin again.
     pub fn serve(&mut self) {
-        let entries = fs::read_dir(self.folder.join(REQUESTS)).into_iter();
+        let entries = fs::read_dir(&self.requests).into_iter();
         let requests: Vec<PathBuf> = entries.flatten().flatten().map(|it| it.path()).collect();
         if requests.is_empty() {
             self.open_gate_if_over();
@@ -92,7 +93,7 @@ impl QuietPeriods {
     /// Takes no more requests, and returns the number of those that were granted.
     pub fn finish(&mut self) -> u64 {
         // A folder that stays only lets a command wait until it is killed.
-        let _ = fs::remove_dir_all(self.folder.join(REQUESTS));
+        let _ = fs::remove_dir_all(&self.requests);
         self.granted
     }
 
