@@ -12,6 +12,7 @@ env | grep -v -e '^HOSTNAME=' -e '^ANTITHESIS_' | sort
 # Without a name of its own, a container gets a random one.
 env | grep -qx "HOSTNAME=$(hostname)" && [ "$(hostname)" = "$(cat /etc/hostname)" ] && echo "one host name"
 [ "$HAS_HOST_NAME" ] && hostname && hostname -f
+stat -c '%n was changed at %Y' /bin
 hostname -i | grep -qv '^127' && echo "an address of its own"
 
 for path in $PATHS; do

@@ -198,7 +198,10 @@ fn run_with_progress(
 
     let mut last_lines = VecDeque::new();
     for line in BufReader::new(reader).split(b'\n') {
-        let line = without_log_fields(String::from_utf8_lossy(&line?).trim());
+        // A counter overwrites itself, so only its last state remains.
+        let line = String::from_utf8_lossy(&line?).into_owned();
+        let shown = line.trim().rsplit('\r').next().unwrap_or_default();
+        let line = without_log_fields(shown);
         if line.is_empty() {
             continue;
         }

@@ -6,6 +6,7 @@ use std::fs;
 use std::io::{self, BufReader, Read};
 use std::path::Path;
 use std::process::{Command, Stdio};
+use std::time::{Duration, UNIX_EPOCH};
 
 use nix::unistd::{getpid, getppid, setsid, syncfs};
 use tar::{Archive, EntryType};
@@ -105,6 +106,7 @@ fn extract(input: impl Read, root: &Path) -> io::Result<u64> {
     archive.set_unpack_xattrs(true);
 
     let mut bytes = 0;
+    let mut folder_times = Vec::new();
     for entry in archive.entries()? {
         if getppid() != parent {
             return Err(io::Error::other("nobody waits for the image any more"));
@@ -116,8 +118,19 @@ fn extract(input: impl Read, root: &Path) -> io::Result<u64> {
             EntryType::Char | EntryType::Block
         ) {
             bytes += entry.size();
-            entry.unpack_in(root)?;
+            let is_unpacked = entry.unpack_in(root)?;
+            if is_unpacked && entry.header().entry_type().is_dir() {
+                let path = entry.path()?;
+                let folder = root.join(path.strip_prefix("/").unwrap_or(&path));
+                folder_times.push((folder, entry.header().mtime()?));
+            }
         }
+    }
+
+    // Each new file has changed the time of its folder, for which a tool like cargo would build again.
+    for (folder, seconds) in folder_times {
+        let time = UNIX_EPOCH + Duration::from_secs(seconds);
+        fs::File::open(folder)?.set_modified(time)?;
     }
 
     io::copy(&mut archive.into_inner(), &mut io::sink())?;
