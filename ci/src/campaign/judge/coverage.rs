@@ -7,7 +7,7 @@ use tribunal_adapter::stack::Stack;
 use tribunal_histories::Value;
 use tribunal_nemesis::FaultOption;
 use tribunal_nemesis::report::AFTER_ACKNOWLEDGED;
-use tribunal_nemesis::{FaultKind, FaultReport, ServiceEdge, node_name};
+use tribunal_nemesis::{FaultKind, FaultReport, Node, ServiceEdge, node_name};
 
 use crate::campaign::Plan;
 use crate::report::run::CoverageGap;
@@ -16,14 +16,19 @@ use crate::terminal::output::joined;
 
 /// Lists what was not reached. If the user chose the targets or the schedule, other nodes are left
 /// out on purpose.
-pub fn find_gaps(plan: &Plan, faults: &[FaultReport], edges: &[EdgeReport]) -> Vec<CoverageGap> {
+pub fn find_gaps(
+    plan: &Plan,
+    faults: &[FaultReport],
+    edges: &[EdgeReport],
+    finished_jobs: &[Node],
+) -> Vec<CoverageGap> {
     let is_chosen = plan.faults.draw.targets.is_some() || plan.faults.draw.shapes.is_some();
     if is_chosen || !plan.faults.is_drawn() {
         return Vec::new();
     }
 
     if let Some(stack) = plan.system.info.stack() {
-        return gaps_in_stack(stack, plan, faults, edges);
+        return gaps_in_stack(stack, plan, faults, edges, finished_jobs);
     }
 
     let is_on_nodes = |kind: &&FaultKind| {
@@ -43,6 +48,7 @@ fn gaps_in_stack(
     plan: &Plan,
     faults: &[FaultReport],
     edges: &[EdgeReport],
+    finished_jobs: &[Node],
 ) -> Vec<CoverageGap> {
     let effective = faults.iter().filter(|it| it.effective);
     let targets: BTreeSet<&String> = effective.flat_map(|it| &it.targets).collect();
@@ -58,8 +64,14 @@ fn gaps_in_stack(
     };
     let hit: BTreeSet<String> = targets.iter().filter_map(place_of).collect();
 
+    // A container that has turned out to be a job cannot be hit.
+    let is_lasting = |name: &str| {
+        let nodes = stack.lasting_nodes(name);
+        nodes.is_ok_and(|nodes| nodes.iter().any(|node| !finished_jobs.contains(node)))
+    };
     let services = stack.lasting_services().map(|it| it.name.clone());
-    let lasting_edges = edges.iter().filter(|it| service_of(&it.from).is_some());
+    let services = services.filter(|name| is_lasting(name));
+    let lasting_edges = edges.iter().filter(|it| is_lasting(&it.from));
     let edges = lasting_edges.map(|it| ServiceEdge::new(&it.from, &it.to).to_string());
     let kinds = || plan.faults.kinds.0.iter().copied();
     let places: [(Option<FaultKind>, Vec<String>); 2] = [

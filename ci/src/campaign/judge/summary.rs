@@ -53,9 +53,10 @@ pub fn summarize(
     }
 
     // A flood ends the run early, and explains every gap.
+    let finished_jobs = Vec::from_iter(record.nodes.finished_jobs.keys().copied());
     let untested = match course.flood {
         Some(_) => Vec::new(),
-        None => coverage::find_gaps(plan, &faults, &edges),
+        None => coverage::find_gaps(plan, &faults, &edges, &finished_jobs),
     };
 
     RunReport {
