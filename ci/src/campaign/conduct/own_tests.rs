@@ -7,6 +7,7 @@
 //! ```
 
 mod execution;
+mod joint_trial;
 mod setup_signal;
 
 use std::sync::Arc;
@@ -24,6 +25,7 @@ use tribunal_nemesis::schedule::stream;
 use tribunal_nemesis::{Cluster, node_name};
 
 use self::execution::Executor;
+use self::joint_trial::JointTrial;
 use crate::campaign::Plan;
 use crate::campaign::cluster::live::LiveCluster;
 use crate::campaign::cluster::run_state::RunState;
@@ -62,6 +64,7 @@ pub struct OwnTests {
     needs_host_names: bool,
     has_containers: bool,
     awaits_setup_signal: bool,
+    joint_trial: JointTrial,
     after_heal: Mutex<AfterHeal>,
 }
 
@@ -79,6 +82,7 @@ impl OwnTests {
             needs_host_names: plan.needs_host_names(),
             has_containers: plan.system.info.containers.is_some(),
             awaits_setup_signal: plan.system.info.has_templates(),
+            joint_trial: JointTrial::default(),
             after_heal: Mutex::default(),
         }))
     }
@@ -115,9 +119,12 @@ impl OwnTests {
         }
         for role in [Command, ParallelDriver, SerialDriver, Anytime] {
             for command in self.plan().with_role(role) {
-                self.warm_up(command).await?;
+                if !command.may_need_company() {
+                    self.warm_up(command).await?;
+                }
             }
         }
+        self.try_drivers_together().await?;
 
         // Many tests expect an empty system, or one for themselves.
         let mut copies = JoinSet::<anyhow::Result<Execution>>::new();
@@ -141,6 +148,11 @@ impl OwnTests {
         let began = Instant::now();
         loop {
             let execution = self.executor.execute(command, 0).await?;
+            if execution.stage != TestStage::Trial {
+                self.note_if_failed(&execution);
+                return Ok(());
+            }
+
             let limit = match execution.end {
                 TestEnd::Failed if self.has_containers => CONTAINER_WARM_UP,
                 TestEnd::Failed => WARM_UP,
@@ -151,6 +163,12 @@ impl OwnTests {
                 return self.require_pass(&execution, "");
             }
             sleep(RETRY_INTERVAL).await;
+        }
+    }
+
+    fn note_if_failed(&self, execution: &Execution) {
+        if execution.outcome() == TestOutcome::Failed {
+            self.run.note_failed_test();
         }
     }
 
@@ -196,7 +214,7 @@ impl OwnTests {
         workers.extend([of_roles(&[SingletonDriver]), of_roles(&[Anytime])]);
         workers.retain(|commands| !commands.is_empty());
 
-        let mut tasks = JoinSet::new();
+        let mut tasks = self.joint_trial.take_running();
         for (worker, commands) in workers.into_iter().enumerate() {
             let work = Arc::clone(self).run_worker(worker, commands, has_faults);
             tasks.spawn(Box::pin(work) as BoxFuture<'static, _>);
@@ -303,6 +321,9 @@ impl OwnTests {
             .flat_map(|role| self.plan().with_role(role))
             .collect();
         hung.retain(|command| self.executor.has_timed_out(command));
+        if self.joint_trial.has_long_drivers() {
+            hung.retain(|command| !command.may_need_company());
+        }
 
         let plan = self.plan();
         hung.extend(plan.with_role(Command).chain(plan.with_role(Audit)));

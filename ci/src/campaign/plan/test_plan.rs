@@ -59,6 +59,12 @@ impl TestCommand {
         let words = words.map(|word| word.fill_without_node(Path::new("")));
         words.eq([HELPER_COMMAND, "exec"])
     }
+
+    /// Whether it was written to run beside other drivers in Antithesis, which never runs it alone on
+    /// purpose and lets it take any time.
+    pub fn may_need_company(&self) -> bool {
+        self.role == TestRole::ParallelDriver && self.is_in_container()
+    }
 }
 
 /// The tests of one run.

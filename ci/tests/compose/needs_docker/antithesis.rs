@@ -87,3 +87,25 @@ fn a_command_that_a_fault_has_killed_has_no_result() {
     assert_eq!(report["tests"][0]["name"], "anytime_waits");
     assert!(report["tests"][0]["no_result"].as_u64() > Some(0), "{said}");
 }
+
+#[test]
+#[ignore = "needs Docker: run by .ci/run"]
+fn parallel_drivers_may_wait_for_each_other_and_need_not_end() {
+    let project = project();
+    project.write(
+        "client/test/v1/main/parallel_driver_answers",
+        "#!/bin/sh\nuntil [ -e /tmp/called ]; do sleep 0.1; done",
+    );
+    project.write(
+        "client/test/v1/main/parallel_driver_calls_for_ever",
+        "#!/bin/sh\ntouch /tmp/called && exec sleep 1000",
+    );
+
+    let flags = "run compose.yaml --seed 1 --time 4s --rate 10 --faults kill";
+    let (code, _, said) = project.run(flags, &[]);
+    assert_eq!(code, 0, "{said}");
+    assert_has(
+        &said,
+        &["killed after the load, without a result: parallel_driver_calls_for_ever"],
+    );
+}

@@ -160,6 +160,12 @@ impl Executor {
         if end == TestEnd::Failed && self.may_fail(test) {
             end = TestEnd::Excused;
         }
+
+        // An execution that has outlasted the trial is a part of the load.
+        let stage = match stage {
+            TestStage::Trial if *self.stage.borrow() != TestStage::Trial => TestStage::Load,
+            stage => stage,
+        };
         let mut execution = Execution {
             name: test.name.clone(),
             stage,
@@ -168,6 +174,7 @@ impl Executor {
             ended: self.run.recorder.started().elapsed(),
             end,
             may_hang: test.role == TestRole::SingletonDriver
+                || test.may_need_company()
                 || stage == TestStage::Load && self.run.exposure().has_any_fault(),
             how,
             last_line: None,

@@ -45,5 +45,8 @@ pub async fn wait(running: &mut RunningCluster) -> anyhow::Result<()> {
         }
         sleep(POLL_INTERVAL).await;
     }
+
+    run.progress
+        .print_line("a container has reported setup_complete");
     Ok(())
 }
