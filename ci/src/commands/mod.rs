@@ -341,8 +341,22 @@ fn with_suggestion(mut error: clap::Error, command: Option<&OsString>) -> clap::
     }
     if let Some(near) = near {
         error.insert(proposed, ContextValue::String(near.to_owned()));
+    } else if is_test_without_dashes(&error, command) {
+        let tip = "if that is your test, put `--` before it";
+        error.insert(
+            ContextKind::Suggested,
+            ContextValue::StyledStrs(vec![tip.into()]),
+        );
     }
     error
+}
+
+/// Whether the error is about a word too many, for a command that takes a test after `--`.
+fn is_test_without_dashes(error: &clap::Error, command: &clap::Command) -> bool {
+    let typed = error.get(ContextKind::InvalidArg);
+    error.kind() == ErrorKind::UnknownArgument
+        && typed.is_some_and(|word| !word.to_string().starts_with('-'))
+        && command.get_arguments().any(clap::Arg::is_last_set)
 }
 
 /// Flags that users mix up, because another command or tool has them. The first one that a command
