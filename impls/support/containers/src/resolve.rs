@@ -14,6 +14,7 @@ mod tests;
 
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 use std::sync::Arc;
 
 use tribunal_adapter::did_you_mean::did_you_mean;
@@ -52,6 +53,7 @@ fn resolve_anew(request: &StackRequest, progress: Progress<'_>) -> Result<Contai
     if let Some(note) = keys::describe_idle_keys(&project) {
         progress(&format!("note: {note}"));
     }
+    warn_of_missing_sources(&project, progress);
 
     // What is missing shows before a long build.
     let runtime = tools::find_runtime()?;
@@ -140,6 +142,19 @@ fn refuse_obstacles(project: &Project, without: &[String]) -> Result<(), String>
         )
     };
     Err(format!("{}\n{remedy}", reasons.join("\n")))
+}
+
+/// Docker makes an empty folder for such a source too, but it may be a typo.
+fn warn_of_missing_sources(project: &Project, progress: Progress<'_>) {
+    let volumes = project.services.values().flat_map(|it| &it.volumes);
+    let binds = volumes.filter(|it| it.kind == "bind");
+    for source in BTreeSet::from_iter(binds.filter_map(|it| it.source.as_ref())) {
+        if Path::new(source).try_exists().is_ok_and(|exists| !exists) {
+            progress(&format!(
+                "note: {source} does not exist, so its bind mount is an empty folder"
+            ));
+        }
+    }
 }
 
 /// Returns the image of every service by its name, after Compose has built or pulled what it must.
