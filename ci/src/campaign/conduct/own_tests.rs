@@ -160,10 +160,18 @@ impl OwnTests {
                 _ => Duration::ZERO,
             };
             if began.elapsed() >= limit {
-                return self.require_pass(&execution, "");
+                return self.require_pass(&execution, self.address_hint(command));
             }
             sleep(RETRY_INTERVAL).await;
         }
+    }
+
+    fn address_hint(&self, command: &TestCommand) -> &'static str {
+        if !self.has_containers || command.is_in_container() {
+            return "";
+        }
+        " It reaches a service by its name, as in db:5432, and only published ports at localhost. The \
+         logs of the services are in `nodes`, next to `tests`."
     }
 
     fn note_if_failed(&self, execution: &Execution) {
@@ -194,7 +202,7 @@ impl OwnTests {
         let (name, how, system) = (&execution.name, &execution.how, self.run.system.name());
         Err(usage(format!(
             "`{name}` {how} before any fault, which says nothing about {system} under faults.{hint}\n{}",
-            execution.describe_output().join("\n")
+            execution.describe_output_briefly().join("\n")
         )))
     }
 
@@ -412,9 +420,13 @@ impl OwnTests {
         if !self.after_heal.lock().has_stopped_faults {
             deadline += RECOVERY_LIMIT;
         }
+        self.executor.excuse_failures_until(deadline);
+
         loop {
+            let mut is_excused = false;
             for node in std::mem::take(&mut left) {
                 let execution = self.executor.execute(command, node).await?;
+                is_excused |= execution.end == TestEnd::Excused;
                 match execution.end {
                     TestEnd::NoResultCode | TestEnd::Excused => left.push(node),
                     // The run has its verdict, and the other nodes could take as long.
@@ -426,8 +438,8 @@ impl OwnTests {
             if is_enough {
                 return Ok(());
             }
-            if Instant::now() >= deadline {
-                self.executor.blame_last();
+            // A failure that was excused just before the deadline leaves the last word to the next one.
+            if Instant::now() >= deadline && !is_excused {
                 return Ok(());
             }
             sleep(RETRY_INTERVAL).await;

@@ -88,7 +88,10 @@ fn notes_on_recovery(tests: &TestRecord) -> Vec<String> {
             Some(line) => format!("`{:.LINE_LENGTH_MAX$}`", line.trim()),
             None => format!("it {} and printed nothing", first.how),
         };
-        notes.push(format!("failed under faults, {}: {end}", times(*count)));
+        notes.push(format!(
+            "failed under faults or after them, {}: {end}",
+            times(*count)
+        ));
     }
 
     let others: u64 = kinds
@@ -98,7 +101,7 @@ fn notes_on_recovery(tests: &TestRecord) -> Vec<String> {
         .sum();
     if others > 0 {
         notes.push(format!(
-            "failed under faults, {}, with other last lines",
+            "failed under faults or after them, {}, with other last lines",
             times(others)
         ));
     }

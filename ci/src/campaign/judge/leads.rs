@@ -9,10 +9,11 @@ use super::edges::NodeEdges;
 use super::history::Refutation;
 use crate::campaign::folder::RunFolder;
 use crate::campaign::record::RunRecord;
+use crate::campaign::record::executions::{Execution, TestEnd};
 use crate::report::circumstances::{ChangedKey, Circumstances, NearbyFault};
 use crate::report::node_logs::LogTime;
 use crate::report::rare_lines::LogSearch;
-use crate::report::run::{Check, LIVENESS, RunReport};
+use crate::report::run::{Check, LIVENESS, RunReport, TESTS};
 use crate::report::stack::{EdgeReport, ServiceReport};
 use crate::report::trail::{RankedFault, Span, TimedFault, Trail};
 use crate::report::witness::WitnessFields;
@@ -47,6 +48,11 @@ pub fn add_to(
             let found = collect(&trail, &faults, report.began_unix_ms, folder);
             if let Some(says) = check.says.as_mut().filter(|_| trail.changes.is_some()) {
                 says.extend(hint);
+            } else if first_without_recovery(check, record).is_some() {
+                check
+                    .says
+                    .get_or_insert_default()
+                    .extend(silence_hint(edges));
             }
             check.circumstances = Some(found);
             return;
@@ -92,8 +98,25 @@ fn trail_in_history(refutation: &Refutation) -> Option<Trail> {
     }
 }
 
+/// The execution since which an ordinary suite has never passed again, if that is the violation. The
+/// cause is there, and not in the time that the run has waited for a recovery.
+fn first_without_recovery<'a>(check: &Check, record: &'a RunRecord) -> Option<&'a Execution> {
+    let tests = record.tests.as_ref()?;
+    if check.checker != TESTS || !tests.plan.shows_recovery_only {
+        return None;
+    }
+    let newest_first = tests.executions.iter().rev();
+    newest_first
+        .take_while(|it| it.end != TestEnd::Passed)
+        .last()
+}
+
 /// `None` if the violation has no time, as when the user's own checker has found it.
 fn trail_in_record(check: &Check, record: &RunRecord, edges: &NodeEdges) -> Option<Trail> {
+    if let Some(first) = first_without_recovery(check, record) {
+        return Some(Trail::before(first.began..first.ended));
+    }
+
     let origin = record.timeline.origin;
     let witness = WitnessFields::of(check.witness.as_ref()?);
     if let Some(at_ms) = witness.at_ms {

@@ -130,8 +130,8 @@ pub fn check_use(system: &SystemPlan, load: &LoadPlan) -> anyhow::Result<()> {
     let (name, program) = (system.name(), program::name());
     let file = shell_path(Path::new(&system.source));
     refuse!(
-        "nothing would use {name}, and no image has commands for Antithesis; name your tests, as in \
-         `{program} run {file} -- pytest tests/`"
+        "no test would use the containers of {name}, and no image has commands for Antithesis; name \
+         your tests, as in `{program} run {file} -- pytest tests/`"
     )
 }
 

@@ -3,9 +3,13 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use tribunal_adapter::log_tail::cause_in;
 use tribunal_nemesis::{FaultReport, Node};
 
 use super::fault_times::faults_during;
+
+/// An error is cut off after seven lines, of which three say what has failed.
+const LINES_IN_ERROR: usize = 4;
 
 /// The stages of a run in their order, as its tests see them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -96,15 +100,33 @@ impl Execution {
 
     /// The lines for the user: the command, and the end of its output.
     pub fn describe_output(&self) -> Vec<String> {
+        let output = self.output.as_ref();
+        output.map_or_else(Vec::new, |it| it.describe(&it.last_lines))
+    }
+
+    /// The same in the few lines that an error has, with the cause from a stack trace above them.
+    pub fn describe_output_briefly(&self) -> Vec<String> {
         let Some(output) = &self.output else {
             return Vec::new();
         };
-        let mut lines = vec![format!("the command: {}", output.command)];
-        if output.last_lines.is_empty() {
+
+        let all = &output.last_lines;
+        let mut shown = all[all.len().saturating_sub(LINES_IN_ERROR)..].to_vec();
+        if let Some(cause) = cause_in(all).filter(|_| cause_in(&shown).is_none()) {
+            shown[0] = cause;
+        }
+        output.describe(&shown)
+    }
+}
+
+impl TestOutput {
+    fn describe(&self, shown: &[String]) -> Vec<String> {
+        let mut lines = vec![format!("the command: {}", self.command)];
+        if shown.is_empty() {
             lines.push("it printed nothing".to_owned());
         } else {
-            lines.push(format!("the end of {}:", output.file.display()));
-            lines.extend(output.last_lines.iter().map(|line| format!("  {line}")));
+            lines.push(format!("the end of {}:", self.file.display()));
+            lines.extend(shown.iter().map(|line| format!("  {line}")));
         }
         lines
     }

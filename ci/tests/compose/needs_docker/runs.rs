@@ -96,7 +96,8 @@ fn an_ordinary_suite_may_fail_under_faults_and_a_strict_one_may_not() {
 #[ignore = "needs Docker: run by .ci/run"]
 fn a_service_that_does_not_recover_is_found_before_a_kill_cures_it() {
     let flags = "run compose.yaml --schedule kills.json --time 4s --rate 20 --set RECONNECTS=false";
-    let (code, report, said) = project().run(flags, &SUITE);
+    let project = project();
+    let (code, report, said) = project.run(flags, &SUITE);
 
     assert_eq!(code, 1, "{said}");
     assert_has(
@@ -108,6 +109,20 @@ fn a_service_that_does_not_recover_is_found_before_a_kill_cures_it() {
         ],
     );
     assert_eq!(report["faults"].as_array().unwrap().len(), 1, "{said}");
+
+    // The history has the failure too.
+    let (code, _, said) = project.run("verify tribunal-runs/latest", &[]);
+    assert_eq!(code, 1, "{said}");
+}
+
+#[test]
+#[ignore = "needs Docker: run by .ci/run"]
+fn a_suite_that_never_passes_is_refused_with_the_end_of_its_output() {
+    let suite = ["sh", "-c", "seq 30; echo no such port; exit 1"];
+    let (code, _, said) = project().run("run compose.yaml", &suite);
+
+    assert_eq!(code, 254, "{said}");
+    assert_has(&said, &["only published ports", "  30\n  no such port"]);
 }
 
 #[test]

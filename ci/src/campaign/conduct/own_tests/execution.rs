@@ -9,7 +9,7 @@ use std::time::Duration;
 use anyhow::Context;
 use parking_lot::Mutex;
 use tokio::sync::watch;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 use tribunal_adapter::log_tail::{lines_from, log_tail};
 use tribunal_adapter::{Completion, Invocation, Manifest, NodePlan, antithesis};
 use tribunal_histories::Value;
@@ -48,6 +48,7 @@ pub struct Executor {
     /// The number of executions of the load with each [`TestOutcome`].
     ended: [AtomicU64; 3],
     executions: Mutex<Vec<Execution>>,
+    recovery_deadline: Mutex<Option<Instant>>,
 }
 
 impl Executor {
@@ -67,6 +68,7 @@ impl Executor {
             next_number: AtomicU64::new(1),
             ended: Default::default(),
             executions: Mutex::default(),
+            recovery_deadline: Mutex::default(),
         })
     }
 
@@ -92,15 +94,9 @@ impl Executor {
             .collect()
     }
 
-    /// Lets the last execution count as a failure if it was excused, because its time is up.
-    pub fn blame_last(&self) {
-        let mut executions = self.executions.lock();
-        if let Some(last) = executions
-            .last_mut()
-            .filter(|it| it.end == TestEnd::Excused)
-        {
-            last.end = TestEnd::Failed;
-        }
+    /// An ordinary suite that fails after this time has not recovered.
+    pub fn excuse_failures_until(&self, deadline: Instant) {
+        *self.recovery_deadline.lock() = Some(deadline);
     }
 
     /// Whether an execution of the load did not end by itself.
@@ -245,7 +241,9 @@ impl Executor {
     }
 
     fn may_fail(&self, test: &TestCommand) -> bool {
+        let deadline = *self.recovery_deadline.lock();
         self.plan.shows_recovery_only
+            && deadline.is_none_or(|it| Instant::now() < it)
             && test.role == TestRole::Command
             && self.run.exposure().has_any_fault()
     }
