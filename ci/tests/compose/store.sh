@@ -7,11 +7,12 @@ if [ "$(id -u)" = 0 ]; then
     mkdir -p "$folder" && chown db "$folder"
     # In the writable layer, this hides a file of the image.
     rm -f /bin/yes
-    sync
+    # As in the image of PostgreSQL, the server needs settings that nothing syncs.
+    [ -e "$folder/settings" ] || echo serve >"$folder/settings"
     exec su db -c "exec nc -ll -p 7000 -e /store.sh $folder $sync"
 fi
 
-cd "$folder" || exit
+cd "$folder" && grep -q serve settings || exit
 while read -r operation key value; do
     if [ "$operation" = read ]; then
         echo "ok $(cat "keys/$key" 2>/dev/null || echo null)"

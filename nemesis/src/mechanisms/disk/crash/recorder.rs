@@ -93,6 +93,15 @@ impl CallRecorder {
         file.metadata().map(|about| about.dev()) == self.device
     }
 
+    /// Lets all changes so far count as synced, as if each node had called `sync`.
+    pub fn assume_sync(&self) {
+        let mut recording = self.lock();
+        for node in 0..recording.folders.len() {
+            let began = recording.begin_call(node, "sync what the first start wrote".to_owned());
+            recording.sync(None, 0..u64::MAX, began);
+        }
+    }
+
     /// Notes that the cluster serves.
     pub fn end_start(&self) {
         let mut recording = self.lock();
