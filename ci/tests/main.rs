@@ -20,6 +20,7 @@ mod merge;
 mod nodes;
 mod own_models;
 mod own_tests;
+mod printed_states;
 mod protocols;
 mod replay;
 mod serve;

@@ -14,7 +14,7 @@
 //! | [`cpu`], [`tested_program`] | the nodes' processor time, and their program |
 
 mod client_gate;
-mod commands;
+pub mod commands;
 // Only Linux has a switch, which containers need.
 #[cfg_attr(not(target_os = "linux"), allow(dead_code))]
 mod containers;

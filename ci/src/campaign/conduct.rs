@@ -12,7 +12,7 @@
 //! | module | holds |
 //! |---|---|
 //! | [`pressure`], [`edges`], [`load`], [`overtime`], [`minority_loss`] | the phases until everything is healed |
-//! | [`after_heal`], [`convergence`], [`final_reads`], [`settling`], [`digests`] | the phases after that |
+//! | [`after_heal`], [`convergence`], [`final_reads`], [`settling`], [`digests`], [`printed_states`] | the phases after that |
 //! | [`own_tests`], [`suite_pace`] | the user's tests, in all phases |
 //! | [`leaders`], [`in_doubt`], [`flood`], [`machine`] | what is watched meanwhile |
 
@@ -30,6 +30,7 @@ mod minority_loss;
 mod overtime;
 pub mod own_tests;
 mod pressure;
+mod printed_states;
 pub mod settling;
 mod suite_pace;
 

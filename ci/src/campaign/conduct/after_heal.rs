@@ -7,10 +7,11 @@ use tokio::time::{Instant, sleep};
 use tribunal_nemesis::node_name;
 
 use super::settling::Settling;
-use super::{Conductor, convergence, digests, final_reads, in_doubt};
+use super::{Conductor, convergence, digests, final_reads, in_doubt, printed_states};
 use crate::campaign::cluster::readiness;
 use crate::campaign::plan::checks::settle_time;
 use crate::campaign::record::course::NoRecovery;
+use crate::campaign::record::digests::Digests;
 use crate::report::phase::Phase;
 
 /// How long a healed cluster may take to serve again. A longer restart limit of the system wins.
@@ -47,10 +48,22 @@ impl Conductor<'_> {
 
         live.run.enter_phase(Phase::Digests);
         self.course.digests = match agreement {
+            Some(disagreement @ Digests::Disagree(_)) => disagreement,
+            _ if printed_states::has_replicas(&live.run) => self.compare_printed_states().await,
             Some(agreement) => agreement,
             None => digests::compare(&live, self.catch_up_limit()).await,
         };
         Ok(())
+    }
+
+    async fn compare_printed_states(&self) -> Digests {
+        // The run has its verdict then, and a replica may be waiting for a node that is gone.
+        let is_well = self.course.is_healed() && self.course.recovered.is_some();
+        let may_lack_data = self.tests.as_ref().is_some_and(|it| it.may_destroy_data());
+        if !is_well || self.has_lost_node() || may_lack_data {
+            return Digests::Skipped;
+        }
+        printed_states::compare(&self.running.live.run, self.plan.load.settle).await
     }
 
     /// Waits until the cluster serves, and no transaction is in doubt.

@@ -355,6 +355,11 @@ impl OwnTests {
         Ok(())
     }
 
+    /// Whether the run ends with the last command of a template, which may do that.
+    pub fn may_destroy_data(&self) -> bool {
+        self.plan().has_role(Eventually) || self.plan().has_role(Finally)
+    }
+
     /// A `finally_` command relies on all earlier commands having ended by themselves.
     fn must_skip_finally(&self) -> bool {
         self.plan().has_role(Finally) && self.executor.was_any_killed()

@@ -65,7 +65,10 @@ fn excuse(check: &mut Check, shortage: Shortage) {
 /// The time in which the run waited in vain. `None` if the violation does not rest on a deadline.
 fn time_waited(check: &Check, record: &RunRecord) -> Option<Range<Instant>> {
     let has_disagreed = matches!(record.course.digests, Digests::Disagree(_));
-    let is_behind = matches!(record.course.digests, Digests::Behind(_));
+    let is_behind = matches!(
+        record.course.digests,
+        Digests::Behind(_) | Digests::StatesDiffer(_)
+    );
     let has_timeouts = record.clients.meter.all.info > 0;
 
     let phase = match (check.checker, &check.kind) {

@@ -8,9 +8,10 @@ use std::time::Duration;
 use serde_json::json;
 
 use crate::campaign::record::course::Course;
-use crate::campaign::record::digests::{Digests, Replica, ReplicaLag};
+use crate::campaign::record::digests::{Digests, Replica, ReplicaLag, StateDifference};
 use crate::report::failure::FailureKind;
 use crate::report::run::{Check, DIGEST};
+use crate::terminal::output::shell_path;
 use crate::terminal::units::HumanTime;
 
 /// `None` if the replicas were not compared.
@@ -33,7 +34,34 @@ pub fn check(course: &Course) -> Option<Check> {
         }
         Digests::Behind(lag) => check_lag(lag, course),
         Digests::Apart(replicas, silent) => undecided(describe_apart(replicas, *silent)),
+        Digests::StatesDiffer(difference) => check_difference(difference),
+        Digests::NotCompared(why) => undecided(why.clone()),
     })
+}
+
+fn check_difference(difference: &StateDifference) -> Check {
+    let StateDifference {
+        nodes,
+        files,
+        line,
+        texts,
+        still_ms,
+    } = difference;
+    let still = HumanTime(Duration::from_millis(*still_ms));
+    let about = format!(
+        "{} and {} hold different states after the heal, and neither has changed for {still}",
+        nodes[0], nodes[1]
+    );
+
+    let mut lines = vec![format!("{about}; they first differ in line {line}")];
+    for (node, text) in nodes.iter().zip(texts) {
+        let text = text.as_deref().unwrap_or("(it has no such line)");
+        lines.push(format!("  {node}: {text}"));
+    }
+    let [odd, usual] = files.each_ref().map(|file| shell_path(file));
+    lines.push(format!("all differences: diff {odd} {usual}"));
+
+    Check::invalid(DIGEST, about, json!(difference), lines.join("\n"))
 }
 
 fn check_lag(lag: &ReplicaLag, course: &Course) -> Check {

@@ -1,5 +1,7 @@
 //! The outcome of comparing the replicas after the heal.
 
+use std::path::PathBuf;
+
 use serde::Serialize;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -19,6 +21,19 @@ pub struct ReplicaLag {
     pub still_ms: u64,
 }
 
+/// Two replicas whose `digest` has printed different states. The one with the rarer state comes first.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct StateDifference {
+    pub nodes: [String; 2],
+    pub files: [PathBuf; 2],
+    /// The number of the first line that differs, from 1.
+    pub line: u64,
+    /// That line of each state, unless the state has ended before it.
+    pub texts: [Option<String>; 2],
+    /// How long no replica has changed.
+    pub still_ms: u64,
+}
+
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Digests {
     #[default]
@@ -26,7 +41,7 @@ pub enum Digests {
     /// The system does not report digests, or has a single node.
     NothingToCompare,
     Equal(Vec<Replica>),
-    /// So many nodes answer clients alike, in systems that report no digests.
+    /// So many nodes answer clients alike or print the same state, in systems without positions.
     Agree(usize),
     /// What two nodes answer when they had time to agree.
     Disagree(String),
@@ -36,4 +51,7 @@ pub enum Digests {
     Behind(ReplicaLag),
     /// The replicas did not reach the same position, and this many nodes were silent.
     Apart(Vec<Replica>, usize),
+    StatesDiffer(StateDifference),
+    /// Why the printed states show nothing.
+    NotCompared(String),
 }

@@ -84,6 +84,29 @@ async fn spawn_and_wait(
     Ok((status, from))
 }
 
+/// Runs a command in `folder`, and replaces the file `printed` with its standard output. Its complaints
+/// go to the same name with `.log`. The error says how it has failed.
+pub async fn print_into(line: &CommandLine, folder: &Path, printed: &Path) -> Result<(), String> {
+    let log = printed.with_extension("log");
+    let running = async {
+        let mut command = new_command(line, folder);
+        command.stdin(Stdio::null()).stdout(File::create(printed)?);
+        let mut child = command.stderr(File::create(&log)?).spawn()?;
+        timeout(LIMIT, child.wait()).await.ok().transpose()
+    };
+
+    let how = match track_fds(running.await) {
+        Ok(Some(status)) if status.success() => return Ok(()),
+        Ok(Some(status)) => describe_status(status),
+        Ok(None) => format!("did not finish within {LIMIT:?}"),
+        Err(error) => format!("cannot be run: {error}"),
+    };
+    match log_tail(lines_from(&log, 0), 1).last() {
+        Some(line) => Err(format!("{how}, and printed: {}", truncate(line.trim()))),
+        None => Err(how),
+    }
+}
+
 /// A command that runs in `folder`, and is killed when its handle is dropped.
 pub(crate) fn new_command(line: &CommandLine, folder: &Path) -> tokio::process::Command {
     let mut command = tokio::process::Command::from(blocking_command(line, folder));

@@ -385,6 +385,11 @@ impl System for ManifestSystem {
         Some(node.command_line(command))
     }
 
+    fn digest_command(&self, plan: &NodePlan) -> Option<CommandLine> {
+        let node = self.node(plan);
+        Some(node.command_line(node.service.digest?))
+    }
+
     fn versions(&self) -> Option<&dyn Versions> {
         let can_upgrade = self.capabilities().contains(&Capability::Upgrade);
         can_upgrade.then_some(self)

@@ -39,6 +39,8 @@ pub struct Service<'a> {
     pub ready: &'a NodeProbe,
     /// The check for whether a node leads.
     pub leader: Option<&'a NodeProbe>,
+    /// The command that prints the state of a node, which must be the same at all of them in the end.
+    pub digest: Option<&'a Command<Template>>,
     /// Whether a node may refuse all clients while others serve.
     pub has_standbys: bool,
     /// The command that prints the version of its program.
@@ -143,6 +145,7 @@ impl ManifestSchema {
             ports,
             ready,
             leader,
+            digest,
             standbys,
             version,
             needs,
@@ -170,6 +173,7 @@ impl ManifestSchema {
             ports,
             ready,
             leader: leader.as_ref(),
+            digest: digest.as_ref(),
             has_standbys: *standbys,
             version: version.as_ref(),
             needs,
@@ -204,6 +208,7 @@ impl ServiceTable {
             ports,
             ready,
             leader,
+            digest,
             standbys,
             version,
             needs,
@@ -224,6 +229,7 @@ impl ServiceTable {
             ports,
             ready,
             leader: leader.as_ref(),
+            digest: digest.as_ref(),
             has_standbys: *standbys,
             version: version.as_ref(),
             needs,
@@ -308,6 +314,7 @@ impl<'a> Service<'a> {
             ports,
             ready,
             leader,
+            digest,
             has_standbys,
             version,
             needs,
@@ -328,7 +335,8 @@ impl<'a> Service<'a> {
             _ => false,
         };
         is_started_alike
-            && (ports, ready, leader) == (other.ports, other.ready, other.leader)
+            && (ports, ready, leader, digest)
+                == (other.ports, other.ready, other.leader, other.digest)
             && (has_standbys, version, needs) == (other.has_standbys, other.version, other.needs)
     }
 

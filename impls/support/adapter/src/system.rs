@@ -455,6 +455,12 @@ pub trait System: Send + Sync {
         None
     }
 
+    /// The command that prints the state of a node, if replicas are compared that way.
+    fn digest_command(&self, plan: &NodePlan) -> Option<CommandLine> {
+        let _ = plan;
+        None
+    }
+
     /// Its versions, if it has [`Capability::Upgrade`].
     fn versions(&self) -> Option<&dyn Versions> {
         None

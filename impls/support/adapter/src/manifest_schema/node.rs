@@ -24,6 +24,8 @@ pub struct NodeTable {
     pub ready: NodeProbe,
     /// The check for whether it leads.
     pub leader: Option<NodeProbe>,
+    /// The command that prints its state, which must be the same at all nodes in the end.
+    pub digest: Option<Command<Template>>,
     /// Whether a node may refuse all clients while others serve.
     pub standbys: bool,
     /// The command that prints the version of its program.
@@ -118,6 +120,7 @@ struct NodeFields {
     ports: Option<Ports>,
     ready: Option<NodeProbe>,
     leader: Option<NodeProbe>,
+    digest: Option<Command<Template>>,
     #[serde(default)]
     standbys: bool,
     version: Option<Command<Template>>,
@@ -265,6 +268,7 @@ impl NodeTable {
             ports: fields.ports.clone().map_or_else(Vec::new, |ports| ports.0),
             ready: fields.ready.clone().unwrap_or(NodeProbe::Tcp(None)),
             leader: fields.leader.clone(),
+            digest: fields.digest.clone(),
             standbys: fields.standbys,
             version: fields.version.clone(),
             needs: fields.needs.clone(),
@@ -283,6 +287,7 @@ fn local_program(command: Command<Template>, fields: NodeFields) -> Result<Progr
         ports: _,
         ready: _,
         leader: _,
+        digest: _,
         standbys: _,
         version: _,
         needs: _,
@@ -339,6 +344,7 @@ fn remote_commands(fields: NodeFields) -> Result<Commands, String> {
         ports: _,
         ready: _,
         leader: _,
+        digest: _,
         standbys: _,
         version: _,
         needs: _,

@@ -55,9 +55,10 @@ const TABLES_OF_SERVICES: [(&str, &str); 8] = [
 ];
 
 /// The keys that say something about running nodes or faults, which a service with `once` lacks.
-pub(super) const KEYS_OF_LASTING_SERVICES: [&str; 13] = [
+pub(super) const KEYS_OF_LASTING_SERVICES: [&str; 14] = [
     "ready",
     "leader",
+    "digest",
     "standbys",
     "restarts",
     "stop",

@@ -27,6 +27,7 @@ impl<'a> Service<'a> {
             placement,
             ready,
             leader,
+            digest,
             version,
             faults,
             setup,
@@ -54,6 +55,7 @@ impl<'a> Service<'a> {
         inventory.commands.extend(&setup.0);
         inventory.commands.extend(maintenance.values());
         inventory.commands.extend(version);
+        inventory.commands.extend(digest);
 
         inventory.probes.push(ready);
         inventory.probes.extend(leader);

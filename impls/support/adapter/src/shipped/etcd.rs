@@ -111,13 +111,47 @@ pub fn administer(words: &[String]) -> Result<(), OpError> {
         ["remove", member, peer_url] => remove_member(&mut at(member), peer_url),
         ["add", member, peer_url] => add_member(&mut at(member), peer_url),
         ["compact", node] => compact(&mut at(node)),
+        ["digest", node] => print_state(&mut at(node)),
         ["defragment", node] => at(node)
             .post("maintenance/defragment", &json!({}))
             .map(drop),
         _ => Err(OpError::Failed(format!(
-            "expected remove, add, compact or defragment with an address, not {}",
+            "expected remove, add, compact, defragment or digest with an address, not {}",
             words.join(" ")
         ))),
+    }
+}
+
+/// Prints the revision of a node's own store, and each key in it. The hash of `HashKV` would also depend
+/// on how far each node is with a compaction.
+fn print_state(at: &mut Gateway) -> Result<(), OpError> {
+    const KEYS_PER_REQUEST: u32 = 200;
+
+    // As the end of a range, a zero byte stands for all later keys.
+    let mut from = vec![0];
+    loop {
+        let range = json!({
+            "key": STANDARD.encode(&from),
+            "range_end": STANDARD.encode([0]),
+            "limit": KEYS_PER_REQUEST,
+            "serializable": true,
+        });
+        let answer = at.post("kv/range", &range)?;
+
+        let bytes_of = |field: &Json| STANDARD.decode(field.as_str().unwrap_or_default());
+        for entry in answer["kvs"].as_array().into_iter().flatten() {
+            from = bytes_of(&entry["key"]).unwrap_or_default();
+            let value = bytes_of(&entry["value"]).unwrap_or_default();
+            let revision = revision_in(&entry["mod_revision"]).unwrap_or_default();
+            let [key, value] = [&from, &value].map(|it| String::from_utf8_lossy(it).into_owned());
+            println!("key {key} of revision {revision}: {value}");
+        }
+
+        if answer["more"] != true {
+            println!("revision {}", revision_of(&answer)?);
+            return Ok(());
+        }
+        from.push(0);
     }
 }
 

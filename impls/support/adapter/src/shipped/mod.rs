@@ -140,7 +140,8 @@ type OpHandler = Box<dyn FnMut(&DriverOp) -> Result<Value, OpError>>;
 
 /// Runs as the driver of a system until its input ends. With the arguments `leads` and an address,
 /// returns whether that node leads instead. For etcd, `remove` and `add` with the address of a member
-/// and a URL for peers change the members, and `compact` and `defragment` with an address maintain it.
+/// and a URL for peers change the members, `compact` and `defragment` with an address maintain it, and
+/// `digest` prints its keys.
 ///
 /// # Errors
 ///
