@@ -15,6 +15,8 @@ pub enum DrawnOption {
     Sizes,
     Clients,
     Rate,
+    /// A value from `[vary]`, as in `snapshot-count=1000`.
+    Settings,
     /// A command of `[maintenance]`. Every run draws them as it goes.
     Maintenance,
 }
@@ -55,6 +57,7 @@ impl fmt::Display for DrawnOption {
             DrawnOption::Sizes => "sizes",
             DrawnOption::Clients => "clients",
             DrawnOption::Rate => "rate",
+            DrawnOption::Settings => "settings",
             DrawnOption::Maintenance => "maintenance",
         })
     }

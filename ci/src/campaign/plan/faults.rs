@@ -247,7 +247,7 @@ impl FaultPlan {
     /// Draws the nodes that stay broken at the end, if the system must serve without them.
     pub fn draw_last_fault(&self, system: &SystemPlan, seed: u64) -> Option<LastFault> {
         // Chosen settings may change how many nodes the system needs.
-        if !system.set.is_empty() {
+        if system.has_unforeseen_settings() {
             return None;
         }
         if system.info.stack().is_some() {

@@ -8,6 +8,7 @@ use std::ops::RangeInclusive;
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
+use tribunal_adapter::settings::Settings;
 use tribunal_checker::checkers::Checker;
 use tribunal_checker::transactions::level::Guarantee;
 use tribunal_nemesis::FaultKind;
@@ -15,7 +16,7 @@ use tribunal_nemesis::FaultKind;
 use super::fault_flags::{FaultOptions, FaultsArg};
 use super::load::DEFAULT_RATE;
 use super::series::{DrawnParts, SeriesState};
-use super::types::List;
+use super::types::{List, SettingArg};
 use super::{Plan, UserOptions, support, variety};
 use crate::program;
 use crate::report::coverage::{Choice, DrawnOption};
@@ -52,6 +53,9 @@ const CLIENT_FACTORS: [u16; 4] = [1, 1, 3, 6];
 
 const STREAM: u64 = 0x73_7761_726d;
 
+/// Settings have a stream of their own, so that `[vary]` changes no other choice of a seed.
+const SETTINGS_STREAM: u64 = 0x7661_7279;
+
 pub struct Swarm {
     options: UserOptions,
     /// The plan with nothing drawn.
@@ -59,6 +63,8 @@ pub struct Swarm {
     /// The workloads and the kinds of fault to draw from. Empty if there is no choice.
     workloads: Vec<&'static str>,
     faults: Vec<FaultKind>,
+    /// For each setting that varies, the values next to its usual one.
+    settings: Vec<Vec<SettingArg>>,
 }
 
 /// The plan of one run, and what was drawn for it.
@@ -79,6 +85,7 @@ impl Swarm {
         let mut swarm = Swarm {
             workloads: Vec::new(),
             faults: Vec::new(),
+            settings: Vec::new(),
             options,
             usual,
         };
@@ -89,6 +96,7 @@ impl Swarm {
         if swarm.options.workload.is_none() && swarm.options.test.is_empty() {
             swarm.workloads = swarm.find_workloads()?;
         }
+        swarm.settings = swarm.find_settings()?;
         Ok(swarm)
     }
 
@@ -96,14 +104,16 @@ impl Swarm {
         !self.faults.is_empty()
     }
 
-    /// The workloads and the kinds of fault that a long soak should all have.
+    /// The workloads, kinds of fault and settings that a long soak should all have.
     pub fn expected_choices(&self) -> Vec<Choice> {
         let workloads = self
             .workloads
             .iter()
             .map(|it| DrawnOption::Workload.with(it));
         let faults = self.faults.iter().map(|it| DrawnOption::Faults.with(it));
-        workloads.chain(faults).collect()
+        let settings = self.settings.iter().flatten();
+        let settings = settings.map(|it| DrawnOption::Settings.with(it));
+        workloads.chain(faults).chain(settings).collect()
     }
 
     pub fn draw(&self, seed: u64) -> DrawnPlan {
@@ -113,7 +123,8 @@ impl Swarm {
         let faults = self.draw_faults(seed, &mut rng);
 
         // A short load may have no room for these faults.
-        let resolved = self.resolve(workload, faults, seed);
+        let settings = self.draw_settings(seed);
+        let resolved = self.resolve(workload, faults, &settings, seed);
         let mut plan = resolved.unwrap_or_else(|_| self.usual_with(seed));
 
         let mut choices = Vec::new();
@@ -125,6 +136,8 @@ impl Swarm {
             choices.extend(kinds.map(|kind| DrawnOption::Faults.with(kind)));
         }
         choices.extend(self.draw_load(&mut plan, &mut rng));
+        let applied = settings.iter().filter(|it| plan.system.set.contains(it));
+        choices.extend(applied.map(|it| DrawnOption::Settings.with(it)));
 
         plan.series = SeriesState::InSeries(DrawnParts {
             has_faults: self.draws_faults(),
@@ -170,6 +183,14 @@ impl Swarm {
         faults
     }
 
+    /// The settings that leave their usual value, which is as likely as each of the others.
+    fn draw_settings(&self, seed: u64) -> Vec<SettingArg> {
+        let mut rng = ChaCha8Rng::seed_from_u64(seed ^ SETTINGS_STREAM);
+        let draw =
+            |others: &Vec<SettingArg>| others.get(rng.random_range(0..=others.len())).cloned();
+        self.settings.iter().filter_map(draw).collect()
+    }
+
     fn draw_load(&self, plan: &mut Plan, rng: &mut ChaCha8Rng) -> Vec<Choice> {
         let (sizes, factor, rate) = (
             pick(&SIZES, rng),
@@ -207,10 +228,19 @@ impl Swarm {
         choices
     }
 
-    /// The plan with this workload and these faults, if it can be run.
-    fn resolve(&self, workload: &str, faults: Vec<FaultKind>, seed: u64) -> anyhow::Result<Plan> {
+    /// The plan with this workload, these faults and these further settings, if it can be run.
+    fn resolve(
+        &self,
+        workload: &str,
+        faults: Vec<FaultKind>,
+        settings: &[SettingArg],
+        seed: u64,
+    ) -> anyhow::Result<Plan> {
         let usual = &self.usual;
-        if workload == usual.load.workload.name && faults == usual.faults.kinds.0 {
+        if workload == usual.load.workload.name
+            && faults == usual.faults.kinds.0
+            && settings.is_empty()
+        {
             return Ok(self.usual_with(seed));
         }
 
@@ -223,6 +253,7 @@ impl Swarm {
             draw,
             net: Some(usual.system.net),
             seed: Some(seed),
+            set: [&self.options.set, settings].concat(),
             // Its note has been printed.
             bug: None,
             ..self.options.clone()
@@ -230,6 +261,31 @@ impl Swarm {
         plan.system.bug.clone_from(&usual.system.bug);
         plan.load_schedule()?;
         Ok(plan)
+    }
+
+    /// The values from `[vary]`, unless `--set` has fixed them. A bad one is refused before the night.
+    fn find_settings(&self) -> anyhow::Result<Vec<Vec<SettingArg>>> {
+        let usual = &self.usual;
+        let Some(manifest) = usual.system.info.manifest() else {
+            return Ok(Vec::new());
+        };
+        let fixed: Settings = SettingArg::settings(&self.options.set);
+
+        let mut settings = Vec::new();
+        for (name, values) in &manifest.says.vary {
+            if !fixed.contains_key(name) {
+                let others = values.0.iter();
+                let others = others.filter(|it| manifest.says.settings.get(name) != Some(it));
+                settings.push(Vec::from_iter(others.map(|it| SettingArg::new(name, it))));
+            }
+        }
+
+        for setting in settings.iter().flatten() {
+            let (workload, faults) = (usual.load.workload.name, usual.faults.kinds.0.clone());
+            let plan = self.resolve(workload, faults, std::slice::from_ref(setting), usual.seed);
+            plan.map_err(|error| error.context(format!("[vary] {setting}")))?;
+        }
+        Ok(settings)
     }
 
     /// The workloads that the system supports and that fit the user's options, if there are several.
@@ -265,7 +321,7 @@ impl Swarm {
 
         let system = info.start(None, usual.system.tuning())?;
         workloads.retain(|workload| {
-            let plan = self.resolve(workload.name, usual.faults.kinds.0.clone(), usual.seed);
+            let plan = self.resolve(workload.name, usual.faults.kinds.0.clone(), &[], usual.seed);
             plan.is_ok_and(|plan| support::check_load(&*system, &plan.load).is_ok())
         });
         let names: Vec<&str> = workloads.iter().map(|it| it.name).collect();
@@ -364,6 +420,37 @@ mod tests {
                 ..fixed.usual
             }
         );
+    }
+
+    #[test]
+    fn settings_vary_unless_they_are_set() {
+        let folder = tempfile::tempdir().unwrap();
+        let manifest = r#"
+            version = 1
+            name = "mine"
+            operations = ["read", "write"]
+            node = { command = ["sleep", "{set:size}"], ports = [7000] }
+            client.command = ["true"]
+            settings.size = "900"
+            vary.size = [900, 10, "1"]
+        "#;
+        std::fs::write(folder.path().join("system.toml"), manifest).unwrap();
+        let size_of = |swarm: &Swarm, seed| {
+            let plan = swarm.draw(seed).plan;
+            assert_eq!(
+                plan.system.has_unforeseen_settings(),
+                !swarm.options.set.is_empty()
+            );
+            plan.system.info.manifest().unwrap().says.settings["size"].clone()
+        };
+
+        let free = swarm(json!({ "system": folder.path() }));
+        let sizes = BTreeSet::from_iter((0..20).map(|seed| size_of(&free, seed)));
+        assert_eq!(Vec::from_iter(sizes), ["1", "10", "900"]);
+        assert_eq!(drawn(&free, DrawnOption::Settings), ["size=1", "size=10"]);
+
+        let fixed = swarm(json!({ "system": folder.path(), "set": ["size=5"] }));
+        assert!((0..20).all(|seed| size_of(&fixed, seed) == "5"));
     }
 
     #[test]

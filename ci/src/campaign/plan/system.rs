@@ -147,6 +147,16 @@ impl SystemPlan {
         Ok(())
     }
 
+    /// Whether a chosen setting has a value that `[vary]` does not list.
+    pub fn has_unforeseen_settings(&self) -> bool {
+        let chosen: Vec<(String, String)> = SettingArg::settings(&self.set);
+        let manifest = self.info.manifest();
+        let is_listed = |(name, value): &(String, String)| {
+            manifest.is_some_and(|it| it.says.is_varied_to(name, value))
+        };
+        !chosen.iter().all(is_listed)
+    }
+
     /// Refuses settings with which a cluster of this size would not start.
     pub fn check_settings(&self) -> anyhow::Result<()> {
         self.info.check_settings(self.nodes, &self.tuning())

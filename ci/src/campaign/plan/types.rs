@@ -112,6 +112,10 @@ pub enum NetKind {
 pub struct SettingArg(String, String);
 
 impl SettingArg {
+    pub fn new(name: &str, value: &str) -> SettingArg {
+        SettingArg(name.to_owned(), value.to_owned())
+    }
+
     /// The last value of each name wins.
     pub fn settings<T: FromIterator<(String, String)>>(choices: &[SettingArg]) -> T {
         let pairs = choices.iter().cloned();

@@ -27,6 +27,7 @@ mod node;
 mod service;
 mod shipped_service;
 mod test;
+mod vary;
 mod workload;
 
 pub use client::ClientTable;
@@ -38,6 +39,7 @@ pub use service::{NodeCounts, service_name_for};
 pub(crate) use service::{ServiceFields, ServiceTable, take_services};
 pub(crate) use shipped_service::expand_shipped_services;
 pub use test::TestTable;
+pub use vary::OtherValues;
 pub use workload::{HISTORY, WorkloadTable, WorkloadWord};
 
 /// A whole manifest.
@@ -80,6 +82,9 @@ pub struct ManifestSchema {
     /// The settings, with their chosen values.
     #[serde(default)]
     pub settings: Settings,
+    /// Other legal values of settings, which the runs of a soak draw.
+    #[serde(default)]
+    pub vary: BTreeMap<String, OtherValues>,
     /// Its own faults, by name.
     #[serde(default, rename = "fault")]
     pub faults: BTreeMap<Name, FaultTable>,
@@ -407,6 +412,8 @@ impl NodeAddress {
 impl ManifestSchema {
     /// Finds fields that contradict each other. Returns one of them, and how to correct it.
     pub(crate) fn check(&self) -> Result<(), (&'static str, String)> {
+        self.check_varied_settings()
+            .map_err(|what| ("vary", what))?;
         if let Some(test) = &self.test {
             test.check(!self.compose_services.is_empty())?;
             self.check_service_names(test.texts())

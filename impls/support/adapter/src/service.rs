@@ -133,6 +133,7 @@ impl ManifestSchema {
             client: _,
             level: _,
             settings: _,
+            vary: _,
             workloads: _,
             test: _,
             text: _,
