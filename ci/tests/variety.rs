@@ -178,6 +178,9 @@ mod sweeps {
         );
         let (code, summary, stderr) = json_until(&words, ("--for", 5), is_invalid);
         assert_eq!(code, 1, "{stderr}{summary}");
+        let totals = &summary["totals"];
+        assert!(totals["operations"].as_u64() > Some(0), "{summary}");
+        assert!(totals["seconds_under_load"].as_f64() < totals["seconds"].as_f64());
 
         let runs = fs::read_dir(&store.out).unwrap().flatten();
         let mut kept = runs.filter(|it| it.path().join("campaign.toml").exists());

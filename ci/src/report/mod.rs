@@ -10,7 +10,7 @@
 //! | [`trail`], [`fault_words`] | ranks those faults, and puts them into words |
 //! | [`node_logs`], [`rare_lines`] | reads the logs with their times, and ranks their lines |
 //! | [`hosts`] | the host names that people see next to `n1` |
-//! | [`summary`], [`shard`], [`junit`] | the results of many runs, of one machine, and for CI services |
+//! | [`summary`], [`totals`], [`shard`], [`junit`] | the results of many runs, of one machine, and for CI services |
 //! | [`coverage`] | what the runs of a soak have drawn |
 //! | [`saved`], [`saved_path`], [`witness`] | reports that are read back from JSON |
 //! | [`files`] | the names of the files of a run |
@@ -40,6 +40,7 @@ pub mod shard;
 pub mod stack;
 pub mod summary;
 pub mod tested_program;
+pub mod totals;
 pub mod trail;
 pub mod witness;
 mod wrong_answer;

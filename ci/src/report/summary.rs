@@ -15,6 +15,7 @@ use super::coverage::Coverage;
 use super::files::CAMPAIGN;
 use super::hosts::Hosts;
 use super::run::{Check, RunNote, RunReport, ThinKind};
+use super::totals::Totals;
 use crate::program;
 use crate::terminal::exit::Conclusion;
 use crate::terminal::output::{self, joined, shell_path};
@@ -34,6 +35,8 @@ pub struct Summary {
     pub missed: BTreeSet<String>,
     /// Runs without a valid verdict: the worst kind first, then the most frequent.
     pub kinds: Vec<FailureGroup>,
+    #[serde(default, skip_serializing_if = "Totals::is_empty")]
+    pub totals: Totals,
     /// The programs that the runs tested, with their versions.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub programs: BTreeSet<String>,
@@ -134,6 +137,7 @@ impl Summary {
     /// Counts a run, and returns the number of runs of its kind. `None` for a valid run.
     pub fn add_run(&mut self, report: &RunReport, time: Duration) -> Option<usize> {
         self.time = time;
+        self.totals.add(Totals::of_run(report));
         for fault in report.faults.iter().filter(|fault| fault.effective) {
             self.missed.remove(fault.fault.name());
         }
@@ -215,9 +219,13 @@ impl Summary {
         self.assertions.iter().filter(|it| it.runs == 0)
     }
 
-    /// The lines about all runs: what they covered, their notes, their assertions, and their programs.
+    /// The lines about all runs: their totals, what they covered, their notes, assertions and programs.
     pub fn remarks(&self) -> Vec<String> {
-        let mut lines = self.covered.lines();
+        let mut lines = Vec::new();
+        if !self.totals.is_empty() {
+            lines.push(format!("total:   {}", self.totals));
+        }
+        lines.extend(self.covered.lines());
         if let Some(untried) = &self.untried {
             let choices = plural(untried.choices, "choice");
             let needed = as_flag(untried.seconds_needed);
@@ -281,6 +289,7 @@ impl Summary {
     pub fn merge(&mut self, other: Summary) {
         self.verdicts.valid += other.verdicts.valid;
         self.valid.extend(other.valid);
+        self.totals.add(other.totals);
         self.programs.extend(other.programs);
         self.covered.merge(other.covered);
         self.cut_runs.extend(other.cut_runs);
