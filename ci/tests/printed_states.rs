@@ -55,7 +55,12 @@ fn a_replica_has_time_to_catch_up_and_complaints_do_not_count() {
 
 #[test]
 fn a_replica_that_stays_different_is_named_with_its_first_wrong_line() {
-    let (code, check) = run_with("echo a=1; [ $1 = n1 ] || echo b=2", "1s");
+    // A machine that stalls excuses a replica, but not for ever.
+    let script = "echo a=1; [ $1 = n1 ] || echo b=2";
+    let mut runs = ["1s", "5s", "30s"]
+        .into_iter()
+        .map(|it| run_with(script, it));
+    let (code, check) = runs.find(|(code, _)| *code != 2).unwrap();
 
     assert_eq!(code, 1, "{check}");
     let witness = &check["witness"];

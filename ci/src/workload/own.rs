@@ -57,7 +57,8 @@ pub fn workloads_of(manifest: &Manifest) -> anyhow::Result<Vec<&'static Workload
         .says
         .services()
         .any(|it| it.limits.settle.is_some());
-    if has_settle && tables.all(|table| table.model.is_none()) {
+    let has_digest = manifest.says.services().any(|it| it.digest.is_some());
+    if has_settle && !has_digest && tables.all(|table| table.model.is_none()) {
         let what = "`settle` limits the reads of a model, and no [workload.NAME] has a `model`; \
                     leave it out";
         return Err(usage(manifest.mistake("settle", what)));

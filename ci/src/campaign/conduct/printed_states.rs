@@ -3,7 +3,7 @@
 //! Such a state has no position, so a replica that lags looks like one that is wrong. It is blamed only
 //! when no replica has changed for a long time.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io::{self, BufRead, BufReader};
@@ -85,17 +85,18 @@ fn find_replicas(run: &RunState) -> Vec<Vec<Printer>> {
 async fn await_equal_states(printers: &[Printer], patience: Duration) -> Digests {
     let began = Instant::now();
     let (mut last, mut changed) = (Round::new(), began);
+    let mut holders = BTreeMap::new();
     loop {
         let asked = Instant::now();
         let round = ask_all(printers).await;
-        let first = &round[&printers[0].node];
-        if first.is_ok() && round.values().all(|state| state == first) {
+        if has_common_state(&mut holders, &round) {
             return Digests::Agree(printers.len());
         }
 
         // The words of an error may differ each time.
         let hashes = |round: &Round| Vec::from_iter(round.values().map(|it| it.clone().ok()));
-        if hashes(&round) != hashes(&last) {
+        let is_new = hashes(&round) != hashes(&last);
+        if is_new {
             changed = Instant::now();
         }
 
@@ -103,7 +104,7 @@ async fn await_equal_states(printers: &[Printer], patience: Duration) -> Digests
         if still >= patience {
             return judge_still_states(printers, &round, still);
         }
-        if began.elapsed() >= CHANGING_FACTOR * patience {
+        if is_new && !last.is_empty() && began.elapsed() >= CHANGING_FACTOR * patience {
             return Digests::NotCompared(format!(
                 "the states of the replicas still differed and changed {} after the final reads; \
                  `digest` must not print times, counters, or anything else that changes without clients",
@@ -116,7 +117,17 @@ async fn await_equal_states(printers: &[Printer], patience: Duration) -> Digests
     }
 }
 
-/// Asks all nodes at once, so that a change in the background seldom falls between two of them.
+/// Whether all nodes have printed one state, in this round or an earlier one: changes in the background
+/// may fall between the answers of a round. `holders` has the nodes that have printed each state.
+fn has_common_state(holders: &mut BTreeMap<u64, BTreeSet<Node>>, round: &Round) -> bool {
+    for (node, state) in round {
+        if let Ok(hash) = state {
+            holders.entry(*hash).or_default().insert(*node);
+        }
+    }
+    holders.values().any(|nodes| nodes.len() == round.len())
+}
+
 async fn ask_all(printers: &[Printer]) -> Round {
     let mut tasks = JoinSet::new();
     for printer in printers.iter().cloned() {
