@@ -260,3 +260,23 @@ fn mistakes_are_named_with_their_remedy() {
     assert_has(&said, &["name your tests"]);
     assert_eq!(said.matches("mem_limit (app)").count(), 1, "{said}");
 }
+
+#[test]
+#[ignore = "needs Docker: run by .ci/run"]
+fn the_files_of_another_user_are_limited_and_freed() {
+    let project = Project::new(
+        r#"
+        services:
+          web: { image: "${IMAGE}", user: db, command: httpd -f -p 8000, expose: [8000] }
+        "#,
+    );
+    project.write(
+        "files.json",
+        r#"{"faults": [{"at": "200ms", "for": "1s", "fault": "few-files", "targets": ["web"]}]}"#,
+    );
+
+    let flags = "run compose.yaml --schedule files.json --time 2s --rate 20";
+    let (_, report, said) = project.run(flags, &["sleep", "0.1"]);
+    assert_eq!(report["faults"][0]["healed"], true, "{said}");
+    assert!(!said.contains("cannot limit"), "{said}");
+}

@@ -295,7 +295,40 @@ impl ProcStat {
         }
     }
 
+    /// Sets the limit on open files, if there is a new one, and returns the former one.
     fn prlimit(&self, now: Option<libc::rlimit>) -> io::Result<libc::rlimit> {
+        match self.prlimit_as_caller(now) {
+            Err(error) if error.raw_os_error() == Some(libc::EPERM) => self.prlimit_as_owner(now),
+            done => done,
+        }
+    }
+
+    /// In a CI job's container, root lacks `CAP_SYS_RESOURCE`, and so may not limit another user's
+    /// process. A caller with the same real ids may (prlimit(2)), so a thread takes them and ends.
+    fn prlimit_as_owner(&self, now: Option<libc::rlimit>) -> io::Result<libc::rlimit> {
+        const UNCHANGED: u32 = u32::MAX;
+
+        let status = fs::read_to_string(format!("/proc/{}/status", self.pid))?;
+        let real_id = |field: &str| -> Option<u32> {
+            let ids = status.lines().find_map(|line| line.strip_prefix(field))?;
+            ids.split_whitespace().next()?.parse().ok()
+        };
+
+        let as_owner = || {
+            for (call, field) in [(libc::SYS_setresgid, "Gid:"), (libc::SYS_setresuid, "Uid:")] {
+                let id = real_id(field).ok_or(Errno::EPERM)?;
+                // SAFETY: the call takes numbers. Unlike its wrapper in libc, it changes only this thread.
+                Errno::result(unsafe { libc::syscall(call, id, UNCHANGED, UNCHANGED) })?;
+            }
+            self.prlimit_as_caller(now)
+        };
+        thread::scope(|scope| {
+            let thread = thread::Builder::new().spawn_scoped(scope, as_owner)?;
+            thread.join().expect("system calls do not panic")
+        })
+    }
+
+    fn prlimit_as_caller(&self, now: Option<libc::rlimit>) -> io::Result<libc::rlimit> {
         let mut before = libc::rlimit {
             rlim_cur: 0,
             rlim_max: 0,
