@@ -40,8 +40,7 @@ impl Conductor<'_> {
         live.run.enter_phase(Phase::FinalReads);
         self.read_everything().await?;
         if let Some(tests) = &self.tests
-            && self.course.recovered.is_some()
-            && self.course.is_healed()
+            && self.course.is_well()
         {
             tests.run_last(&live).await?;
         }
@@ -57,10 +56,10 @@ impl Conductor<'_> {
     }
 
     async fn compare_printed_states(&self) -> Digests {
-        // The run has its verdict then, and a replica may be waiting for a node that is gone.
-        let is_well = self.course.is_healed() && self.course.recovered.is_some();
+        // Such a run has its verdict, and a replica may be waiting for a node that is gone.
+        let is_broken = !self.course.is_well() || self.has_lost_node();
         let may_lack_data = self.tests.as_ref().is_some_and(|it| it.may_destroy_data());
-        if !is_well || self.has_lost_node() || may_lack_data {
+        if is_broken || may_lack_data {
             return Digests::Skipped;
         }
         printed_states::compare(&self.running.live.run, self.plan.load.settle).await
@@ -129,7 +128,7 @@ impl Conductor<'_> {
             live_check: self.live_check,
             limit: self.plan.load.settle,
             silence: self.limit(READS_LIMIT),
-            is_well: self.course.is_healed() && self.course.recovered.is_some(),
+            is_well: self.course.is_well(),
         };
         let is_right = settling.await_right(&mut unanswered).await?;
 

@@ -24,7 +24,8 @@ use crate::terminal::units::HumanTime;
 /// The file in a node's folder that has its last state.
 const STATE_FILE: &str = "digest";
 
-/// Replicas that keep changing get so many times the patience of those that stand still.
+/// Replicas that keep changing get so many times the patience of those that stand still: they may
+/// be catching up, but a `digest` with a clock in it must not hold the run for ever.
 const CHANGING_FACTOR: u32 = 4;
 
 /// A report shows so many characters of a line.
@@ -42,7 +43,8 @@ struct Printer {
 /// The hash of each node's state, or why it has none.
 type Round = BTreeMap<Node, Result<u64, String>>;
 
-/// Compares the nodes within each service. `patience` is how long different states may stand still.
+/// Compares the nodes within each service, for a run that [`has_replicas`]. `patience` is how long
+/// different states may stand still.
 pub async fn compare(run: &RunState, patience: Duration) -> Digests {
     let mut count = 0;
     for printers in find_replicas(run) {
@@ -50,10 +52,6 @@ pub async fn compare(run: &RunState, patience: Duration) -> Digests {
             Digests::Agree(nodes) => count += nodes,
             other => return other,
         }
-    }
-
-    if count == 0 {
-        return Digests::NothingToCompare;
     }
     Digests::Agree(count)
 }

@@ -24,7 +24,7 @@ pub fn check(system: &SystemPlan, record: &RunRecord) -> Option<Check> {
 fn check_course(course: &Course, system: &SystemPlan, edges: &NodeEdges) -> Option<Check> {
     let nodes = system.client_nodes();
     let survivors = course.survivors.as_ref();
-    let is_well = course.is_healed() && course.recovered.is_some();
+    let is_well = course.is_well();
     let reads = course.unanswered.as_ref().filter(|_| is_well);
     let found = [
         check_recovery(course, system, edges),

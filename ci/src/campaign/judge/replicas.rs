@@ -73,7 +73,7 @@ fn check_lag(lag: &ReplicaLag, course: &Course) -> Check {
     );
 
     // A node may be waiting for one that is gone, or for a leader.
-    if !course.is_healed() || course.recovered.is_none() {
+    if !course.is_well() {
         return undecided(shown);
     }
     Check::invalid(DIGEST, shown.clone(), json!(lag), shown)

@@ -52,8 +52,8 @@ pub fn summarize(
         notes.extend(unused.into_iter().map(RunNote::Telling));
     }
 
-    // A flood ends the run early, and explains every gap.
     let finished_jobs = Vec::from_iter(record.nodes.finished_jobs.keys().copied());
+    // A flood ends the run early, and explains every gap.
     let untested = match course.flood {
         Some(_) => Vec::new(),
         None => coverage::find_gaps(plan, &faults, &edges, &finished_jobs),

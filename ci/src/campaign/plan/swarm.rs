@@ -121,9 +121,9 @@ impl Swarm {
         let workload = self.workloads.choose(&mut rng).copied();
         let workload = workload.unwrap_or(self.usual.load.workload.name);
         let faults = self.draw_faults(seed, &mut rng);
+        let settings = self.draw_settings(seed);
 
         // A short load may have no room for these faults.
-        let settings = self.draw_settings(seed);
         let resolved = self.resolve(workload, faults, &settings, seed);
         let mut plan = resolved.unwrap_or_else(|_| self.usual_with(seed));
 

@@ -72,6 +72,11 @@ impl Course {
     pub fn is_healed(&self) -> bool {
         self.exits.is_empty() && self.healing.complete()
     }
+
+    /// Whether all faults are healed, and the cluster serves again.
+    pub fn is_well(&self) -> bool {
+        self.is_healed() && self.recovered.is_some()
+    }
 }
 
 pub struct NoRecovery {

@@ -13,7 +13,8 @@ use tribunal_adapter::BoxFuture;
 use super::OwnTests;
 use crate::terminal::units::plural;
 
-/// How long the load waits for the first execution of each driver.
+/// How long the load waits for the first execution of each driver. It is longer than the time for
+/// which a failing one is repeated, so that a broken driver is still refused before any fault.
 const TRIAL_TIME: Duration = Duration::from_secs(15);
 
 type Drivers = JoinSet<anyhow::Result<()>>;

@@ -191,12 +191,22 @@ impl ManifestSchema {
         let upgrade = service.upgrade.into_iter().map(|it| ("to", &it.to));
         let join = service.membership().map(|it| ("join", &it.join));
         for (field, settings) in upgrade.chain(join) {
-            let mut names = settings.keys();
-            if let Some(name) = names.find(|name| !self.settings.contains_key(*name)) {
-                let what = format!("there is no setting `{name}`; declare it under [settings]");
-                return Err((field, what));
-            }
+            self.check_declared(settings.keys())
+                .map_err(|what| (field, what))?;
         }
         Ok(())
+    }
+
+    /// Checks that `[settings]` has all these names.
+    pub(super) fn check_declared<'a>(
+        &self,
+        mut names: impl Iterator<Item = &'a String>,
+    ) -> Result<(), String> {
+        match names.find(|name| !self.settings.contains_key(*name)) {
+            Some(name) => Err(format!(
+                "there is no setting `{name}`; declare it under [settings]"
+            )),
+            None => Ok(()),
+        }
     }
 }

@@ -44,12 +44,6 @@ impl ManifestSchema {
             );
         }
 
-        let mut names = self.vary.keys();
-        match names.find(|name| !self.settings.contains_key(*name)) {
-            Some(name) => Err(format!(
-                "there is no setting `{name}`; declare it under [settings]"
-            )),
-            None => Ok(()),
-        }
+        self.check_declared(self.vary.keys())
     }
 }
