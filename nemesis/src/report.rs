@@ -43,6 +43,12 @@ pub const MOMENT: &str = "moment";
 /// The fact that a fault was skipped because its moment did not come.
 pub const MISSED_MOMENT: &str = "missed_moment";
 
+/// The fact with the role by which a fault chose its node.
+pub(crate) const ROLE: &str = "role";
+
+/// The fact with the milliseconds that each restarted node took to become ready.
+pub(crate) const READY_AFTER: &str = "ready_after_ms";
+
 /// Observations: a sentence for people, and facts for programs.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Evidence {
@@ -169,6 +175,23 @@ impl FaultReport {
     /// Whether it was aimed at a moment that did not come.
     pub fn has_missed_moment(&self) -> bool {
         self.evidence.facts.contains_key(MISSED_MOMENT)
+    }
+
+    /// Whether it chose its node by a role, such as the leader.
+    pub fn has_hit_role(&self) -> bool {
+        self.evidence.facts.contains_key(ROLE)
+    }
+
+    /// For each node that it restarted, the milliseconds until the node was ready.
+    pub fn restart_times_ms(&self) -> Vec<u64> {
+        let Some(Value::Map(by_node)) = self.evidence.facts.get(READY_AFTER) else {
+            return Vec::new();
+        };
+        let times = by_node.values().filter_map(|ms| match ms {
+            Value::Int(ms) => u64::try_from(*ms).ok(),
+            _ => None,
+        });
+        times.collect()
     }
 
     /// The event for the history: first the plan, at the end everything that happened.

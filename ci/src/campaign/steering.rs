@@ -35,7 +35,7 @@ use tribunal_nemesis::{FaultKind, FaultScope, parse_node};
 
 use self::intent::Intent;
 use self::ladder::Ladder;
-use self::pace::Pace;
+use self::pace::SteeringPace;
 use self::ranking::AIMED_KINDS;
 use self::schedules::SteeredSchedule;
 use super::Plan;
@@ -44,7 +44,7 @@ use super::plan::swarm::{DrawnPlan, Swarm};
 use crate::report::coverage::{Choice, DrawnOption};
 use crate::report::moment_memory::MomentMemory;
 use crate::report::moment_summary::MomentSummary;
-use crate::report::moments::{Lead, LoadChoice};
+use crate::report::moments::{LoadChoice, MomentLead};
 use crate::report::run::RunReport;
 use crate::report::summary::system_label;
 use crate::report::totals::Totals;
@@ -95,8 +95,9 @@ pub struct ChosenRun {
 
 pub struct Steering {
     swarm: Swarm,
-    /// This shard, from 0, and the number of shards.
-    shard: (usize, usize),
+    /// The place of this shard, from 0.
+    shard: usize,
+    shard_count: usize,
     /// `None` if the soak cannot aim.
     memory: Option<MomentMemory>,
     file: PathBuf,
@@ -108,8 +109,9 @@ pub struct Steering {
     /// The series of outages that is not over.
     ladder: Option<Ladder>,
     interception: Interception,
-    /// The valid runs so far. Others wait for time limits.
-    valid: (u32, Totals),
+    /// Only valid runs show the usual times. Others wait for time limits.
+    valid_runs: u32,
+    valid_totals: Totals,
 }
 
 /// Whether the nodes work while their calls on files are intercepted. One that uses `sudo` does not.
@@ -117,8 +119,10 @@ pub struct Steering {
 enum Interception {
     /// No node has come to its load yet.
     Untried,
-    /// The nodes have started without it, and have failed to start with it this often.
-    Failed(u32),
+    /// The nodes have started only without it.
+    InDoubt {
+        failed_starts: u32,
+    },
     Works,
     Impossible,
 }
@@ -134,7 +138,7 @@ impl ChosenRun {
     }
 
     fn is_watched(&self) -> bool {
-        self.plan.series.counted_calls(1).is_some()
+        self.plan.series.watches_files()
     }
 
     /// The conditions that its moments are remembered with.
@@ -171,7 +175,8 @@ impl Steering {
         }
 
         Ok(Steering {
-            shard: (part - 1, parts),
+            shard: part - 1,
+            shard_count: parts,
             seconds_before: memory.as_ref().map_or(0.0, |it| it.seconds),
             interception: match FaultScope::Disks.lacking(&[]) {
                 Some(_) => Interception::Impossible,
@@ -184,7 +189,8 @@ impl Steering {
             blind_runs: 0,
             explorations: 0,
             ladder: None,
-            valid: (0, Totals::default()),
+            valid_runs: 0,
+            valid_totals: Totals::default(),
         })
     }
 
@@ -271,7 +277,7 @@ impl Steering {
     fn steer(
         &self,
         seed: u64,
-        lead: &Lead,
+        lead: &MomentLead,
         steered: SteeredSchedule,
         intent: Intent,
     ) -> Option<ChosenRun> {
@@ -302,13 +308,12 @@ impl Steering {
 
     /// The place among all shards of something that has this place in one.
     fn among_shards(&self, place: usize) -> usize {
-        let (part, parts) = self.shard;
-        place * parts + part
+        place * self.shard_count + self.shard
     }
 
-    fn pace(&self) -> Pace {
+    fn pace(&self) -> SteeringPace {
         let restart_ms = self.memory.as_ref().map_or(0, |it| it.restart_ms);
-        Pace::new(
+        SteeringPace::new(
             self.swarm.usual(),
             Duration::from_millis(restart_ms),
             self.least_load(),
@@ -317,7 +322,7 @@ impl Steering {
 
     /// The length of a load that is worth the start, the heal and the checks of its run.
     fn least_load(&self) -> Duration {
-        let (runs, totals) = self.valid;
+        let (runs, totals) = (self.valid_runs, self.valid_totals);
         let rest = (totals.seconds - totals.seconds_under_load) / f64::from(runs.max(1));
         let seconds = (LOAD_FACTOR * rest).ceil().max(0.0);
         Duration::from_secs_f64(seconds).min(STRETCHED_LOAD_MAX)
@@ -326,11 +331,16 @@ impl Steering {
     /// Notes that a run never came to its load. If that may be only because its calls were intercepted,
     /// it must not count, and the result says so.
     pub fn excuse_failed_start(&mut self, run: &ChosenRun) -> Option<&'static str> {
-        let (Interception::Failed(before), true) = (self.interception, run.is_watched()) else {
+        let Interception::InDoubt { failed_starts } = self.interception else {
             return None;
         };
-        if before + 1 < FAILED_STARTS_MAX {
-            self.interception = Interception::Failed(before + 1);
+        if !run.is_watched() {
+            return None;
+        }
+
+        let failed_starts = failed_starts + 1;
+        if failed_starts < FAILED_STARTS_MAX {
+            self.interception = Interception::InDoubt { failed_starts };
             return Some("the nodes did not start while their calls on files were intercepted");
         }
         self.interception = Interception::Impossible;
@@ -347,13 +357,13 @@ impl Steering {
         passed: Duration,
     ) -> anyhow::Result<()> {
         if report.verdict == Conclusion::Valid {
-            self.valid.0 += 1;
-            self.valid.1.add(Totals::of_run(report));
+            self.valid_runs += 1;
+            self.valid_totals.add(Totals::of_run(report));
         }
         if report.load_phase().is_some() {
             self.interception = match self.interception {
                 _ if run.is_watched() => Interception::Works,
-                Interception::Untried => Interception::Failed(0),
+                Interception::Untried => Interception::InDoubt { failed_starts: 0 },
                 known => known,
             };
         }
@@ -369,7 +379,7 @@ impl Steering {
         }
 
         // Another shard may use the same folder.
-        if self.shard.1 > 1
+        if self.shard_count > 1
             && let Some(other) = MomentMemory::read(&self.file)?
         {
             memory.join(other);
@@ -435,7 +445,7 @@ mod tests {
     fn nodes_that_never_start_under_interception_are_spared_it() {
         let out = tempfile::tempdir().unwrap();
         let mut steering = steering_of_raft(out.path());
-        steering.interception = Interception::Failed(0);
+        steering.interception = Interception::InDoubt { failed_starts: 0 };
 
         let excused = (0..6).map(|seed| {
             let run = steering.choose(seed);

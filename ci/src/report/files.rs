@@ -36,3 +36,18 @@ pub const PATH: &str = "path.json";
 /// commands.
 pub const OWN_WORKLOAD: &str = "workload";
 pub const OWN_COMMANDS: &str = "workload.json";
+
+/// Leaves room for an ending within the limits of file systems.
+const NAME_LETTERS_MAX: usize = 100;
+
+/// The start of a file name for a system or a command, which may have any letters.
+pub fn name_for(text: &str) -> String {
+    let plain = |letter: char| {
+        if letter.is_alphanumeric() {
+            letter
+        } else {
+            '-'
+        }
+    };
+    text.chars().map(plain).take(NAME_LETTERS_MAX).collect()
+}

@@ -10,7 +10,8 @@ use anyhow::Context;
 use serde::{Deserialize, Serialize};
 use tribunal_nemesis::FaultKind;
 
-use super::moments::{Lead, Moment};
+use super::files;
+use super::moments::{Moment, MomentLead};
 use crate::terminal::exit::usage;
 use crate::terminal::output::{self, shell_path};
 
@@ -65,12 +66,12 @@ pub struct Tries {
 /// A lead that has shown a new moment, with the moments that it is repeated for.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Situation {
-    pub lead: Lead,
-    pub targets: Vec<Target>,
+    pub lead: MomentLead,
+    pub targets: Vec<MomentTarget>,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Target {
+pub struct MomentTarget {
     #[serde(flatten)]
     pub moment: Moment,
     /// Whether no earlier situation had it. Otherwise it is a usual call in an unusual place.
@@ -84,15 +85,7 @@ pub struct Target {
 
 impl MomentMemory {
     pub fn file_in(folder: &Path, system: &str) -> PathBuf {
-        let plain = |letter: char| {
-            if letter.is_alphanumeric() {
-                letter
-            } else {
-                '-'
-            }
-        };
-        let name: String = system.chars().map(plain).take(100).collect();
-        folder.join(name + ENDING)
+        folder.join(files::name_for(system) + ENDING)
     }
 
     pub fn new(system: String) -> MomentMemory {
@@ -185,7 +178,7 @@ impl MomentMemory {
     }
 
     /// Creates the situation if there is none.
-    pub fn situation_mut(&mut self, lead: &Lead) -> &mut Situation {
+    pub fn situation_mut(&mut self, lead: &MomentLead) -> &mut Situation {
         let known = self.situations.iter().position(|it| it.lead == *lead);
         let position = known.unwrap_or_else(|| {
             self.situations.push(Situation {
@@ -206,7 +199,7 @@ impl MomentMemory {
             .sort_by(|one, other| one.moment.cmp(&other.moment));
 
         let mut situations = std::mem::take(&mut self.situations);
-        let is_useful = |it: &Target| {
+        let is_useful = |it: &MomentTarget| {
             self.record_of(&it.moment)
                 .is_some_and(MomentRecord::can_be_aimed_at)
         };
@@ -252,11 +245,11 @@ impl MomentRecord {
 }
 
 impl Situation {
-    pub fn target_mut(&mut self, moment: &Moment) -> Option<&mut Target> {
+    pub fn target_mut(&mut self, moment: &Moment) -> Option<&mut MomentTarget> {
         self.targets.iter_mut().find(|it| it.moment == *moment)
     }
 
-    pub fn join_target(&mut self, other: Target) {
+    pub fn join_target(&mut self, other: MomentTarget) {
         let Some(known) = self.target_mut(&other.moment) else {
             return self.targets.push(other);
         };
@@ -268,9 +261,9 @@ impl Situation {
     }
 }
 
-impl Target {
-    pub fn new(moment: Moment, is_own: bool) -> Target {
-        Target {
+impl MomentTarget {
+    pub fn new(moment: Moment, is_own: bool) -> MomentTarget {
+        MomentTarget {
             moment,
             is_own,
             tried: BTreeMap::new(),
@@ -292,8 +285,8 @@ pub mod tests {
         }
     }
 
-    pub fn lead_at(node: &str) -> Lead {
-        Lead {
+    pub fn lead_at(node: &str) -> MomentLead {
+        MomentLead {
             node: node.to_owned(),
             load: LoadChoice::default(),
             outage: None,
@@ -302,9 +295,9 @@ pub mod tests {
     }
 
     /// Adds a moment that has come `count` times.
-    pub fn add(memory: &mut MomentMemory, lead: &Lead, moment: &Moment, count: u64) {
+    pub fn add(memory: &mut MomentMemory, lead: &MomentLead, moment: &Moment, count: u64) {
         memory.record_mut(moment).count += count;
-        let target = Target::new(moment.clone(), true);
+        let target = MomentTarget::new(moment.clone(), true);
         memory.situation_mut(lead).join_target(target);
     }
 

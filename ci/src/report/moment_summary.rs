@@ -9,7 +9,7 @@ use tribunal_nemesis::FaultKind;
 
 use super::circumstances::cut;
 use super::moment_memory::{MomentMemory, MomentRecord};
-use super::moments::{Lead, Moment};
+use super::moments::{Moment, MomentLead};
 use crate::terminal::output;
 use crate::terminal::sparkline::sparkline;
 use crate::terminal::units::{HumanTime, plural};
@@ -157,8 +157,8 @@ impl MomentSummary {
 }
 
 /// The moments that some lead is known for: those on files first, and then the rarest.
-fn aimable_records(memory: &MomentMemory) -> Vec<(&MomentRecord, &Lead)> {
-    let mut leads: BTreeMap<&Moment, &Lead> = BTreeMap::new();
+fn aimable_records(memory: &MomentMemory) -> Vec<(&MomentRecord, &MomentLead)> {
+    let mut leads: BTreeMap<&Moment, &MomentLead> = BTreeMap::new();
     for situation in &memory.situations {
         for target in situation.targets.iter().filter(|it| it.is_own) {
             leads.entry(&target.moment).or_insert(&situation.lead);

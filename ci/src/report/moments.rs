@@ -31,7 +31,7 @@ pub struct Aim {
 
 /// All that led to some moments at one node.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Lead {
+pub struct MomentLead {
     pub node: String,
     pub load: LoadChoice,
     /// Without one, the load alone led to them.
@@ -107,7 +107,7 @@ impl fmt::Display for Moment {
     }
 }
 
-impl fmt::Display for Lead {
+impl fmt::Display for MomentLead {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.outage {
             None => f.write_str("the load")?,

@@ -66,11 +66,7 @@ impl<S: Serialize> ShardResult<S> {
     /// Writes it to a folder, and replaces an earlier result of the same part. A command does so when
     /// it begins, too: if it is killed, nobody takes the earlier result for its own.
     pub fn save(&self, folder: &Path) -> anyhow::Result<()> {
-        let letter = |letter: char| match letter.is_alphanumeric() {
-            true => letter,
-            false => '-',
-        };
-        let of: String = self.of.chars().map(letter).take(100).collect();
+        let of = super::files::name_for(&self.of);
         let ((number, count), plan) = (self.shard, &self.plan[..8]);
         let file = folder.join(format!("{of}-{plan}-{number}-of-{count}{ENDING}"));
         let text = serde_json::to_string(self)?;

@@ -10,7 +10,7 @@ use super::{HealResult, Injection, join_all, within};
 use crate::cluster::BoxFuture;
 use crate::nemesis::NemesisCore;
 use crate::process::{KillInfo, PauseInfo, ProcessError, ProcessState};
-use crate::report::AFTER_ACKNOWLEDGED;
+use crate::report::{AFTER_ACKNOWLEDGED, READY_AFTER};
 use crate::vocabulary::{FaultKind, Node, node_name};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -245,7 +245,7 @@ impl Injection<'_> {
         }
         let all = pids.len() == nodes;
         self.fact("restarted", by_name(pids));
-        self.fact("ready_after_ms", by_name(ready_after));
+        self.fact(READY_AFTER, by_name(ready_after));
         all
     }
 

@@ -30,7 +30,7 @@ use crate::faults::{Fault, injection};
 use crate::inject::{FaultTiming, HealResult, Injection, join_all};
 use crate::links::{Link, Probe};
 use crate::process::ProcessState;
-use crate::report::{FaultReport, Healing, LATE, Notice, Outcome, SUSPENDED};
+use crate::report::{FaultReport, Healing, LATE, Notice, Outcome, ROLE, SUSPENDED};
 use crate::schedule::services::nodes_named;
 use crate::schedule::{self, FaultWindow, Schedule, ScheduledFault, Targets};
 use crate::vocabulary::{Edge, FaultKind, Node, Role, node_name};
@@ -363,14 +363,14 @@ impl NemesisCore {
             Targets::All | Targets::Rolling => self.cluster.nodes(),
             Targets::Role(role) => {
                 let node = self.await_role(*role, None, id, last_call).await?;
-                it.fact("role", role.name());
+                it.fact(ROLE, role.name());
                 vec![node]
             }
             Targets::LeaderOf(service) => {
                 let among = nodes_named(service)?;
                 let node = self.await_role(Role::Leader, Some(&among), id, last_call);
                 let node = node.await?;
-                it.fact("role", Role::Leader.name());
+                it.fact(ROLE, Role::Leader.name());
                 vec![node]
             }
             Targets::RollingOf(service) => nodes_named(service)?,

@@ -40,6 +40,10 @@ impl SeriesState {
         matches!(self, SeriesState::InSeries(drawn) if drawn.is_steered)
     }
 
+    pub fn watches_files(self) -> bool {
+        matches!(self, SeriesState::InSeries(drawn) if drawn.watch != FileWatch::Off)
+    }
+
     /// The most frequent kind of call that is counted at a node, if any is.
     pub fn counted_calls(self, node: Node) -> Option<DiskCall> {
         let SeriesState::InSeries(drawn) = self else {

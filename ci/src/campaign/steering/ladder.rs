@@ -7,7 +7,7 @@ use tribunal_nemesis::{FaultKind, Node, node_name};
 
 use crate::campaign::Plan;
 use crate::report::counts::OUTAGE;
-use crate::report::moments::{Lead, LoadChoice, Outage};
+use crate::report::moments::{LoadChoice, MomentLead, Outage};
 use crate::report::run::RunReport;
 use crate::workload::TESTS_ONLY;
 
@@ -65,8 +65,8 @@ impl Ladder {
     }
 
     /// The node that it watches, and its load.
-    pub fn lead(&self) -> Lead {
-        Lead {
+    pub fn lead(&self) -> MomentLead {
+        MomentLead {
             node: node_name(self.node),
             load: self.load.clone(),
             outage: None,
@@ -87,9 +87,9 @@ impl Ladder {
     }
 
     /// The ladder after a run, unless it is over. `novel` has the leads that showed new calls on files.
-    pub fn next(&self, report: &RunReport, novel: &[Lead]) -> Option<Ladder> {
+    pub fn next(&self, report: &RunReport, novel: &[MomentLead]) -> Option<Ladder> {
         let longest = *self.lengths.last()?;
-        let is_return = |lead: &&Lead| lead.node == node_name(self.node);
+        let is_return = |lead: &&MomentLead| lead.node == node_name(self.node);
         let mut outages = novel.iter().filter(is_return).flat_map(|it| &it.outage);
         let has_new_return = outages.any(|it| !it.is_under_way && it.seconds > longest / 2);
 

@@ -3,14 +3,13 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use tribunal_histories::Value;
 use tribunal_nemesis::{FaultReport, parse_node};
 
 use super::intent::Intent;
-use super::sightings::{Sighting, Window, aim_of};
+use super::sightings::{LeadSightings, Sighting, aim_of};
 use crate::campaign::Plan;
-use crate::report::moment_memory::{MomentMemory, Target, Tries};
-use crate::report::moments::{Lead, Moment};
+use crate::report::moment_memory::{MomentMemory, MomentTarget, Tries};
+use crate::report::moments::{Moment, MomentLead};
 use crate::report::run::RunReport;
 use crate::terminal::exit::Conclusion;
 
@@ -26,8 +25,8 @@ pub fn learn(
     plan: &Plan,
     report: &RunReport,
     intent: &Intent,
-    windows: Vec<Window>,
-) -> Vec<Lead> {
+    windows: Vec<LeadSightings>,
+) -> Vec<MomentLead> {
     if let Intent::Aim(lead) = intent {
         count_tries(memory, plan, report, lead);
     }
@@ -41,7 +40,7 @@ pub fn learn(
     novel
 }
 
-fn count_tries(memory: &mut MomentMemory, plan: &Plan, report: &RunReport, lead: &Lead) {
+fn count_tries(memory: &mut MomentMemory, plan: &Plan, report: &RunReport, lead: &MomentLead) {
     let Some(node) = parse_node(&lead.node) else {
         return;
     };
@@ -74,7 +73,7 @@ fn count_tries(memory: &mut MomentMemory, plan: &Plan, report: &RunReport, lead:
     }
 }
 
-fn count_moments(memory: &mut MomentMemory, windows: &[Window], is_repetition: bool) {
+fn count_moments(memory: &mut MomentMemory, windows: &[LeadSightings], is_repetition: bool) {
     for (moment, sighting) in windows.iter().flat_map(|it| &it.moments) {
         let record = memory.record_mut(moment);
         record.count += sighting.count;
@@ -84,25 +83,19 @@ fn count_moments(memory: &mut MomentMemory, windows: &[Window], is_repetition: b
 
 /// The median of the times until a restarted node was ready.
 fn typical_restart_ms(faults: &[FaultReport]) -> Option<u64> {
-    let mut times = Vec::new();
-    // An aimed fault may have interrupted the start.
-    for fault in faults.iter().filter(|it| it.after.is_none()) {
-        if let Some(Value::Map(by_node)) = fault.evidence.facts.get("ready_after_ms") {
-            times.extend(by_node.values().filter_map(|ms| match ms {
-                Value::Int(ms) => Some(*ms as u64),
-                _ => None,
-            }));
-        }
+    // An aimed fault may have interrupted a start.
+    if faults.iter().any(|it| it.after.is_some()) {
+        return None;
     }
-    times.sort_unstable();
 
-    let is_aimed = faults.iter().any(|it| it.after.is_some());
-    times.get(times.len() / 2).copied().filter(|_| !is_aimed)
+    let mut times = Vec::from_iter(faults.iter().flat_map(FaultReport::restart_times_ms));
+    times.sort_unstable();
+    times.get(times.len() / 2).copied()
 }
 
 /// Keeps each lead that has shown a moment for which no lead is known, as a fuzzer keeps an input with
 /// new coverage.
-fn add_situations(memory: &mut MomentMemory, windows: Vec<Window>) -> Vec<Lead> {
+fn add_situations(memory: &mut MomentMemory, windows: Vec<LeadSightings>) -> Vec<MomentLead> {
     let targets = memory.situations.iter().flat_map(|it| &it.targets);
     let reliable = targets.filter(|it| it.is_own && it.misses < MISSES_MAX);
     let mut known: BTreeSet<Moment> = reliable.map(|it| it.moment.clone()).collect();
@@ -125,14 +118,14 @@ fn add_situations(memory: &mut MomentMemory, windows: Vec<Window>) -> Vec<Lead> 
         let unusual_from = start_of_unusual(&new).filter(|_| lead.first.is_none());
         let situation = memory.situation_mut(&lead);
         for (moment, _) in new {
-            situation.join_target(Target::new(moment, true));
+            situation.join_target(MomentTarget::new(moment, true));
         }
 
         // The call that does the harm may be a usual one in an unusual place, such as the write of a
         // snapshot that was received. A fault hits the first call of a kind, so that must be in this place.
         for (moment, sighting) in usual {
             if moment.is_on_file() && unusual_from.is_some_and(|from| from <= sighting.first) {
-                situation.join_target(Target::new(moment, false));
+                situation.join_target(MomentTarget::new(moment, false));
             }
         }
     }
@@ -172,7 +165,7 @@ mod tests {
                 first: Duration::from_secs(seconds),
                 count: 1,
             });
-            Window {
+            LeadSightings {
                 lead: Some(lead_at(node)),
                 moments: moments.iter().cloned().zip(sightings).collect(),
             }

@@ -15,7 +15,7 @@ const AIMS_MAX: usize = 12;
 const CALM_END: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Copy)]
-pub struct Pace {
+pub struct SteeringPace {
     /// From the end of a node until it is back at work.
     pub recovery: Duration,
     least_load: Duration,
@@ -23,10 +23,10 @@ pub struct Pace {
     pub fixed_load: Option<Duration>,
 }
 
-impl Pace {
-    pub fn new(usual: &Plan, restart: Duration, least_load: Duration) -> Pace {
+impl SteeringPace {
+    pub fn new(usual: &Plan, restart: Duration, least_load: Duration) -> SteeringPace {
         let time = usual.time;
-        Pace {
+        SteeringPace {
             recovery: restart + REJOIN,
             least_load,
             fixed_load: (!time.can_grow).then_some(time.length.0),

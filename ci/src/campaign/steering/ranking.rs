@@ -8,10 +8,10 @@ use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use tribunal_nemesis::{FaultKind, FileAction, Node, parse_node};
 
-use super::pace::Pace;
+use super::pace::SteeringPace;
 use crate::campaign::Plan;
-use crate::report::moment_memory::{MomentMemory, Situation, Target};
-use crate::report::moments::{Aim, Lead, Moment};
+use crate::report::moment_memory::{MomentMemory, MomentTarget, Situation};
+use crate::report::moments::{Aim, Moment, MomentLead};
 
 /// The faults that are aimed, with their weights. Those that end a node leave the work half done.
 pub const AIMED_KINDS: [(FaultKind, f64); 5] = [
@@ -44,7 +44,7 @@ const JITTER: std::ops::Range<f64> = 0.75..1.25;
 
 /// A lead to repeat, and the faults to aim there.
 pub struct Attack {
-    pub lead: Lead,
+    pub lead: MomentLead,
     /// Each with the number of its earlier tries in this situation.
     pub aims: Vec<(Aim, u64)>,
     /// The share of the situation's own moments that did not come the last time.
@@ -60,7 +60,7 @@ pub fn is_aimed_kind(kind: FaultKind) -> bool {
 pub fn rank(
     memory: &MomentMemory,
     usual: &Plan,
-    pace: Pace,
+    pace: SteeringPace,
     can_intercept: bool,
     rng: &mut ChaCha8Rng,
 ) -> Vec<Attack> {
@@ -98,6 +98,12 @@ fn kinds_at(usual: &Plan, node: Node) -> Vec<FaultKind> {
     kinds
 }
 
+struct WeighedPair<'a> {
+    target: &'a MomentTarget,
+    fault: FaultKind,
+    weight: f64,
+}
+
 struct PairRanker<'a> {
     memory: &'a MomentMemory,
     kinds: &'a [FaultKind],
@@ -121,13 +127,17 @@ impl PairRanker<'_> {
                 of_place
             };
             let best = self.best_fault(target, rng);
-            pairs.extend(best.map(|(fault, weight)| (target, fault, weight * rarity)));
+            pairs.extend(best.map(|(fault, weight)| WeighedPair {
+                target,
+                fault,
+                weight: weight * rarity,
+            }));
         }
-        pairs.sort_by(|one, other| other.2.total_cmp(&one.2));
+        pairs.sort_by(|one, other| other.weight.total_cmp(&one.weight));
         pairs.truncate(aims_max);
 
-        let weight: f64 = pairs.iter().map(|(_, _, weight)| weight).sum();
-        let aims = pairs.into_iter().map(|(target, fault, _)| {
+        let weight: f64 = pairs.iter().map(|pair| pair.weight).sum();
+        let aims = pairs.into_iter().map(|WeighedPair { target, fault, .. }| {
             let aim = Aim {
                 moment: target.moment.clone(),
                 fault,
@@ -143,13 +153,13 @@ impl PairRanker<'_> {
         (!attack.aims.is_empty()).then_some(attack)
     }
 
-    fn is_aimable(&self, target: &Target) -> bool {
+    fn is_aimable(&self, target: &MomentTarget) -> bool {
         let record = self.memory.record_of(&target.moment);
         let is_visible = self.can_intercept || !target.moment.is_on_file();
         is_visible && record.is_some_and(|it| it.can_be_aimed_at())
     }
 
-    fn best_fault(&self, target: &Target, rng: &mut ChaCha8Rng) -> Option<(FaultKind, f64)> {
+    fn best_fault(&self, target: &MomentTarget, rng: &mut ChaCha8Rng) -> Option<(FaultKind, f64)> {
         let allowed = AIMED_KINDS
             .iter()
             .filter(|(kind, _)| self.kinds.contains(kind));
@@ -161,7 +171,7 @@ impl PairRanker<'_> {
     }
 
     /// How much may be learnt from this fault at a moment, from 0 to 1.
-    fn promise(&self, target: &Target, fault: FaultKind) -> f64 {
+    fn promise(&self, target: &MomentTarget, fault: FaultKind) -> f64 {
         let record = self.memory.record_of(&target.moment);
         let novelty = match target.tried.get(&fault) {
             Some(count) => TRIED_HERE_WEIGHT / *count as f64,
@@ -195,7 +205,7 @@ impl PairRanker<'_> {
     }
 
     /// From 0 to 1, for a moment that came on only one occasion.
-    fn rarity(&self, target: &Target) -> f64 {
+    fn rarity(&self, target: &MomentTarget) -> f64 {
         let record = self.memory.record_of(&target.moment);
         1.0 / record.map_or(1, |it| it.occasions.max(1)) as f64
     }
@@ -215,7 +225,7 @@ impl PairRanker<'_> {
     }
 }
 
-fn reliability(target: &Target) -> f64 {
+fn reliability(target: &MomentTarget) -> f64 {
     MISS_WEIGHT.powi(target.misses as i32)
 }
 
@@ -240,7 +250,7 @@ mod tests {
     /// The node and the fault of the best attack, with each of some seeds.
     fn best(memory: &MomentMemory) -> Vec<String> {
         let usual = resolved(json!({ "system": "raft", "faults": "kill,pause" })).unwrap();
-        let pace = Pace::new(&usual, Duration::ZERO, Duration::ZERO);
+        let pace = SteeringPace::new(&usual, Duration::ZERO, Duration::ZERO);
         let mut all = Vec::from_iter((0..20).map(|seed| {
             let mut rng = ChaCha8Rng::seed_from_u64(seed);
             let attack = rank(memory, &usual, pace, true, &mut rng).remove(0);

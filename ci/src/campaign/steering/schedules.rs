@@ -18,7 +18,7 @@ use rand_chacha::ChaCha8Rng;
 use tribunal_nemesis::schedule::{Schedule, ScheduledFault, Targets, TriggerEvent};
 use tribunal_nemesis::{Cut, FaultKind, Node, Shape, parse_node};
 
-use super::pace::Pace;
+use super::pace::SteeringPace;
 use super::ranking::Attack;
 use crate::campaign::Plan;
 use crate::report::files::SCHEDULE;
@@ -61,7 +61,7 @@ pub struct SteeredSchedule {
 }
 
 /// These outages one after the other, as far as they fit. `None` if the run is not possible.
-pub fn explore(usual: &Plan, outages: &[Outage], pace: Pace) -> Option<SteeredSchedule> {
+pub fn explore(usual: &Plan, outages: &[Outage], pace: SteeringPace) -> Option<SteeredSchedule> {
     let mut faults = Vec::new();
     let steady = if usual.system.nodes == 1 {
         STEADY_LOAD_OF_ONLY_NODE
@@ -85,7 +85,7 @@ pub fn explore(usual: &Plan, outages: &[Outage], pace: Pace) -> Option<SteeredSc
 pub fn attack(
     usual: &Plan,
     attack: &Attack,
-    pace: Pace,
+    pace: SteeringPace,
     rng: &mut ChaCha8Rng,
 ) -> Option<SteeredSchedule> {
     let (lead, mut faults) = (&attack.lead, Vec::new());
@@ -256,7 +256,7 @@ mod tests {
             has_leader_changes: true,
             is_under_way: false,
         });
-        let pace = Pace::new(&usual, Duration::from_millis(500), Duration::ZERO);
+        let pace = SteeringPace::new(&usual, Duration::from_millis(500), Duration::ZERO);
 
         let faults = explore(&usual, &outages, pace)?.faults.into_iter();
         let faults =

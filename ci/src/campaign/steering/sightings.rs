@@ -13,7 +13,7 @@ use super::intent::Intent;
 use super::ranking::is_aimed_kind;
 use crate::campaign::Plan;
 use crate::campaign::record::fault_times::{began, fault_window};
-use crate::report::moments::{Aim, Lead, LoadChoice, Moment, Outage};
+use crate::report::moments::{Aim, LoadChoice, Moment, MomentLead, Outage};
 use crate::report::node_logs::node_folders;
 use crate::report::rare_lines::is_message;
 use crate::report::run::RunReport;
@@ -25,9 +25,9 @@ const AFTERMATH: Duration = Duration::from_secs(4);
 const LINE_KINDS_MAX: usize = 400;
 
 /// The moments that had the same lead.
-pub struct Window {
+pub struct LeadSightings {
     /// `None` if no run can be steered there.
-    pub lead: Option<Lead>,
+    pub lead: Option<MomentLead>,
     pub moments: BTreeMap<Moment, Sighting>,
 }
 
@@ -41,11 +41,15 @@ pub struct Sighting {
 type Cause = Option<(usize, bool)>;
 
 /// The windows of the load alone come first, and then the others in the order of their faults.
-pub fn collect(plan: &Plan, report: &RunReport, load: &LoadChoice, intent: &Intent) -> Vec<Window> {
+pub fn collect(
+    plan: &Plan,
+    report: &RunReport,
+    load: &LoadChoice,
+    intent: &Intent,
+) -> Vec<LeadSightings> {
     // The changes of leaders in a steered run are part of its outage.
     let is_cause = |fault: &&FaultReport| {
-        let is_leader_change =
-            plan.series.is_steered() && fault.evidence.facts.contains_key("role");
+        let is_leader_change = plan.series.is_steered() && fault.has_hit_role();
         fault.outcome != Outcome::Skipped && !is_leader_change
     };
     let mut faults = Vec::from_iter(report.faults.iter().filter(is_cause));
@@ -70,7 +74,7 @@ pub fn collect(plan: &Plan, report: &RunReport, load: &LoadChoice, intent: &Inte
     }
 
     let windows = counts.into_iter().map(|((cause, node), moments)| {
-        let plain = Lead {
+        let plain = MomentLead {
             node: node_name(node),
             load: load.clone(),
             outage: None,
@@ -80,7 +84,7 @@ pub fn collect(plan: &Plan, report: &RunReport, load: &LoadChoice, intent: &Inte
             Some((index, is_healing)) => lead_after(plan, faults[index], is_healing, plain, intent),
             None => Some(plain),
         };
-        Window { lead, moments }
+        LeadSightings { lead, moments }
     });
     windows.collect()
 }
@@ -159,9 +163,9 @@ fn lead_after(
     plan: &Plan,
     fault: &FaultReport,
     is_healing: bool,
-    plain: Lead,
+    plain: MomentLead,
     intent: &Intent,
-) -> Option<Lead> {
+) -> Option<MomentLead> {
     let is_own = fault.targets.contains(&plain.node);
     // A node that is shutting down cannot get a second fault.
     if !is_aimed_kind(fault.fault) || is_own && !is_healing && fault.fault != FaultKind::Partition {
@@ -173,7 +177,7 @@ fn lead_after(
             return None;
         };
         let first = aim_of(plan, parse_node(&repeated.node)?, fault);
-        let lead = Lead {
+        let lead = MomentLead {
             first,
             ..repeated.clone()
         };
@@ -204,7 +208,7 @@ fn lead_after(
             outage.has_leader_changes = planned.has_leader_changes;
         }
     }
-    Some(Lead {
+    Some(MomentLead {
         outage: Some(outage),
         ..plain
     })
