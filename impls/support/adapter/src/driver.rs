@@ -38,11 +38,10 @@ use crate::command::describe_status;
 use crate::fd_exhaustion::track_fds;
 use crate::log_tail::{cause_in, lines_from, log_tail};
 use crate::node_names::node_name;
+use crate::start_limit::start_limit;
 use crate::system::{BoxFuture, Client, CommandLine, Completion, Invocation, NodeNumber};
 
 const VERSION: u32 = 1;
-
-const HELLO_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The minimum time between restarts of a driver that keeps exiting.
 const RESTART_AFTER: Duration = Duration::from_millis(250);
@@ -52,8 +51,8 @@ const EXITS_MAX: usize = 4;
 
 const LINE_BYTES_MAX: u64 = 64 << 20;
 
-/// `tribunal_driver.py` logs this before it exits over an answer that it cannot send. Users have
-/// copies of all its versions, so there is no other sign.
+/// The helpers for drivers log this before they exit over an answer that they cannot send. Users have
+/// copies of all their versions, so there is no other sign.
 const UNSENDABLE_ANSWER: &str = "perform returned ";
 
 /// All drivers of a run.
@@ -261,10 +260,10 @@ impl Driver {
             version: VERSION,
             nodes: &self.nodes,
         };
-        let answer = timeout(HELLO_TIMEOUT, session.request(RequestKey::Hello, &hello)).await;
+        let limit = start_limit(&self.command);
+        let answer = timeout(limit, session.request(RequestKey::Hello, &hello)).await;
         let hint = "does it flush its output?";
-        let late =
-            |_| format!("the driver did not answer `hello` within {HELLO_TIMEOUT:?}; {hint}");
+        let late = |_| format!("the driver did not answer `hello` within {limit:?}; {hint}");
         answer.map_err(late)??;
         let session = Arc::new(session);
         slot.session = Some(Arc::clone(&session));

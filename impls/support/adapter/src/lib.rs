@@ -18,6 +18,7 @@
 //! | [`model_process`] | runs a model: a program that says what a correct system answers |
 //! | [`own_checker`] | runs a command that judges a history |
 //! | [`antithesis`] | reads the assertions that programs make with Antithesis's SDKs |
+//! | `start_limit` | the time that a driver or a model has for its start |
 //! | `python_helpers` | the modules that these programs can import |
 //! | `python_modules` | finds a Python that has the modules of a driver |
 //! | [`fd_exhaustion`] | detects whether the harness ran out of open files |
@@ -67,6 +68,7 @@ pub mod shipped;
 pub mod skeleton;
 pub mod span;
 pub mod stack;
+mod start_limit;
 pub mod system;
 pub mod template;
 pub mod toml_fields;

@@ -20,9 +20,10 @@ use crate::command::{blocking_command, describe_status};
 use crate::log_tail::{cause_in, log_tail};
 use crate::process_group::kill_group;
 use crate::python_helpers;
+use crate::start_limit::start_limit;
 use crate::system::CommandLine;
 
-/// The time for one reply, the same as a driver has for `hello`.
+/// The time for each reply after the first.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The watchdog counts its own ticks, so a harness that was suspended blames no model.
@@ -51,6 +52,7 @@ struct Watched {
     /// Counts requests and replies, so it is odd while a request is open.
     messages: AtomicU64,
     is_late: AtomicBool,
+    start_limit: Duration,
 }
 
 impl ModelProcess {
@@ -81,6 +83,7 @@ impl ModelProcess {
     }
 
     fn spawn(command: &CommandLine, folder: &Path) -> io::Result<ModelProcess> {
+        let start_limit = start_limit(command);
         let mut command = blocking_command(command, folder);
         command.stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut child = command.stderr(Stdio::piped()).spawn()?;
@@ -92,6 +95,7 @@ impl ModelProcess {
             child: Mutex::new(Some(child)),
             messages: AtomicU64::new(0),
             is_late: AtomicBool::new(false),
+            start_limit,
         });
         let weak = Arc::downgrade(&watched);
         thread::spawn(move || watch(&weak));
@@ -143,8 +147,9 @@ impl ModelProcess {
     fn describe_end(&mut self) -> String {
         let how = self.watched.end();
         if self.watched.is_late.load(Relaxed) {
+            let limit = self.watched.reply_limit();
             return format!(
-                "was silent for {REPLY_TIMEOUT:?}; does it loop forever, or not flush its output?"
+                "was silent for {limit:?}; does it loop forever, or not flush its output?"
             );
         }
 
@@ -164,6 +169,15 @@ impl Drop for ModelProcess {
 }
 
 impl Watched {
+    /// The time for the reply to the open request.
+    fn reply_limit(&self) -> Duration {
+        if self.messages.load(Relaxed) <= 1 {
+            self.start_limit
+        } else {
+            REPLY_TIMEOUT
+        }
+    }
+
     /// Kills the model and its children, and tells how it ended.
     fn end(&self) -> String {
         let Some(mut child) = self.child.lock().take() else {
@@ -196,7 +210,7 @@ fn watch(watched: &Weak<Watched>) {
         if messages != last || messages % 2 == 0 {
             (last, waited) = (messages, Duration::ZERO);
         }
-        if waited >= REPLY_TIMEOUT {
+        if waited >= watched.reply_limit() {
             watched.is_late.store(true, Relaxed);
             watched.end();
             return;
