@@ -40,6 +40,8 @@ enum AdapterCommand {
         #[arg(long, default_value = "python", value_name = "LANGUAGE", value_parser = one_of([
             ("python", Language::Python, "Python, with only its standard library"),
             ("rust", Language::Rust, "Rust, built with cargo"),
+            ("js", Language::JavaScript, "JavaScript for Node.js, with types for TypeScript"),
+            ("go", Language::Go, "Go, with only its standard library"),
         ]))]
         driver: Language,
         /// Write a service with operations of its own and a model of them, not a key-value store

@@ -99,11 +99,11 @@ pub struct VerifyArgs {
     /// level that it was checked at; else strict-serializable]
     #[arg(long, value_name = "LEVEL", conflicts_with = "spec")]
     pub level: Option<String>,
-    /// Check linearizability against a model of your own: a Python file, a program, or a command in
-    /// quotes
+    /// Check linearizability against a model of your own: a file in Python, JavaScript or Go, a
+    /// program, or a command in quotes
     #[arg(long, value_name = "MODEL", conflicts_with_all = ["spec", "level", "nil", "initial"])]
     pub model: Option<String>,
-    /// Run a checker of your own on the history: a Python file, a program, or a command in quotes
+    /// Run a checker of your own on the history: a source file, a program, or a command in quotes
     #[arg(long, value_name = "CHECKER")]
     pub check: Option<String>,
     /// Run the model and the checker that the folder of a run keeps. They can do all that you can, so

@@ -82,25 +82,40 @@ pub fn given_programs(args: &VerifyArgs) -> anyhow::Result<Option<&'static OwnPr
     )))
 }
 
-/// The command for a Python file, a program, or a command line.
+/// The command for a source file, a program, or a command line.
 fn words_of(flag: &str, text: &str) -> anyhow::Result<Vec<String>> {
     let path = Path::new(text);
     if path.is_file() {
-        let file = std::path::absolute(path)?.to_string_lossy().into_owned();
-        if path.extension().is_some_and(|it| it == "py") {
-            return Ok(vec!["python3".to_owned(), file]);
-        }
-        return Ok(vec![file]);
+        return Ok(words_for_file(&std::path::absolute(path)?));
     }
 
     let mut words = shell_words(text);
     words.retain(|word| !word.is_empty());
     if words.len() < 2 && (text.contains(['.', '/']) || path.is_dir() || words.is_empty()) {
         refuse!(
-            "{flag} {text}: no such file; expected a Python file, a program, or a command in quotes"
+            "{flag} {text}: no such file; expected a source file, a program, or a command in quotes"
         );
     }
     Ok(words)
+}
+
+fn words_for_file(path: &Path) -> Vec<String> {
+    let file = path.to_string_lossy();
+    let folder = path.parent().unwrap_or(path).to_string_lossy();
+
+    let words: &[&str] = match path.extension().and_then(|it| it.to_str()) {
+        Some("py") => &["python3", &file],
+        Some("js" | "mjs" | "cjs" | "ts" | "mts") if !is_script(path) => &["node", &file],
+        // Go finds the module, and the other files of the package, by the folder.
+        Some("go") => &["go", "run", "-C", &folder, "."],
+        _ => &[&file],
+    };
+    words.iter().map(|word| (*word).to_owned()).collect()
+}
+
+/// Whether the file names its own interpreter, which may be another one than Node.js.
+fn is_script(path: &Path) -> bool {
+    std::fs::read(path).is_ok_and(|text| text.starts_with(b"#!"))
 }
 
 fn to_command(words: Vec<String>) -> anyhow::Result<Command<WorkloadWord>> {

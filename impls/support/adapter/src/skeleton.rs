@@ -18,6 +18,20 @@ const PYTHON_MODEL: &str = include_str!("../templates/model/model.py");
 const RUST_MODEL: &str = include_str!("../examples/model/main.rs");
 const RUST_MODEL_LOOP: &str = include_str!("../examples/model/tribunal_model.rs");
 
+const JS_DRIVER: &str = include_str!("../templates/js/driver.mjs");
+const JS_MODEL: &str = include_str!("../templates/js/model.mjs");
+const JS_HELPER: &str = include_str!("../templates/js/tribunal.mjs");
+const JS_TYPES: &str = include_str!("../templates/js/tribunal.d.mts");
+
+const GO_MODULE: &str = include_str!("../templates/go/go.mod");
+const GO_DRIVER: &str = include_str!("../templates/go/driver/main.go");
+const GO_MODEL: &str = include_str!("../templates/go/model/main.go");
+const GO_HELPER: &str = include_str!("../templates/go/tribunal/tribunal.go");
+
+/// `go run` names no file, so the manifest lists those that the folder of a run must keep.
+const GO_MODEL_SOURCES: &str =
+    "files = [\"go.mod\", \"model\", \"tribunal\"]  # each run keeps a copy\n";
+
 /// The edit that breaks the service with a model: the text in `server.py`, and its replacement.
 pub const MODEL_MISTAKE: [&str; 2] = [r#""book", "cancel""#, r#""book""#];
 
@@ -51,6 +65,10 @@ pub enum Language {
     Python,
     /// Rust, built with cargo.
     Rust,
+    /// JavaScript for Node.js, with types for TypeScript.
+    JavaScript,
+    /// Go, started with `go run`.
+    Go,
 }
 
 /// A program of the new system: its command in TOML, and its files with their texts.
@@ -76,7 +94,10 @@ pub fn write_with_model(
 ) -> io::Result<Vec<&'static str>> {
     let (driver, model) = (driver_in(language), model_in(language));
     let manifest = MODEL_MANIFEST.replace("DRIVER", driver.command);
-    let manifest = manifest.replace("MODEL", model.command);
+    let mut manifest = manifest.replace("MODEL", model.command);
+    if language == Language::Go {
+        manifest += GO_MODEL_SOURCES;
+    }
 
     let files = [("system.toml", &*manifest), ("server.py", MODEL_SERVER)];
     write_named(
@@ -116,6 +137,22 @@ fn driver_in(language: Language) -> Program {
                 ("driver/src/tribunal.rs", RUST_LOOP),
             ],
         },
+        Language::JavaScript => Program {
+            command: r#"["node", "{here}/driver.mjs"]"#,
+            files: vec![
+                ("driver.mjs", JS_DRIVER),
+                ("tribunal.mjs", JS_HELPER),
+                ("tribunal.d.mts", JS_TYPES),
+            ],
+        },
+        Language::Go => Program {
+            command: r#"["go", "run", "-C", "{here}", "./driver"]"#,
+            files: vec![
+                ("driver/main.go", GO_DRIVER),
+                ("tribunal/tribunal.go", GO_HELPER),
+                ("go.mod", GO_MODULE),
+            ],
+        },
     }
 }
 
@@ -132,6 +169,15 @@ fn model_in(language: Language) -> Program {
                 ("model/src/main.rs", RUST_MODEL),
                 ("model/src/tribunal_model.rs", RUST_MODEL_LOOP),
             ],
+        },
+        // These two share their helper with the driver.
+        Language::JavaScript => Program {
+            command: r#"["node", "{here}/model.mjs"]"#,
+            files: vec![("model.mjs", JS_MODEL)],
+        },
+        Language::Go => Program {
+            command: r#"["go", "run", "-C", "{here}", "./model"]"#,
+            files: vec![("model/main.go", GO_MODEL)],
         },
     }
 }

@@ -1,0 +1,3 @@
+module tribunaltest
+
+go 1.21

@@ -1,0 +1,1593 @@
+// Package tribunal runs a driver or a model for Tribunal, which talks to it in lines of JSON.
+//
+// This file is the same for every system. You do not need to change it.
+package tribunal
+
+import (
+	"bufio"
+	"bytes"
+	"encoding"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"math/big"
+	"math/rand"
+	"os"
+	"reflect"
+	"regexp"
+	"runtime"
+	"runtime/debug"
+	"sort"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+	"unicode/utf8"
+	"unsafe"
+)
+
+// Lines
+
+var (
+	output     = takeStandardOutput()
+	outputLock sync.Mutex
+)
+
+// message is a reply to Tribunal.
+type message map[string]any
+
+// request has the fields of all requests from Tribunal.
+type request struct {
+	Type string
+
+	Nodes   map[string]string
+	Client  int64
+	Address string
+	ID      int64
+	F       string
+	Key     any
+	Value   any
+
+	State string
+	Saved string
+	Parts []struct{ Path, Value any }
+
+	Visit  int64
+	Seed   int64
+	Name   string
+	Answer any
+}
+
+// takeStandardOutput keeps standard output for the protocol. From here on, fmt.Println writes to
+// standard error, and so does a logger that already holds os.Stdout.
+func takeStandardOutput() *os.File {
+	original := *os.Stdout
+	*os.Stdout = *os.Stderr
+	return &original
+}
+
+// send writes one line at once, so that goroutines do not mix their output.
+func send(reply message) error {
+	line, err := Marshal(reply)
+	if err != nil {
+		return err
+	}
+
+	outputLock.Lock()
+	defer outputLock.Unlock()
+	if _, err := output.Write(append(line, '\n')); err != nil {
+		exit("cannot write to Tribunal: %v", err)
+	}
+	return nil
+}
+
+// readRequests calls handle with each request until there are no more.
+func readRequests(handle func(request)) {
+	// A bufio.Scanner would refuse long lines.
+	input := bufio.NewReader(os.Stdin)
+	for {
+		line, err := input.ReadBytes('\n')
+		if err != nil {
+			return
+		}
+
+		var next request
+		if err := Unmarshal(line, &next); err != nil {
+			exit("cannot read a request: %v", err)
+		}
+		handle(next)
+	}
+}
+
+func exit(format string, values ...any) {
+	fmt.Fprintf(os.Stderr, "\n%s\n", strings.ReplaceAll(fmt.Sprintf(format, values...), "\n", " "))
+	os.Exit(1)
+}
+
+// JSON
+
+// Unicode reserves this character for the internal use of programs.
+const numberMark = "\ufdd0"
+
+// From here on, a float64 cannot hold every whole number.
+const exactFloatLimit = 1 << 53
+
+// A value that is nested more deeply probably contains itself.
+const depthMax = 1000
+
+var (
+	stringOrNonFinite = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|NaN|-?Infinity`)
+	wholeNumber       = regexp.MustCompile(`^(-?\d+)(?:\.0+)?$`)
+	nonFinite         = map[string]float64{
+		numberMark + "NaN":       math.NaN(),
+		numberMark + "Infinity":  math.Inf(1),
+		numberMark + "-Infinity": math.Inf(-1),
+	}
+)
+
+// valueError says that a value cannot be read or written as it is.
+type valueError struct{ text string }
+
+func (e *valueError) Error() string { return e.text }
+
+func valueErrorf(format string, values ...any) error {
+	return &valueError{fmt.Sprintf(format, values...)}
+}
+
+// Unmarshal is like json.Unmarshal, but loses nothing. In an `any`, a whole number is an int64, or
+// a *big.Int if it needs more bits. Other numbers are float64, with NaN and Infinity. A null fits
+// only a type that can be nil.
+func Unmarshal(data []byte, target any) error {
+	pointer := reflect.ValueOf(target)
+	if pointer.Kind() != reflect.Pointer || pointer.IsNil() {
+		return valueErrorf("Unmarshal needs a pointer, not %T", target)
+	}
+
+	value, err := parse(data)
+	if err != nil {
+		return err
+	}
+	return assigner{}.assign(pointer.Elem(), value)
+}
+
+// ParseStored parses a value that the system has stored as JSON. A damaged one becomes a text that
+// no client wrote, so that the checker sees it.
+func ParseStored(data []byte) any {
+	value, err := parse(data)
+	if err != nil {
+		return strings.ToValidUTF8(string(data), "\ufffd")
+	}
+	return value
+}
+
+func parse(data []byte) (any, error) {
+	if bytes.Contains(data, []byte("NaN")) || bytes.Contains(data, []byte("Infinity")) {
+		data = stringOrNonFinite.ReplaceAllFunc(data, quoteNonFinite)
+	}
+
+	decoder := json.NewDecoder(bytes.NewReader(data))
+	decoder.UseNumber()
+	var value any
+	if err := decoder.Decode(&value); errors.Is(err, io.EOF) {
+		// A node that was killed sends nothing, which is no unreadable answer.
+		return nil, err
+	} else if err != nil {
+		return nil, valueErrorf("%.100q is no JSON: %v", data, err)
+	}
+	if rest := bytes.TrimSpace(data[decoder.InputOffset():]); len(rest) > 0 {
+		return nil, valueErrorf("%.100q follows the JSON", rest)
+	}
+	return convertNumbers(value), nil
+}
+
+func quoteNonFinite(token []byte) []byte {
+	if token[0] == '"' {
+		return token
+	}
+	return []byte(`"` + numberMark + string(token) + `"`)
+}
+
+func convertNumbers(value any) any {
+	switch value := value.(type) {
+	case json.Number:
+		return parseNumber(string(value))
+	case string:
+		if number, isMarked := nonFinite[value]; isMarked {
+			return number
+		}
+	case []any:
+		for index, item := range value {
+			value[index] = convertNumbers(item)
+		}
+	case map[string]any:
+		for name, field := range value {
+			value[name] = convertNumbers(field)
+		}
+	}
+	return value
+}
+
+func parseNumber(text string) any {
+	if whole, err := strconv.ParseInt(text, 10, 64); err == nil {
+		return whole
+	}
+
+	if match := wholeNumber.FindStringSubmatch(text); match != nil {
+		whole, _ := new(big.Int).SetString(match[1], 10)
+		if whole.IsInt64() {
+			return whole.Int64()
+		}
+		return whole
+	}
+
+	// The only possible error is an overflow, which gives an infinity.
+	number, _ := strconv.ParseFloat(text, 64)
+	if number == math.Trunc(number) && !math.IsInf(number, 0) {
+		return parseNumber(strconv.FormatFloat(number, 'f', -1, 64))
+	}
+	return number
+}
+
+// assigner copies parsed JSON into values of the user's types.
+type assigner struct {
+	refusesUnknownFields bool
+}
+
+func (a assigner) assign(target reflect.Value, value any) error {
+	kind := target.Kind()
+	canBeNil := kind == reflect.Interface || kind == reflect.Pointer || kind == reflect.Slice || kind == reflect.Map
+	if value == nil && canBeNil {
+		target.Set(reflect.Zero(target.Type()))
+		return nil
+	}
+	if value == nil {
+		return misfit(target, value)
+	}
+
+	if custom, isCustom := target.Addr().Interface().(json.Unmarshaler); isCustom {
+		text, _ := Marshal(value)
+		if custom.UnmarshalJSON(text) != nil {
+			return misfit(target, value)
+		}
+		return nil
+	}
+
+	items, isList := value.([]any)
+	fields, isObject := value.(map[string]any)
+	switch {
+	case kind == reflect.Interface && target.NumMethod() == 0:
+		target.Set(reflect.ValueOf(value))
+		return nil
+	case kind == reflect.Pointer:
+		target.Set(reflect.New(target.Type().Elem()))
+		return a.assign(target.Elem(), value)
+	case isList && (kind == reflect.Slice || kind == reflect.Array && target.Len() == len(items)):
+		return a.assignItems(target, items)
+	case isObject && kind == reflect.Map:
+		return a.assignEntries(target, fields)
+	case isObject && kind == reflect.Struct:
+		return a.assignFields(target, fields)
+	}
+
+	// A text and a number must not be mistaken for each other.
+	text, isText := value.(string)
+	if !isText {
+		text = fmt.Sprint(value)
+	}
+	if isList || isObject || isText != (kind == reflect.String) || !setScalar(target, text) {
+		return misfit(target, value)
+	}
+	return nil
+}
+
+func (a assigner) assignItems(target reflect.Value, items []any) error {
+	if target.Kind() == reflect.Slice {
+		target.Set(reflect.MakeSlice(target.Type(), len(items), len(items)))
+	}
+	for index, item := range items {
+		if err := a.assign(target.Index(index), item); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (a assigner) assignEntries(target reflect.Value, fields map[string]any) error {
+	target.Set(reflect.MakeMap(target.Type()))
+	for name, field := range fields {
+		key, item := newValue(target.Type().Key()), newValue(target.Type().Elem())
+		if !setScalar(key, name) {
+			return misfit(key, name)
+		}
+		if err := a.assign(item, field); err != nil {
+			return err
+		}
+		target.SetMapIndex(key, item)
+	}
+	return nil
+}
+
+func (a assigner) assignFields(target reflect.Value, fields map[string]any) error {
+	known, err := jsonFields(target.Type())
+	if err != nil {
+		return err
+	}
+
+	for name, value := range fields {
+		field := findField(known, name)
+		if field != nil {
+			if err := a.assign(target.FieldByIndex(field.index), value); err != nil {
+				return err
+			}
+		} else if a.refusesUnknownFields {
+			return valueErrorf("%s has no field for %q", target.Type(), name)
+		}
+	}
+	return nil
+}
+
+func misfit(target reflect.Value, value any) error {
+	text, _ := Marshal(value)
+	return valueErrorf("%.100s does not fit the type %s", text, target.Type())
+}
+
+// newValue returns a zero value that can be set.
+func newValue(of reflect.Type) reflect.Value {
+	return reflect.New(of).Elem()
+}
+
+// setScalar parses a boolean, a number or a string. It returns false if the text does not fit.
+func setScalar(target reflect.Value, text string) bool {
+	switch {
+	case target.Kind() == reflect.String:
+		target.SetString(text)
+		return true
+	case target.Kind() == reflect.Bool:
+		target.SetBool(text == "true")
+		return text == "true" || text == "false"
+	case target.CanInt():
+		number, err := strconv.ParseInt(text, 10, target.Type().Bits())
+		target.SetInt(number)
+		return err == nil
+	case target.CanUint():
+		number, err := strconv.ParseUint(text, 10, target.Type().Bits())
+		target.SetUint(number)
+		return err == nil
+	case target.CanFloat():
+		number, err := strconv.ParseFloat(text, target.Type().Bits())
+		target.SetFloat(number)
+		return err == nil
+	}
+	return false
+}
+
+// scalarText is the opposite of setScalar. It calls no method of the value, such as String.
+func scalarText(value reflect.Value) (text string, isScalar bool) {
+	switch {
+	case value.Kind() == reflect.String:
+		return value.String(), true
+	case value.Kind() == reflect.Bool:
+		return strconv.FormatBool(value.Bool()), true
+	case value.CanInt():
+		return strconv.FormatInt(value.Int(), 10), true
+	case value.CanUint():
+		return strconv.FormatUint(value.Uint(), 10), true
+	case value.CanFloat():
+		return strconv.FormatFloat(value.Float(), 'g', -1, value.Type().Bits()), true
+	}
+	return "", false
+}
+
+// jsonField is a field of a struct, with its name in JSON.
+type jsonField struct {
+	name       string
+	index      []int
+	omitsEmpty bool
+}
+
+// jsonFields refuses a field that is not exported, which encoding/json would leave out silently.
+func jsonFields(of reflect.Type) ([]jsonField, error) {
+	var fields []jsonField
+	for position := 0; position < of.NumField(); position++ {
+		field := of.Field(position)
+		name, options, _ := strings.Cut(field.Tag.Get("json"), ",")
+		switch {
+		case name == "-":
+		case field.Anonymous && name == "" && field.Type.Kind() == reflect.Struct:
+			embedded, err := jsonFields(field.Type)
+			if err != nil {
+				return nil, err
+			}
+			for _, inner := range embedded {
+				fields = append(fields, jsonField{inner.name, append([]int{position}, inner.index...), inner.omitsEmpty})
+			}
+		case !field.IsExported():
+			return nil, valueErrorf("the field %s of %s is not exported, so JSON would lose it", field.Name, of)
+		default:
+			if name == "" {
+				name = field.Name
+			}
+			fields = append(fields, jsonField{name, field.Index, strings.Contains(options, "omitempty")})
+		}
+	}
+	return fields, nil
+}
+
+func findField(fields []jsonField, name string) *jsonField {
+	for position := range fields {
+		if strings.EqualFold(fields[position].name, name) {
+			return &fields[position]
+		}
+	}
+	return nil
+}
+
+// Marshal is like json.Marshal, but it also writes NaN and Infinity, and fails rather than lose
+// something. A nil slice is [], and a nil map is {}.
+func Marshal(value any) ([]byte, error) {
+	var out encoder
+	err := out.encode(reflect.ValueOf(value), 0)
+	return out.Bytes(), err
+}
+
+type encoder struct{ bytes.Buffer }
+
+func (e *encoder) encode(value reflect.Value, depth int) error {
+	kind := value.Kind()
+	if depth > depthMax {
+		return valueErrorf("it is nested too deeply")
+	}
+	if kind == reflect.Invalid || (kind == reflect.Pointer || kind == reflect.Interface) && value.IsNil() {
+		e.WriteString("null")
+		return nil
+	}
+
+	// The method of a big.Int belongs to its pointer.
+	pointer := reflect.New(value.Type())
+	pointer.Elem().Set(value)
+	switch pointer.Interface().(type) {
+	case json.Marshaler, encoding.TextMarshaler, *json.Number:
+		return e.encodeAsUsual(pointer.Interface())
+	}
+
+	switch kind {
+	case reflect.Pointer, reflect.Interface:
+		return e.encode(value.Elem(), depth+1)
+	case reflect.Slice, reflect.Array:
+		return e.encodeItems(value, depth)
+	case reflect.Map:
+		return e.encodeEntries(value, depth)
+	case reflect.Struct:
+		return e.encodeFields(value, depth)
+	}
+	return e.encodeScalar(value)
+}
+
+func (e *encoder) encodeAsUsual(value any) error {
+	text, err := json.Marshal(value)
+	if err != nil {
+		return valueErrorf("%v", err)
+	}
+	e.Write(text)
+	return nil
+}
+
+func (e *encoder) encodeScalar(value reflect.Value) error {
+	text, isScalar := scalarText(value)
+	switch {
+	case !isScalar:
+		return valueErrorf("a history cannot hold a %s", value.Type())
+	case !utf8.ValidString(text):
+		return valueErrorf("%.100q is no UTF-8", text)
+	case value.Kind() == reflect.String:
+		return e.encodeAsUsual(text)
+	case value.CanFloat() && math.IsInf(value.Float(), 0):
+		text = strings.TrimPrefix(text, "+") + "inity"
+	case value.CanFloat() && math.Abs(value.Float()) >= exactFloatLimit:
+		return valueErrorf("the float %s is beyond 2^53, so it may be rounded; use an integer, as tribunal.Unmarshal does", text)
+	}
+	e.WriteString(text)
+	return nil
+}
+
+func (e *encoder) encodeItems(value reflect.Value, depth int) error {
+	if value.Type().Elem().Kind() == reflect.Uint8 {
+		return valueErrorf("a history cannot hold bytes; make them a string, or use tribunal.ParseStored")
+	}
+
+	e.WriteByte('[')
+	for index := 0; index < value.Len(); index++ {
+		if index > 0 {
+			e.WriteByte(',')
+		}
+		if err := e.encode(value.Index(index), depth+1); err != nil {
+			return err
+		}
+	}
+	return e.WriteByte(']')
+}
+
+func (e *encoder) encodeEntries(value reflect.Value, depth int) error {
+	members := map[string]reflect.Value{}
+	for entries := value.MapRange(); entries.Next(); {
+		name, isScalar := scalarText(entries.Key())
+		if !isScalar {
+			return valueErrorf("a history cannot hold the keys of a %s", value.Type())
+		}
+		members[name] = entries.Value()
+	}
+	return e.encodeObject(members, depth)
+}
+
+func (e *encoder) encodeFields(value reflect.Value, depth int) error {
+	fields, err := jsonFields(value.Type())
+	if err != nil {
+		return err
+	}
+
+	members := map[string]reflect.Value{}
+	for _, field := range fields {
+		if member := value.FieldByIndex(field.index); !field.omitsEmpty || !isEmpty(member) {
+			members[field.name] = member
+		}
+	}
+	return e.encodeObject(members, depth)
+}
+
+func isEmpty(value reflect.Value) bool {
+	if value.Kind() == reflect.Slice || value.Kind() == reflect.Map {
+		return value.Len() == 0
+	}
+	return value.Kind() != reflect.Struct && value.IsZero()
+}
+
+func (e *encoder) encodeObject(members map[string]reflect.Value, depth int) error {
+	names := make([]string, 0, len(members))
+	for name := range members {
+		names = append(names, name)
+	}
+	sort.Strings(names)
+
+	e.WriteByte('{')
+	for index, name := range names {
+		if index > 0 {
+			e.WriteByte(',')
+		}
+		if err := e.encodeScalar(reflect.ValueOf(name)); err != nil {
+			return err
+		}
+		e.WriteByte(':')
+		if err := e.encode(members[name], depth+1); err != nil {
+			return err
+		}
+	}
+	return e.WriteByte('}')
+}
+
+// Drivers
+
+// Nodes has the addresses of all nodes by their names, from the first connection on.
+var Nodes map[string]string
+
+// Connection is the connection of one client to a node. Each client has its own goroutine, so a
+// slow request does not delay other clients.
+type Connection interface {
+	// Perform sends one operation, once. An error or a panic counts as Info. If it comes from parsing
+	// an answer, the run is unknown.
+	Perform(f string, key, value any) (Outcome, error)
+	// Close is also called after every Info and Failed.
+	Close() error
+}
+
+// Outcome says how an operation ended. OK, Fail, Failed and Info create one.
+type Outcome = *outcome
+
+type outcome struct {
+	kind           string
+	value          any
+	why            string
+	mustDisconnect bool
+}
+
+// OK says that the operation took effect. The value is what a read returned.
+func OK(value any) Outcome {
+	return &outcome{kind: "ok", value: value}
+}
+
+// Fail says that the operation did not take effect, and never will. The reason is "" for a normal
+// answer, such as a cas that found a different value.
+func Fail(why string) Outcome {
+	return &outcome{kind: "fail", why: why}
+}
+
+// Failed is like Fail, and the connection is useless now: the next operation opens a new one.
+func Failed(why string) Outcome {
+	return &outcome{kind: "fail", why: why, mustDisconnect: true}
+}
+
+// Info says that the operation may have taken effect, or may do so later.
+func Info(why string) Outcome {
+	// On the same connection, a late answer could be mistaken for the next one.
+	return &outcome{kind: "info", why: why, mustDisconnect: true}
+}
+
+// ServeDriver answers Tribunal's requests until there are no more. An error of connect counts as
+// Fail, since nothing was sent.
+func ServeDriver(connect func(address string) (Connection, error)) {
+	clients := map[int64]*driverClient{}
+
+	readRequests(func(next request) {
+		switch next.Type {
+		case "hello":
+			Nodes = next.Nodes
+			_ = send(message{"type": "hello_ok", "version": 1})
+		case "open":
+			clients[next.Client] = &driverClient{address: next.Address, connect: connect}
+			_ = send(message{"type": "open_ok", "client": next.Client})
+		case "invoke":
+			client := clients[next.Client]
+			client.enqueue(func() { client.answer(next) })
+		case "close":
+			client := clients[next.Client]
+			client.enqueue(client.disconnect)
+			delete(clients, next.Client)
+		}
+	})
+}
+
+// driverClient is one client, which keeps its connection between operations.
+type driverClient struct {
+	address    string
+	connect    func(address string) (Connection, error)
+	connection Connection
+	// lastTask is closed when the last task has ended.
+	lastTask chan struct{}
+}
+
+// enqueue runs a task after the earlier ones of this client. It never waits, as a full channel would.
+func (c *driverClient) enqueue(task func()) {
+	earlier, done := c.lastTask, make(chan struct{})
+	c.lastTask = done
+
+	go func() {
+		defer close(done)
+		if earlier != nil {
+			<-earlier
+		}
+		task()
+	}()
+}
+
+func (c *driverClient) answer(invocation request) {
+	result := c.perform(invocation)
+
+	reply := message{"type": result.kind, "id": invocation.ID}
+	if result.kind == "ok" {
+		reply["value"] = result.value
+	} else if result.why != "" {
+		reply["error"] = strings.ToValidUTF8(result.why, "\ufffd")
+	}
+	if err := send(reply); err != nil {
+		exitOverAnswer("a %T for %s: %v", result.value, invocation.F, err)
+	}
+
+	if result.mustDisconnect {
+		c.disconnect()
+	}
+}
+
+func (c *driverClient) perform(invocation request) (result Outcome) {
+	if err := catchPanic(c.ensureConnection); err != nil {
+		return Fail("no connection: " + explain(err))
+	}
+
+	err := catchPanic(func() (err error) {
+		result, err = c.connection.Perform(invocation.F, invocation.Key, invocation.Value)
+		return err
+	})
+	switch {
+	case isUnreadable(err):
+		exitOverAnswer("an error for %s: %v; if that was no answer, return tribunal.Info", invocation.F, err)
+	case err != nil:
+		return Info("no answer: " + explain(err))
+	case result == nil:
+		exitOverAnswer("nil for %s; return tribunal.OK, Fail or Info, or an error", invocation.F)
+	}
+	return result
+}
+
+func (c *driverClient) ensureConnection() error {
+	if c.connection != nil {
+		return nil
+	}
+
+	connection, err := c.connect(c.address)
+	if err == nil {
+		c.connection = connection
+	}
+	return err
+}
+
+func (c *driverClient) disconnect() {
+	if c.connection != nil {
+		// A connection that a fault has broken often cannot be closed properly.
+		_ = catchPanic(c.connection.Close)
+		c.connection = nil
+	}
+}
+
+// catchPanic turns a panic into an error. driver.log gets the stack trace.
+func catchPanic(call func() error) (err error) {
+	defer func() {
+		cause := recover()
+		if cause == nil {
+			return
+		}
+
+		fmt.Fprintf(os.Stderr, "recovered from a panic: %v\n%s", cause, debug.Stack())
+		if inner, isError := cause.(error); isError {
+			err = fmt.Errorf("panic: %w", inner)
+		} else {
+			err = fmt.Errorf("panic: %v", cause)
+		}
+	}()
+	return call()
+}
+
+// explain describes an error. Tribunal knows a timeout by the words "timed out".
+func explain(err error) string {
+	var network interface{ Timeout() bool }
+	if errors.As(err, &network) && network.Timeout() {
+		return fmt.Sprintf("timed out: %v", err)
+	}
+	if errors.Is(err, io.EOF) {
+		return fmt.Sprintf("the node closed the connection: %v", err)
+	}
+	return err.Error()
+}
+
+// isUnreadable tells whether an answer arrived and does not fit the driver's types, such as -1 for a
+// uint. As Info, it would hide the server's mistake.
+func isUnreadable(err error) bool {
+	var syntax *json.SyntaxError
+	if errors.As(err, &syntax) {
+		// A kill can cut an answer short.
+		return !strings.Contains(syntax.Error(), "unexpected end")
+	}
+
+	return errors.As(err, new(*valueError)) ||
+		errors.As(err, new(*json.UnmarshalTypeError)) ||
+		errors.As(err, new(*strconv.NumError)) ||
+		errors.As(err, new(*runtime.TypeAssertionError))
+}
+
+// exitOverAnswer ends the driver. The first words tell Tribunal that an answer is lost, so the run
+// is not valid.
+func exitOverAnswer(format string, values ...any) {
+	exit("perform returned "+format, values...)
+}
+
+// Models
+
+// Tribunal follows at most 2,000 states, and refused choices lead to none.
+const choicesMax = 20_000
+
+// Operation is an operation of a model. Its method, such as (*day).book, has at most one argument
+// and at most one result, which is the right answer.
+type Operation struct {
+	name   string
+	access string
+	method reflect.Value
+}
+
+// Change is an operation that may change the state.
+func Change(name string, method any) Operation {
+	return Operation{name, "change", reflect.ValueOf(method)}
+}
+
+// Read is an operation that changes nothing. Without an argument, it is also a final read.
+func Read(name string, method any) Operation {
+	return Operation{name, "read", reflect.ValueOf(method)}
+}
+
+// StaleRead is a read that an earlier state may answer.
+func StaleRead(name string, method any) Operation {
+	return Operation{name, "stale-read", reflect.ValueOf(method)}
+}
+
+// Eventually is a read that is sent only after the heal, and repeated until it is right or
+// `limits.settle` has passed.
+func Eventually(name string, method any) Operation {
+	return Operation{name, "eventually", reflect.ValueOf(method)}
+}
+
+// Unordered is an answer that matches a list with the same items in any order.
+type Unordered[T any] []T
+
+func (Unordered[T]) isUnordered() {}
+
+// ServeModel answers Tribunal's requests until there are no more. initial returns one key in its
+// first state. client may be nil for a model that only judges histories.
+func ServeModel[State any](initial func() *State, client func(*Visit), operations ...Operation) {
+	server := modelServer{client: client, operations: operations}
+	server.initial = func() reflect.Value { return reflect.ValueOf(initial()) }
+	server.stateType = reflect.TypeOf(initial).Out(0)
+	server.serve()
+}
+
+// ServeClient is like ServeModel, for operations that only a checker judges.
+func ServeClient(client func(*Visit), finalReads ...string) {
+	server := modelServer{client: client, finalReads: finalReads}
+	server.serve()
+}
+
+type modelServer struct {
+	initial    func() reflect.Value
+	stateType  reflect.Type
+	operations []Operation
+	finalReads []string
+	client     func(*Visit)
+
+	visits map[int64]*Visit
+	// lastCaptures has the last state after each operation, to find memory that states share.
+	lastCaptures map[string]*stateCapture
+}
+
+// mistake is the cause of a panic for a mistake in a model that this file has found.
+type mistake string
+
+func mistakef(format string, values ...any) mistake {
+	return mistake(fmt.Sprintf(format, values...))
+}
+
+func (s *modelServer) serve() {
+	s.visits = map[int64]*Visit{}
+	s.lastCaptures = map[string]*stateCapture{}
+
+	readRequests(func(next request) {
+		if err := send(s.handle(next)); err != nil {
+			_ = send(message{"type": "error", "error": err.Error()})
+		}
+	})
+}
+
+func (s *modelServer) handle(next request) (reply message) {
+	defer func() {
+		if cause := recover(); cause != nil {
+			reply = errorReply(cause)
+		}
+	}()
+
+	switch next.Type {
+	case "hello":
+		return s.hello()
+	case "step":
+		return s.step(next)
+	case "visit":
+		s.visits[next.Visit] = startVisit(s.client, next)
+	case "resume":
+		s.visits[next.Visit].answers <- next.Answer
+	default:
+		close(s.visits[next.Visit].answers)
+	}
+
+	reply = <-s.visits[next.Visit].replies
+	if reply["type"] != "invoke" {
+		delete(s.visits, next.Visit)
+	}
+	return reply
+}
+
+// errorReply describes a panic. It must be called while the stack still has the place.
+func errorReply(cause any) message {
+	if text, isMistake := cause.(mistake); isMistake {
+		return message{"type": "error", "error": string(text)}
+	}
+	reply := message{"type": "error", "error": fmt.Sprintf("panic: %v", cause)}
+
+	// The runtime and this file have only a few frames above the model's.
+	callers := make([]uintptr, 32)
+	frames := runtime.CallersFrames(callers[:runtime.Callers(1, callers)])
+	own, hasMore := frames.Next()
+	for hasMore {
+		var frame runtime.Frame
+		frame, hasMore = frames.Next()
+		isRuntime := strings.HasPrefix(frame.Function, "runtime.") || strings.HasPrefix(frame.Function, "internal/")
+		if frame.File != own.File && !isRuntime {
+			reply["place"] = fmt.Sprintf("%s:%d", frame.File, frame.Line)
+			break
+		}
+	}
+	return reply
+}
+
+func (s *modelServer) hello() message {
+	var operations []message
+	for _, name := range s.finalReads {
+		operations = append(operations, message{"name": name, "access": "read"})
+	}
+	for _, operation := range s.operations {
+		operations = append(operations, operation.describe(s.stateType))
+	}
+
+	reply := message{"type": "hello_ok", "version": 1, "client": s.client != nil, "operations": operations}
+	if s.initial != nil {
+		registerType(s.stateType)
+		first, second := captureState(s.initial()), captureState(s.initial())
+		second.refuseMemoryOf(first)
+		reply["state"], reply["saved"] = first.text(), first.saved()
+	}
+	return reply
+}
+
+func (s *modelServer) step(next request) message {
+	operation := s.findOperation(next.F)
+	outcomes := []message{}
+	currentRun = &run{request: next}
+	defer func() { currentRun = nil }()
+
+	for count := 0; count < choicesMax; count++ {
+		state := restoreState(s.stateType, next.Saved)
+		answer := currentRun.perform(operation, state)
+		if currentRun.needsPart {
+			return message{"type": "ask", "path": currentRun.neededPath}
+		}
+		if !currentRun.isRefused {
+			outcomes = append(outcomes, s.outcome(answer, state, next))
+		}
+		if !currentRun.advance() {
+			return message{"type": "step_ok", "outcomes": outcomes}
+		}
+	}
+	panic(mistakef("it makes more than %d different choices", choicesMax))
+}
+
+func (s *modelServer) findOperation(name string) Operation {
+	for _, operation := range s.operations {
+		if operation.name == name {
+			return operation
+		}
+	}
+	panic(mistakef("the model has no operation %q", name))
+}
+
+func (s *modelServer) outcome(answer any, state reflect.Value, next request) message {
+	_, isUnordered := answer.(interface{ isUnordered() })
+	result := message{"answer": answer, "unordered": isUnordered}
+
+	capture := captureState(state)
+	if earlier := s.lastCaptures[next.F]; earlier != nil {
+		capture.refuseMemoryOf(earlier)
+	}
+	s.lastCaptures[next.F] = capture
+
+	if capture.text() != next.State {
+		result["state"], result["saved"] = capture.text(), capture.saved()
+	}
+	return result
+}
+
+// Operations
+
+func (o Operation) describe(stateType reflect.Type) message {
+	if o.method.Kind() != reflect.Func || !isOperation(o.method.Type(), stateType) {
+		panic(mistakef("%s must be a method of %s with at most one argument and one result", o.name, stateType))
+	}
+
+	code := runtime.FuncForPC(o.method.Pointer())
+	file, line := code.FileLine(code.Entry())
+	position := fmt.Sprintf("%s:%d", file, line)
+	return message{"name": o.name, "access": o.access, "parameters": o.parameters(), "place": position}
+}
+
+func isOperation(method, stateType reflect.Type) bool {
+	hasReceiver := method.NumIn() > 0 && method.In(0) == stateType
+	return hasReceiver && method.NumIn() <= 2 && method.NumOut() <= 1 && !method.IsVariadic()
+}
+
+// parameters returns the fields of a struct, or one name for any other argument.
+func (o Operation) parameters() []string {
+	if o.method.Type().NumIn() == 1 {
+		return nil
+	}
+
+	argument := o.method.Type().In(1)
+	registerType(argument)
+	if argument.Kind() != reflect.Struct || textTypes[argument] {
+		return []string{"value"}
+	}
+
+	fields, err := jsonFields(argument)
+	if err != nil {
+		panic(mistakef("the argument of %s: %v", o.name, err))
+	}
+	var names []string
+	for _, field := range fields {
+		names = append(names, field.name)
+	}
+	return names
+}
+
+func (o Operation) arguments(state reflect.Value, value any) []reflect.Value {
+	if o.method.Type().NumIn() == 1 {
+		if value != nil {
+			panic(mistake("it takes no argument"))
+		}
+		return []reflect.Value{state}
+	}
+
+	argument := newValue(o.method.Type().In(1))
+	if err := (assigner{refusesUnknownFields: true}).assign(argument, copyJSON(value)); err != nil {
+		panic(mistakef("its argument: %v", err))
+	}
+	return []reflect.Value{state, argument}
+}
+
+// copyJSON copies a part of a request. A method may change it, and runs more than once.
+func copyJSON(value any) any {
+	text, _ := Marshal(value)
+	copied, _ := parse(text)
+	return copied
+}
+
+// Choose returns any one of the options. The operation runs once for each of them.
+func Choose[T any](options ...T) T {
+	Require(len(options) > 0)
+
+	// The keys of a map come in another order in each run of the method.
+	sorted := append([]T(nil), options...)
+	sortByText(sorted, func(option T) string { return captureText(reflect.ValueOf(&option)) })
+	return sorted[activeRun().choose(len(sorted))]
+}
+
+// Answered returns the server's answer, or its part with this path: Answered[int]("jobs", 0). It
+// refuses a part that does not fit T; a missing one is nil. If the outcome is unknown, Tribunal tries
+// possible values.
+func Answered[T any](path ...any) T {
+	var part T
+	err := assigner{}.assign(reflect.ValueOf(&part).Elem(), activeRun().answered(path))
+	Require(err == nil)
+	return part
+}
+
+// Require refuses the answer, or the choice, unless the condition holds.
+func Require(condition bool) {
+	if !condition {
+		activeRun().isRefused = true
+		panic(stop{})
+	}
+}
+
+// stop ends a method early. The run remembers why, in case the model recovers from this.
+type stop struct{}
+
+// run has the runs of a method in one step. Each repeats the choices of the one before, except the last.
+type run struct {
+	request     request
+	choices     []choice
+	chosenCount int
+
+	isRefused  bool
+	needsPart  bool
+	neededPath []any
+}
+
+type choice struct{ position, count int }
+
+var currentRun *run
+
+func activeRun() *run {
+	if currentRun == nil {
+		panic("Choose, Answered and Require work only in the operations of a model")
+	}
+	return currentRun
+}
+
+func (r *run) perform(operation Operation, state reflect.Value) any {
+	// Any other panic goes on with its stack, which has the place.
+	defer func() {
+		if r.isRefused || r.needsPart {
+			_ = recover()
+		}
+	}()
+
+	results := operation.method.Call(operation.arguments(state, r.request.Value))
+	if len(results) == 0 {
+		return nil
+	}
+	return results[0].Interface()
+}
+
+func (r *run) choose(count int) int {
+	if r.chosenCount == len(r.choices) {
+		r.choices = append(r.choices, choice{0, count})
+	}
+	r.chosenCount++
+	return r.choices[r.chosenCount-1].position
+}
+
+func (r *run) answered(path []any) any {
+	wanted := copyJSON(path)
+	for _, part := range r.request.Parts {
+		if reflect.DeepEqual(part.Path, wanted) {
+			return copyJSON(part.Value)
+		}
+	}
+
+	r.needsPart, r.neededPath = true, path
+	panic(stop{})
+}
+
+// advance moves the last choice that has options left to its next one. It returns false if there is none.
+func (r *run) advance() bool {
+	r.isRefused, r.chosenCount = false, 0
+	for last := len(r.choices) - 1; last >= 0; last-- {
+		if r.choices[last].position+1 < r.choices[last].count {
+			r.choices[last].position++
+			r.choices = r.choices[:last+1]
+			return true
+		}
+	}
+	return false
+}
+
+// Visits
+
+// Visit is one visit of a client to one key.
+type Visit struct {
+	// Name differs for every visit, so it also serves as a unique value.
+	Name string
+	// Rand depends only on the seed of the visit. Take all random choices from it.
+	Rand *rand.Rand
+
+	replies chan message
+	answers chan any
+}
+
+// Ask performs an operation, and returns its answer as Unmarshal puts it into an `any`; nil if there
+// was none.
+func (v *Visit) Ask(f string, value any) any {
+	v.replies <- message{"type": "invoke", "f": f, "value": value}
+	answer, isOpen := <-v.answers
+	if !isOpen {
+		// Tribunal has left the visit.
+		runtime.Goexit()
+	}
+	return answer
+}
+
+// startVisit runs the client in a goroutine, which takes turns with the one that reads requests.
+func startVisit(client func(*Visit), first request) *Visit {
+	visit := &Visit{first.Name, rand.New(rand.NewSource(first.Seed)), make(chan message), make(chan any)}
+
+	go func() {
+		defer func() {
+			if cause := recover(); cause != nil {
+				visit.replies <- errorReply(cause)
+			} else {
+				visit.replies <- message{"type": "end"}
+			}
+		}()
+		client(visit)
+	}()
+	return visit
+}
+
+// States
+
+// savedValue is a value in a saved state. The type of the state says how to read it.
+type savedValue struct {
+	IsNil bool `json:"n,omitempty"`
+	// ID numbers something that a later pointer, map or slice may refer to, with Same.
+	ID   int `json:"i,omitempty"`
+	Same int `json:"s,omitempty"`
+	// Text is a scalar, or the type of the value in an interface. As bytes, it need not be UTF-8.
+	Text  []byte       `json:"t,omitempty"`
+	Parts []savedValue `json:"p,omitempty"`
+}
+
+// textTypes are saved as texts, because their fields mean nothing to a reader.
+var textTypes = map[reflect.Type]bool{reflect.TypeOf(time.Time{}): true, reflect.TypeOf(big.Int{}): true}
+
+// knownTypes lets any process of the model find the type of a value in an interface.
+var knownTypes = map[string]reflect.Type{}
+
+func init() {
+	Register(false, "", 0, int64(0), uint64(0), 0.0, new(big.Int), []any{}, map[string]any{})
+}
+
+// Register names types that a state holds only in an interface, by one value of each. Call it before
+// ServeModel.
+func Register(examples ...any) {
+	for _, example := range examples {
+		registerType(reflect.TypeOf(example))
+	}
+}
+
+func registerType(added reflect.Type) {
+	if _, isKnown := knownTypes[added.String()]; isKnown {
+		return
+	}
+	knownTypes[added.String()] = added
+
+	switch added.Kind() {
+	case reflect.Map:
+		registerType(added.Key())
+		registerType(added.Elem())
+	case reflect.Pointer, reflect.Slice, reflect.Array:
+		registerType(added.Elem())
+	case reflect.Struct:
+		for position := 0; position < added.NumField(); position++ {
+			registerType(added.Field(position).Type)
+		}
+	}
+}
+
+// place is the way to a value in a state. The state itself has nil.
+type place struct {
+	outer *place
+	label string
+}
+
+func (p *place) String() string {
+	text := ""
+	for ; p != nil; p = p.outer {
+		text = p.label + text
+	}
+	if text == "" {
+		return "the state"
+	}
+	return strings.TrimPrefix(text, ".")
+}
+
+func uncapturable(at *place, why string) mistake {
+	return mistakef("the state in `%s` cannot be captured: %s", at, why)
+}
+
+// identity tells whether two pointers, maps or slices are the same.
+type identity struct {
+	address uintptr
+	length  int
+	of      reflect.Type
+}
+
+type sighting struct {
+	id int
+	at *place
+}
+
+// region is the memory behind a pointer, a map or a slice.
+type region struct {
+	start, end uintptr
+	at         *place
+	// owner keeps the memory alive, so that nothing else gets its address.
+	owner reflect.Value
+}
+
+// stateCapture has the text of one state, which is the same for equal states, and its saved form.
+type stateCapture struct {
+	description bytes.Buffer
+	root        savedValue
+	seen        map[identity]sighting
+	regions     []region
+	// isForSorting leaves out what would take exponential time in a graph.
+	isForSorting bool
+}
+
+func captureState(state reflect.Value) *stateCapture {
+	c := &stateCapture{seen: map[identity]sighting{}}
+	c.root = c.visit(state, nil)
+
+	// A copy would separate what shares only a part of its memory.
+	if one, other := findOverlap(c.regions); one != nil {
+		why := fmt.Sprintf("it shares a part of its memory with `%s`; store a copy or an index", one.at)
+		panic(uncapturable(other.at, why))
+	}
+	return c
+}
+
+// captureText describes a value, to sort it.
+func captureText(value reflect.Value) string {
+	c := &stateCapture{seen: map[identity]sighting{}, isForSorting: true}
+	c.visit(value, nil)
+	return c.description.String()
+}
+
+func (c *stateCapture) text() string {
+	text := c.description.String()
+	if strings.HasPrefix(text, "{") && len(text) > 2 {
+		return text[1 : len(text)-1]
+	}
+	return text
+}
+
+func (c *stateCapture) saved() string {
+	text, _ := json.Marshal(c.root)
+	return string(text)
+}
+
+// refuseMemoryOf finds a global variable in the state. Each step begins with a new copy, so two
+// states share nothing else.
+func (c *stateCapture) refuseMemoryOf(earlier *stateCapture) {
+	if shared, _ := findOverlap(append(append([]region(nil), c.regions...), earlier.regions...)); shared != nil {
+		panic(uncapturable(shared.at, "it is a global value, which all keys share; store a copy"))
+	}
+}
+
+func findOverlap(regions []region) (one, other *region) {
+	sort.SliceStable(regions, func(i, j int) bool { return regions[i].start < regions[j].start })
+	for index := 1; index < len(regions); index++ {
+		if regions[index].start < regions[index-1].end {
+			return &regions[index-1], &regions[index]
+		}
+	}
+	return nil, nil
+}
+
+func (c *stateCapture) visit(value reflect.Value, at *place) savedValue {
+	if text, isScalar := scalarText(value); isScalar {
+		if value.Kind() == reflect.String {
+			c.description.WriteString(strconv.Quote(text))
+		} else {
+			c.description.WriteString(text)
+		}
+		return savedValue{Text: []byte(text)}
+	}
+
+	switch value.Kind() {
+	case reflect.Struct:
+		return c.visitStruct(value, at)
+	case reflect.Array:
+		return savedValue{Parts: c.visitItems(value, at)}
+	case reflect.Pointer, reflect.Map, reflect.Slice, reflect.Interface, reflect.Func, reflect.Chan:
+		if value.IsNil() {
+			c.description.WriteString("nil")
+			return savedValue{IsNil: true}
+		}
+	}
+
+	switch value.Kind() {
+	case reflect.Interface:
+		return c.visitInterface(value.Elem(), at)
+	case reflect.Pointer, reflect.Map, reflect.Slice:
+		return c.visitReference(value, at)
+	}
+	if c.isForSorting {
+		return savedValue{}
+	}
+	panic(uncapturable(at, fmt.Sprintf("it is a %s; keep only data in a model", value.Type())))
+}
+
+func (c *stateCapture) visitInterface(inner reflect.Value, at *place) savedValue {
+	name := inner.Type().String()
+	if knownTypes[name] != inner.Type() && !c.isForSorting {
+		panic(uncapturable(at, fmt.Sprintf("its type %s is new; pass a value of it to tribunal.Register", name)))
+	}
+
+	if name == "string" || name == "bool" || name == "int64" {
+		return savedValue{Text: []byte(name), Parts: []savedValue{c.visit(inner, at)}}
+	}
+	c.description.WriteString(name + "(")
+	defer c.description.WriteString(")")
+	return savedValue{Text: []byte(name), Parts: []savedValue{c.visit(inner, at)}}
+}
+
+func (c *stateCapture) visitReference(value reflect.Value, at *place) savedValue {
+	key, size := identity{address: value.Pointer(), of: value.Type()}, uintptr(1)
+	if value.Kind() == reflect.Pointer {
+		size = value.Type().Elem().Size()
+	} else if value.Kind() == reflect.Slice {
+		key.length = value.Len()
+		size = value.Type().Elem().Size() * uintptr(value.Len())
+	}
+
+	// Everything without a size may have the same address.
+	var saved savedValue
+	if size > 0 {
+		if earlier, isSeen := c.seen[key]; isSeen {
+			fmt.Fprintf(&c.description, "<same as %s>", earlier.at)
+			return savedValue{Same: earlier.id}
+		}
+		saved.ID = c.remember(key, at)
+		c.regions = append(c.regions, region{key.address, key.address + size, at, reflect.ValueOf(value.Interface())})
+	}
+
+	switch value.Kind() {
+	case reflect.Pointer:
+		// A pointer to nil differs from a nil pointer.
+		if value.Elem().Kind() != reflect.Struct {
+			c.description.WriteString("&")
+		}
+		saved.Parts = []savedValue{c.visit(value.Elem(), at)}
+	case reflect.Slice:
+		saved.Parts = c.visitItems(value, at)
+	default:
+		saved.Parts = c.visitEntries(value, at)
+	}
+	return saved
+}
+
+func (c *stateCapture) remember(key identity, at *place) int {
+	id := len(c.seen) + 1
+	c.seen[key] = sighting{id, at}
+	return id
+}
+
+func (c *stateCapture) visitStruct(value reflect.Value, at *place) savedValue {
+	var saved savedValue
+	if !value.CanAddr() {
+		value = addressableCopy(value)
+	} else if value.Type().Size() > 0 {
+		// A later pointer may lead into the middle of something, as in container/list.
+		key := identity{address: value.UnsafeAddr(), of: value.Addr().Type()}
+		if _, isSeen := c.seen[key]; !isSeen {
+			saved.ID = c.remember(key, at)
+		}
+	}
+
+	if textTypes[value.Type()] {
+		text, err := value.Addr().Interface().(encoding.TextMarshaler).MarshalText()
+		if err != nil {
+			panic(uncapturable(at, err.Error()))
+		}
+		c.description.Write(text)
+		saved.Text = text
+		return saved
+	}
+
+	c.description.WriteString("{")
+	for position := 0; position < value.NumField(); position++ {
+		name := value.Type().Field(position).Name
+		c.separate(position)
+		c.description.WriteString(name + "=")
+		saved.Parts = append(saved.Parts, c.visit(fieldOf(value, position), &place{at, "." + name}))
+	}
+	c.description.WriteString("}")
+	return saved
+}
+
+func (c *stateCapture) visitItems(value reflect.Value, at *place) (parts []savedValue) {
+	c.description.WriteString("[")
+	for index := 0; index < value.Len(); index++ {
+		c.separate(index)
+		parts = append(parts, c.visit(value.Index(index), &place{at, "[" + strconv.Itoa(index) + "]"}))
+	}
+	c.description.WriteString("]")
+	return parts
+}
+
+// visitEntries returns keys and values in turn.
+func (c *stateCapture) visitEntries(value reflect.Value, at *place) (parts []savedValue) {
+	type entry struct {
+		label     string
+		key, item reflect.Value
+	}
+	var entries []entry
+	for all := value.MapRange(); all.Next(); {
+		label, isScalar := scalarText(all.Key())
+		if !isScalar && c.isForSorting {
+			continue
+		}
+		if !isScalar {
+			label = captureText(all.Key())
+		}
+		entries = append(entries, entry{label, all.Key(), all.Value()})
+	}
+	sortByText(entries, func(one entry) string { return one.label })
+
+	c.description.WriteString("{")
+	for index, next := range entries {
+		c.separate(index)
+		parts = append(parts, c.visit(next.key, &place{at, "{" + strconv.Itoa(index) + "}"}))
+		c.description.WriteString(": ")
+		parts = append(parts, c.visit(next.item, &place{at, "[" + strconv.Quote(next.label) + "]"}))
+	}
+	c.description.WriteString("}")
+	return parts
+}
+
+func (c *stateCapture) separate(position int) {
+	if position > 0 {
+		c.description.WriteString(", ")
+	}
+}
+
+func sortByText[T any](items []T, textOf func(T) string) {
+	type labelled struct {
+		text string
+		item T
+	}
+	all := make([]labelled, len(items))
+	for index, item := range items {
+		all[index] = labelled{textOf(item), item}
+	}
+
+	sort.SliceStable(all, func(i, j int) bool { return all[i].text < all[j].text })
+	for index := range all {
+		items[index] = all[index].item
+	}
+}
+
+func addressableCopy(value reflect.Value) reflect.Value {
+	copied := newValue(value.Type())
+	copied.Set(value)
+	return copied
+}
+
+// fieldOf returns a field that can be read and set, also if it is not exported.
+func fieldOf(owner reflect.Value, position int) reflect.Value {
+	field := owner.Field(position)
+	return reflect.NewAt(field.Type(), unsafe.Pointer(field.UnsafeAddr())).Elem()
+}
+
+// stateRestorer has the pointers, maps and slices of a new state by their ids.
+type stateRestorer map[int]reflect.Value
+
+func restoreState(stateType reflect.Type, text string) reflect.Value {
+	var saved savedValue
+	if err := json.Unmarshal([]byte(text), &saved); err != nil {
+		panic(mistakef("its state cannot be restored: %v", err))
+	}
+	return stateRestorer{}.build(stateType, saved)
+}
+
+func (r stateRestorer) build(of reflect.Type, saved savedValue) reflect.Value {
+	value := newValue(of)
+	r.fill(value, saved)
+	return value
+}
+
+func (r stateRestorer) fill(target reflect.Value, saved savedValue) {
+	if saved.IsNil {
+		return
+	}
+	if saved.Same != 0 {
+		target.Set(r[saved.Same])
+		return
+	}
+
+	switch target.Kind() {
+	case reflect.Interface:
+		target.Set(r.build(knownTypes[string(saved.Text)], saved.Parts[0]))
+	case reflect.Pointer:
+		target.Set(reflect.New(target.Type().Elem()))
+		r[saved.ID] = target
+		r.fill(target.Elem(), saved.Parts[0])
+	case reflect.Map:
+		target.Set(reflect.MakeMap(target.Type()))
+		r[saved.ID] = target
+		for index := 0; index < len(saved.Parts); index += 2 {
+			key := r.build(target.Type().Key(), saved.Parts[index])
+			target.SetMapIndex(key, r.build(target.Type().Elem(), saved.Parts[index+1]))
+		}
+	case reflect.Slice:
+		target.Set(reflect.MakeSlice(target.Type(), len(saved.Parts), len(saved.Parts)))
+		r[saved.ID] = target
+		r.fillItems(target, saved)
+	case reflect.Array:
+		r.fillItems(target, saved)
+	case reflect.Struct:
+		r[saved.ID] = target.Addr()
+		r.fillStruct(target, saved)
+	default:
+		setScalar(target, string(saved.Text))
+	}
+}
+
+func (r stateRestorer) fillItems(target reflect.Value, saved savedValue) {
+	for index, item := range saved.Parts {
+		r.fill(target.Index(index), item)
+	}
+}
+
+func (r stateRestorer) fillStruct(target reflect.Value, saved savedValue) {
+	if textTypes[target.Type()] {
+		// The same type has written this text.
+		_ = target.Addr().Interface().(encoding.TextUnmarshaler).UnmarshalText(saved.Text)
+	}
+	for position, field := range saved.Parts {
+		r.fill(fieldOf(target, position), field)
+	}
+}
