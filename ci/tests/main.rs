@@ -14,6 +14,7 @@ mod files;
 mod findings;
 mod floors;
 mod jepsen_store;
+mod languages;
 mod maelstrom;
 mod manual;
 mod merge;

@@ -41,7 +41,7 @@ pub(super) fn verify(class: &str, operations: Value) -> Done {
 }
 
 #[track_caller]
-pub(super) fn assert_ends(done: &Done, code: i32, words: &[&str]) {
+pub fn assert_ends(done: &Done, code: i32, words: &[&str]) {
     let output = format!("{}{}", done.stdout, done.stderr);
     assert_eq!(done.code, code, "{output}");
     for word in words {

@@ -12,6 +12,6 @@
 mod answers;
 mod campaigns;
 mod examples;
-mod histories;
+pub mod histories;
 mod options;
 mod values;
