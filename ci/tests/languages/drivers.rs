@@ -211,7 +211,8 @@ test_in_js_and_go!(an_answer_that_a_parser_rounds_or_refuses_is_reported);
 fn an_answer_that_a_parser_rounds_or_refuses_is_reported(language: Language) {
     let large = r#"{"count":18446744073709551615}"#;
     assert_unreadable(language, ("parse-as-usual", large), "may be rounded");
-    assert_unreadable(language, ("parse-as-usual", r#"{"count":NaN}"#), "'N'");
+    let odd = r#"{"count":NaN}"#;
+    assert_unreadable(language, ("parse-as-usual", odd), "no answer, return");
     assert_unreadable(language, ("parse", r#"{"count":"#), "is no JSON");
 }
 
