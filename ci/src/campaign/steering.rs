@@ -15,11 +15,13 @@
 //! | `learning` | adds them to the memory |
 //! | `ranking` | the pairs of moment and fault that are most worth a try |
 //! | `ladder` | outages that grow longer until they show something new |
+//! | `overhead` | the time of runs outside their load, which decides how long a load is |
 //! | `intent`, `pace`, `schedules` | the purpose of a run, its times, and its faults |
 
 mod intent;
 mod ladder;
 mod learning;
+mod overhead;
 mod pace;
 mod ranking;
 mod schedules;
@@ -35,6 +37,7 @@ use tribunal_nemesis::{FaultKind, FaultScope, parse_node};
 
 use self::intent::Intent;
 use self::ladder::Ladder;
+use self::overhead::RunOverhead;
 use self::pace::SteeringPace;
 use self::ranking::AIMED_KINDS;
 use self::schedules::SteeredSchedule;
@@ -47,7 +50,6 @@ use crate::report::moment_summary::MomentSummary;
 use crate::report::moments::{LoadChoice, MomentLead};
 use crate::report::run::RunReport;
 use crate::report::summary::system_label;
-use crate::report::totals::Totals;
 use crate::terminal::exit::Conclusion;
 use crate::workload::Judge;
 
@@ -72,12 +74,6 @@ const ROUND: [Turn; 10] = [
     Turn::Aim,
     Turn::Aim,
 ];
-
-/// With a load of this many times the rest of its run, three quarters of a soak are under load.
-const LOAD_FACTOR: f64 = 3.0;
-
-/// A longer load would leave a slow system too few runs.
-const STRETCHED_LOAD_MAX: Duration = Duration::from_secs(120);
 
 /// A single start may fail for any reason.
 const FAILED_STARTS_MAX: u32 = 3;
@@ -109,9 +105,7 @@ pub struct Steering {
     /// The series of outages that is not over.
     ladder: Option<Ladder>,
     interception: Interception,
-    /// Only valid runs show the usual times. Others wait for time limits.
-    valid_runs: u32,
-    valid_totals: Totals,
+    overhead: RunOverhead,
 }
 
 /// Whether the nodes work while their calls on files are intercepted. One that uses `sudo` does not.
@@ -189,8 +183,7 @@ impl Steering {
             blind_runs: 0,
             explorations: 0,
             ladder: None,
-            valid_runs: 0,
-            valid_totals: Totals::default(),
+            overhead: RunOverhead::default(),
         })
     }
 
@@ -216,13 +209,13 @@ impl Steering {
         steered.unwrap_or_else(|| self.draw_blind(seed))
     }
 
-    /// A ladder that is not over takes the next turn to aim, and a later turn to explore makes up for it.
+    /// An urgent ladder takes the next turn to aim, and a later turn to explore makes up for it.
     fn next_turn(&self) -> Turn {
         let turns_so_far = ROUND.iter().cycle().take(self.runs + 1);
         let due = turns_so_far.filter(|turn| **turn == Turn::Explore).count();
         match ROUND[self.runs % ROUND.len()] {
             Turn::Blind => Turn::Blind,
-            _ if self.ladder.is_some() => Turn::Explore,
+            _ if self.ladder.as_ref().is_some_and(|it| it.is_urgent) => Turn::Explore,
             Turn::Explore if self.explorations < due => Turn::Explore,
             Turn::Explore | Turn::Aim => Turn::Aim,
         }
@@ -231,7 +224,7 @@ impl Steering {
     fn draw_blind(&mut self, seed: u64) -> ChosenRun {
         let mut drawn = self.swarm.draw(seed, self.among_shards(self.blind_runs));
         self.blind_runs += 1;
-        drawn.plan.time = drawn.plan.time.at_least(self.least_load());
+        drawn.plan.time = drawn.plan.time.at_least(self.overhead.least_load());
 
         // The first run shows that the nodes start at all.
         if self.memory.is_some() && self.runs > 1 {
@@ -316,16 +309,8 @@ impl Steering {
         SteeringPace::new(
             self.swarm.usual(),
             Duration::from_millis(restart_ms),
-            self.least_load(),
+            self.overhead.least_load(),
         )
-    }
-
-    /// The length of a load that is worth the start, the heal and the checks of its run.
-    fn least_load(&self) -> Duration {
-        let (runs, totals) = (self.valid_runs, self.valid_totals);
-        let rest = (totals.seconds - totals.seconds_under_load) / f64::from(runs.max(1));
-        let seconds = (LOAD_FACTOR * rest).ceil().max(0.0);
-        Duration::from_secs_f64(seconds).min(STRETCHED_LOAD_MAX)
     }
 
     /// Notes that a run never came to its load. If that may be only because its calls were intercepted,
@@ -356,9 +341,9 @@ impl Steering {
         report: &RunReport,
         passed: Duration,
     ) -> anyhow::Result<()> {
+        // Other runs wait for time limits.
         if report.verdict == Conclusion::Valid {
-            self.valid_runs += 1;
-            self.valid_totals.add(Totals::of_run(report));
+            self.overhead.add(&report.phases);
         }
         if report.load_phase().is_some() {
             self.interception = match self.interception {

@@ -89,6 +89,19 @@ impl Moment {
     }
 }
 
+impl MomentLead {
+    pub fn is_load_alone(&self) -> bool {
+        self.outage.is_none() && self.first.is_none()
+    }
+
+    /// Whether its node comes back from an outage of at least these seconds, and gets no other fault.
+    pub fn is_return_after(&self, seconds: u16) -> bool {
+        let is_long_return =
+            |it: &Outage| it.node == self.node && !it.is_under_way && it.seconds >= seconds;
+        self.first.is_none() && self.outage.as_ref().is_some_and(is_long_return)
+    }
+}
+
 impl Outage {
     pub fn length(&self) -> Duration {
         Duration::from_secs(self.seconds.into())

@@ -70,6 +70,13 @@ const CLIENT_FACTORS: [u16; 4] = [1, 1, 3, 6];
 const FULL_RATE: f64 = 10_000.0;
 const FULL_CLIENT_FACTOR: u16 = 6;
 
+/// Mixed values come first. They are almost as many as small ones, and also reach the thresholds
+/// that count bytes.
+const LADDER_SIZES: [Sizes; 4] = [Sizes::Mixed, Sizes::Large, Sizes::Mixed, Sizes::Small];
+
+/// One of this many series of outages draws its settings as a blind run does.
+const DRAWN_SETTINGS_PERIOD: usize = 3;
+
 /// Two in three of a register's usual operations are reads, and no node falls behind by those.
 const FULL_LOAD_READS: Share = Share(15);
 
@@ -176,11 +183,11 @@ impl Swarm {
         self.complete(plan, &settings, &shape)
     }
 
-    /// The load for a series of long outages. The first ones have the usual workload and small values,
-    /// which give the most operations, and no usual value from `[vary]`.
+    /// The load for a series of long outages. The first ones have the usual workload, and no usual
+    /// value from `[vary]`.
     pub fn choose_load(&self, seed: u64, ladder: usize) -> LoadChoice {
         let mut rng = ChaCha8Rng::seed_from_u64(seed ^ SETTINGS_STREAM);
-        let settings = if ladder % 3 == 2 {
+        let settings = if (ladder + 1).is_multiple_of(DRAWN_SETTINGS_PERIOD) {
             self.draw_settings(seed)
         } else {
             let unusual = self.settings.iter().filter_map(|it| it.choose(&mut rng));
@@ -194,7 +201,7 @@ impl Swarm {
         };
         LoadChoice {
             workload: self.workload_in(workload_turn).to_owned(),
-            sizes: SIZES[ladder % SIZES.len()].to_string(),
+            sizes: LADDER_SIZES[ladder % LADDER_SIZES.len()].to_string(),
             settings: settings.iter().map(SettingArg::to_string).collect(),
         }
     }
@@ -221,6 +228,10 @@ impl Swarm {
         }
         if plan.load.workload.is_register() {
             plan.load.reads.get_or_insert(FULL_LOAD_READS);
+        }
+        // Under full load, slow answers are usual. More clients would only lengthen the queues.
+        if self.options.patience.is_none() {
+            plan.load.patience = plan.load.timeout;
         }
 
         let sizes = SIZES.into_iter().find(|it| it.to_string() == choice.sizes);

@@ -9,7 +9,7 @@ use crate::campaign::Plan;
 use crate::report::counts::OUTAGE;
 use crate::report::moments::{LoadChoice, MomentLead, Outage};
 use crate::report::run::RunReport;
-use crate::workload::TESTS_ONLY;
+use crate::workload::{Sizes, TESTS_ONLY};
 
 /// The outages of the first run, in seconds. The shortest shows the moments of any return.
 const FIRST_OUTAGES: &[u16] = &[1, 4, 12];
@@ -21,6 +21,9 @@ const OUTAGES_OF_ONLY_NODE: &[u16] = &[1];
 /// keep some thousands of entries for a node that lags: etcd 5,000, for example.
 const LAST_OPERATIONS: f64 = 10_000.0;
 const LAST_SECONDS: (f64, f64) = (30.0, 75.0);
+
+/// One of this many ladders also disturbs the leader.
+const LEADER_CHANGES_PERIOD: usize = 3;
 
 /// The faults that keep a node away take turns in this order.
 const KINDS: [FaultKind; 4] = [
@@ -38,6 +41,8 @@ pub struct Ladder {
     pub has_leader_changes: bool,
     /// The outages of its next run, in seconds.
     lengths: Vec<u16>,
+    /// Whether its next run comes before any aimed one.
+    pub is_urgent: bool,
 }
 
 impl Ladder {
@@ -54,13 +59,15 @@ impl Ladder {
             node,
             fault: kinds[turn],
             load,
-            has_leader_changes: number % 3 == 2 && usual.leader_of(node).is_some(),
+            has_leader_changes: (number + 1).is_multiple_of(LEADER_CHANGES_PERIOD)
+                && usual.leader_of(node).is_some(),
             lengths: if count == 1 {
                 OUTAGES_OF_ONLY_NODE
             } else {
                 FIRST_OUTAGES
             }
             .to_vec(),
+            is_urgent: false,
         })
     }
 
@@ -88,29 +95,53 @@ impl Ladder {
 
     /// The ladder after a run, unless it is over. `novel` has the leads that showed new calls on files.
     pub fn next(&self, report: &RunReport, novel: &[MomentLead]) -> Option<Ladder> {
-        let longest = *self.lengths.last()?;
-        let is_return = |lead: &&MomentLead| lead.node == node_name(self.node);
-        let mut outages = novel.iter().filter(is_return).flat_map(|it| &it.outage);
-        let has_new_return = outages.any(|it| !it.is_under_way && it.seconds > longest / 2);
+        // A cluster that did not start has shown nothing.
+        if report.load_phase().is_none() {
+            return Some(Ladder {
+                is_urgent: false,
+                ..self.clone()
+            });
+        }
 
-        // A node falls behind only while the others serve.
-        let half_ms = i64::from(longest) * 500;
+        // Nobody knows how much the user's tests write, or whether they can without this node.
+        let has_only_tests = report.workload == TESTS_ONLY.name;
+        if self.lengths != FIRST_OUTAGES || has_only_tests || self.has_stalled(report) {
+            return None;
+        }
+
+        let seconds = LAST_OPERATIONS / report.ok_per_second;
+        let has_new_return = novel
+            .iter()
+            .any(|lead| lead.is_return_after(self.longest() / 2));
+        if has_new_return && seconds <= f64::from(self.longest()) {
+            return None;
+        }
+
+        // Small values give the most operations. If there were enough, it is bytes or time that lack.
+        let mut load = self.load.clone();
+        if seconds > LAST_SECONDS.0 {
+            load.sizes = Sizes::Small.to_string();
+        }
+        Some(Ladder {
+            load,
+            lengths: vec![seconds.clamp(LAST_SECONDS.0, LAST_SECONDS.1) as u16],
+            // The new calls may be only a new segment, so the long outage still comes, but later.
+            is_urgent: !has_new_return,
+            ..self.clone()
+        })
+    }
+
+    fn longest(&self) -> u16 {
+        self.lengths.iter().copied().max().unwrap_or(0)
+    }
+
+    /// A node falls behind only while the others serve.
+    fn has_stalled(&self, report: &RunReport) -> bool {
+        let half_ms = i64::from(self.longest()) * 500;
         let mut stalls = report
             .faults
             .iter()
             .filter_map(|it| it.evidence.facts.get(OUTAGE));
-        let has_stalled = stalls.any(|ms| matches!(ms, Value::Int(ms) if *ms > half_ms));
-
-        // Nobody knows how much the user's tests write, or whether they can without this node.
-        let has_only_tests = report.workload == TESTS_ONLY.name;
-
-        if self.lengths != FIRST_OUTAGES || has_new_return || has_stalled || has_only_tests {
-            return None;
-        }
-        let seconds = LAST_OPERATIONS / report.ok_per_second;
-        Some(Ladder {
-            lengths: vec![seconds.clamp(LAST_SECONDS.0, LAST_SECONDS.1) as u16],
-            ..self.clone()
-        })
+        stalls.any(|ms| matches!(ms, Value::Int(ms) if *ms > half_ms))
     }
 }

@@ -19,6 +19,9 @@ const MISSES_MAX: u32 = 3;
 /// With this many new kinds of line, a node is doing something new. Fewer are often a warning.
 const NEW_LINES_MIN: usize = 3;
 
+/// Random faults are seldom this long, and the last outage of a ladder's first run is longer.
+const LONG_OUTAGE_SECONDS: u16 = 10;
+
 /// Returns the leads that have shown new calls on files.
 pub fn learn(
     memory: &mut MomentMemory,
@@ -74,10 +77,20 @@ fn count_tries(memory: &mut MomentMemory, plan: &Plan, report: &RunReport, lead:
 }
 
 fn count_moments(memory: &mut MomentMemory, windows: &[LeadSightings], is_repetition: bool) {
-    for (moment, sighting) in windows.iter().flat_map(|it| &it.moments) {
-        let record = memory.record_mut(moment);
-        record.count += sighting.count;
-        record.occasions += u64::from(!is_repetition);
+    // What a node does under the load alone, it also does during every fault.
+    let mut routine = BTreeSet::new();
+    for window in windows {
+        let is_load_alone = window.lead.as_ref().is_some_and(MomentLead::is_load_alone);
+        for (moment, sighting) in &window.moments {
+            let is_occasion = !is_repetition && !routine.contains(&(window.node, moment));
+            if is_load_alone {
+                routine.insert((window.node, moment));
+            }
+
+            let record = memory.record_mut(moment);
+            record.count += sighting.count;
+            record.occasions += u64::from(is_occasion);
+        }
     }
 }
 
@@ -107,6 +120,7 @@ fn add_situations(memory: &mut MomentMemory, windows: Vec<LeadSightings>) -> Vec
         };
         let moments = window.moments.into_iter();
         let (new, usual): (Vec<_>, Vec<_>) = moments.partition(|(it, _)| known.insert(it.clone()));
+        add_routine_calls(memory, &lead, &usual);
         if new.is_empty() {
             continue;
         }
@@ -132,6 +146,53 @@ fn add_situations(memory: &mut MomentMemory, windows: Vec<LeadSightings>) -> Vec
     novel
 }
 
+/// The same call does other harm at a primary than at a standby, within a large value than between
+/// small ones, and in a long catch-up than under the load alone. So each of these places gets the calls
+/// that need no fault, even if it has shown nothing new.
+fn add_routine_calls(memory: &mut MomentMemory, lead: &MomentLead, seen: &[(Moment, Sighting)]) {
+    let Some(place) = RoutinePlace::of(lead) else {
+        return;
+    };
+    let known = targets_where(memory, |other| RoutinePlace::of(other) == Some(place));
+    let routine = targets_where(memory, MomentLead::is_load_alone);
+
+    for (moment, _) in seen {
+        let is_routine = lead.is_load_alone() || routine.contains(moment);
+        if moment.is_on_file() && is_routine && !known.contains(moment) {
+            let target = MomentTarget::new(moment.clone(), true);
+            memory.situation_mut(lead).join_target(target);
+        }
+    }
+}
+
+fn targets_where(memory: &MomentMemory, fits: impl Fn(&MomentLead) -> bool) -> BTreeSet<Moment> {
+    let situations = memory.situations.iter().filter(|it| fits(&it.lead));
+    let targets = situations.flat_map(|it| &it.targets);
+    targets.map(|it| it.moment.clone()).collect()
+}
+
+/// The leads at which the same call counts as the same.
+#[derive(Clone, Copy, PartialEq)]
+struct RoutinePlace<'a> {
+    node: &'a str,
+    sizes: &'a str,
+    is_catching_up: bool,
+}
+
+impl RoutinePlace<'_> {
+    fn of(lead: &MomentLead) -> Option<RoutinePlace<'_>> {
+        let is_catching_up = lead.is_return_after(LONG_OUTAGE_SECONDS);
+        if !is_catching_up && !lead.is_load_alone() {
+            return None;
+        }
+        Some(RoutinePlace {
+            node: &lead.node,
+            sizes: &lead.load.sizes,
+            is_catching_up,
+        })
+    }
+}
+
 /// The time at which a node began to do something new, if these new moments show that it did.
 fn start_of_unusual(new: &[(Moment, Sighting)]) -> Option<Duration> {
     let (calls, lines): (Vec<_>, Vec<_>) = new.iter().partition(|(it, _)| it.is_on_file());
@@ -145,10 +206,11 @@ fn start_of_unusual(new: &[(Moment, Sighting)]) -> Option<Duration> {
 
 #[cfg(test)]
 mod tests {
-    use tribunal_nemesis::FileAction;
+    use tribunal_nemesis::{FaultKind, FileAction};
 
     use super::*;
     use crate::report::moment_memory::tests::{lead_at, line};
+    use crate::report::moments::Outage;
 
     fn write(file: &str) -> Moment {
         Moment {
@@ -157,42 +219,63 @@ mod tests {
         }
     }
 
-    #[test]
-    fn a_lead_is_kept_for_a_new_moment_and_has_the_usual_calls_next_to_it() {
-        // The moments come in this order.
-        let window = |node, moments: &[Moment]| {
-            let sightings = (0..).map(|seconds| Sighting {
-                first: Duration::from_secs(seconds),
-                count: 1,
-            });
-            LeadSightings {
-                lead: Some(lead_at(node)),
-                moments: moments.iter().cloned().zip(sightings).collect(),
-            }
-        };
-        let windows = vec![
-            window("n1", &[write("lock"), write("log"), line("is up")]),
-            window("n2", &[write("log"), line("is up")]),
-            window(
-                "n3",
-                &[
-                    write("lock"),
-                    write("received"),
-                    write("log"),
-                    line("is up"),
-                ],
-            ),
-            window("n4", &[line("is slow"), write("log")]),
-        ];
-        let mut memory = MomentMemory::default();
-        let novel = add_situations(&mut memory, windows);
+    /// The moments come in this order.
+    fn window(lead: MomentLead, moments: &[Moment]) -> LeadSightings {
+        let sightings = (0..).map(|seconds| Sighting {
+            first: Duration::from_secs(seconds),
+            count: 1,
+        });
+        LeadSightings {
+            node: parse_node(&lead.node).unwrap(),
+            lead: Some(lead),
+            moments: moments.iter().cloned().zip(sightings).collect(),
+        }
+    }
 
-        assert_eq!(novel, [lead_at("n1"), lead_at("n3")]);
+    fn return_of(node: &str) -> MomentLead {
+        let outage = Outage {
+            node: node.to_owned(),
+            fault: FaultKind::Kill,
+            seconds: 4,
+            has_leader_changes: false,
+            is_under_way: false,
+        };
+        MomentLead {
+            outage: Some(outage),
+            ..lead_at(node)
+        }
+    }
+
+    fn targets_of(memory: &MomentMemory) -> Vec<String> {
         let targets = memory.situations.iter().flat_map(|situation| {
             let node = &situation.lead.node;
             let targets = situation.targets.iter();
             targets.map(move |it| format!("{node} {} {}", it.moment.pattern, it.is_own))
         });
+        targets.collect()
+    }
+
+    #[test]
+    fn a_lead_is_kept_for_a_new_moment_and_has_the_usual_calls_next_to_it() {
+        let received = [
+            write("lock"),
+            write("received"),
+            write("log"),
+            line("is up"),
+        ];
+        let windows = vec![
+            window(
+                return_of("n1"),
+                &[write("lock"), write("log"), line("is up")],
+            ),
+            window(return_of("n2"), &[write("log"), line("is up")]),
+            window(return_of("n3"), &received),
+            window(return_of("n4"), &[line("is slow"), write("log")]),
+        ];
+        let mut memory = MomentMemory::default();
+        let novel = add_situations(&mut memory, windows);
+
+        assert_eq!(novel, [return_of("n1"), return_of("n3")]);
         let expected = [
             "n1 is up true",
             "n1 lock true",
@@ -201,6 +284,52 @@ mod tests {
             "n3 log false",
             "n4 is slow true",
         ];
-        assert_eq!(Vec::from_iter(targets), expected);
+        assert_eq!(targets_of(&memory), expected);
+    }
+
+    #[test]
+    fn each_node_gets_the_calls_that_need_no_fault_once() {
+        let mut other_workload = lead_at("n2");
+        other_workload.load.workload = "set".to_owned();
+        let leads = [lead_at("n1"), lead_at("n2"), other_workload];
+        let windows = leads.map(|lead| window(lead, &[write("segment"), line("is up")]));
+
+        let mut memory = MomentMemory::default();
+        let novel = add_situations(&mut memory, windows.into());
+
+        assert_eq!(novel, [lead_at("n1")]);
+        let expected = ["n1 is up true", "n1 segment true", "n2 segment true"];
+        assert_eq!(targets_of(&memory), expected);
+    }
+
+    #[test]
+    fn a_long_catch_up_gets_the_routine_calls_even_if_it_shows_nothing_new() {
+        let mut long_return = return_of("n1");
+        long_return.outage.as_mut().unwrap().seconds = 12;
+        let windows = vec![
+            window(lead_at("n1"), &[write("segment")]),
+            window(return_of("n1"), &[write("segment"), write("recovery")]),
+            window(long_return.clone(), &[write("segment"), write("recovery")]),
+        ];
+        let mut memory = MomentMemory::default();
+        add_situations(&mut memory, windows);
+
+        let targets = &memory.situation_mut(&long_return).targets;
+        assert_eq!(*targets, [MomentTarget::new(write("segment"), true)]);
+    }
+
+    #[test]
+    fn a_routine_call_is_no_less_rare_for_the_faults_of_its_run() {
+        let both = [write("segment"), write("recovery")];
+        let windows = [
+            window(lead_at("n1"), &both[..1]),
+            window(return_of("n1"), &both),
+            window(return_of("n1"), &both),
+        ];
+        let mut memory = MomentMemory::default();
+        count_moments(&mut memory, &windows, false);
+
+        let counts = both.map(|it| memory.record_of(&it).map(|it| (it.count, it.occasions)));
+        assert_eq!(counts, [Some((3, 1)), Some((2, 2))]);
     }
 }

@@ -148,7 +148,7 @@ impl PairRanker<'_> {
             lead: situation.lead.clone(),
             aims: aims.collect(),
             miss_share: miss_share(situation),
-            score: weight * rng.random_range(JITTER),
+            score: weight * freshness(situation, aims_max) * rng.random_range(JITTER),
         };
         (!attack.aims.is_empty()).then_some(attack)
     }
@@ -223,6 +223,13 @@ impl PairRanker<'_> {
         let each = signs.iter().map(|it| self.rarity(it) * reliability(it));
         weight * each.sum::<f64>() / signs.len().max(1) as f64
     }
+}
+
+/// Falls with each run that a situation has had, so that one with many moments does not get them all.
+fn freshness(situation: &Situation, aims_max: usize) -> f64 {
+    let tries = situation.targets.iter().flat_map(|it| it.tried.values());
+    let runs = tries.sum::<u64>() as f64 / aims_max as f64;
+    1.0 / (1.0 + runs)
 }
 
 fn reliability(target: &MomentTarget) -> f64 {

@@ -109,7 +109,7 @@ pub fn attack(
     }
 
     // The moments of the load alone are not to be met in the recovery from another fault.
-    let is_spread = lead.outage.is_none() && lead.first.is_none();
+    let is_spread = lead.is_load_alone();
     let gap = (length - waits_from - SILENCED_FOR) / (aims.len() as u32 + 1);
     let node = parse_node(&lead.node)?;
     for (place, (aim, tries)) in (0..).zip(aims) {

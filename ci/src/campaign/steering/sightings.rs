@@ -24,8 +24,13 @@ const AFTERMATH: Duration = Duration::from_secs(4);
 /// The kinds of line that are taken from one log. More than these are made of data.
 const LINE_KINDS_MAX: usize = 400;
 
+/// These files hold no data. A crash between the creation of one and its first write leaves it empty,
+/// and servers such as PostgreSQL then ask their operator to remove it.
+const LOCK_FILE_ENDINGS: [&str; 2] = [".pid", ".lock"];
+
 /// The moments that had the same lead.
 pub struct LeadSightings {
+    pub node: Node,
     /// `None` if no run can be steered there.
     pub lead: Option<MomentLead>,
     pub moments: BTreeMap<Moment, Sighting>,
@@ -84,17 +89,26 @@ pub fn collect(
             Some((index, is_healing)) => lead_after(plan, faults[index], is_healing, plain, intent),
             None => Some(plain),
         };
-        LeadSightings { lead, moments }
+        LeadSightings {
+            node,
+            lead,
+            moments,
+        }
     });
     windows.collect()
 }
 
 fn calls(plan: &Plan, report: &RunReport) -> Vec<(Node, Moment, Vec<Duration>)> {
-    let calls = report.activity.calls.iter().map(|it| {
+    let calls = report.activity.calls.iter();
+    let calls = calls.filter(|it| !is_lock_file(&it.files)).map(|it| {
         let moment = moment_at(plan, it.node, Some(it.action), &it.files);
         (it.node, moment, it.times.clone())
     });
     calls.collect()
+}
+
+fn is_lock_file(pattern: &str) -> bool {
+    LOCK_FILE_ENDINGS.iter().any(|it| pattern.ends_with(it))
 }
 
 fn lines(plan: &Plan, report: &RunReport) -> Vec<(Node, Moment, Vec<Duration>)> {
