@@ -109,10 +109,15 @@ impl Ladder {
             return None;
         }
 
-        let seconds = LAST_OPERATIONS / report.ok_per_second;
         let has_new_return = novel
             .iter()
             .any(|lead| lead.is_return_after(self.longest() / 2));
+        self.with_last_outage(report.ok_per_second, has_new_return)
+    }
+
+    /// `None` if the first outages have missed enough operations, and have shown something new.
+    fn with_last_outage(&self, ok_per_second: f64, has_new_return: bool) -> Option<Ladder> {
+        let seconds = LAST_OPERATIONS / ok_per_second;
         if has_new_return && seconds <= f64::from(self.longest()) {
             return None;
         }
@@ -143,5 +148,32 @@ impl Ladder {
             .iter()
             .filter_map(|it| it.evidence.facts.get(OUTAGE));
         stalls.any(|ms| matches!(ms, Value::Int(ms) if *ms > half_ms))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::campaign::plan::tests::resolved;
+
+    #[test]
+    fn the_last_outage_makes_up_for_what_the_first_ones_lacked() {
+        let usual = resolved(json!({ "system": "raft" })).unwrap();
+        let load = LoadChoice {
+            sizes: Sizes::Mixed.to_string(),
+            ..LoadChoice::default()
+        };
+        let first = Ladder::begin(&usual, 0, load).unwrap();
+        let last = |ok_per_second, has_new_return| {
+            let last = first.with_last_outage(ok_per_second, has_new_return)?;
+            Some((last.lengths, last.load.sizes, last.is_urgent))
+        };
+
+        assert_eq!(last(200.0, false), Some((vec![50], "small".into(), true)));
+        assert_eq!(last(200.0, true), Some((vec![50], "small".into(), false)));
+        assert_eq!(last(2_000.0, false), Some((vec![30], "mixed".into(), true)));
+        assert_eq!(last(2_000.0, true), None);
     }
 }

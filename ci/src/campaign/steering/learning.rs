@@ -38,7 +38,11 @@ pub fn learn(
         memory.restart_ms = ms;
     }
 
-    let novel = add_situations(memory, windows);
+    // Runs that repeat the faults of a failed one would mostly repeat its failure.
+    let mut novel = Vec::new();
+    if report.verdict != Conclusion::Invalid || matches!(intent, Intent::Explore(_)) {
+        novel = add_situations(memory, windows);
+    }
     memory.forget_excess();
     novel
 }

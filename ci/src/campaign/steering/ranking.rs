@@ -56,7 +56,9 @@ pub fn is_aimed_kind(kind: FaultKind) -> bool {
     AIMED_KINDS.iter().any(|(aimed, _)| *aimed == kind)
 }
 
-/// An attack on each situation, the best first.
+/// An attack on each situation with each kind of fault, the best first.
+///
+/// An attack has only one kind. Otherwise a system that fails under one would hide what the others do.
 pub fn rank(
     memory: &MomentMemory,
     usual: &Plan,
@@ -64,6 +66,15 @@ pub fn rank(
     can_intercept: bool,
     rng: &mut ChaCha8Rng,
 ) -> Vec<Attack> {
+    let aims_max = pace.aims_max();
+    let rankers = AIMED_KINDS.map(|(fault, weight)| PairRanker {
+        memory,
+        fault,
+        fault_weight: weight * freshness(tries_of(memory, fault), aims_max),
+        aims_max,
+        can_intercept,
+    });
+
     let mut kinds_by_node = BTreeMap::new();
     let mut attacks = Vec::new();
     for situation in &memory.situations {
@@ -72,14 +83,12 @@ pub fn rank(
             continue;
         };
 
-        let ranker = PairRanker {
-            memory,
-            kinds: kinds_by_node
-                .entry(node)
-                .or_insert_with(|| kinds_at(usual, node)),
-            can_intercept,
-        };
-        attacks.extend(ranker.attack(situation, pace.aims_max(), rng));
+        let allowed = kinds_by_node
+            .entry(node)
+            .or_insert_with(|| kinds_at(usual, node));
+        for ranker in rankers.iter().filter(|it| allowed.contains(&it.fault)) {
+            attacks.extend(ranker.attack(situation, rng));
+        }
     }
     attacks.sort_by(|one, other| other.score.total_cmp(&one.score));
     attacks
@@ -100,24 +109,21 @@ fn kinds_at(usual: &Plan, node: Node) -> Vec<FaultKind> {
 
 struct WeighedPair<'a> {
     target: &'a MomentTarget,
-    fault: FaultKind,
     weight: f64,
 }
 
+/// Weighs the pairs of one kind of fault.
 struct PairRanker<'a> {
     memory: &'a MomentMemory,
-    kinds: &'a [FaultKind],
+    fault: FaultKind,
+    fault_weight: f64,
+    aims_max: usize,
     can_intercept: bool,
 }
 
 impl PairRanker<'_> {
     /// `None` if the situation has no moment to aim at.
-    fn attack(
-        &self,
-        situation: &Situation,
-        aims_max: usize,
-        rng: &mut ChaCha8Rng,
-    ) -> Option<Attack> {
+    fn attack(&self, situation: &Situation, rng: &mut ChaCha8Rng) -> Option<Attack> {
         let of_place = self.rarity_of_place(situation);
         let mut pairs = Vec::new();
         for target in situation.targets.iter().filter(|it| self.is_aimable(it)) {
@@ -126,29 +132,28 @@ impl PairRanker<'_> {
             } else {
                 of_place
             };
-            let best = self.best_fault(target, rng);
-            pairs.extend(best.map(|(fault, weight)| WeighedPair {
-                target,
-                fault,
-                weight: weight * rarity,
-            }));
+            let weight = rarity * self.promise(target) * rng.random_range(JITTER);
+            pairs.push(WeighedPair { target, weight });
         }
         pairs.sort_by(|one, other| other.weight.total_cmp(&one.weight));
-        pairs.truncate(aims_max);
+        pairs.truncate(self.aims_max);
 
-        let weight: f64 = pairs.iter().map(|pair| pair.weight).sum();
-        let aims = pairs.into_iter().map(|WeighedPair { target, fault, .. }| {
+        let tries = situation.targets.iter().flat_map(|it| it.tried.values());
+        let of_situation = freshness(tries.sum(), self.aims_max);
+        let of_pairs: f64 = pairs.iter().map(|pair| pair.weight).sum();
+
+        let aims = pairs.into_iter().map(|WeighedPair { target, .. }| {
             let aim = Aim {
                 moment: target.moment.clone(),
-                fault,
+                fault: self.fault,
             };
-            (aim, target.tried.get(&fault).copied().unwrap_or(0))
+            (aim, target.tried.get(&self.fault).copied().unwrap_or(0))
         });
         let attack = Attack {
             lead: situation.lead.clone(),
             aims: aims.collect(),
             miss_share: miss_share(situation),
-            score: weight * freshness(situation, aims_max) * rng.random_range(JITTER),
+            score: self.fault_weight * of_situation * of_pairs * rng.random_range(JITTER),
         };
         (!attack.aims.is_empty()).then_some(attack)
     }
@@ -159,20 +164,9 @@ impl PairRanker<'_> {
         is_visible && record.is_some_and(|it| it.can_be_aimed_at())
     }
 
-    fn best_fault(&self, target: &MomentTarget, rng: &mut ChaCha8Rng) -> Option<(FaultKind, f64)> {
-        let allowed = AIMED_KINDS
-            .iter()
-            .filter(|(kind, _)| self.kinds.contains(kind));
-        let weighed = allowed.map(|(kind, weight)| {
-            let weight = weight * self.promise(target, *kind) * rng.random_range(JITTER);
-            (*kind, weight)
-        });
-        weighed.max_by(|one, other| one.1.total_cmp(&other.1))
-    }
-
     /// How much may be learnt from this fault at a moment, from 0 to 1.
-    fn promise(&self, target: &MomentTarget, fault: FaultKind) -> f64 {
-        let record = self.memory.record_of(&target.moment);
+    fn promise(&self, target: &MomentTarget) -> f64 {
+        let (fault, record) = (self.fault, self.memory.record_of(&target.moment));
         let novelty = match target.tried.get(&fault) {
             Some(count) => TRIED_HERE_WEIGHT / *count as f64,
             None if record.is_some_and(|it| it.tried.contains_key(&fault)) => {
@@ -225,11 +219,16 @@ impl PairRanker<'_> {
     }
 }
 
-/// Falls with each run that a situation has had, so that one with many moments does not get them all.
-fn freshness(situation: &Situation, aims_max: usize) -> f64 {
-    let tries = situation.targets.iter().flat_map(|it| it.tried.values());
-    let runs = tries.sum::<u64>() as f64 / aims_max as f64;
+/// Falls with each run's worth of tries. So neither a situation with many moments nor the best kind of
+/// fault gets all runs.
+fn freshness(tries: u64, aims_max: usize) -> f64 {
+    let runs = tries as f64 / aims_max as f64;
     1.0 / (1.0 + runs)
+}
+
+fn tries_of(memory: &MomentMemory, fault: FaultKind) -> u64 {
+    let tries = memory.moments().iter().flat_map(|it| it.tried.get(&fault));
+    tries.map(|it| it.count).sum()
 }
 
 fn reliability(target: &MomentTarget) -> f64 {
@@ -252,7 +251,7 @@ mod tests {
 
     use super::*;
     use crate::campaign::plan::tests::resolved;
-    use crate::report::moment_memory::tests::{add, lead_at, line};
+    use crate::report::moment_memory::tests::{add, add_try, lead_at, line};
 
     /// The node and the fault of the best attack, with each of some seeds.
     fn best(memory: &MomentMemory) -> Vec<String> {
@@ -284,5 +283,22 @@ mod tests {
 
         memory.situations[1].targets[0].misses = 4;
         assert_eq!(best(&memory), ["n1 kill"]);
+    }
+
+    #[test]
+    fn a_kind_of_fault_that_has_had_many_tries_gives_way_to_another() {
+        let mut memory = MomentMemory::default();
+        add(&mut memory, &lead_at("n1"), &line("is up"), 2);
+        assert_eq!(best(&memory), ["n1 kill"]);
+
+        for number in 0..200 {
+            add_try(
+                &mut memory,
+                &line(&format!("said {number}")),
+                FaultKind::Kill,
+                1.0,
+            );
+        }
+        assert_eq!(best(&memory), ["n1 pause"]);
     }
 }
