@@ -18,6 +18,9 @@ const TIME_PRECISION: Duration = Duration::from_millis(100);
 /// A shorter word of the letters a to f may be English, such as `facade`.
 const HEX_ID_MIN: usize = 8;
 
+/// A shorter word of both cases may be a name, such as `myDB`.
+const MIXED_ID_MIN: usize = 6;
+
 /// The calls of one kind on one kind of file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CallCount {
@@ -87,7 +90,7 @@ fn file_pattern(name: &str) -> String {
 fn fixed_start(word: &str) -> Option<&str> {
     let has_digit = word.bytes().any(|byte| byte.is_ascii_digit());
     let is_hex = word.bytes().all(|byte| byte.is_ascii_hexdigit());
-    if is_hex && (has_digit || word.len() >= HEX_ID_MIN) {
+    if is_hex && (has_digit || word.len() >= HEX_ID_MIN) || has_random_case(word) {
         return None;
     }
 
@@ -96,6 +99,14 @@ fn fixed_start(word: &str) -> Option<&str> {
         return None;
     }
     Some(start)
+}
+
+/// One in four random ids of eight letters and digits has no digit. About half of its letters are
+/// capitals, while a name such as `WiredTiger` has at most a quarter.
+fn has_random_case(word: &str) -> bool {
+    let capitals = word.bytes().filter(u8::is_ascii_uppercase).count();
+    let has_small_letter = word.bytes().any(|byte| byte.is_ascii_lowercase());
+    word.len() >= MIXED_ID_MIN && has_small_letter && 4 * capitals > word.len()
 }
 
 #[cfg(test)]
@@ -111,6 +122,8 @@ mod tests {
             ("550e8400-e29b-41d4-a716-446655440000/db", "*/db"),
             ("log.1a2b", "log.*"),
             (".tmpX9qZ", ".*"),
+            ("S-R3F-IIuPYPOJ/msgs", "S-*/msgs"),
+            ("WiredTiger.wt/MANIFEST", "WiredTiger.wt/MANIFEST"),
             ("$G/a[b]*/données", "$G/a[[]b[]][*]/données"),
         ] {
             let pattern = file_pattern(name);
