@@ -15,6 +15,8 @@ pub enum DrawnOption {
     Sizes,
     Clients,
     Rate,
+    #[serde(rename = "ops-per-key")]
+    OpsPerKey,
     /// A value from `[vary]`, as in `snapshot-count=1000`.
     Settings,
     /// A command of `[maintenance]`. Every run draws them as it goes.
@@ -57,6 +59,7 @@ impl fmt::Display for DrawnOption {
             DrawnOption::Sizes => "sizes",
             DrawnOption::Clients => "clients",
             DrawnOption::Rate => "rate",
+            DrawnOption::OpsPerKey => "ops-per-key",
             DrawnOption::Settings => "settings",
             DrawnOption::Maintenance => "maintenance",
         })

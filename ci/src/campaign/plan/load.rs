@@ -21,7 +21,7 @@ use crate::workload::{
 // The help of each flag repeats its default, and a test compares them.
 pub const DEFAULT_RATE: f64 = 500.0;
 const DEFAULT_PATIENCE: Time = Time(Duration::from_millis(250));
-const DEFAULT_OPS_PER_KEY: u32 = 300;
+pub const DEFAULT_OPS_PER_KEY: u32 = 300;
 const DEFAULT_TIMEOUT: Time = Time(Duration::from_secs(5));
 
 /// Enough for a worker to restart, reconnect and work off the backlog of a long fault. Only a run

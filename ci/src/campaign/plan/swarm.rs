@@ -16,7 +16,7 @@ use tribunal_nemesis::FaultKind;
 use tribunal_nemesis::schedule::Schedule;
 
 use super::fault_flags::{FaultOptions, FaultsArg};
-use super::load::DEFAULT_RATE;
+use super::load::{DEFAULT_OPS_PER_KEY, DEFAULT_RATE};
 use super::series::{DrawnParts, SeriesState};
 use super::types::{List, SettingArg};
 use super::{Plan, UserOptions, support, variety};
@@ -66,6 +66,10 @@ const RATES: [f64; 4] = [DEFAULT_RATE, DEFAULT_RATE, 2_000.0, 10_000.0];
 /// The number of clients, as a multiple of the usual one.
 const CLIENT_FACTORS: [u16; 4] = [1, 1, 3, 6];
 
+/// Transactions can race for the creation of a key only once, so some runs replace their keys early.
+const FEW_OPS_PER_KEY: u32 = 20;
+const OPS_PER_KEY: [u32; 2] = [DEFAULT_OPS_PER_KEY, FEW_OPS_PER_KEY];
+
 /// A node must fall far behind in a short time, so a steered run has the most of both.
 const FULL_RATE: f64 = 10_000.0;
 const FULL_CLIENT_FACTOR: u16 = 6;
@@ -107,6 +111,8 @@ struct LoadShape {
     sizes: Sizes,
     client_factor: u16,
     rate: f64,
+    /// Only for transactions.
+    ops_per_key: u32,
 }
 
 impl Swarm {
@@ -179,6 +185,7 @@ impl Swarm {
             sizes: if has_damage { Sizes::Large } else { sizes },
             client_factor: pick(&CLIENT_FACTORS, &mut rng),
             rate: pick(&RATES, &mut rng),
+            ops_per_key: pick(&OPS_PER_KEY, &mut rng),
         };
         self.complete(plan, &settings, &shape)
     }
@@ -239,6 +246,7 @@ impl Swarm {
             sizes: sizes.unwrap_or(Sizes::Small),
             client_factor: FULL_CLIENT_FACTOR,
             rate: FULL_RATE,
+            ops_per_key: FEW_OPS_PER_KEY,
         };
         Ok(self.complete(plan, &settings, &shape))
     }
@@ -371,6 +379,10 @@ impl Swarm {
                 plan.load.rate = rate;
             }
             choices.push(DrawnOption::Rate.with(plan.load.rate));
+        }
+        if self.options.ops_per_key.is_none() && plan.load.workload.defaults.txns.is_some() {
+            plan.load.ops_per_key = shape.ops_per_key;
+            choices.push(DrawnOption::OpsPerKey.with(shape.ops_per_key));
         }
         choices
     }
@@ -578,6 +590,14 @@ mod tests {
                 ..fixed.usual
             }
         );
+    }
+
+    #[test]
+    fn some_runs_of_transactions_replace_their_keys_early() {
+        let of = |fields| drawn(&swarm(fields), DrawnOption::OpsPerKey).join(" ");
+        assert_eq!(of(json!({ "system": "postgres" })), "20 300");
+        assert_eq!(of(json!({ "system": "postgres", "ops-per-key": 7 })), "");
+        assert_eq!(of(json!({ "system": "raft" })), "");
     }
 
     #[test]
