@@ -8,7 +8,7 @@ use crate::campaign::Plan;
 const REJOIN: Duration = Duration::from_millis(1_500);
 
 /// The time for the aimed faults of one run, unless its system is slow, and their most.
-const ATTACK_TIME: Duration = Duration::from_secs(15);
+const ATTACK_TIME: Duration = Duration::from_secs(30);
 const AIMS_MAX: usize = 12;
 
 /// The least time between the end of an outage and the end of the load.
@@ -33,11 +33,11 @@ impl SteeringPace {
         }
     }
 
-    /// The number of aimed faults that one run has time for.
-    pub fn aims_max(self) -> usize {
-        let time = self
-            .fixed_load
-            .map_or(ATTACK_TIME.max(self.least_load), |load| load / 2);
+    /// The number of aimed faults that a run with this outage has time for. A long outage is worth as
+    /// much time again.
+    pub fn aims_max(self, outage: Duration) -> usize {
+        let free_time = ATTACK_TIME.max(self.least_load).max(outage);
+        let time = self.fixed_load.map_or(free_time, |load| load / 2);
         (time.div_duration_f64(self.recovery) as usize).clamp(2, AIMS_MAX)
     }
 
@@ -48,5 +48,21 @@ impl SteeringPace {
     pub fn load_for(self, needed: Duration) -> Duration {
         let needed = needed.max(self.least_load).as_secs_f64().ceil();
         self.fixed_load.unwrap_or(Duration::from_secs_f64(needed))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_long_outage_gets_more_aimed_faults() {
+        let pace = SteeringPace {
+            recovery: Duration::from_secs(6),
+            least_load: Duration::ZERO,
+            fixed_load: None,
+        };
+        let aims = [0, 48, 600].map(|seconds| pace.aims_max(Duration::from_secs(seconds)));
+        assert_eq!(aims, [5, 8, AIMS_MAX]);
     }
 }

@@ -3,6 +3,7 @@
 //! The weights are judgement, not measurement. Only their order matters much.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
@@ -11,7 +12,7 @@ use tribunal_nemesis::{FaultKind, FileAction, Node, parse_node};
 use super::pace::SteeringPace;
 use crate::campaign::Plan;
 use crate::report::moment_memory::{MomentMemory, MomentTarget, Situation};
-use crate::report::moments::{Aim, Moment, MomentLead};
+use crate::report::moments::{Aim, Moment, MomentLead, Outage};
 
 /// The faults that are aimed, with their weights. Those that end a node leave the work half done.
 pub const AIMED_KINDS: [(FaultKind, f64); 5] = [
@@ -66,12 +67,12 @@ pub fn rank(
     can_intercept: bool,
     rng: &mut ChaCha8Rng,
 ) -> Vec<Attack> {
-    let aims_max = pace.aims_max();
+    let aims_max = pace.aims_max(Duration::ZERO);
     let rankers = AIMED_KINDS.map(|(fault, weight)| PairRanker {
         memory,
         fault,
         fault_weight: weight * freshness(tries_of(memory, fault), aims_max),
-        aims_max,
+        pace,
         can_intercept,
     });
 
@@ -117,7 +118,7 @@ struct PairRanker<'a> {
     memory: &'a MomentMemory,
     fault: FaultKind,
     fault_weight: f64,
-    aims_max: usize,
+    pace: SteeringPace,
     can_intercept: bool,
 }
 
@@ -136,10 +137,12 @@ impl PairRanker<'_> {
             pairs.push(WeighedPair { target, weight });
         }
         pairs.sort_by(|one, other| other.weight.total_cmp(&one.weight));
-        pairs.truncate(self.aims_max);
+        let outage = situation.lead.outage.as_ref().map(Outage::length);
+        let aims_max = self.pace.aims_max(outage.unwrap_or_default());
+        pairs.truncate(aims_max);
 
         let tries = situation.targets.iter().flat_map(|it| it.tried.values());
-        let of_situation = freshness(tries.sum(), self.aims_max);
+        let of_situation = freshness(tries.sum(), aims_max);
         let of_pairs: f64 = pairs.iter().map(|pair| pair.weight).sum();
 
         let aims = pairs.into_iter().map(|WeighedPair { target, .. }| {
@@ -244,8 +247,6 @@ fn miss_share(situation: &Situation) -> f64 {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use rand::SeedableRng;
     use serde_json::json;
 
