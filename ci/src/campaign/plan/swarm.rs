@@ -366,11 +366,18 @@ impl Swarm {
             return choices;
         }
 
+        if self.options.ops_per_key.is_none() && plan.load.workload.defaults.txns.is_some() {
+            plan.load.ops_per_key = shape.ops_per_key;
+            choices.push(DrawnOption::OpsPerKey.with(shape.ops_per_key));
+        }
+
         // Under faults, many operations of unknown outcome on one key are too hard to check. So the
-        // keys grow with the clients, although more slowly.
+        // keys grow with the clients, although more slowly, unless each has only a few operations.
         if self.options.concurrency.is_none() && self.options.keys.is_none() {
             plan.load.concurrency *= factor;
-            plan.load.keys *= factor.div_ceil(2);
+            if plan.load.ops_per_key > FEW_OPS_PER_KEY {
+                plan.load.keys *= factor.div_ceil(2);
+            }
             choices.push(DrawnOption::Clients.with(plan.load.concurrency));
         }
         if self.options.rate.is_none() {
@@ -379,10 +386,6 @@ impl Swarm {
                 plan.load.rate = rate;
             }
             choices.push(DrawnOption::Rate.with(plan.load.rate));
-        }
-        if self.options.ops_per_key.is_none() && plan.load.workload.defaults.txns.is_some() {
-            plan.load.ops_per_key = shape.ops_per_key;
-            choices.push(DrawnOption::OpsPerKey.with(shape.ops_per_key));
         }
         choices
     }
