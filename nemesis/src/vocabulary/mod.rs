@@ -124,7 +124,7 @@ mod targets;
 pub use self::clock::ClockChange;
 pub use self::crash::{Carrier, CrashAfter, CrashChoice, CrashOutput, CrashPlace};
 pub use self::disk::{Damage, DiskCall, DiskError};
-pub use self::moment::{FileAction, LogPattern};
+pub use self::moment::{FILE_KIND_PREFIX, FileAction, LogPattern};
 pub use self::own_fault::OwnFault;
 pub use self::service_edge::ServiceEdge;
 pub use self::strength::Strength;

@@ -39,11 +39,18 @@ impl FileAction {
             Self::Delete => ("deletion", "of"),
         };
         match files {
-            Some(files) => format!("{noun} {preposition} {files}"),
+            Some(files) => format!(
+                "{noun} {preposition} {}",
+                files.trim_start_matches(FILE_KIND_PREFIX)
+            ),
             None => noun.to_owned(),
         }
     }
 }
+
+/// Begins a `file` in which each `*` stands only for a number or an id: `kind:wal/*` selects `wal/0017`,
+/// but neither `wal/tmp.17` nor `wal/old/0017`.
+pub const FILE_KIND_PREFIX: &str = "kind:";
 
 /// A regular expression for a part of a log line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -8,7 +8,8 @@ use glob::Pattern;
 
 use super::container::{ContainerView, is_layered, outside_path};
 use super::synced::DeviceInode;
-use crate::vocabulary::{DiskCall, FileAction};
+use super::tally::kind_of;
+use crate::vocabulary::{DiskCall, FILE_KIND_PREFIX, FileAction};
 
 #[derive(Clone, Copy, Debug)]
 #[cfg_attr(not(target_os = "linux"), allow(dead_code))]
@@ -251,6 +252,10 @@ fn is_named(path: &Path, pattern: Option<&Pattern>, folder: &Path) -> bool {
     let Ok(name) = path.strip_prefix(folder) else {
         return false;
     };
+    if let Some(kind) = pattern.and_then(|it| it.as_str().strip_prefix(FILE_KIND_PREFIX)) {
+        return kind_of(name).is_some_and(|own| own == kind);
+    }
+
     // The file name is enough, unless several files share it.
     let last = Path::new(name.file_name().unwrap_or_default());
     pattern.is_none_or(|pattern| pattern.matches_path(name) || pattern.matches_path(last))
@@ -261,6 +266,17 @@ mod tests {
     use std::os::fd::AsRawFd;
 
     use super::*;
+
+    #[test]
+    fn a_kind_of_file_has_only_the_files_that_differ_in_numbers() {
+        let files = ["/data/wal/0017", "/data/wal/tmp.17", "/data/wal/old/0017"];
+        let matched = |pattern| {
+            let pattern = Pattern::new(pattern).unwrap();
+            files.map(|file| is_named(Path::new(file), Some(&pattern), Path::new("/data")))
+        };
+        assert_eq!(matched("wal/*"), [true, true, true]);
+        assert_eq!(matched("kind:wal/*"), [true, false, false]);
+    }
 
     #[test]
     fn a_write_into_a_hole_needs_room_like_one_at_the_end() {

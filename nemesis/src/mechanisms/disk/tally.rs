@@ -38,13 +38,11 @@ pub(super) struct CallTally(BTreeMap<(FileAction, String), Vec<Instant>>);
 impl CallTally {
     /// `name` is a path within the data folder.
     pub fn add(&mut self, action: FileAction, name: &Path) {
-        let Some(name) = name.to_str().filter(|name| !name.is_empty()) else {
+        let Some(files) = kind_of(name) else {
             return;
         };
-        // Linux says so of a file that is still open.
-        let name = name.trim_end_matches(" (deleted)");
 
-        let kind = (action, file_pattern(name));
+        let kind = (action, files);
         if self.0.len() == KINDS_MAX && !self.0.contains_key(&kind) {
             return;
         }
@@ -63,6 +61,13 @@ impl CallTally {
         });
         counts.collect()
     }
+}
+
+/// The kind of a file in the data folder. `None` for the folder itself, and for a name that is no text.
+pub(super) fn kind_of(name: &Path) -> Option<String> {
+    let name = name.to_str().filter(|name| !name.is_empty())?;
+    // Linux says so of a file that is still open.
+    Some(file_pattern(name.trim_end_matches(" (deleted)")))
 }
 
 /// The pattern for a file and all others whose names differ only in numbers and ids.
