@@ -352,13 +352,16 @@ impl Steering {
                 known => known,
             };
         }
+
+        let (usual, pace) = (self.swarm.usual(), self.pace());
         let Some(memory) = &mut self.memory else {
             return Ok(());
         };
 
         memory.seconds = self.seconds_before + passed.as_secs_f64();
         let windows = sightings::collect(&run.plan, report, &run.load(), &run.intent);
-        let novel = learning::learn(memory, &run.plan, report, &run.intent, windows);
+        let can_repeat = |lead: &MomentLead| schedules::can_repeat(usual, lead, pace);
+        let novel = learning::learn(memory, &run.plan, report, &run.intent, windows, can_repeat);
         if let Intent::Explore(ladder) = &run.intent {
             self.ladder = ladder.next(report, &novel);
         }

@@ -101,7 +101,7 @@ pub fn run(args: &MergeArgs, format: OutputFormat) -> anyhow::Result<Conclusion>
     for mut memory in memories.into_values() {
         let file = MomentMemory::file_in(out, &memory.system);
         // The folder may be the one that the next night begins with.
-        if let Ok(Some(earlier)) = MomentMemory::read(&file) {
+        if let Some(earlier) = MomentMemory::read(&file)? {
             memory.join(earlier);
         }
         memory.write(&file)?;

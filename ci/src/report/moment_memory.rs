@@ -25,6 +25,13 @@ const MOMENTS_MAX: usize = 1_500;
 const SITUATIONS_MAX: usize = 100;
 const TARGETS_MAX: usize = 150;
 
+/// After this many misses in a row, a lead is no longer trusted to reach a moment.
+const MISSES_MAX: u32 = 3;
+
+/// No soak writes greater times: thirty years in all, and an hour for a restart.
+const SECONDS_MAX: f64 = 1e9;
+const RESTART_MS_MAX: u64 = 3_600_000;
+
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct MomentMemory {
     format: u32,
@@ -121,6 +128,9 @@ impl MomentMemory {
         if memory.format > FORMAT {
             refuse!("{shown} was written by a newer version of tribunal; {remedy}");
         }
+        if !(0.0..=SECONDS_MAX).contains(&memory.seconds) || memory.restart_ms > RESTART_MS_MAX {
+            refuse!("{shown}: no soak has written such `seconds` or `restart_ms`; {remedy}");
+        }
         memory.forget_excess();
         Ok(Some(memory))
     }
@@ -214,16 +224,22 @@ impl MomentMemory {
 
         situations.retain(|it| it.targets.iter().any(|target| target.is_own));
         if situations.len() > SITUATIONS_MAX {
-            situations.sort_by_cached_key(|situation| {
-                let own = situation
-                    .targets
-                    .iter()
-                    .filter(|it| it.is_own && it.misses == 0);
-                Reverse(own.filter(|it| is_useful(it)).count())
-            });
+            situations.sort_by_cached_key(|it| self.fewest_occasions_left(it));
             situations.truncate(SITUATIONS_MAX);
         }
         self.situations = situations;
+    }
+
+    /// The occasions of the rarest moment that a situation is still needed for.
+    fn fewest_occasions_left(&self, situation: &Situation) -> u64 {
+        let is_left = |it: &&MomentTarget| {
+            let is_exhausted = !it.tried.is_empty() && it.tried.len() >= self.faults.len();
+            it.is_own && it.is_reliable() && !is_exhausted
+        };
+        let left = situation.targets.iter().filter(is_left);
+        let records = left.filter_map(|it| self.record_of(&it.moment));
+        let aimable = records.filter(|it| it.can_be_aimed_at());
+        aimable.map(|it| it.occasions).min().unwrap_or(u64::MAX)
     }
 }
 
@@ -269,6 +285,10 @@ impl MomentTarget {
             tried: BTreeMap::new(),
             misses: 0,
         }
+    }
+
+    pub fn is_reliable(&self) -> bool {
+        self.misses < MISSES_MAX
     }
 }
 
@@ -328,6 +348,22 @@ pub mod tests {
     }
 
     #[test]
+    fn a_new_lead_to_one_rare_moment_displaces_one_with_many_usual_moments() {
+        let mut memory = MomentMemory::new("mine".to_owned());
+        for run in 0..SITUATIONS_MAX {
+            for moment in [line("is up"), line("is ready")] {
+                add(&mut memory, &lead_at(&format!("n{run}")), &moment, 2);
+                memory.record_mut(&moment).occasions += 1;
+            }
+        }
+        add(&mut memory, &lead_at("rare"), &line("got a snapshot"), 2);
+        memory.forget_excess();
+
+        assert_eq!(memory.situations.len(), SITUATIONS_MAX);
+        assert!(memory.situations.iter().any(|it| it.lead.node == "rare"));
+    }
+
+    #[test]
     fn shards_are_joined_without_counting_their_common_start_twice() {
         let mut start = MomentMemory::new("mine".to_owned());
         add(&mut start, &lead_at("n1"), &line("is up"), 5);
@@ -380,5 +416,11 @@ pub mod tests {
         let error = MomentMemory::read(&file).unwrap_err().to_string();
         assert!(error.contains("my-kv.moments.json:1:1: "), "{error}");
         assert!(error.ends_with("starts afresh"), "{error}");
+
+        let mut endless = MomentMemory::new("my/kv".to_owned());
+        endless.seconds = 1e30;
+        endless.write(&file).unwrap();
+        let error = MomentMemory::read(&file).unwrap_err().to_string();
+        assert!(error.contains("`seconds`"), "{error}");
     }
 }

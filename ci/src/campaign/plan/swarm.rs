@@ -601,6 +601,12 @@ mod tests {
         assert_eq!(of(json!({ "system": "postgres" })), "20 300");
         assert_eq!(of(json!({ "system": "postgres", "ops-per-key": 7 })), "");
         assert_eq!(of(json!({ "system": "raft" })), "");
+
+        // Many clients then meet on few keys.
+        let postgres = swarm(json!({ "system": "postgres" }));
+        let loads = (0..40).map(|seed| postgres.draw(seed, 0).plan.load);
+        let keys = loads.filter(|it| it.ops_per_key == 20).map(|it| it.keys);
+        assert_eq!(BTreeSet::from_iter(keys), [postgres.usual.load.keys].into());
     }
 
     #[test]

@@ -43,6 +43,7 @@ pub struct Ladder {
     lengths: Vec<u16>,
     /// Whether its next run comes before any aimed one.
     pub is_urgent: bool,
+    has_failed_to_start: bool,
 }
 
 impl Ladder {
@@ -53,14 +54,14 @@ impl Ladder {
         let allowed = usual.kinds_for(node);
         let kinds = Vec::from_iter(KINDS.into_iter().filter(|kind| allowed.contains(kind)));
 
-        // Each node gets each kind, whatever the two numbers have in common.
-        let turn = (number % count + number / count).checked_rem(kinds.len())?;
+        // Each node gets each kind, and the changes of leaders, whatever the numbers have in common.
+        let turn = number % count + number / count;
+        let is_leaders_turn = turn % LEADER_CHANGES_PERIOD == 1;
         Some(Ladder {
             node,
-            fault: kinds[turn],
+            fault: kinds[turn.checked_rem(kinds.len())?],
             load,
-            has_leader_changes: (number + 1).is_multiple_of(LEADER_CHANGES_PERIOD)
-                && usual.leader_of(node).is_some(),
+            has_leader_changes: is_leaders_turn && usual.leader_of(node).is_some(),
             lengths: if count == 1 {
                 OUTAGES_OF_ONLY_NODE
             } else {
@@ -68,6 +69,7 @@ impl Ladder {
             }
             .to_vec(),
             is_urgent: false,
+            has_failed_to_start: false,
         })
     }
 
@@ -95,10 +97,14 @@ impl Ladder {
 
     /// The ladder after a run, unless it is over. `novel` has the leads that showed new calls on files.
     pub fn next(&self, report: &RunReport, novel: &[MomentLead]) -> Option<Ladder> {
-        // A cluster that did not start has shown nothing.
+        // A cluster that did not start has shown nothing. If that repeats, its settings may be to blame.
         if report.load_phase().is_none() {
+            if self.has_failed_to_start {
+                return None;
+            }
             return Some(Ladder {
                 is_urgent: false,
+                has_failed_to_start: true,
                 ..self.clone()
             });
         }
@@ -157,6 +163,14 @@ mod tests {
 
     use super::*;
     use crate::campaign::plan::tests::resolved;
+
+    #[test]
+    fn every_node_is_away_during_changes_of_leaders() {
+        let usual = resolved(json!({ "system": "raft", "nodes": 3 })).unwrap();
+        let ladders = (0..9).filter_map(|it| Ladder::begin(&usual, it, LoadChoice::default()));
+        let away = ladders.filter(|it| it.has_leader_changes).map(|it| it.node);
+        assert_eq!(Vec::from_iter(away), [2, 3, 1]);
+    }
 
     #[test]
     fn the_last_outage_makes_up_for_what_the_first_ones_lacked() {

@@ -3,18 +3,16 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use tribunal_nemesis::{FaultReport, parse_node};
+use tribunal_nemesis::{FaultKind, FaultReport, parse_node};
 
 use super::intent::Intent;
 use super::sightings::{LeadSightings, Sighting, aim_of};
 use crate::campaign::Plan;
+use crate::campaign::record::fault_times::{began, faults_during};
 use crate::report::moment_memory::{MomentMemory, MomentTarget, Tries};
 use crate::report::moments::{Moment, MomentLead};
 use crate::report::run::RunReport;
 use crate::terminal::exit::Conclusion;
-
-/// After this many misses in a row, another lead may take a moment over.
-const MISSES_MAX: u32 = 3;
 
 /// With this many new kinds of line, a node is doing something new. Fewer are often a warning.
 const NEW_LINES_MIN: usize = 3;
@@ -22,13 +20,15 @@ const NEW_LINES_MIN: usize = 3;
 /// Random faults are seldom this long, and the last outage of a ladder's first run is longer.
 const LONG_OUTAGE_SECONDS: u16 = 10;
 
-/// Returns the leads that have shown new calls on files.
+/// Returns the leads that have shown new calls on files. A lead that the soak cannot repeat leaves its
+/// moments to others.
 pub fn learn(
     memory: &mut MomentMemory,
     plan: &Plan,
     report: &RunReport,
     intent: &Intent,
     windows: Vec<LeadSightings>,
+    can_repeat: impl Fn(&MomentLead) -> bool,
 ) -> Vec<MomentLead> {
     if let Intent::Aim(lead) = intent {
         count_tries(memory, plan, report, lead);
@@ -41,7 +41,7 @@ pub fn learn(
     // Runs that repeat the faults of a failed one would mostly repeat its failure.
     let mut novel = Vec::new();
     if report.verdict != Conclusion::Invalid || matches!(intent, Intent::Explore(_)) {
-        novel = add_situations(memory, windows);
+        novel = add_situations(memory, windows, can_repeat);
     }
     memory.forget_excess();
     novel
@@ -51,15 +51,15 @@ fn count_tries(memory: &mut MomentMemory, plan: &Plan, report: &RunReport, lead:
     let Some(node) = parse_node(&lead.node) else {
         return;
     };
-    // A moment cannot come at a node that has crashed.
-    let counts_misses = report.verdict != Conclusion::Invalid;
+    // A moment cannot come at a node that an aimed fault has left unable to start.
+    let has_hit = report.faults.iter().any(|it| it.moment().is_some());
+    let counts_misses = !has_hit || report.verdict != Conclusion::Invalid;
 
     for fault in &report.faults {
         let Some(aim) = aim_of(plan, node, fault) else {
             continue;
         };
-        let has_hit = fault.moment().is_some();
-        if has_hit {
+        if fault.moment().is_some() && !was_cut_off_already(fault, &report.faults) {
             let first = Tries {
                 count: 0,
                 first_after_seconds: memory.seconds,
@@ -68,16 +68,28 @@ fn count_tries(memory: &mut MomentMemory, plan: &Plan, report: &RunReport, lead:
             tried.entry(aim.fault).or_insert(first).count += 1;
         }
 
+        // Here a fault that came too late counts, too. It might do so in every run.
         let Some(target) = memory.situation_mut(lead).target_mut(&aim.moment) else {
             continue;
         };
-        if has_hit {
+        if !fault.has_missed_moment() {
             *target.tried.entry(aim.fault).or_default() += 1;
             target.misses = 0;
         } else if counts_misses {
             target.misses += 1;
         }
     }
+}
+
+/// Partitions can overlap, and a second one changes nothing for its node.
+fn was_cut_off_already(fault: &FaultReport, all: &[FaultReport]) -> bool {
+    let is_earlier_cut = |other: &&FaultReport| {
+        other.fault == FaultKind::Partition
+            && other.after.is_some()
+            && (began(other), other.id) < (began(fault), fault.id)
+    };
+    let in_place = faults_during(all, began(fault), began(fault));
+    fault.fault == FaultKind::Partition && in_place.iter().any(is_earlier_cut)
 }
 
 fn count_moments(memory: &mut MomentMemory, windows: &[LeadSightings], is_repetition: bool) {
@@ -112,9 +124,14 @@ fn typical_restart_ms(faults: &[FaultReport]) -> Option<u64> {
 
 /// Keeps each lead that has shown a moment for which no lead is known, as a fuzzer keeps an input with
 /// new coverage.
-fn add_situations(memory: &mut MomentMemory, windows: Vec<LeadSightings>) -> Vec<MomentLead> {
-    let targets = memory.situations.iter().flat_map(|it| &it.targets);
-    let reliable = targets.filter(|it| it.is_own && it.misses < MISSES_MAX);
+fn add_situations(
+    memory: &mut MomentMemory,
+    windows: Vec<LeadSightings>,
+    can_repeat: impl Fn(&MomentLead) -> bool,
+) -> Vec<MomentLead> {
+    let possible = memory.situations.iter().filter(|it| can_repeat(&it.lead));
+    let targets = possible.flat_map(|it| &it.targets);
+    let reliable = targets.filter(|it| it.is_own && it.is_reliable());
     let mut known: BTreeSet<Moment> = reliable.map(|it| it.moment.clone()).collect();
 
     let mut novel = Vec::new();
@@ -210,7 +227,8 @@ fn start_of_unusual(new: &[(Moment, Sighting)]) -> Option<Duration> {
 
 #[cfg(test)]
 mod tests {
-    use tribunal_nemesis::{FaultKind, FileAction};
+    use serde_json::json;
+    use tribunal_nemesis::FileAction;
 
     use super::*;
     use crate::report::moment_memory::tests::{lead_at, line};
@@ -277,7 +295,7 @@ mod tests {
             window(return_of("n4"), &[line("is slow"), write("log")]),
         ];
         let mut memory = MomentMemory::default();
-        let novel = add_situations(&mut memory, windows);
+        let novel = add_situations(&mut memory, windows, |_| true);
 
         assert_eq!(novel, [return_of("n1"), return_of("n3")]);
         let expected = [
@@ -299,7 +317,7 @@ mod tests {
         let windows = leads.map(|lead| window(lead, &[write("segment"), line("is up")]));
 
         let mut memory = MomentMemory::default();
-        let novel = add_situations(&mut memory, windows.into());
+        let novel = add_situations(&mut memory, windows.into(), |_| true);
 
         assert_eq!(novel, [lead_at("n1")]);
         let expected = ["n1 is up true", "n1 segment true", "n2 segment true"];
@@ -316,10 +334,38 @@ mod tests {
             window(long_return.clone(), &[write("segment"), write("recovery")]),
         ];
         let mut memory = MomentMemory::default();
-        add_situations(&mut memory, windows);
+        add_situations(&mut memory, windows, |_| true);
 
         let targets = &memory.situation_mut(&long_return).targets;
         assert_eq!(*targets, [MomentTarget::new(write("segment"), true)]);
+    }
+
+    #[test]
+    fn a_lead_that_cannot_be_repeated_leaves_its_moments_to_another() {
+        let mut memory = MomentMemory::default();
+        for node in ["n5", "n3"] {
+            let windows = vec![window(return_of(node), &[write("received")])];
+            add_situations(&mut memory, windows, |lead| lead.node != "n5");
+        }
+        assert_eq!(
+            targets_of(&memory),
+            ["n5 received true", "n3 received true"]
+        );
+    }
+
+    #[test]
+    fn of_partitions_at_once_only_the_first_is_a_try() {
+        let cut = |id: u64, began: u64| {
+            let report = json!({
+                "id": id, "fault": "partition", "shape": null, "targets": ["n1"],
+                "after": {"sync": 1}, "outcome": "installed", "effective": true, "healed": true,
+                "evidence": {"says": "", "facts": {}}, "began_ns": began, "healed_ns": began + 10,
+            });
+            serde_json::from_value::<FaultReport>(report).unwrap()
+        };
+        let cuts = [cut(0, 5), cut(1, 0), cut(2, 0), cut(3, 20)];
+        let are_idle = cuts.each_ref().map(|it| was_cut_off_already(it, &cuts));
+        assert_eq!(are_idle, [true, false, true, false]);
     }
 
     #[test]

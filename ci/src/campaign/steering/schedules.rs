@@ -16,13 +16,13 @@ use rand::RngExt;
 use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
 use tribunal_nemesis::schedule::{Schedule, ScheduledFault, Targets, TriggerEvent};
-use tribunal_nemesis::{Cut, FaultKind, Node, Shape, parse_node};
+use tribunal_nemesis::{Cut, FILE_KIND_PREFIX, FaultKind, Node, Shape, parse_node};
 
 use super::pace::SteeringPace;
 use super::ranking::Attack;
 use crate::campaign::Plan;
 use crate::report::files::SCHEDULE;
-use crate::report::moments::{Aim, Outage};
+use crate::report::moments::{Aim, MomentLead, Outage};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -123,6 +123,25 @@ pub fn attack(
     checked(usual, faults, length)
 }
 
+/// Whether this soak can repeat a lead. An earlier one may have had more nodes, faults or time.
+pub fn can_repeat(usual: &Plan, lead: &MomentLead, pace: SteeringPace) -> bool {
+    let find_node = |name: &str| parse_node(name).filter(|node| *node <= usual.system.nodes);
+    let may_hit = |name: &str, kind: FaultKind| {
+        find_node(name).is_some_and(|node| usual.kinds_for(node).contains(&kind))
+    };
+    let is_possible = |outage: &Outage| {
+        let end = SECOND + outage.length().mul_f64(MARGIN) + SILENCED_FOR;
+        may_hit(&outage.node, outage.fault) && pace.has_room_until(end)
+    };
+
+    find_node(&lead.node).is_some()
+        && lead.outage.as_ref().is_none_or(is_possible)
+        && lead
+            .first
+            .as_ref()
+            .is_none_or(|aim| may_hit(&lead.node, aim.fault))
+}
+
 fn aimed_fault(
     usual: &Plan,
     aim: &Aim,
@@ -145,7 +164,7 @@ fn aimed_fault(
         Some(action) => {
             let ordinal = rng.random_range(1..=REPEAT_ORDINAL_MAX.min(tries + 1));
             fault.after = Some(TriggerEvent::of_action(action, ordinal));
-            fault.file = Some(pattern.clone());
+            fault.file = Some(format!("{FILE_KIND_PREFIX}{pattern}"));
         }
         None => fault.after = Some(TriggerEvent::Log(pattern.parse().ok()?)),
     }
@@ -262,6 +281,33 @@ mod tests {
         let faults =
             faults.map(|it| format!("{} {}-{}", it.targets, it.at.as_secs(), it.end().as_secs()));
         Some(Vec::from_iter(faults).join(", "))
+    }
+
+    #[test]
+    fn a_lead_needs_its_node_its_fault_and_its_time() {
+        use crate::report::moment_memory::tests::lead_at;
+
+        let outage = Outage {
+            node: "n5".to_owned(),
+            fault: FaultKind::Pause,
+            seconds: 12,
+            has_leader_changes: false,
+            is_under_way: false,
+        };
+        let lead = MomentLead {
+            outage: Some(outage),
+            ..lead_at("n5")
+        };
+        let can = |options| {
+            let usual = resolved(options).unwrap();
+            let pace = SteeringPace::new(&usual, Duration::ZERO, Duration::ZERO);
+            can_repeat(&usual, &lead, pace)
+        };
+
+        assert!(can(json!({ "system": "raft" })));
+        assert!(!can(json!({ "system": "raft", "nodes": 3 })));
+        assert!(!can(json!({ "system": "raft", "faults": "kill" })));
+        assert!(!can(json!({ "system": "raft", "time": "10s" })));
     }
 
     #[test]

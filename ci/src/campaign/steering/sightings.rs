@@ -6,7 +6,8 @@ use std::time::Duration;
 use tribunal_adapter::log_kinds::pattern_of;
 use tribunal_nemesis::schedule::TriggerEvent;
 use tribunal_nemesis::{
-    FaultKind, FaultReport, FileAction, Node, Outcome, Shape, node_name, parse_node,
+    FILE_KIND_PREFIX, FaultKind, FaultReport, FileAction, Node, Outcome, Shape, node_name,
+    parse_node,
 };
 
 use super::intent::Intent;
@@ -148,7 +149,10 @@ fn moment_at(plan: &Plan, node: Node, action: Option<FileAction>, pattern: &str)
 pub fn aim_of(plan: &Plan, node: Node, fault: &FaultReport) -> Option<Aim> {
     let moment = match fault.after? {
         TriggerEvent::Log(pattern) => moment_at(plan, node, None, pattern.as_str()),
-        event => moment_at(plan, node, Some(event.at_action()?.0), fault.file.as_ref()?),
+        event => {
+            let kind = fault.file.as_ref()?.strip_prefix(FILE_KIND_PREFIX)?;
+            moment_at(plan, node, Some(event.at_action()?.0), kind)
+        }
     };
     Some(Aim {
         moment,
