@@ -9,6 +9,9 @@ use tribunal_nemesis::{FaultKind, FileAction, Node};
 
 use crate::terminal::units::Time;
 
+/// Random faults are seldom this long, and the last outage of a first exploration is longer.
+pub const LONG_OUTAGE_SECONDS: u16 = 10;
+
 /// A kind of call on a kind of file, or a kind of log line.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Moment {

@@ -10,15 +10,12 @@ use super::sightings::{LeadSightings, Sighting, aim_of};
 use crate::campaign::Plan;
 use crate::campaign::record::fault_times::{began, faults_during};
 use crate::report::moment_memory::{MomentMemory, MomentTarget, Tries};
-use crate::report::moments::{Moment, MomentLead};
+use crate::report::moments::{LONG_OUTAGE_SECONDS, Moment, MomentLead};
 use crate::report::run::RunReport;
 use crate::terminal::exit::Conclusion;
 
 /// With this many new kinds of line, a node is doing something new. Fewer are often a warning.
 const NEW_LINES_MIN: usize = 3;
-
-/// Random faults are seldom this long, and the last outage of a ladder's first run is longer.
-const LONG_OUTAGE_SECONDS: u16 = 10;
 
 /// Returns the leads that have shown new calls on files. A lead that the soak cannot repeat leaves its
 /// moments to others.
@@ -141,12 +138,15 @@ fn add_situations(
         };
         let moments = window.moments.into_iter();
         let (new, usual): (Vec<_>, Vec<_>) = moments.partition(|(it, _)| known.insert(it.clone()));
-        add_routine_calls(memory, &lead, &usual);
+        let has_new_calls = new.iter().any(|(it, _)| it.is_on_file());
+        if has_new_calls {
+            novel.push(lead.clone());
+        }
+        if lead.is_load_alone() || !has_new_calls {
+            add_routine_calls(memory, &lead, &usual);
+        }
         if new.is_empty() {
             continue;
-        }
-        if new.iter().any(|(it, _)| it.is_on_file()) {
-            novel.push(lead.clone());
         }
 
         // After an aimed fault, a usual call could not be told from the same call before that fault.
@@ -176,6 +176,10 @@ fn add_routine_calls(memory: &mut MomentMemory, lead: &MomentLead, seen: &[(Mome
     };
     let known = targets_where(memory, |other| RoutinePlace::of(other) == Some(place));
     let routine = targets_where(memory, MomentLead::is_load_alone);
+    // A catch-up that has calls already must stay as rare as those.
+    if place.is_catching_up && known.iter().any(Moment::is_on_file) {
+        return;
+    }
 
     for (moment, _) in seen {
         let is_routine = lead.is_load_alone() || routine.contains(moment);
@@ -338,6 +342,25 @@ mod tests {
 
         let targets = &memory.situation_mut(&long_return).targets;
         assert_eq!(*targets, [MomentTarget::new(write("segment"), true)]);
+    }
+
+    #[test]
+    fn routine_calls_do_not_dilute_a_catch_up_that_has_shown_a_new_one() {
+        let mut long_return = return_of("n1");
+        long_return.outage.as_mut().unwrap().seconds = 12;
+        let calls = [write("log"), write("received"), write("segment")];
+        let windows = vec![
+            window(lead_at("n1"), &[write("log"), write("segment")]),
+            window(long_return.clone(), &calls),
+            window(long_return, &calls),
+        ];
+        let mut memory = MomentMemory::default();
+        add_situations(&mut memory, windows, |_| true);
+
+        assert_eq!(
+            targets_of(&memory)[2..],
+            ["n1 received true", "n1 segment false"]
+        );
     }
 
     #[test]

@@ -12,7 +12,7 @@ use tribunal_nemesis::{FaultKind, FileAction, Node, parse_node};
 use super::pace::SteeringPace;
 use crate::campaign::Plan;
 use crate::report::moment_memory::{MomentMemory, MomentTarget, Situation};
-use crate::report::moments::{Aim, Moment, MomentLead, Outage};
+use crate::report::moments::{Aim, LONG_OUTAGE_SECONDS, Moment, MomentLead, Outage};
 
 /// The faults that are aimed, with their weights. Those that end a node leave the work half done.
 pub const AIMED_KINDS: [(FaultKind, f64); 5] = [
@@ -39,6 +39,12 @@ const MISS_WEIGHT: f64 = 0.4;
 
 /// The factor for a situation that has only shown new lines.
 const WITHOUT_NEW_CALLS_WEIGHT: f64 = 0.5;
+
+/// Blind runs do not reach the moments after a long outage at all.
+const LONG_OUTAGE_WEIGHT: f64 = 3.0;
+
+/// The usual workload sees most, so a moment that came under another one has to be rarer.
+const OTHER_WORKLOAD_WEIGHT: f64 = 0.4;
 
 /// Chance decides among pairs of similar weight, so that shards try different ones.
 const JITTER: std::ops::Range<f64> = 0.75..1.25;
@@ -71,7 +77,9 @@ pub fn rank(
     let rankers = AIMED_KINDS.map(|(fault, weight)| PairRanker {
         memory,
         fault,
-        fault_weight: weight * freshness(tries_of(memory, fault), aims_max),
+        fault_weight: weight,
+        fault_freshness: freshness(tries_of(memory, fault), aims_max),
+        usual_workload: usual.load.workload.name,
         pace,
         can_intercept,
     });
@@ -118,6 +126,8 @@ struct PairRanker<'a> {
     memory: &'a MomentMemory,
     fault: FaultKind,
     fault_weight: f64,
+    fault_freshness: f64,
+    usual_workload: &'a str,
     pace: SteeringPace,
     can_intercept: bool,
 }
@@ -141,8 +151,7 @@ impl PairRanker<'_> {
         let aims_max = self.pace.aims_max(outage.unwrap_or_default());
         pairs.truncate(aims_max);
 
-        let tries = situation.targets.iter().flat_map(|it| it.tried.values());
-        let of_situation = freshness(tries.sum(), aims_max);
+        let of_situation = self.weight_of_lead(&situation.lead) * self.turn(situation, aims_max);
         let of_pairs: f64 = pairs.iter().map(|pair| pair.weight).sum();
 
         let aims = pairs.into_iter().map(|WeighedPair { target, .. }| {
@@ -159,6 +168,27 @@ impl PairRanker<'_> {
             score: self.fault_weight * of_situation * of_pairs * rng.random_range(JITTER),
         };
         (!attack.aims.is_empty()).then_some(attack)
+    }
+
+    fn weight_of_lead(&self, lead: &MomentLead) -> f64 {
+        let mut weight = 1.0;
+        if lead.is_return_after(LONG_OUTAGE_SECONDS) {
+            weight *= LONG_OUTAGE_WEIGHT;
+        }
+        if lead.load.workload != self.usual_workload {
+            weight *= OTHER_WORKLOAD_WEIGHT;
+        }
+        weight
+    }
+
+    /// How much it is the turn of a situation with this fault, from 0 to 1. The first attack on a
+    /// situation has the best kind of fault, however often that was used elsewhere.
+    fn turn(&self, situation: &Situation, aims_max: usize) -> f64 {
+        let tries = situation.targets.iter().flat_map(|it| it.tried.values());
+        match tries.sum() {
+            0 => 1.0,
+            tries => freshness(tries, aims_max) * self.fault_freshness,
+        }
     }
 
     fn is_aimable(&self, target: &MomentTarget) -> bool {
@@ -287,11 +317,9 @@ mod tests {
     }
 
     #[test]
-    fn a_kind_of_fault_that_has_had_many_tries_gives_way_to_another() {
+    fn a_kind_of_fault_that_has_had_many_tries_gives_way_after_the_first_attack() {
         let mut memory = MomentMemory::default();
         add(&mut memory, &lead_at("n1"), &line("is up"), 2);
-        assert_eq!(best(&memory), ["n1 kill"]);
-
         for number in 0..200 {
             add_try(
                 &mut memory,
@@ -300,6 +328,36 @@ mod tests {
                 1.0,
             );
         }
+        assert_eq!(best(&memory), ["n1 kill"]);
+
+        add(&mut memory, &lead_at("n1"), &line("is ready"), 2);
+        let tried = &mut memory.situations[0].targets[1].tried;
+        tried.insert(FaultKind::Kill, 1);
         assert_eq!(best(&memory), ["n1 pause"]);
+    }
+
+    #[test]
+    fn a_long_outage_and_the_usual_workload_come_first() {
+        let mut memory = MomentMemory::default();
+        let mut usual = lead_at("n2");
+        usual.load.workload = "register".to_owned();
+        add(&mut memory, &lead_at("n1"), &line("is up"), 2);
+        add(&mut memory, &usual, &line("is ready"), 2);
+        assert_eq!(best(&memory), ["n2 kill"]);
+
+        let outage = Outage {
+            node: "n3".to_owned(),
+            fault: FaultKind::Kill,
+            seconds: 12,
+            has_leader_changes: false,
+            is_under_way: false,
+        };
+        let long_return = MomentLead {
+            node: "n3".to_owned(),
+            outage: Some(outage),
+            ..usual
+        };
+        add(&mut memory, &long_return, &line("is back"), 2);
+        assert_eq!(best(&memory), ["n3 kill"]);
     }
 }
