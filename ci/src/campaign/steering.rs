@@ -75,6 +75,9 @@ const ROUND: [Turn; 10] = [
     Turn::Aim,
 ];
 
+/// If the best attack only repeats pairs, it gets one of this many turns, and blind runs get the others.
+const REPETITION_PERIOD: usize = 3;
+
 /// A single start may fail for any reason.
 const FAILED_STARTS_MAX: u32 = 3;
 
@@ -102,6 +105,8 @@ pub struct Steering {
     runs: usize,
     blind_runs: usize,
     explorations: usize,
+    /// The turns to aim in which the best attack had no untried pair.
+    stale_turns: usize,
     /// The series of outages that is not over.
     ladder: Option<Ladder>,
     interception: Interception,
@@ -182,6 +187,7 @@ impl Steering {
             runs: 0,
             blind_runs: 0,
             explorations: 0,
+            stale_turns: 0,
             ladder: None,
             overhead: RunOverhead::default(),
         })
@@ -259,11 +265,20 @@ impl Steering {
         let can_intercept = self.interception != Interception::Impossible;
         let ranked = ranking::rank(self.memory.as_ref()?, usual, pace, can_intercept, &mut rng);
 
-        ranked.into_iter().find_map(|attack| {
+        let (run, has_untried_pair) = ranked.into_iter().find_map(|attack| {
             let schedule = schedules::attack(usual, &attack, pace, &mut rng)?;
             let intent = Intent::Aim(attack.lead.clone());
-            self.steer(seed, &attack.lead, schedule, intent)
-        })
+            let run = self.steer(seed, &attack.lead, schedule, intent)?;
+            Some((run, attack.has_untried_pair()))
+        })?;
+
+        if !has_untried_pair {
+            self.stale_turns += 1;
+            if !self.stale_turns.is_multiple_of(REPETITION_PERIOD) {
+                return None;
+            }
+        }
+        Some(run)
     }
 
     /// `None` if the run is not possible, as after a change to the manifest.
@@ -427,6 +442,20 @@ mod tests {
             schedule.contains(r#""after":{"log":"became leader"}"#),
             "{schedule}"
         );
+    }
+
+    #[test]
+    fn blind_runs_take_most_turns_when_every_pair_was_tried() {
+        use crate::report::moment_memory::tests::{add, lead_at, line};
+
+        let out = tempfile::tempdir().unwrap();
+        let mut steering = steering_of_raft(out.path());
+        let memory = steering.memory.as_mut().unwrap();
+        add(memory, &lead_at("n2"), &line("became leader"), 2);
+        memory.situations[0].targets[0].tried = AIMED_KINDS.map(|(kind, _)| (kind, 1)).into();
+
+        let are_aimed = [1, 2, 3, 4].map(|seed| steering.aim(seed).is_some());
+        assert_eq!(are_aimed, [false, false, true, false]);
     }
 
     #[test]

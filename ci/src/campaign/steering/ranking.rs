@@ -59,6 +59,12 @@ pub struct Attack {
     score: f64,
 }
 
+impl Attack {
+    pub fn has_untried_pair(&self) -> bool {
+        self.aims.iter().any(|(_, tries)| *tries == 0)
+    }
+}
+
 pub fn is_aimed_kind(kind: FaultKind) -> bool {
     AIMED_KINDS.iter().any(|(aimed, _)| *aimed == kind)
 }
