@@ -75,7 +75,7 @@ fn client_of(driver: &Arc<Driver>, address: &str) -> DriverClient {
 
 fn invocation(f: &str, value: Value) -> Invocation {
     Invocation {
-        f: f.to_owned().into(),
+        f: f.to_owned(),
         key: Value::Int(i64::MAX),
         value,
     }
