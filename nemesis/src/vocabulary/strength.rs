@@ -3,6 +3,8 @@
 use std::fmt;
 use std::str::FromStr;
 
+use tribunal_adapter::span::parse_span;
+
 /// The strength of a fault on packets, of a slow disk, or the share of a starved node: `80ms`,
 /// `20%`, `100kB/s`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -53,10 +55,27 @@ impl FromStr for Strength {
         let read = units.into_iter().find_map(|(unit, strength)| {
             Some(strength.with(text.strip_suffix(unit)?.trim().parse().ok()?))
         });
-        read.ok_or_else(|| {
+        let as_time = || {
+            Some(Strength::Late(
+                parse_span(text)?.as_millis().try_into().ok()?,
+            ))
+        };
+        read.or_else(as_time).ok_or_else(|| {
             format!("expected a strength such as 80ms, 20% or 100kB/s, found `{text}`")
         })
     }
 }
 
 as_typed!(Strength);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_delay_is_a_time_in_any_unit() {
+        assert_eq!("80ms".parse(), Ok(Strength::Late(80)));
+        assert_eq!("1.5s".parse(), Ok(Strength::Late(1500)));
+        assert!("2".parse::<Strength>().is_err());
+    }
+}
