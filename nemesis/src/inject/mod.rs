@@ -22,7 +22,7 @@ use tribunal_histories::Value;
 use crate::cluster::{Cluster, Processes};
 use crate::disk::{CallFilter, FaultyDisk};
 pub(crate) use crate::mechanisms::join::{first, join_all};
-use crate::nemesis::{Absence, NemesisCore};
+use crate::nemesis::{Absence, NemesisCore, held};
 use crate::report::{FaultReport, Outcome};
 use crate::schedule::{FaultPlan, Targets, TriggerEvent};
 use crate::vocabulary::{DiskCall, Edge, Node, Shape, node_name, parse_node};
@@ -157,6 +157,7 @@ impl<'a> Injection<'a> {
         self.report.targets = targets;
         self.report.times.began_ns = self.core.now_ns();
         self.heal_at = self.timing.heal_at();
+        held::note_begin();
         self.core.announce(&self.report, Edge::Begin);
     }
 

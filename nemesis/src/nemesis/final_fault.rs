@@ -22,7 +22,7 @@ impl Nemesis {
             }
             let (fault, now) = (last.scheduled(), Instant::now());
             let (usual, if_only) = (now + fault.lasts, now + fault.lasts);
-            self.spawn_fault(id, fault, now, LatestStart { usual, if_only });
+            tokio::spawn(self.fault_task(id, fault, now, LatestStart { usual, if_only }));
             while !self.core.running.is_closed() {
                 let report = self.core.lock().reports.get(&id).cloned();
                 if report.is_some_and(|report| report.effective) {

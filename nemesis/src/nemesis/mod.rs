@@ -6,6 +6,7 @@
 //! |---|---|
 //! | `final_fault` | the fault that stays when all others are healed |
 //! | `gate` | suspends all faults for a while |
+//! | `held` | faults that last until their caller releases them |
 //! | `moment` | waits for a call on files, or a line of a log |
 //! | `roles` | finds the node with a role |
 //! | `takeover` | lets a fault at its moment take a node that is still starting |
@@ -37,12 +38,14 @@ use crate::vocabulary::{Edge, FaultKind, Node, Role, node_name};
 
 mod final_fault;
 mod gate;
+pub(crate) mod held;
 mod moment;
 mod roles;
 mod takeover;
 mod trigger;
 
 pub use self::gate::FaultGate;
+pub use self::held::HeldFault;
 pub(crate) use self::moment::Absence;
 
 #[derive(Clone, Copy)]
@@ -224,7 +227,7 @@ impl Nemesis {
                     usual: begin + plan.last_call(fault, window),
                     if_only: begin + window.end.saturating_sub(fault.lasts / 2),
                 };
-                self.spawn_fault(id as u64, fault.clone(), begin, latest);
+                tokio::spawn(self.fault_task(id as u64, fault.clone(), begin, latest));
             }
             self.core.running.closed().await;
         })
@@ -249,13 +252,19 @@ impl Nemesis {
             if_only: now + fault.lasts,
         };
         fault.at = Duration::ZERO;
-        self.spawn_fault(id, fault, now, latest);
+        tokio::spawn(self.fault_task(id, fault, now, latest));
         self.await_idle()
     }
 
-    fn spawn_fault(&self, id: u64, fault: ScheduledFault, begin: Instant, latest: LatestStart) {
+    fn fault_task(
+        &self,
+        id: u64,
+        fault: ScheduledFault,
+        begin: Instant,
+        latest: LatestStart,
+    ) -> BoxFuture<'static, ()> {
         let (core, running) = (Arc::clone(&self.core), self.core.running.subscribe());
-        let task: BoxFuture<'static, ()> = Box::pin(async move {
+        Box::pin(async move {
             let is_due = core.until_or_stop(begin + fault.at).await;
             let pass = core.gate.enter();
 
@@ -276,8 +285,7 @@ impl Nemesis {
             join_all(it.reads).await;
             core.lock().requested.remove(&id);
             drop(running);
-        });
-        tokio::spawn(task);
+        })
     }
 
     /// Heals every fault now and skips all later ones. Verifies that every link is open, no node is
@@ -547,14 +555,15 @@ impl NemesisCore {
     }
 
     pub(crate) fn is_stopping(&self) -> bool {
-        *self.stop.borrow() || self.gate.is_closed()
+        *self.stop.borrow() || self.gate.is_closed() || held::is_released()
     }
 
-    /// Waits until `due`. Returns false if everything is to be healed first.
+    /// Waits until `due`. Returns false if the fault is to be healed first.
     pub(crate) async fn until(&self, due: Instant) -> bool {
         tokio::select! {
             biased;
             () = self.gate.await_closed() => false,
+            () = held::await_release() => false,
             is_due = self.until_or_stop(due) => is_due,
         }
     }

@@ -34,6 +34,17 @@ pub(crate) struct FaultPlan {
     pub file: Option<Pattern>,
 }
 
+impl ScheduledFault {
+    /// This fault with its defaults filled in.
+    ///
+    /// # Errors
+    ///
+    /// What was expected instead, if the fault is impossible in a cluster of `nodes` nodes.
+    pub fn checked(self, nodes: usize) -> Result<ScheduledFault, String> {
+        validate(self, nodes).map(|checked| checked.written)
+    }
+}
+
 /// Refuses a fault that is impossible with `nodes` nodes, and fills in defaults.
 pub(crate) fn validate(mut written: ScheduledFault, nodes: usize) -> Result<CheckedFault, String> {
     let kind = written.fault;

@@ -42,6 +42,52 @@ impl Schedule {
     }
 }
 
+impl ScheduledFault {
+    /// Whether this fault must wait for the heal of one that is in place, in a cluster of `nodes` nodes:
+    /// they need the same node, or the heal of one would also end the other.
+    pub fn conflicts_with(&self, in_place: &ScheduledFault, nodes: Node) -> bool {
+        let (own, taken) = (named_nodes(self, nodes), named_nodes(in_place, nodes));
+        let needs_same_node = self.fault.claims_nodes()
+            && in_place.fault.claims_nodes()
+            && own.iter().any(|node| taken.contains(node))
+            && !can_share_nodes(in_place.fault, self.fault);
+
+        let (own, taken) = (treated_links(self, nodes), treated_links(in_place, nodes));
+        let treats_same_link = treatment(self.fault) == treatment(in_place.fault)
+            && own.iter().any(|link| taken.contains(link));
+        needs_same_node || treats_same_link
+    }
+}
+
+/// A link has one setting for each kind of fault on packets, and late answers are delayed packets.
+fn treatment(kind: FaultKind) -> FaultKind {
+    match kind {
+        FaultKind::LateAnswers => FaultKind::Delay,
+        other => other,
+    }
+}
+
+/// The links between nodes whose packets a fault may change, each as its sender and its receiver.
+fn treated_links(fault: &ScheduledFault, nodes: Node) -> Vec<(Node, Node)> {
+    let pairs = (1..=nodes).flat_map(|from| (1..=nodes).map(move |to| (from, to)));
+    match &fault.targets {
+        // Each cut has a heal of its own.
+        Targets::Edge(edge) if fault.fault != FaultKind::ClientCut => {
+            let (callers, callees) = edge.ends().unwrap_or_default();
+            let is_answer =
+                |(from, to): &(Node, Node)| callees.contains(from) && callers.contains(to);
+            pairs.filter(is_answer).collect()
+        }
+        Targets::Nodes(hit) if fault.fault.is_on_packets() => {
+            let is_hit = |(from, to): &(Node, Node)| hit.contains(from) || hit.contains(to);
+            pairs.filter(is_hit).collect()
+        }
+        // Any node may have the role.
+        _ if fault.fault.is_on_packets() => pairs.collect(),
+        _ => Vec::new(),
+    }
+}
+
 fn named_nodes(fault: &ScheduledFault, nodes: Node) -> Vec<Node> {
     match &fault.targets {
         Targets::Nodes(named) => named.clone(),
@@ -85,6 +131,25 @@ mod tests {
         let text = format!(r#"{{"faults": [{{"for":"1s",{fault}}}, {pause}]}}"#);
         let schedule = Schedule::parse(Path::new("s.json"), &text, 5).unwrap();
         schedule.find_overlap(5).map(|overlap| overlap.to_string())
+    }
+
+    #[test]
+    fn a_fault_waits_for_one_that_has_its_node_or_its_setting_of_a_link() {
+        let fault = |kind, node| {
+            let targets = Targets::Nodes(vec![node]);
+            ScheduledFault::new(kind, Default::default(), Default::default(), targets)
+        };
+        for (in_place, later, node, expected) in [
+            (FaultKind::Pause, FaultKind::Kill, 1, true),
+            (FaultKind::Pause, FaultKind::Kill, 2, false),
+            (FaultKind::DiskError, FaultKind::PowerLoss, 1, false),
+            (FaultKind::Delay, FaultKind::Delay, 2, true),
+            (FaultKind::Delay, FaultKind::Loss, 1, false),
+            (FaultKind::Partition, FaultKind::Partition, 1, false),
+        ] {
+            let found = fault(later, node).conflicts_with(&fault(in_place, 1), 3);
+            assert_eq!(found, expected, "{later} of {node} under {in_place}");
+        }
     }
 
     #[test]

@@ -4,11 +4,14 @@
 //!   watch the syncs ──> the n-th begins ── kill ── take what was not synced ── restart
 //!                  '──> half of the time is over ──^
 //! ```
+//!
+//! A held fault waits for no sync. Its disks have followed every write, so the power fails at once.
 
 use super::*;
 use crate::disk::{DiskRule, FaultyDisk, LostData};
 use crate::faults::PowerLossOptions;
-use crate::inject::call_filter;
+use crate::inject::{NodeDisks, call_filter};
+use crate::nemesis::held;
 use crate::process::ProcessState;
 use crate::rng::{FaultRng, stream};
 use crate::schedule::TriggerEvent;
@@ -30,6 +33,10 @@ pub(super) async fn inject(
         return Err(format!("the syncs of {name} are not known: {why}"));
     }
     let (nodes, disks) = it.claim_disks(nodes)?;
+    if held::is_held() {
+        return Ok(inject_at_once(it, &nodes, disks).await);
+    }
+
     let began = SystemTime::now();
     it.begin_maintenance(&nodes).await;
 
@@ -53,33 +60,63 @@ pub(super) async fn inject(
         _ = it.core.until(by) => None,
     };
 
-    // A disk error may have ended some of them.
-    let is_alive =
-        |node: &Node| !matches!(it.processes().state(*node), ProcessState::Exited { .. });
-    let alive = Vec::from_iter(nodes.iter().copied().filter(is_alive));
-    for (_, disk) in &disks {
-        disk.find_plain_writers();
-    }
-    it.kill(&alive).await;
-
+    cut_power(it, &nodes, &disks).await;
     it.say(match at_sync.map(node_name) {
         Some(name) if call == DiskCall::Write => format!("{name} was about to write"),
         Some(name) => format!("{name} was about to begin {call} {ordinal}"),
         None => format!("no target reached {call} {ordinal}"),
     });
 
-    let (mut files, mut has_untested_file) = (0, false);
-    for (node, disk) in disks {
-        let written = disk.written_through_since(began);
-        files += report_written_through(it, node, &written.always);
-        has_untested_file |= report_untested(it, node, &written.partly);
-        files += drop_unsynced(it, node, disk).await;
-    }
-    if files == 0 && !has_untested_file {
+    let tested = empty_caches(it, disks, began).await;
+    if tested.count == 0 && !tested.has_untested_file {
         it.because("nothing had been written since the last sync");
     }
-    it.took_effect(files > 0);
+    it.took_effect(tested.count > 0);
     Ok(it.restart_later(&nodes).await)
+}
+
+/// Returns whether the nodes are ready again in the end.
+async fn inject_at_once(it: &mut Injection<'_>, nodes: &[Node], disks: NodeDisks) -> bool {
+    cut_power(it, nodes, &disks).await;
+    let tested = empty_caches(it, disks, SystemTime::UNIX_EPOCH).await;
+
+    // A node that has synced all its data has still met the power loss.
+    let has_nothing_to_lose = tested.count == 0 && it.report.reason.is_none();
+    if has_nothing_to_lose {
+        it.say("all data had been synced");
+    }
+    it.took_effect(tested.count > 0 || has_nothing_to_lose);
+    it.restart_later(nodes).await
+}
+
+async fn cut_power(it: &mut Injection<'_>, nodes: &[Node], disks: &NodeDisks) {
+    // A disk error may have ended some of them.
+    let is_alive =
+        |node: &Node| !matches!(it.processes().state(*node), ProcessState::Exited { .. });
+    let alive = Vec::from_iter(nodes.iter().copied().filter(is_alive));
+    for (_, disk) in disks {
+        disk.find_plain_writers();
+    }
+    it.kill(&alive).await;
+}
+
+/// The files that have met a power loss.
+#[derive(Default)]
+struct TestedFiles {
+    count: usize,
+    has_untested_file: bool,
+}
+
+/// Takes back what dead nodes had not synced, and reports the files that they wrote `since` then.
+async fn empty_caches(it: &mut Injection<'_>, disks: NodeDisks, since: SystemTime) -> TestedFiles {
+    let mut tested = TestedFiles::default();
+    for (node, disk) in disks {
+        let written = disk.written_through_since(since);
+        tested.count += report_written_through(it, node, &written.always);
+        tested.has_untested_file |= report_untested(it, node, &written.partly);
+        tested.count += drop_unsynced(it, node, disk).await;
+    }
+    tested
 }
 
 /// Reports the files that a node wrote with `O_SYNC` during the fault, and returns their number.

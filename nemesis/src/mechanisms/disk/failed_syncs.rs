@@ -22,7 +22,8 @@ use super::mappings::read_maps;
 use super::pages::{EMPTY, PAGE};
 use super::synced::{DeviceInode, FileId, LostData, list_files};
 
-/// What the disk holds for some pages of a file, by page number.
+/// What the disk holds for some pages of a file, by page number. Zeros beyond the end of the file are
+/// left out, so a log that only grows needs little memory.
 type DiskPages = BTreeMap<u64, Vec<u8>>;
 
 #[derive(Debug, Default)]
@@ -37,7 +38,8 @@ struct CachedFile {
     dropped: DiskPages,
     /// Its length on the disk, if it was written since its last successful sync.
     synced_length: Option<u64>,
-    has_failed: bool,
+    /// Whether a power loss takes its unsynced pages back.
+    is_at_risk: bool,
 }
 
 impl FailedSyncs {
@@ -95,7 +97,14 @@ impl FailedSyncs {
             self.0.remove(&id);
         } else if let Some(file) = self.0.get_mut(&id) {
             file.dropped.append(&mut file.dirty);
-            file.has_failed = true;
+            file.is_at_risk = true;
+        }
+    }
+
+    /// Lets the power loss take unsynced pages also from files whose syncs have never failed.
+    pub fn lose_all_unsynced(&mut self) {
+        for file in self.0.values_mut() {
+            file.is_at_risk = true;
         }
     }
 
@@ -108,7 +117,7 @@ impl FailedSyncs {
         let mut lost = Vec::new();
         for (path, about) in list_files(folder) {
             let id = FileId::of(&about);
-            let Some(file) = self.0.get(&id).filter(|file| file.has_failed) else {
+            let Some(file) = self.0.get(&id).filter(|file| file.is_at_risk) else {
                 continue;
             };
 
@@ -145,9 +154,9 @@ impl CachedFile {
             if let Some(on_disk) = self.dropped.remove(&number) {
                 self.dirty.insert(number, on_disk);
             } else if let Entry::Vacant(page) = self.dirty.entry(number) {
-                let mut on_disk = EMPTY.to_vec();
-                content.read_at(&mut on_disk, number * PAGE).ok()?;
-                page.insert(on_disk);
+                let mut on_disk = EMPTY;
+                let read = content.read_at(&mut on_disk, number * PAGE).ok()?;
+                page.insert(on_disk[..read].to_vec());
             }
         }
         Some(())
@@ -162,14 +171,17 @@ impl CachedFile {
         let mut lost = length - kept;
         for (number, on_disk) in self.dropped.iter().chain(&self.dirty) {
             let size = kept.saturating_sub(number * PAGE).min(PAGE) as usize;
+            let mut on_disk = on_disk.clone();
+            on_disk.resize(size, 0);
+
             let mut cached = vec![0; size];
             file.read_exact_at(&mut cached, number * PAGE)?;
             lost += cached
                 .iter()
-                .zip(on_disk)
+                .zip(&on_disk)
                 .filter(|(new, old)| new != old)
                 .count() as u64;
-            file.write_all_at(&on_disk[..size], number * PAGE)?;
+            file.write_all_at(&on_disk, number * PAGE)?;
         }
         Ok(lost)
     }
@@ -212,6 +224,7 @@ mod tests {
             match step.as_bytes() {
                 b"fail" => failed.fail_sync(open),
                 b"sync" => failed.before_sync(Some(open)),
+                b"sudden" => failed.lose_all_unsynced(),
                 [letter, page] => {
                     let at = u64::from(page - b'0') * PAGE;
                     let write = WriteCall {
@@ -248,6 +261,12 @@ mod tests {
         assert_eq!(pages_after("a0 sync b0 fail"), "ax");
         assert_eq!(pages_after("a0 fail b0 fail sync"), "xx");
         assert_eq!(pages_after("a0 b2"), "axb");
+    }
+
+    #[test]
+    fn a_sudden_power_loss_takes_back_every_write_since_the_last_sync() {
+        assert_eq!(pages_after("a0 b2 sudden"), "xx");
+        assert_eq!(pages_after("a0 b2 sync c0 d3 sudden"), "axb");
     }
 
     #[test]

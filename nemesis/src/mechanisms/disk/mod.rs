@@ -146,6 +146,8 @@ struct DiskState {
     /// The number of calls that have failed with it.
     failed: u64,
     failed_syncs: FailedSyncs,
+    /// Whether `failed_syncs` follows every write, so that the power can fail at any time.
+    is_following_writes: bool,
     write_through: WriteThroughFiles,
     /// The synced content of its files, if a power loss needs it.
     synced: SyncedData,
@@ -288,6 +290,13 @@ impl FaultyDisk {
         self.changed.notify_all();
     }
 
+    /// Keeps what every write replaces, until the next sync of its file. The present content of the
+    /// files counts as safe. A power loss then needs no rule, and takes back all unsynced writes. The
+    /// disk must intercept writes.
+    pub fn follow_writes(&self) {
+        self.lock().is_following_writes = true;
+    }
+
     /// Lets all calls work normally again.
     pub fn heal(&self) {
         self.set(DiskRule::Done, CallFilter::default());
@@ -376,7 +385,12 @@ impl FaultyDisk {
         let mut state = self.lock();
         let mut synced = std::mem::take(&mut state.synced);
         let torn = state.torn.take();
-        let failed_syncs = std::mem::take(&mut state.failed_syncs);
+        let mut failed_syncs = std::mem::take(&mut state.failed_syncs);
+        if state.is_following_writes {
+            // Only the writes that were seen are taken back.
+            synced = SyncedData::lengths(&self.data);
+            failed_syncs.lose_all_unsynced();
+        }
         synced.write_through = state.write_through.all().clone();
         drop(state);
         self.heal();
@@ -562,13 +576,13 @@ impl DiskState {
         }
     }
 
-    /// Whether the next sync of this file may fail.
+    /// Whether the next sync of this file may fail, or the power before it.
     fn may_fail_sync(&self, open: OpenFile, data: &Path) -> bool {
         let sync = FileCall::Sync(Some(open));
         // A fault that waits for a sync may be the error of that sync.
         let awaited = self.awaited.values().filter_map(|it| it.calls.on_data());
         let mut failing = self.error.iter().map(|error| &error.calls).chain(awaited);
-        failing.any(|calls| calls.matches(sync, data))
+        (self.is_following_writes || failing.any(|calls| calls.matches(sync, data)))
             && open.path().is_some_and(|path| path.starts_with(data))
     }
 

@@ -1,0 +1,163 @@
+//! Faults that stay in place until their caller releases them, however long that takes.
+//!
+//! Such a fault is carried out like any other, with a time that never ends. Every wait of its task
+//! also watches the release, so no kind of fault needs to know about it.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use tokio::sync::watch;
+
+use super::{LatestStart, Nemesis};
+use crate::inject::within;
+use crate::schedule::ScheduledFault;
+use crate::vocabulary::FaultKind;
+
+/// Longer than any run, and short enough for every timer.
+const ENDLESS: Duration = Duration::from_secs(365 * 24 * 60 * 60);
+
+/// How long the fault waits for a node with its role. An election takes less.
+const TARGET_TIMEOUT: Duration = Duration::from_secs(10);
+
+tokio::task_local! {
+    /// The fault that this task carries out.
+    static CURRENT: HeldFault;
+}
+
+/// A fault that was begun by [`Nemesis::hold`]. Clones share the same fault.
+#[derive(Clone, Debug)]
+pub struct HeldFault(Arc<HoldState>);
+
+#[derive(Debug)]
+struct HoldState {
+    stage: watch::Sender<Stage>,
+    is_released: watch::Sender<bool>,
+    install_limit: Duration,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Stage {
+    AwaitingTargets,
+    Installing,
+    InPlace,
+    Over,
+}
+
+/// Ends the waits for a fault when it is dropped, even in a panic.
+struct OverGuard(HeldFault);
+
+impl Nemesis {
+    /// Begins a fault now, and heals it when it is released, whatever its `at` and `lasts` say. `id`
+    /// must not be that of an earlier fault.
+    pub fn hold(&self, mut fault: ScheduledFault, id: u64) -> HeldFault {
+        let is_node_by_node = fault.targets.is_rolling() || fault.fault == FaultKind::Upgrade;
+        let steps = if is_node_by_node {
+            self.core.cluster.nodes().len() as u32
+        } else {
+            1
+        };
+        let held = HeldFault(Arc::new(HoldState {
+            stage: watch::Sender::new(Stage::AwaitingTargets),
+            is_released: watch::Sender::new(false),
+            install_limit: self.core.limits.all * steps,
+        }));
+
+        let now = Instant::now();
+        let latest = LatestStart {
+            usual: now + TARGET_TIMEOUT,
+            if_only: now + TARGET_TIMEOUT,
+        };
+        fault.at = Duration::ZERO;
+        fault.lasts = ENDLESS;
+        let task = self.fault_task(id, fault, now, latest);
+
+        let guard = OverGuard(held.clone());
+        tokio::spawn(CURRENT.scope(held.clone(), async move {
+            task.await;
+            drop(guard);
+        }));
+        held
+    }
+}
+
+impl HeldFault {
+    /// Waits until the fault is in place, or over: it was skipped, or it ends by itself, as a transfer
+    /// of leadership does. One that takes too long to install is released.
+    pub async fn await_in_place(&self) {
+        let in_place = self.await_stage(Stage::InPlace);
+        if within(self.0.install_limit, in_place).await.is_none() {
+            self.release();
+            self.await_end().await;
+        }
+    }
+
+    /// Lets the heal begin.
+    pub fn release(&self) {
+        self.0.is_released.send_replace(true);
+    }
+
+    /// Waits until the fault is over, and its report is complete.
+    pub async fn await_end(&self) {
+        self.await_stage(Stage::Over).await;
+    }
+
+    /// Whether [`HeldFault::await_end`] would return at once.
+    pub fn is_over(&self) -> bool {
+        *self.0.stage.borrow() == Stage::Over
+    }
+
+    async fn await_stage(&self, wanted: Stage) {
+        let mut stage = self.0.stage.subscribe();
+        // The sender lives as long as `self`.
+        let _ = stage.wait_for(|stage| *stage >= wanted).await;
+    }
+
+    fn advance(&self, from: Stage, to: Stage) {
+        self.0.stage.send_if_modified(|stage| {
+            let is_next = *stage == from;
+            if is_next {
+                *stage = to;
+            }
+            is_next
+        });
+    }
+}
+
+impl Drop for OverGuard {
+    fn drop(&mut self) {
+        self.0.0.stage.send_replace(Stage::Over);
+    }
+}
+
+fn current() -> Option<HeldFault> {
+    CURRENT.try_with(HeldFault::clone).ok()
+}
+
+/// Whether this task carries out a held fault.
+pub(crate) fn is_held() -> bool {
+    current().is_some()
+}
+
+pub(super) fn is_released() -> bool {
+    current().is_some_and(|held| *held.0.is_released.borrow())
+}
+
+/// The fault of this task has its targets, and is about to be installed.
+pub(crate) fn note_begin() {
+    if let Some(held) = current() {
+        held.advance(Stage::AwaitingTargets, Stage::Installing);
+    }
+}
+
+/// Waits for the release of this task's fault, or forever if it is not held. A fault that has begun
+/// waits only for its effect or its heal, so it is in place by now.
+pub(super) async fn await_release() {
+    let Some(held) = current() else {
+        return std::future::pending().await;
+    };
+    held.advance(Stage::Installing, Stage::InPlace);
+
+    let mut is_released = held.0.is_released.subscribe();
+    // The sender lives as long as `held`.
+    let _ = is_released.wait_for(|is_released| *is_released).await;
+}
