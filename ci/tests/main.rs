@@ -36,6 +36,7 @@ mod support;
 mod terminal;
 mod thin_runs;
 mod time_limits;
+mod up;
 mod usage;
 mod user_histories;
 mod variety;

@@ -7,7 +7,7 @@ use tempfile::TempDir;
 
 use crate::support::{self, Done};
 
-const MANIFEST: &str = r#"
+pub const MANIFEST: &str = r#"
 version = 1
 name = "counters"
 operations = ["increment", "read"]

@@ -5,7 +5,7 @@
 //! |---|---|
 //! | [`start`], [`stack_start`], [`running`], [`readiness`] | a cluster from its start to its stop |
 //! | [`purpose`], [`net_choice`], [`net`], [`fd_limit`] | what it needs of this machine |
-//! | [`containers`] | the disks and the published ports of containers |
+//! | [`containers`], [`port_forward`] | the disks of containers, and ports that lead to nodes |
 //! | [`live`], [`lifetimes`], [`restarts`], [`restart_policy`] | its nodes, as the nemesis and the conductor control them |
 //! | [`commands`], [`maintenance`] | the commands of nodes and of an operator |
 //! | [`run_state`], [`workers`], [`probes`] | its clients: recorded operations, and others |
@@ -28,6 +28,7 @@ mod net;
 pub mod net_choice;
 pub mod outputs;
 mod padded_client;
+pub mod port_forward;
 pub mod probes;
 pub mod purpose;
 mod quiet_period;

@@ -12,6 +12,7 @@
 //! | module | holds |
 //! |---|---|
 //! | [`pressure`], [`edges`], [`load`], [`overtime`], [`minority_loss`] | the phases until everything is healed |
+//! | [`on_demand`] | in their place, for `tribunal up`: faults that the user asks for |
 //! | [`after_heal`], [`convergence`], [`final_reads`], [`settling`], [`digests`], [`printed_states`] | the phases after that |
 //! | [`own_tests`], [`suite_pace`] | the user's tests, in all phases |
 //! | [`leaders`], [`in_doubt`], [`flood`], [`machine`] | what is watched meanwhile |
@@ -27,6 +28,7 @@ mod leaders;
 mod load;
 pub mod machine;
 mod minority_loss;
+pub mod on_demand;
 mod overtime;
 pub mod own_tests;
 mod pressure;

@@ -69,4 +69,6 @@ pub mod traces;
 #[cfg(unix)]
 mod unmet_faults;
 #[cfg(unix)]
+mod user_orders;
+#[cfg(unix)]
 pub mod verdict;

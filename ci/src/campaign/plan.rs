@@ -7,6 +7,7 @@
 //! | [`variety`] | sizes, pressure and maintenance: their defaults, and where they cannot be |
 //! | [`contract`], [`roles`], [`support`] | what a system promises and can do; all else is refused |
 //! | [`schedule`], [`test_plan`] | the faults of a run, and the commands of the user's tests |
+//! | [`fault_order`] | one fault that the user asks for during a run |
 //! | [`edges`], [`places`] | among several services: who connects to whom, and where faults go |
 //! | [`swarm`] | the options that each run of a soak draws |
 //! | [`file`] | the campaign file in a run's folder |
@@ -15,6 +16,7 @@ pub mod checks;
 pub mod contract;
 pub mod edges;
 pub mod fault_flags;
+pub mod fault_order;
 pub mod faults;
 mod file;
 pub mod load;
@@ -131,13 +133,18 @@ impl Plan {
 
     /// Refuses what the system's adapter, or this machine, cannot do.
     pub fn check_support(&self, adapter: &dyn System, schedule: &Schedule) -> anyhow::Result<()> {
-        support::check_use(&self.system, &self.load)?;
+        support::check_use(self)?;
         let kinds = self.faults.requested_kinds(schedule);
         support::check_faults(&self.system.info, adapter, &kinds)?;
         support::check_load(adapter, &self.load)?;
         support::check_compaction(adapter, self.system.compact_after)?;
         support::check_crashes(adapter, &self.faults.draw, schedule)?;
         support::check_syscalls(adapter, schedule)
+    }
+
+    /// Whether the run itself uses the system, with a workload or with the user's tests.
+    pub fn has_clients(&self) -> bool {
+        self.load.has_tests || !self.load.workload.has_only_tests()
     }
 
     /// Finds the commands of the user's tests, if there are any.

@@ -11,6 +11,8 @@ use super::cluster::running::RunningCluster;
 use super::cluster::start::ClusterStart;
 use super::cluster::{self, fd_limit};
 use super::conduct::Conductor;
+use super::conduct::on_demand::Announce;
+use super::conduct::on_demand::socket::ControlSocket;
 use super::folder::RunFolder;
 use super::judge::history::Refutation;
 use super::judge::live::LiveChecker;
@@ -31,21 +33,36 @@ pub struct FinishedRun {
     pub running: Option<RunningCluster>,
 }
 
-/// Carries out a plan with these faults, or else with its own, in a new folder below `out`.
+/// Where the faults of a run come from.
+pub enum FaultSource<'a> {
+    /// The plan's seed, or its file.
+    Plan,
+    Schedule(Schedule),
+    /// The user, who is told when the system is up.
+    User(Announce<'a>),
+}
+
+/// Carries out a plan in a new folder below `out`.
 pub async fn run(
     plan: &Plan,
-    schedule: Option<Schedule>,
+    faults: FaultSource<'_>,
     out: &Path,
     leave_running: bool,
     mut interrupt: Interrupt,
     progress: RunProgress,
 ) -> anyhow::Result<FinishedRun> {
     // Plan. Whatever can be refused is refused before there is a folder.
-    let schedule = schedule.map_or_else(|| plan.load_schedule(), Ok)?;
+    let (schedule, announce) = match faults {
+        FaultSource::Plan => (plan.load_schedule()?, None),
+        FaultSource::Schedule(schedule) => (schedule, None),
+        FaultSource::User(announce) => (plan.load_schedule()?, Some(announce)),
+    };
     let adapter = cluster::open_adapter(plan)?;
     plan.check_support(&*adapter, &schedule)?;
     let tests = plan.find_tests()?;
     let folder = create_folder(out, plan, &schedule)?;
+    // A request that comes during the start waits for it.
+    let socket = announce.map(|_| ControlSocket::open(&folder)).transpose()?;
 
     let progress = Arc::new(progress);
     let (name, place) = (plan.system.name(), folder.shown().display());
@@ -72,7 +89,14 @@ pub async fn run(
             &folder,
             &live_checker,
         )?;
-        conductor.run_phases(&mut interrupt).await?;
+        match socket.zip(announce) {
+            Some((socket, announce)) => {
+                conductor
+                    .run_on_demand(socket, announce, &mut interrupt)
+                    .await?;
+            }
+            None => conductor.run_phases(&mut interrupt).await?,
+        }
         Ok(conductor)
     };
     let conductor = watch_resources(conducting, &folder).await;

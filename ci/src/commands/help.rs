@@ -13,12 +13,16 @@ Start with:
   tribunal check raft        every state of small clusters; takes a minute";
 
 /// The commands by what the user wants to do, in the order in which they are needed.
-const GROUPS: [(&str, &[&str]); 5] = [
+const GROUPS: [(&str, &[&str]); 6] = [
     (
         "Test your system",
         &[
             "adapter", "run", "replay", "shrink", "crashes", "report", "serve",
         ],
+    ),
+    (
+        "Inject faults yourself",
+        &["up", "fault", "heal", "port", "down"],
     ),
     (
         "Check a protocol",

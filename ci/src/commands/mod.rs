@@ -105,6 +105,16 @@ enum CliCommand {
     Shrink(campaigns::ShrinkArgs),
     /// Run seed after seed until the time is up, and group the failures
     Soak(Box<campaigns::SoakArgs>),
+    /// Keep a system running, for faults that you or your tests inject
+    Up(Box<campaigns::UpArgs>),
+    /// Inject a fault into a system that is up, or list its faults
+    Fault(Box<campaigns::FaultArgs>),
+    /// Heal faults of a system that is up, and show their evidence
+    Heal(campaigns::HealArgs),
+    /// Open a local port that leads to a node of a system that is up
+    Port(campaigns::PortArgs),
+    /// Stop a system that is up, and show the verdict
+    Down(campaigns::DownArgs),
     /// Write the page of a run again
     Report(report::ReportArgs),
     /// Show a folder of runs in the browser
@@ -225,7 +235,7 @@ impl Cli {
         let index = command_index(&words);
         maelstrom::translate(&mut words, index);
         respell_keep_all(&mut words, index);
-        let runs = |command: &OsString| command == "run" || command == "soak";
+        let runs = |command: &OsString| ["run", "soak", "up"].iter().any(|it| command == it);
         if words.get(index).is_some_and(runs) {
             crate::systems::declare_faults(words[index + 1..].iter().map(OsString::as_os_str));
         }
@@ -269,6 +279,11 @@ impl Cli {
             CliCommand::Run(args) => campaigns::run(*args, self.format, detail),
             CliCommand::Crashes(args) => campaigns::crashes(&args, self.format),
             CliCommand::Soak(args) => campaigns::soak(&args, self.format),
+            CliCommand::Up(args) => campaigns::up(&args, self.format, detail),
+            CliCommand::Fault(args) => campaigns::fault(*args, self.format),
+            CliCommand::Heal(args) => campaigns::heal(args, self.format),
+            CliCommand::Port(args) => campaigns::port(args, self.format),
+            CliCommand::Down(args) => campaigns::down(args, self.format),
             CliCommand::Verify(args) => verify::run(*args, self.format),
             CliCommand::Convert(args) => convert::run(args, self.format),
             CliCommand::Replay(args) => campaigns::replay(args, self.format, detail),

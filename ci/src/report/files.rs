@@ -14,6 +14,9 @@ pub const HISTORY: &str = "history.jsonl";
 
 pub const VERDICT: &str = "verdict.json";
 
+/// The folder with the socket of a system that is up.
+pub const CONTROL: &str = "control";
+
 /// The report of `crashes`, which writes no other verdict.
 pub const CRASHES: &str = "crashes.json";
 

@@ -193,7 +193,9 @@ pub fn next_steps(report: &RunReport) -> Vec<String> {
     let drawn = report.checks.iter().filter_map(|check| check.page.as_ref());
     let pages = report.page.iter().chain(drawn);
     let mut lines = Vec::from_iter(pages.map(|page| format!("page:    {}", page.display())));
-    lines.push(format!("again:   {}", report.replay));
+    if !report.replay.is_empty() {
+        lines.push(format!("again:   {}", report.replay));
+    }
     lines
 }
 

@@ -114,6 +114,18 @@ pub fn emit<T: Serialize>(
     }
 }
 
+/// Like [`emit`], for an object that comes before the result. An error can still take the result's place.
+#[cfg(unix)]
+pub fn emit_first<T: Serialize>(
+    format: OutputFormat,
+    object: &T,
+    text: impl FnOnce() -> String,
+) -> anyhow::Result<()> {
+    emit(format, object, text)?;
+    HAS_PRINTED.store(false, Ordering::Relaxed);
+    Ok(())
+}
+
 /// What a command lists.
 #[derive(Serialize)]
 pub struct ItemList<T> {

@@ -2,11 +2,10 @@
 //! ports.
 
 use std::io;
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4};
-use std::time::Duration;
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use anyhow::Context;
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 use tribunal_adapter::NodePlan;
 use tribunal_adapter::stack::{Duty, Stack};
@@ -14,11 +13,9 @@ use tribunal_containers::RunDisks;
 use tribunal_containers::layout::{RunLayout, RunNode};
 use tribunal_nemesis::node_name;
 
+use super::port_forward::forward_all;
 use crate::systems::SystemInfo;
 use crate::terminal::exit::usage;
-
-/// The pause after an error of a listener, such as a lack of descriptors.
-const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Lives as long as the nodes.
 pub struct RunContainers {
@@ -46,7 +43,7 @@ impl RunContainers {
         let mut ports = JoinSet::new();
         for (port, target) in &layout.published {
             let listener = listen(*port).with_context(|| format!("publish port {port}"))?;
-            ports.spawn(forward_all(listener, *target));
+            ports.spawn(forward_all(listener, (*target).into()));
         }
 
         Ok(Some(RunContainers {
@@ -79,30 +76,4 @@ fn listen(port: u16) -> io::Result<TcpListener> {
         .or_else(|_| std::net::TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)))?;
     listener.set_nonblocking(true)?;
     TcpListener::from_std(listener)
-}
-
-async fn forward_all(listener: TcpListener, target: SocketAddrV4) {
-    let mut connections = JoinSet::new();
-    loop {
-        match listener.accept().await {
-            Ok((client, _)) => drop(connections.spawn(forward(client, target))),
-            Err(_) => tokio::time::sleep(RETRY_INTERVAL).await,
-        }
-        while connections.try_join_next().is_some() {}
-    }
-}
-
-/// The way on leads through the switch, so it has the faults of clients.
-async fn forward(mut client: TcpStream, target: SocketAddrV4) {
-    let forwarding = async {
-        let mut server = TcpStream::connect(target).await?;
-        client.set_nodelay(true)?;
-        server.set_nodelay(true)?;
-        tokio::io::copy_bidirectional(&mut client, &mut server).await
-    };
-
-    // An orderly end could look like a complete answer.
-    if forwarding.await.is_err() {
-        let _ = client.set_zero_linger();
-    }
 }

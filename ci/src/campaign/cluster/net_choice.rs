@@ -34,6 +34,8 @@ struct SwitchNeeds {
     /// A requested fault that only a switch can produce.
     fault: Option<String>,
     has_host_names: bool,
+    /// Whether the user may ask for such a fault later.
+    may_get_any_fault: bool,
 }
 
 fn choose_net(plan: &Plan, leave_running: bool) -> anyhow::Result<NetKind> {
@@ -51,6 +53,7 @@ fn choose_net(plan: &Plan, leave_running: bool) -> anyhow::Result<NetKind> {
     let needs = SwitchNeeds {
         fault: find_switch_fault(system, &plan.load_schedule()?),
         has_host_names: plan.needs_host_names(),
+        may_get_any_fault: plan.faults.is_on_demand,
     };
     let may_route = needs.fault.is_none() && !needs.has_host_names && system.uses_router();
     match system.net {
@@ -64,7 +67,8 @@ fn choose_net(plan: &Plan, leave_running: bool) -> anyhow::Result<NetKind> {
     }
 }
 
-fn find_switch_fault(system: &SystemPlan, schedule: &Schedule) -> Option<String> {
+/// Names the first fault of a schedule that only a switch can produce.
+pub fn find_switch_fault(system: &SystemPlan, schedule: &Schedule) -> Option<String> {
     for fault in &schedule.faults {
         let kind = fault.fault;
         if system.uses_router() && !is_beyond_routers(kind) {
@@ -128,7 +132,7 @@ fn try_switch(
 
     // Nodes with ports of their own only know the ports that they received, which belong to
     // proxies. Other nodes may tell each other their real addresses, and some are known to.
-    let is_useful = system.info.shares_ports() && !leave_running;
+    let is_useful = (system.info.shares_ports() || needs.may_get_any_fault) && !leave_running;
     if !is_needed && !is_useful {
         return Ok(system.net);
     }

@@ -16,7 +16,7 @@ use tribunal_nemesis::process::{
     ExitEvent, NodeCommand, NodeHost, NodeSetup, RemoteNodes, Supervisor,
 };
 use tribunal_nemesis::schedule::Schedule;
-use tribunal_nemesis::{FileAction, Node};
+use tribunal_nemesis::{DiskCall, FaultKind, FaultScope, FileAction, Node};
 
 use super::lifetimes::Lifetimes;
 use super::live::LiveCluster;
@@ -233,6 +233,10 @@ impl ClusterStart<'_> {
 
     /// The disk of a node, if a fault needs its calls or a soak counts them.
     fn make_disk(&self, node: &NodePlan) -> Option<FaultyDisk> {
+        if self.may_be_asked_for(FaultScope::Disks) {
+            return Some(FaultyDisk::new(node.data.clone(), DiskCall::Write));
+        }
+
         let counted = self.plan.series.counted_calls(node.node);
         let calls = self.schedule.asks_of(node.node).max(counted)?;
         let disk = FaultyDisk::new(node.data.clone(), calls);
@@ -246,6 +250,11 @@ impl ClusterStart<'_> {
 
     /// The clock of the node in this folder, if any fault changes a clock.
     fn make_clock(&self, directory: &Path) -> anyhow::Result<Option<Arc<FakeClock>>> {
+        if self.may_be_asked_for(FaultScope::Clocks) {
+            // Few users ask for this fault, and its report says if a node has no clock.
+            return Ok(FakeClock::new(directory).ok().map(Arc::new));
+        }
+
         if self
             .schedule
             .faults
@@ -258,6 +267,13 @@ impl ClusterStart<'_> {
             Ok(clock) => Ok(Some(Arc::new(clock))),
             Err(why) => refuse!("{why}; try another --out"),
         }
+    }
+
+    /// Whether the user can ask for a fault on this part of the nodes during the run.
+    fn may_be_asked_for(&self, scope: FaultScope) -> bool {
+        let faults = &self.plan.faults;
+        let has_scope = |kind: &FaultKind| kind.info().strikes == scope;
+        faults.is_on_demand && faults.kinds.0.iter().any(has_scope) && scope.lacking(&[]).is_none()
     }
 }
 

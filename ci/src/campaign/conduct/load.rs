@@ -64,7 +64,8 @@ impl Conductor<'_> {
         Ok(())
     }
 
-    fn spawn_tasks(&self) -> LoadTasks {
+    /// The clients of the workload, if it has any.
+    pub(super) fn spawn_workers(&self) -> Workers {
         let (live, load) = (&self.running.live, &self.plan.load);
 
         // A client that gets a lock late must still be there to release it.
@@ -82,13 +83,16 @@ impl Conductor<'_> {
         } else {
             load.concurrency
         };
-        let workers = Workers::spawn(&live.run, &Vec::from_iter(0..clients.into()), pace);
+        Workers::spawn(&live.run, &Vec::from_iter(0..clients.into()), pace)
+    }
 
+    fn spawn_tasks(&self) -> LoadTasks {
+        let workers = self.spawn_workers();
         let drivers = match &self.tests {
             Some(tests) => tests.spawn_drivers(!self.schedule.faults.is_empty()),
             None => JoinSet::new(),
         };
-        let (nemesis, errors) = create_nemesis(live);
+        let (nemesis, errors) = create_nemesis(&self.running.live);
         LoadTasks {
             workers,
             drivers,
@@ -241,7 +245,9 @@ impl Conductor<'_> {
 }
 
 /// The receiver gets errors from recording the notices of the nemesis.
-fn create_nemesis(cluster: &Arc<LiveCluster>) -> (Nemesis, mpsc::UnboundedReceiver<anyhow::Error>) {
+pub(super) fn create_nemesis(
+    cluster: &Arc<LiveCluster>,
+) -> (Nemesis, mpsc::UnboundedReceiver<anyhow::Error>) {
     let (errors, receiver) = mpsc::unbounded_channel();
     let recording = Arc::clone(&cluster.run);
     let sink = move |notice: Notice| {

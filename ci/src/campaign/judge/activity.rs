@@ -3,7 +3,7 @@
 use tribunal_nemesis::{FaultKind, FaultReport, node_name};
 
 use super::liveness::does_any_serve;
-use super::{outages, thin};
+use super::{outages, thin, user_orders};
 use crate::campaign::plan::load::LoadPlan;
 use crate::campaign::record::course::{Course, MissedReads};
 use crate::campaign::record::meter::LoadMeter;
@@ -18,7 +18,10 @@ pub fn check(plan: &Plan, record: &RunRecord) -> Check {
     let faults = &course.faults;
     let effective = faults.iter().filter(|fault| fault.effective).count();
     let (ok, all) = (meter.all.ok, faults.len());
-    let mut about = format!("{ok} operations and {effective} of {all} faults took effect");
+    let mut about = format!("{effective} of {all} faults took effect");
+    if plan.has_clients() {
+        about.insert_str(0, &format!("{ok} operations and "));
+    }
 
     // It comes first, because other reasons may follow from it.
     let mut missing = Vec::from_iter(
@@ -35,7 +38,9 @@ pub fn check(plan: &Plan, record: &RunRecord) -> Check {
         .needed_kinds(&plan.system.info, &record.schedule);
     needed.retain(|kind| !has_missed_all_moments(*kind, faults));
     let has_all = plan.faults.has_all_kinds;
-    if (has_all && effective > 0) || plan.series.can_leave_faults_to_others(has_all) {
+    if plan.faults.is_on_demand {
+        missing.extend(user_orders::faults_without_effect(course));
+    } else if (has_all && effective > 0) || plan.series.can_leave_faults_to_others(has_all) {
         needed.retain(|kind| why_no_effect(*kind, faults).is_some());
         if !needed.is_empty() {
             about += &format!("; without effect: {}", List(needed));

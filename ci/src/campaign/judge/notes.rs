@@ -43,8 +43,10 @@ pub fn collect(
     notes.extend(unused_operations(plan.load.workload, &record.clients.meter));
     notes.extend(own_tests::notes(record));
     notes.extend(containers::notes(record));
-    for (service, why) in &plan.faults.without_clock {
-        notes.push(format!("the fault clock leaves {service} out: {why}"));
+    if !plan.faults.is_on_demand {
+        for (service, why) in &plan.faults.without_clock {
+            notes.push(format!("the fault clock leaves {service} out: {why}"));
+        }
     }
     notes.extend(assertions::notes(&plan.system.info, record));
     notes.extend(node_ends::restart_notes(&record.nodes.restarts));

@@ -64,7 +64,7 @@ pub fn summarize(
         // The run that was planned.
         command: "run",
         run: folder.shown().to_owned(),
-        replay: format!("{} replay {}", program::name(), shell_path(folder.shown())),
+        replay: replay_command(plan, folder),
         system: plan.system.name().to_owned(),
         bug: plan.system.bug.clone(),
         nodes: plan.system.nodes,
@@ -112,6 +112,14 @@ pub fn summarize(
         lines: None,
         short_chart: None,
     }
+}
+
+/// Empty if the clients were the user's, which no replay can bring back.
+fn replay_command(plan: &Plan, folder: &RunFolder) -> String {
+    if !plan.has_clients() {
+        return String::new();
+    }
+    format!("{} replay {}", program::name(), shell_path(folder.shown()))
 }
 
 fn node_activity(record: &RunRecord) -> NodeActivity {

@@ -6,7 +6,7 @@ use super::history::{self, Refutation};
 use super::live::{self, LiveResult};
 use super::{
     activity, assertions, containers, contract, detection, leads, liveness, node_ends, overload,
-    own_check, own_tests, replicas, summary, termination, time_limit, traces,
+    own_check, own_tests, replicas, summary, termination, time_limit, traces, user_orders,
 };
 use crate::campaign::Plan;
 use crate::campaign::folder::RunFolder;
@@ -105,6 +105,7 @@ async fn check_record(
     );
 
     checks.extend(own_tests::check(record));
+    checks.extend(user_orders::check_tests(course));
     checks.extend(assertions::check(record));
     checks.extend(replicas::check(course));
     checks.extend(termination::check(course));

@@ -33,6 +33,8 @@ pub struct FaultPlan {
     pub kinds: List<FaultKind>,
     /// The file with exactly the faults of the run. Without one, they are drawn from the seed.
     pub schedule_file: Option<PathBuf>,
+    /// Whether the user asks for each fault during the run. `kinds` are those that may come.
+    pub is_on_demand: bool,
     pub draw: FaultOptions,
     /// Whether all kinds were requested at once, so that a single one need not take effect.
     pub has_all_kinds: bool,
@@ -66,7 +68,7 @@ impl FaultPlan {
         let mut without_clock = BTreeMap::new();
         if kinds.0.contains(&FaultKind::Clock) {
             without_clock = places::find_services_without_clock(info);
-            if !asks_for_all {
+            if !asks_for_all && !options.is_on_demand {
                 places::require_any_clock(info, &without_clock)?;
             }
         }
@@ -75,6 +77,7 @@ impl FaultPlan {
             kinds,
             without_clock,
             schedule_file: options.schedule.clone(),
+            is_on_demand: options.is_on_demand,
             draw: places::prefer_services(info, with_pace_of(workload, options, setting.time)),
             has_all_kinds: asks_for_all || options.all_faults.unwrap_or(false),
             is_beyond_contract: options.beyond_contract.unwrap_or(false),
@@ -111,7 +114,7 @@ impl FaultPlan {
     }
 
     pub fn is_drawn(&self) -> bool {
-        self.schedule_file.is_none()
+        self.schedule_file.is_none() && !self.is_on_demand
     }
 
     /// The kinds of fault that the user asked for, by name or with a schedule.
@@ -452,6 +455,7 @@ fn requested_kinds(options: &UserOptions, info: &SystemInfo) -> List<FaultKind> 
     match &options.faults {
         Some(FaultsArg::These(kinds)) => kinds.clone(),
         Some(FaultsArg::All) => List(all_kinds(info)),
+        None if options.is_on_demand => List(all_kinds(info)),
         None => List(info.faults.clone()),
     }
 }

@@ -92,6 +92,8 @@ impl LoadPlan {
         let info = &system.info;
         let defaults = workload.defaults;
         let usual = usual_limits(options, system, workload);
+        let has_tests =
+            !options.test.is_empty() || test_table(info).is_some() || info.has_templates();
 
         let load = LoadPlan {
             workload,
@@ -112,14 +114,15 @@ impl LoadPlan {
             maintenance: variety::choose_maintenance(options.maintenance, info, workload)?,
             test: options.test.clone(),
             test_directory: choose_test_directory(options),
-            has_tests: !options.test.is_empty()
-                || test_table(info).is_some()
-                || info.has_templates(),
+            has_tests: has_tests && !options.is_on_demand,
             no_result: options.no_result.clone(),
         };
 
         require_positive("--timeout", load.timeout)?;
-        load.check_tests(info)?;
+        // A user who asks for the faults also brings the clients.
+        if !options.is_on_demand {
+            load.check_tests(info)?;
+        }
         check_transaction_flags(options, workload)?;
         Ok(load)
     }
@@ -206,7 +209,8 @@ pub fn choose_workload(
     options: &UserOptions,
     info: &SystemInfo,
 ) -> anyhow::Result<&'static WorkloadInfo> {
-    let default = if options.test.is_empty() || info.is_built_in() {
+    let has_own_clients = !options.test.is_empty() || options.is_on_demand;
+    let default = if !has_own_clients || info.is_built_in() {
         info.workload
     } else {
         TESTS_ONLY.name

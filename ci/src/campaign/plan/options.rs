@@ -50,6 +50,10 @@ pub struct UserOptions {
     /// All faults were requested at once, so a single one need not take effect.
     #[arg(skip)]
     pub all_faults: Option<bool>,
+    /// Faults come when the user asks for them, as in `tribunal up`. No file has this.
+    #[arg(skip)]
+    #[serde(skip)]
+    pub is_on_demand: bool,
     /// Also inject faults that the system does not claim to survive; violations then prove nothing against it
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", help_heading = "Faults")]
     pub beyond_contract: Option<bool>,
@@ -286,6 +290,7 @@ impl UserOptions {
             schedule: self.schedule.or(other.schedule),
             draw: self.draw.or(other.draw),
             all_faults: self.all_faults.or(other.all_faults),
+            is_on_demand: self.is_on_demand,
             beyond_contract: self.beyond_contract.or(other.beyond_contract),
             net: self.net.or(other.net),
             time: self.time.or(other.time),

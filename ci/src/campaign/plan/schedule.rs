@@ -28,7 +28,7 @@ impl Plan {
         if let Some(path) = &self.faults.schedule_file {
             return self.read_schedule(path);
         }
-        if self.faults.kinds.0.is_empty() {
+        if self.faults.kinds.0.is_empty() || self.faults.is_on_demand {
             return Ok(Schedule {
                 seed: self.seed,
                 ..Schedule::default()

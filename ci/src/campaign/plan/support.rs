@@ -6,9 +6,9 @@ use tribunal_nemesis::schedule::{Schedule, TriggerEvent};
 use tribunal_nemesis::{Carrier, FaultKind, FaultOption, FaultScope};
 use tribunal_runtime::adapter::{Capability, System};
 
+use super::Plan;
 use super::fault_flags::FaultOptions;
 use super::load::LoadPlan;
-use super::system::SystemPlan;
 use super::types::List;
 use crate::program;
 use crate::systems::SystemInfo;
@@ -122,11 +122,12 @@ fn check_capabilities(adapter: &dyn System, faults: &[FaultKind]) -> anyhow::Res
 }
 
 /// Refuses a run of containers in which nothing would use them.
-pub fn check_use(system: &SystemPlan, load: &LoadPlan) -> anyhow::Result<()> {
-    if load.has_tests || !load.workload.has_only_tests() {
+pub fn check_use(plan: &Plan) -> anyhow::Result<()> {
+    if plan.has_clients() || plan.faults.is_on_demand {
         return Ok(());
     }
 
+    let system = &plan.system;
     let (name, program) = (system.name(), program::name());
     let file = shell_path(Path::new(&system.source));
     refuse!(

@@ -1,5 +1,7 @@
 //! The course of a run, phase by phase.
 
+use std::collections::BTreeSet;
+use std::ops::Range;
 use std::time::Duration;
 
 use tribunal_nemesis::process::ExitEvent;
@@ -25,6 +27,8 @@ pub struct Course {
     /// How long the cluster served, unless a violation or a flood ended the load.
     pub uptime: Option<LoadUptime>,
     pub blocked: Option<BlockedTxns>,
+    /// Set if the user has asked for each fault.
+    pub orders: Option<UserOrders>,
 
     // The heal.
     pub healing: Healing,
@@ -77,6 +81,16 @@ impl Course {
     pub fn is_well(&self) -> bool {
         self.is_healed() && self.recovered.is_some()
     }
+}
+
+/// What the user has said during `tribunal up`.
+pub struct UserOrders {
+    /// The time of the run in which the system was up.
+    pub time: Range<Duration>,
+    /// The ids of the faults that need no effect.
+    pub optional_faults: BTreeSet<u64>,
+    /// The failures of the user's tests, in their own words.
+    pub failures: Vec<String>,
 }
 
 pub struct NoRecovery {

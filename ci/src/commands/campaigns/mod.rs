@@ -7,12 +7,16 @@
 //! | [`single`], [`series`] | one run with its pages; seed after seed |
 //! | [`cut_run`] | the run of a soak that `--for` has cut short |
 //! | [`shrink`], [`crashes`], [`adapter_check`] | the commands of these names |
+//! | [`up`], [`control`] | `up`, and the commands that act on its system |
 //! | [`path_replay`] | `replay` of a path of the model checker |
 
 mod args;
+mod up_args;
 
 #[cfg(unix)]
 mod adapter_check;
+#[cfg(unix)]
+mod control;
 #[cfg(unix)]
 mod crashes;
 #[cfg(unix)]
@@ -29,14 +33,21 @@ mod shrink;
 mod single;
 #[cfg(windows)]
 mod unsupported;
+#[cfg(unix)]
+mod up;
 
 pub use self::args::{CrashArgs, ReplayArgs, RunArgs, ShrinkArgs, SoakArgs};
 #[cfg(windows)]
-pub use self::unsupported::{check_adapter, crashes, replay, run, shrink, soak};
+pub use self::unsupported::{
+    check_adapter, crashes, down, fault, heal, port, replay, run, shrink, soak, up,
+};
+pub use self::up_args::{DownArgs, FaultArgs, HealArgs, PortArgs, UpArgs};
 #[cfg(unix)]
 pub use self::{
     adapter_check::run as check_adapter,
+    control::{down, fault, heal, port},
     crashes::run as crashes,
     run::{replay, run, soak},
     shrink::run as shrink,
+    up::run as up,
 };

@@ -8,6 +8,7 @@ use super::{ReplayArgs, RunArgs, SoakArgs, crashes, path_replay, single};
 use crate::campaign::cluster::prepare_machine;
 use crate::campaign::crashes::KEPT;
 use crate::campaign::progress::RunProgress;
+use crate::campaign::run::FaultSource;
 use crate::campaign::{Plan, block_on, folder, read_plan};
 use crate::program;
 use crate::report::files::{OUT, PATH};
@@ -120,7 +121,7 @@ fn run_and_show(
         let mut interrupt = listen_for_interrupt()?;
         let progress = RunProgress::new(began, None);
         let stop = interrupt.clone();
-        let run = single::run(plan, None, out, leave_running, stop, progress);
+        let run = single::run(plan, FaultSource::Plan, out, leave_running, stop, progress);
         let (report, running) = run.await?;
         output::emit(format, &report, || show(&report, detail))?;
         if report.verdict == Conclusion::Valid {

@@ -13,6 +13,7 @@ use serde::Serialize;
 use super::{SoakArgs, cut_run, single};
 use crate::campaign::plan::swarm::{DrawnPlan, Swarm};
 use crate::campaign::progress::RunProgress;
+use crate::campaign::run::FaultSource;
 use crate::campaign::steering::{ChosenRun, Steering};
 use crate::campaign::{Plan, folder};
 use crate::pages::summary_page::{self, PageTop};
@@ -64,7 +65,14 @@ pub async fn run(
         let plan = plan.in_series(u64::from(step) * u64::from(number));
         eprintln!("run {} of {count}, seed {}", number + 1, plan.seed);
         let progress = RunProgress::new(Instant::now(), None);
-        let run = single::run(&plan, None, out, false, interrupt.clone(), progress);
+        let run = single::run(
+            &plan,
+            FaultSource::Plan,
+            out,
+            false,
+            interrupt.clone(),
+            progress,
+        );
         let (report, _) = run.await?;
         let verdict = report.verdict;
         series.what.add_run(&report, began.elapsed());
@@ -148,8 +156,11 @@ pub async fn soak(
         let place = format!("run {number}, seed {}", plan.seed);
         let run_began = Instant::now();
         let progress = RunProgress::new(run_began, Some(place));
-        let schedule = chosen.schedule.clone();
-        let ended = single::run(plan, schedule, out, false, interrupt.clone(), progress).await;
+        let faults = chosen
+            .schedule
+            .clone()
+            .map_or(FaultSource::Plan, FaultSource::Schedule);
+        let ended = single::run(plan, faults, out, false, interrupt.clone(), progress).await;
 
         let has_begun = matches!(&ended, Ok((report, _)) if report.load_phase().is_some());
         if let Some(steering) = &mut steering

@@ -16,6 +16,7 @@ use super::{ShrinkArgs, single};
 use crate::campaign::cluster::prepare_machine;
 use crate::campaign::folder::{self, resolve_link, write};
 use crate::campaign::progress::RunProgress;
+use crate::campaign::run::FaultSource;
 use crate::campaign::shrink::plan::ShrinkPlan;
 use crate::campaign::shrink::search::{
     self, FailRate, MARGIN, PlanOutcome, PlanRunner, SmallestPlan,
@@ -253,7 +254,14 @@ impl ShrinkRunner {
         let place = format!("{}, run {}", self.step, self.count + 1);
         let progress = RunProgress::new(Instant::now(), Some(place));
         let (out, interrupt) = (&self.out, self.interrupt.clone());
-        let run = single::run(&smaller, Some(schedule), out, false, interrupt, progress);
+        let run = single::run(
+            &smaller,
+            FaultSource::Schedule(schedule),
+            out,
+            false,
+            interrupt,
+            progress,
+        );
         Ok(block_on(run)??.0)
     }
 

@@ -2,15 +2,13 @@
 
 use std::path::Path;
 
-use tribunal_nemesis::schedule::Schedule;
-
 use crate::campaign::Plan;
 use crate::campaign::cluster::running::RunningCluster;
 use crate::campaign::folder::RunFolder;
 use crate::campaign::judge::history::Refutation;
 use crate::campaign::progress::RunProgress;
 use crate::campaign::run;
-use crate::campaign::run::FinishedRun;
+use crate::campaign::run::{FaultSource, FinishedRun};
 use crate::pages::history_page::{self, HistoryPage};
 use crate::pages::run_page::RunPage;
 use crate::report::files::{PAGE, REPORT};
@@ -19,11 +17,10 @@ use crate::report::{run_screen, run_text};
 use crate::terminal::interrupt::Interrupt;
 use crate::terminal::output::Detail;
 
-/// Conducts a run with these faults, or else with those of its campaign. Returns the cluster too if
-/// it keeps running.
+/// Conducts a run. Returns the cluster too if it keeps running.
 pub async fn run(
     plan: &Plan,
-    schedule: Option<Schedule>,
+    faults: FaultSource<'_>,
     out: &Path,
     leave_running: bool,
     interrupt: Interrupt,
@@ -34,7 +31,7 @@ pub async fn run(
         folder,
         refutation,
         running,
-    } = run::run(plan, schedule, out, leave_running, interrupt, progress).await?;
+    } = run::run(plan, faults, out, leave_running, interrupt, progress).await?;
 
     // The verdict does not depend on the pages.
     if let Some(refutation) = refutation {

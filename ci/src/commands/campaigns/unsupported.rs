@@ -14,4 +14,7 @@ pub fn run<A>(args: A, format: OutputFormat, _: Detail) -> anyhow::Result<Conclu
     soak(args, format)
 }
 
-pub use self::{run as replay, run as shrink, soak as check_adapter, soak as crashes};
+pub use self::{
+    run as replay, run as shrink, run as up, soak as check_adapter, soak as crashes, soak as down,
+    soak as fault, soak as heal, soak as port,
+};

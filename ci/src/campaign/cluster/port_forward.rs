@@ -1,0 +1,37 @@
+//! Forwards the connections of a listener to a port of a node.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use tokio::net::{TcpListener, TcpStream};
+use tokio::task::JoinSet;
+
+/// The pause after an error of a listener, such as a lack of descriptors.
+const RETRY_INTERVAL: Duration = Duration::from_millis(20);
+
+/// Runs until it is dropped, which ends all connections.
+pub async fn forward_all(listener: TcpListener, target: SocketAddr) {
+    let mut connections = JoinSet::new();
+    loop {
+        match listener.accept().await {
+            Ok((client, _)) => drop(connections.spawn(forward(client, target))),
+            Err(_) => tokio::time::sleep(RETRY_INTERVAL).await,
+        }
+        while connections.try_join_next().is_some() {}
+    }
+}
+
+/// The way on leads through the switch, so it has the faults of clients.
+async fn forward(mut client: TcpStream, target: SocketAddr) {
+    let forwarding = async {
+        let mut server = TcpStream::connect(target).await?;
+        client.set_nodelay(true)?;
+        server.set_nodelay(true)?;
+        tokio::io::copy_bidirectional(&mut client, &mut server).await
+    };
+
+    // An orderly end could look like a complete answer.
+    if forwarding.await.is_err() {
+        let _ = client.set_zero_linger();
+    }
+}

@@ -1,0 +1,100 @@
+//! `tribunal up`.
+
+use std::io::{self, IsTerminal};
+use std::path::Path;
+use std::thread;
+use std::time::Instant;
+
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+use serde::Serialize;
+
+use super::{UpArgs, single};
+use crate::campaign::cluster::prepare_machine;
+use crate::campaign::conduct::on_demand::messages::SystemOutline;
+use crate::campaign::progress::RunProgress;
+use crate::campaign::run::FaultSource;
+use crate::campaign::{Plan, block_on};
+use crate::program;
+use crate::report::files::OUT;
+use crate::terminal::exit::Conclusion;
+use crate::terminal::interrupt::Interrupt;
+use crate::terminal::output::{self, Detail, OutputFormat, joined, shell_path};
+
+/// The first line of the JSON. It has no verdict yet.
+#[derive(Serialize)]
+struct SystemIsUp<'a> {
+    command: &'static str,
+    #[serde(flatten)]
+    outline: &'a SystemOutline,
+}
+
+pub fn run(args: &UpArgs, format: OutputFormat, detail: Detail) -> anyhow::Result<Conclusion> {
+    let began = Instant::now();
+    if args.until_eof && io::stdin().is_terminal() {
+        refuse!("--until-eof needs a pipe as standard input; in a terminal, Ctrl-C ends the run");
+    }
+    let plan = prepare_machine(Plan::resolve(&args.options())?, false)?;
+
+    let announce = |outline: &SystemOutline| {
+        let line = SystemIsUp {
+            command: "up",
+            outline,
+        };
+        output::emit_first(format, &line, || show(outline, &args.out))
+    };
+
+    block_on(async {
+        let interrupt = Interrupt::listen("healing, checking and stopping", "")?;
+        if args.until_eof {
+            thread::spawn(terminate_at_eof);
+        }
+
+        let (faults, progress) = (FaultSource::User(&announce), RunProgress::new(began, None));
+        let (report, _) = single::run(&plan, faults, &args.out, false, interrupt, progress).await?;
+        output::emit(format, &report, || single::show(&report, detail))?;
+        Ok(report.verdict)
+    })?
+}
+
+/// A signal ends every phase of a run in an orderly way, also its start.
+fn terminate_at_eof() {
+    // An error means as well that nobody is there any more.
+    let _ = io::copy(&mut io::stdin(), &mut io::sink());
+    let _ = kill(Pid::this(), Signal::SIGTERM);
+}
+
+fn show(outline: &SystemOutline, out: &Path) -> String {
+    let mut run_flag = String::new();
+    if out != Path::new(OUT) {
+        run_flag = format!(" --run {}", shell_path(&outline.run));
+    }
+
+    let first = &outline.nodes[0];
+    let port = if first.port.is_some() { "" } else { " PORT" };
+    let commands = [
+        (
+            format!("port {}{port}", first.name),
+            "prints an address that leads there",
+        ),
+        (
+            format!("fault kill {}", first.name),
+            "`fault --help` has more",
+        ),
+        ("heal".to_owned(), "ends all faults"),
+        ("down".to_owned(), "or Ctrl-C here, for the verdict"),
+    ];
+    let width = commands
+        .iter()
+        .map(|(words, _)| words.len())
+        .max()
+        .unwrap_or(0);
+
+    let (system, program) = (&outline.system, program::name());
+    let nodes = joined(outline.nodes.iter().map(|node| &node.name), ", ");
+    let mut text = format!("{system} is up with {nodes}. In another terminal:\n");
+    for (words, does) in commands {
+        text += &format!("  {program} {words:width$}{run_flag}  # {does}\n");
+    }
+    text
+}
