@@ -1,0 +1,150 @@
+"""Runs users' tests with the installed plugin, against real processes."""
+
+import json
+import subprocess
+import sys
+from pathlib import Path
+
+from tribunal_pytest import eventually
+
+POWER_LOSS = """
+    def test_durable(cluster, ask):
+        assert ask("/add/milk") == "milk"
+        cluster.power_loss("store")
+        assert ask("/read") == "milk"
+"""
+
+
+def runs(project):
+    return sorted(project.path.glob("tribunal-runs/notes-*"))
+
+
+def test_faults_hit_what_they_name_and_a_passing_test_leaves_no_run(project):
+    project.makepyfile("""
+        import pytest
+
+        def test_faults(cluster, ask):
+            assert cluster.nodes() == ["front", "store"]
+            with cluster.cut("front", "store") as cut:
+                assert ask("/read") == "away"
+            assert cut.facts["bytes_held"] > 0
+            assert ask("/add/milk") == "milk"
+
+            with cluster.cut("front"), pytest.raises(OSError):
+                ask("/read", seconds=0.2)
+            with cluster.kill("store", restart=False):
+                assert ask("/read") == "away"
+            cluster.power_loss("store")
+            assert ask("/read") == "milk"
+            assert "GET /add/milk" in cluster.log("store")
+    """)
+    project.runpytest_subprocess().assert_outcomes(passed=1)
+    assert list(project.path.glob("tribunal-runs/*")) == []
+
+
+def test_a_failure_has_its_evidence_and_its_page(project):
+    project.makepyfile(POWER_LOSS)
+    result = project.runpytest_subprocess("--tribunal-set=SYNC=no", "--junit-xml=junit.xml")
+    result.assert_outcomes(failed=1)
+
+    [run] = runs(project)
+    page = (run / "report.html").as_uri()
+    result.stdout.fnmatch_lines(["fault 0 (healed): *notes lost 4 of 4 bytes*", f"*::test_durable: {page}"])
+    assert page in (project.path / "junit.xml").read_text()
+    assert "test_durable" in (run / "report.html").read_text()
+    assert json.loads((run / "verdict.json").read_text())["verdict"] == "invalid"
+
+
+def test_a_fault_without_effect_fails_its_test_unless_it_is_optional(project):
+    project.makepyfile("""
+        def test_block(cluster):
+            with cluster.cut("front", "store"):
+                pass
+
+        def test_left_in_place(cluster):
+            cluster.cut("front", "store")
+
+        def test_optional(cluster):
+            cluster.cut("front", "store", optional=True)
+    """)
+    result = project.runpytest_subprocess()
+    result.assert_outcomes(failed=2, passed=1)
+    result.stdout.fnmatch_lines(["*FaultError: *front did not talk to store*pass optional=True"])
+    assert [json.loads((run / "verdict.json").read_text())["verdict"] for run in runs(project)] == ["unknown"] * 2
+
+
+def test_a_crash_that_the_test_has_not_noticed_is_an_error(project):
+    project.makepyfile("""
+        import pytest
+
+        def test_crash(ask):
+            with pytest.raises(OSError):
+                ask("/crash")
+    """)
+    result = project.runpytest_subprocess()
+    result.assert_outcomes(passed=1, errors=1)
+    result.stdout.fnmatch_lines(["crash is invalid: *front*", "*::test_crash: file://*/report.html"])
+    assert len(runs(project)) == 1
+
+
+def test_tests_can_share_a_system_and_each_begins_without_faults(project):
+    project.makeini("[pytest]\ntribunal_scope = module")
+    project.makepyfile("""
+        import pytest
+
+        def test_fails_under_a_fault(cluster, ask):
+            ask("/add/milk")
+            cluster.pause("store")
+            assert ask("/read") == "milk"
+
+        def test_next(ask):
+            assert ask("/read") == "milk"
+
+        @pytest.mark.tribunal(set={"SYNC": "no"})
+        def test_with_another_system(cluster):
+            pass
+    """)
+    result = project.runpytest_subprocess()
+    result.assert_outcomes(failed=1, passed=1, errors=1)
+    result.stdout.fnmatch_lines(["*shares its system*"])
+    assert len(runs(project)) == 1
+
+
+def test_mistakes_of_the_user_name_their_remedy(project):
+    project.makepyfile("""
+        import pytest
+
+        @pytest.mark.tribunal(set={"SYNK": "no"})
+        def test_setting(cluster):
+            pass
+
+        @pytest.mark.tribunal(node=3)
+        def test_marker(cluster):
+            pass
+
+        def test_name(cluster):
+            cluster.kill("stor")
+
+        def test_block(cluster):
+            with cluster.kill("store"):
+                pass
+    """)
+    result = project.runpytest_subprocess()
+    result.assert_outcomes(errors=2, failed=2)
+    for expected in ["SYNK", "expected the marker tribunal(", "did you mean `store`", "pass restart=False"]:
+        assert any(line.startswith("E ") and expected in line for line in result.outlines), expected
+
+
+def test_the_system_ends_when_pytest_is_killed(project):
+    project.makepyfile("""
+        import os, signal
+
+        def test_dies(cluster):
+            cluster.pause("store")
+            os.kill(os.getpid(), signal.SIGKILL)
+    """)
+    assert subprocess.run([sys.executable, "-m", "pytest"], capture_output=True, check=False).returncode == -9
+
+    [run] = runs(project)
+    eventually(Path(run, "report.html").exists)
+    assert json.loads((run / "verdict.json").read_text())["faults"][0]["healed"]
