@@ -29,7 +29,8 @@ pub struct UserOptions {
     /// Run a wrong version of the system (see `tribunal list bugs`)
     #[arg(long, value_name = "NAME")]
     pub bug: Option<String>,
-    /// Number of nodes in the cluster; for some services: app=3,etcd=5 [default: 5]
+    /// Number of nodes in the cluster; for some services: app=3,etcd=5 [default: 5 for a built-in
+    /// system; otherwise as in its file, or 3]
     #[arg(long, short = 'n', value_name = "N")]
     pub nodes: Option<NodesArg>,
     /// Operations that clients perform (see `tribunal list workloads`) [default: the
