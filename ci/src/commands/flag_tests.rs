@@ -110,6 +110,7 @@ fn a_former_spelling_means_the_same_as_the_current_one() {
         ("check raft", "--timeout 3s", "--time-limit 3s"),
         ("simulate raft", "--timeout 3s", "--time-limit 3s"),
         ("check raft", "--seeds 5", "--seed-count 5"),
+        ("check raft", "--search reads", "--profile reads"),
         ("check raft", "--from elected", "--prefix elected"),
         ("explore raft", "--from elected", "--prefix elected"),
         ("simulate raft", "--trace file", "--events file"),
