@@ -1,5 +1,6 @@
 //! `tribunal list`: the names that flags accept, from the same registries that resolve them.
 
+use std::collections::BTreeSet;
 use std::time::Instant;
 
 use clap::{Args, ValueEnum};
@@ -8,19 +9,36 @@ use serde_json::{Value, json};
 use tribunal_adapter::{Manifest, shipped};
 use tribunal_checker::Engine;
 use tribunal_checker::checkers::Checker;
+use tribunal_machine::NodeId;
+use tribunal_machine::bugs::Bug;
 use tribunal_nemesis::fault::FaultInfo;
-use tribunal_search::bounds::Profile;
-use tribunal_search::registry::AboutProperty;
+use tribunal_search::bounds::{Profile, Setting};
+use tribunal_search::registry::{AboutProperty, System};
 
 use super::check::show;
 use crate::systems::lookup::NameKind;
 use crate::systems::{self, SystemEntry, lookup};
 use crate::terminal::exit::Conclusion;
-use crate::terminal::output::{self, ItemList, OutputFormat, joined};
+use crate::terminal::output::{self, Detail, ItemList, OutputFormat, joined};
 use crate::workload;
+
+const LEGEND: &str = "\
+Each item of `list bugs` has these parts:
+  [...]      `atomic` and `staged` if `check` refutes it with this --host,
+             `simulate` if it takes seeds, and `run` if `run` refutes it.
+             A mistake without these is only described.
+  breaks     The property that it violates.
+  processes  `run` if random faults refute it on real processes, `replay` if
+             they only repeat the path that `check` found, or else `none`.
+  source     The publication; `own` if no published case is known.
+             --verbose adds links to the issues.
+
+In `list settings`, a setting of `check` has its values in the usual searches.
+A setting of a built-in server has its default in parentheses.";
 
 /// `tribunal list`.
 #[derive(Args, Debug)]
+#[command(after_long_help = LEGEND)]
 pub struct ListArgs {
     /// The list to print [default: the systems, and the size of each list]
     #[arg(value_enum)]
@@ -34,7 +52,7 @@ pub struct ListArgs {
 pub enum ListKind {
     /// Systems to check, simulate or run
     Systems,
-    /// Wrong versions of systems
+    /// Wrong versions of systems, each with its source
     Bugs,
     /// Faults that `run` can inject
     Faults,
@@ -69,6 +87,12 @@ struct ListItem {
     /// The commands or hosts that support it.
     #[serde(skip)]
     hosts: Vec<&'static str>,
+    /// Lines that follow the description in text.
+    #[serde(skip)]
+    facts: Vec<String>,
+    /// Addresses that follow the facts with `--verbose`.
+    #[serde(skip)]
+    links: Vec<String>,
 }
 
 impl ListItem {
@@ -81,9 +105,14 @@ impl ListItem {
         self.hosts.extend(hosts);
         self
     }
+
+    fn with_fact(mut self, fact: String) -> ListItem {
+        self.facts.push(fact);
+        self
+    }
 }
 
-pub fn run(args: &ListArgs, format: OutputFormat) -> anyhow::Result<Conclusion> {
+pub fn run(args: &ListArgs, format: OutputFormat, detail: Detail) -> anyhow::Result<Conclusion> {
     let began = Instant::now();
     let all = ListKind::value_variants().iter().copied();
     let wanted = all.filter(|kind| args.what.is_none_or(|what| what == *kind));
@@ -93,8 +122,8 @@ pub fn run(args: &ListArgs, format: OutputFormat) -> anyhow::Result<Conclusion> 
         filter_system(system, &mut lists)?;
     }
     let show = |(what, items): &(ListKind, Vec<ListItem>)| match args.what {
-        None => format!("{}\n{}", what.title().to_uppercase(), table(items)),
-        Some(_) => table(items),
+        None => format!("{}\n{}", what.title().to_uppercase(), table(items, detail)),
+        Some(_) => table(items, detail),
     };
     let human = match (args.what, &args.system) {
         (None, None) => overview(&lists),
@@ -160,6 +189,8 @@ fn item(kind: &'static str, name: &str, about: &str, more: Value) -> ListItem {
         more,
         system: None,
         hosts: Vec::new(),
+        facts: Vec::new(),
+        links: Vec::new(),
     }
 }
 
@@ -193,20 +224,67 @@ fn shipped_items() -> impl Iterator<Item = ListItem> {
 
 fn bug_items(SystemEntry { model, .. }: &SystemEntry) -> Vec<ListItem> {
     let bugs = model.bugs().iter();
-    bugs.map(|bug| {
-        let more = json!({
-            "system": model.name(),
-            "property": bug.property,
-            "source": joined(bug.source.split_whitespace(), " "),
-            "hosts": bug.hosts,
-            "check_args": bug.check_args,
-            "run_args": bug.run_args,
-        });
-        item("bug", bug.name, bug.about, more)
-            .of_system(model.name())
-            .with_hosts(bug.hosts.iter().copied())
-    })
-    .collect()
+    bugs.map(|bug| bug_item(model.as_ref(), bug)).collect()
+}
+
+fn bug_item(model: &dyn System, bug: &Bug) -> ListItem {
+    let system = model.name();
+    let source = joined(bug.source.split_whitespace(), " ");
+    let links: Vec<String> = source.split(' ').filter_map(issue_address).collect();
+    let processes = command_on_processes(model, bug);
+    let more = json!({
+        "system": system,
+        "property": bug.property,
+        "source": source,
+        "links": links,
+        "hosts": bug.hosts,
+        "processes": processes,
+        "check_args": bug.check_args,
+        "run_args": bug.run_args,
+    });
+
+    let effect = format!(
+        "system: {system}; breaks: {}; processes: {}",
+        bug.property,
+        processes.unwrap_or("none")
+    );
+    let listed = item("bug", bug.name, bug.about, more)
+        .of_system(system)
+        .with_hosts(bug.hosts.iter().copied())
+        .with_fact(effect)
+        .with_fact(format!("source: {source}"));
+    ListItem { links, ..listed }
+}
+
+/// The command that refutes a wrong version on real processes, if any does.
+fn command_on_processes(model: &dyn System, bug: &Bug) -> Option<&'static str> {
+    if bug.hosts.contains(&"run") {
+        return Some("run");
+    }
+
+    // Mistakes that take seeds show after the faults, and a replay ends before that phase.
+    let has_path = bug.hosts.iter().any(|host| *host != "simulate");
+    let config = model.config(&model.default_bounds(), None, NodeId(1));
+    if has_path && config.is_some() {
+        Some("replay")
+    } else {
+        None
+    }
+}
+
+/// The address of the issue that a word of a source names, such as `etcd-io/etcd#7331`.
+fn issue_address(word: &str) -> Option<String> {
+    let name = word.trim_matches(['(', ')', ',', ';', ':']);
+    let (project, number) = name.rsplit_once(['#', '-'])?;
+    number.parse::<u32>().ok()?;
+
+    if project == "ZOOKEEPER" {
+        Some(format!("https://issues.apache.org/jira/browse/{name}"))
+    } else if project.contains('/') && name.contains('#') {
+        Some(format!("https://github.com/{project}/issues/{number}"))
+    } else {
+        None
+    }
 }
 
 fn fault_item(info: &FaultInfo) -> ListItem {
@@ -231,28 +309,50 @@ fn checker_items(kind: &'static str, checkers: &[Checker]) -> Vec<ListItem> {
 
 /// The settings of a model, then those of its servers.
 fn setting_items(SystemEntry { model, server }: &SystemEntry) -> Vec<ListItem> {
-    let one = |command: &str, name: &str, about: &str| {
-        let more = json!({ "system": model.name(), "command": command });
-        let about = format!("{about} [{command} {}]", model.name());
-        item("setting", name, &about, more).of_system(model.name())
-    };
     let models = model.settings().iter();
-    let models = models.map(|setting| one("check", setting.name, setting.about));
+    let models = models.map(|setting| check_setting_item(model.as_ref(), setting));
     let nodes = server.iter().flat_map(|runs| runs.settings);
-    let nodes = nodes.map(|setting| one("run", setting.name, setting.about));
+    let nodes = nodes.map(|setting| setting_item(model.name(), "run", setting.name, setting.about));
     models.chain(nodes).collect()
 }
 
+fn setting_item(system: &str, command: &str, name: &str, about: &str) -> ListItem {
+    let more = json!({ "system": system, "command": command });
+    let about = format!("{about} [{command} {system}]");
+    item("setting", name, &about, more).of_system(system)
+}
+
+/// A setting of a model, with its values in the usual searches.
+fn check_setting_item(model: &dyn System, setting: &Setting) -> ListItem {
+    let profiles = model.profiles();
+    let usual: BTreeSet<u8> = profiles
+        .iter()
+        .map(|profile| profile.bounds.setting(model.settings(), setting.name))
+        .collect();
+
+    let mut listed = setting_item(model.name(), "check", setting.name, setting.about);
+    listed.more["usual"] = json!(usual);
+    listed.with_fact(format!("usual: {}", joined(usual, " or ")))
+}
+
 fn shipped_settings() -> impl Iterator<Item = ListItem> {
-    shipped_manifests().flat_map(|Manifest { says, .. }| {
-        let name = says.name.0;
-        let one = move |(setting, value): (String, String)| {
-            let more = json!({ "system": name, "command": "run" });
-            let about = format!("default: {value} [run {name}]");
-            item("setting", &setting, &about, more).of_system(&name)
-        };
-        says.settings.into_iter().map(one)
-    })
+    shipped_manifests().flat_map(|manifest| manifest_setting_items(&manifest))
+}
+
+/// The settings of a manifest, each with its default and the values in `[vary]`.
+fn manifest_setting_items(Manifest { says, .. }: &Manifest) -> Vec<ListItem> {
+    let mut items = Vec::new();
+    for (name, default) in &says.settings {
+        let about = format!("default: {default}");
+        let mut listed = setting_item(&says.name.0, "run", name, &about);
+
+        if let Some(values) = says.vary.get(name) {
+            listed.more["vary"] = json!(values.0);
+            listed = listed.with_fact(format!("a soak also draws: {}", values.0.join(" or ")));
+        }
+        items.push(listed);
+    }
+    items
 }
 
 /// The searches of a check, each with its bounds and the mistake that it finds.
@@ -294,27 +394,44 @@ fn overview(lists: &[(ListKind, Vec<ListItem>)]) -> String {
         format!(" {:11} {:4}  tribunal list {0}", what.title(), items.len())
     };
     let others = joined(others.iter().map(line), "\n");
-    format!("{}\n\n{others}", table(&systems.1))
+    format!("{}\n\n{others}", table(&systems.1, Detail::Summary))
 }
 
-fn table(items: &[ListItem]) -> String {
+fn table(items: &[ListItem], detail: Detail) -> String {
     if items.is_empty() {
         return "none".to_owned();
     }
     let names = items.iter().map(|item| item.name.chars().count());
     let name_width = names.max().unwrap_or(0).min(44);
-    // In a pipe, each item is one line.
-    let beside = match output::Screen::of_stdout() {
-        Some(_) => output::width().saturating_sub(name_width + 3).max(30),
-        None => usize::MAX,
-    };
+    let beside = output::width().saturating_sub(name_width + 3).max(30);
+    let is_terminal = output::Screen::of_stdout().is_some();
+
     let lines = items.iter().flat_map(|item| {
+        let parts = parts(item, detail);
+        // In a pipe, each item is one line.
+        let texts: Vec<String> = if is_terminal {
+            let wrapped = parts.iter().map(|part| output::wrap_line(part, beside));
+            wrapped.flatten().collect()
+        } else {
+            vec![parts.join("; ")]
+        };
+
         // The name stands before the first line only.
         let names = [&*item.name].into_iter().chain(std::iter::repeat(""));
-        let lines = names.zip(output::wrap_line(&about(item), beside));
+        let lines = names.zip(texts);
         lines.map(move |(name, line)| format!(" {name:name_width$}  {line}"))
     });
     joined(lines, "\n")
+}
+
+/// The texts of an item, each of which begins a line in a terminal.
+fn parts(item: &ListItem, detail: Detail) -> Vec<String> {
+    let mut parts = vec![about(item)];
+    parts.extend_from_slice(&item.facts);
+    if detail == Detail::Full {
+        parts.extend_from_slice(&item.links);
+    }
+    parts
 }
 
 /// The description of an item, with the commands that support it.
@@ -339,6 +456,56 @@ mod tests {
         }
     }
 
+    fn listed(what: ListKind, system: &str, name: &str) -> ListItem {
+        let mut items = what.items().into_iter();
+        let found = items.find(|item| item.name == name && item.system.as_deref() == Some(system));
+        found.expect(name)
+    }
+
+    #[test]
+    fn the_text_of_a_bug_has_its_property_and_source() {
+        let bug = listed(ListKind::Bugs, "zab", "epoch-before-history");
+        assert_eq!(
+            parts(&bug, Detail::Full)[1..],
+            [
+                "system: zab; breaks: Committed Log Durability; processes: replay",
+                "source: ZOOKEEPER-4643 (apache/zookeeper#2028)",
+                "https://issues.apache.org/jira/browse/ZOOKEEPER-4643",
+                "https://github.com/apache/zookeeper/issues/2028",
+            ]
+        );
+        assert_eq!(parts(&bug, Detail::Summary).len(), 3);
+    }
+
+    #[test]
+    fn a_bug_names_the_command_that_refutes_it_on_processes() {
+        for (system, name, command) in [
+            ("raft", "vote-not-persisted", json!("run")),
+            ("raft-election", "vote-not-persisted", json!("replay")),
+            ("raft", "heartbeat-leaves-timer-running", Value::Null),
+            ("tla-tcommit", "commit-alone", Value::Null),
+        ] {
+            let bug = listed(ListKind::Bugs, system, name);
+            assert_eq!(bug.more["processes"], command, "{system} {name}");
+        }
+    }
+
+    #[test]
+    fn a_setting_of_a_check_has_its_usual_values() {
+        let setting = listed(ListKind::Settings, "raft", "pre-vote");
+        assert_eq!(setting.more["usual"], json!([0, 1]));
+        assert_eq!(setting.facts, ["usual: 0 or 1"]);
+    }
+
+    #[test]
+    fn a_setting_of_a_manifest_has_the_values_that_a_soak_draws() {
+        let setting = listed(ListKind::Settings, "etcd", "snapshot-count");
+        assert_eq!(setting.facts, ["a soak also draws: 1000 or 100"]);
+
+        let setting = listed(ListKind::Settings, "patroni", "etcd.snapshot-count");
+        assert_eq!(setting.more["vary"], json!(["100"]));
+    }
+
     #[test]
     fn a_bug_says_what_shows_it() {
         let bugs = ListKind::Bugs.items();
@@ -348,7 +515,9 @@ mod tests {
                 "system",
                 "property",
                 "source",
+                "links",
                 "hosts",
+                "processes",
                 "check_args",
                 "run_args",
             ] {

@@ -76,7 +76,7 @@ pub struct Cli {
         value_name = "FORMAT"
     )]
     pub format: OutputFormat,
-    /// Print all tables of run, replay, shrink and check
+    /// Print all tables of run, replay, shrink and check, and the links of list
     #[arg(long, short, global = true)]
     pub verbose: bool,
     #[command(subcommand)]
@@ -272,7 +272,7 @@ impl Cli {
             Detail::Summary
         };
         match self.command {
-            CliCommand::List(args) => list::run(&args, self.format),
+            CliCommand::List(args) => list::run(&args, self.format, detail),
             CliCommand::Check(args) => check::run(*args, self.format, detail),
             CliCommand::Simulate(args) => simulate::run(&args, self.format),
             CliCommand::Explore(args) => explore::run(&args, self.format),
