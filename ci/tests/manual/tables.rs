@@ -1,6 +1,5 @@
 //! What stands between `<!-- KIND SYSTEM…: written by a test -->` and `<!-- end -->`.
 
-use std::collections::BTreeSet;
 use std::fmt::Write;
 use std::path::Path;
 
@@ -33,11 +32,10 @@ fn the_tables_say_what_the_catalogue_says() {
             let (kind, systems) = asked.split_first().expect("a kind");
             written += &format!("\n{}\n{END}\n", catalogue.block(kind, systems, &pages));
             assert!(lines.any(|line| line == END), "{line} has no end");
-            described.extend((*kind == "properties").then_some(systems.to_vec()));
+            described.extend(described_systems(line));
         }
         expect_file![path].assert_eq(&written);
     }
-    let mut described = described.concat();
     described.sort_unstable();
     let systems = catalogue
         .systems
@@ -60,6 +58,38 @@ fn every_workload_and_system_is_named_in_the_manual() {
             let is_named = pages.iter().any(|(_, text)| text.contains(&name));
             assert!(is_named, "no page in docs/ has {name}");
         }
+    }
+}
+
+/// A system's page names its best-known wrong versions, each at the start of an item of a list.
+#[test]
+fn the_wrong_versions_that_a_page_names_exist() {
+    let catalogue = Catalogue::read();
+    let mut count = 0;
+    for (path, text) in pages() {
+        let Some((_, section)) = text.split_once("\n## Wrong versions\n") else {
+            continue;
+        };
+        let systems: Vec<&str> = text.lines().flat_map(described_systems).collect();
+        let bugs = catalogue.bugs(&systems);
+
+        let section = section.split("\n## ").next().unwrap_or_default();
+        for item in section.lines().filter_map(|line| line.strip_prefix("- `")) {
+            let name = item.split('`').next().unwrap_or_default();
+            let exists = bugs.iter().any(|bug| word(bug, "name") == name);
+            assert!(exists, "{}: {name}", path.display());
+            count += 1;
+        }
+    }
+    assert!(count > 15, "{count}");
+}
+
+/// The systems whose properties a line asks for. Its page is their page.
+fn described_systems(line: &str) -> Vec<&str> {
+    match asked(line).as_deref() {
+        Some(["properties", systems @ ..]) => systems.to_vec(),
+        Some(["added-properties", part, _]) => vec![part],
+        _ => Vec::new(),
     }
 }
 
@@ -128,9 +158,8 @@ impl Catalogue {
             "systems" => self.index(pages),
             "common-properties" => self.common(),
             "properties" => self.properties(systems),
-            "settings" => self.settings(systems),
+            "added-properties" => self.added_properties(systems[0], systems[1]),
             "bounds" => bounds(systems, &self.settings),
-            "wrong-versions" => self.wrong_versions(systems),
             _ => panic!("no table is called {kind}"),
         }
     }
@@ -150,17 +179,14 @@ impl Catalogue {
         format!(
             "  {all} wrong versions, {published} of which are published mistakes. `tribunal check` finds\n  \
              {checked} of them, and `tribunal run` the other {only_run}. \
-             [The manual](docs/systems.md#wrong-versions) lists them.\n"
+             [`tribunal list bugs`](docs/systems.md#wrong-versions) lists them.\n"
         )
     }
 
     /// Every system, with its page.
     fn index(&self, pages: &[(std::path::PathBuf, String)]) -> String {
         let page = |system: &str| {
-            let is_its = |line: &str| {
-                let asked = asked(line).unwrap_or_default();
-                asked.first() == Some(&"properties") && asked.contains(&system)
-            };
+            let is_its = |line: &str| described_systems(line).contains(&system);
             let mut pages = pages.iter().filter(|(_, text)| text.lines().any(is_its));
             let (path, _) = pages
                 .next()
@@ -229,50 +255,24 @@ impl Catalogue {
         table(&["property", "holds if"], rows)
     }
 
-    /// Those of `check` with their values in the usual bounds, then those of `run`.
-    fn settings(&self, systems: &[&str]) -> String {
-        let of = |command: &'static str| {
-            let is_its = move |item: &&Value| word(item, "command") == command;
-            merged(self.settings.iter().filter(is_its), systems)
+    /// The properties that a part of a system has, and the whole system lacks.
+    fn added_properties(&self, part: &str, whole: &str) -> String {
+        let of = |system: &str| -> Vec<&Value> {
+            let is_its = |item: &&Value| item["system"] == system && item["kind"] != "sometimes";
+            self.properties.iter().filter(is_its).collect()
         };
-        let row = |item: &Value| vec![format!("`{}`", word(item, "name")), about(item).to_owned()];
-        let code = |system: &&str| format!("`{system}`");
-        let (of_check, of_run) = (of("check"), of("run"));
-        let mut tables = Vec::new();
-        if !of_check.is_empty() {
-            let usual = systems.iter().map(|system| searches_of(system));
-            let usual: Vec<Vec<Value>> = usual.collect();
-            let rows = of_check.iter().map(|(item, _)| {
-                let values = usual.iter().map(|searches| {
-                    let values = searches.iter().map(|bounds| &bounds[word(item, "name")]);
-                    let values = values.filter_map(Value::as_u64).collect::<BTreeSet<_>>();
-                    let values: Vec<String> = values.iter().map(u64::to_string).collect();
-                    values.join(" or ")
-                });
-                row(item).into_iter().chain(values).collect()
-            });
-            let values: Vec<String> = match systems {
-                [_] => vec!["usual".to_owned()],
-                _ => systems.iter().map(code).collect(),
-            };
-            let mut head = vec!["`check … --set`", "chooses"];
-            head.extend(values.iter().map(String::as_str));
-            tables.push(table(&head, rows));
+        let shared = of(whole);
+        let mut added = of(part);
+        added.retain(|item| shared.iter().all(|other| other["name"] != item["name"]));
+
+        let sentence = format!("Its properties are among those of `{whole}`");
+        if added.is_empty() {
+            return format!("{sentence}.\n");
         }
-        if !of_run.is_empty() {
-            // Whose they are, unless all are the same system's.
-            let differ = of_run.iter().any(|(_, of)| *of != of_run[0].1);
-            let rows = of_run.iter().map(|(item, of)| {
-                let whose = of.iter().map(code).collect::<Vec<_>>().join(", ");
-                row(item)
-                    .into_iter()
-                    .chain(differ.then_some(whose))
-                    .collect()
-            });
-            let head = ["`run … --set`", "chooses (default)", "of"];
-            tables.push(table(&head[..2 + usize::from(differ)], rows));
-        }
-        tables.join("\nServers have settings of their own:\n\n")
+        let row = |item: &Value| ["name", "about"].map(|field| word(item, field).to_owned());
+        let rows = added.into_iter().map(|item| row(item).to_vec());
+        let table = table(&["property", "holds if"], rows);
+        format!("{sentence}, except for:\n\n{table}")
     }
 
     /// Those that are built, not only described.
@@ -286,32 +286,6 @@ impl Catalogue {
         };
         systems.iter().flat_map(of).collect()
     }
-
-    fn wrong_versions(&self, systems: &[&str]) -> String {
-        let rows = self.bugs(systems).into_iter().map(|bug| {
-            let name = format!("`{}`", word(bug, "name"));
-            let wrong = with_source(word(bug, "about"), bug);
-            let hosts = words(bug, "hosts");
-            let shown = match hosts.contains(&"run") {
-                true => "`run`",
-                // The TLA+ modules have no servers.
-                false if word(bug, "system").starts_with("tla-") => "none",
-                // A replay has no calm phase in which these show.
-                false if hosts == ["simulate"] => "none",
-                false => "`replay`",
-            };
-            let property = word(bug, "property").to_owned();
-            vec![name, wrong, property, shown.to_owned()]
-        });
-        let wrong = "what is wrong, and its source";
-        table(&["`--bug`", wrong, "breaks", "processes"], rows)
-    }
-}
-
-/// What an item means. Behind that the list says of a setting whose it is.
-fn about(item: &Value) -> &str {
-    let text = word(item, "about");
-    text.split(" [").next().unwrap_or(text)
 }
 
 /// What these systems have, each once, with those that have it.
@@ -322,7 +296,7 @@ fn merged<'a>(
     let mut rows: Vec<(&Value, Vec<&str>)> = Vec::new();
     for item in items.filter(|item| systems.contains(&word(item, "system"))) {
         let is_same = |(row, _): &&mut (&Value, Vec<&str>)| {
-            row["name"] == item["name"] && about(row) == about(item)
+            row["name"] == item["name"] && row["about"] == item["about"]
         };
         match rows.iter_mut().find(is_same) {
             Some((_, of)) => of.push(word(item, "system")),
@@ -332,28 +306,11 @@ fn merged<'a>(
     rows
 }
 
-/// What a check would say of itself: one that ends at once says so.
-fn report_of(system: &str, set: &str) -> Value {
-    let (_, report, stderr) = json(&["check", system, "--bounds", set, "--timeout", "1ms"]);
-    assert!(report["bounds"].is_object(), "{system}: {stderr}");
-    report
-}
-
-/// What a check would be bounded by, with its settings.
+/// The bounds and settings of a check, from the report of one that ends at once.
 fn bounds_of(system: &str, set: &str) -> Value {
-    report_of(system, set)["bounds"].take()
-}
-
-/// The same of each of the searches that make it.
-fn searches_of(system: &str) -> Vec<Value> {
-    let mut report = report_of(system, "usual");
-    match report["profiles"].as_array_mut() {
-        Some(searches) if !searches.is_empty() => searches
-            .iter_mut()
-            .map(|search| search["bounds"].take())
-            .collect(),
-        _ => vec![report["bounds"].take()],
-    }
+    let (_, mut report, stderr) = json(&["check", system, "--bounds", set, "--timeout", "1ms"]);
+    assert!(report["bounds"].is_object(), "{system}: {stderr}");
+    report["bounds"].take()
 }
 
 /// The bounds that are not 0, as the flags that set them.
@@ -413,26 +370,4 @@ fn bounds(systems: &[&str], settings: &[Value]) -> String {
         std::iter::once(command.clone()).chain(values).collect()
     });
     table(&head, rows)
-}
-
-/// A mistake, and on the next line where it was published, with links to issues.
-fn with_source(about: &str, bug: &Value) -> String {
-    let source = word(bug, "source").split(' ').map(linked);
-    format!("{about}<br>{}", source.collect::<Vec<_>>().join(" "))
-}
-
-/// A word of a source, as a link if it names an issue.
-fn linked(word: &str) -> String {
-    let name = word.trim_matches(['(', ')', ',', ';', ':']);
-    let is_number = |text: &str| !text.is_empty() && text.bytes().all(|c| c.is_ascii_digit());
-    let address = match (name.split_once('#'), name.split_once('-')) {
-        (Some((repository, number)), _) if repository.contains('/') && is_number(number) => {
-            format!("https://github.com/{repository}/issues/{number}")
-        }
-        (_, Some(("ZOOKEEPER", number))) if is_number(number) => {
-            format!("https://issues.apache.org/jira/browse/{name}")
-        }
-        _ => return word.to_owned(),
-    };
-    word.replace(name, &format!("[{name}]({address})"))
 }

@@ -3,7 +3,7 @@
 //! The paths, and the chunks of each file, are in a log that Raft replicates. The chunks are texts
 //! in an erasure-coded store ([`tribunal_erasure`]), which watches its nodes, and spreads the
 //! pieces over them by consistent hashing ([`tribunal_own::ring`]). A chunk never changes, and is written
-//! before its name.
+//! before its name: an append stores a chunk, and then adds it to the list of the file.
 
 mod bugs;
 pub mod namespace;

@@ -5,7 +5,7 @@
 //! node executes it on the snapshot with which it began, and aborts it if one of its keys has been
 //! written since (the first committer wins). After a crash, a node continues from its snapshot
 //! (Elnikety, Zwaenepoel and Pedone, "Database Replication Using Generalized Snapshot Isolation",
-//! 2005).
+//! 2005). Its log entry names that snapshot: the last commit that the receiving node knew.
 
 mod bugs;
 mod properties;
