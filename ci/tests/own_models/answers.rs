@@ -24,7 +24,7 @@ server = socket.create_server((sys.argv[1], 7000))
 while True: server.accept()";
 
 /// It keeps the counters itself, in a file that outlasts it, and gives one odd answer to a read.
-const DRIVER: &str = "import os, threading, tribunal_driver
+const DRIVER: &str = "import json, os, threading, tribunal_driver
 lock = threading.Lock()
 def perform(_, f, key, value):
     with lock, open(os.path.join(os.path.dirname(__file__), f'{key}.count'), 'a') as file:
@@ -90,4 +90,14 @@ fn an_answer_that_does_not_fit_a_built_in_workload_is_named() {
 fn an_answer_that_cannot_be_read_makes_the_run_unknown() {
     let (run, _) = run_with_answer("tally", "b'odd'");
     assert_ends(&run, 2, &["an answer could not be read", "b'odd'"]);
+}
+
+#[test]
+fn an_answer_that_the_driver_cannot_parse_makes_the_run_unknown() {
+    let (run, _) = run_with_answer("tally", "json.loads('odd')");
+    assert_ends(
+        &run,
+        2,
+        &["an answer could not be read", "'odd' is no JSON"],
+    );
 }

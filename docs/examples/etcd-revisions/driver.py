@@ -91,12 +91,13 @@ class Client:
     def post(self, method: str, request: Json) -> Json:
         self.connection.request("POST", f"/v3/kv/{method}", json.dumps(request).encode())
         response = self.connection.getresponse()
-        reply: Json = json.load(response)
+        body = response.read()
 
         # A request that etcd gave up on may still be committed, and an exception counts as unknown.
         if response.status != http.HTTPStatus.OK:
-            raise RuntimeError(reply["error"])
+            raise RuntimeError(body.decode(errors="replace"))
 
+        reply: Json = json.loads(body)
         return reply
 
 

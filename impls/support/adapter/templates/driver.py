@@ -25,11 +25,12 @@ def perform(connection, f, key, value):
                        cas that found a different value
     ("info", why)      unknown: it may have taken effect, or may do so later
 
-    An exception, such as a timeout, counts as "info".
+    An exception, such as a timeout, counts as "info". An answer that cannot be
+    parsed makes the run unknown.
     """
     connection.sendall(json.dumps([f, key, value]).encode() + b"\n")
-    line = connection.makefile().readline()
-    if not line:
+    line = connection.makefile("rb").readline()
+    if not line.endswith(b"\n"):
         raise ConnectionError("the node closed the connection")
     answer = json.loads(line)
     if "ok" in answer:

@@ -17,6 +17,13 @@ class Failed(Exception):
     The next operation opens a new connection. Example: `raise Failed("the node does not lead")`.
     """
 
+def parse_json(data: str | bytes | bytearray) -> Any:
+    """Like `json.loads`, for an answer that has arrived in full, such as the body of a response.
+
+    If the JSON ends early, the run is unknown. With `json.loads`, that counts as "info", because a
+    kill can cut an answer short.
+    """
+
 def parse_stored(data: str | bytes | bytearray) -> Any:
     """Parses a value that the system has stored as JSON.
 
@@ -40,7 +47,8 @@ def serve(
       cas that found another value.
     - `("info", why)`: unknown. It may have taken effect, or may do so later.
 
-    An exception in `perform` counts as "info", except `Failed`.
+    An exception in `perform` counts as "info", except `Failed`. If it comes from parsing an answer,
+    the run is unknown, so return "info" for an error page before you parse it.
 
     `close(connection)` is also called after every "info" and `Failed`.
     """
