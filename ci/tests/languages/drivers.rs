@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `fail`, `failed`, `info` | ends with that outcome, and the value as its reason |
 //! | `error`, `panic` | ends as a network error does, or as a bug does |
-//! | `no-outcome`, `unsendable` | returns no outcome, or an answer that JSON cannot hold |
+//! | `no-outcome`, `unsendable` | returns no outcome, or an answer that JSON cannot hold exactly |
 //! | `connection`, `nodes` | answers with the number of its connection, or with all addresses |
 //! | `wait`, `open-gate` | the first ends only after the second |
 //! | `print` | prints the value |
@@ -104,6 +104,15 @@ fn assert_unreadable(language: Language, (f, value): (&str, &str), word: &str) {
     assert!(reason.contains(word), "{f} {value}: {reason}");
 }
 
+/// The operation must have an unknown outcome, and leave the verdict alone.
+#[track_caller]
+fn assert_unanswered(language: Language, (f, value): (&str, &str)) {
+    let mut running = RunningDriver::start(language);
+    let completion = running.invoke(f, text(value));
+    assert!(matches!(completion, Completion::Info(_)), "{completion:?}");
+    assert_eq!(running.driver.troubles(), None, "{f} {value}");
+}
+
 test_in_js_and_go!(a_connection_lasts_until_an_outcome_spoils_it, python, rust);
 fn a_connection_lasts_until_an_outcome_spoils_it(language: Language) {
     let mut running = RunningDriver::start(language);
@@ -166,11 +175,12 @@ fn values_and_long_lines_come_back_unchanged(language: Language) {
     running.assert_echoes(
         "[-1,0.5,2.5e-8,9007199254740993,-9223372036854775808,18446744073709551615]",
     );
+    running.assert_echoes("0.21291890726713458");
     running.assert_echoes(r#"["NaN","9007199254740993","\"1e999\\","\n\r\u0000\u2028<é😀"]"#);
     running.assert_echoes(&format!(r#""{}""#, r#"é\"NaN"#.repeat(300_000)));
 }
 
-test_in_js_and_go!(numbers_of_any_kind_come_back_unchanged, python);
+test_in_js_and_go!(numbers_of_any_kind_come_back_unchanged, python, rust);
 fn numbers_of_any_kind_come_back_unchanged(language: Language) {
     let mut running = RunningDriver::start(language);
     let huge = "9".repeat(400);
@@ -180,7 +190,7 @@ fn numbers_of_any_kind_come_back_unchanged(language: Language) {
     assert_eq!(running.invoke("parse", text(&json)), echo(parse(&json)));
 }
 
-test_in_js_and_go!(printing_and_bugs_do_not_end_the_driver, python);
+test_in_js_and_go!(printing_and_bugs_do_not_end_the_driver, python, rust);
 fn printing_and_bugs_do_not_end_the_driver(language: Language) {
     let mut running = RunningDriver::start(language);
     assert_eq!(running.invoke("print", text("hello")), echo(text("hello")));
@@ -195,35 +205,97 @@ fn printing_and_bugs_do_not_end_the_driver(language: Language) {
     assert_eq!(running.driver.troubles(), None);
 }
 
-test_in_js_and_go!(a_driver_knows_all_nodes, python);
+test_in_js_and_go!(a_driver_knows_all_nodes, python, rust);
 fn a_driver_knows_all_nodes(language: Language) {
     let nodes = RunningDriver::start(language).invoke("nodes", Value::Null);
     assert_eq!(nodes, Completion::Ok(parse(r#"{"n1":"somewhere"}"#)));
 }
 
-test_in_js_and_go!(an_answer_that_cannot_be_sent_is_reported, python);
+test_in_js_and_go!(an_answer_that_cannot_be_sent_is_reported, python, rust);
 fn an_answer_that_cannot_be_sent_is_reported(language: Language) {
     assert_unreadable(language, ("unsendable", ""), "for unsendable");
+}
+
+// In Rust, such a driver does not compile.
+test_in_js_and_go!(a_missing_outcome_is_reported, python);
+fn a_missing_outcome_is_reported(language: Language) {
     assert_unreadable(language, ("no-outcome", "5"), "for no-outcome");
 }
 
-test_in_js_and_go!(an_answer_that_a_parser_rounds_or_refuses_is_reported);
-fn an_answer_that_a_parser_rounds_or_refuses_is_reported(language: Language) {
-    let large = r#"{"count":18446744073709551615}"#;
-    assert_unreadable(language, ("parse-as-usual", large), "may be rounded");
-    let odd = r#"{"count":NaN}"#;
-    assert_unreadable(language, ("parse-as-usual", odd), "no answer, return");
-    assert_unreadable(language, ("parse", r#"{"count":"#), "is no JSON");
+test_in_js_and_go!(an_answer_that_is_no_json_is_reported, python, rust);
+fn an_answer_that_is_no_json_is_reported(language: Language) {
+    for answer in [r#"{"count":"#, "[01.5]", "<html>\n</html>"] {
+        assert_unreadable(language, ("parse", answer), "is no JSON");
+    }
+    assert_unreadable(language, ("parse-as-usual", "<html>"), "no answer, return");
 }
 
-test_in_js_and_go!(silence_is_no_unreadable_answer, python);
-fn silence_is_no_unreadable_answer(language: Language) {
+test_in_js_and_go!(the_usual_parser_changes_no_number_unnoticed, python, rust);
+fn the_usual_parser_changes_no_number_unnoticed(language: Language) {
+    for (number, word) in [
+        ("1180591620717411303425", "may be rounded"),
+        ("NaN", "no answer, return"),
+    ] {
+        let answer = format!(r#"{{"count":{number}}}"#);
+
+        // Only Python's parser reads these numbers as they are.
+        if language == Language::Python {
+            let completion = RunningDriver::start(language).invoke("parse-as-usual", text(&answer));
+            assert_eq!(completion, Completion::Ok(parse(number)));
+        } else {
+            assert_unreadable(language, ("parse-as-usual", &answer), word);
+        }
+    }
+}
+
+test_in_js_and_go!(
+    an_answer_that_a_kill_cuts_short_is_not_unreadable,
+    python,
+    rust
+);
+fn an_answer_that_a_kill_cuts_short_is_not_unreadable(language: Language) {
+    assert_unanswered(language, ("parse", ""));
+    assert_unanswered(language, ("parse-as-usual", ""));
+    assert_unanswered(language, ("parse-as-usual", r#"{"count":"#));
+}
+
+test_in_js_and_go!(a_damaged_stored_value_is_a_text, python, rust);
+fn a_damaged_stored_value_is_a_text(language: Language) {
     let mut running = RunningDriver::start(language);
-    assert!(matches!(
-        running.invoke("parse", text("")),
-        Completion::Info(_)
-    ));
-    assert_eq!(running.driver.troubles(), None);
+    assert_eq!(
+        running.invoke("parse-stored", text("[1]")),
+        echo(parse("[1]"))
+    );
+    assert_eq!(running.invoke("parse-stored", text("[1")), echo(text("[1")));
+}
+
+#[test]
+fn other_errors_of_pythons_parsers_are_reported_unless_the_answer_is_cut_short() {
+    let python = Language::Python;
+    assert_unreadable(python, ("parse-as-usual", "{\"count\":\n"), "is no JSON");
+    assert_unanswered(python, ("parse-as-usual", r#"{"cou"#));
+
+    assert_unreadable(python, ("parse-integer", "seven"), "'seven'");
+    assert_unanswered(python, ("parse-integer", ""));
+
+    // In UTF-8, the byte of this letter begins a character of three bytes.
+    assert_unreadable(python, ("parse-latin-1", "café!"), "UnicodeDecodeError");
+    assert_unanswered(python, ("parse-latin-1", "café"));
+}
+
+mod needs_examples {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs the examples, which `cargo test` builds: run by .ci/run"]
+    fn other_errors_of_rusts_parsers_are_reported_unless_the_answer_is_cut_short() {
+        let rust = Language::Rust;
+        assert_unreadable(rust, ("parse-and-unwrap", "<html>"), "expected value");
+        assert_unanswered(rust, ("parse-and-unwrap", r#"{"cou"#));
+
+        assert_unreadable(rust, ("parse-integer", "seven"), "invalid digit");
+        assert_unanswered(rust, ("parse-integer", ""));
+    }
 }
 
 mod needs_languages {

@@ -8,8 +8,7 @@
 //! | `states` | the states that only JavaScript or Go has; `own_models::values` has Python's |
 //! | `new_systems` | the folders that `adapter new` writes |
 //!
-//! The helpers for Rust are left out where they do less. Their values are those of `serde_json`, and
-//! they neither catch a panic of a driver nor redirect `println!`.
+//! A test of `drivers` or `models` that leaves out a language says why.
 
 use std::path::Path;
 

@@ -94,6 +94,17 @@ fn fractions_are_compared_as_numbers(language: Language) {
     assert_judges(language, &calls, "true");
 }
 
+test_in_js_and_go!(a_state_keeps_every_bit_of_a_float, python, rust);
+fn a_state_keeps_every_bit_of_a_float(language: Language) {
+    // `serde_json` parses this fraction as its neighbour.
+    let fraction = "0.21291890726713458";
+    let calls = [("put", fraction, "true"), ("take", "null", fraction)];
+    assert_judges(language, &calls, "0.2129189072671346");
+
+    let calls = [("bid", "1e21", "true"), ("bid", "1e20", "false")];
+    assert_judges(language, &calls, "true");
+}
+
 test_in_js_and_go!(a_sum_is_exact_beyond_53_bits, python, rust);
 fn a_sum_is_exact_beyond_53_bits(language: Language) {
     let calls = [
@@ -103,13 +114,14 @@ fn a_sum_is_exact_beyond_53_bits(language: Language) {
     assert_judges(language, &calls, "9007199254740992");
 }
 
-test_in_js_and_go!(a_state_holds_numbers_of_any_kind, python);
+test_in_js_and_go!(a_state_holds_numbers_of_any_kind, python, rust);
 fn a_state_holds_numbers_of_any_kind(language: Language) {
     let odd = "[NaN,-Infinity,1180591620717411303425]";
     let calls = [("put", odd, "true"), ("take", "null", odd)];
     assert_judges(language, &calls, "[NaN,-Infinity,1180591620717411303424]");
 }
 
+// In Rust, two fields share a list only through an `Rc`, which `serde` refuses by default.
 test_in_js_and_go!(two_fields_stay_one_list, python);
 fn two_fields_stay_one_list(language: Language) {
     let calls = [
@@ -139,7 +151,7 @@ fn the_server_chooses_ids_and_jobs(language: Language) {
     assert_judges(language, &calls, r#""a of c1""#);
 }
 
-test_in_js_and_go!(a_set_matches_a_list_in_any_order, python);
+test_in_js_and_go!(a_set_matches_a_list_in_any_order, python, rust);
 fn a_set_matches_a_list_in_any_order(language: Language) {
     let calls = [
         ("ids", "null", "[]"),
@@ -151,7 +163,7 @@ fn a_set_matches_a_list_in_any_order(language: Language) {
     assert_judges(language, &calls, "[3,7,7]");
 }
 
-test_in_js_and_go!(printing_does_not_disturb_the_replies, python);
+test_in_js_and_go!(printing_does_not_disturb_the_replies, python, rust);
 fn printing_does_not_disturb_the_replies(language: Language) {
     assert_ends(&verify(language, &[("shout", "null", "null")]), 0, &[]);
 }

@@ -26,7 +26,7 @@ fn a_state_that_a_copy_would_change_is_a_mistake(language: Language) {
     assert_refuses(language, "global", &["`parts.", "all keys share"]);
 }
 
-test_in_js_and_go!(an_answer_that_may_be_rounded_is_a_mistake);
+test_in_js_and_go!(an_answer_that_may_be_rounded_is_a_mistake, rust);
 fn an_answer_that_may_be_rounded_is_a_mistake(language: Language) {
     let done = verify(language, &[("rounded", "null", "9007199254740993")]);
     assert_ends(&done, 254, &["may be rounded"]);

@@ -1,6 +1,12 @@
 // The driver that `drivers.rs` describes, in JavaScript.
 
-import { Failed, nodes, parseJson, serveDriver } from "../../../../impls/support/adapter/templates/js/tribunal.mjs";
+import {
+  Failed,
+  nodes,
+  parseJson,
+  parseStored,
+  serveDriver,
+} from "../../../../impls/support/adapter/templates/js/tribunal.mjs";
 
 console.log("before the first request");
 
@@ -38,6 +44,8 @@ async function perform(connection, f, key, value) {
       return ["ok", [gate]];
     case "parse":
       return ["ok", [key, parseJson(value)]];
+    case "parse-stored":
+      return ["ok", [key, parseStored(value)]];
     case "parse-as-usual":
       return ["ok", JSON.parse(value).count];
     case "wait":

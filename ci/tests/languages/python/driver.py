@@ -35,7 +35,15 @@ def perform(connection: int, f: str, key: Any, value: Any) -> Any:
     if f == "print":
         print(value)
     if f == "parse":
-        value = json.loads(value)
+        value = tribunal_driver.parse_json(value)
+    if f == "parse-stored":
+        value = tribunal_driver.parse_stored(value)
+    if f == "parse-as-usual":
+        return "ok", json.loads(value)["count"]
+    if f == "parse-integer":
+        return "ok", int(value)
+    if f == "parse-latin-1":
+        return "ok", value.encode("latin-1").decode()
     answers = {"connection": connection, "nodes": tribunal_driver.nodes, "unsendable": gate}
     return "ok", answers.get(f, [key, value])
 

@@ -9,8 +9,10 @@ use crate::{python_helpers, shipped};
 const MANIFEST: &str = include_str!("../templates/system.toml");
 const SERVER: &str = include_str!("../templates/server.py");
 const PYTHON: &str = include_str!("../templates/driver.py");
+const PYTHON_TYPES: &str = include_str!("../templates/tribunal_driver.pyi");
 const RUST: &str = include_str!("../examples/driver/main.rs");
 const RUST_LOOP: &str = include_str!("../examples/driver/tribunal.rs");
+const RUST_LINES: &str = include_str!("../examples/common/lines.rs");
 
 const MODEL_MANIFEST: &str = include_str!("../templates/model/system.toml");
 const MODEL_SERVER: &str = include_str!("../templates/model/server.py");
@@ -127,6 +129,7 @@ fn driver_in(language: Language) -> Program {
             files: vec![
                 ("driver.py", PYTHON),
                 ("tribunal_driver.py", python_helpers::DRIVER),
+                ("tribunal_driver.pyi", PYTHON_TYPES),
             ],
         },
         Language::Rust => Program {
@@ -135,6 +138,7 @@ fn driver_in(language: Language) -> Program {
                 ("driver/Cargo.toml", CARGO),
                 ("driver/src/main.rs", RUST),
                 ("driver/src/tribunal.rs", RUST_LOOP),
+                ("driver/common/lines.rs", RUST_LINES),
             ],
         },
         Language::JavaScript => Program {
@@ -168,6 +172,7 @@ fn model_in(language: Language) -> Program {
                 ("model/Cargo.toml", MODEL_CARGO),
                 ("model/src/main.rs", RUST_MODEL),
                 ("model/src/tribunal_model.rs", RUST_MODEL_LOOP),
+                ("model/common/lines.rs", RUST_LINES),
             ],
         },
         // These two share their helper with the driver.

@@ -48,6 +48,8 @@ func (c connection) Perform(f string, key, value any) (tribunal.Outcome, error) 
 	case "parse":
 		err := tribunal.Unmarshal([]byte(text), &value)
 		return tribunal.OK([]any{key, value}), err
+	case "parse-stored":
+		value = tribunal.ParseStored([]byte(text))
 	case "parse-as-usual":
 		var answer map[string]any
 		err := json.Unmarshal([]byte(text), &answer)

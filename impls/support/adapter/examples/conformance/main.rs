@@ -1,6 +1,8 @@
 //! The driver and the model with which `ci/tests/languages/` tests the helpers for Rust. The
 //! argument `driver` or `model` selects one.
 
+#![allow(clippy::duplicate_mod, reason = "each helper includes `lines.rs`")]
+
 mod driver;
 mod model;
 #[path = "../driver/tribunal.rs"]

@@ -29,6 +29,8 @@ impl Model for Store {
         Operation::new("bid", Access::Change, &["amount"]),
         Operation::new("submit", Access::Change, &["owner", "job"]),
         Operation::new("claim", Access::Change, &[]),
+        Operation::new("shout", Access::Change, &[]),
+        Operation::new("rounded", Access::Change, &[]),
         Operation::new("crash", Access::Change, &[]),
         Operation::new("ids", Access::Read, &[]),
         Operation::new("balance", Access::StaleRead, &[]),
@@ -52,8 +54,13 @@ impl Model for Store {
                 let id = call.choose(self.jobs.keys().copied())?;
                 json!(self.jobs.remove(&id))
             }
+            "shout" => {
+                println!("{{}}");
+                Value::Null
+            }
+            "rounded" => json!(2_f64.powi(53) + 1.0),
             "crash" => panic!("on purpose"),
-            "ids" => json!(Vec::from_iter(self.jobs.keys())),
+            "ids" => call.unordered(self.jobs.keys()),
             "balance" => json!(self.total),
             _ => json!(0),
         })

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use tribunal::{Client, Outcome};
+use tribunal::{Client, Outcome, parse_json, to_json};
 
 const PORT: u16 = 7000;
 
@@ -26,13 +26,20 @@ impl Client for Node {
         Ok(Node(node))
     }
 
-    /// An error, such as a timeout, counts as `Info`.
+    /// An error, such as a timeout, counts as `Info`. An answer that cannot be parsed makes the run
+    /// unknown.
     fn perform(&mut self, f: &Value, key: &Value, value: &Value) -> io::Result<Outcome> {
-        let line = format!("{}\n", json!([f, key, value]));
+        let line = to_json(&json!([f, key, value])) + "\n";
         self.0.write_all(line.as_bytes())?;
-        let mut answer = String::new();
-        BufReader::new(&self.0).read_line(&mut answer)?;
-        let answer: Value = serde_json::from_str(&answer)?;
+
+        let mut answer = Vec::new();
+        BufReader::new(&self.0).read_until(b'\n', &mut answer)?;
+        if !answer.ends_with(b"\n") {
+            return Ok(Outcome::Info(json!("the node closed the connection")));
+        }
+
+        // `serde_json` would round large numbers.
+        let answer = parse_json(answer)?;
         Ok(match (answer.get("ok"), answer.get("no")) {
             (Some(value), _) => Outcome::Ok(value.clone()),
             (None, Some(why)) => Outcome::Fail(why.clone()),

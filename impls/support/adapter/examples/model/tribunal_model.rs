@@ -4,8 +4,11 @@
 
 #![allow(dead_code, reason = "few models need everything")]
 
+#[path = "../common/lines.rs"]
+mod lines;
+
 use std::collections::HashMap;
-use std::io::{self, Write};
+use std::io;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread;
 
@@ -13,8 +16,14 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
+use lines::{Output, check_exact, has_wide_number, unmark_floats};
+pub use lines::{parse_json, to_json};
+
 /// One key, as a single correct copy would behave. Two states are the same if their JSON is, so
-/// prefer a `BTreeSet` to a `HashSet`. A panic ends the check with its file and line.
+/// prefer a `BTreeSet` to a `HashSet`. JSON keeps no aliases, so do not share an `Rc` between two
+/// fields. Only a `Value` keeps NaN, the infinities and integers beyond 64 bits.
+///
+/// A panic ends the check with its file and line.
 pub trait Model: Default + Serialize + DeserializeOwned {
     /// All operations.
     const OPERATIONS: &[Operation];
@@ -78,6 +87,7 @@ pub struct Call<'a> {
     /// earlier run are repeated.
     choices: Vec<(usize, usize)>,
     chosen: usize,
+    is_unordered: bool,
 }
 
 impl<'a> Call<'a> {
@@ -88,7 +98,7 @@ impl<'a> Call<'a> {
 
     /// The value that the client has sent.
     pub fn argument<T: DeserializeOwned>(&self) -> Result<T, Stop> {
-        let argument = T::deserialize(&self.request["value"]);
+        let argument = convert(&self.request["value"]);
         argument.map_err(|error| Stop::Error(format!("its argument does not fit: {error}")))
     }
 
@@ -111,9 +121,17 @@ impl<'a> Call<'a> {
     pub fn answered<T: DeserializeOwned>(&self, path: Value) -> Result<T, Stop> {
         let mut parts = self.request["parts"].as_array().into_iter().flatten();
         match parts.find(|part| part["path"] == path) {
-            Some(part) => T::deserialize(&part["value"]).map_err(|_| Stop::Refused),
+            Some(part) => {
+                convert(&part["value"]).map_err(|error| refuse_part(&part["value"], &error))
+            }
             None => Err(Stop::NeedsPart(path)),
         }
+    }
+
+    /// Returns an answer that matches a list of these items in any order.
+    pub fn unordered<T: Serialize>(&mut self, items: impl IntoIterator<Item = T>) -> Value {
+        self.is_unordered = true;
+        items.into_iter().map(|item| json!(item)).collect()
     }
 
     /// Refuses the answer, or the choice, unless the condition holds.
@@ -128,6 +146,7 @@ impl<'a> Call<'a> {
     /// Moves the last choice that has options left to its next one. False if there is none.
     fn advance(&mut self) -> bool {
         self.chosen = 0;
+        self.is_unordered = false;
         while let Some((position, count)) = self.choices.pop() {
             if position + 1 < count {
                 self.choices.push((position + 1, count));
@@ -136,6 +155,26 @@ impl<'a> Call<'a> {
         }
         false
     }
+}
+
+fn convert<T: DeserializeOwned>(value: &Value) -> serde_json::Result<T> {
+    match T::deserialize(value) {
+        // A wide number is a string in a `Value`, but an `i128` or an `f64` can take its digits.
+        Err(_) if has_wide_number(value) => serde_json::from_str(&to_json(value)),
+        converted => converted,
+    }
+}
+
+fn refuse_part(part: &Value, error: &serde_json::Error) -> Stop {
+    if error.is_data() || !has_wide_number(part) {
+        return Stop::Refused;
+    }
+
+    // NaN may be a right answer for an `f64`, so a refusal could be a false alarm.
+    Stop::Error(format!(
+        "only a `Value` can hold the answer {:.100}",
+        to_json(part)
+    ))
 }
 
 /// One visit of a client to one key. It runs in a thread of its own.
@@ -179,13 +218,19 @@ struct OpenVisit {
     answers: Sender<Value>,
 }
 
-/// Answers Tribunal's requests until there are no more. Print only with `eprintln!`.
+/// Answers Tribunal's requests until there are no more. From here on, `println!` writes to
+/// standard error.
 pub fn serve<M: Model>(client: Client) -> io::Result<()> {
     let mut visits: HashMap<u64, OpenVisit> = HashMap::new();
-    let mut output = io::stdout().lock();
+    let output = Output::take()?;
 
     for line in io::stdin().lines() {
-        let request: Value = serde_json::from_str(&line?)?;
+        let mut request = parse_json(line?)?;
+        if let Some(state) = request.get_mut("state") {
+            // The model wrote these floats itself, so they are exact at any size.
+            unmark_floats(state, f64::INFINITY);
+        }
+
         let number = request["visit"].as_u64().unwrap_or_default();
         let reply = match request["type"].as_str() {
             Some("hello") => hello::<M>(),
@@ -202,7 +247,7 @@ pub fn serve<M: Model>(client: Client) -> io::Result<()> {
                 json!({ "type": "end" })
             }
         };
-        output.write_all(format!("{reply}\n").as_bytes())?;
+        output.send(&reply)?;
     }
     Ok(())
 }
@@ -222,13 +267,18 @@ fn step<M: Model>(request: &Value) -> io::Result<Value> {
         request,
         choices: Vec::new(),
         chosen: 0,
+        is_unordered: false,
     };
 
     let mut outcomes = Vec::new();
     loop {
         let mut state = M::deserialize(&request["state"])?;
-        match state.perform(&mut call) {
-            Ok(answer) => outcomes.push(json!({ "answer": answer, "state": state })),
+        match state.perform(&mut call).and_then(require_exact) {
+            Ok(answer) => {
+                outcomes.push(
+                    json!({ "answer": answer, "unordered": call.is_unordered, "state": state }),
+                );
+            }
             Err(Stop::Refused) => {}
             Err(Stop::NeedsPart(path)) => return Ok(json!({ "type": "ask", "path": path })),
             Err(Stop::Error(error)) => return Ok(json!({ "type": "error", "error": error })),
@@ -237,6 +287,11 @@ fn step<M: Model>(request: &Value) -> io::Result<Value> {
             return Ok(json!({ "type": "step_ok", "outcomes": outcomes }));
         }
     }
+}
+
+fn require_exact(answer: Value) -> Result<Value, Stop> {
+    check_exact(&answer).map_err(Stop::Error)?;
+    Ok(answer)
 }
 
 fn begin_visit(client: Client, request: &Value) -> OpenVisit {
