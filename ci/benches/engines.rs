@@ -6,6 +6,12 @@
 //!
 //! It takes a few minutes, and needs an idle machine: both engines use every core. It fails if they
 //! count different numbers of states.
+//!
+//! The difference is in stateright's own loop. In `perf record tribunal check raft --seed-count 0`, its
+//! table of visited states has 24 % of the samples, and the rest of its loop 6 %. Without these, the
+//! check would take 1.1 times as long as with `compact`, whose loop prefetches its table. Nearly all of
+//! the 24 % is waiting for memory, and a third of the 6 % is a counter that all threads share. A model
+//! can reach neither, and large pages make no difference.
 
 #[cfg(unix)]
 #[path = "support/programs.rs"]

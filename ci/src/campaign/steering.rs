@@ -9,6 +9,11 @@
 //! Mallory (Meng et al., CCS 2023) and CrashFuzz (Gao et al., ICSE 2023) steer faults by feedback from
 //! an instrumented program. Here the feedback is the calls on files and the lines of logs.
 //!
+//! Rare moments come first, and pairs of moment and fault that were never tried. The calls that need no
+//! fault are tried at every node, and again while a node catches up. A new moment in the recovery from
+//! an aimed fault is aimed at in turn; that run also repeats the first fault, which may be of another
+//! kind. When only tried pairs are left, blind runs take two of three turns from the aimed ones.
+//!
 //! | module | holds |
 //! |---|---|
 //! | `sightings` | the moments of a finished run, by what led to them |

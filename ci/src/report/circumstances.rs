@@ -1,4 +1,7 @@
 //! The faults and the log lines around a violation, as data and for the terminal.
+//!
+//! A fault ranks higher the closer it came to the operations of the witness, or to the changes of the
+//! keys whose `@eventually` reads failed. Crashes and lost answers rank above faults that were only close.
 
 use std::ops::Range;
 

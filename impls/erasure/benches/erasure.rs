@@ -2,6 +2,14 @@
 //! takes for the same pieces: `cargo bench -p tribunal-erasure`.
 //!
 //! The first row has the pieces of the library's own benchmark, 32 and 32 of 1 KiB.
+//!
+//! On two shared virtual cores of an AMD EPYC, with `reed-solomon-simd` as the library:
+//!
+//! | pieces | text | encode | library | decode | library |
+//! |---|---|---|---|---|---|
+//! | 32 + 32, as in the library's own benchmark | 32 KiB | 1.7 GB/s | 2.1 GB/s | 0.09 GB/s | 0.11 GB/s |
+//! | 3 + 2 | 64 KiB | 3.6 GB/s | 4.1 GB/s | 0.19 GB/s | 0.20 GB/s |
+//! | 3 + 2 | 1 MiB | 0.2 GB/s | 2.5 GB/s | 0.28 GB/s | 0.39 GB/s |
 
 #![expect(
     clippy::disallowed_types,

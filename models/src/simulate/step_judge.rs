@@ -2,6 +2,8 @@
 //!
 //! A light run puts off the properties whose violations last, and judges them after several steps
 //! together. A run that has failed is repeated without that, to find the step.
+//!
+//! A long seed puts off all properties of states. Its history is judged as a whole, after each recovery.
 
 use crate::definition::system::Violation;
 use crate::erased::dyn_system::CheckKind;

@@ -1,6 +1,9 @@
 //! Outages of one node that grow longer, until the node does something new on its return.
 //!
 //! Whether an outage was long enough for a snapshot shows only in what the node does afterwards.
+//!
+//! In every third ladder, the leader is killed or paused three times meanwhile. An only node gets 25 s
+//! of full load, and one restart.
 
 use tribunal_histories::Value;
 use tribunal_nemesis::{FaultKind, Node, node_name};
