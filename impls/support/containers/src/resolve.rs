@@ -255,7 +255,12 @@ fn warn_of_runs_in_contexts(project: &Project, services: &[&str], progress: Prog
         .filter_map(|name| project.services[*name].build.as_ref());
     for context in BTreeSet::from_iter(tables.filter_map(builds::context_of)) {
         let file = context.join(".dockerignore");
-        let is_ignored = std::fs::read_to_string(&file).is_ok_and(|it| it.contains(builds::RUNS));
+        let patterns = std::fs::read_to_string(&file).unwrap_or_default();
+        // After a line `*`, the file lists what the build does get.
+        let is_ignored = patterns.contains(builds::RUNS)
+            || patterns
+                .lines()
+                .any(|line| ["*", "**"].contains(&line.trim()));
         if context.join(builds::RUNS).is_dir() && !is_ignored {
             progress(&format!(
                 "note: the build gets all earlier runs; add the line {} to {}",
