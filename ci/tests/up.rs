@@ -230,12 +230,22 @@ mod needs_switch {
         assert_eq!(stack.send("app-1", "read a"), "1");
 
         stack.fault("fault late-answers app store --strength 1s --optional");
+        assert!(
+            stack
+                .refusal("fault kill store.leader")
+                .contains("reports the role")
+        );
         assert!(stack.refusal("fault delay store").contains("is in the way"));
 
         let (code, report) = stack.ask("down --failed <b>counted-twice");
         assert_eq!((code, &report["replay"]), (1, &json!("")), "{report}");
         let page = fs::read_to_string(stack.run().join("report.html")).unwrap();
         assert!(page.contains("counted-twice") && !page.contains("<b>counted"));
+        assert!(
+            stack
+                .refusal("replay tribunal-runs/latest")
+                .contains("clients of this run were your own")
+        );
     }
 
     #[test]

@@ -63,8 +63,11 @@ use self::folder::{missing_run_error, no_run_error};
 pub use self::plan::types::{List, NetKind, SettingArg};
 pub use self::plan::{Plan, UserOptions};
 pub use self::platform::{check_platform, follow_scripts, lacking_addresses, lacking_user};
+use crate::program;
 use crate::report::files::CAMPAIGN;
+use crate::report::saved::SavedReport;
 use crate::terminal::interrupt::new_runtime;
+use crate::terminal::output::shell_path;
 
 /// The cluster needs the other cores.
 const THREADS: usize = 2;
@@ -82,6 +85,13 @@ pub fn read_plan(run: &Path, command: &str) -> anyhow::Result<Plan> {
     if !file.exists() {
         return Err(no_run_error(run, CAMPAIGN, command));
     }
+    if SavedReport::of_run(run).is_some_and(|report| report.replay.as_deref() == Some("")) {
+        let (program, file) = (program::name(), shell_path(&file));
+        refuse!(
+            "the clients of this run were your own, so `{command}` cannot bring them back; run your \
+             test again, or repeat only the faults: {program} run --campaign {file} -- COMMAND"
+        );
+    }
     Plan::read_recorded(&file)
 }
 
@@ -98,7 +108,7 @@ pub type ScriptFollower = Box<dyn FnMut(&Script) -> serde_json::Value + Send>;
 /// The name of the server whose processes can follow the paths of this model.
 pub fn server_of(system: &dyn System) -> anyhow::Result<&'static str> {
     let server = system.part_of().unwrap_or(system.name());
-    let servers = crate::program::all_servers();
+    let servers = program::all_servers();
     if servers.iter().all(|it| it.name != server) {
         refuse!("{} is only a model: no process runs it", system.name());
     }

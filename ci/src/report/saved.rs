@@ -63,6 +63,9 @@ pub struct SavedReport {
     #[serde(deserialize_with = "or_default")]
     pub workload: String,
     pub began_unix_ms: Option<u64>,
+    /// Empty if no command can repeat the run.
+    #[serde(deserialize_with = "or_default")]
+    pub replay: Option<String>,
     #[serde(deserialize_with = "or_default")]
     pub operations: Option<OpCounts>,
     #[serde(deserialize_with = "or_default")]

@@ -13,6 +13,7 @@ use tribunal_nemesis::{
     Strength,
 };
 
+use super::roles::KnownRoles;
 use super::{Plan, support};
 use crate::program;
 use crate::terminal::exit::usage;
@@ -84,6 +85,7 @@ impl FaultOrder {
             ..ScheduledFault::new(kind, Duration::ZERO, Duration::ZERO, Targets::All)
         };
         self.aim(&mut fault, plan.system.nodes)?;
+        check_role(&fault.targets, plan)?;
         check_clocks(&fault, plan)?;
         fault.checked(plan.system.nodes.into()).map_err(usage)
     }
@@ -169,6 +171,20 @@ fn shape_with_side(side: &Targets, nodes: Node) -> Option<Shape> {
         Targets::Nodes(_) => Some(Shape::MajorityMinority),
         _ => None,
     }
+}
+
+/// Refuses a role that no node will ever report.
+fn check_role(targets: &Targets, plan: &Plan) -> anyhow::Result<()> {
+    let is_known = match targets {
+        Targets::Role(role) => KnownRoles::of(&plan.system.info).roles.contains(role),
+        Targets::LeaderOf(service) => plan.leader_of(parse_nodes(service)?[0]).is_some(),
+        _ => true,
+    };
+    if !is_known {
+        let system = plan.system.name();
+        refuse!("no node of {system} reports the role {targets}; name a node instead");
+    }
+    Ok(())
 }
 
 /// Refuses a change to the clock of a service whose program does not see it.

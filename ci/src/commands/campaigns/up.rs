@@ -70,7 +70,8 @@ fn show(outline: &SystemOutline, out: &Path) -> String {
         run_flag = format!(" --run {}", shell_path(&outline.run));
     }
 
-    let first = &outline.nodes[0];
+    let with_port = outline.nodes.iter().find(|node| node.port.is_some());
+    let first = with_port.unwrap_or(&outline.nodes[0]);
     let port = if first.port.is_some() { "" } else { " PORT" };
     let commands = [
         (
