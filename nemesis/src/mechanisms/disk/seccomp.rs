@@ -206,6 +206,10 @@ impl NotifyFd {
 
             self.for_each_notice(|notice| {
                 let call = SystemCall::of(&notice);
+                if call.opens_optional_ring() {
+                    return self.respond(&notice, CallReply::Fail(libc::ENOSYS));
+                }
+
                 let is_event = call.decode_event().map(observe).is_some();
                 if call.decode_name_change().is_some_and(is_awaited) {
                     let hold =

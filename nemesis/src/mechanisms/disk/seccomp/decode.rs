@@ -9,10 +9,12 @@ use super::filter::{OPENS, READS, SYNCS_AT_ONCE};
 use super::syncs::{self, SyncScope};
 use super::system_call::{CWD, PARTS_MAX, SystemCall, proc_field};
 use crate::disk::calls::{FileCall, FileEvent, NameChange, OpenFile, WriteCall, read_memory};
+use crate::disk::mappings::read_maps;
 use crate::disk::synced::DeviceInode;
 use crate::vocabulary::FileAction;
 
-const IO_URING: &str = "it writes through io_uring, whose syncs cannot be intercepted";
+const IO_URING: &str = "it may write through io_uring, whose syncs cannot be intercepted; \
+    `tribunal crashes` makes most programs do without it";
 const BY_FLAG: &str = "it syncs at every write to a file that the harness cannot identify";
 
 impl SystemCall {
@@ -62,6 +64,13 @@ impl SystemCall {
             _ => true,
         };
         is_change.then_some(NameChange { action, path })
+    }
+
+    /// Whether the call sets up an io_uring that its program can do without. libuv, and so Node.js, opens
+    /// one for every event loop, and uses plain calls if that fails. Other programs may need theirs.
+    pub(super) fn opens_optional_ring(self) -> bool {
+        self.number == libc::SYS_io_uring_setup
+            && read_maps(self.process).iter().any(|it| has_libuv(&it.path))
     }
 
     /// The number of bytes in all parts of a `writev`.
@@ -191,4 +200,11 @@ fn truncation(path: PathBuf, length: u64) -> FileCall {
         }
         _ => FileCall::Other,
     }
+}
+
+/// libuv is a library of its own, or part of Node.js or of Python's uvloop.
+fn has_libuv(file: &Path) -> bool {
+    let name = file.file_name().unwrap_or_default().to_string_lossy();
+    let stem = name.split('.').next().unwrap_or_default();
+    ["libuv", "node", "libnode"].contains(&stem) || file.with_file_name("").ends_with("uvloop")
 }
