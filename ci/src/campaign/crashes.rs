@@ -45,6 +45,7 @@ use self::recorded_run::RecordedRun;
 pub use self::replay::replay;
 pub use self::report::CrashReport;
 use self::search::{Search, SearchTimes};
+pub use self::setup::check_support;
 use self::setup::{CrashSetup, TimeBudget, enter_network, resolve};
 use self::status::StatusLine;
 use self::trial::{TrialCluster, TrialDisk};

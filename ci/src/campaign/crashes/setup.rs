@@ -177,7 +177,7 @@ pub fn resolve(options: UserOptions) -> anyhow::Result<Plan> {
 }
 
 /// Refuses a plan whose crashes cannot be recorded or judged.
-fn check_support(plan: &Plan) -> anyhow::Result<()> {
+pub fn check_support(plan: &Plan) -> anyhow::Result<()> {
     let (name, workload) = (&plan.system.info.name, plan.load.workload.name);
     if plan.system.info.is_remote() {
         refuse!(

@@ -6,7 +6,7 @@ use std::time::Instant;
 use serde::Serialize;
 
 use crate::campaign::adapter_check::{self, AdapterStep};
-use crate::campaign::{Plan, UserOptions};
+use crate::campaign::{Plan, UserOptions, crashes};
 use crate::program;
 use crate::terminal::exit::Conclusion;
 use crate::terminal::output::{self, OutputFormat, shell_path};
@@ -22,6 +22,7 @@ pub fn run(options: &UserOptions, format: OutputFormat) -> anyhow::Result<Conclu
     let plan = Plan::resolve(options)?;
     let system = plan.system.info.name.clone();
     let file = shell_path(Path::new(&plan.system.source));
+    let can_crash = crashes::check_support(&plan).is_ok();
 
     let mut steps = Vec::new();
     adapter_check::run(plan, |step| {
@@ -32,7 +33,12 @@ pub fn run(options: &UserOptions, format: OutputFormat) -> anyhow::Result<Conclu
         Ok(())
     })?;
 
-    let next = format!("\nnext: {} run {file}", program::name());
+    let program = program::name();
+    let mut next = format!("\nnext: {program} run {file}");
+    if can_crash {
+        // The few kills of a run easily miss a write that is lost only at one moment.
+        next += &format!("\n      {program} crashes {file}   # if its nodes keep data on a disk");
+    }
     let report = AdapterReport { system, steps };
     output::print_done("adapter", began, report, format, || next)
 }
