@@ -69,6 +69,21 @@ impl UpSystem {
         answer["error"].as_str().unwrap().to_owned()
     }
 
+    /// Sends a line to a node. The answer is empty if the connection breaks.
+    fn send(&self, node: &str, line: &str) -> String {
+        let (_, port) = self.ask(&format!("port {node}"));
+        let port = port["port"].as_u64().unwrap() as u16;
+        let mut stream = TcpStream::connect(("127.0.0.1", port)).unwrap();
+        stream
+            .set_read_timeout(Some(Duration::from_secs(60)))
+            .unwrap();
+
+        let mut answer = String::new();
+        let _ = writeln!(stream, "{line}");
+        let _ = BufReader::new(stream).read_line(&mut answer);
+        answer.trim().to_owned()
+    }
+
     fn run(&self) -> PathBuf {
         self.outline["run"].as_str().unwrap().into()
     }
@@ -134,11 +149,14 @@ fn a_fault_stays_until_its_own_heal_and_the_run_records_it() {
 
 #[test]
 fn a_wrong_order_is_refused_and_leaves_no_trace() {
-    let raft = UpSystem::raft("--net proxy --faults kill,pause,partition,loss,crash-at");
+    let raft = UpSystem::raft("--net proxy --faults kill,pause,partition,loss,crash-at,client-cut");
     raft.fault("fault pause n1");
 
     for (words, expected) in [
         ("fault kil n1", "kill"),
+        ("fault cut n1", "did you mean client-cut?"),
+        ("fault client-cut n2 n3", "two ends only between services"),
+        ("heal n1", "expected the number of a fault"),
         ("fault kill n9", "expected a node from n1 to n3"),
         ("fault kill n2 n3", "to hit both, write n2,n3"),
         ("fault kill n1", "fault 0, the pause of n1, is in the way"),
@@ -182,6 +200,61 @@ fn ctrl_c_and_a_closed_input_end_the_run_in_an_orderly_way() {
     }
 }
 
+#[test]
+fn among_several_systems_a_command_does_not_guess() {
+    let first = UpSystem::raft("");
+    let out = first.folder.path().join("tribunal-runs");
+    let mut second = UpSystem::raft(&format!("--out {}", out.display()));
+    assert!(
+        first
+            .refusal("fault pause n1")
+            .contains("several systems are up")
+    );
+
+    // The second one is still the latest run.
+    first.ask(&format!("down --run {}", second.run().display()));
+    second.await_end();
+    assert_eq!(first.fault("fault pause n1")["in_place"], true);
+}
+
+mod needs_languages {
+    use super::*;
+
+    const SERVER: &str = r#"
+        const [address, data] = process.argv.slice(2);
+        require("net").createServer((client) => client.on("error", () => {}).on("data", (line) => {
+            require("fs").appendFileSync(`${data}/journal`, line);
+            client.end("done\n");
+        })).listen(7300, address);
+    "#;
+
+    const MANIFEST: &str = r#"
+        version = 1
+        name = "journal"
+        nodes = 1
+
+        [node]
+        command = ["node", "{here}/server.cjs", "{address}", "{data}"]
+        ports = [7300]
+    "#;
+
+    #[test]
+    #[ignore = "needs Node.js: run by .ci/run"]
+    fn node_js_loses_power_although_it_asks_for_io_uring() {
+        let folder = tempfile::tempdir().unwrap();
+        fs::write(folder.path().join("system.toml"), MANIFEST).unwrap();
+        fs::write(folder.path().join("server.cjs"), SERVER).unwrap();
+        let journal = UpSystem::start_in(folder, "system.toml");
+
+        assert_eq!(journal.send("n1", "milk"), "done");
+        let lost = journal.fault("fault power-loss n1 --for 0s");
+        assert_eq!(
+            lost["evidence"]["facts"]["n1_lost"],
+            json!(["journal lost 5 of 5 bytes"])
+        );
+    }
+}
+
 mod needs_switch {
     use super::*;
 
@@ -194,23 +267,6 @@ mod needs_switch {
         )
         .unwrap();
         UpSystem::start_in(folder, format!("system.toml {flags}").trim_end())
-    }
-
-    impl UpSystem {
-        /// Sends a line to a node of the stack. The answer is empty if the connection breaks.
-        fn send(&self, node: &str, line: &str) -> String {
-            let (_, port) = self.ask(&format!("port {node}"));
-            let port = port["port"].as_u64().unwrap() as u16;
-            let mut stream = TcpStream::connect(("127.0.0.1", port)).unwrap();
-            stream
-                .set_read_timeout(Some(Duration::from_secs(60)))
-                .unwrap();
-
-            let mut answer = String::new();
-            let _ = writeln!(stream, "{line}");
-            let _ = BufReader::new(stream).read_line(&mut answer);
-            answer.trim().to_owned()
-        }
     }
 
     #[test]

@@ -24,7 +24,7 @@ use anyhow::Context;
 use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
-use tribunal_nemesis::{BoxFuture, Cluster, node_name};
+use tribunal_nemesis::{BoxFuture, Cluster};
 
 use self::messages::SystemOutline;
 use self::session::Session;
@@ -135,8 +135,7 @@ impl Conductor<'_> {
                     self.save_faults(&session)?;
                 }
                 Some(event) = self.running.exits.recv() => {
-                    let (node, log) = (node_name(event.node), event.log.display());
-                    live.run.progress.print_line(&format!("{node} {} by itself; see {log}", event.exit));
+                    session.note_crash(&event);
                     self.course.exits.push(event);
                 }
 

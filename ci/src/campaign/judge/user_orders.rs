@@ -1,6 +1,7 @@
 //! The verdict on what the user has done during `tribunal up`.
 
 use serde_json::json;
+use tribunal_nemesis::Outcome;
 
 use super::circumstances::describe_fault_before;
 use crate::campaign::record::course::Course;
@@ -35,11 +36,13 @@ pub fn faults_without_effect(course: &Course) -> Vec<Failure> {
 
     let mut failures = Vec::new();
     for fault in &course.faults {
-        if !fault.effective && !orders.optional_faults.contains(&fault.id) {
-            let (id, kind) = (fault.id, fault.fault);
-            let why = format!("fault {id} ({kind}) had no effect; --optional allows that");
-            failures.push(FailureKind::FaultWithoutEffect(kind).because(why));
-        }
+        let (id, kind) = (fault.id, fault.fault);
+        let why = match (fault.outcome, &fault.reason) {
+            (Outcome::Skipped, Some(why)) => format!("fault {id} ({kind}) was skipped: {why}"),
+            _ if fault.effective || orders.optional_faults.contains(&id) => continue,
+            _ => format!("fault {id} ({kind}) had no effect; --optional allows that"),
+        };
+        failures.push(FailureKind::FaultWithoutEffect(kind).because(why));
     }
     failures
 }

@@ -32,7 +32,7 @@ pub struct FaultOrder {
     /// Heal it after this time, and wait for that [default: it stays until `tribunal heal`]
     #[arg(long = "for", value_name = "TIME", requires = "kind")]
     pub lasts: Option<Time>,
-    /// The run stays valid even if the fault has no effect
+    /// The run stays valid even if nothing meets the fault
     #[arg(long = "optional", requires = "kind")]
     pub is_optional: bool,
     /// Strength of a fault on packets, answers, syncs or processors: 80ms, 20%, 100kB/s
@@ -67,8 +67,7 @@ pub struct FaultOrder {
 impl FaultOrder {
     /// The fault without its times. Refuses one that this run cannot have.
     pub fn resolve(&self, plan: &Plan, adapter: &dyn System) -> anyhow::Result<ScheduledFault> {
-        let kind = self.kind.as_deref().unwrap_or_default().parse();
-        let kind: FaultKind = kind.map_err(|error: UnknownWord| usage(error.to_string()))?;
+        let kind = parse_kind(self.kind.as_deref().unwrap_or_default())?;
         self.check_kind(kind, plan)?;
         support::check_faults(&plan.system.info, adapter, &[kind])?;
 
@@ -84,7 +83,7 @@ impl FaultOrder {
             main_process: self.is_main_only,
             ..ScheduledFault::new(kind, Duration::ZERO, Duration::ZERO, Targets::All)
         };
-        self.aim(&mut fault, plan.system.nodes)?;
+        self.aim(&mut fault, plan)?;
         check_role(&fault.targets, plan)?;
         check_clocks(&fault, plan)?;
         fault.checked(plan.system.nodes.into()).map_err(usage)
@@ -106,10 +105,19 @@ impl FaultOrder {
         refuse!("{only_scheduled} works only in a schedule; try `{program} run --schedule FILE`")
     }
 
-    fn aim(&self, fault: &mut ScheduledFault, nodes: Node) -> anyhow::Result<()> {
+    fn aim(&self, fault: &mut ScheduledFault, plan: &Plan) -> anyhow::Result<()> {
+        let nodes = plan.system.nodes;
         let (kind, target) = (fault.fault, self.target.as_deref().unwrap_or_default());
+        if kind == FaultKind::Partition && nodes == 1 {
+            refuse!("a partition needs two nodes; `client-cut` cuts this one off from its clients");
+        }
+
         match &self.peer {
             None => fault.targets = parse_targets(target)?,
+            Some(_) if kind.is_on_clients() && plan.system.info.stack().is_none() => refuse!(
+                "a {kind} has two ends only between services; name one node for the links to its \
+                 clients, or use `partition` or `delay` between nodes"
+            ),
             Some(peer) if kind.is_on_clients() => {
                 fault.targets = Targets::Edge(ServiceEdge::new(target, peer));
             }
@@ -128,6 +136,18 @@ impl FaultOrder {
         }
         Ok(())
     }
+}
+
+/// The plugin for pytest has other words for some faults.
+fn parse_kind(word: &str) -> anyhow::Result<FaultKind> {
+    word.parse().map_err(|mut error: UnknownWord| {
+        error.nearest = match word {
+            "cut" => Some(FaultKind::ClientCut.name()),
+            "isolate" => Some(FaultKind::Partition.name()),
+            _ => error.nearest,
+        };
+        usage(error.to_string())
+    })
 }
 
 /// Takes the words of a schedule's `targets`, and commas in place of its list.

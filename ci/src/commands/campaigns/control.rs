@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::net::{Ipv4Addr, TcpListener};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use anyhow::Context;
@@ -10,26 +10,26 @@ use serde_json::Value as Json;
 
 use super::{DownArgs, FaultArgs, HealArgs, PortArgs};
 use crate::campaign::conduct::on_demand::messages::Request;
-use crate::campaign::conduct::on_demand::socket::ask;
+use crate::campaign::conduct::on_demand::socket::{ask, is_up};
 use crate::campaign::folder::{RunFolder, resolve_link};
 use crate::program;
-use crate::report::files::{REPORT, VERDICT};
+use crate::report::files::{LATEST, OUT, REPORT, VERDICT};
 use crate::report::saved::SavedReport;
 use crate::terminal::exit::{Conclusion, usage};
-use crate::terminal::output::{self, CliOutput, OutputFormat};
+use crate::terminal::output::{self, CliOutput, OutputFormat, joined, shell_path};
 
 pub fn fault(args: FaultArgs, format: OutputFormat) -> anyhow::Result<Conclusion> {
     let request = match args.order.kind {
         Some(_) => Request::Fault(args.order),
         None => Request::List,
     };
-    ask_and_print("fault", &args.system.run, &request, None, format)
+    ask_and_print("fault", args.system.run, &request, None, format)
 }
 
 pub fn heal(args: HealArgs, format: OutputFormat) -> anyhow::Result<Conclusion> {
     ask_and_print(
         "heal",
-        &args.system.run,
+        args.system.run,
         &Request::Heal(args.ids),
         None,
         format,
@@ -48,13 +48,12 @@ pub fn port(args: PortArgs, format: OutputFormat) -> anyhow::Result<Conclusion> 
         target: args.target,
         port: args.port,
     };
-    ask_and_print("port", &args.system.run, &request, Some(&listener), format)
+    ask_and_print("port", args.system.run, &request, Some(&listener), format)
 }
 
 /// Ends the run, and waits for its verdict.
 pub fn down(args: DownArgs, format: OutputFormat) -> anyhow::Result<Conclusion> {
-    // Another run may become the latest one in the meantime.
-    let run = resolve_link(&args.system.run);
+    let run = choose_run(args.system.run)?;
     ask(&run, &Request::Down(args.failed), None)?;
 
     // `up` has the folder locked until it has written the verdict and the page.
@@ -81,13 +80,13 @@ fn show_verdict(verdict: Conclusion, saved: &SavedReport, run: &Path) -> String 
 
 fn ask_and_print(
     command: &'static str,
-    run: &Path,
+    run: Option<PathBuf>,
     request: &Request,
     listener: Option<&TcpListener>,
     format: OutputFormat,
 ) -> anyhow::Result<Conclusion> {
     let began = Instant::now();
-    let reply = ask(run, request, listener)?;
+    let reply = ask(&choose_run(run)?, request, listener)?;
 
     let verdict = match reply.doubt {
         Some(_) => Conclusion::Unknown,
@@ -95,4 +94,27 @@ fn ask_and_print(
     };
     let output = CliOutput::new(command, verdict, reply.doubt, began.elapsed(), reply.fields);
     output.print(format, |_| reply.text)
+}
+
+/// The run that the user has named, or else the only one that is up. No link leads to it, because
+/// another run may become the latest one.
+fn choose_run(named: Option<PathBuf>) -> anyhow::Result<PathBuf> {
+    if let Some(run) = named {
+        return Ok(resolve_link(&run));
+    }
+
+    let entries = fs::read_dir(OUT).into_iter().flatten().flatten();
+    let mut runs = Vec::from_iter(entries.map(|entry| entry.path()));
+    runs.retain(|run| !run.is_symlink() && is_up(run));
+    runs.sort();
+
+    if runs.len() > 1 {
+        let flags = joined(
+            runs.iter().map(|run| format!("--run {}", shell_path(run))),
+            "\n  ",
+        );
+        refuse!("several systems are up; choose one:\n  {flags}");
+    }
+    // The error for the latest run says what has become of it.
+    Ok(runs.pop().unwrap_or_else(|| Path::new(OUT).join(LATEST)))
 }

@@ -13,9 +13,6 @@ use crate::campaign::{NetKind, SettingArg, UserOptions};
 use crate::report::files::OUT;
 use crate::terminal::units::{Time, in_range};
 
-/// The newest run in the default folder.
-const DEFAULT_RUN: &str = "tribunal-runs/latest";
-
 /// `tribunal up`.
 #[derive(Args, Debug)]
 #[command(
@@ -81,9 +78,9 @@ impl UpArgs {
 /// The system on which a command acts.
 #[derive(Args, Debug)]
 pub struct RunChoice {
-    /// The folder of the system that is up
-    #[arg(long, value_name = "DIR", default_value = DEFAULT_RUN)]
-    pub run: PathBuf,
+    /// The folder of the system that is up [default: the only one in tribunal-runs]
+    #[arg(long, value_name = "DIR")]
+    pub run: Option<PathBuf>,
 }
 
 /// `tribunal fault`.
@@ -105,7 +102,7 @@ pub struct FaultArgs {
 #[derive(Args, Debug)]
 pub struct HealArgs {
     /// The numbers of the faults [default: all that are in place]
-    #[arg(value_name = "NUMBER")]
+    #[arg(value_name = "NUMBER", value_parser = parse_fault_number)]
     pub ids: Vec<u64>,
     #[command(flatten)]
     pub system: RunChoice,
@@ -134,4 +131,9 @@ pub struct DownArgs {
     pub failed: Vec<String>,
     #[command(flatten)]
     pub system: RunChoice,
+}
+
+fn parse_fault_number(text: &str) -> Result<u64, &'static str> {
+    let remedy = "expected the number of a fault; without one, all faults are healed";
+    text.parse().map_err(|_| remedy)
 }

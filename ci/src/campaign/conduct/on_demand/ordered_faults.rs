@@ -5,10 +5,12 @@ use std::time::Duration;
 use serde::Serialize;
 use serde_json::json;
 use tribunal_nemesis::nemesis::HeldFault;
+use tribunal_nemesis::process::ProcessState;
 use tribunal_nemesis::schedule::ScheduledFault;
-use tribunal_nemesis::{FaultReport, Outcome};
+use tribunal_nemesis::{FaultReport, Node, Outcome, parse_node};
 
 use super::messages::Reply;
+use crate::campaign::cluster::live::LiveCluster;
 use crate::report::fault_words::FaultOutline;
 use crate::terminal::output::joined;
 
@@ -29,7 +31,7 @@ pub struct FaultStatus {
     report: FaultReport,
     in_place: bool,
     optional: bool,
-    /// The whole status in one line.
+    /// The whole status in words.
     pub says: String,
     /// Set if it is over, and leaves the verdict unknown.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -46,15 +48,23 @@ enum FaultProblem {
 
 impl OrderedFault {
     /// `None` while it waits for its targets.
-    pub fn status(&self, reports: &[FaultReport]) -> Option<FaultStatus> {
+    pub fn status(&self, reports: &[FaultReport], live: &LiveCluster) -> Option<FaultStatus> {
         let report = self.report_in(reports)?;
         let in_place = !self.held.is_over();
+        let problem = self.find_problem(report).filter(|_| !in_place);
+
+        let mut says = describe(report, in_place);
+        if let (Some(FaultProblem::NotHealed), Some(node)) = (problem, node_to_blame(report, live))
+        {
+            says = live.with_log_tail(node, &says);
+        }
+
         Some(FaultStatus {
             report: report.clone(),
             in_place,
             optional: self.is_optional,
-            says: describe(report, in_place),
-            problem: self.find_problem(report).filter(|_| !in_place),
+            says,
+            problem,
         })
     }
 
@@ -75,7 +85,6 @@ impl OrderedFault {
 
     fn find_problem(&self, report: &FaultReport) -> Option<FaultProblem> {
         match report.outcome {
-            Outcome::Skipped if self.is_optional => None,
             Outcome::Skipped => Some(FaultProblem::Skipped),
             _ if !report.healed => Some(FaultProblem::NotHealed),
             _ if !report.effective && !self.is_optional => Some(FaultProblem::NoEffect),
@@ -84,12 +93,19 @@ impl OrderedFault {
     }
 }
 
+/// The target whose log is most likely to say why a fault was not healed.
+fn node_to_blame(report: &FaultReport, live: &LiveCluster) -> Option<Node> {
+    let nodes = Vec::from_iter(report.targets.iter().filter_map(|name| parse_node(name)));
+    let is_down = |node: &&Node| matches!(live.host.state(**node), ProcessState::Exited { .. });
+    nodes.iter().find(is_down).or(nodes.first()).copied()
+}
+
 /// A schedule has no finer times.
 pub fn whole_millis(time: Duration) -> Duration {
     Duration::from_millis(time.as_millis() as u64)
 }
 
-/// `fault 2: worker was killed; healed: worker (pid 7) was killed by SIGKILL; …`
+/// `fault 2 (healed): worker was killed: worker (pid 7) was killed by SIGKILL; …`
 fn describe(report: &FaultReport, in_place: bool) -> String {
     let FaultReport { id, fault, .. } = report;
     let reason = report.reason.as_deref().unwrap_or_default();

@@ -13,6 +13,7 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tribunal_adapter::NodePlan;
 use tribunal_nemesis::netns::is_inside;
+use tribunal_nemesis::process::ExitEvent;
 use tribunal_nemesis::schedule::{Schedule, ScheduledFault};
 use tribunal_nemesis::{Nemesis, node_name};
 
@@ -38,6 +39,8 @@ pub struct Session {
     began: Duration,
     faults: Mutex<Vec<OrderedFault>>,
     ports: Mutex<JoinSet<()>>,
+    /// The nodes that have ended by themselves, in words.
+    crashes: Mutex<Vec<String>>,
     failures: Mutex<Vec<String>>,
     down: Notify,
 }
@@ -52,6 +55,7 @@ impl Session {
             run: run.absolute().to_owned(),
             faults: Mutex::default(),
             ports: Mutex::default(),
+            crashes: Mutex::default(),
             failures: Mutex::default(),
             down: Notify::new(),
         }
@@ -94,6 +98,13 @@ impl Session {
         scheduled.collect()
     }
 
+    pub fn note_crash(&self, event: &ExitEvent) {
+        let what = format!("{} {} by itself", node_name(event.node), event.exit);
+        let says = self.live.with_log_tail(event.node, &what);
+        self.live.run.progress.print_line(&says);
+        self.crashes.lock().push(says);
+    }
+
     /// Waits until the user asks for the end.
     pub async fn await_down(&self) {
         self.down.notified().await;
@@ -132,10 +143,15 @@ impl Session {
 
     fn list(&self) -> Reply {
         let faults = self.faults.lock().clone();
-        Reply {
-            doubt: None,
-            ..reply_about(&self.statuses(&faults), "no fault so far")
+        let mut reply = reply_about(&self.statuses(&faults), "no fault so far");
+        reply.doubt = None;
+
+        let crashes = self.crashes.lock();
+        reply.fields["crashes"] = json!(*crashes);
+        for crash in crashes.iter() {
+            reply.text += &format!("\n{crash}");
         }
+        reply
     }
 
     async fn inject(&self, order: &FaultOrder) -> anyhow::Result<Reply> {
@@ -230,7 +246,9 @@ impl Session {
 
     fn statuses(&self, faults: &[OrderedFault]) -> Vec<FaultStatus> {
         let reports = self.nemesis.reports();
-        let statuses = faults.iter().filter_map(|fault| fault.status(&reports));
+        let statuses = faults
+            .iter()
+            .filter_map(|fault| fault.status(&reports, &self.live));
         statuses.collect()
     }
 

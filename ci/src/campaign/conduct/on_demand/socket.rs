@@ -136,6 +136,11 @@ fn receive_first_byte(socket: RawFd) -> io::Result<Option<OwnedFd>> {
     Ok(received)
 }
 
+/// Whether a system is up in this folder. A harness that was killed has left its socket, but not its lock.
+pub fn is_up(run: &Path) -> bool {
+    run.join(CONTROL).is_dir() && File::open(run).is_ok_and(|it| it.try_lock_shared().is_err())
+}
+
 /// Sends a request to the system that is up in this folder, and waits for the reply.
 pub fn ask(run: &Path, request: &Request, listener: Option<&TcpListener>) -> anyhow::Result<Reply> {
     let connect = std::os::unix::net::UnixStream::connect;
