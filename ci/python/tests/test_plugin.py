@@ -54,6 +54,9 @@ def test_a_failure_has_its_evidence_and_its_page(project):
     assert "test_durable" in (run / "report.html").read_text()
     assert json.loads((run / "verdict.json").read_text())["verdict"] == "invalid"
 
+    project.runpytest_subprocess().assert_outcomes(passed=1)
+    assert run.with_name("latest").resolve() == run
+
 
 def test_a_fault_without_effect_fails_its_test_unless_it_is_optional(project):
     project.makepyfile("""
@@ -73,18 +76,59 @@ def test_a_fault_without_effect_fails_its_test_unless_it_is_optional(project):
     assert [json.loads((run / "verdict.json").read_text())["verdict"] for run in runs(project)] == ["unknown"] * 2
 
 
-def test_a_crash_that_the_test_has_not_noticed_is_an_error(project):
+def test_a_crash_fails_the_test_that_has_caused_it(project):
+    project.makepyfile("""
+        import pytest
+        from tribunal_pytest import eventually
+
+        def test_crash(cluster, ask):
+            with pytest.raises(OSError):
+                ask("/crash")
+            eventually(cluster.crashes)
+    """)
+    result = project.runpytest_subprocess()
+    result.assert_outcomes(failed=1)
+    result.stdout.fnmatch_lines(["front exited with code 3 by itself;*", "I give up", "*::test_crash: file://*"])
+
+
+def test_a_crash_after_the_test_is_an_error(project):
     project.makepyfile("""
         import pytest
 
-        def test_crash(ask):
+        @pytest.fixture
+        def clean_up(ask):
+            yield
             with pytest.raises(OSError):
                 ask("/crash")
+
+        def test_nothing(clean_up):
+            pass
     """)
     result = project.runpytest_subprocess()
     result.assert_outcomes(passed=1, errors=1)
-    result.stdout.fnmatch_lines(["crash is invalid: *front*", "*::test_crash: file://*/report.html"])
-    assert len(runs(project)) == 1
+    result.stdout.fnmatch_lines(["invalid (crash): front exited*", "*::test_nothing: file://*/report.html"])
+
+
+def test_xfail_excuses_a_bug_but_not_a_test_that_has_shown_nothing(project):
+    project.makepyfile("""
+        import pytest
+
+        pytestmark = pytest.mark.xfail(strict=True)
+
+        @pytest.mark.tribunal(set={"SYNC": "no"})
+        def test_known_bug(cluster, ask):
+            ask("/add/milk")
+            cluster.power_loss("store")
+            assert ask("/read") == "milk"
+
+        @pytest.mark.tribunal("missing.toml")
+        def test_no_system(cluster):
+            pass
+
+        def test_no_effect(cluster):
+            cluster.cut("front", "store")
+    """)
+    project.runpytest_subprocess().assert_outcomes(xfailed=1, errors=1, failed=1)
 
 
 def test_tests_can_share_a_system_and_each_begins_without_faults(project):
@@ -122,6 +166,10 @@ def test_mistakes_of_the_user_name_their_remedy(project):
         def test_marker(cluster):
             pass
 
+        @pytest.mark.tribunal("system.toml")
+        def test_without_fixture():
+            pass
+
         def test_name(cluster):
             cluster.kill("stor")
 
@@ -130,8 +178,9 @@ def test_mistakes_of_the_user_name_their_remedy(project):
                 pass
     """)
     result = project.runpytest_subprocess()
-    result.assert_outcomes(errors=2, failed=2)
-    for expected in ["SYNK", "expected the marker tribunal(", "did you mean `store`", "pass restart=False"]:
+    result.assert_outcomes(errors=3, failed=2)
+    remedies = ["SYNK", "expected the marker", "not use the fixture", "did you mean `store`", "pass restart=False"]
+    for expected in remedies:
         assert any(line.startswith("E ") and expected in line for line in result.outlines), expected
 
 

@@ -92,6 +92,11 @@ class Cluster:
         names = [target] if target in self._nodes else self.nodes(target)
         return "".join(Path(self._nodes[name]["log"]).read_text(errors="replace") for name in names)
 
+    def crashes(self) -> list[str]:
+        """Describes each node that has ended by itself and stays down, with the end of its log."""
+        __tracebackhide__ = True
+        return list(self._ask("fault")["crashes"])
+
     # Faults on links.
 
     def cut(self, caller: str, callee: str | None = None, *, optional: bool = False) -> Fault:
@@ -219,4 +224,4 @@ def explain_verdict(report: Json) -> str:
 
 def explain_check(check: Json) -> str:
     words = check.get("reason") or check.get("says") or check["about"]
-    return f"{check['checker']} is {check['verdict']}: {words}"
+    return f"{check['verdict']} ({check['checker']}): {words}"

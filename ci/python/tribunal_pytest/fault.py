@@ -7,15 +7,13 @@ from types import TracebackType
 
 from tribunal_pytest.program import Json, TribunalError
 
-HINTS = {
-    "no-effect": "so the test has not met it. If that is what you expect, pass optional=True",
-    "not-healed": "so the system has not recovered",
-    "skipped": "so the test has not met it",
-}
-
 
 class FaultError(TribunalError):
-    """A fault could not be injected, had no effect, or was not healed."""
+    """A fault could not be injected or had no effect, so the test has shown nothing."""
+
+
+class HealError(AssertionError):
+    """The system has not recovered from a fault. Like a failed assertion, that counts against the system."""
 
 
 class Fault:
@@ -29,6 +27,11 @@ class Fault:
     @property
     def id(self) -> int:
         return int(self.report["id"])
+
+    @property
+    def targets(self) -> list[str]:
+        """The nodes or the edge that it has hit, such as the node that was the leader."""
+        return list(self.report["targets"])
 
     @property
     def is_in_place(self) -> bool:
@@ -51,15 +54,20 @@ class Fault:
         self.check()
 
     def heal_unchecked(self) -> None:
-        """Like `heal()`, without a `FaultError`."""
+        """Like `heal()`, without `check()`."""
         if self.is_in_place:
             self.report = self._heal(self.id)
 
     def check(self) -> None:
-        """Raises `FaultError` if the fault is over, and did not do its job."""
+        """Raises an error if the fault is over, and did not do its job."""
         __tracebackhide__ = True
-        if problem := self.report.get("problem"):
-            raise FaultError(f"{self}, {HINTS[problem]}")
+        problem = self.report.get("problem")
+        if problem == "not-healed":
+            raise HealError(str(self))
+        if problem == "no-effect":
+            raise FaultError(f"{self}. If that is what you expect, pass optional=True")
+        if problem is not None:
+            raise FaultError(str(self))
 
     def __enter__(self) -> Fault:
         __tracebackhide__ = True

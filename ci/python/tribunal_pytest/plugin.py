@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import shutil
 from collections.abc import Generator, Iterator
 from contextlib import suppress
@@ -33,6 +34,8 @@ class ClusterUse:
     is_over: bool = False
     # The faults before this position belong to fixtures, or to earlier tests.
     first_fault: int = 0
+    # The crashes that the report of some test has.
+    known_crashes: list[str] = field(default_factory=list)
 
 
 USE = pytest.StashKey[ClusterUse]()
@@ -74,17 +77,24 @@ def check_verdict(report: Json, use: ClusterUse) -> None:
     if verdict == "valid" or verdict == "unknown" and use.has_failed_test:
         return
 
-    checks = [check for check in report["checks"] if check["verdict"] == verdict and check["checker"] != "tests"]
+    reported = ["tests", "crash"] if use.known_crashes else ["tests"]
+    checks = [check for check in report["checks"] if check["verdict"] == verdict and check["checker"] not in reported]
     if checks:
         lines = [*map(explain_check, checks), f"page: {use.cluster.page.as_uri()}"]
         pytest.fail("\n".join(lines), pytrace=False)
 
 
 def remove_run(run: Path) -> None:
-    latest = run.with_name("latest")
-    if latest.resolve() == run:
-        latest.unlink(missing_ok=True)
     shutil.rmtree(run)
+
+    # With xdist, another process may create or remove a run in the meantime.
+    latest = run.with_name("latest")
+    with suppress(OSError):
+        if latest.resolve() == run:
+            latest.unlink()
+            finished = sorted(run.parent.glob("*/verdict.json"), key=os.path.getmtime)
+            if finished:
+                latest.symlink_to(finished[-1].parent.name)
 
 
 def uses_cluster(item: pytest.Item) -> bool:
@@ -101,6 +111,8 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
     __tracebackhide__ = True
     use = find_use(item)
     if use is None:
+        if any(marker.name == "tribunal" for marker in item.own_markers):
+            raise TribunalError("this test has the marker `tribunal`, but does not use the fixture `cluster`")
         return
 
     use.first_fault = len(use.cluster.faults)
@@ -111,19 +123,30 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
 
 @pytest.hookimpl(trylast=True)
 def pytest_runtest_call(item: pytest.Item) -> None:
-    """Runs after a test that has passed, and fails it if a fault that it has left in place had no effect."""
+    """Runs after a test that has passed, and fails it for what it has not noticed."""
     __tracebackhide__ = True
-    if use := find_use(item):
-        left = [fault for fault in use.cluster.faults[use.first_fault :] if fault.is_in_place]
-        use.cluster.heal_together(left)
-        for fault in left:
-            fault.check()
+    use = find_use(item)
+    if use is None:
+        return
+
+    left = [fault for fault in use.cluster.faults[use.first_fault :] if fault.is_in_place]
+    use.cluster.heal_together(left)
+    if new_crashes := use.cluster.crashes()[len(use.known_crashes) :]:
+        use.known_crashes += new_crashes
+        pytest.fail("\n".join(new_crashes), pytrace=False)
+    for fault in left:
+        fault.check()
 
 
 # pytest 7 knows only this style of wrapper. It comes first, so that it sees what `xfail` has decided.
 @pytest.hookimpl(hookwrapper=True, tryfirst=True)
 def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo[None]) -> Generator[None, Any, None]:
     report: pytest.TestReport = (yield).get_result()
+    if has_shown_nothing(call) and hasattr(report, "wasxfail"):
+        # `xfail` expects a bug of the system, and would hide a test that has never met it.
+        report.outcome = "failed"
+        del report.wasxfail
+
     use = item.config.stash.get(USE, None)
     if use is None:
         return
@@ -132,25 +155,32 @@ def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo[None]) ->
         # The next test needs a whole system, and the report needs the evidence.
         with suppress(TribunalError):
             use.cluster.heal_together(use.cluster.faults[use.first_fault :])
+            if not report.passed:
+                use.known_crashes = use.cluster.crashes()
 
     # A shared system may end in the teardown of any test.
-    if report.failed and (uses_cluster(item) or use.is_over) and use.cluster.run.exists():
+    has_failed = report.failed or hasattr(report, "wasxfail") and report.skipped
+    if has_failed and (uses_cluster(item) or use.is_over) and use.cluster.run.exists():
         record_failure(use, item, call, report)
     if use.is_over:
         del item.config.stash[USE]
 
 
+def has_shown_nothing(call: pytest.CallInfo[None]) -> bool:
+    """A fault without effect, or a wrong name, says nothing about the system."""
+    return call.excinfo is not None and call.excinfo.errisinstance(TribunalError)
+
+
 def record_failure(use: ClusterUse, item: pytest.Item, call: pytest.CallInfo[None], report: pytest.TestReport) -> None:
     use.has_failed_test = True
 
-    # A fault without effect, or a wrong name, says nothing against the system.
-    if call.excinfo is not None and not call.excinfo.errisinstance(TribunalError):
+    if call.excinfo is not None and not has_shown_nothing(call):
         text = f"{item.nodeid}: {call.excinfo.exconly()}".replace("\0", "\\0")
         use.failures.append(text[:FAILURE_LENGTH_MAX].encode(errors="backslashreplace").decode())
 
     page = use.cluster.page.as_uri()
     faults = use.cluster.faults[use.first_fault :]
-    report.sections.append(("Tribunal", "\n".join([*map(str, faults), f"page: {page}"])))
+    report.sections.append(("Tribunal", "\n".join([*map(str, faults), *use.known_crashes, f"page: {page}"])))
     report.user_properties.append((PAGE, page))
     item.user_properties.append((PAGE, page))
 

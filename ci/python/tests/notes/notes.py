@@ -8,6 +8,7 @@ from urllib.request import urlopen
 
 def front(path):
     if path == "/crash":
+        print("I give up", flush=True)
         os._exit(3)
     try:
         return urlopen(f"http://store:8000{path}", timeout=1).read()
