@@ -13,6 +13,7 @@ fn main() {
     println!("cargo::rerun-if-changed=src/mechanisms/clock/preload.rs");
     println!("cargo::rerun-if-changed=src/mechanisms/clock/page.rs");
     println!("cargo::rerun-if-changed=src/mechanisms/disk/retry/preload.rs");
+    println!("cargo::rerun-if-changed=src/mechanisms/no_std_support.rs");
     println!("cargo::rerun-if-changed=src/mechanisms/voidstar/library.rs");
 
     let why = build("clock", "src/mechanisms/clock/preload.rs");
@@ -51,8 +52,6 @@ fn compile(name: &str, source: &str, library: &Path) -> Result<(), String> {
         .args(["--target", &said("TARGET"), "-o"])
         .arg(library)
         .args(["-O", "-C", "panic=abort", "-C", "strip=symbols"])
-        // What it takes of `core` names what unwinds a panic, and it has none.
-        .args(["-C", "link-arg=-Wl,--defsym=rust_eh_personality=0"])
         .arg(source);
     let linker = said("RUSTC_LINKER");
     if !linker.is_empty() {

@@ -12,6 +12,8 @@ use core::ptr::{from_ref, null, null_mut};
 use core::sync::atomic::Ordering::{Acquire, Relaxed};
 use core::sync::atomic::{AtomicPtr, AtomicU64, AtomicUsize, fence};
 
+#[path = "../no_std_support.rs"]
+mod no_std_support;
 mod page;
 
 #[repr(C)]
@@ -93,11 +95,6 @@ const LONG_AGO: i64 = 1_000_000_000;
 static PAGE: AtomicPtr<AtomicU64> = AtomicPtr::new(null_mut());
 /// This process's index on the page; 0 until it reads the clock.
 static READER: AtomicUsize = AtomicUsize::new(0);
-
-#[panic_handler]
-fn panic(_: &core::panic::PanicInfo) -> ! {
-    loop {}
-}
 
 /// Runs when the library is loaded, while there is only one thread.
 #[unsafe(link_section = ".init_array")]

@@ -10,6 +10,9 @@ use core::ffi::{c_char, c_int, c_long};
 use core::sync::atomic::AtomicI32;
 use core::sync::atomic::Ordering::Relaxed;
 
+#[path = "../no_std_support.rs"]
+mod no_std_support;
+
 /// `struct iovec`.
 #[repr(C)]
 struct Part(*const u8, usize);
@@ -41,11 +44,6 @@ const LONGEST_LEASE: u64 = (1 << 40) - 1;
 static OUTPUT: AtomicI32 = AtomicI32::new(-1);
 
 static LEASE_GENERATION: u64 = 0;
-
-#[panic_handler]
-fn panic(_: &core::panic::PanicInfo) -> ! {
-    loop {}
-}
 
 /// Repeats a call that a signal has interrupted.
 fn patiently(call: impl Fn() -> isize) -> isize {

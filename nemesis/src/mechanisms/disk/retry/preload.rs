@@ -12,6 +12,9 @@ use core::ptr::null_mut;
 use core::sync::atomic::AtomicPtr;
 use core::sync::atomic::Ordering::Relaxed;
 
+#[path = "../../no_std_support.rs"]
+mod no_std_support;
+
 type Arguments = [usize; 6];
 type Function = unsafe extern "C" fn(usize, usize, usize, usize, usize, usize) -> isize;
 
@@ -31,11 +34,6 @@ const AT_EMPTY_PATH: usize = 0x1000;
 const SYS_STATX: c_long = 332;
 #[cfg(not(target_arch = "x86_64"))]
 const SYS_STATX: c_long = 291;
-
-#[panic_handler]
-fn panic(_: &core::panic::PanicInfo) -> ! {
-    loop {}
-}
 
 /// Whether a path or descriptor is a pipe, a socket or a terminal. A signal may interrupt calls on
 /// those, and programs rely on that.
