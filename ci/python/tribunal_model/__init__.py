@@ -1,0 +1,1 @@
+../../../impls/support/adapter/templates/tribunal_model.py
