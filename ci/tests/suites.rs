@@ -121,7 +121,11 @@ fn the_workflows_type_what_there_is() {
     for name in names {
         let text = fs::read_to_string(folder.join("workflows").join(name)).unwrap();
         let lines = text.lines().map(|line| line.trim_start_matches([' ', '-']));
-        let lines = lines.map(|line| line.trim_start_matches("run: "));
+        // The action's input has the words after the program's name.
+        let lines = lines.map(|line| match line.strip_prefix("command: ") {
+            Some(words) if name == "github.yml" => format!("tribunal {words}"),
+            _ => line.to_owned(),
+        });
         for line in lines.filter(|line| line.starts_with("tribunal ")) {
             let line = line
                 .replace("${{ matrix.shard }}", "1")
@@ -135,10 +139,11 @@ fn the_workflows_type_what_there_is() {
             assert_eq!(asked.code, 0, "{name}: {line}: {}", asked.stderr);
             count += 1;
         }
-        let mends = text.contains(tribunal_nemesis::netns::ON_UBUNTU);
-        assert_eq!(mends, name == "github.yml");
     }
-    assert_eq!(count, 10);
+    assert_eq!(count, 9);
+
+    let action = fs::read_to_string(folder.join("action")).unwrap();
+    assert!(action.contains(tribunal_nemesis::netns::ON_UBUNTU));
 }
 
 mod sweeps {

@@ -1,16 +1,12 @@
 # Runs a suite on every push, on two machines. Copy this file to .gitlab-ci.yml, and your suite to trial.toml.
 stages: [trial, merge]
-default:
-  image: rust:latest
-  cache:
-    paths: [.cargo/bin]
-  before_script:
-    - export PATH="$CARGO_HOME/bin:$PATH"
-    - command -v tribunal || cargo install --locked --git "$TRIBUNAL" tribunal
 variables:
-  # The repository that you install Tribunal from.
-  TRIBUNAL: https://example.org/tribunal.git
-  CARGO_HOME: $CI_PROJECT_DIR/.cargo
+  # Tribunal's wheel: a path in your repository, or the address at which you keep it.
+  TRIBUNAL_WHEEL: tools/tribunal-0.2.0-py3-none-manylinux2014_x86_64.manylinux_2_17_x86_64.whl
+default:
+  image: python:3-slim
+  before_script:
+    - pip install --no-index "$TRIBUNAL_WHEEL"
 trial:
   stage: trial
   parallel: 2

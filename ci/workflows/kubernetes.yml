@@ -1,4 +1,4 @@
-# Runs seeds of a system for a night, on four machines:
+# Runs seeds of a system for a night, on four machines. Copy Tribunal's wheel to the shared volume, and then:
 #   kubectl apply -f kubernetes.yml
 # In the morning, join the results where the volume is mounted:
 #   tribunal merge runs
@@ -17,18 +17,13 @@ spec:
       restartPolicy: Never
       containers:
         - name: soak
-          # An image that contains Tribunal starts sooner.
-          image: rust:latest
+          image: python:3-slim
           workingDir: /shared
-          env:
-            # The repository that you install Tribunal from.
-            - name: TRIBUNAL
-              value: https://example.org/tribunal.git
           command: [bash, -c]
           # A system that fails must not end the other machines: only exit codes above 2 are errors.
           args:
             - |
-              command -v tribunal || cargo install --locked --git "$TRIBUNAL" tribunal || exit
+              pip install --no-index --find-links /shared tribunal || exit
               part=$((JOB_COMPLETION_INDEX + 1))
               tribunal soak raft --seed 1 --shard $part/4 --for 8h --out runs/$part
               (($? <= 2))
