@@ -19,8 +19,10 @@ ENV PIP_BREAK_SYSTEM_PACKAGES=1 PIP_ROOT_USER_ACTION=ignore
 COPY tribunal-*.whl /tmp/wheels/
 RUN pip install --no-cache-dir --no-index --find-links /tmp/wheels tribunal && rm -r /tmp/wheels
 
-# For runs that cannot be in the working folder.
-VOLUME /var/lib/tribunal
+# The image's own file system cannot hold the disks of containers, so temporary runs go to a volume.
+RUN install --directory --mode 1777 /var/tmp/tribunal
+VOLUME /var/tmp/tribunal
+ENV TMPDIR=/var/tmp/tribunal
 WORKDIR /project
 
 # A download has lost its permission to execute, so bash is named.

@@ -26,7 +26,7 @@ stage_runs() {
         return
     fi
 
-    staged_runs=$(mktemp -d /var/lib/tribunal/runs.XXXXXX)
+    staged_runs=$(mktemp -d)
     find "$earlier_runs" -mindepth 1 -maxdepth 1 -exec ln -s -t "$staged_runs" {} +
     mount --bind "$staged_runs" "$runs"
 }
