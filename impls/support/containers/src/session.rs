@@ -19,8 +19,8 @@ use std::path::Path;
 use std::process::{Child, Stdio};
 use std::sync::{Arc, LazyLock};
 
+use nix::errno::Errno;
 use nix::fcntl::{FcntlArg, FdFlag, fcntl};
-use nix::sys::memfd::{MFdFlags, memfd_create};
 use parking_lot::Mutex;
 use tribunal_nemesis::netns::is_inside;
 
@@ -69,7 +69,7 @@ impl Session {
         // In a group of its own, it survives the signal that ends this process.
         let janitor = command.process_group(0).spawn()?;
 
-        let mut stacks = File::from(memfd_create("stacks", MFdFlags::empty())?);
+        let mut stacks = create_memory_file()?;
         stacks.write_all(&serde_json::to_vec(&STATE.lock().stacks)?)?;
         stacks.rewind()?;
         set_descriptor_flags(&pipe, FdFlag::empty())?;
@@ -107,6 +107,17 @@ fn inherit() -> Option<SessionState> {
     let janitor = take(janitor);
     let stacks = serde_json::from_reader(io::BufReader::new(take(stacks)?)).ok()?;
     Some(SessionState { stacks, janitor })
+}
+
+/// Creates a file without a path, which children inherit.
+fn create_memory_file() -> io::Result<File> {
+    // glibc has `memfd_create` only since 2.27, and releases link against 2.17.
+    // SAFETY: the name is a C string.
+    let result = unsafe { libc::syscall(libc::SYS_memfd_create, c"stacks".as_ptr(), 0) };
+    let descriptor = Errno::result(result)? as RawFd;
+
+    // SAFETY: the descriptor is new, so nothing else owns it.
+    Ok(unsafe { File::from_raw_fd(descriptor) })
 }
 
 fn set_descriptor_flags(file: &impl AsFd, flags: FdFlag) -> io::Result<()> {
