@@ -27,7 +27,7 @@ def test_every_order_is_paid(cluster, shop):
 
 def test_a_slow_reader_leaves_no_old_balance(cluster, shop):
     with cluster.delay_answers("app-1", "db", seconds=0.2), ThreadPoolExecutor() as pool:
-        for account in range(1, 6):
+        for account in range(1, 11):
             reading = pool.submit(shop, f"balance/{account}", node="app-1")
             # Its SELECT runs after one slow answer, and its last step after three.
             wait([reading], timeout=0.35)
