@@ -36,7 +36,7 @@ const INSIDE: &str = "TRIBUNAL_INSIDE";
 pub(super) fn hint() -> &'static str {
     let is_there = |path| fs::exists(path).unwrap_or(false);
     if is_there("/.dockerenv") || is_there("/run/.containerenv") {
-        return "docker run --cap-add SYS_ADMIN --cap-add NET_ADMIN --cap-add SETFCAP --security-opt seccomp=unconfined --security-opt apparmor=unconfined …";
+        return "docker run --cap-add SYS_ADMIN --cap-add NET_ADMIN --cap-add SETFCAP --cap-add SYS_PTRACE --security-opt seccomp=unconfined --security-opt apparmor=unconfined …";
     }
     if geteuid().is_root() {
         return "start it with the capabilities SYS_ADMIN, NET_ADMIN and SETFCAP, which root lacks here";
