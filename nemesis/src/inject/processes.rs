@@ -171,9 +171,12 @@ impl Injection<'_> {
             let state = processes.state(*node);
             if matches!(state, ProcessState::Exited { exit, .. } if exit.by_kill()) {
                 let (name, limit) = (node_name(*node), SHUTDOWN_GRACE.as_secs());
-                self.because(format!(
-                    "{name} was still running after {limit} s, and was killed"
-                ));
+                self.because(if took_ms < SHUTDOWN_GRACE.as_millis() {
+                    // The first process of a container gets no signal without a handler.
+                    format!("{name} did not handle its stop signal, and was killed")
+                } else {
+                    format!("{name} was still running after {limit} s, and was killed")
+                });
             }
         }
         hit
