@@ -154,6 +154,7 @@ fn a_wrong_order_is_refused_and_leaves_no_trace() {
 
     for (words, expected) in [
         ("fault kil n1", "kill"),
+        ("fault partition n1,n2,n3", "no node on the other side"),
         ("fault cut n1", "did you mean client-cut?"),
         ("fault client-cut n2 n3", "two ends only between services"),
         ("heal n1", "expected the number of a fault"),
@@ -345,7 +346,7 @@ mod needs_switch {
             again["says"]
                 .as_str()
                 .unwrap()
-                .contains("all data had been synced")
+                .contains("no unsynced write was seen")
         );
     }
 }

@@ -144,7 +144,7 @@ mod tests {
             (FaultKind::Pause, FaultKind::Kill, 2, false),
             (FaultKind::DiskError, FaultKind::PowerLoss, 1, false),
             (FaultKind::Delay, FaultKind::Delay, 2, true),
-            (FaultKind::Delay, FaultKind::Loss, 1, false),
+            (FaultKind::Delay, FaultKind::Loss, 2, false),
             (FaultKind::Partition, FaultKind::Partition, 1, false),
         ] {
             let found = fault(later, node).conflicts_with(&fault(in_place, 1), 3);

@@ -77,13 +77,14 @@ pub(super) async fn inject(
 
 /// Returns whether the nodes are ready again in the end.
 async fn inject_at_once(it: &mut Injection<'_>, nodes: &[Node], disks: NodeDisks) -> bool {
+    it.report.sync = None;
     cut_power(it, nodes, &disks).await;
     let tested = empty_caches(it, disks, SystemTime::UNIX_EPOCH).await;
 
     // A node that has synced all its data has still met the power loss.
     let has_nothing_to_lose = tested.count == 0 && it.report.reason.is_none();
     if has_nothing_to_lose {
-        it.say("all data had been synced");
+        it.say("no unsynced write was seen");
     }
     it.took_effect(tested.count > 0 || has_nothing_to_lose);
     it.restart_later(nodes).await

@@ -10,8 +10,8 @@
 //!   write page 0, failed sync, write page 0, sync    the disk has page 0
 //! ```
 
-use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
@@ -61,6 +61,28 @@ impl FailedSyncs {
             // The write may repair any page. In doubt, nothing is lost.
             self.0.remove(&id);
         }
+    }
+
+    /// Like [`Self::before_write`], if the power may fail before the next sync. A write whose range is
+    /// unknown can then still be lost, as far as it makes the file longer.
+    pub fn before_followed_write(&mut self, write: WriteCall) {
+        let Some(about) = write.open.metadata() else {
+            return;
+        };
+
+        let file = self.0.entry(FileId::of(&about)).or_default();
+        file.synced_length.get_or_insert(about.len());
+        if file.mark_dirty(write, about.len()).is_none() {
+            // The write may repair any page.
+            file.dropped.clear();
+        }
+    }
+
+    /// Frees the pages of files that are no longer in this folder.
+    pub fn forget_deleted(&mut self, folder: &Path) {
+        let files = list_files(folder);
+        let present = BTreeSet::from_iter(files.iter().map(|(_, about)| FileId::of(about)));
+        self.0.retain(|id, _| present.contains(id));
     }
 
     pub fn before_truncate(&mut self, inode: DeviceInode, length: u64) {
@@ -267,6 +289,34 @@ mod tests {
     fn a_sudden_power_loss_takes_back_every_write_since_the_last_sync() {
         assert_eq!(pages_after("a0 b2 sudden"), "xx");
         assert_eq!(pages_after("a0 b2 sync c0 d3 sudden"), "axb");
+    }
+
+    #[test]
+    fn a_copy_in_the_kernel_is_followed_until_its_file_is_deleted() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("copy");
+        let file = File::create(&path).unwrap();
+        let copy = WriteCall {
+            open: OpenFile {
+                process: std::process::id(),
+                number: file.as_raw_fd(),
+            },
+            at: None,
+            length: 4,
+            bytes: None,
+            is_exact: false,
+        };
+
+        let mut failed = FailedSyncs::default();
+        failed.before_followed_write(copy);
+        file.write_all_at(b"milk", 0).unwrap();
+        failed.forget_deleted(folder.path());
+        failed.lose_all_unsynced();
+        assert_eq!(failed.drop_cache(folder.path()).unwrap()[0].bytes, 4);
+
+        fs::remove_file(path).unwrap();
+        failed.forget_deleted(folder.path());
+        assert!(failed.0.is_empty());
     }
 
     #[test]

@@ -41,9 +41,10 @@ mod write_through;
 
 pub(crate) use calls::AwaitedCalls;
 pub use calls::CallFilter;
-use calls::{FileCall, NameChange, OpenFile};
+use calls::{FileCall, NameChange, OpenFile, WriteCall};
 use crash::CallRecorder;
 use failed_syncs::FailedSyncs;
+use pages::PAGE;
 pub(crate) use seccomp::SeccompFilter;
 pub use synced::LostData;
 use synced::{DeviceInode, SyncedData};
@@ -134,6 +135,10 @@ const HELD_MAX: Duration = Duration::from_secs(1);
 /// The additional time for a signal that is on its way, which can take long on a busy machine.
 const SIGNAL_MAX: Duration = Duration::from_secs(10);
 
+/// Followed writes take this much memory at most before those of deleted files are freed. Listing the
+/// files takes far less time than writing so much.
+const CLEAN_UP_AFTER: u64 = 32 << 20;
+
 #[derive(Debug, Default)]
 struct DiskState {
     rule: DiskRule,
@@ -148,6 +153,8 @@ struct DiskState {
     failed_syncs: FailedSyncs,
     /// Whether `failed_syncs` follows every write, so that the power can fail at any time.
     is_following_writes: bool,
+    /// What it has followed since it last looked for deleted files.
+    followed_bytes: u64,
     write_through: WriteThroughFiles,
     /// The synced content of its files, if a power loss needs it.
     synced: SyncedData,
@@ -567,6 +574,7 @@ impl DiskState {
     /// Notes what a call is about to change on the disk. `is_matched` says whether the rule counts it.
     fn before_success(&mut self, call: FileCall, is_matched: bool, data: &Path) {
         match call {
+            FileCall::Write(write) if self.is_following_writes => self.follow_write(write, data),
             FileCall::Write(write) => {
                 let may_fail = self.may_fail_sync(write.open, data);
                 self.failed_syncs.before_write(write, may_fail);
@@ -576,13 +584,26 @@ impl DiskState {
         }
     }
 
-    /// Whether the next sync of this file may fail, or the power before it.
+    fn follow_write(&mut self, write: WriteCall, data: &Path) {
+        if !write.open.path().is_some_and(|path| path.starts_with(data)) {
+            return;
+        }
+        self.failed_syncs.before_followed_write(write);
+
+        self.followed_bytes += write.length.clamp(PAGE, CLEAN_UP_AFTER);
+        if self.followed_bytes >= CLEAN_UP_AFTER {
+            self.followed_bytes = 0;
+            self.failed_syncs.forget_deleted(data);
+        }
+    }
+
+    /// Whether the next sync of this file may fail.
     fn may_fail_sync(&self, open: OpenFile, data: &Path) -> bool {
         let sync = FileCall::Sync(Some(open));
         // A fault that waits for a sync may be the error of that sync.
         let awaited = self.awaited.values().filter_map(|it| it.calls.on_data());
         let mut failing = self.error.iter().map(|error| &error.calls).chain(awaited);
-        (self.is_following_writes || failing.any(|calls| calls.matches(sync, data)))
+        failing.any(|calls| calls.matches(sync, data))
             && open.path().is_some_and(|path| path.starts_with(data))
     }
 
