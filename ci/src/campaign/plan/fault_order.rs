@@ -32,7 +32,7 @@ pub struct FaultOrder {
     /// Heal it after this time, and wait for that [default: it stays until `tribunal heal`]
     #[arg(long = "for", value_name = "TIME", requires = "kind")]
     pub lasts: Option<Time>,
-    /// The run stays valid even if nothing meets the fault
+    /// The run stays valid if the fault is injected, and nothing meets it
     #[arg(long = "optional", requires = "kind")]
     pub is_optional: bool,
     /// Strength of a fault on packets, answers, syncs or processors: 80ms, 20%, 100kB/s
@@ -108,10 +108,6 @@ impl FaultOrder {
     fn aim(&self, fault: &mut ScheduledFault, plan: &Plan) -> anyhow::Result<()> {
         let nodes = plan.system.nodes;
         let (kind, target) = (fault.fault, self.target.as_deref().unwrap_or_default());
-        if kind == FaultKind::Partition && nodes == 1 {
-            refuse!("a partition needs two nodes; `client-cut` cuts this one off from its clients");
-        }
-
         match &self.peer {
             None => fault.targets = parse_targets(target)?,
             Some(_) if kind.is_on_clients() && plan.system.info.stack().is_none() => refuse!(
@@ -132,6 +128,14 @@ impl FaultOrder {
         }
 
         if kind == FaultKind::Partition && fault.shape.is_none() {
+            if fault.targets == Targets::All
+                || fault.targets == Targets::Nodes((1..=nodes).collect())
+            {
+                refuse!(
+                    "a partition of {target} leaves no node on the other side; `client-cut` cuts nodes \
+                     off from their clients"
+                );
+            }
             fault.shape = shape_with_side(&fault.targets, nodes);
         }
         Ok(())

@@ -51,7 +51,7 @@ impl OrderedFault {
     pub fn status(&self, reports: &[FaultReport], live: &LiveCluster) -> Option<FaultStatus> {
         let report = self.report_in(reports)?;
         let in_place = !self.held.is_over();
-        let problem = self.find_problem(report).filter(|_| !in_place);
+        let problem = self.find_problem(report, in_place);
 
         let mut says = describe(report, in_place);
         if let (Some(FaultProblem::NotHealed), Some(node)) = (problem, node_to_blame(report, live))
@@ -83,8 +83,9 @@ impl OrderedFault {
         reports.get(position.ok()?)
     }
 
-    fn find_problem(&self, report: &FaultReport) -> Option<FaultProblem> {
+    fn find_problem(&self, report: &FaultReport, in_place: bool) -> Option<FaultProblem> {
         match report.outcome {
+            _ if in_place => None,
             Outcome::Skipped => Some(FaultProblem::Skipped),
             _ if !report.healed => Some(FaultProblem::NotHealed),
             _ if !report.effective && !self.is_optional => Some(FaultProblem::NoEffect),
