@@ -126,9 +126,53 @@ def test_xfail_excuses_a_bug_but_not_a_test_that_has_shown_nothing(project):
             pass
 
         def test_no_effect(cluster):
-            cluster.cut("front", "store")
+            with cluster.cut("front", "store"):
+                assert False
     """)
     project.runpytest_subprocess().assert_outcomes(xfailed=1, errors=1, failed=1)
+
+
+def test_a_crash_is_an_error_even_if_its_test_is_skipped(project):
+    project.makepyfile("""
+        import pytest
+        from tribunal_pytest import eventually
+
+        def test_skips(cluster, ask):
+            with pytest.raises(OSError):
+                ask("/crash")
+            eventually(cluster.crashes)
+            pytest.skip("the service is away")
+    """)
+    project.runpytest_subprocess().assert_outcomes(skipped=1, errors=1)
+
+
+def test_the_fault_of_a_fixture_lasts_as_long_as_the_fixture(project):
+    project.makeini("[pytest]\ntribunal_scope = session")
+    folder = project.mkdir("stack")
+    for name in ("system.toml", "notes.py"):
+        (project.path / name).rename(folder / name)
+    project.makepyfile(**{"stack/test_fixtures": """
+        import pytest
+
+        @pytest.fixture
+        def paused_for_one(cluster):
+            cluster.pause("store")
+
+        @pytest.fixture(scope="module")
+        def paused_for_the_rest(cluster):
+            cluster.pause("store")
+
+        def test_paused(paused_for_one, ask):
+            assert ask("/read") == "away"
+
+        def test_healed(ask):
+            assert ask("/read") == ""
+
+        @pytest.mark.parametrize("turn", [1, 2])
+        def test_still_paused(paused_for_the_rest, ask, turn):
+            assert ask("/read") == "away"
+    """})
+    project.runpytest_subprocess().assert_outcomes(passed=4)
 
 
 def test_tests_can_share_a_system_and_each_begins_without_faults(project):

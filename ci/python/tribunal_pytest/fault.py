@@ -43,6 +43,11 @@ class Fault:
         return bool(self.report["effective"])
 
     @property
+    def has_missed(self) -> bool:
+        """Whether it was skipped, or is over without an effect that it needed."""
+        return self.report.get("problem") in ("skipped", "no-effect")
+
+    @property
     def facts(self) -> Json:
         """The evidence by name, such as `bytes_held`."""
         return dict(self.report["evidence"]["facts"])

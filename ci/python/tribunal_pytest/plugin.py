@@ -1,4 +1,7 @@
-"""The fixture `cluster`, and the hooks that tie a test's result to its run."""
+"""The fixture `cluster`, and the hooks that tie a test's result to its run.
+
+The wrappers of hooks are in the old style, because pytest 7 knows no other.
+"""
 
 from __future__ import annotations
 
@@ -6,39 +9,21 @@ import os
 import shutil
 from collections.abc import Generator, Iterator
 from contextlib import suppress
-from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
 import pytest
 
-from tribunal_pytest.cluster import Cluster, explain_check
+from tribunal_pytest.cluster import Cluster
 from tribunal_pytest.options import MARKER_HELP, add_options, up_arguments
-from tribunal_pytest.program import Json, TribunalError
+from tribunal_pytest.program import TribunalError
+from tribunal_pytest.use import ClusterUse
 
 # The property of a failed test, also in a JUnit file.
 PAGE = "tribunal_page"
 
-# Linux takes 128 KiB for one word of a command line, and a page should stay readable.
-FAILURE_LENGTH_MAX = 4000
-
-
-@dataclass
-class ClusterUse:
-    """What the tests have done with one cluster."""
-
-    cluster: Cluster
-    marker: pytest.Mark | None
-    failures: list[str] = field(default_factory=list)
-    has_failed_test: bool = False
-    is_over: bool = False
-    # The faults before this position belong to fixtures, or to earlier tests.
-    first_fault: int = 0
-    # The crashes that the report of some test has.
-    known_crashes: list[str] = field(default_factory=list)
-
-
 USE = pytest.StashKey[ClusterUse]()
+CURRENT_TEST = pytest.StashKey[pytest.Item]()
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -56,32 +41,29 @@ def choose_scope(fixture_name: str, config: pytest.Config) -> Any:
 @pytest.fixture(scope=choose_scope)
 def cluster(request: pytest.FixtureRequest) -> Iterator[Cluster]:
     """Your Compose file or manifest, started by Tribunal, with methods that inject faults."""
-    config, path = request.config, request.node.path
-    marker = request.node.get_closest_marker("tribunal")
-    started = Cluster(*up_arguments(config, marker, path if path.is_dir() else path.parent))
+    # With a wider scope, the first test that needs the system chooses it.
+    config = request.config
+    test = config.stash[CURRENT_TEST]
+    marker = test.get_closest_marker("tribunal")
+    started = Cluster(*up_arguments(config, marker, test.path.parent))
     use = config.stash[USE] = ClusterUse(started, marker)
 
     yield started
 
-    use.is_over = True
-    report = started.down(use.failures)
-    check_verdict(report, use)
+    end_run(use)
     if not use.has_failed_test and not config.getoption("tribunal_keep"):
         remove_run(started.run)
 
 
-def check_verdict(report: Json, use: ClusterUse) -> None:
-    """Fails for what Tribunal has seen and the tests have not, such as a node that has crashed."""
-    verdict = report["verdict"]
-    # After a failed test, an unknown verdict is no news.
-    if verdict == "valid" or verdict == "unknown" and use.has_failed_test:
-        return
+def end_run(use: ClusterUse) -> None:
+    use.is_over = True
+    has_new_crashes = True
+    with suppress(TribunalError):
+        has_new_crashes = bool(use.new_crashes())
 
-    reported = ["tests", "crash"] if use.known_crashes else ["tests"]
-    checks = [check for check in report["checks"] if check["verdict"] == verdict and check["checker"] not in reported]
-    if checks:
-        lines = [*map(explain_check, checks), f"page: {use.cluster.page.as_uri()}"]
-        pytest.fail("\n".join(lines), pytrace=False)
+    report = use.cluster.down(use.failures)
+    if lines := use.unreported_checks(report, has_new_crashes):
+        pytest.fail("\n".join([*lines, f"page: {use.cluster.page.as_uri()}"]), pytrace=False)
 
 
 def remove_run(run: Path) -> None:
@@ -97,17 +79,36 @@ def remove_run(run: Path) -> None:
                 latest.symlink_to(finished[-1].parent.name)
 
 
-def uses_cluster(item: pytest.Item) -> bool:
-    return "cluster" in getattr(item, "fixturenames", ())
-
-
 def find_use(item: pytest.Item) -> ClusterUse | None:
-    return item.config.stash.get(USE, None) if uses_cluster(item) else None
+    """`None` unless the test uses the cluster. It can also ask for its own one by `getfixturevalue`."""
+    is_shared = item.config.getini("tribunal_scope") != "function"
+    if is_shared and "cluster" not in getattr(item, "fixturenames", ()):
+        return None
+    return item.config.stash.get(USE, None)
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtest_protocol(item: pytest.Item) -> None:
+    """Runs before a test's fixtures."""
+    item.config.stash[CURRENT_TEST] = item
+    if use := item.config.stash.get(USE, None):
+        use.setup_start = use.body_start = len(use.cluster.faults)
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_fixture_setup(fixturedef: Any, request: pytest.FixtureRequest) -> Generator[None, Any, None]:
+    use = request.config.stash.get(USE, None)
+    first_fault = len(use.cluster.faults) if use else 0
+    yield
+
+    use = request.config.stash.get(USE, None)
+    if use and fixturedef.scope != "function":
+        use.lasting_faults += use.cluster.faults[first_fault:]
 
 
 @pytest.hookimpl(trylast=True)
 def pytest_runtest_setup(item: pytest.Item) -> None:
-    """Runs after the fixtures."""
+    """Runs after a test's fixtures."""
     __tracebackhide__ = True
     use = find_use(item)
     if use is None:
@@ -115,10 +116,9 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
             raise TribunalError("this test has the marker `tribunal`, but does not use the fixture `cluster`")
         return
 
-    use.first_fault = len(use.cluster.faults)
+    use.body_start = len(use.cluster.faults)
     if item.get_closest_marker("tribunal") != use.marker:
-        scope = item.config.getini("tribunal_scope")
-        raise TribunalError(f"this test shares its system (tribunal_scope = {scope}), so it cannot have its own marker")
+        raise TribunalError("this test shares its system with an earlier one, so both need the same marker `tribunal`")
 
 
 @pytest.hookimpl(trylast=True)
@@ -129,60 +129,65 @@ def pytest_runtest_call(item: pytest.Item) -> None:
     if use is None:
         return
 
-    left = [fault for fault in use.cluster.faults[use.first_fault :] if fault.is_in_place]
+    left = [fault for fault in use.faults_of_body() if fault.is_in_place]
     use.cluster.heal_together(left)
-    if new_crashes := use.cluster.crashes()[len(use.known_crashes) :]:
-        use.known_crashes += new_crashes
-        pytest.fail("\n".join(new_crashes), pytrace=False)
+    if crashes := use.new_crashes():
+        pytest.fail("\n".join(crashes), pytrace=False)
     for fault in left:
         fault.check()
 
 
-# pytest 7 knows only this style of wrapper. It comes first, so that it sees what `xfail` has decided.
 @pytest.hookimpl(hookwrapper=True, tryfirst=True)
 def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo[None]) -> Generator[None, Any, None]:
+    """It comes first, so it sees what `xfail` has decided."""
     report: pytest.TestReport = (yield).get_result()
-    if has_shown_nothing(call) and hasattr(report, "wasxfail"):
+
+    # A shared system may end in the teardown of any test.
+    use = item.config.stash.get(USE, None)
+    if use and use.is_over:
+        del item.config.stash[USE]
+    else:
+        use = find_use(item)
+        if use and report.when != "setup":
+            heal_after(use, report.when)
+
+    has_shown_nothing = call.excinfo is not None and call.excinfo.errisinstance(TribunalError)
+    is_expected_failure = report.skipped and hasattr(report, "wasxfail")
+    if is_expected_failure and use and report.when == "call":
+        has_shown_nothing |= any(fault.has_missed for fault in use.faults_of_body())
+    if is_expected_failure and has_shown_nothing:
         # `xfail` expects a bug of the system, and would hide a test that has never met it.
         report.outcome = "failed"
         del report.wasxfail
 
-    use = item.config.stash.get(USE, None)
-    if use is None:
-        return
-
-    if report.when == "call" and uses_cluster(item):
-        # The next test needs a whole system, and the report needs the evidence.
-        with suppress(TribunalError):
-            use.cluster.heal_together(use.cluster.faults[use.first_fault :])
-            if not report.passed:
-                use.known_crashes = use.cluster.crashes()
-
-    # A shared system may end in the teardown of any test.
-    has_failed = report.failed or hasattr(report, "wasxfail") and report.skipped
-    if has_failed and (uses_cluster(item) or use.is_over) and use.cluster.run.exists():
-        record_failure(use, item, call, report)
-    if use.is_over:
-        del item.config.stash[USE]
+    if use and (report.failed or is_expected_failure) and use.cluster.run.exists():
+        if not has_shown_nothing:
+            blame_system(use, item, call)
+        add_evidence(use, item, report)
 
 
-def has_shown_nothing(call: pytest.CallInfo[None]) -> bool:
-    """A fault without effect, or a wrong name, says nothing about the system."""
-    return call.excinfo is not None and call.excinfo.errisinstance(TribunalError)
+def heal_after(use: ClusterUse, phase: str) -> None:
+    """A report needs the evidence of its faults, and the next test needs a whole system."""
+    with suppress(TribunalError):
+        use.cluster.heal_together(use.faults_of_body() if phase == "call" else use.faults_of_test())
 
 
-def record_failure(use: ClusterUse, item: pytest.Item, call: pytest.CallInfo[None], report: pytest.TestReport) -> None:
+def blame_system(use: ClusterUse, item: pytest.Item, call: pytest.CallInfo[None]) -> None:
+    # Any other error of a fixture is more likely a mistake in that fixture.
+    if call.excinfo is not None and (call.when == "call" or call.excinfo.errisinstance(AssertionError)):
+        use.add_failure(f"{item.nodeid}: {call.excinfo.exconly()}")
+
+
+def add_evidence(use: ClusterUse, item: pytest.Item, report: pytest.TestReport) -> None:
     use.has_failed_test = True
+    if not use.is_over:
+        with suppress(TribunalError):
+            use.reported_crashes += use.new_crashes()
 
-    if call.excinfo is not None and not has_shown_nothing(call):
-        text = f"{item.nodeid}: {call.excinfo.exconly()}".replace("\0", "\\0")
-        use.failures.append(text[:FAILURE_LENGTH_MAX].encode(errors="backslashreplace").decode())
-
-    page = use.cluster.page.as_uri()
-    faults = use.cluster.faults[use.first_fault :]
-    report.sections.append(("Tribunal", "\n".join([*map(str, faults), *use.known_crashes, f"page: {page}"])))
-    report.user_properties.append((PAGE, page))
-    item.user_properties.append((PAGE, page))
+    report.sections.append(("Tribunal", use.describe_test()))
+    page = (PAGE, use.cluster.page.as_uri())
+    report.user_properties.append(page)
+    item.user_properties.append(page)
 
 
 def pytest_terminal_summary(terminalreporter: Any) -> None:
