@@ -536,6 +536,8 @@ mod tests {
         for page in pages {
             let text = std::fs::read_to_string(&page).unwrap();
             let text = text.replace("cargo run --release -- ", "tribunal ");
+            // A shell joins these lines too.
+            let text = text.replace("\\\n", "");
             // In blocks of lines, and in lines between backticks.
             let lines = text.lines().filter(|line| line.starts_with("tribunal "));
             let inline = text.split('`').filter(|code| code.starts_with("tribunal "));
