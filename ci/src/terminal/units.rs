@@ -106,6 +106,11 @@ pub fn times(count: u64) -> String {
     }
 }
 
+/// Rounds a time down for a schedule, which has no finer times.
+pub fn whole_millis(time: Duration) -> Duration {
+    Duration::from_millis(time.as_millis() as u64)
+}
+
 /// A duration in flags and files: `20s`, `500ms`, `1.5m` or `1h`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Time(pub Duration);

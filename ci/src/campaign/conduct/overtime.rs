@@ -17,7 +17,7 @@ use crate::campaign::folder::RunFolder;
 use crate::campaign::plan::schedule::OVERTIME;
 use crate::campaign::record::untested;
 use crate::campaign::record::uptime::LoadUptime;
-use crate::terminal::units::Time;
+use crate::terminal::units::{Time, whole_millis};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -187,8 +187,7 @@ impl RunningLoad<'_> {
         lasts: Duration,
         why: &str,
     ) -> anyhow::Result<()> {
-        // A schedule has whole milliseconds.
-        let now = Duration::from_millis(self.began.elapsed().as_millis() as u64);
+        let now = whole_millis(self.began.elapsed());
         let fault = ScheduledFault {
             at: now,
             lasts: lasts.max(like.lasts),

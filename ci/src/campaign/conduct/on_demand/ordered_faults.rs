@@ -13,6 +13,7 @@ use super::messages::Reply;
 use crate::campaign::cluster::live::LiveCluster;
 use crate::report::fault_words::FaultOutline;
 use crate::terminal::output::joined;
+use crate::terminal::units::whole_millis;
 
 #[derive(Clone)]
 pub struct OrderedFault {
@@ -99,11 +100,6 @@ fn node_to_blame(report: &FaultReport, live: &LiveCluster) -> Option<Node> {
     let nodes = Vec::from_iter(report.targets.iter().filter_map(|name| parse_node(name)));
     let is_down = |node: &&Node| matches!(live.host.state(**node), ProcessState::Exited { .. });
     nodes.iter().find(is_down).or(nodes.first()).copied()
-}
-
-/// A schedule has no finer times.
-pub fn whole_millis(time: Duration) -> Duration {
-    Duration::from_millis(time.as_millis() as u64)
 }
 
 /// `fault 2 (healed): worker was killed: worker (pid 7) was killed by SIGKILL; …`

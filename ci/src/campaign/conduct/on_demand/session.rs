@@ -18,7 +18,7 @@ use tribunal_nemesis::schedule::{Schedule, ScheduledFault};
 use tribunal_nemesis::{Nemesis, node_name};
 
 use super::messages::{NodeOutline, Reply, Request, SystemOutline};
-use super::ordered_faults::{FaultStatus, OrderedFault, reply_about, whole_millis};
+use super::ordered_faults::{FaultStatus, OrderedFault, reply_about};
 use super::socket::Connection;
 use crate::campaign::Plan;
 use crate::campaign::cluster::live::LiveCluster;
@@ -29,6 +29,7 @@ use crate::campaign::plan::fault_order::{FaultOrder, parse_nodes};
 use crate::campaign::record::course::UserOrders;
 use crate::program;
 use crate::report::files::REPORT;
+use crate::terminal::units::whole_millis;
 
 pub struct Session {
     plan: Plan,
