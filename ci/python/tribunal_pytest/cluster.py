@@ -158,7 +158,7 @@ class Cluster:
         ends = [target] if peer is None else [target, peer]
         answer = self._ask("fault", *as_flags(options), "--", kind, *ends)
 
-        fault = Fault(answer["faults"][0], self._heal_one)
+        fault = Fault(answer["faults"][0], self.heal_together)
         self.faults.append(fault)
         fault.check()
         return fault
@@ -178,11 +178,6 @@ class Cluster:
         if in_place:
             for report in self._ask("heal", *map(str, in_place))["faults"]:
                 in_place[report["id"]].report = report
-
-    def _heal_one(self, number: int) -> Json:
-        __tracebackhide__ = True
-        report: Json = self._ask("heal", str(number))["faults"][0]
-        return report
 
     # The end.
 

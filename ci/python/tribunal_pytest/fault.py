@@ -19,10 +19,10 @@ class HealError(AssertionError):
 class Fault:
     """It stays in place until `heal()`, the end of its `with` block, or the end of the test."""
 
-    def __init__(self, report: Json, heal: Callable[[int], Json]) -> None:
+    def __init__(self, report: Json, heal_together: Callable[[list[Fault]], None]) -> None:
         self.report = report
         """Its latest entry in the JSON of `tribunal fault`. The evidence is complete after the heal."""
-        self._heal = heal
+        self._heal_together = heal_together
 
     @property
     def id(self) -> int:
@@ -55,13 +55,8 @@ class Fault:
     def heal(self) -> None:
         """Returns when Tribunal has verified the heal. Raises `FaultError` if the fault had no effect."""
         __tracebackhide__ = True
-        self.heal_unchecked()
+        self._heal_together([self])
         self.check()
-
-    def heal_unchecked(self) -> None:
-        """Like `heal()`, without `check()`."""
-        if self.is_in_place:
-            self.report = self._heal(self.id)
 
     def check(self) -> None:
         """Raises an error if the fault is over, and did not do its job."""
@@ -84,7 +79,7 @@ class Fault:
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
         __tracebackhide__ = True
-        self.heal_unchecked()
+        self._heal_together([self])
         # The test's own failure says more.
         if error is None:
             self.check()
