@@ -49,9 +49,13 @@ enum FaultProblem {
 
 impl OrderedFault {
     /// `None` while it waits for its targets.
-    pub fn status(&self, reports: &[FaultReport], live: &LiveCluster) -> Option<FaultStatus> {
+    pub fn status(
+        &self,
+        in_place: bool,
+        reports: &[FaultReport],
+        live: &LiveCluster,
+    ) -> Option<FaultStatus> {
         let report = self.report_in(reports)?;
-        let in_place = !self.held.is_over();
         let problem = self.find_problem(report, in_place);
 
         let mut says = describe(report, in_place);

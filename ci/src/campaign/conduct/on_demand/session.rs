@@ -246,10 +246,14 @@ impl Session {
     }
 
     fn statuses(&self, faults: &[OrderedFault]) -> Vec<FaultStatus> {
+        // In this order, a fault that counts as over has its final report.
+        let in_place = Vec::from_iter(faults.iter().map(|fault| !fault.held.is_over()));
         let reports = self.nemesis.reports();
+
         let statuses = faults
             .iter()
-            .filter_map(|fault| fault.status(&reports, &self.live));
+            .zip(in_place)
+            .filter_map(|(fault, in_place)| fault.status(in_place, &reports, &self.live));
         statuses.collect()
     }
 
