@@ -136,7 +136,7 @@ impl Plan {
         support::check_use(self)?;
         let kinds = self.faults.requested_kinds(schedule);
         support::check_faults(&self.system.info, adapter, &kinds)?;
-        support::check_load(adapter, &self.load)?;
+        support::check_load(&self.system.info, &self.load)?;
         support::check_compaction(adapter, self.system.compact_after)?;
         support::check_crashes(adapter, &self.faults.draw, schedule)?;
         support::check_syscalls(adapter, schedule)

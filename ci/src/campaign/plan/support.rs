@@ -1,4 +1,4 @@
-//! Refuses what a system or this machine cannot do. Only the system's adapter knows that.
+//! Refuses what a system or this machine cannot do.
 
 use std::path::Path;
 
@@ -137,13 +137,13 @@ pub fn check_use(plan: &Plan) -> anyhow::Result<()> {
 }
 
 /// Refuses a workload that the system cannot serve, and options that do not work with it.
-pub fn check_load(adapter: &dyn System, load: &LoadPlan) -> anyhow::Result<()> {
+pub fn check_load(info: &SystemInfo, load: &LoadPlan) -> anyhow::Result<()> {
     let workload = load.workload;
     let asked = workload.name;
     if let Some(need) = workload.needs
-        && !adapter.capabilities().contains(&need)
+        && !info.capabilities.contains(&need)
     {
-        let (name, usual) = (adapter.name(), WORKLOADS[0].name);
+        let (name, usual) = (&info.name, WORKLOADS[0].name);
         refuse!("{name} does not support the workload {asked}; try --workload {usual}");
     }
 

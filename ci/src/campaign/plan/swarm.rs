@@ -481,10 +481,9 @@ impl Swarm {
             None => return Ok(Vec::new()),
         }
 
-        let system = info.start(None, usual.system.tuning())?;
         workloads.retain(|workload| {
             let plan = self.resolve(workload.name, usual.faults.kinds.0.clone(), &[], usual.seed);
-            plan.is_ok_and(|plan| support::check_load(&*system, &plan.load).is_ok())
+            plan.is_ok_and(|plan| support::check_load(info, &plan.load).is_ok())
         });
         let names: Vec<&str> = workloads.iter().map(|it| it.name).collect();
         Ok(if names == [usual.load.workload.name] {
