@@ -8,19 +8,20 @@ use serde::Serialize;
 use tribunal_adapter::manifest_schema::Name;
 use tribunal_adapter::shipped;
 use tribunal_adapter::skeleton::{self, Language};
+use tribunal_catalog::lookup::{self, NameKind};
+use tribunal_catalog::maelstrom;
+use tribunal_containers::stack::compose_file_in;
+use tribunal_plan::UserOptions;
+use tribunal_plan::fault_flags::FaultsArg;
+use tribunal_plan::node_counts::NodesArg;
+use tribunal_plan::types::NetKind;
+use tribunal_plan::types::SettingArg;
+use tribunal_terminal::exit::{Conclusion, usage};
+use tribunal_terminal::output::{self, OutputFormat, shell_path};
+use tribunal_terminal::program;
+use tribunal_terminal::units::one_of;
 
 use super::campaigns;
-use crate::campaign::SettingArg;
-use crate::campaign::plan::fault_flags::FaultsArg;
-use crate::campaign::plan::node_counts::NodesArg;
-use crate::campaign::{NetKind, UserOptions};
-use crate::program;
-use crate::systems::lookup::{self, NameKind};
-use crate::systems::maelstrom;
-use crate::terminal::exit::{Conclusion, usage};
-use crate::terminal::output::{self, OutputFormat, shell_path};
-use crate::terminal::units::one_of;
-use tribunal_containers::stack::compose_file_in;
 
 /// `tribunal adapter`.
 #[derive(Args, Debug)]

@@ -15,26 +15,27 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches};
+use tribunal_catalog::lookup;
+use tribunal_catalog::lookup::NameKind;
+use tribunal_catalog::registered;
 use tribunal_machine::bugs::{Bug, MODELS, SEEDS};
+use tribunal_pages::path_page;
+use tribunal_report::shard::select_shard;
 use tribunal_search::bounds::{Profile, START};
 use tribunal_search::engine::Engine;
 use tribunal_search::registry::{AboutProperty, System};
 use tribunal_search::report::PropertyKind;
 use tribunal_search::{Bounds, CheckError, CheckOptions, Granularity, Limit};
+use tribunal_terminal::exit::{Conclusion, usage};
+use tribunal_terminal::oom;
+use tribunal_terminal::output::{self, Detail, OutputFormat, shell_flag, shell_path};
+use tribunal_terminal::program;
+use tribunal_terminal::units::{Size, Time, in_range, one_of, parse_shard};
 
 use self::eta::EtaCache;
 use self::searches::checkpoint_path;
 use self::seeds::LAST_SEEDS;
 use self::stages::{CheckPlan, CheckResults};
-use crate::pages::path_page;
-use crate::report::shard::select_shard;
-use crate::systems::lookup;
-use crate::systems::lookup::NameKind;
-use crate::terminal::exit::{Conclusion, usage};
-use crate::terminal::oom;
-use crate::terminal::output::{self, Detail, OutputFormat, shell_flag, shell_path};
-use crate::terminal::units::{Size, Time, in_range, one_of, parse_shard};
-use crate::{program, systems};
 
 /// `tribunal check`.
 #[derive(Args, Clone, Debug)]
@@ -192,7 +193,7 @@ pub fn run(args: CheckArgs, format: OutputFormat, detail: Detail) -> anyhow::Res
     }
     oom::report_check_as_unknown(format);
     let began = Instant::now();
-    let model = systems::model(&args.system)?;
+    let model = tribunal_catalog::model(&args.system)?;
     let system = model.as_ref();
     let options = args.options(system)?;
     args.validate()?;
@@ -286,7 +287,7 @@ fn known_mistakes(system: &dyn System) -> Option<String> {
         all().filter(|bug| is_found_by_usual_searches(bug)).count(),
         all().count(),
     );
-    (found > 0 && !program::is_own(name)).then(|| {
+    (found > 0 && !registered::is_own(name)).then(|| {
         format!(
             "\nknown mistakes: these searches find {found} of {all} ({program} list bugs {name})"
         )
@@ -683,7 +684,7 @@ mod tests {
     }
 
     fn raft() -> Box<dyn System> {
-        crate::systems::all()
+        tribunal_catalog::all()
             .into_iter()
             .map(|entry| entry.model)
             .find(|system| system.name() == "raft")
@@ -804,7 +805,7 @@ mod tests {
             let error = parsed(words).options(raft().as_ref()).expect_err(words);
             assert!(
                 error
-                    .downcast_ref::<crate::terminal::exit::UsageError>()
+                    .downcast_ref::<tribunal_terminal::exit::UsageError>()
                     .is_some(),
                 "{words}: {error}"
             );

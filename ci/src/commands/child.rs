@@ -13,10 +13,10 @@ use tokio::io::AsyncReadExt;
 use tokio::process::Child;
 use tokio::time::timeout;
 use tribunal_adapter::process_group::new_process_group;
+use tribunal_report::saved::SavedReport;
+use tribunal_terminal::exit::first_lines;
 
 use self::system::{ask_to_end, end_with_parent, named_alike};
-use crate::report::saved::SavedReport;
-use crate::terminal::exit::first_lines;
 
 /// The answer of a child.
 #[derive(Clone, Debug)]

@@ -9,12 +9,12 @@ use std::time::Instant;
 use anyhow::Context as _;
 use serde::Serialize;
 use tribunal_histories::{Event, History, Kind, Nil, Value, WriteFormat};
+use tribunal_terminal::exit::{Conclusion, usage, write_error};
+use tribunal_terminal::output::{self, OutputFormat, shell_path};
+use tribunal_terminal::program;
+use tribunal_terminal::units::one_of;
 
 use super::input;
-use crate::program;
-use crate::terminal::exit::{Conclusion, usage, write_error};
-use crate::terminal::output::{self, OutputFormat, shell_path};
-use crate::terminal::units::one_of;
 
 /// `tribunal convert`.
 #[derive(clap::Args, Debug)]

@@ -3,13 +3,12 @@
 use std::time::Instant;
 
 use serde::Serialize;
+use tribunal_campaign::{check_platform, lacking_addresses, lacking_user};
 use tribunal_containers::tools::{self, ComposeProgram};
 use tribunal_nemesis::FaultScope;
 use tribunal_nemesis::netns::{self, Kind};
-
-use crate::campaign::{check_platform, lacking_addresses, lacking_user};
-use crate::terminal::exit::Conclusion;
-use crate::terminal::output::{self, ItemList, OutputFormat, joined};
+use tribunal_terminal::exit::Conclusion;
+use tribunal_terminal::output::{self, ItemList, OutputFormat, joined};
 
 const NODES: u8 = 5;
 const PROXY: &str = "--net proxy: nodes reach each other through proxies";

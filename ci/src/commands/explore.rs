@@ -18,14 +18,13 @@ use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use clap::Args;
+use tribunal_pages::path_page;
 use tribunal_search::Granularity;
+use tribunal_terminal::exit::Conclusion;
+use tribunal_terminal::output::{self, OutputFormat};
 
 use self::explored_path::ExploredPath;
 use super::check::{BoundArgs, CheckArgs, host_parser};
-use crate::pages::path_page;
-use crate::systems;
-use crate::terminal::exit::Conclusion;
-use crate::terminal::output::{self, OutputFormat};
 
 /// `tribunal explore`.
 #[derive(Args, Debug)]
@@ -103,7 +102,10 @@ impl ExploreArgs {
         args.from = self.from.clone();
         let file = Path::new(&self.system);
         let is_name = file.extension().is_none() && !file.exists();
-        if is_name || systems::names().contains(&&*self.system) || systems::is_manifest(file) {
+        if is_name
+            || tribunal_catalog::names().contains(&&*self.system)
+            || tribunal_catalog::is_manifest(file)
+        {
             args.property = self.property.clone();
             return ExploredPath::new(args, None);
         }

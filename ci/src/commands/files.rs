@@ -13,15 +13,14 @@ use base64::engine::general_purpose::STANDARD;
 use clap::{Args, Subcommand};
 use serde::Serialize;
 use tokio::time::timeout;
+use tribunal_campaign::block_on;
 use tribunal_own::Object;
 use tribunal_own::objects::{Keyed, KeyedCall};
 use tribunal_runtime::adapter::{Client, ClientOptions, Completion, Invocation};
 use tribunal_runtime::client::{Connection, ObjectClient};
 use tribunal_systems::files::tree::{Tree, TreeCall, TreeReturn};
-
-use crate::campaign::block_on;
-use crate::terminal::exit::{Conclusion, usage};
-use crate::terminal::output::{self, OutputFormat};
+use tribunal_terminal::exit::{Conclusion, usage};
+use tribunal_terminal::output::{self, OutputFormat};
 
 const CHUNK_BYTES: usize = 64 << 10;
 /// A read returns the whole file at once.

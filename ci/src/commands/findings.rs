@@ -9,17 +9,16 @@ use std::time::{Duration, Instant};
 use clap::Args;
 use serde::{Serialize, Serializer};
 use tabled::builder::Builder;
+use tribunal_campaign::{block_on, check_platform};
+use tribunal_catalog::lookup;
+use tribunal_catalog::lookup::NameKind;
 use tribunal_runtime::systems::Tuning;
+use tribunal_terminal::exit::{Conclusion, UsageError};
+use tribunal_terminal::output::{self, CliOutput, ItemList, OutputFormat};
+use tribunal_terminal::units::HumanTime;
 
 use self::catalogue::{FINDINGS, Finding};
 use super::child;
-use crate::campaign::{block_on, check_platform};
-use crate::systems;
-use crate::systems::lookup;
-use crate::systems::lookup::NameKind;
-use crate::terminal::exit::{Conclusion, UsageError};
-use crate::terminal::output::{self, CliOutput, ItemList, OutputFormat};
-use crate::terminal::units::HumanTime;
 
 mod catalogue;
 
@@ -148,7 +147,7 @@ impl Finding {
     }
 
     fn reproduce(&self, args: &FindingsArgs) -> anyhow::Result<FindingResult> {
-        let system = systems::find(self.run.split(' ').next().unwrap_or_default())?;
+        let system = tribunal_catalog::find(self.run.split(' ').next().unwrap_or_default())?;
         if let Err(error) = system.start(None, Tuning::default()) {
             return Ok(FindingResult {
                 reason: Some(error.downcast::<UsageError>()?.0),

@@ -4,12 +4,11 @@ use std::time::Instant;
 
 use clap::Args;
 use tribunal_containers::stack::CacheListing;
-
-use crate::program;
-use crate::report::tested_program::short_id;
-use crate::terminal::exit::{Conclusion, usage};
-use crate::terminal::output::{self, OutputFormat};
-use crate::terminal::units::plural;
+use tribunal_report::tested_program::short_id;
+use tribunal_terminal::exit::{Conclusion, usage};
+use tribunal_terminal::output::{self, OutputFormat};
+use tribunal_terminal::program;
+use tribunal_terminal::units::plural;
 
 /// `tribunal images`.
 #[derive(Args, Debug)]

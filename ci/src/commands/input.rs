@@ -6,12 +6,11 @@ use std::path::{Path, PathBuf};
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use tribunal_histories::formats::etcd_robustness;
 use tribunal_histories::{Format, History, HistoryError, Input, Kind, Meanings, ReadOptions};
-
-use crate::campaign::folder::no_run_error;
-use crate::program;
-use crate::report::files::HISTORY;
-use crate::terminal::exit::{FileQuestion, read_error, usage};
-use crate::terminal::output::{shell_flag, shell_path};
+use tribunal_plan::folder::no_run_error;
+use tribunal_report::files::HISTORY;
+use tribunal_terminal::exit::{FileQuestion, read_error, usage};
+use tribunal_terminal::output::{shell_flag, shell_path};
+use tribunal_terminal::program;
 
 pub fn format_parser() -> impl TypedValueParser<Value = Format> {
     PossibleValuesParser::new(Format::ALL.map(Format::name))

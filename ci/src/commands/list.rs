@@ -7,6 +7,8 @@ use clap::{Args, ValueEnum};
 use serde::Serialize;
 use serde_json::{Value, json};
 use tribunal_adapter::{Manifest, shipped};
+use tribunal_catalog::lookup::NameKind;
+use tribunal_catalog::{SystemEntry, lookup};
 use tribunal_checker::Engine;
 use tribunal_checker::checkers::Checker;
 use tribunal_machine::NodeId;
@@ -14,13 +16,10 @@ use tribunal_machine::bugs::Bug;
 use tribunal_nemesis::fault::FaultInfo;
 use tribunal_search::bounds::{Profile, Setting};
 use tribunal_search::registry::{AboutProperty, System};
+use tribunal_terminal::exit::Conclusion;
+use tribunal_terminal::output::{self, Detail, ItemList, OutputFormat, joined};
 
 use super::check::show;
-use crate::systems::lookup::NameKind;
-use crate::systems::{self, SystemEntry, lookup};
-use crate::terminal::exit::Conclusion;
-use crate::terminal::output::{self, Detail, ItemList, OutputFormat, joined};
-use crate::workload;
 
 const LEGEND: &str = "\
 Each item of `list bugs` has these parts:
@@ -134,7 +133,12 @@ pub fn run(args: &ListArgs, format: OutputFormat, detail: Detail) -> anyhow::Res
 }
 
 fn filter_system(system: &str, lists: &mut Vec<(ListKind, Vec<ListItem>)>) -> anyhow::Result<()> {
-    lookup::find(NameKind::System, system, &systems::names(), |name| name)?;
+    lookup::find(
+        NameKind::System,
+        system,
+        &tribunal_catalog::names(),
+        |name| name,
+    )?;
     let is_its = |item: &ListItem| item.system.as_deref() == Some(system);
     use ListKind::{Bugs, Profiles, Properties, Settings};
     lists.retain(|(what, _)| matches!(what, Bugs | Properties | Profiles | Settings));
@@ -158,13 +162,16 @@ impl ListKind {
 
     fn items(self) -> Vec<ListItem> {
         let engine_item = |it: Engine| item("engine", it.name(), it.about(), json!({}));
-        let systems = systems::all();
+        let systems = tribunal_catalog::all();
         let systems = systems.iter();
         match self {
             ListKind::Systems => systems.map(system_item).chain(shipped_items()).collect(),
             ListKind::Bugs => systems.flat_map(bug_items).collect(),
             ListKind::Faults => tribunal_nemesis::faults().iter().map(fault_item).collect(),
-            ListKind::Workloads => workload::all().into_iter().map(workload_item).collect(),
+            ListKind::Workloads => tribunal_workload::all()
+                .into_iter()
+                .map(workload_item)
+                .collect(),
             ListKind::Specs => checker_items("spec", Checker::SPECS),
             ListKind::Properties => systems.flat_map(property_items).collect(),
             ListKind::Profiles => systems.flat_map(profile_items).collect(),
@@ -292,7 +299,7 @@ fn fault_item(info: &FaultInfo) -> ListItem {
     item("fault", info.fault.name(), info.about, more)
 }
 
-fn workload_item(entry: &workload::WorkloadInfo) -> ListItem {
+fn workload_item(entry: &tribunal_workload::WorkloadInfo) -> ListItem {
     let spec = entry.judge_of_run().name();
     let more = json!({ "operations": entry.operations, "spec": spec });
     item("workload", entry.name, entry.about, more)

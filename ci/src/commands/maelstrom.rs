@@ -5,7 +5,7 @@ use std::ffi::OsString;
 use std::fmt::Display;
 use std::fs;
 
-use crate::systems::maelstrom::{NAME, UNUSED_SWITCHES};
+use tribunal_catalog::maelstrom::{NAME, UNUSED_SWITCHES};
 
 /// Maelstrom's workloads, and those of `run` that record the same operations.
 const WORKLOADS: [(&str, &str); 10] = [

@@ -14,17 +14,16 @@ use anyhow::Context;
 use clap::Args;
 use serde::Serialize;
 use tabled::builder::Builder;
-
-use crate::pages::summary_page::{self, PageTop};
-use crate::program;
-use crate::report::junit::{self, TestCase};
-use crate::report::moment_memory::{self, MomentMemory};
-use crate::report::moment_summary::MomentSummary;
-use crate::report::shard::{self, ShardFile};
-use crate::report::summary::{FailureGroup, ResultRow, Summary, VerdictCounts};
-use crate::terminal::exit::{Conclusion, write_error};
-use crate::terminal::output::{self, CliOutput, OutputFormat, joined};
-use crate::terminal::units::{HumanTime, format_utc, plural, with_commas};
+use tribunal_pages::summary_page::{self, PageTop};
+use tribunal_report::junit::{self, TestCase};
+use tribunal_report::moment_memory::{self, MomentMemory};
+use tribunal_report::moment_summary::MomentSummary;
+use tribunal_report::shard::{self, ShardFile};
+use tribunal_report::summary::{FailureGroup, ResultRow, Summary, VerdictCounts};
+use tribunal_terminal::exit::{Conclusion, write_error};
+use tribunal_terminal::output::{self, CliOutput, OutputFormat, joined};
+use tribunal_terminal::program;
+use tribunal_terminal::units::{HumanTime, format_utc, plural, with_commas};
 
 /// Where GitHub reads the summary of a job.
 const GITHUB_SUMMARY: &str = "GITHUB_STEP_SUMMARY";

@@ -2,7 +2,7 @@
 //!
 //! Each command is a module with a `clap::Args` struct and a function
 //! `run(args, format) -> anyhow::Result<Conclusion>`. It prints its result with
-//! [`output::emit`](crate::terminal::output::emit), and returns an [`exit::usage`] error for a mistake of the
+//! [`output::emit`](tribunal_terminal::output::emit), and returns an [`exit::usage`] error for a mistake of the
 //! user. Any other error is a harness failure.
 //!
 //! A few modules are no commands:
@@ -48,10 +48,9 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use tracing_subscriber::filter::LevelFilter;
 use tribunal_adapter::did_you_mean::did_you_mean;
-
-use crate::terminal::exit::{self, Conclusion};
-use crate::terminal::log;
-use crate::terminal::output::{self, Detail, OutputFormat};
+use tribunal_terminal::exit::{self, Conclusion};
+use tribunal_terminal::log;
+use tribunal_terminal::output::{self, Detail, OutputFormat};
 
 /// Tests distributed systems: checks every reachable state of a small cluster, runs the same code
 /// as real processes under faults, and judges what the clients saw.
@@ -237,7 +236,7 @@ impl Cli {
         respell_keep_all(&mut words, index);
         let runs = |command: &OsString| ["run", "soak", "up"].iter().any(|it| command == it);
         if words.get(index).is_some_and(runs) {
-            crate::systems::declare_faults(words[index + 1..].iter().map(OsString::as_os_str));
+            tribunal_catalog::declare_faults(words[index + 1..].iter().map(OsString::as_os_str));
         }
         // Without a negative number, a flag that lacks its value must not consume the next flag.
         let negative = words.iter().any(|word| is_negative(word));
@@ -420,7 +419,6 @@ mod tests {
     use tribunal_machine::bugs::Bug;
 
     use super::*;
-    use crate::systems;
 
     #[test]
     fn the_command_line_is_consistent() {
@@ -467,7 +465,7 @@ mod tests {
             let first = ["tribunal", command, system, "--bug", bug.name];
             Cli::read(first.iter().chain(args)).unwrap_or_else(|error| panic!("{error}"))
         };
-        let entries = systems::all();
+        let entries = tribunal_catalog::all();
         let rows = || {
             entries
                 .iter()

@@ -11,19 +11,18 @@ use std::time::Duration;
 use anyhow::Context;
 use clap::{Args, value_parser};
 use tracing_subscriber::filter::LevelFilter;
+use tribunal_campaign::scripted_model::ScriptedModel;
+use tribunal_catalog::lookup::{self, NameKind, find};
+use tribunal_catalog::registered;
 use tribunal_machine::NodeId;
+use tribunal_plan::types::SettingArg;
 use tribunal_runtime::Compaction;
 use tribunal_runtime::options::{
     CHECKPOINT_BYTES, ClockOptions, Mutant, Options, SlowDisk, TimerConfig,
 };
 use tribunal_runtime::systems::BuiltIn;
-
-use crate::campaign::SettingArg;
-use crate::campaign::scripted_model::ScriptedModel;
-use crate::systems::lookup::{self, NameKind, find};
-use crate::terminal::exit::{report_error, usage};
-use crate::terminal::log;
-use crate::{program, systems};
+use tribunal_terminal::exit::{report_error, usage};
+use tribunal_terminal::log;
 
 /// Plays one node of a built-in system, or of an example machine, until
 /// SIGTERM.
@@ -148,7 +147,7 @@ pub fn run(options: &NodeOptions) -> u8 {
 }
 
 fn start(options: &NodeOptions) -> anyhow::Result<u8> {
-    let systems = program::all_servers();
+    let systems = registered::all_servers();
     let system = *find(NameKind::System, &options.system, &systems, |system| {
         system.name
     })?;
@@ -156,7 +155,7 @@ fn start(options: &NodeOptions) -> anyhow::Result<u8> {
     #[cfg(unix)]
     if let Some(led) = &options.led {
         let ScriptedModel { model, bounds } = serde_json::from_str(led)?;
-        let model = systems::model(&model)?;
+        let model = tribunal_catalog::model(&model)?;
         let config = model.config(&bounds, options.bug.as_deref(), NodeId(options.node));
         let config = config.context("this model configures no process")?;
         return Ok(system.follow(runtime_options, config));
@@ -175,7 +174,7 @@ fn serve(system: &BuiltIn, options: Options, exit_with_parent: bool) -> anyhow::
 
 #[cfg(windows)]
 fn serve(_: &BuiltIn, _: Options, _: bool) -> anyhow::Result<u8> {
-    crate::campaign::check_platform().map(|()| tribunal_runtime::options::EXIT_REFUSED)
+    tribunal_campaign::check_platform().map(|()| tribunal_runtime::options::EXIT_REFUSED)
 }
 
 fn runtime_options(options: &NodeOptions) -> anyhow::Result<Options> {

@@ -6,9 +6,8 @@ use std::time::Instant;
 use clap::{Args, Subcommand};
 use serde::Serialize;
 use tribunal_own::skeleton;
-
-use crate::terminal::exit::{Conclusion, usage};
-use crate::terminal::output::{self, OutputFormat, shell_path};
+use tribunal_terminal::exit::{Conclusion, usage};
+use tribunal_terminal::output::{self, OutputFormat, shell_path};
 
 /// `tribunal protocol`.
 #[derive(Args, Debug)]

@@ -6,15 +6,15 @@ use std::time::Instant;
 use clap::Args;
 use serde::Serialize;
 use tribunal_histories::ReadOptions;
+use tribunal_pages::run_page::RunPage;
+use tribunal_plan::folder::no_run_error;
+use tribunal_report::files::{CAMPAIGN, HISTORY, REPORT, VERDICT};
+use tribunal_terminal::exit::Conclusion;
+use tribunal_terminal::missing_path;
+use tribunal_terminal::output::{self, CliOutput, OutputFormat, shell_path};
+use tribunal_terminal::program;
 
 use super::input;
-use crate::campaign::folder::no_run_error;
-use crate::pages::run_page::RunPage;
-use crate::program;
-use crate::report::files::{CAMPAIGN, HISTORY, REPORT, VERDICT};
-use crate::terminal::exit::Conclusion;
-use crate::terminal::missing_path;
-use crate::terminal::output::{self, CliOutput, OutputFormat, shell_path};
 
 /// `tribunal report`.
 #[derive(Args, Debug)]

@@ -6,13 +6,12 @@ use std::time::Instant;
 
 use clap::Args;
 use serde_json::{Value as Json, json};
-
-use crate::pages::runs_site::RunsSite;
-use crate::pages::server;
-use crate::program;
-use crate::report::files::VERDICT;
-use crate::terminal::exit::Conclusion;
-use crate::terminal::output::{self, OutputFormat};
+use tribunal_pages::runs_site::RunsSite;
+use tribunal_pages::server;
+use tribunal_report::files::VERDICT;
+use tribunal_terminal::exit::Conclusion;
+use tribunal_terminal::output::{self, OutputFormat};
+use tribunal_terminal::program;
 
 /// `tribunal serve`.
 #[derive(Args, Debug)]

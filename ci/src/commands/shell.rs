@@ -12,10 +12,8 @@ use clap_mangen::Man;
 use serde_json::json;
 use tribunal_adapter::shipped;
 use tribunal_checker::checkers::Checker;
-
-use crate::terminal::exit::Conclusion;
-use crate::terminal::output::{self, OutputFormat};
-use crate::{systems, workload};
+use tribunal_terminal::exit::Conclusion;
+use tribunal_terminal::output::{self, OutputFormat};
 
 const NAME: &str = "tribunal";
 
@@ -75,15 +73,17 @@ fn complete_lists(shell: Shell, text: &str, names: &[&str]) -> String {
 
 /// Adds the known names as possible values of flags.
 fn with_names(command: Command) -> Command {
-    let entries = systems::all();
-    let of = |is_one: fn(&systems::SystemEntry) -> bool| -> Vec<&'static str> {
+    let entries = tribunal_catalog::all();
+    let of = |is_one: fn(&tribunal_catalog::SystemEntry) -> bool| -> Vec<&'static str> {
         let ours = entries.iter().filter(|entry| is_one(entry));
         ours.map(|entry| entry.model.name()).collect()
     };
     let others = shipped::SYSTEMS.iter().map(|(name, _)| *name);
     let mut runs = of(|entry| entry.server.is_some());
     runs.extend(others);
-    let workloads = workload::all().into_iter().map(|workload| workload.name);
+    let workloads = tribunal_workload::all()
+        .into_iter()
+        .map(|workload| workload.name);
     let workloads: Vec<&str> = workloads.collect();
     let bugs = entries.iter().flat_map(|entry| entry.model.bugs());
     let bugs = bugs.filter(|bug| !bug.hosts.is_empty());

@@ -7,26 +7,26 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use clap::Args;
+use tribunal_catalog::lookup;
+use tribunal_catalog::lookup::NameKind;
+use tribunal_pages::path_page;
+use tribunal_plan::types::List;
 use tribunal_search::registry::System;
 use tribunal_search::report::Verdict;
 use tribunal_search::simulate::{ExtraOptions, Fault, Progress, Report};
 use tribunal_search::system::Violation;
 use tribunal_search::{Seeds, SimulateOptions};
+use tribunal_terminal::exit::{Conclusion, write_error};
+use tribunal_terminal::interrupt::Interrupt;
+use tribunal_terminal::output::{self, Detail, OutputFormat, shell_flag};
+use tribunal_terminal::program;
+use tribunal_terminal::progress::ProgressLine;
+use tribunal_terminal::units::{Time, in_range, with_commas};
+use tribunal_workload::WorkloadInfo;
 
 use super::check::{
     CheckArgs, check_error, check_settings, parse_setting, setting_flags, time_and_left,
 };
-use crate::campaign::List;
-use crate::pages::path_page;
-use crate::systems::lookup;
-use crate::systems::lookup::NameKind;
-use crate::terminal::exit::{Conclusion, write_error};
-use crate::terminal::interrupt::Interrupt;
-use crate::terminal::output::{self, Detail, OutputFormat, shell_flag};
-use crate::terminal::progress::ProgressLine;
-use crate::terminal::units::{Time, in_range, with_commas};
-use crate::workload::{self, WorkloadInfo};
-use crate::{program, systems};
 
 const SEEDS: Seeds = Seeds {
     first: 1,
@@ -236,14 +236,17 @@ impl SimulateArgs {
 
     /// The model, whose clients perform the workloads of `run`.
     fn model(&self) -> anyhow::Result<Box<dyn System>> {
-        let mut model = systems::model(&self.system)?;
+        let mut model = tribunal_catalog::model(&self.system)?;
         if let Some((name, _)) = self.set.iter().find(|(name, _)| self.shapes_plan(name)) {
             if self.workload.is_some() {
                 refuse!("--set {name} and --workload both choose the operations; leave one out");
             }
             return Ok(model);
         }
-        let (server, all) = (systems::find(&self.system).ok(), workload::all());
+        let (server, all) = (
+            tribunal_catalog::find(&self.system).ok(),
+            tribunal_workload::all(),
+        );
         let fits = |it: &&WorkloadInfo| server.as_ref().is_some_and(|server| server.supports(it));
         let all: Vec<_> = all.into_iter().filter(fits).collect();
         let known = model.use_workloads(all.iter().map(|it| it.for_simulator()).collect(), true);

@@ -29,19 +29,19 @@ use anyhow::Context;
 use clap::{Args, ValueEnum};
 use serde::Serialize;
 use tokio::task::JoinSet;
+use tribunal_campaign::block_on;
+use tribunal_plan::folder::create_error;
+use tribunal_report::junit;
+use tribunal_report::shard::ShardResult;
+use tribunal_report::summary::Summary;
+use tribunal_terminal::exit::{Conclusion, write_error};
+use tribunal_terminal::interrupt::Interrupt;
+use tribunal_terminal::output::{self, CliOutput, OutputFormat};
+use tribunal_terminal::units::{Time, in_range, parse_shard};
 
 use self::baseline::Baseline;
 use self::file::SuiteEntry;
 use self::runner::EntryResult;
-use crate::campaign::block_on;
-use crate::campaign::folder::create_error;
-use crate::report::junit;
-use crate::report::shard::ShardResult;
-use crate::report::summary::Summary;
-use crate::terminal::exit::{Conclusion, write_error};
-use crate::terminal::interrupt::Interrupt;
-use crate::terminal::output::{self, CliOutput, OutputFormat};
-use crate::terminal::units::{Time, in_range, parse_shard};
 
 const TABLE_HELP: &str = "\
 The table at the end has a row for each entry with `every_seed`. Its columns:

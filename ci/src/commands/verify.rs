@@ -44,6 +44,10 @@ use std::time::{Duration, Instant};
 use clap::Parser;
 use serde::Serialize;
 use serde_json::Value as Json;
+use tribunal_catalog::lookup;
+use tribunal_catalog::lookup::NameKind;
+use tribunal_checker::ClientNames;
+use tribunal_checker::checkers::{Checker, CheckerReport, of_packed, of_transactions_with_names};
 use tribunal_checker::consistency::{Property, Staleness};
 use tribunal_checker::transactions::Levels;
 use tribunal_checker::{Engine, Limits, Options, Resource, Spec, interrupt};
@@ -52,6 +56,17 @@ use tribunal_histories::{
     FailedCas, Format, History, HistoryError, Kind, LimitReached, Nil, PackedHistory, ReadOptions,
     Value,
 };
+use tribunal_judge::detection;
+use tribunal_plan::folder::level_of;
+use tribunal_report::diagnosis;
+use tribunal_report::failure::FailureKind;
+use tribunal_report::files::VERDICT;
+use tribunal_terminal::exit::{Conclusion, read_error, usage};
+use tribunal_terminal::oom;
+use tribunal_terminal::output::{self, shell_flag, shell_words};
+use tribunal_terminal::units::{Size, Time};
+use tribunal_workload::Judge;
+use tribunal_workload::own::OwnPrograms;
 
 use self::infer_spec::FilePrompt;
 use self::initial_values::InitialArg;
@@ -60,21 +75,6 @@ use self::jepsen_store::JepsenTest;
 use self::joint::FileErrors;
 use self::recorded::RecordedRun;
 use super::input;
-use crate::campaign::folder::level_of;
-use crate::campaign::judge::detection;
-use crate::report::diagnosis;
-use crate::report::failure::FailureKind;
-use crate::report::files::VERDICT;
-use crate::systems::lookup;
-use crate::systems::lookup::NameKind;
-use crate::terminal::exit::{Conclusion, read_error, usage};
-use crate::terminal::oom;
-use crate::terminal::output::{self, shell_flag, shell_words};
-use crate::terminal::units::{Size, Time};
-use crate::workload::own::OwnPrograms;
-use crate::workload::{self, Judge};
-use tribunal_checker::ClientNames;
-use tribunal_checker::checkers::{Checker, CheckerReport, of_packed, of_transactions_with_names};
 
 /// How long an order is searched for, where nobody says.
 const TIMEOUT: Duration = Duration::from_secs(300);
@@ -466,7 +466,7 @@ fn judge_for(history: &mut History, prompt: &FilePrompt) -> anyhow::Result<Judge
         Some(checker) => Judge::History(checker.meant_for(history)),
         None => default_judge(history, prompt)?,
     };
-    let mut entries = workload::WORKLOADS.iter();
+    let mut entries = tribunal_workload::WORKLOADS.iter();
     let entry = entries.find(|entry| entry.name == history.header.workload);
     match (judge, entry) {
         (Judge::History(checker), Some(it)) if let Some(why) = it.level_error(checker) => {
@@ -479,7 +479,7 @@ fn judge_for(history: &mut History, prompt: &FilePrompt) -> anyhow::Result<Judge
 /// The judge of a history for which no flag names one. The folder of its run may say more than the
 /// history does.
 fn default_judge(history: &mut History, prompt: &FilePrompt) -> anyhow::Result<Judge> {
-    if history.header.workload == workload::TESTS_ONLY.name {
+    if history.header.workload == tribunal_workload::TESTS_ONLY.name {
         return Ok(Judge::Tests);
     }
     own::require_programs(history, prompt)?;
@@ -965,7 +965,7 @@ mod tests {
 
     #[test]
     fn what_cannot_be_read_is_a_usage_error() {
-        let is_usage = |error| crate::terminal::exit::is_usage(&error);
+        let is_usage = |error| tribunal_terminal::exit::is_usage(&error);
         assert!(is_usage(judge_lines(&[HEADER, "?", READ]).err().unwrap()));
         let other = HEADER.replace("register", "echo");
         assert!(is_usage(judge_lines(&[&other, WRITE]).err().unwrap()));

@@ -4,12 +4,12 @@ use std::path::Path;
 use std::time::Instant;
 
 use serde::Serialize;
-
-use crate::campaign::adapter_check::{self, AdapterStep};
-use crate::campaign::{Plan, UserOptions, crashes};
-use crate::program;
-use crate::terminal::exit::Conclusion;
-use crate::terminal::output::{self, OutputFormat, shell_path};
+use tribunal_campaign::adapter_check::{self, AdapterStep};
+use tribunal_campaign::crashes;
+use tribunal_plan::{Plan, UserOptions};
+use tribunal_terminal::exit::Conclusion;
+use tribunal_terminal::output::{self, OutputFormat, shell_path};
+use tribunal_terminal::program;
 
 #[derive(Serialize)]
 struct AdapterReport {

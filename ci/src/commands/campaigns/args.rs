@@ -3,14 +3,14 @@
 use std::path::PathBuf;
 
 use clap::{ArgAction, Args, ValueEnum};
-
-use crate::campaign::plan::SEED_MAX;
-use crate::campaign::plan::node_counts::NodesArg;
-use crate::campaign::plan::types::List;
-use crate::campaign::{Plan, SettingArg, UserOptions};
-use crate::report::files::OUT;
-use crate::terminal::units::{Time, in_range, parse_shard};
-use crate::workload::Sizes;
+use tribunal_plan::SEED_MAX;
+use tribunal_plan::node_counts::NodesArg;
+use tribunal_plan::types::List;
+use tribunal_plan::types::SettingArg;
+use tribunal_plan::{Plan, UserOptions};
+use tribunal_report::files::OUT;
+use tribunal_terminal::units::{Time, in_range, parse_shard};
+use tribunal_workload::Sizes;
 
 /// A campaign as it is asked for, and where its runs are kept.
 #[derive(Args, Debug)]

@@ -7,16 +7,16 @@ use std::time::Instant;
 
 use anyhow::Context;
 use serde_json::Value as Json;
+use tribunal_conduct::on_demand::messages::Request;
+use tribunal_conduct::on_demand::socket::{ask, is_up};
+use tribunal_plan::folder::{RunFolder, resolve_link};
+use tribunal_report::files::{LATEST, OUT, REPORT, VERDICT};
+use tribunal_report::saved::SavedReport;
+use tribunal_terminal::exit::{Conclusion, usage};
+use tribunal_terminal::output::{self, CliOutput, OutputFormat, joined, shell_path};
+use tribunal_terminal::program;
 
 use super::{DownArgs, FaultArgs, HealArgs, PortArgs};
-use crate::campaign::conduct::on_demand::messages::Request;
-use crate::campaign::conduct::on_demand::socket::{ask, is_up};
-use crate::campaign::folder::{RunFolder, resolve_link};
-use crate::program;
-use crate::report::files::{LATEST, OUT, REPORT, VERDICT};
-use crate::report::saved::SavedReport;
-use crate::terminal::exit::{Conclusion, usage};
-use crate::terminal::output::{self, CliOutput, OutputFormat, joined, shell_path};
 
 pub fn fault(args: FaultArgs, format: OutputFormat) -> anyhow::Result<Conclusion> {
     let request = match args.order.kind {

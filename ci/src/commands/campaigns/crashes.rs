@@ -2,14 +2,14 @@
 
 use std::time::Instant;
 
+use tribunal_campaign::crashes::{self, SearchOptions};
 use tribunal_nemesis::disk::crash::DiskModel;
+use tribunal_plan::UserOptions;
+use tribunal_plan::types::List;
+use tribunal_terminal::exit::Conclusion;
+use tribunal_terminal::output::OutputFormat;
 
 use super::args::{CrashArgs, DiskArg, ReplayArgs};
-use crate::campaign::UserOptions;
-use crate::campaign::crashes::{self, SearchOptions};
-use crate::campaign::plan::types::List;
-use crate::terminal::exit::Conclusion;
-use crate::terminal::output::OutputFormat;
 
 pub fn run(args: &CrashArgs, format: OutputFormat) -> anyhow::Result<Conclusion> {
     let began = Instant::now();

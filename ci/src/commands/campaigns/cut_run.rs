@@ -2,14 +2,15 @@
 
 use std::time::Duration;
 
-use crate::campaign::cluster::open_adapter;
-use crate::campaign::judge::time_limit::are_checkers_stopped;
-use crate::campaign::{Plan, read_plan};
-use crate::report::failure::FailureKind;
-use crate::report::phase::Phase;
-use crate::report::run::RunReport;
-use crate::report::summary::CutRun;
-use crate::terminal::exit::Conclusion;
+use tribunal_campaign::read_plan;
+use tribunal_cluster::open_adapter;
+use tribunal_judge::time_limit::are_checkers_stopped;
+use tribunal_plan::Plan;
+use tribunal_report::failure::FailureKind;
+use tribunal_report::phase::Phase;
+use tribunal_report::run::RunReport;
+use tribunal_report::summary::CutRun;
+use tribunal_terminal::exit::Conclusion;
 
 /// The usual time after the load: the heal, the last fault, the final reads and the checks.
 const AFTER_LOAD: Duration = Duration::from_secs(15);

@@ -9,15 +9,14 @@ use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use serde::Serialize;
-
-use crate::campaign::folder::{BY_PATH, RunFolder, write};
-use crate::campaign::scripted_cluster::ScriptedCluster;
-use crate::campaign::server_of;
-use crate::pages::path_page;
-use crate::report::files::{JOURNAL, PATH, REPORT, VERDICT};
-use crate::terminal::exit::Conclusion;
-use crate::terminal::output::{self, CliOutput, OutputFormat, pretty, shell_path};
-use crate::{program, systems};
+use tribunal_campaign::scripted_cluster::ScriptedCluster;
+use tribunal_campaign::server_of;
+use tribunal_pages::path_page;
+use tribunal_plan::folder::{BY_PATH, RunFolder, write};
+use tribunal_report::files::{JOURNAL, PATH, REPORT, VERDICT};
+use tribunal_terminal::exit::Conclusion;
+use tribunal_terminal::output::{self, CliOutput, OutputFormat, pretty, shell_path};
+use tribunal_terminal::program;
 
 /// The fields that only this command has in its JSON.
 #[derive(Serialize)]
@@ -41,7 +40,7 @@ struct PathReplay {
 pub fn run(path: &Path, out: &Path, format: OutputFormat) -> anyhow::Result<Conclusion> {
     let began = Instant::now();
     let (refuted, mut document) = path_page::read(path)?;
-    let system = systems::model(&refuted.system)?;
+    let system = tribunal_catalog::model(&refuted.system)?;
     let property = refuted.paths(path)?[0];
     let server = server_of(&*system)?;
     let script = property.script().ok_or_else(|| refuted.other_version())?;

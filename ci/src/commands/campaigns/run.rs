@@ -3,21 +3,23 @@
 use std::path::Path;
 use std::time::Instant;
 
+use tribunal_campaign::crashes::KEPT;
+use tribunal_campaign::run::FaultSource;
+use tribunal_campaign::{block_on, read_plan};
+use tribunal_cluster::prepare_machine;
+use tribunal_cluster::progress::RunProgress;
+use tribunal_plan::{Plan, folder};
+use tribunal_report::files::{OUT, PATH};
+use tribunal_report::run::RunReport;
+use tribunal_report::saved::SavedReport;
+use tribunal_report::tested_program::TestedImage;
+use tribunal_terminal::exit::Conclusion;
+use tribunal_terminal::interrupt::Interrupt;
+use tribunal_terminal::output::{self, Detail, OutputFormat};
+use tribunal_terminal::program;
+
 use super::series::{self, RunSeries};
 use super::{ReplayArgs, RunArgs, SoakArgs, crashes, path_replay, single};
-use crate::campaign::cluster::prepare_machine;
-use crate::campaign::crashes::KEPT;
-use crate::campaign::progress::RunProgress;
-use crate::campaign::run::FaultSource;
-use crate::campaign::{Plan, block_on, folder, read_plan};
-use crate::program;
-use crate::report::files::{OUT, PATH};
-use crate::report::run::RunReport;
-use crate::report::saved::SavedReport;
-use crate::report::tested_program::TestedImage;
-use crate::terminal::exit::Conclusion;
-use crate::terminal::interrupt::Interrupt;
-use crate::terminal::output::{self, Detail, OutputFormat};
 
 pub fn run(args: RunArgs, format: OutputFormat, detail: Detail) -> anyhow::Result<Conclusion> {
     let began = Instant::now();

@@ -9,23 +9,23 @@ use std::time::{Duration, Instant};
 use anyhow::Context;
 use nix::sys::statvfs::statvfs;
 use serde::Serialize;
+use tribunal_campaign::run::FaultSource;
+use tribunal_campaign::steering::{ChosenRun, Steering};
+use tribunal_cluster::progress::RunProgress;
+use tribunal_pages::summary_page::{self, PageTop};
+use tribunal_plan::swarm::{DrawnPlan, Swarm};
+use tribunal_plan::{Plan, folder};
+use tribunal_report::coverage::{self, Choice, DrawnOption};
+use tribunal_report::files::{CAMPAIGN, LATEST, SCHEDULE, VERDICT};
+use tribunal_report::run::RunReport;
+use tribunal_report::shard::ShardResult;
+use tribunal_report::summary::{self, Summary};
+use tribunal_terminal::exit::Conclusion;
+use tribunal_terminal::interrupt::{Interrupt, OutOfTime};
+use tribunal_terminal::output::{self, CliOutput};
+use tribunal_terminal::units::{HumanTime, unix_ms};
 
 use super::{SoakArgs, cut_run, single};
-use crate::campaign::plan::swarm::{DrawnPlan, Swarm};
-use crate::campaign::progress::RunProgress;
-use crate::campaign::run::FaultSource;
-use crate::campaign::steering::{ChosenRun, Steering};
-use crate::campaign::{Plan, folder};
-use crate::pages::summary_page::{self, PageTop};
-use crate::report::coverage::{self, Choice, DrawnOption};
-use crate::report::files::{CAMPAIGN, LATEST, SCHEDULE, VERDICT};
-use crate::report::run::RunReport;
-use crate::report::shard::ShardResult;
-use crate::report::summary::{self, Summary};
-use crate::terminal::exit::Conclusion;
-use crate::terminal::interrupt::{Interrupt, OutOfTime};
-use crate::terminal::output::{self, CliOutput};
-use crate::terminal::units::{HumanTime, unix_ms};
 
 /// How many runs with the same failure are kept completely. Later ones only allow a `replay`.
 const FULL_RUNS_MAX: usize = 5;

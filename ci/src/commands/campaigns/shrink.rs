@@ -8,29 +8,31 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
+use tribunal_campaign::run::FaultSource;
+use tribunal_campaign::shrink::plan::ShrinkPlan;
+use tribunal_campaign::shrink::search::{
+    self, FailRate, MARGIN, PlanOutcome, PlanRunner, SmallestPlan,
+};
+use tribunal_campaign::{block_on, read_plan};
 use tribunal_checker::checkers::Checker;
+use tribunal_cluster::prepare_machine;
+use tribunal_cluster::progress::RunProgress;
 use tribunal_nemesis::netns::is_inside;
+use tribunal_plan::Plan;
+use tribunal_plan::folder::{self, resolve_link, write};
+use tribunal_plan::types::NetKind;
+use tribunal_report::files::{CAMPAIGN, LATEST, VERDICT};
+use tribunal_report::run::{ASSERTIONS, LINEARIZABILITY, LIVENESS, LOG, RunReport, TESTS};
+use tribunal_report::saved::SavedReport;
+use tribunal_terminal::exit::{Conclusion, UsageError, usage};
+use tribunal_terminal::interrupt::Interrupt;
+use tribunal_terminal::output::{self, CliOutput, Detail, OutputFormat, shell_path, shell_word};
+use tribunal_terminal::program;
+use tribunal_terminal::units::{HumanTime, Time};
+use tribunal_workload::Judge;
 
 use self::report::{NotReproduced, OtherFinding, ShrinkReport, ShrinkSummary};
 use super::{ShrinkArgs, single};
-use crate::campaign::cluster::prepare_machine;
-use crate::campaign::folder::{self, resolve_link, write};
-use crate::campaign::progress::RunProgress;
-use crate::campaign::run::FaultSource;
-use crate::campaign::shrink::plan::ShrinkPlan;
-use crate::campaign::shrink::search::{
-    self, FailRate, MARGIN, PlanOutcome, PlanRunner, SmallestPlan,
-};
-use crate::campaign::{NetKind, Plan, block_on, read_plan};
-use crate::program;
-use crate::report::files::{CAMPAIGN, LATEST, VERDICT};
-use crate::report::run::{ASSERTIONS, LINEARIZABILITY, LIVENESS, LOG, RunReport, TESTS};
-use crate::report::saved::SavedReport;
-use crate::terminal::exit::{Conclusion, UsageError, usage};
-use crate::terminal::interrupt::Interrupt;
-use crate::terminal::output::{self, CliOutput, Detail, OutputFormat, shell_path, shell_word};
-use crate::terminal::units::{HumanTime, Time};
-use crate::workload::Judge;
 
 /// The estimated time of a run besides its load, until one was measured.
 const RUN_OVERHEAD: Duration = Duration::from_secs(2);

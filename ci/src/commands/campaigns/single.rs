@@ -2,20 +2,20 @@
 
 use std::path::Path;
 
-use crate::campaign::Plan;
-use crate::campaign::cluster::running::RunningCluster;
-use crate::campaign::folder::RunFolder;
-use crate::campaign::judge::history::Refutation;
-use crate::campaign::progress::RunProgress;
-use crate::campaign::run;
-use crate::campaign::run::{FaultSource, FinishedRun};
-use crate::pages::history_page::{self, HistoryPage};
-use crate::pages::run_page::RunPage;
-use crate::report::files::{PAGE, REPORT};
-use crate::report::run::RunReport;
-use crate::report::{run_screen, run_text};
-use crate::terminal::interrupt::Interrupt;
-use crate::terminal::output::Detail;
+use tribunal_campaign::run;
+use tribunal_campaign::run::{FaultSource, FinishedRun};
+use tribunal_cluster::progress::RunProgress;
+use tribunal_cluster::running::RunningCluster;
+use tribunal_judge::history::Refutation;
+use tribunal_pages::history_page::{self, HistoryPage};
+use tribunal_pages::run_page::RunPage;
+use tribunal_plan::Plan;
+use tribunal_plan::folder::RunFolder;
+use tribunal_report::files::{PAGE, REPORT};
+use tribunal_report::run::RunReport;
+use tribunal_report::{run_screen, run_text};
+use tribunal_terminal::interrupt::Interrupt;
+use tribunal_terminal::output::Detail;
 
 /// Conducts a run. Returns the cluster too if it keeps running.
 pub async fn run(

@@ -1,8 +1,8 @@
 //! Reports that this platform cannot start nodes.
 
-use crate::campaign::check_platform;
-use crate::terminal::exit::Conclusion;
-use crate::terminal::output::{Detail, OutputFormat};
+use tribunal_campaign::check_platform;
+use tribunal_terminal::exit::Conclusion;
+use tribunal_terminal::output::{Detail, OutputFormat};
 
 /// Stands for every command that starts nodes, whatever its arguments are.
 pub fn soak<A>(_: A, _: OutputFormat) -> anyhow::Result<Conclusion> {

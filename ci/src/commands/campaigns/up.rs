@@ -8,18 +8,19 @@ use std::time::Instant;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde::Serialize;
+use tribunal_campaign::block_on;
+use tribunal_campaign::run::FaultSource;
+use tribunal_cluster::prepare_machine;
+use tribunal_cluster::progress::RunProgress;
+use tribunal_conduct::on_demand::messages::SystemOutline;
+use tribunal_plan::Plan;
+use tribunal_report::files::OUT;
+use tribunal_terminal::exit::Conclusion;
+use tribunal_terminal::interrupt::Interrupt;
+use tribunal_terminal::output::{self, Detail, OutputFormat, joined, shell_path};
+use tribunal_terminal::program;
 
 use super::{UpArgs, single};
-use crate::campaign::cluster::prepare_machine;
-use crate::campaign::conduct::on_demand::messages::SystemOutline;
-use crate::campaign::progress::RunProgress;
-use crate::campaign::run::FaultSource;
-use crate::campaign::{Plan, block_on};
-use crate::program;
-use crate::report::files::OUT;
-use crate::terminal::exit::Conclusion;
-use crate::terminal::interrupt::Interrupt;
-use crate::terminal::output::{self, Detail, OutputFormat, joined, shell_path};
 
 /// The first line of the JSON. It has no verdict yet.
 #[derive(Serialize)]

@@ -4,14 +4,14 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
-
-use crate::campaign::plan::SEED_MAX;
-use crate::campaign::plan::fault_flags::FaultsArg;
-use crate::campaign::plan::fault_order::FaultOrder;
-use crate::campaign::plan::node_counts::NodesArg;
-use crate::campaign::{NetKind, SettingArg, UserOptions};
-use crate::report::files::OUT;
-use crate::terminal::units::{Time, in_range};
+use tribunal_plan::SEED_MAX;
+use tribunal_plan::UserOptions;
+use tribunal_plan::fault_flags::FaultsArg;
+use tribunal_plan::fault_order::FaultOrder;
+use tribunal_plan::node_counts::NodesArg;
+use tribunal_plan::types::{NetKind, SettingArg};
+use tribunal_report::files::OUT;
+use tribunal_terminal::units::{Time, in_range};
 
 /// `tribunal up`.
 #[derive(Args, Debug)]

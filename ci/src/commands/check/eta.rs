@@ -7,8 +7,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::program;
-use crate::terminal::output::write_atomic;
+use tribunal_catalog::registered;
+use tribunal_terminal::output::write_atomic;
+use tribunal_terminal::program;
 
 const CACHE_TIME_MIN: Duration = Duration::from_secs(5);
 
@@ -56,7 +57,7 @@ impl EtaCache {
         let known = self
             .shipped
             .get(&format!("check {system} --profile {profile}"));
-        known.map(|it| it.0).filter(|_| !program::is_own(system))
+        known.map(|it| it.0).filter(|_| !registered::is_own(system))
     }
 
     /// The time until the last of these searches ends, if all of them are known. The searches up to
@@ -130,7 +131,7 @@ mod tests {
     fn the_states_that_are_shipped_are_those_of_the_usual_searches() {
         let shipped = EtaCache::with_cache(None).shipped;
         let mut count = 0;
-        for system in crate::systems::all().into_iter().map(|entry| entry.model) {
+        for system in tribunal_catalog::all().into_iter().map(|entry| entry.model) {
             for profile in system.profiles() {
                 let search = format!("check {} --profile {}", system.name(), profile.name);
                 let (states, _) = shipped.get(&search).copied().unwrap_or_default();

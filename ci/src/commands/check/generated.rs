@@ -14,11 +14,11 @@ use tribunal_search::bounds::START;
 use tribunal_search::registry::System;
 use tribunal_search::search::Order;
 use tribunal_search::{CheckOptions, Limit, Report};
+use tribunal_terminal::interrupt::Interrupt;
+use tribunal_terminal::progress::ProgressLine;
+use tribunal_terminal::units::with_commas;
 
 use super::{BoundArgs, CheckArgs, LimitArgs};
-use crate::terminal::interrupt::Interrupt;
-use crate::terminal::progress::ProgressLine;
-use crate::terminal::units::with_commas;
 
 /// The states of a search in the first round. Each later round allows four times as many.
 const STATES: u64 = 50_000;
@@ -249,7 +249,7 @@ mod tests {
 
     #[test]
     fn every_two_features_meet_in_every_round() {
-        let system = crate::systems::model("raft").unwrap();
+        let system = tribunal_catalog::model("raft").unwrap();
         let (starts, features) = (starts(system.as_ref()), features(system.as_ref()));
         for round in 0..4 {
             let searches = pairwise(&starts, &features, FEATURES + round, round);
@@ -284,7 +284,7 @@ mod tests {
 
     #[test]
     fn the_command_of_a_search_asks_for_its_features_and_nothing_else() {
-        let system = crate::systems::model("raft").unwrap();
+        let system = tribunal_catalog::model("raft").unwrap();
         let args = command(&["raft"]);
         let search = [
             Feature::From("elected"),
@@ -307,7 +307,7 @@ mod tests {
     #[test]
     fn what_no_system_promises_is_not_asked_of_it() {
         let alone = ["erasure", "--damages=1", "--set=keepers=1", "--host=atomic"];
-        let system = crate::systems::model(alone[0]).unwrap();
+        let system = tribunal_catalog::model(alone[0]).unwrap();
         let options = command(&alone).options(system.as_ref()).unwrap();
         let report = system.check(&options, &mut |_| ControlFlow::Continue(()));
         let report = report.unwrap();

@@ -9,13 +9,13 @@ use tribunal_search::registry::System;
 use tribunal_search::report::{PropertyReport, PropertyResult, Verdict};
 use tribunal_search::search::{Phase, Progress};
 use tribunal_search::{CheckError, CheckOptions, Report};
+use tribunal_terminal::interrupt::Interrupt;
+use tribunal_terminal::output::joined;
+use tribunal_terminal::progress::ProgressLine;
+use tribunal_terminal::units::with_commas;
 
 use super::eta::EtaCache;
 use super::{check_error, profile_options, time_and_left, time_left};
-use crate::terminal::interrupt::Interrupt;
-use crate::terminal::output::joined;
-use crate::terminal::progress::ProgressLine;
-use crate::terminal::units::with_commas;
 
 /// A search of a whole check is given up at this many times its usual states. A mistake that makes
 /// the states infinite would otherwise keep the check from ever reaching its seeds.

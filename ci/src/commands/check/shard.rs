@@ -1,14 +1,14 @@
 //! The results of a part of a check, for `merge`.
 
+use tribunal_report::shard::ShardResult;
+use tribunal_report::summary::{FailureGroup, ResultRow, Summary, system_label};
 use tribunal_search::report::PropertyResult;
+use tribunal_terminal::exit::Conclusion;
+use tribunal_terminal::program;
 
 use super::CheckArgs;
 use super::show::to_conclusion;
 use super::stages::CheckResults;
-use crate::program;
-use crate::report::shard::ShardResult;
-use crate::report::summary::{FailureGroup, ResultRow, Summary, system_label};
-use crate::terminal::exit::Conclusion;
 
 /// A part that has just begun. `searches` are those of all parts.
 pub fn begin(args: &CheckArgs, shard: (usize, usize), searches: &[String]) -> ShardResult {

@@ -5,21 +5,22 @@ use std::time::Duration;
 use serde::Serialize;
 use serde_json::{Value, json};
 use tabled::builder::Builder;
+use tribunal_catalog::registered;
 use tribunal_search::bounds::Setting;
 use tribunal_search::report::{
     ProfileReport, PropertyKind, PropertyReport, PropertyResult, Verdict,
 };
 use tribunal_search::{Granularity, Limit, Report};
+use tribunal_terminal::exit::Conclusion;
+use tribunal_terminal::output::{self, CliOutput, Detail, joined, object};
+use tribunal_terminal::program;
+use tribunal_terminal::units::{HumanTime, times, with_commas};
 
 use super::generated::GeneratedRun;
 use super::stages::CheckResults;
 use super::summary;
 use crate::commands::simulate::show as simulate;
 use crate::commands::simulate::show::SimulateJson;
-use crate::program;
-use crate::terminal::exit::Conclusion;
-use crate::terminal::output::{self, CliOutput, Detail, joined, object};
-use crate::terminal::units::{HumanTime, times, with_commas};
 
 /// The fields that only `check` has in its JSON.
 #[derive(Serialize)]
@@ -117,7 +118,7 @@ fn profile_json(profile: &ProfileReport) -> Value {
 
 /// Notes on a user's own protocol that are no violations.
 fn notes(report: &Report) -> Vec<String> {
-    if !program::is_own(report.system) || report.verdict != Verdict::Valid {
+    if !registered::is_own(report.system) || report.verdict != Verdict::Valid {
         return Vec::new();
     }
     let unheeded = report.messages.iter().filter(|(_, reacts)| !reacts);
@@ -512,7 +513,7 @@ mod tests {
 
     #[test]
     fn what_a_simulation_refutes_is_refuted_and_shown_by_its_seed() {
-        let system = crate::systems::model("raft").unwrap();
+        let system = tribunal_catalog::model("raft").unwrap();
         let bounds = system.default_bounds().with(Limit::Elections, 0);
         let bounds = bounds.with(Limit::Operations, 0).with(Limit::Crashes, 0);
         let report = system.check(&CheckOptions::new(bounds), &mut |_| Continue(()));

@@ -3,17 +3,17 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use tribunal_catalog::registered;
 use tribunal_search::bounds::Profile;
 use tribunal_search::registry::System;
 use tribunal_search::report::Verdict;
 use tribunal_search::{CheckOptions, Report};
+use tribunal_terminal::units::Time;
 
 use super::generated::{self, GeneratedRun};
 use super::searches::{self, SearchPlan, SearchResults};
 use super::seeds::CheckSeeds;
 use super::{CheckArgs, is_found_by_usual_searches};
-use crate::program;
-use crate::terminal::units::Time;
 
 /// After one of the first seeds has failed, the searches get this many states, a few seconds' work.
 /// If they find a violation too, its path is shorter.
@@ -159,6 +159,6 @@ impl<'a> CheckPlan<'a> {
     }
 
     fn is_own(&self) -> bool {
-        program::is_own(self.system.name())
+        registered::is_own(self.system.name())
     }
 }

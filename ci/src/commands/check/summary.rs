@@ -2,11 +2,11 @@
 
 use tribunal_search::Report;
 use tribunal_search::report::{PropertyKind, PropertyResult, Verdict};
+use tribunal_terminal::output::{joined, summary_width, wrap_line};
+use tribunal_terminal::units::{HumanTime, with_commas};
 
 use super::show::{bounds_reached, has_only_missed_a_goal};
 use super::stages::CheckResults;
-use crate::terminal::output::{joined, summary_width, wrap_line};
-use crate::terminal::units::{HumanTime, with_commas};
 
 /// The searches without a verdict that are named. After a time limit, all later ones are such.
 const UNKNOWN_SEARCHES_MAX: usize = 3;

@@ -12,12 +12,12 @@ use tribunal_search::report::PathStep;
 use tribunal_search::script::Script;
 use tribunal_search::system::Violation;
 use tribunal_search::{Bounds, CheckOptions, Limit};
+use tribunal_terminal::output::{joined, object};
+use tribunal_terminal::program;
 
 use super::saved::SimulatedSeed;
 use crate::commands::check::show::bounds_text;
 use crate::commands::check::{BoundArgs, CheckArgs, check_error};
-use crate::terminal::output::{joined, object};
-use crate::{program, systems};
 
 /// Every system must tolerate any number of these, so only a flag limits them. Other events may need
 /// another configuration, or be more than the system promises to survive.
@@ -54,7 +54,7 @@ struct TakenStep {
 impl ExploredPath {
     /// Begins at the end of the prefix, if there is one.
     pub fn new(args: CheckArgs, seed: Option<SimulatedSeed>) -> anyhow::Result<ExploredPath> {
-        let system = systems::model(&args.system)?;
+        let system = tribunal_catalog::model(&args.system)?;
         let options = args.single_search(&*system)?;
         let operations = seed.as_ref().and_then(|seed| seed.operations.as_deref());
         let exploration = system.exploration(&options, operations);
@@ -290,7 +290,7 @@ impl ExploredPath {
         let before = self.steps.iter().rev().nth(1);
         let before = before.map_or(&self.exploration.start, |it| &it.after);
         let explore = format!("{} --path={}", self.command(), self.path());
-        let has_server = crate::campaign::server_of(&*self.system).is_ok();
+        let has_server = tribunal_campaign::server_of(&*self.system).is_ok();
         let program = program::name();
         let replay = format!("{explore} --html explored.html && {program} replay explored.html");
         json!({

@@ -4,10 +4,10 @@ use serde::Serialize;
 use tribunal_histories::escape::shell_word;
 use tribunal_machine::bugs::{Bug, RUN};
 use tribunal_search::Granularity;
+use tribunal_terminal::output::joined;
+use tribunal_terminal::program;
 
 use super::explored_path::ExploredPath;
-use crate::program;
-use crate::terminal::output::joined;
 
 /// The wrong version that is explored.
 #[derive(Serialize)]

@@ -3,17 +3,17 @@
 use std::path::Path;
 
 use serde_json::Value as Json;
+use tribunal_catalog::lookup;
+use tribunal_catalog::lookup::NameKind;
+use tribunal_pages::path_page;
+use tribunal_report::saved_path::{FailingSeed, SavedPaths};
 use tribunal_search::system::WorkloadOp;
 use tribunal_search::{Bounds, Granularity, Limit, System, bounds::START};
+use tribunal_terminal::output::{shell_flag, shell_path};
+use tribunal_terminal::program;
 
 use super::explored_path::ExploredPath;
 use crate::commands::check::{BoundArgs, CheckArgs};
-use crate::pages::path_page;
-use crate::report::saved_path::{FailingSeed, SavedPaths};
-use crate::systems::lookup;
-use crate::systems::lookup::NameKind;
-use crate::terminal::output::{shell_flag, shell_path};
-use crate::{program, systems, workload};
 
 /// The seed in which a simulation found a path.
 #[derive(Clone)]
@@ -31,7 +31,7 @@ pub struct SimulatedSeed {
 /// The model in which the path was found, at the end of that path.
 pub fn open(file: &Path, property: Option<&str>) -> anyhow::Result<ExploredPath> {
     let (saved, _) = path_page::read(file)?;
-    let (system, paths) = (systems::model(&saved.system)?, saved.paths(file)?);
+    let (system, paths) = (tribunal_catalog::model(&saved.system)?, saved.paths(file)?);
     let mut explore = format!("{} explore {}", program::name(), shell_path(file));
     explore.extend(property.map(|it| format!(" {}", shell_flag("--property", it))));
     let wanted = property.unwrap_or(&paths[0].name);
@@ -60,7 +60,9 @@ pub fn open(file: &Path, property: Option<&str>) -> anyhow::Result<ExploredPath>
         .failing_seed()
         .map(|FailingSeed { seed, conditions }| {
             let name = conditions.workload.as_deref();
-            let workload = name.and_then(workload::named).map(|it| it.for_simulator());
+            let workload = name
+                .and_then(tribunal_workload::named)
+                .map(|it| it.for_simulator());
             SimulatedSeed {
                 failing: saved.failing_json().clone(),
                 simulate: saved.repeat.clone(),

@@ -10,16 +10,16 @@ use std::time::Instant;
 use anyhow::Context;
 use parking_lot::Mutex;
 use serde_json::{Value as Json, json};
+use tribunal_campaign::{ScriptFollower, follow_scripts};
+use tribunal_pages::explorer_page;
+use tribunal_pages::server::{self, HttpRequest, Response};
 use tribunal_search::explorer::{PathSearch, STATES_MAX, SearchControl};
+use tribunal_terminal::exit::Conclusion;
+use tribunal_terminal::output::{OutputFormat, joined};
 
 use super::explored_path::ExploredPath;
 use super::intro;
-use crate::campaign::{ScriptFollower, follow_scripts};
 use crate::commands::serve;
-use crate::pages::explorer_page;
-use crate::pages::server::{self, HttpRequest, Response};
-use crate::terminal::exit::Conclusion;
-use crate::terminal::output::{OutputFormat, joined};
 
 struct ExplorerSite {
     page: String,

@@ -1,6 +1,6 @@
 //! The published findings, each followed by its control.
 
-use crate::terminal::exit::Conclusion;
+use tribunal_terminal::exit::Conclusion;
 
 pub struct Finding {
     pub name: &'static str,

@@ -8,13 +8,13 @@ use tabled::builder::Builder;
 use tribunal_search::coverage::ActionKind;
 use tribunal_search::report::{PropertyReport, PropertyResult};
 use tribunal_search::simulate::{FailingSeed, Fault, Report};
+use tribunal_terminal::output::{CliOutput, Detail, joined, object};
+use tribunal_terminal::units::{HumanTime, with_commas};
 
 use crate::commands::check::show::{
     CountedIn, add_actions, coverage, footer, path_text, property_json, property_rows, table,
     with_verdict,
 };
-use crate::terminal::output::{CliOutput, Detail, joined, object};
-use crate::terminal::units::{HumanTime, with_commas};
 
 /// The fields that only a simulation has in its JSON. Those that depend on the speed of the machine
 /// have `second` in their names.

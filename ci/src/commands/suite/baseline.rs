@@ -7,12 +7,12 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
+use tribunal_report::saved::SavedReport;
+use tribunal_report::shard::select_shard;
+use tribunal_terminal::exit::{Conclusion, usage, write_error};
 
 use super::file::{SuiteEntry, Validator};
 use super::runner::EntryResult;
-use crate::report::saved::SavedReport;
-use crate::report::shard::select_shard;
-use crate::terminal::exit::{Conclusion, usage, write_error};
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]

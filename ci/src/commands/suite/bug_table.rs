@@ -4,14 +4,14 @@ use std::f64::consts::LN_2;
 
 use serde::Serialize;
 use tabled::builder::Builder;
+use tribunal_pages::table_page;
+use tribunal_report::saved::SavedReport;
+use tribunal_report::summary::system_label;
+use tribunal_terminal::output;
+use tribunal_terminal::units::HumanTime;
 
 use super::runner::EntryResult;
 use super::shrink::ShrinkOutcome;
-use crate::pages::table_page;
-use crate::report::saved::SavedReport;
-use crate::report::summary::system_label;
-use crate::terminal::output;
-use crate::terminal::units::HumanTime;
 
 /// The last column appears only if a run was shrunk.
 const COLUMNS: [&str; 6] = [

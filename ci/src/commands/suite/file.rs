@@ -6,11 +6,11 @@ use std::path::Path;
 
 use serde::{Deserialize, Deserializer};
 use tribunal_adapter::toml_fields::TomlError;
+use tribunal_terminal::exit::{Conclusion, first_lines, usage};
+use tribunal_terminal::units::Time;
 
 use super::variants::{RawEntry, raw_entries};
 use crate::commands::child;
-use crate::terminal::exit::{Conclusion, first_lines, usage};
-use crate::terminal::units::Time;
 
 /// The commands that print a verdict as JSON.
 const COMMANDS: [&str; 7] = [

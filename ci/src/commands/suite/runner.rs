@@ -6,6 +6,15 @@ use std::process::Stdio;
 use std::time::Instant;
 
 use serde::{Serialize, Serializer};
+use tribunal_plan::folder;
+use tribunal_report::junit::TestCase;
+use tribunal_report::saved::SavedReport;
+use tribunal_report::summary::{FailureGroup, ResultRow};
+use tribunal_terminal::exit::{Conclusion, first_lines};
+use tribunal_terminal::interrupt::Interrupt;
+use tribunal_terminal::output::{joined, shell_word};
+use tribunal_terminal::program;
+use tribunal_terminal::units::unix_ms;
 
 use super::baseline::EntryFigures;
 use super::bug_table::{self, DetectionRate};
@@ -13,16 +22,7 @@ use super::file::SuiteEntry;
 use super::show::{details, outcome};
 use super::shrink::{FailingRun, ShrinkOutcome};
 use super::{KeepRuns, SuiteArgs};
-use crate::campaign::folder;
 use crate::commands::child::{self, ChildOutput};
-use crate::program;
-use crate::report::junit::TestCase;
-use crate::report::saved::SavedReport;
-use crate::report::summary::{FailureGroup, ResultRow};
-use crate::terminal::exit::{Conclusion, first_lines};
-use crate::terminal::interrupt::Interrupt;
-use crate::terminal::output::{joined, shell_word};
-use crate::terminal::units::unix_ms;
 
 /// The end of one command of a suite.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

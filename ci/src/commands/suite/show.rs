@@ -3,11 +3,12 @@
 use std::path::Path;
 use std::time::Duration;
 
+use tribunal_terminal::exit::{Conclusion, first_lines};
+use tribunal_terminal::output::{self, OutputFormat, joined, shell_path};
+
 use super::file::SuiteEntry;
 use super::runner::{Ending, EntryResult};
 use super::{bug_table, count};
-use crate::terminal::exit::{Conclusion, first_lines};
-use crate::terminal::output::{self, OutputFormat, joined, shell_path};
 
 pub fn print_result(item: &EntryResult, format: OutputFormat) {
     eprintln!("{}", result_line(item));

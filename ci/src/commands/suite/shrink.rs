@@ -8,15 +8,15 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use serde::Serialize;
+use tribunal_plan::folder;
+use tribunal_report::files::CAMPAIGN;
+use tribunal_terminal::interrupt::Interrupt;
+use tribunal_terminal::output::shell_path;
+use tribunal_terminal::program;
+use tribunal_terminal::units::{Time, plural};
 
 use super::runner::EntryResult;
-use crate::campaign::folder;
 use crate::commands::child::{self, ChildOutput};
-use crate::program;
-use crate::report::files::CAMPAIGN;
-use crate::terminal::interrupt::Interrupt;
-use crate::terminal::output::shell_path;
-use crate::terminal::units::{Time, plural};
 
 /// How long a search may take after its time limit to judge its last run.
 const EXIT_GRACE: Duration = Duration::from_secs(600);

@@ -8,12 +8,12 @@ use tribunal_checker::Spec;
 use tribunal_checker::checkers::Checker;
 use tribunal_histories::formats::workload::{CHOICES, forget_repeated_amounts};
 use tribunal_histories::{Event, History, Kind, Operation, Process, Value, objects, split};
+use tribunal_terminal::exit::{FileQuestion, read_error, usage};
+use tribunal_terminal::output::{joined, shell_flag};
+use tribunal_terminal::program;
+use tribunal_workload::Judge;
 
 use super::VerifyArgs;
-use crate::program;
-use crate::terminal::exit::{FileQuestion, read_error, usage};
-use crate::terminal::output::{joined, shell_flag};
-use crate::workload::{self, Judge};
 
 const MODEL_HINT: &str = "For operations of your own, write a model and pass it with --model";
 
@@ -47,7 +47,7 @@ impl FilePrompt<'_> {
 /// The judge of a history, by its header or its operations.
 pub fn infer_judge(history: &mut History, prompt: &FilePrompt) -> anyhow::Result<Judge> {
     let workload = &*history.header.workload.clone();
-    let mut entries = workload::all().into_iter();
+    let mut entries = tribunal_workload::all().into_iter();
     if let Some(entry) = entries.find(|entry| entry.name == workload) {
         return Ok(entry.judge);
     }

@@ -7,8 +7,7 @@ use std::str::FromStr;
 use tribunal_checker::Spec;
 use tribunal_checker::checkers::Checker;
 use tribunal_histories::{Event, History, Kind, Nil, OpenQuestion, Process, Value};
-
-use crate::terminal::output::shell_flag;
+use tribunal_terminal::output::shell_flag;
 
 /// The value of `--initial`.
 #[derive(Clone, Debug, PartialEq)]

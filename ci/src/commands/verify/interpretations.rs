@@ -12,13 +12,13 @@ use serde::Serialize;
 use tribunal_checker::checkers::{Checker, CheckerReport};
 use tribunal_checker::{Spec, interrupt};
 use tribunal_histories::{Format, History, Kind, Nil, OpenQuestion, Value};
+use tribunal_report::witness::WitnessFields;
+use tribunal_terminal::exit::{Conclusion, FileQuestion, UsageError, usage};
+use tribunal_terminal::output::{joined, shell_flag};
+use tribunal_terminal::units::Time;
 
 use super::initial_values::{self, AT_FIRST};
 use super::{FileReport, InputFile, VerifyArgs, judge_file, load_file};
-use crate::report::witness::WitnessFields;
-use crate::terminal::exit::{Conclusion, FileQuestion, UsageError, usage};
-use crate::terminal::output::{joined, shell_flag};
-use crate::terminal::units::Time;
 
 /// The most readings that are tried, answers in one command line, and lines that are shown.
 const READINGS_MAX: usize = 500;

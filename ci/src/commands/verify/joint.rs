@@ -9,10 +9,9 @@ use std::time::Instant;
 use anyhow::anyhow;
 use serde::Serialize;
 use serde_json::{Map, to_value};
-
-use crate::campaign::judge::history::{checker_panic, panic_message};
-use crate::terminal::exit::{Conclusion, is_usage, usage};
-use crate::terminal::output::{self, CliOutput};
+use tribunal_judge::history::{checker_panic, panic_message};
+use tribunal_terminal::exit::{Conclusion, is_usage, usage};
+use tribunal_terminal::output::{self, CliOutput};
 
 /// The text before the verdict, and after it. `again` is the command that shows more.
 pub struct ReportText {

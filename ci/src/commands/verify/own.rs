@@ -8,12 +8,12 @@ use std::path::Path;
 use tribunal_adapter::manifest_schema::{Command, HISTORY, WorkloadTable, WorkloadWord};
 use tribunal_checker::model::OWN_WORKLOAD;
 use tribunal_histories::{History, Kind, Meanings};
+use tribunal_judge::own_check;
+use tribunal_terminal::exit::{Conclusion, is_usage, read_error, usage};
+use tribunal_terminal::output::{shell_path, shell_words};
+use tribunal_workload::own::{OwnPrograms, kept};
 
 use super::{FilePrompt, FileReport, InputFile, VerifyArgs, recorded};
-use crate::campaign::judge::own_check;
-use crate::terminal::exit::{Conclusion, is_usage, read_error, usage};
-use crate::terminal::output::{shell_path, shell_words};
-use crate::workload::own::{OwnPrograms, kept};
 
 /// The name of a model in reports, if no manifest gives it one.
 const MODEL: &str = "model";

@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use super::{InputFile, VerifyArgs};
-use crate::campaign;
-use crate::pages::history_page::{self, HistoryPage, NextCommand, PageFact, PageInfo};
-use crate::terminal::exit::{page_error, read_error};
-use crate::terminal::output::can_write;
 use tribunal_checker::checkers::CheckerReport;
+use tribunal_pages::history_page::{self, HistoryPage, NextCommand, PageFact, PageInfo};
+use tribunal_terminal::exit::{page_error, read_error};
+use tribunal_terminal::output::can_write;
+
+use super::{InputFile, VerifyArgs};
 
 /// A single history gets the page `html`; several get pages in that folder. Refuses unwritable
 /// paths before the search, which may take minutes.
@@ -81,7 +81,7 @@ pub fn write(
 fn page_info(case: &InputFile, args: &VerifyArgs) -> PageInfo {
     let again = args.to_command(&case.file);
     if case.file.is_dir()
-        && let Ok(plan) = campaign::read_plan(&case.file, "verify")
+        && let Ok(plan) = tribunal_campaign::read_plan(&case.file, "verify")
     {
         let mut about = history_page::page_info(&plan, &case.file);
         about.next[1].command = again;

@@ -7,10 +7,9 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use tribunal_checker::interrupt;
-
-use crate::terminal::interrupt::Interrupt;
-use crate::terminal::progress::ProgressLine;
-use crate::terminal::units::HumanTime;
+use tribunal_terminal::interrupt::Interrupt;
+use tribunal_terminal::progress::ProgressLine;
+use tribunal_terminal::units::HumanTime;
 
 /// Shorter checks show no progress.
 const PROGRESS_DELAY: Duration = Duration::from_millis(300);

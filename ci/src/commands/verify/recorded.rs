@@ -5,17 +5,17 @@ use std::fs;
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
+use tribunal_checker::checkers::Checker;
 use tribunal_histories::Value;
+use tribunal_judge::detection;
+use tribunal_plan::contract::beyond_contract_reason;
+use tribunal_report::files::{HISTORY, VERDICT};
+use tribunal_report::saved::SavedReport;
+use tribunal_terminal::exit::Conclusion;
+use tribunal_terminal::output::joined;
 
 use super::initial_values::InitialArg::{self, Unknown};
 use super::{FileReport, VerifyArgs};
-use crate::campaign::judge::detection;
-use crate::campaign::plan::contract::beyond_contract_reason;
-use crate::report::files::{HISTORY, VERDICT};
-use crate::report::saved::SavedReport;
-use crate::terminal::exit::Conclusion;
-use crate::terminal::output::joined;
-use tribunal_checker::checkers::Checker;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecordedRun {

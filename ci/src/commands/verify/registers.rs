@@ -3,11 +3,11 @@
 use tribunal_checker::Spec;
 use tribunal_checker::checkers::Checker;
 use tribunal_histories::{Format, Header, Order, PackedHistory};
+use tribunal_terminal::exit::read_error;
+use tribunal_workload::Judge;
 
 use super::{FilePrompt, InputFile, Streamed, judge_for};
 use crate::commands::input;
-use crate::terminal::exit::read_error;
-use crate::workload::{self, Judge};
 
 /// Reads a file in our own format whose objects are registers. A night has tens of millions of their
 /// operations, so its events are packed. Returns none if the check needs the whole history.
@@ -51,7 +51,7 @@ pub fn read(prompt: &FilePrompt) -> anyhow::Result<Option<InputFile>> {
 /// The checker that a header names. It only tells whether packing is worth trying: [`judge_for`]
 /// decides.
 fn usual_checker(name: &str) -> Option<Checker> {
-    match workload::named(name).map(|workload| workload.judge) {
+    match tribunal_workload::named(name).map(|workload| workload.judge) {
         Some(Judge::History(checker)) => Some(checker),
         Some(_) => None,
         None => Spec::of_workload(name).map(Checker::Order),

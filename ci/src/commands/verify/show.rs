@@ -6,15 +6,15 @@ use std::path::Path;
 use tabled::builder::Builder;
 use tribunal_checker::transactions::{Level, Levels};
 use tribunal_histories::Format;
+use tribunal_judge::detection;
+use tribunal_report::run::OWN_CHECK;
+use tribunal_terminal::exit::Conclusion;
+use tribunal_terminal::output::{self, joined, shell_path};
+use tribunal_terminal::program;
+use tribunal_terminal::units::HumanTime;
 
 use super::FileReport;
 use super::joint::ReportText;
-use crate::campaign::judge::detection;
-use crate::program;
-use crate::report::run::OWN_CHECK;
-use crate::terminal::exit::Conclusion;
-use crate::terminal::output::{self, joined, shell_path};
-use crate::terminal::units::HumanTime;
 
 pub fn report(files: &[FileReport], has_pages: bool) -> ReportText {
     let invalid = files.iter().filter(|it| it.verdict == Conclusion::Invalid);

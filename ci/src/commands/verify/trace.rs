@@ -5,17 +5,17 @@ use std::time::Instant;
 
 use serde::Serialize;
 use tabled::builder::Builder;
+use tribunal_catalog::SystemSource;
+use tribunal_judge::traces;
 use tribunal_runtime::trace::replay::TraceCounts;
 use tribunal_runtime::trace::{TraceError, Violation};
+use tribunal_terminal::exit::{Conclusion, usage};
+use tribunal_terminal::output::{self, OutputFormat, shell_path};
+use tribunal_terminal::program;
+use tribunal_terminal::units::HumanTime;
 
 use super::joint::{FileErrors, ReportText, print_report};
 use super::show::command;
-use crate::campaign::judge::traces;
-use crate::systems::SystemSource;
-use crate::terminal::exit::{Conclusion, usage};
-use crate::terminal::output::{self, OutputFormat, shell_path};
-use crate::terminal::units::HumanTime;
-use crate::{campaign, program};
 
 #[derive(Debug, Serialize)]
 struct TraceReport {
@@ -47,7 +47,7 @@ pub fn run(runs: &[PathBuf], format: OutputFormat) -> anyhow::Result<Conclusion>
 
 fn judge_run(run: &Path) -> anyhow::Result<TraceReport> {
     let begun = Instant::now();
-    let plan = campaign::read_plan(run, "verify --trace")?;
+    let plan = tribunal_campaign::read_plan(run, "verify --trace")?;
     let SystemSource::BuiltIn(system) = &plan.system.info.source else {
         refuse!(
             "{}: the nodes of {} record no traces; `{}` checks the history",

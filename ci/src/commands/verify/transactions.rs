@@ -8,11 +8,11 @@ use tribunal_checker::transactions::level::ExtraOrder;
 use tribunal_checker::transactions::{Analysis, Level, Levels};
 use tribunal_histories::transactions::{self, TXN, Transactions};
 use tribunal_histories::{Format, History, Order, Value};
+use tribunal_terminal::exit::{Conclusion, read_error};
+use tribunal_terminal::output;
+use tribunal_workload::Judge;
 
 use super::{FilePrompt, InputFile, Streamed, VerifyArgs, judge_for};
-use crate::terminal::exit::{Conclusion, read_error};
-use crate::terminal::output;
-use crate::workload::Judge;
 
 const NO_TIMES: &str = "it has no times, only the order of the transactions in each session";
 

@@ -1,6 +1,8 @@
 //! Every system that ships with Tribunal, by name. Some crates were once modules of this one.
 
 mod list;
+#[doc(hidden)] // for the crates of the program
+pub mod registered;
 
 pub use list::{System, all};
 pub use tribunal_balancer as balancer;

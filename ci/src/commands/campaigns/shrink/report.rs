@@ -4,14 +4,14 @@ use std::fmt::Write;
 use std::path::PathBuf;
 
 use serde::Serialize;
+use tribunal_campaign::shrink::plan::ShrinkPlan;
+use tribunal_campaign::shrink::search::FailRate;
+use tribunal_report::run::RunReport;
+use tribunal_terminal::output::{Detail, shell_path};
+use tribunal_terminal::program;
+use tribunal_terminal::units::{Time, plural};
 
-use crate::campaign::shrink::plan::ShrinkPlan;
-use crate::campaign::shrink::search::FailRate;
 use crate::commands::campaigns::{ShrinkArgs, single};
-use crate::program;
-use crate::report::run::RunReport;
-use crate::terminal::output::{Detail, shell_path};
-use crate::terminal::units::{Time, plural};
 
 /// The smallest failing run, and what was reduced.
 #[derive(Serialize)]

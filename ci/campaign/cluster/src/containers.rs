@@ -1,0 +1,79 @@
+//! What the containers of a run need before any of them starts: their disks, and their published
+//! ports.
+
+use std::io;
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+
+use anyhow::Context;
+use tokio::net::TcpListener;
+use tokio::task::JoinSet;
+use tribunal_adapter::NodePlan;
+use tribunal_adapter::stack::{Duty, Stack};
+use tribunal_catalog::SystemInfo;
+use tribunal_containers::RunDisks;
+use tribunal_containers::layout::{RunLayout, RunNode};
+use tribunal_nemesis::node_name;
+use tribunal_terminal::exit::usage;
+
+use super::port_forward::forward_all;
+
+/// Lives as long as the nodes.
+pub struct RunContainers {
+    pub layout: RunLayout,
+    _ports: JoinSet<()>,
+    _disks: RunDisks,
+}
+
+impl RunContainers {
+    /// `None` if the system has no containers.
+    pub fn prepare(info: &SystemInfo, plans: &[NodePlan]) -> anyhow::Result<Option<RunContainers>> {
+        let (Some(containers), Some(stack)) = (&info.containers, info.stack()) else {
+            return Ok(None);
+        };
+        let refusal = |why| usage(format!("{}: {why}", info.name));
+
+        let run = plans[0].run_folder();
+        let nodes: Vec<RunNode> = plans
+            .iter()
+            .filter_map(|plan| describe_node(stack, plan))
+            .collect();
+        let layout = RunLayout::new(containers, &nodes, run).map_err(refusal)?;
+        let disks = RunDisks::create(&layout, run).map_err(refusal)?;
+
+        let mut ports = JoinSet::new();
+        for (port, target) in &layout.published {
+            let listener = listen(*port).with_context(|| format!("publish port {port}"))?;
+            ports.spawn(forward_all(listener, (*target).into()));
+        }
+
+        Ok(Some(RunContainers {
+            layout,
+            _ports: ports,
+            _disks: disks,
+        }))
+    }
+}
+
+fn describe_node(stack: &Stack, plan: &NodePlan) -> Option<RunNode> {
+    let service = stack.service_of(plan.node)?;
+    let SocketAddr::V4(at) = plan.client_listen else {
+        return None;
+    };
+
+    Some(RunNode {
+        name: node_name(plan.node),
+        service: service.name.clone(),
+        position: service.position_of(plan.node)?,
+        address: *at.ip(),
+        data: plan.data.clone(),
+        is_once: service.duty == Duty::Once,
+    })
+}
+
+/// For many clients, `localhost` is `::1` first. This socket takes both kinds of address.
+fn listen(port: u16) -> io::Result<TcpListener> {
+    let listener = std::net::TcpListener::bind((Ipv6Addr::UNSPECIFIED, port))
+        .or_else(|_| std::net::TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)))?;
+    listener.set_nonblocking(true)?;
+    TcpListener::from_std(listener)
+}

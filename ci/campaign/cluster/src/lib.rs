@@ -1,0 +1,76 @@
+//! The second step of a campaign: a plan becomes running nodes, their network and their clients.
+//! Nothing here knows a verdict, and systems are only seen through their adapter.
+//!
+//! | module | holds |
+//! |---|---|
+//! | [`start`], [`stack_start`], [`running`], [`readiness`] | a cluster from its start to its stop |
+//! | [`purpose`], [`net_choice`], [`net`], [`fd_limit`] | what it needs of this machine |
+//! | [`containers`], [`port_forward`] | the disks of containers, and ports that lead to nodes |
+//! | [`live`], [`lifetimes`], [`restarts`], [`restart_policy`] | its nodes, as the nemesis and the conductor control them |
+//! | [`commands`], [`maintenance`] | the commands of nodes and of an operator |
+//! | [`run_state`], [`workers`], [`probes`] | its clients: recorded operations, and others |
+//! | [`client_gate`], [`quiet_period`], [`damage_reads`], [`padded_client`] | what they do around faults, and with large values |
+//! | [`outputs`] | the logs and assertions that programs write |
+//! | [`cpu`], [`tested_program`] | the nodes' processor time, and their program |
+//! | [`progress`] | the line that shows how far a run is |
+
+#![allow(missing_docs, reason = "only the program uses this crate")]
+#![cfg(unix)]
+
+#[macro_use]
+extern crate tribunal_terminal;
+
+mod client_gate;
+pub mod commands;
+// Only Linux has a switch, which containers need.
+#[cfg_attr(not(target_os = "linux"), allow(dead_code))]
+mod containers;
+pub mod cpu;
+mod damage_reads;
+pub mod fd_limit;
+mod lifetimes;
+pub mod live;
+mod maintenance;
+mod net;
+pub mod net_choice;
+pub mod outputs;
+mod padded_client;
+pub mod port_forward;
+pub mod probes;
+pub mod progress;
+pub mod purpose;
+mod quiet_period;
+pub mod readiness;
+mod restart_policy;
+mod restarts;
+pub mod run_state;
+pub mod running;
+mod stack_start;
+pub mod start;
+pub mod tested_program;
+pub mod workers;
+
+use std::sync::Arc;
+
+use tribunal_adapter::System;
+use tribunal_plan::Plan;
+use tribunal_runtime::systems::Tuning;
+
+/// Prepares the system's adapter, and starts the programs of its workload.
+pub fn open_adapter(plan: &Plan) -> anyhow::Result<Arc<dyn System>> {
+    let system = &plan.system;
+    let tuning = Tuning {
+        seed: Some(plan.seed),
+        ..system.tuning()
+    };
+    system
+        .info
+        .start_for(plan.load.workload, system.bug.as_deref(), tuning)
+}
+
+/// Gets the open files and the network that a plan needs, before this process has threads. It may go
+/// on in a namespace, and then never returns.
+pub fn prepare_machine(plan: Plan, leave_running: bool) -> anyhow::Result<Plan> {
+    fd_limit::raise(&plan.system, &plan.load)?;
+    net_choice::enter_namespace(plan, leave_running)
+}

@@ -1,0 +1,513 @@
+//! The running nodes as the nemesis and the conductor see them: processes, links, and statuses.
+
+mod members;
+mod versions;
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::{Mutex, MutexGuard};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tribunal_adapter::log_tail::log_tail;
+use tribunal_adapter::service::Service;
+use tribunal_nemesis::cluster::{Dependency, QuietPeriod};
+use tribunal_nemesis::process::{NodeHost, ProcessState};
+use tribunal_nemesis::{
+    Administration, BoxFuture, Cluster, CrashPlace, DamageTargets, Edge, FaultCommand, Leader,
+    LogPattern, MemberChanges, Network, Node, Processes, Transactions, VersionChanges, node_name,
+};
+use tribunal_plan::Plan;
+use tribunal_plan::edges;
+use tribunal_plan::system::SystemPlan;
+use tribunal_report::moments::NodeCalls;
+use tribunal_report::phase::Phase;
+use tribunal_report::run::VersionSpan;
+use tribunal_runtime::adapter::{
+    Administration as Asked, Capability, Completion, CrashPlace as Asking, NodePlan, NodeStatus,
+};
+
+use super::damage_reads::DamageReads;
+use super::lifetimes::Lifetimes;
+use super::maintenance::Maintenance;
+use super::outputs::awaited_line::await_line;
+use super::outputs::rotation::LogFollower;
+use super::restart_policy::RestartPolicy;
+use super::run_state::RunState;
+use super::{commands, quiet_period};
+
+/// How long to wait for other nodes once a leader is known.
+const LEADER_GRACE: Duration = Duration::from_millis(500);
+
+/// The time limit for questions about short-lived states, such as an open transaction.
+const ROLE_TIMEOUT: Duration = Duration::from_millis(50);
+
+/// A node that has given up may need this long to end: PostgreSQL waits 5 s for its children. Only a
+/// client's request would show that sooner, since a line in its log still says that it is ready.
+const LATE_EXIT: Duration = Duration::from_secs(15);
+
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+pub struct LiveCluster {
+    pub run: Arc<RunState>,
+    pub host: Box<dyn NodeHost>,
+    pub links: Box<dyn Network>,
+    pub maintenance: Maintenance,
+    pub damage_reads: DamageReads,
+    /// The nodes that are started again when they end by themselves.
+    pub restart_policies: BTreeMap<Node, RestartPolicy>,
+    /// The nodes among which a plain `leader` is looked for: those of one service.
+    electorate: Vec<Node>,
+    /// What each node needs at its start, unless it is restarted anyway.
+    dependencies: BTreeMap<Node, Vec<Dependency>>,
+    lifetimes: Lifetimes,
+    /// When nodes that no client can ask were healed of a fault that may end them.
+    survivors: Mutex<BTreeMap<Node, Instant>>,
+    /// The command that installs a third-party system.
+    pub needs: Option<String>,
+    version_spans: Mutex<Vec<VersionSpan>>,
+}
+
+/// The result of polling every node, which ends when this is dropped.
+pub struct NodePoller<T> {
+    state: Arc<Mutex<T>>,
+    _polls: JoinSet<()>,
+}
+
+impl<T> NodePoller<T> {
+    pub fn state(&self) -> MutexGuard<'_, T> {
+        self.state.lock()
+    }
+}
+
+impl LiveCluster {
+    pub fn new(
+        plan: &Plan,
+        run: RunState,
+        host: Box<dyn NodeHost>,
+        links: Box<dyn Network>,
+        lifetimes: Lifetimes,
+    ) -> LiveCluster {
+        let run = Arc::new(run);
+        let service = plan.system.info.client_service();
+        let policy_of = |node| Some((node, RestartPolicy::of(&plan.system.info, node)?));
+        LiveCluster {
+            restart_policies: (1..=plan.system.nodes).filter_map(policy_of).collect(),
+            dependencies: find_dependencies(&plan.system),
+            lifetimes,
+            survivors: Mutex::default(),
+            electorate: find_electorate(&plan.system),
+            maintenance: Maintenance::new(plan, &run),
+            damage_reads: DamageReads::new(),
+            needs: service
+                .map(|it| it.needs.to_owned())
+                .filter(|it| !it.is_empty()),
+            version_spans: Mutex::new(versions::first_spans(&run)),
+            run,
+            host,
+            links,
+        }
+    }
+
+    /// Lets a node that is down restart with the command that the system has for it now.
+    fn update_command(&self, plan: &NodePlan) -> Result<(), String> {
+        if !self.run.system.is_elsewhere() {
+            let command = commands::node_command(&*self.run.system, plan, true)?;
+            self.host.set_command(plan.node, command);
+        }
+        Ok(())
+    }
+
+    /// The status of every node that is running and answers.
+    pub async fn statuses(&self) -> BTreeMap<Node, NodeStatus> {
+        let limit = self.run.system.patience().status;
+        self.statuses_within(&self.nodes(), limit, false).await
+    }
+
+    /// Polls every node. `record` receives the times of the request and of the answer since the run
+    /// began, and no status if the process is not running.
+    pub fn poll_nodes<T: Send + 'static>(
+        self: &Arc<LiveCluster>,
+        pause: Duration,
+        first: T,
+        record: impl Fn(&mut T, Node, Range<Duration>, Option<NodeStatus>) + Copy + Send + 'static,
+    ) -> NodePoller<T> {
+        let state = Arc::new(Mutex::new(first));
+        let mut polls = JoinSet::new();
+        for index in 0..self.run.plans.len() {
+            let (cluster, state) = (Arc::clone(self), Arc::clone(&state));
+            let poll: BoxFuture<'static, ()> = Box::pin(async move {
+                let plan = &cluster.run.plans[index];
+                loop {
+                    let asked = cluster.run.recorder.started().elapsed();
+                    let mut status = None;
+                    if cluster.is_running(plan.node) {
+                        status = cluster.status(plan).await.ok();
+                    }
+
+                    // A running node that does not answer may still lead, so its status is unknown.
+                    if status.is_some() || !cluster.is_running(plan.node) {
+                        let answered = cluster.run.recorder.started().elapsed();
+                        record(&mut state.lock(), plan.node, asked..answered, status);
+                    }
+                    cluster.await_next_poll(plan.node, asked + pause).await;
+                }
+            });
+            polls.spawn(poll);
+        }
+
+        NodePoller {
+            state,
+            _polls: polls,
+        }
+    }
+
+    /// Waits until this time of the run. The end of the node is reported at once.
+    async fn await_next_poll(&self, node: Node, due: Duration) {
+        sleep(POLL_INTERVAL).await;
+        while self.run.recorder.started().elapsed() < due && self.is_running(node) {
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    fn is_running(&self, node: Node) -> bool {
+        matches!(self.host.state(node), ProcessState::Running { .. })
+    }
+
+    fn check_alive(&self, node: Node) -> Result<(), String> {
+        self.lifetimes.check(node, self.host.state(node))
+    }
+
+    async fn status(&self, plan: &NodePlan) -> Result<NodeStatus, String> {
+        self.check_alive(plan.node)?;
+
+        let limit = self.run.system.patience().status;
+        match timeout(limit, self.run.system.status(plan)).await {
+            Ok(status) => status.map_err(|error| error.to_string()),
+            Err(_) => Err(format!("no answer within {limit:?}")),
+        }
+    }
+
+    /// Like [`Self::statuses`], with a time limit. With `until_leader`, does not wait long for the others
+    /// once a node has reported that it leads.
+    async fn statuses_within(
+        &self,
+        nodes: &[Node],
+        limit: Duration,
+        until_leader: bool,
+    ) -> BTreeMap<Node, NodeStatus> {
+        let mut requests = JoinSet::new();
+        let is_alive = |node: &&Node| self.is_running(**node) && self.check_alive(**node).is_ok();
+        for &node in nodes.iter().filter(is_alive) {
+            let run = Arc::clone(&self.run);
+            let ask: BoxFuture<'static, _> = Box::pin(async move {
+                let plan = &run.plans[usize::from(node) - 1];
+                let status = timeout(limit, run.system.status(plan)).await;
+                Some((plan.node, status.ok()?.ok()?))
+            });
+            requests.spawn(ask);
+        }
+        let mut statuses = BTreeMap::new();
+        let soon = Instant::now() + LEADER_GRACE;
+        let mut until = soon + limit;
+        while let Ok(Some(answer)) = timeout_at(until, requests.join_next()).await {
+            if let Ok(Some((node, status))) = answer {
+                if until_leader && status.leads {
+                    until = soon;
+                }
+                statuses.insert(node, status);
+            }
+        }
+        statuses
+    }
+
+    /// The calls of the nodes on their files, if they were counted.
+    pub fn counted_calls(&self) -> Vec<NodeCalls> {
+        let origin = self.run.recorder.started();
+        let mut all = Vec::new();
+        for node in self.nodes() {
+            let counts = self.host.disk(node).map(|disk| disk.call_counts());
+            for count in counts.into_iter().flatten() {
+                let times = count.times.iter();
+                all.push(NodeCalls {
+                    node,
+                    action: count.action,
+                    files: count.files,
+                    times: times
+                        .map(|at| at.saturating_duration_since(origin))
+                        .collect(),
+                });
+            }
+        }
+        all
+    }
+
+    /// An error message with the last lines of the node's log.
+    pub fn with_log_tail(&self, node: Node, why: &str) -> String {
+        const LINES: usize = 3;
+        let last = log_tail(self.host.last_lines(node), LINES);
+        let log = self.plan(node).map(|plan| plan.data.with_file_name("log"));
+        let log = log.unwrap_or_default();
+        let log = log.display();
+        if last.is_empty() {
+            format!("{why}; its log {log} is empty")
+        } else {
+            format!("{why}; the end of its log {log}:\n{}", last.join("\n"))
+        }
+    }
+
+    fn plan(&self, node: Node) -> Result<&NodePlan, String> {
+        let plan = self.run.plans.iter().find(|plan| plan.node == node);
+        plan.ok_or_else(|| "no such node".to_owned())
+    }
+
+    async fn administer(&self, node: Node, request: Asked) -> Result<(), String> {
+        let answer = self.run.system.administer(self.plan(node)?, request).await;
+        answer.map_err(|error| error.to_string())
+    }
+
+    /// Whether an exit may still be the effect of a healed fault. That holds for one exit only.
+    pub fn excuse_late_exit(&self, node: Node) -> bool {
+        let healed = self.survivors.lock().remove(&node);
+        healed.is_some_and(|at| at.elapsed() < LATE_EXIT)
+    }
+
+    fn can_ask_as_client(&self, node: Node) -> bool {
+        !self.run.entry.has_only_tests() && self.run.has_clients(node)
+    }
+}
+
+/// The nodes of the first service that has a leader, beginning with those that get clients.
+fn find_electorate(system: &SystemPlan) -> Vec<Node> {
+    let with_leader = system.info.services().filter(|it| it.leader.is_some());
+    let first = with_leader
+        .filter_map(Service::in_stack)
+        .min_by_key(|it| it.duty);
+    first.map_or(1..=system.nodes, |it| it.nodes()).collect()
+}
+
+fn find_dependencies(system: &SystemPlan) -> BTreeMap<Node, Vec<Dependency>> {
+    let mut dependencies = BTreeMap::new();
+    let Some(stack) = system.info.stack() else {
+        return dependencies;
+    };
+
+    let services = system.services_alone();
+    for (service, alone) in &services {
+        let names = edges::needed_at_start(stack, service, &alone.info);
+        let needed = services.iter().filter(|(it, _)| names.contains(&it.name));
+        let needed = needed.map(|(service, alone)| Dependency {
+            nodes: service.nodes().collect(),
+            spare: alone.info.contract.serves_without.of(service.count.into()),
+        });
+        let needed: Vec<Dependency> = needed.collect();
+        dependencies.extend(service.nodes().map(|node| (node, needed.clone())));
+    }
+    dependencies
+}
+
+impl Cluster for LiveCluster {
+    fn nodes(&self) -> Vec<Node> {
+        self.run.plans.iter().map(|plan| plan.node).collect()
+    }
+
+    fn leader(&self) -> BoxFuture<'_, Option<Leader>> {
+        self.leader_among(&self.electorate)
+    }
+
+    fn leader_among<'a>(&'a self, nodes: &'a [Node]) -> BoxFuture<'a, Option<Leader>> {
+        Box::pin(async {
+            let limit = self.run.system.patience().status;
+            let statuses = self.statuses_within(nodes, limit, true).await.into_iter();
+            let leaders = statuses.filter(|(_, status)| status.leads);
+            let (node, status) = leaders.max_by_key(|(_, status)| status.epoch)?;
+            let epoch = status.epoch;
+            Some(Leader { node, epoch })
+        })
+    }
+
+    fn needed_at_start(&self, node: Node) -> Vec<Dependency> {
+        self.dependencies.get(&node).cloned().unwrap_or_default()
+    }
+
+    fn note_survivor(&self, node: Node) {
+        if self.run.system.stack().is_some() && !self.can_ask_as_client(node) {
+            self.survivors.lock().insert(node, Instant::now());
+        }
+    }
+
+    fn is_kept_alive(&self, node: Node) -> bool {
+        let policy = self.restart_policies.get(&node);
+        policy.is_some_and(|it| it.is_endless)
+    }
+
+    fn transactions(&self) -> BoxFuture<'_, BTreeMap<Node, Transactions>> {
+        Box::pin(async {
+            let nodes = self.nodes();
+            let statuses = self
+                .statuses_within(&nodes, ROLE_TIMEOUT, false)
+                .await
+                .into_iter();
+            let known = statuses.filter_map(|(node, status)| Some((node, status.transactions?)));
+            known.collect()
+        })
+    }
+
+    fn ready(&self, node: Node) -> BoxFuture<'_, Result<(), String>> {
+        Box::pin(async move { self.status(self.plan(node)?).await.map(drop) })
+    }
+
+    fn answers(&self, node: Node) -> BoxFuture<'_, Result<(), String>> {
+        Box::pin(async move {
+            self.ready(node).await?;
+            if !self.can_ask_as_client(node) {
+                return Ok(());
+            }
+            let RunState { plans, options, .. } = &*self.run;
+            let probe = self.run.workload().probe();
+            let mut client = self.run.system.client(self.plan(node)?, plans, options);
+            let done = timeout(2 * options.timeout, client.invoke(&probe)).await;
+            let is_timeout = done.as_ref().is_ok_and(Completion::is_timeout);
+            match done {
+                Ok(Completion::Info(why)) => Err(why),
+                Ok(Completion::Fail(why)) if is_timeout || plans.len() == 1 => Err(why),
+                // The node may refer clients to another one.
+                Ok(_) => Ok(()),
+                Err(_) => Err("no answer".to_owned()),
+            }
+        })
+    }
+
+    fn time_of_day(&self, node: Node) -> BoxFuture<'_, Option<Duration>> {
+        Box::pin(async move {
+            let status = self.run.system.status(self.plan(node).ok()?).await;
+            status.ok()?.time_of_day
+        })
+    }
+
+    fn crash_code(&self) -> Option<i32> {
+        self.run.system.crash_code()
+    }
+
+    fn crash_at(&self, node: Node, at: Option<&CrashPlace>) -> BoxFuture<'_, Result<(), String>> {
+        let place = at.cloned();
+        Box::pin(async move {
+            let request = place.as_ref().map(|place| Asking {
+                after: place.after.after.name(),
+                of: place.after.of.as_deref(),
+                ordinal: place.ordinal,
+            });
+            let result = self.run.system.crash_at(self.plan(node)?, request).await;
+            result.map_err(|error| error.to_string())
+        })
+    }
+
+    fn administration(&self) -> Option<&dyn Administration> {
+        let known = self.run.system.capabilities();
+        let can = |asked: &Capability| known.contains(asked);
+        Capability::OPERATOR.iter().any(can).then_some(self)
+    }
+
+    fn member_changes(&self) -> Option<&dyn MemberChanges> {
+        self.run.system.member_commands().map(|_| self as _)
+    }
+
+    fn version_changes(&self) -> Option<&dyn VersionChanges> {
+        self.run.system.versions().map(|_| self as _)
+    }
+
+    fn own_fault<'a>(
+        &'a self,
+        fault: &'a str,
+        nodes: &'a [Node],
+        edge: Edge,
+    ) -> BoxFuture<'a, Vec<FaultCommand>> {
+        let RunState { system, plans, .. } = &*self.run;
+        tribunal_nemesis::commands::own_fault(&**system, plans, (fault, nodes, edge))
+    }
+
+    fn damageable(&self, node: Node) -> Option<DamageTargets> {
+        let files = self.run.system.damageable_at(node);
+        let folder = self.plan(node).ok()?.data.clone();
+        (!files.is_empty()).then_some(DamageTargets { folder, files })
+    }
+
+    fn may_damage(&self) -> BoxFuture<'_, Result<(), String>> {
+        Box::pin(async {
+            let limit = self.run.system.patience().status;
+            for plan in &*self.run.plans {
+                let why = match timeout(limit, self.run.system.is_whole(plan)).await {
+                    Ok(Ok(())) => continue,
+                    Ok(Err(error)) => error.to_string(),
+                    Err(_) => "no answer in time".to_owned(),
+                };
+                return Err(format!("{}: {why}", node_name(plan.node)));
+            }
+            Ok(())
+        })
+    }
+
+    fn prepare_again(&self, node: Node) -> BoxFuture<'_, Result<(), String>> {
+        Box::pin(async move { commands::prepare_node(&*self.run.system, self.plan(node)?).await })
+    }
+
+    fn read_after_damage(&self, node: Node) {
+        self.damage_reads.request(node);
+    }
+
+    fn quiet_period(&self, nodes: &[Node]) -> BoxFuture<'_, Option<QuietPeriod>> {
+        let nodes = nodes.to_vec();
+        Box::pin(async move { Some(quiet_period::begin(&self.run, &nodes).await) })
+    }
+
+    fn begin_maintenance(&self, nodes: &[Node], seed: u64) -> BoxFuture<'_, Option<String>> {
+        let nodes = nodes.to_vec();
+        Box::pin(async move { self.maintenance.begin_before_crash(&nodes, seed).await })
+    }
+
+    fn await_log_line(
+        &self,
+        nodes: &[Node],
+        pattern: LogPattern,
+    ) -> BoxFuture<'_, Result<Node, String>> {
+        let plans = self.run.plans.iter().filter(|it| nodes.contains(&it.node));
+        let logs = plans.map(|plan| (plan.node, LogFollower::of_node(&*self.run.system, plan)));
+        Box::pin(await_line(logs.collect(), pattern.compile()))
+    }
+
+    fn served(&self) -> u64 {
+        self.run.meter().phase(Phase::Load).counts.ok
+    }
+
+    fn processes(&self) -> &dyn Processes {
+        &*self.host
+    }
+
+    fn network(&self) -> &dyn Network {
+        &*self.links
+    }
+}
+
+impl Administration for LiveCluster {
+    fn standings(&self) -> BoxFuture<'_, BTreeMap<Node, NodeStatus>> {
+        Box::pin(self.statuses())
+    }
+
+    fn remove(&self, leader: Node, node: Node) -> BoxFuture<'_, Result<(), String>> {
+        Box::pin(self.administer(leader, Asked::Remove(node)))
+    }
+
+    fn add(&self, leader: Node, node: Node) -> BoxFuture<'_, Result<(), String>> {
+        Box::pin(self.administer(leader, Asked::Add(node)))
+    }
+
+    fn transfer(&self, leader: Node, to: Node) -> BoxFuture<'_, Result<(), String>> {
+        Box::pin(self.administer(leader, Asked::Transfer(to)))
+    }
+
+    fn compact(&self, node: Node) -> BoxFuture<'_, Result<(), String>> {
+        Box::pin(self.administer(node, Asked::Compact))
+    }
+}

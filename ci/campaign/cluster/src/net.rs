@@ -1,0 +1,226 @@
+//! Sets up the network of a run: addresses, and links between nodes.
+
+#[cfg(target_os = "linux")]
+mod switched;
+
+use std::any::Any;
+use std::collections::BTreeMap;
+use std::io;
+use std::net::{SocketAddr, TcpListener};
+use std::os::fd::OwnedFd;
+use std::sync::Arc;
+
+use anyhow::Context;
+use tribunal_adapter::stack::Duty;
+use tribunal_adapter::{NodePlan, System};
+use tribunal_nemesis::links::{Link, Links, MessageLog, ProxyRoute};
+use tribunal_nemesis::loopback::Loopback;
+use tribunal_nemesis::netns::is_inside;
+use tribunal_nemesis::ports::{self, PortLease};
+use tribunal_nemesis::{Network, Node, host_names, node_name};
+use tribunal_plan::Plan;
+use tribunal_plan::folder::{RunFolder, trace_of};
+use tribunal_plan::system::SystemPlan;
+use tribunal_plan::types::NetKind;
+use tribunal_report::files::JOURNAL;
+use tribunal_terminal::exit::usage;
+
+use super::containers::RunContainers;
+use super::purpose::Purpose;
+
+/// Lets the names of the nodes resolve, if this thread has its own mounts.
+pub fn publish_names(plan: &Plan, purpose: Purpose, network: &RunNetwork) -> anyhow::Result<()> {
+    let nodes = &network.plans;
+    let info = &plan.system.info;
+    let (Some(manifest), false) = (info.manifest(), info.is_remote()) else {
+        return Ok(());
+    };
+    let names_of = |node: &NodePlan| {
+        let service = manifest.says.service_of(node.node);
+        let mut names = vec![service.nodes.host(node.node), node_name(node.node)];
+        // So the name of a service has the addresses of all its nodes.
+        names.extend(service.name.map(str::to_owned));
+        if let Some(containers) = &network.containers {
+            names.clone_from(&containers.layout.host_names[usize::from(node.node) - 1]);
+            names.retain(|name| name != "localhost");
+        }
+        names.dedup();
+        (node.client_listen.ip(), names)
+    };
+
+    let names: Vec<_> = nodes.iter().map(names_of).collect();
+    let published = if is_inside() || purpose.has_private_mounts() {
+        host_names::publish(&names, nodes[0].run_folder())
+    } else {
+        Err(io::Error::other(
+            "this machine allows no namespaces; see `tribunal doctor`",
+        ))
+    };
+
+    match published {
+        Err(error) if plan.needs_host_names() => {
+            refuse!("the host names of {} cannot be set up: {error}", info.name)
+        }
+        _ => Ok(()),
+    }
+}
+
+/// A network without nodes.
+pub struct RunNetwork {
+    pub plans: Arc<[NodePlan]>,
+    pub links: Box<dyn Network>,
+    /// The network namespace of each node, if it has its own.
+    pub namespaces: BTreeMap<Node, Arc<OwnedFd>>,
+    pub containers: Option<RunContainers>,
+    /// Reserves the addresses for this run until it is dropped.
+    pub leases: Box<dyn Any + Send + Sync>,
+}
+
+impl RunNetwork {
+    fn proxied(plans: Arc<[NodePlan]>, links: Links, leases: impl Any + Send + Sync) -> Self {
+        RunNetwork {
+            plans,
+            links: Box::new(links),
+            namespaces: BTreeMap::new(),
+            containers: None,
+            leases: Box::new(leases),
+        }
+    }
+}
+
+pub async fn set_up(system: &dyn System, layout: &NodeLayout<'_>) -> anyhow::Result<RunNetwork> {
+    let ports = system.ports();
+    if system.is_elsewhere() {
+        // The system's client knows the real addresses, and there are no links to control.
+        let at = SocketAddr::from(([0, 0, 0, 0], ports.first().copied().unwrap_or(0)));
+        let plans = layout.with_addresses(|_| (at, at), |_, _| at);
+        let links = Links::along(Vec::new()).await?;
+        return Ok(RunNetwork::proxied(plans, links, ()));
+    }
+
+    #[cfg(target_os = "linux")]
+    if is_inside() {
+        return switched::set_up(system, layout);
+    }
+    match ports {
+        [] => link_ports(layout).await,
+        ports => link_addresses(ports, layout).await,
+    }
+}
+
+/// For nodes that accept any port: all share the address of this machine.
+async fn link_ports(layout: &NodeLayout<'_>) -> anyhow::Result<RunNetwork> {
+    let nodes = usize::from(layout.system.nodes);
+    let ports = ports::lease(2 * nodes).context("find free ports")?;
+    let (for_peers, for_clients) = ports.split_at(nodes);
+    let addresses = |ports: &[PortLease]| -> BTreeMap<Node, SocketAddr> {
+        (1..).zip(ports.iter().map(PortLease::address)).collect()
+    };
+    let (peers, clients) = (addresses(for_peers), addresses(for_clients));
+
+    let links = Links::open(&peers).await.context("link the nodes")?;
+    let own = |node| (peers[&node], clients[&node]);
+    let plans = layout.with_addresses(own, |from, to| links.peers(from)[&to]);
+    Ok(RunNetwork::proxied(plans, links, ports))
+}
+
+/// For nodes that all use the same ports: each has its own address.
+async fn link_addresses(ports: &[u16], layout: &NodeLayout<'_>) -> anyhow::Result<RunNetwork> {
+    let loopback = Loopback::lease().context("find free addresses")?;
+    let mut routes = Vec::new();
+    for link in Link::among(&layout.nodes()) {
+        routes.extend(ports.iter().map(|port| ProxyRoute {
+            link,
+            listen: (loopback.between(link.from, link.to), *port).into(),
+            target: (loopback.of(link.to), *port).into(),
+        }));
+    }
+
+    for port in ports {
+        // A server that listens on all addresses would block the port.
+        TcpListener::bind((loopback.of(1), *port)).map_err(|error| {
+            usage(format!(
+                "the nodes of {} cannot use port {port} ({error}): stop the program that listens on it, \
+                 or choose another port",
+                layout.system.info.name
+            ))
+        })?;
+    }
+
+    let links = match layout.system.net {
+        NetKind::Router => {
+            let journal = MessageLog::create(&layout.folder.absolute().join(JOURNAL), layout.seed);
+            Links::of_messages(routes, journal.context("create the journal of messages")?).await
+        }
+        _ => Links::along(routes).await,
+    };
+    let links = links.context("link the nodes")?;
+
+    let own = |node| SocketAddr::from((loopback.of(node), ports[0]));
+    let between = |from, to| (loopback.between(from, to), ports[0]).into();
+    let plans = layout.with_addresses(|node| (own(node), own(node)), between);
+    Ok(RunNetwork::proxied(plans, links, loopback))
+}
+
+/// The nodes of a run, before they have addresses.
+pub struct NodeLayout<'a> {
+    system: &'a SystemPlan,
+    seed: u64,
+    folder: &'a RunFolder,
+    /// A name that is unique on this machine, unless a later run opens the same disks.
+    cluster_name: String,
+    /// Whether other clusters open the same disks, and so need the same addresses.
+    #[cfg(target_os = "linux")]
+    shares_disks: bool,
+}
+
+impl<'a> NodeLayout<'a> {
+    pub fn new(plan: &'a Plan, purpose: Purpose, folder: &'a RunFolder) -> NodeLayout<'a> {
+        let cluster_name = if purpose.records_calls() {
+            format!("crashes-{}", plan.seed)
+        } else {
+            let run = folder.shown().file_name().unwrap_or_default();
+            format!("{}-{}", run.to_string_lossy(), std::process::id())
+        };
+        NodeLayout {
+            system: &plan.system,
+            seed: plan.seed,
+            folder,
+            cluster_name,
+            #[cfg(target_os = "linux")]
+            shares_disks: purpose.records_calls(),
+        }
+    }
+
+    fn nodes(&self) -> Vec<Node> {
+        let stack = self.system.info.stack();
+        let count = stack.map_or(self.system.nodes, |it| it.count_through(Duty::Once));
+        (1..=count).collect()
+    }
+
+    /// `own` returns a node's addresses for peers and for clients, and `between` the address at which
+    /// the first node reaches the second.
+    fn with_addresses(
+        &self,
+        own: impl Fn(Node) -> (SocketAddr, SocketAddr),
+        between: impl Fn(Node, Node) -> SocketAddr,
+    ) -> Arc<[NodePlan]> {
+        let plan_node = |node| {
+            let (peer_listen, client_listen) = own(node);
+            let others = self.nodes().into_iter().filter(|other| *other != node);
+            NodePlan {
+                node,
+                peer_listen,
+                client_listen,
+                peers: others.map(|other| (other, between(node, other))).collect(),
+                data: self.folder.node(node).join("data"),
+                cluster: self.cluster_name.clone(),
+                trace: self
+                    .system
+                    .trace
+                    .then(|| trace_of(self.folder.absolute(), node)),
+            }
+        };
+        self.nodes().into_iter().map(plan_node).collect()
+    }
+}

@@ -1,0 +1,69 @@
+//! Gives each node a network namespace on a virtual switch.
+
+use std::net::SocketAddr;
+use std::sync::atomic::{AtomicU16, Ordering};
+
+use anyhow::Context;
+use tribunal_adapter::System;
+use tribunal_containers::layout::RunLayout;
+use tribunal_nemesis::Node;
+use tribunal_nemesis::switch::Switch;
+
+use super::{NodeLayout, RunNetwork};
+use crate::containers::RunContainers;
+
+/// The ports for peers and for clients if nodes have their own addresses.
+const PORTS: (u16, u16) = (7000, 8000);
+
+pub fn set_up(system: &dyn System, layout: &NodeLayout<'_>) -> anyhow::Result<RunNetwork> {
+    // Nothing that a client of one run has sent may reach a node of the next one.
+    static NEXT: AtomicU16 = AtomicU16::new(0);
+    let network = if layout.shares_disks {
+        // Each of these clusters has its clients in another namespace.
+        0
+    } else {
+        NEXT.fetch_add(1, Ordering::Relaxed)
+    };
+    let nodes = layout.nodes();
+    let switch = Switch::set_up_numbered(network, &nodes).context("lay a network of its own")?;
+
+    let own = |node| {
+        let (peers_port, clients_port) = match system.ports_of(node) {
+            [] => PORTS,
+            [first, ..] => (*first, *first),
+        };
+        let at = |port| SocketAddr::from((switch.address(node), port));
+        (at(peers_port), at(clients_port))
+    };
+
+    let plans = layout.with_addresses(own, |_, to| own(to).0);
+
+    let containers = RunContainers::prepare(&layout.system.info, &plans)?;
+    if let Some(containers) = &containers {
+        apply_networks(&switch, &containers.layout)?;
+    }
+
+    let namespaces = nodes.iter();
+    let namespaces = namespaces.filter_map(|node| Some((*node, switch.namespace(*node)?)));
+    Ok(RunNetwork {
+        plans,
+        containers,
+        namespaces: namespaces.collect(),
+        links: Box::new(switch),
+        leases: Box::new(()),
+    })
+}
+
+/// Makes the one switch look like the networks of a Compose file.
+fn apply_networks(switch: &Switch, containers: &RunLayout) -> anyhow::Result<()> {
+    let node_at = |index: usize| index as Node + 1;
+    for (one, other) in &containers.separated {
+        switch.separate(node_at(*one), node_at(*other));
+    }
+
+    for (index, address) in &containers.fixed_addresses {
+        let added = switch.add_address(node_at(*index), *address);
+        added.with_context(|| format!("give a container the address {address}"))?;
+    }
+    Ok(())
+}

@@ -1,0 +1,260 @@
+//! Watches what programs write during a run: the logs of nodes, and the assertions of Antithesis's
+//! SDKs. So each finding has a time, whatever the format of its line.
+//!
+//! | module | holds |
+//! |---|---|
+//! | [`findings`] | the assertions so far |
+//! | [`awaited_line`] | waits for the line at which a fault is aimed |
+//! | `log_growth` | notes when the lines of logs were written |
+//! | `logs` | compares the lines of logs with the manifest's patterns |
+//! | [`rotation`] | follows the files of a node's logs |
+//! | `sdk_files` | collects the files of the SDKs before another process can truncate them |
+//! | `stop_faults` | grants the quiet periods that commands ask for |
+//! | `tail` | reads the new lines of a growing file |
+//! | `leases` | holds up a process that opens a file |
+
+pub mod awaited_line;
+#[cfg_attr(target_os = "linux", path = "outputs/leases/linux.rs")]
+#[cfg_attr(not(target_os = "linux"), path = "outputs/leases/unsupported.rs")]
+mod leases;
+mod log_growth;
+mod logs;
+pub mod rotation;
+mod sdk_files;
+mod stop_faults;
+mod tail;
+
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread::{self, JoinHandle};
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use tribunal_adapter::{NodePlan, System, antithesis};
+use tribunal_catalog::SystemInfo;
+use tribunal_nemesis::nemesis::FaultGate;
+use tribunal_nemesis::node_name;
+use tribunal_record::findings::Findings;
+
+use self::leases::LeaseKeeper;
+use self::log_growth::LogIndexer;
+use self::logs::NodeLogs;
+use self::sdk_files::SdkFolder;
+pub use self::sdk_files::WriterEnd;
+use self::stop_faults::QuietPeriods;
+use super::purpose::Purpose;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+const POLL_INTERVAL_WITHOUT_LEASES: Duration = Duration::from_millis(2);
+
+/// New files of the SDKs are taken at once, and reading must not get in the way of that. So it has
+/// an interval, and only a small share of the time if there are many files.
+const READ_INTERVAL: Duration = Duration::from_millis(200);
+const READ_SHARE_DIVISOR: u32 = 50;
+
+/// Watches until it is finished or dropped.
+#[derive(Default)]
+pub struct OutputWatch {
+    shared: Arc<WatchState>,
+    threads: Mutex<Vec<JoinHandle<()>>>,
+}
+
+#[derive(Default)]
+struct WatchState {
+    findings: Mutex<Findings>,
+    folders: Mutex<Vec<SdkFolder>>,
+    leases: LeaseKeeper,
+    quiet_periods: Mutex<Option<QuietPeriods>>,
+    is_serving: AtomicBool,
+    is_over: AtomicBool,
+}
+
+/// Takes the new files of the SDKs, and reads them from time to time.
+struct SdkPoller {
+    /// The longest wait before the next poll.
+    pause: Duration,
+    next_read: Instant,
+}
+
+impl SdkPoller {
+    fn poll(&mut self, state: &WatchState) {
+        state.leases.wait(self.pause);
+        let mut folders = state.folders.lock();
+        for folder in folders.iter_mut() {
+            folder.take_new_file(&state.leases);
+        }
+        self.pause = if folders.iter().all(SdkFolder::has_lease) {
+            POLL_INTERVAL
+        } else {
+            POLL_INTERVAL_WITHOUT_LEASES
+        };
+
+        let began = Instant::now();
+        if began >= self.next_read {
+            for folder in folders.iter_mut() {
+                // The last read reports the errors that have stayed.
+                folder.read(&state.findings);
+            }
+            self.next_read = began + READ_INTERVAL.max(READ_SHARE_DIVISOR * began.elapsed());
+        }
+    }
+}
+
+impl OutputWatch {
+    /// Begins to watch the nodes and drivers, before any of them starts.
+    pub fn start(
+        info: &SystemInfo,
+        purpose: Purpose,
+        system: &dyn System,
+        plans: &[NodePlan],
+    ) -> std::io::Result<Self> {
+        let watch = OutputWatch::default();
+        if purpose.records_calls() {
+            return Ok(watch);
+        }
+        watch.index_logs(system, plans)?;
+        let Some(manifest) = info.manifest() else {
+            return Ok(watch);
+        };
+
+        let mut poller = SdkPoller {
+            pause: Duration::ZERO,
+            next_read: Instant::now(),
+        };
+        watch.repeat("watch-assertions", move |state| poller.poll(state))?;
+
+        let run = plans[0].run_folder();
+        let nodes = plans.iter().map(|plan| node_name(plan.node));
+        for program in nodes.chain([antithesis::DRIVER.to_owned()]) {
+            let folder = antithesis::output_folder(run, &program);
+            std::fs::create_dir_all(&folder)?;
+            watch.watch_assertions(program, &folder);
+        }
+
+        *watch.shared.quiet_periods.lock() = Some(QuietPeriods::create(run)?);
+        watch.repeat("quiet-periods", |state| {
+            thread::sleep(POLL_INTERVAL);
+            if let Some(periods) = &mut *state.quiet_periods.lock() {
+                periods.serve();
+            }
+        })?;
+
+        // Patterns can be slow, and must not delay the files of the SDKs.
+        for service in manifest.says.services() {
+            let mut plans = plans.to_vec();
+            plans.retain(|plan| manifest.says.service_of(plan.node).name == service.name);
+            let logs = service
+                .program()
+                .and_then(|it| NodeLogs::new(it, system, &plans));
+            let Some(mut logs) = logs else {
+                continue;
+            };
+
+            logs.declare(&mut watch.shared.findings.lock());
+            watch.repeat("watch-logs", move |state| {
+                thread::sleep(POLL_INTERVAL);
+                let is_serving = state.is_serving.load(Ordering::Relaxed);
+                let is_last = state.is_over.load(Ordering::Relaxed);
+                logs.read(&state.findings, is_serving, is_last);
+            })?;
+        }
+        Ok(watch)
+    }
+
+    /// The logs of nodes that run elsewhere arrive in one piece, after the run.
+    fn index_logs(&self, system: &dyn System, plans: &[NodePlan]) -> std::io::Result<()> {
+        if system.is_elsewhere() {
+            return Ok(());
+        }
+        let mut indexers = Vec::from_iter(plans.iter().map(|plan| LogIndexer::new(system, plan)));
+        self.repeat("index-logs", move |_| {
+            thread::sleep(log_growth::POLL_INTERVAL);
+            indexers.iter_mut().for_each(LogIndexer::poll);
+        })
+    }
+
+    /// Repeats a step on a thread. Its last time begins after the end of the watch.
+    fn repeat(
+        &self,
+        name: &str,
+        mut step: impl FnMut(&WatchState) + Send + 'static,
+    ) -> std::io::Result<()> {
+        let state = Arc::clone(&self.shared);
+        let thread = thread::Builder::new()
+            .name(name.to_owned())
+            .spawn(move || {
+                while !state.is_over.load(Ordering::Relaxed) {
+                    step(&state);
+                }
+                step(&state);
+            })?;
+        self.threads.lock().push(thread);
+        Ok(())
+    }
+
+    /// Watches an output folder of the SDKs, in a run of a third-party system. `source` names its
+    /// program in reports.
+    pub fn watch_assertions(&self, source: String, folder: &Path) {
+        let folder = SdkFolder::new(source, folder, &self.shared.leases);
+        self.shared.folders.lock().push(folder);
+    }
+
+    /// Reads the rest of a folder whose programs have ended. Returns whether a report may point to one
+    /// of its files.
+    pub fn finish_assertions(&self, folder: &Path, end: WriterEnd) -> bool {
+        let mut folders = self.shared.folders.lock();
+        let Some(index) = folders.iter().position(|it| it.path() == folder) else {
+            return false;
+        };
+        let folder = folders.swap_remove(index);
+        folder.finish(&self.shared.findings, end)
+    }
+
+    /// Notes that the nodes have started. From now on, a gap in a log counts.
+    pub fn note_serving(&self) {
+        self.shared.is_serving.store(true, Ordering::Relaxed);
+    }
+
+    /// Lets commands suspend the faults of a nemesis that has not begun yet.
+    pub fn control_faults(&self, gate: FaultGate) {
+        if let Some(periods) = &mut *self.shared.quiet_periods.lock() {
+            periods.control(gate);
+        }
+    }
+
+    /// Whether a program has reported `setup_complete`.
+    pub fn is_set_up(&self) -> bool {
+        self.shared.findings.lock().is_set_up
+    }
+
+    pub fn has_violation(&self) -> bool {
+        !self.shared.findings.lock().failures().is_empty()
+    }
+
+    /// Reads everything that was written until now, and ends the watch.
+    pub fn finish(&self) -> Findings {
+        self.shared.is_over.store(true, Ordering::Relaxed);
+        for thread in std::mem::take(&mut *self.threads.lock()) {
+            if let Err(panic) = thread.join() {
+                std::panic::resume_unwind(panic);
+            }
+        }
+
+        for folder in std::mem::take(&mut *self.shared.folders.lock()) {
+            folder.finish(&self.shared.findings, WriterEnd::Interrupted);
+        }
+
+        let mut findings = std::mem::take(&mut *self.shared.findings.lock());
+        if let Some(periods) = &mut *self.shared.quiet_periods.lock() {
+            findings.quiet_periods = periods.finish();
+        }
+        findings
+    }
+}
+
+impl Drop for OutputWatch {
+    fn drop(&mut self) {
+        self.shared.is_over.store(true, Ordering::Relaxed);
+    }
+}

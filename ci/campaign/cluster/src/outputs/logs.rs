@@ -1,0 +1,185 @@
+//! Compares the lines of the nodes' logs with `log-never` and `log-sometimes`.
+
+use std::borrow::Cow;
+use std::path::Path;
+use std::time::Instant;
+
+use anstream::adapter::strip_str;
+use parking_lot::Mutex;
+use serde_json::Value as Json;
+use tribunal_adapter::antithesis::{AssertionEvent, AssertionKind, AssertionOutcome};
+use tribunal_adapter::manifest_schema::Program;
+use tribunal_adapter::readiness::{Pattern, START_MARKER};
+use tribunal_adapter::{NodePlan, System};
+use tribunal_nemesis::{Node, node_name};
+use tribunal_record::findings::Findings;
+
+use super::rotation::LogFollower;
+
+/// The escape sequences that move the cursor to the start of a line (ECMA-48: CHA, CNL and NEL).
+const LINE_STARTS: [&str; 6] = ["\x1b[G", "\x1b[0G", "\x1b[1G", "\x1b[E", "\x1b[1E", "\x1bE"];
+
+/// The single character for `ESC [`.
+const CSI: char = '\u{9b}';
+
+pub struct NodeLogs {
+    /// Those that no line has matched yet.
+    patterns: Vec<(AssertionKind, Pattern)>,
+    logs: Vec<(Node, LogFollower)>,
+    /// The number of entries in `logs`.
+    entries: usize,
+    /// Whether the cluster served before the last read. Until then, a node may clear the log that its
+    /// `prepare` has written.
+    was_serving: bool,
+}
+
+impl NodeLogs {
+    /// `None` if the manifest has no patterns.
+    pub fn new(program: &Program, system: &dyn System, plans: &[NodePlan]) -> Option<NodeLogs> {
+        let never = program
+            .log_never
+            .iter()
+            .map(|it| (AssertionKind::LogNever, it.clone()));
+        let sometimes = program.log_sometimes.iter();
+        let sometimes = sometimes.map(|it| (AssertionKind::LogSometimes, it.clone()));
+        let patterns: Vec<_> = never.chain(sometimes).collect();
+
+        let follow = |plan: &NodePlan| (plan.node, LogFollower::of_node(system, plan));
+        let logs = plans.iter().map(follow).collect();
+        (!patterns.is_empty()).then_some(NodeLogs {
+            patterns,
+            logs,
+            entries: program.logs.len(),
+            was_serving: false,
+        })
+    }
+
+    pub fn declare(&self, findings: &mut Findings) {
+        for (kind, pattern) in &self.patterns {
+            findings.add(
+                event(*kind, pattern, None),
+                "",
+                Path::new(""),
+                Instant::now(),
+            );
+        }
+    }
+
+    pub fn read(&mut self, findings: &Mutex<Findings>, is_serving: bool, is_last: bool) {
+        for (node, follower) in &mut self.logs {
+            let name = node_name(*node);
+            let gaps = follower.read(is_last, &mut |line, file, at| {
+                for event in take_matches(&mut self.patterns, line) {
+                    findings.lock().add(event, &name, file, at);
+                }
+            });
+
+            if self.was_serving {
+                for (file, gap) in gaps {
+                    let mut findings = findings.lock();
+                    *findings.log_gaps.entry((*node, file, gap)).or_default() += 1;
+                }
+            }
+        }
+        self.was_serving = is_serving;
+
+        if is_last && let Some(missing) = self.missing_log() {
+            findings.lock().missing_log = Some(missing.to_owned());
+        }
+    }
+
+    /// An entry of `logs` that no node has written. Not every node need write each of them.
+    fn missing_log(&self) -> Option<&Path> {
+        (0..self.entries).find_map(|index| {
+            let of_nodes = self.logs.iter().map(|(_, log)| log.missing_entry(index));
+            of_nodes.collect::<Option<Vec<_>>>()?.first().copied()
+        })
+    }
+}
+
+/// Removes the patterns that match a line, and returns their events.
+fn take_matches(patterns: &mut Vec<(AssertionKind, Pattern)>, line: &str) -> Vec<AssertionEvent> {
+    // The marker may continue a line that a kill has cut off.
+    let line = match line.strip_suffix(START_MARKER) {
+        Some("") => return Vec::new(),
+        cut => cut.unwrap_or(line),
+    };
+    let line = plain_text(line);
+
+    // A terminal shows the text after a carriage return as a line of its own.
+    let mut texts: Vec<&str> = line.split('\r').filter(|it| !it.is_empty()).collect();
+    if texts.len() != 1 {
+        texts.push(&line);
+    }
+
+    let mut events = Vec::new();
+    for text in texts {
+        let matches = patterns.extract_if(.., |(_, pattern)| pattern.is_match(text));
+        events.extend(matches.map(|(kind, pattern)| event(kind, &pattern, Some(text))));
+    }
+    events
+}
+
+/// Removes what a terminal would not print, so that `^` matches the text: escape sequences, and
+/// control characters other than white space.
+fn plain_text(line: &str) -> Cow<'_, str> {
+    // Programs for Windows and .NET may begin a file with a byte order mark.
+    let line = line.trim_start_matches('\u{feff}');
+    if !line.contains(char::is_control) {
+        return Cow::Borrowed(line);
+    }
+
+    let mut line = line.replace(CSI, "\x1b[");
+    for sequence in LINE_STARTS {
+        line = line.replace(sequence, "\r");
+    }
+    Cow::Owned(strip_str(&line).to_string())
+}
+
+/// The declaration of a pattern, or its match with a line.
+fn event(kind: AssertionKind, pattern: &Pattern, line: Option<&str>) -> AssertionEvent {
+    let outcome = match (line, kind) {
+        (None, _) => AssertionOutcome::Declared,
+        (Some(_), AssertionKind::LogNever) => AssertionOutcome::Failed,
+        (Some(_), _) => AssertionOutcome::Met,
+    };
+    AssertionEvent {
+        kind,
+        message: pattern.as_str().to_owned(),
+        place: None,
+        details: line.map_or(Json::Null, Json::from),
+        outcome,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn matches(pattern: &str, line: &str) -> bool {
+        let pattern = serde_json::from_value(pattern.into()).unwrap();
+        !take_matches(&mut vec![(AssertionKind::LogNever, pattern)], line).is_empty()
+    }
+
+    #[test]
+    fn a_pattern_matches_what_a_terminal_would_show() {
+        for line in [
+            "\x1b[1;31mPANIC\x1b[0m: é",
+            "\x1b[31mPANIC\x1b(B\x1b[m: é",
+            "\x1b[31mPANIC\x1b[m\x0f: é",
+            "\u{9b}31mPANIC: é",
+            "\x1b]0;title\x07PANIC: é",
+            "\x1b]8;;file:///a\x1b\\PANIC\x1b]8;;\x1b\\: é",
+            "\x1b7\x1b[?25l\x1b[2@PANIC: é",
+            "\0\0PANIC: é",
+            "\u{feff}PANIC: é",
+            "loading\rPANIC: é\rloading",
+            "loading\x1b[2K\x1b[1GPANIC: é",
+        ] {
+            assert!(matches("^PANIC: é$", line), "{line:?}");
+        }
+        assert!(matches("one.*two", "one\rtwo"));
+        assert!(!matches("^PANIC", "no \x1b[31mPANIC"));
+        assert!(!matches("^$", "\rloading"));
+    }
+}

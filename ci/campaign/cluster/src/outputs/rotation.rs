@@ -1,0 +1,324 @@
+//! Follows the logs of one node through rotations.
+//!
+//! A file is known by its inode and stays open, so it can get any name, or lose its name, while the
+//! node still writes to it. Files that came and went between two looks are found by the names that
+//! rotated logs have.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{File, Metadata};
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant, SystemTime};
+
+use flate2::read::MultiGzDecoder;
+use tribunal_adapter::{NodePlan, System, log_files};
+use tribunal_record::findings::LogGap;
+
+use super::tail::{FilePosition, FileTail, LineBuffer};
+
+/// A longer line is read in parts, so that a file without line ends cannot fill the memory.
+const LINE_BYTES_MAX: usize = 16 << 20;
+
+/// An open file keeps its space on the disk, so only the deleted ones with the latest writes stay open.
+const DELETED_FILES_MAX: usize = 16;
+
+/// The coarsest times of files that are in use, those of FAT.
+const FILE_TIME_PRECISION: Duration = Duration::from_secs(2);
+
+/// The device and the inode.
+type FileId = (u64, u64);
+
+/// Receives a line with its file, and the time of the last write to that file.
+pub type OnLogLine<'a> = dyn FnMut(&str, &Path, Instant) + 'a;
+
+pub struct LogFollower {
+    /// The node's standard output and standard error.
+    output: PathBuf,
+    /// The paths and patterns from `logs`.
+    entries: Vec<PathBuf>,
+    /// Files that were last written before this are from another run.
+    since: SystemTime,
+    files: BTreeMap<FileId, OpenLog>,
+    /// These are read in the end, when they are complete.
+    compressed: BTreeSet<PathBuf>,
+    /// The gaps since the last look.
+    gaps: Vec<(PathBuf, LogGap)>,
+}
+
+struct OpenLog {
+    /// Its last known name.
+    path: PathBuf,
+    is_rotated: bool,
+    file: File,
+    tail: FileTail,
+}
+
+impl LogFollower {
+    pub fn of_node(system: &dyn System, plan: &NodePlan) -> LogFollower {
+        let entries = system.manners(plan).logs.into_iter();
+        let entries = entries.map(|entry| plan.data.with_file_name(entry));
+        LogFollower::new(plan.data.with_file_name("log"), entries.collect())
+    }
+
+    pub fn new(output: PathBuf, entries: Vec<PathBuf>) -> LogFollower {
+        LogFollower {
+            output,
+            entries,
+            since: SystemTime::now() - FILE_TIME_PRECISION,
+            files: BTreeMap::new(),
+            compressed: BTreeSet::new(),
+            gaps: Vec::new(),
+        }
+    }
+
+    /// The entry of `logs` at this index, if it names no file, not even a rotated one.
+    pub fn missing_entry(&self, index: usize) -> Option<&Path> {
+        let entry = self.entries.get(index)?;
+        let is_missing =
+            log_files::matching(entry).is_empty() && log_files::rotated(entry).is_empty();
+        is_missing.then_some(entry)
+    }
+
+    /// Passes on the lines since the last call; with `is_last`, also those without an end. Returns the
+    /// files of which lines may have been missed.
+    pub fn read(&mut self, is_last: bool, on_line: &mut OnLogLine<'_>) -> Vec<(PathBuf, LogGap)> {
+        self.open_new_files(is_last);
+        let truncated = self.read_open_files(is_last, on_line);
+        if !truncated.is_empty() {
+            // The copy may be newer than the look above.
+            self.open_new_files(is_last);
+            self.note_truncations(truncated);
+        }
+
+        if is_last {
+            self.read_compressed_files(on_line);
+        }
+        self.close_deleted_files();
+        std::mem::take(&mut self.gaps)
+    }
+
+    fn open_new_files(&mut self, is_last: bool) {
+        let mut has_new_rotation = false;
+        self.compressed.clear();
+        for (path, is_rotated) in self.list_files() {
+            match self.open(&path, is_rotated) {
+                Ok(is_new) => has_new_rotation |= is_new && is_rotated,
+                Err(error) if is_last && path.exists() => {
+                    self.gaps
+                        .push((path, LogGap::Unreadable(error.to_string())));
+                }
+                // It was renamed just now, or the next look tries again.
+                Err(_) => {}
+            }
+        }
+
+        // If the newest file of the last look is deleted already, so may be some after it.
+        for log in self.files.values_mut() {
+            if !log.is_rotated && log.is_deleted() {
+                log.is_rotated = true;
+                if has_new_rotation {
+                    self.gaps.push((log.path.clone(), LogGap::RotatedAway));
+                }
+            }
+        }
+    }
+
+    /// The names of all files, and whether each is that of a rotated log.
+    fn list_files(&self) -> BTreeMap<PathBuf, bool> {
+        let matching = self.entries.iter().flat_map(|it| log_files::matching(it));
+        let current = matching.chain([self.output.clone()]);
+        let mut files = BTreeMap::from_iter(current.map(|path| (path, false)));
+
+        let rotated = self.entries.iter().flat_map(|it| log_files::rotated(it));
+        files.extend(rotated.map(|path| (path, true)));
+        files
+    }
+
+    /// Follows a file, or notes its new name. Returns whether it is followed only now.
+    fn open(&mut self, path: &Path, is_rotated: bool) -> std::io::Result<bool> {
+        let file = File::open(path)?;
+        let about = file.metadata()?;
+        if let Some(known) = self.files.get_mut(&id_of(&about)) {
+            known.path = path.to_owned();
+            known.is_rotated = is_rotated;
+            return Ok(false);
+        }
+
+        if about.modified()? < self.since && path != self.output {
+            return Ok(false);
+        }
+        if path.extension().is_some_and(|extension| extension == "gz") {
+            self.compressed.insert(path.to_owned());
+            return Ok(false);
+        }
+
+        let log = OpenLog {
+            path: path.to_owned(),
+            is_rotated,
+            file,
+            tail: FileTail::new(LINE_BYTES_MAX),
+        };
+        self.files.insert(id_of(&about), log);
+        Ok(true)
+    }
+
+    /// Returns the current logs that were truncated, with their positions before that.
+    fn read_open_files(
+        &mut self,
+        is_last: bool,
+        on_line: &mut OnLogLine<'_>,
+    ) -> Vec<(PathBuf, FilePosition)> {
+        let mut truncated = Vec::new();
+        for log in self.files.values_mut() {
+            let path = &log.path;
+            let mut on_line = |line: &str, at| on_line(line, path, at);
+            match log.tail.read(&log.file, &mut on_line) {
+                Ok(Some(position)) if !log.is_rotated => truncated.push((path.clone(), position)),
+                Ok(_) => {}
+                Err(error) => {
+                    let gap = LogGap::Unreadable(error.to_string());
+                    self.gaps.push((path.clone(), gap));
+                }
+            }
+            if is_last {
+                log.tail.finish(&mut on_line);
+            }
+        }
+        truncated
+    }
+
+    /// A truncation loses nothing if the file was copied first, as by logrotate's `copytruncate`.
+    fn note_truncations(&mut self, truncated: Vec<(PathBuf, FilePosition)>) {
+        for (path, position) in truncated {
+            let has_copy = self.files.values().any(|log| position.is_in(&log.file));
+            if !has_copy && self.compressed.is_empty() {
+                self.gaps.push((path, LogGap::Truncated));
+            }
+        }
+    }
+
+    fn read_compressed_files(&mut self, on_line: &mut OnLogLine<'_>) {
+        for path in &self.compressed {
+            let mut on_line = |line: &str, at| on_line(line, path, at);
+            let mut lines = LineBuffer::new(LINE_BYTES_MAX);
+            // A kill may have cut it off. The file that it was made from still exists then.
+            let _ = File::open(path)
+                .and_then(|file| lines.read(MultiGzDecoder::new(file), &mut on_line));
+            lines.finish(&mut on_line);
+        }
+    }
+
+    fn close_deleted_files(&mut self) {
+        let deleted = self.files.iter().filter(|(_, log)| log.is_deleted());
+        let deleted = deleted.map(|(id, log)| (log.tail.written_at(), *id));
+        let by_age: BTreeSet<(Instant, FileId)> = deleted.collect();
+        for (_, id) in by_age.iter().rev().skip(DELETED_FILES_MAX) {
+            self.files.remove(id);
+        }
+    }
+}
+
+impl OpenLog {
+    fn is_deleted(&self) -> bool {
+        self.file.metadata().is_ok_and(|about| about.nlink() == 0)
+    }
+}
+
+fn id_of(about: &Metadata) -> FileId {
+    (about.dev(), about.ino())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+    use std::io::Write;
+
+    use flate2::Compression;
+    use flate2::write::GzEncoder;
+
+    use super::*;
+
+    /// A folder with `app.log`, whose first line has been read.
+    struct Logs {
+        folder: tempfile::TempDir,
+        follower: LogFollower,
+    }
+
+    impl Logs {
+        fn new() -> Logs {
+            let folder = tempfile::tempdir().unwrap();
+            let entries = vec![folder.path().join("app.log")];
+            let follower = LogFollower::new(folder.path().join("log"), entries);
+            let mut logs = Logs { folder, follower };
+            logs.append("app.log", "first\n");
+            assert_eq!(logs.read(false), ("first".into(), vec![]));
+            logs
+        }
+
+        fn path(&self, name: &str) -> PathBuf {
+            self.folder.path().join(name)
+        }
+
+        fn append(&self, name: &str, text: &str) -> File {
+            let mut options = File::options();
+            let mut file = options.create(true).append(true).open(self.path(name));
+            file.as_mut().unwrap().write_all(text.as_bytes()).unwrap();
+            file.unwrap()
+        }
+
+        /// The new lines in alphabetical order, and the gaps.
+        fn read(&mut self, is_last: bool) -> (String, Vec<LogGap>) {
+            let mut lines = Vec::new();
+            let mut on_line = |line: &str, _: &Path, _| lines.push(line.to_owned());
+            let gaps = self.follower.read(is_last, &mut on_line);
+            lines.sort();
+            (lines.join(" "), gaps.into_iter().map(|it| it.1).collect())
+        }
+    }
+
+    #[test]
+    fn a_late_write_to_an_old_file_is_read_even_if_that_is_deleted() {
+        let mut logs = Logs::new();
+        let mut old = logs.append("app.log", "");
+        fs::rename(logs.path("app.log"), logs.path("any-name")).unwrap();
+        logs.append("app.log", "new\n");
+        assert_eq!(logs.read(false), ("new".into(), vec![]));
+
+        fs::remove_file(logs.path("any-name")).unwrap();
+        assert_eq!(logs.read(false), ("".into(), vec![]));
+        write!(old, "late").unwrap();
+        assert_eq!(logs.read(true), ("late".into(), vec![]));
+    }
+
+    #[test]
+    fn files_that_were_rotated_between_two_looks_are_read() {
+        let mut logs = Logs::new();
+        fs::rename(logs.path("app.log"), logs.path("app.log.3")).unwrap();
+        let mut packed = GzEncoder::new(logs.append("app.log.2.gz", ""), Compression::fast());
+        packed.write_all(b"a\n").unwrap();
+        packed.finish().unwrap();
+        logs.append("app.log.1", "b\n");
+        logs.append("app.log", "c\n");
+        assert_eq!(logs.read(true), ("a b c".into(), vec![]));
+    }
+
+    #[test]
+    fn a_rotation_that_outruns_the_reader_is_a_gap() {
+        let mut logs = Logs::new();
+        fs::remove_file(logs.path("app.log")).unwrap();
+        logs.append("app.log.1", "b\n");
+        assert_eq!(logs.read(false), ("b".into(), vec![LogGap::RotatedAway]));
+    }
+
+    #[test]
+    fn a_truncation_is_a_gap_unless_a_copy_has_the_lines() {
+        let mut logs = Logs::new();
+        logs.append("app.log", "copied\n");
+        fs::copy(logs.path("app.log"), logs.path("app.log.1")).unwrap();
+        fs::write(logs.path("app.log"), "new\n").unwrap();
+        assert_eq!(logs.read(false), ("copied first new".into(), vec![]));
+
+        fs::write(logs.path("app.log"), "").unwrap();
+        assert_eq!(logs.read(false), ("".into(), vec![LogGap::Truncated]));
+    }
+}

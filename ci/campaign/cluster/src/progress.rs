@@ -1,0 +1,174 @@
+//! The progress of a campaign on stderr: an updated line on a terminal, or a new line every few
+//! seconds elsewhere. A run in a series leaves no lines, because the series reports its result.
+
+use std::collections::BTreeMap;
+use std::io::IsTerminal;
+use std::time::{Duration, Instant};
+
+use parking_lot::{Mutex, MutexGuard};
+use tribunal_report::counts::OpCounts;
+use tribunal_report::phase::Phase;
+use tribunal_terminal::output::{joined, summary_width, wrap_line};
+use tribunal_terminal::progress::{period, redraw};
+
+const SPINNER: &[char] = &['⠋', '⠙', '⠹', '⠸', '⠼', '⠴', '⠦', '⠧', '⠇', '⠏'];
+
+pub struct RunProgress {
+    /// When the run began, for the user.
+    pub began: Instant,
+    is_terminal: bool,
+    /// The prefix for a run in a series.
+    prefix: Option<String>,
+    state: Mutex<ProgressState>,
+}
+
+#[derive(Default)]
+struct ProgressState {
+    phase: String,
+    /// The finished and the total number of steps in this phase.
+    done: Option<(usize, usize)>,
+    open_faults: BTreeMap<u64, String>,
+    /// When and with which counts the line was last updated.
+    shown: Duration,
+    shown_counts: OpCounts,
+    /// The current line on the terminal, and the number of lines so far.
+    line: String,
+    lines: usize,
+}
+
+impl RunProgress {
+    pub fn new(began: Instant, prefix: Option<String>) -> RunProgress {
+        RunProgress {
+            began,
+            is_terminal: std::io::stderr().is_terminal(),
+            prefix,
+            state: Mutex::default(),
+        }
+    }
+
+    pub fn period(&self) -> Duration {
+        period(self.is_terminal)
+    }
+
+    pub fn set_phase(&self, phase: Phase) {
+        let name = &phase.to_string();
+        let mut state = self.state();
+        (state.phase, state.done) = (name.to_owned(), None);
+        if self.is_terminal {
+            let seconds = self.began.elapsed().as_secs_f64();
+            self.redraw(&mut state, &format!("{seconds:>6.1} s  {name}"));
+        } else {
+            drop(state);
+            self.print_line(name);
+        }
+    }
+
+    pub fn set_total(&self, parts: usize) {
+        self.state().done = Some((0, parts));
+    }
+
+    pub fn advance(&self) {
+        if let Some((done, _)) = &mut self.state().done {
+            *done += 1;
+        }
+    }
+
+    /// Prints a line that stays.
+    pub fn print_line(&self, line: &str) {
+        if self.prefix.is_some() {
+            return;
+        }
+        let line = format!("{:>6.1} s  {line}", self.began.elapsed().as_secs_f64());
+        let state = self.state();
+        if self.is_terminal {
+            let _ = redraw("");
+        }
+        eprintln!("{line}");
+        if self.is_terminal {
+            let _ = redraw(&state.line);
+        }
+    }
+
+    pub fn add_fault(&self, id: u64, shown: String) {
+        self.state().open_faults.insert(id, shown);
+    }
+
+    pub fn remove_fault(&self, id: u64) {
+        self.state().open_faults.remove(&id);
+    }
+
+    /// Updates the display, with rates since the last update.
+    pub fn tick(&self, counts: OpCounts) {
+        let mut state = self.state();
+        let line = state.line(counts, self.began.elapsed());
+        match (self.is_terminal, &self.prefix) {
+            (true, _) => self.redraw(&mut state, &line),
+            // A log is as narrow as the report that follows.
+            (false, None) => eprintln!("{}", wrap_line(&line, summary_width()).join("\n")),
+            (false, Some(_)) => {}
+        }
+    }
+
+    fn redraw(&self, state: &mut ProgressState, line: &str) {
+        state.lines += 1;
+        let spinner = SPINNER[state.lines % SPINNER.len()];
+        state.line = match &self.prefix {
+            Some(place) => format!("{spinner} {place}  {}", line.trim_start()),
+            None => format!("{spinner} {line}"),
+        };
+        // The run does not depend on the display.
+        let _ = redraw(&state.line);
+    }
+
+    pub fn finish(&self) {
+        if self.is_terminal {
+            self.state().line.clear();
+            let _ = redraw("");
+        }
+    }
+
+    fn state(&self) -> MutexGuard<'_, ProgressState> {
+        self.state.lock()
+    }
+}
+
+impl ProgressState {
+    fn line(&mut self, counts: OpCounts, elapsed: Duration) -> String {
+        let since = elapsed.saturating_sub(self.shown).as_secs_f64().max(1e-3);
+        let rate = |now: u64, before: u64| (now.saturating_sub(before)) as f64 / since;
+        let before = std::mem::replace(&mut self.shown_counts, counts);
+        self.shown = elapsed;
+        let place = match self.done {
+            Some((done, of)) => format!("{} {done} of {of}", self.phase),
+            None => self.phase.clone(),
+        };
+        let faults = if self.open_faults.is_empty() {
+            "no fault".to_owned()
+        } else {
+            joined(self.open_faults.values(), ", ")
+        };
+        let (ok, fail) = (rate(counts.ok, before.ok), rate(counts.fail, before.fail));
+        let info = rate(counts.info, before.info);
+        let rates = format!("ok {ok:.0}/s  fail {fail:.0}/s  info {info:.0}/s");
+        let (seconds, total) = (elapsed.as_secs_f64(), counts.total());
+        format!("{seconds:>6.1} s  {place}  {total} operations  {rates}  {faults}")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_phase_of_many_parts_says_how_many_are_done() {
+        let progress = RunProgress::new(Instant::now(), None);
+        let line = || progress.state().line(OpCounts::default(), Duration::ZERO);
+        progress.set_phase(Phase::FinalReads);
+        assert!(line().contains("final reads  0 operations"));
+        progress.set_total(1000);
+        (0..250).for_each(|_| progress.advance());
+        assert!(line().contains("final reads 250 of 1000  "));
+        progress.set_phase(Phase::Digests);
+        assert!(line().contains("  digests  "));
+    }
+}

@@ -1,0 +1,363 @@
+//! The shared state of a run, and how its clients perform and record operations.
+
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::{Duration, Instant};
+
+use anyhow::Context;
+use parking_lot::{Mutex, MutexGuard};
+use tribunal_histories::{Header, Kind, Recorder, Value, recorder};
+use tribunal_nemesis::{Edge, Node, Notice, node_name};
+use tribunal_plan::Plan;
+use tribunal_plan::folder::RunFolder;
+use tribunal_record::ClientRecord;
+use tribunal_record::fault_exposure::FaultExposure;
+use tribunal_record::meter::{LoadMeter, NO_FAULT, OpSample};
+use tribunal_record::timeline::Timeline;
+use tribunal_report::phase::Phase;
+use tribunal_runtime::adapter::{Client, ClientOptions, Completion, Invocation, NodePlan, System};
+use tribunal_workload::{Padding, SCAN, TXN, UnreadWrites, Workload, WorkloadInfo};
+
+use super::client_gate::ClientGate;
+use super::fd_limit;
+use super::outputs::OutputWatch;
+use super::padded_client::PaddedClient;
+use crate::progress::RunProgress;
+
+/// How long to wait for a client after its own timeout before it counts as stuck.
+const CLIENT_GRACE: Duration = Duration::from_secs(2);
+
+const FAILURE_POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+pub struct RunState {
+    pub system: Arc<dyn System>,
+    pub plans: Arc<[NodePlan]>,
+    client_nodes: usize,
+    /// Whether a node with clients may refuse them all while others serve.
+    pub has_standbys: bool,
+    pub options: ClientOptions,
+    pub header: Header,
+    pub recorder: Recorder,
+    pub progress: Arc<RunProgress>,
+    pub entry: &'static WorkloadInfo,
+    pub gate: Arc<ClientGate>,
+    pub outputs: OutputWatch,
+    padding: Option<Arc<Padding>>,
+    has_failed_test: AtomicBool,
+    /// Set when eventual reads have had all their time.
+    is_settle_time_up: AtomicBool,
+    workload: Mutex<Box<dyn Workload>>,
+    unread_writes: Mutex<UnreadWrites>,
+    meter: Mutex<LoadMeter>,
+    timeline: Mutex<Timeline>,
+    exposure: Mutex<FaultExposure>,
+    next_process: AtomicU64,
+}
+
+/// An operation whose invocation is recorded.
+pub struct OpenOperation<'a> {
+    invocation: &'a Invocation,
+    recorded: recorder::Invocation,
+    asked_node: Node,
+    began: Instant,
+    /// The kinds of fault that were active at its invocation.
+    conditions: Vec<String>,
+    /// The faults that were open then, and those that it has met at its node.
+    open_faults: Vec<u64>,
+    met_faults: Vec<u64>,
+}
+
+impl RunState {
+    /// Begins the history of a run whose nodes were started at `began`.
+    pub fn new(
+        system: Arc<dyn System>,
+        plans: Arc<[NodePlan]>,
+        outputs: OutputWatch,
+        plan: &Plan,
+        folder: &RunFolder,
+        progress: &Arc<RunProgress>,
+        began: Instant,
+    ) -> anyhow::Result<RunState> {
+        let load = &plan.load;
+        let service = plan.system.info.client_service();
+        let workload = load.make_workload(&plan.system, plan.seed);
+        let header = load.workload.header(workload.initial());
+        let recorder = Recorder::create(&folder.history(), &header)
+            .with_context(|| format!("write {}", folder.history().display()))?;
+
+        Ok(RunState {
+            system,
+            plans,
+            client_nodes: plan.system.client_nodes().into(),
+            has_standbys: service.is_some_and(|it| it.has_standbys),
+            options: ClientOptions {
+                timeout: load.timeout.0,
+                retry: load.retry,
+            },
+            timeline: Mutex::new(Timeline::new(progress.began, began, recorder.started())),
+            header,
+            recorder,
+            progress: Arc::clone(progress),
+            entry: load.workload,
+            gate: Arc::default(),
+            outputs,
+            padding: Padding::new(load.sizes, plan.seed).map(Arc::new),
+            has_failed_test: AtomicBool::new(false),
+            is_settle_time_up: AtomicBool::new(false),
+            workload: Mutex::new(workload),
+            unread_writes: Mutex::new(UnreadWrites::for_judge(plan.checks.judge)),
+            meter: Mutex::default(),
+            exposure: Mutex::new(FaultExposure::new(&plan.system)),
+            next_process: AtomicU64::new(0),
+        })
+    }
+
+    /// Waits until a test or an assertion fails.
+    pub async fn await_failed_test(&self) {
+        while !self.has_failed_test.load(Ordering::Relaxed) && !self.outputs.has_violation() {
+            tokio::time::sleep(FAILURE_POLL_INTERVAL).await;
+        }
+    }
+
+    pub fn note_failed_test(&self) {
+        self.has_failed_test.store(true, Ordering::Relaxed);
+    }
+
+    /// Records eventual reads as final from now on, so that their answers count.
+    pub fn end_settle_time(&self) {
+        self.is_settle_time_up.store(true, Ordering::Relaxed);
+    }
+
+    /// An eventual read is final only after its time. So a run that ends before has no wrong one.
+    fn is_final_read(&self, f: &str) -> bool {
+        let is_due = !self.entry.is_eventual(f) || self.is_settle_time_up.load(Ordering::Relaxed);
+        is_due && self.timeline().phase() == Phase::FinalReads
+    }
+
+    pub fn has_final_reads(&self) -> bool {
+        let workload = self.workload();
+        !workload.final_reads().is_empty() || !workload.eventual_reads().is_empty()
+    }
+
+    /// Waits until the user's model or clients have made a mistake.
+    pub async fn await_own_failure(&self) {
+        if !self.entry.has_own_operations() {
+            return std::future::pending().await;
+        }
+        while self.entry.failure().is_none() {
+            tokio::time::sleep(FAILURE_POLL_INTERVAL).await;
+        }
+    }
+
+    /// The nodes that get clients: the first ones of `plans`, and all without services.
+    pub fn client_plans(&self) -> &[NodePlan] {
+        &self.plans[..self.client_nodes]
+    }
+
+    pub fn has_clients(&self, node: Node) -> bool {
+        usize::from(node) <= self.client_nodes
+    }
+
+    /// A client for the node at `index` among those with clients, with the number of a new process.
+    pub fn client(&self, index: usize) -> (u64, Box<dyn Client>) {
+        let plan = &self.plans[index % self.client_nodes];
+        let mut client = self.system.client(plan, &self.plans, &self.options);
+        if let Some(padding) = self.padding.clone() {
+            client = Box::new(PaddedClient { client, padding });
+        }
+        (self.new_process(), client)
+    }
+
+    pub fn new_process(&self) -> u64 {
+        self.next_process.fetch_add(1, Ordering::Relaxed)
+    }
+
+    /// Performs an operation through a new client, and does not record it.
+    pub async fn invoke(&self, index: usize, invocation: &Invocation) -> Completion {
+        self.client(index).1.invoke(invocation).await
+    }
+
+    /// Performs an operation, and records its invocation and completion. An error is a harness
+    /// failure: the history could not be written, or there were too few file descriptors.
+    pub async fn perform(
+        &self,
+        process: u64,
+        client: &mut dyn Client,
+        invocation: &Invocation,
+    ) -> anyhow::Result<Completion> {
+        let operation = self.begin(process, client.node(), invocation)?;
+        let limit = self.options.timeout + CLIENT_GRACE;
+        let answered = tokio::time::timeout(limit, client.invoke(invocation)).await;
+        let completion = answered.unwrap_or_else(|_| {
+            Completion::Info(format!("the client gave no answer within {limit:?}"))
+        });
+        self.complete(operation, client.node(), &completion)?;
+        Ok(completion)
+    }
+
+    /// Records the invocation of an operation that is about to be sent to a node.
+    pub fn begin<'a>(
+        &self,
+        process: u64,
+        asked_node: Node,
+        invocation: &'a Invocation,
+    ) -> anyhow::Result<OpenOperation<'a>> {
+        let mut conditions = self.exposure().active_kinds();
+        if conditions.is_empty() {
+            conditions.push(NO_FAULT.to_owned());
+        }
+        let open_faults = self.exposure().open_faults();
+        let node = node_name(asked_node);
+        let met_faults = self.exposure().faults_at(&node);
+
+        let Invocation { f, key, value } = invocation;
+        // Operations on several keys have them in their value, and the only object needs no name.
+        let is_single = self.entry.is_converging();
+        let key = Some(key).filter(|key| **key != Value::Null && !is_single);
+        let is_own = self.entry.has_own_operations();
+        let recorded = if f == SCAN && !is_own {
+            TXN
+        } else {
+            f.as_str()
+        };
+
+        let invoked = if is_own && self.is_final_read(f) {
+            self.recorder
+                .invoke_final(process, recorded, key, value, Some(&node))
+        } else {
+            self.recorder
+                .invoke(process, recorded, key, value, Some(&node))
+        };
+
+        Ok(OpenOperation {
+            invocation,
+            recorded: invoked.map_err(history_error)?,
+            asked_node,
+            began: Instant::now(),
+            conditions,
+            open_faults,
+            met_faults,
+        })
+    }
+
+    /// Records the completion of an operation, which `answered_by` has given.
+    pub fn complete(
+        &self,
+        operation: OpenOperation<'_>,
+        answered_by: Node,
+        completion: &Completion,
+    ) -> anyhow::Result<()> {
+        let OpenOperation {
+            invocation,
+            recorded,
+            asked_node,
+            began,
+            conditions,
+            open_faults,
+            mut met_faults,
+        } = operation;
+        let Invocation { f, value, .. } = invocation;
+        let latency = began.elapsed();
+        fd_limit::check()?;
+
+        let (kind, value, error) = match completion {
+            Completion::Ok(seen) => (Kind::Ok, self.entry.recorded_value(invocation, seen), None),
+            Completion::Fail(why) | Completion::Refused(why) => (Kind::Fail, value, Some(&**why)),
+            Completion::Info(why) => (Kind::Info, value, Some(&**why)),
+        };
+        let answered = node_name(answered_by);
+        self.recorder
+            .complete(recorded, kind, value, error, Some(&answered))
+            .map_err(history_error)?;
+
+        // Another node may have answered after a redirect.
+        if answered_by != asked_node {
+            met_faults.extend(self.exposure().faults_at(&answered));
+        }
+        let at = self.recorder.started().elapsed();
+        self.exposure()
+            .record_operation(&met_faults, completion, at);
+        if kind == Kind::Ok {
+            let invoked_at = began.duration_since(self.recorder.started());
+            if !self.entry.has_own_operations() {
+                self.unread_writes()
+                    .add_acknowledged(invocation, invoked_at..at);
+            }
+            self.exposure().record_success(&open_faults, invoked_at, at);
+        }
+
+        let phase = self.timeline().phase();
+        let is_answer = self.entry.is_answer(completion);
+        self.meter()
+            .record_at_node(asked_node, completion, is_answer);
+        self.meter().record(&OpSample {
+            f,
+            refusable: self.entry.refusable.contains(&f.as_str())
+                || matches!(completion, Completion::Refused(_)),
+            phase,
+            conditions: &conditions,
+            at,
+            latency,
+            completion,
+        });
+        Ok(())
+    }
+
+    /// Records an event of the nemesis, and tracks active faults.
+    pub fn record_notice(&self, notice: &Notice) -> anyhow::Result<()> {
+        let (fault, kind) = (notice.fault, notice.kind);
+        let recorded = self.recorder.nemesis(fault, kind.name(), &notice.value);
+        recorded.map_err(history_error)?;
+        let shown = format!("{kind} {}", notice.report.targets.join(" "));
+        match notice.edge {
+            Edge::Begin => self.progress.add_fault(fault, shown),
+            Edge::End => self.progress.remove_fault(fault),
+        }
+        self.exposure().on_notice(notice);
+        Ok(())
+    }
+
+    pub fn enter_phase(&self, phase: Phase) {
+        self.timeline().enter(phase);
+        self.progress.set_phase(phase);
+    }
+
+    /// Takes the sums of all operations, after the last one.
+    pub fn take_clients(&self) -> ClientRecord {
+        ClientRecord {
+            meter: std::mem::take(&mut self.meter()),
+            exposure: std::mem::take(&mut self.exposure()),
+            unread_writes: self.unread_writes().describe(),
+            has_final_reads: self.has_final_reads(),
+            unreadable_answer: self.system.unreadable_answer(),
+        }
+    }
+
+    pub fn timeline(&self) -> MutexGuard<'_, Timeline> {
+        self.timeline.lock()
+    }
+
+    pub fn workload(&self) -> MutexGuard<'_, Box<dyn Workload>> {
+        self.workload.lock()
+    }
+
+    pub fn unread_writes(&self) -> MutexGuard<'_, UnreadWrites> {
+        self.unread_writes.lock()
+    }
+
+    /// Which operations met which faults.
+    pub fn exposure(&self) -> MutexGuard<'_, FaultExposure> {
+        self.exposure.lock()
+    }
+
+    pub fn meter(&self) -> MutexGuard<'_, LoadMeter> {
+        self.meter.lock()
+    }
+}
+
+/// The error if the history cannot be written, with what to do next.
+fn history_error(error: io::Error) -> anyhow::Error {
+    let judged = "what was recorded is kept, and `tribunal verify` checks the run's folder";
+    anyhow::Error::new(error).context(format!("write the history ({judged})"))
+}

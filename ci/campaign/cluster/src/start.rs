@@ -1,0 +1,305 @@
+//! Starts a cluster: its network, the preparation of its nodes, and their processes.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use anyhow::Context;
+use tokio::sync::mpsc;
+use tribunal_adapter::stack::Stack;
+use tribunal_adapter::{NodePlan, System};
+use tribunal_nemesis::clock::FakeClock;
+use tribunal_nemesis::disk::FaultyDisk;
+use tribunal_nemesis::disk::crash::CallRecorder;
+use tribunal_nemesis::process::{
+    ExitEvent, NodeCommand, NodeHost, NodeSetup, RemoteNodes, Supervisor,
+};
+use tribunal_nemesis::schedule::Schedule;
+use tribunal_nemesis::{DiskCall, FaultKind, FaultScope, FileAction, Node};
+use tribunal_plan::Plan;
+use tribunal_plan::folder::RunFolder;
+use tribunal_terminal::exit::usage;
+use tribunal_terminal::interrupt::Interrupt;
+
+use super::lifetimes::Lifetimes;
+use super::live::LiveCluster;
+use super::net::{self, NodeLayout, RunNetwork};
+use super::outputs::OutputWatch;
+use super::purpose::Purpose;
+use super::restarts::Restarts;
+use super::run_state::RunState;
+use super::running::RunningCluster;
+use super::stack_start::StackStart;
+use super::{commands, cpu};
+use crate::progress::RunProgress;
+
+/// All that the start of a cluster depends on.
+pub struct ClusterStart<'a> {
+    pub plan: &'a Plan,
+    /// Its faults decide whether the nodes get a faulty clock and a faulty disk.
+    pub schedule: &'a Schedule,
+    pub purpose: Purpose,
+    pub folder: &'a RunFolder,
+    pub progress: &'a Arc<RunProgress>,
+}
+
+struct StartedNodes {
+    host: Box<dyn NodeHost>,
+    /// The processes that end by themselves.
+    exits: mpsc::UnboundedReceiver<ExitEvent>,
+    /// How long each of several services took to become ready.
+    times: BTreeMap<String, Duration>,
+}
+
+impl ClusterStart<'_> {
+    /// Starts the nodes, and does not wait until they serve.
+    pub async fn run(
+        &self,
+        system: Arc<dyn System>,
+        interrupt: &mut Interrupt,
+    ) -> anyhow::Result<RunningCluster> {
+        let (plan, folder) = (self.plan, self.folder);
+        let (began, cpu_before) = (Instant::now(), cpu::seconds_used());
+
+        let network = net::set_up(&*system, &NodeLayout::new(plan, self.purpose, folder)).await?;
+        net::publish_names(plan, self.purpose, &network)?;
+        self.check_shared_volumes(&network)?;
+        let outputs = OutputWatch::start(&plan.system.info, self.purpose, &*system, &network.plans);
+        let outputs = outputs.context("watch the output of the nodes")?;
+
+        let lifetimes = Lifetimes::new(&plan.system.info);
+        let starting = async {
+            match plan.system.info.stack() {
+                Some(stack) => {
+                    self.start_services(stack, &*system, &network, &lifetimes)
+                        .await
+                }
+                None => self.start_nodes(&system, &network).await,
+            }
+        };
+        let started = tokio::select! {
+            biased;
+            started = starting => started?,
+            () = interrupt.wait() => return Err(interrupt.to_error("before the nodes were started")),
+        };
+
+        // What has run once is no node of the run any more.
+        let plans = network.plans[..plan.system.nodes.into()].into();
+        let run = RunState::new(system, plans, outputs, plan, folder, self.progress, began)?;
+        let live = Arc::new(LiveCluster::new(
+            plan,
+            run,
+            started.host,
+            network.links,
+            lifetimes,
+        ));
+        let restarts = Restarts::default();
+        let exits = restarts.supervise(&live, started.exits);
+
+        Ok(RunningCluster {
+            live,
+            exits,
+            restarts,
+            began,
+            start_times: started.times,
+            cpu_before,
+            _leases: Box::new((network.leases, network.containers)),
+        })
+    }
+
+    /// Prepares all nodes, and starts them together.
+    async fn start_nodes(
+        &self,
+        system: &Arc<dyn System>,
+        network: &RunNetwork,
+    ) -> anyhow::Result<StartedNodes> {
+        let prepared = prepare(&**system, &network.plans, self.folder).await;
+        prepared.map_err(|why| self.refusal(&why))?;
+        if system.is_elsewhere() {
+            return connect_to_remote(system, network).await;
+        }
+
+        let (supervisor, exits) = Supervisor::new()?;
+        for (node, (command, setup)) in self.describe_processes(&**system, network)? {
+            supervisor.start_at(node, command, setup).await?;
+        }
+        Ok(StartedNodes {
+            host: Box::new(supervisor),
+            exits,
+            times: BTreeMap::new(),
+        })
+    }
+
+    /// Prepares and starts each service in its turn, and waits until all are ready.
+    async fn start_services(
+        &self,
+        stack: &Stack,
+        system: &dyn System,
+        network: &RunNetwork,
+        lifetimes: &Lifetimes,
+    ) -> anyhow::Result<StartedNodes> {
+        let prepared = system.prepare(&network.plans, self.folder.absolute()).await;
+        prepared.map_err(|why| self.refusal(&why))?;
+
+        let (supervisor, mut exits) = Supervisor::new()?;
+        let start = StackStart {
+            stack,
+            info: &self.plan.system.info,
+            system,
+            plans: &network.plans,
+            processes: self.describe_processes(system, network)?,
+            supervisor: &supervisor,
+            lifetimes,
+            progress: self.progress,
+        };
+        let times = start
+            .run(&mut exits)
+            .await
+            .map_err(|why| self.refusal(&why))?;
+
+        let clients = system.start_clients().await;
+        clients.map_err(|why| self.refusal(&why))?;
+        Ok(StartedNodes {
+            host: Box::new(supervisor),
+            exits,
+            times,
+        })
+    }
+
+    /// `crashes` takes every disk back to the moment of a crash, and such a volume is on none.
+    fn check_shared_volumes(&self, network: &RunNetwork) -> anyhow::Result<()> {
+        let mut volumes = network
+            .containers
+            .iter()
+            .flat_map(|it| &it.layout.written_shared_volumes);
+        match volumes.next() {
+            Some(name) if self.purpose.records_calls() => Err(self.refusal(&format!(
+                "several containers mount the volume {name}, so `crashes` cannot take it back to a \
+                 crash; leave all but one of them out with --without, or use `run`"
+            ))),
+            _ => Ok(()),
+        }
+    }
+
+    fn refusal(&self, why: &str) -> anyhow::Error {
+        usage(format!("{}: {why}", self.plan.system.name()))
+    }
+
+    /// The command of each node, with its network, clock and disk.
+    fn describe_processes(
+        &self,
+        system: &dyn System,
+        network: &RunNetwork,
+    ) -> anyhow::Result<BTreeMap<Node, (NodeCommand, NodeSetup)>> {
+        let lasting = &network.plans[..self.plan.system.nodes.into()];
+        let mut recorder = None;
+        if self.purpose.records_calls() {
+            let folders = lasting.iter().map(|node| node.data.clone()).collect();
+            recorder = Some(Arc::new(CallRecorder::new(folders)?));
+        }
+        let is_watched = self.purpose == Purpose::Run && !self.plan.system.info.is_built_in();
+
+        let mut processes = BTreeMap::new();
+        for (index, node) in network.plans.iter().enumerate() {
+            let directory = self.folder.node(node.node);
+            std::fs::create_dir_all(&directory)
+                .with_context(|| format!("create {}", directory.display()))?;
+
+            let manners = system.manners(node);
+            let mut setup = NodeSetup {
+                namespace: network.namespaces.get(&node.node).cloned(),
+                marks_log: system.described_in().is_some(),
+                stop: manners.stop.map(|name| name.parse()).transpose()?,
+                user: manners.user,
+                logs: manners.logs,
+                clock: None,
+                disk: None,
+            };
+            if index < lasting.len() {
+                let disk = match &recorder {
+                    Some(recorder) => Some(FaultyDisk::recorded(Arc::clone(recorder), index)),
+                    None => self.make_disk(node),
+                };
+                setup.disk = disk.map(Arc::new);
+                setup.clock = self.make_clock(&directory)?;
+            }
+
+            let command = commands::node_command(system, node, is_watched).map_err(usage)?;
+            processes.insert(node.node, (command, setup));
+        }
+        Ok(processes)
+    }
+
+    /// The disk of a node, if a fault needs its calls or a soak counts them.
+    fn make_disk(&self, node: &NodePlan) -> Option<FaultyDisk> {
+        if self.may_be_asked_for(FaultScope::Disks) {
+            return Some(FaultyDisk::new(node.data.clone(), DiskCall::Write));
+        }
+
+        let counted = self.plan.series.counted_calls(node.node);
+        let calls = self.schedule.asks_of(node.node).max(counted)?;
+        let disk = FaultyDisk::new(node.data.clone(), calls);
+
+        let mut awaited = self.schedule.awaited_actions();
+        if counted.is_some() || awaited.any(FileAction::changes_names) {
+            return Some(disk.with_moments());
+        }
+        Some(disk)
+    }
+
+    /// The clock of the node in this folder, if any fault changes a clock.
+    fn make_clock(&self, directory: &Path) -> anyhow::Result<Option<Arc<FakeClock>>> {
+        if self.may_be_asked_for(FaultScope::Clocks) {
+            // Few users ask for this fault, and its report says if a node has no clock.
+            return Ok(FakeClock::new(directory).ok().map(Arc::new));
+        }
+
+        if self
+            .schedule
+            .faults
+            .iter()
+            .all(|fault| fault.clock.is_none())
+        {
+            return Ok(None);
+        }
+        match FakeClock::new(directory) {
+            Ok(clock) => Ok(Some(Arc::new(clock))),
+            Err(why) => refuse!("{why}; try another --out"),
+        }
+    }
+
+    /// Whether the user can ask for a fault on this part of the nodes during the run.
+    fn may_be_asked_for(&self, scope: FaultScope) -> bool {
+        let faults = &self.plan.faults;
+        let has_scope = |kind: &FaultKind| kind.info().strikes == scope;
+        faults.is_on_demand && faults.kinds.0.iter().any(has_scope) && scope.lacking(&[]).is_none()
+    }
+}
+
+/// Writes the files of the nodes, runs their `prepare`, and starts the driver.
+async fn prepare(
+    system: &dyn System,
+    plans: &[NodePlan],
+    folder: &RunFolder,
+) -> Result<(), String> {
+    system.prepare(plans, folder.absolute()).await?;
+    for plan in plans {
+        commands::prepare_node(system, plan).await?;
+    }
+    system.start_clients().await
+}
+
+/// Nobody sees the end of a process on another machine, so the channel is closed.
+async fn connect_to_remote(
+    system: &Arc<dyn System>,
+    network: &RunNetwork,
+) -> anyhow::Result<StartedNodes> {
+    let started = RemoteNodes::start(Arc::clone(system), Arc::clone(&network.plans));
+    let host = started.await.map_err(|why| usage(why.to_string()))?;
+    Ok(StartedNodes {
+        host: Box::new(host),
+        exits: mpsc::unbounded_channel().1,
+        times: BTreeMap::new(),
+    })
+}

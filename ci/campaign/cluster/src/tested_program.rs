@@ -1,0 +1,52 @@
+//! Finds the program that a run tests, and its version.
+
+use std::path::Path;
+use std::time::UNIX_EPOCH;
+
+use tribunal_catalog::SystemInfo;
+use tribunal_report::tested_program::{TestedImage, TestedProgram};
+use tribunal_runtime::adapter::{NodePlan, System};
+use tribunal_terminal::units::format_utc;
+
+/// Asks for the program of a node. Nodes that run elsewhere must still be up.
+pub async fn find(described: &SystemInfo, system: &dyn System, plan: &NodePlan) -> TestedProgram {
+    let containers = described
+        .services()
+        .filter_map(|it| described.container_of(it.name));
+    let images: Vec<TestedImage> = containers.map(TestedImage::of).collect();
+    if !images.is_empty() {
+        return TestedProgram {
+            path: described.file().map(Path::to_owned),
+            version: None,
+            modified: None,
+            reason: None,
+            images,
+        };
+    }
+
+    let info = system.program_info(plan).await;
+    let version = match (info.version, system.described_in()) {
+        (Some(version), _) => version,
+        (None, None) => Ok(concat!("tribunal ", env!("CARGO_PKG_VERSION")).to_owned()),
+        (None, Some(file)) if file.is_file() => {
+            let service = system.stack().and_then(|stack| stack.service_of(plan.node));
+            let table = service.map_or("node".to_owned(), |it| format!("service.{}", it.name));
+            Err(format!("no `version` under [{table}]"))
+        }
+        (None, Some(_)) => Err("it cannot be asked".to_owned()),
+    };
+
+    TestedProgram {
+        modified: info.path.as_deref().and_then(modified_at),
+        path: info.path,
+        version: version.clone().ok(),
+        reason: version.err(),
+        images: Vec::new(),
+    }
+}
+
+fn modified_at(path: &Path) -> Option<String> {
+    let modified = path.metadata().ok()?.modified().ok()?;
+    let since = modified.duration_since(UNIX_EPOCH).ok()?;
+    Some(format_utc(since.as_millis() as u64))
+}

@@ -1,0 +1,218 @@
+//! The clients during the load.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context, anyhow};
+use rand::{RngExt, SeedableRng};
+use rand_chacha::ChaCha8Rng;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep, sleep_until, timeout};
+use tribunal_runtime::adapter::{BoxFuture, Client, Completion, Invocation};
+use tribunal_workload::REST_AFTER_FAILURE;
+
+use super::fd_limit::BACKGROUND_MAX;
+use super::run_state::RunState;
+
+/// How far a worker may fall behind its pace. More would cause a burst after a long fault.
+const LAG_MAX: Duration = Duration::from_millis(500);
+
+/// The random pace of a worker, so that workers do not run in lockstep. Its mean gives the rate.
+struct WorkerPace {
+    stream: ChaCha8Rng,
+    mean: Duration,
+    next: Instant,
+}
+
+impl WorkerPace {
+    /// `workers` share `rate` operations per second.
+    fn new(seed: u64, worker: usize, workers: usize, rate: f64) -> WorkerPace {
+        let mut stream = ChaCha8Rng::seed_from_u64(seed);
+        stream.set_stream(worker as u64);
+        WorkerPace {
+            stream,
+            mean: Duration::from_secs_f64((workers as f64 / rate).min(3600.0)),
+            next: Instant::now(),
+        }
+    }
+
+    fn next(&mut self, now: Instant) -> Instant {
+        let factor = self.stream.random_range(0.0..2.0);
+        let earliest = now.checked_sub(LAG_MAX).unwrap_or(self.next);
+        self.next = self.next.max(earliest) + self.mean.mul_f64(factor);
+        self.next
+    }
+}
+
+/// The workers of one phase. Dropping them ends their operations.
+pub struct Workers {
+    tasks: JoinSet<anyhow::Result<()>>,
+    stop: watch::Sender<bool>,
+}
+
+/// The pace of all workers together.
+#[derive(Clone, Copy)]
+pub struct LoadPace {
+    pub seed: u64,
+    /// Operations per second.
+    pub rate: f64,
+    /// How long an operation may take before another client takes over.
+    pub patience: Duration,
+}
+
+impl Workers {
+    /// Starts the workers with these numbers, each at the node of that position.
+    pub fn spawn(run: &Arc<RunState>, numbers: &[usize], pace: LoadPace) -> Workers {
+        let mut tasks = JoinSet::new();
+        let stop = watch::Sender::new(false);
+        for &worker in numbers {
+            let own_pace = WorkerPace::new(pace.seed, worker, numbers.len(), pace.rate);
+            let work = run_worker(
+                Arc::clone(run),
+                worker,
+                own_pace,
+                pace.patience,
+                stop.subscribe(),
+            );
+            tasks.spawn(Box::pin(work) as BoxFuture<'static, _>);
+        }
+        Workers { tasks, stop }
+    }
+
+    /// Waits until a worker ends before it was stopped, which is a failure of the harness.
+    pub async fn await_failure(&mut self) -> anyhow::Error {
+        match self.tasks.join_next().await {
+            None => std::future::pending().await,
+            Some(Ok(Ok(()))) => anyhow!("a worker ended before the load did"),
+            Some(Ok(Err(error))) => error,
+            Some(Err(panic)) => anyhow::Error::new(panic).context("a worker panicked"),
+        }
+    }
+
+    /// Lets no more operations begin.
+    pub fn stop(&self) {
+        self.stop.send_replace(true);
+    }
+
+    /// Waits until the stopped workers have finished their open operations.
+    pub async fn join(&mut self) -> anyhow::Result<()> {
+        join_all(&mut self.tasks).await
+    }
+}
+
+/// Waits until all tasks have ended, or one has an error.
+pub async fn join_all(tasks: &mut JoinSet<anyhow::Result<()>>) -> anyhow::Result<()> {
+    while let Some(ended) = tasks.join_next().await {
+        ended.context("a worker panicked")??;
+    }
+    Ok(())
+}
+
+/// Runs one worker until it is stopped, and finishes open operations. After an `info`, a new
+/// process continues at the same node.
+///
+/// An operation that takes longer than `patience` stays open in the background while a new process
+/// goes on. Otherwise all workers would soon hang on a paused or isolated leader, and no client
+/// would reach its successor.
+async fn run_worker(
+    run: Arc<RunState>,
+    worker: usize,
+    mut pace: WorkerPace,
+    patience: Duration,
+    mut stop: watch::Receiver<bool>,
+) -> anyhow::Result<()> {
+    let mut background = JoinSet::new();
+    let mut free = None;
+    loop {
+        tokio::select! {
+            biased;
+            _ = stop.wait_for(|stop| *stop) => break,
+            () = sleep_until(pace.next(Instant::now())) => {}
+        }
+        let operation = tokio::select! {
+            biased;
+            operation = run.gate.enter() => operation,
+            _ = stop.wait_for(|stop| *stop) => break,
+        };
+
+        let client = free.take().unwrap_or_else(|| run.client(worker));
+        let invocation = run.workload().next(worker);
+        let mut pending: BoxFuture<'static, _> =
+            Box::pin(invoke(Arc::clone(&run), worker, client, invocation.clone()));
+        let has_room = background.len() < BACKGROUND_MAX;
+        let (client, completion) = tokio::select! {
+            asked = &mut pending => asked?,
+            () = sleep(patience), if has_room => {
+                background.spawn(pending);
+                continue;
+            }
+        };
+        drop(operation);
+
+        if !matches!(completion, Completion::Info(_)) {
+            free = Some(client);
+        }
+        let is_usual = run.entry.refusable.contains(&invocation.f.as_str());
+        if matches!(completion, Completion::Fail(_)) && !is_usual {
+            // A healthy system would not fail, so give it time.
+            let _ = timeout(REST_AFTER_FAILURE, stop.wait_for(|stop| *stop)).await;
+        }
+
+        while let Some(finished) = background.try_join_next() {
+            finished??;
+        }
+    }
+
+    while let Some(finished) = background.join_next().await {
+        finished??;
+    }
+    Ok(())
+}
+
+type ProcessClient = (u64, Box<dyn Client>);
+
+async fn invoke(
+    run: Arc<RunState>,
+    worker: usize,
+    (process, mut client): ProcessClient,
+    invocation: Invocation,
+) -> anyhow::Result<(ProcessClient, Completion)> {
+    let sent_at = Instant::now();
+    let completion = run.perform(process, client.as_mut(), &invocation).await?;
+    run.workload().observe(worker, &invocation, &completion);
+    if let Completion::Ok(_) = completion {
+        run.meter().record_answer(worker, Some(&invocation.f));
+    } else if is_refusal(&run, &completion, sent_at.elapsed()) {
+        run.meter().record_answer(worker, None);
+    }
+    Ok(((process, client), completion))
+}
+
+/// Whether a node of a third-party system refused the request before the timeout, like a standby.
+pub fn is_refusal(run: &RunState, completion: &Completion, took: Duration) -> bool {
+    let has_failed = matches!(completion, Completion::Fail(_) | Completion::Refused(_));
+    let is_late = completion.is_timeout() || took >= run.options.timeout;
+    has_failed && !is_late && run.system.described_in().is_some()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_pace_keeps_the_rate_of_all_workers_together() {
+        let mut pace = WorkerPace::new(1, 0, 10, 500.0);
+        let began = Instant::now();
+        let last = (0..1_000).fold(began, |last, _| pace.next(last));
+        let each = (last - began) / 1_000;
+        assert!((Duration::from_millis(19)..Duration::from_millis(21)).contains(&each));
+    }
+
+    #[test]
+    fn lost_time_is_not_made_up_by_a_burst() {
+        let mut pace = WorkerPace::new(1, 0, 1, 100.0);
+        let much_later = Instant::now() + Duration::from_secs(60);
+        assert!(pace.next(much_later) + LAG_MAX >= much_later);
+    }
+}

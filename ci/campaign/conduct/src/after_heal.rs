@@ -1,0 +1,155 @@
+//! The phases after the heal: waits for the recovery, and compares what clients and replicas see then.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+use tribunal_cluster::readiness;
+use tribunal_nemesis::node_name;
+use tribunal_plan::checks::settle_time;
+use tribunal_record::course::NoRecovery;
+use tribunal_record::digests::Digests;
+use tribunal_report::phase::Phase;
+
+use super::settling::Settling;
+use super::{Conductor, convergence, digests, final_reads, in_doubt, printed_states};
+
+/// How long a healed cluster may take to serve again. A longer restart limit of the system wins.
+const RECOVERY_LIMIT: Duration = Duration::from_secs(30);
+
+/// How long a node may leave all final reads unanswered.
+const READS_LIMIT: Duration = Duration::from_secs(30);
+
+/// Replaces the other limits after a crash: the verdict is clear, and the node will not come back.
+const CRASHED_LIMIT: Duration = Duration::from_secs(3);
+
+/// How long a lagging node may make no progress, or ten election timeouts if that is longer.
+const CATCH_UP_LIMIT: Duration = Duration::from_secs(30);
+
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+impl Conductor<'_> {
+    pub(super) async fn run_after_heal(&mut self) -> anyhow::Result<()> {
+        self.collect_exits();
+        let live = Arc::clone(&self.running.live);
+
+        live.run.enter_phase(Phase::Recovery);
+        self.await_recovery().await;
+        let agreement = convergence::await_agreement(&live.run).await;
+
+        live.run.enter_phase(Phase::FinalReads);
+        self.read_everything().await?;
+        if let Some(tests) = &self.tests
+            && self.course.is_well()
+        {
+            tests.run_last(&live).await?;
+        }
+
+        live.run.enter_phase(Phase::Digests);
+        self.course.digests = match agreement {
+            Some(disagreement @ Digests::Disagree(_)) => disagreement,
+            _ if printed_states::has_replicas(&live.run) => self.compare_printed_states().await,
+            Some(agreement) => agreement,
+            None => digests::compare(&live, self.catch_up_limit()).await,
+        };
+        Ok(())
+    }
+
+    async fn compare_printed_states(&self) -> Digests {
+        // Such a run has its verdict, and a replica may be waiting for a node that is gone.
+        let is_broken = !self.course.is_well() || self.has_lost_node();
+        let may_lack_data = self.tests.as_ref().is_some_and(|it| it.may_destroy_data());
+        if is_broken || may_lack_data {
+            return Digests::Skipped;
+        }
+        printed_states::compare(&self.running.live.run, self.plan.load.settle).await
+    }
+
+    /// Waits until the cluster serves, and no transaction is in doubt.
+    async fn await_recovery(&mut self) {
+        let cluster = &*self.running.live;
+        let began = Instant::now();
+        let limit = self.limit(RECOVERY_LIMIT.max(cluster.run.system.patience().restart));
+        match readiness::await_all_ready(cluster, began + limit).await {
+            Ok(()) => {
+                let time = began.elapsed();
+                match self.await_steady_nodes(began, limit).await {
+                    Ok(()) => self.course.recovered = Some(time),
+                    Err(stuck) => self.course.stuck = Some(stuck),
+                }
+            }
+            Err(last) => {
+                let time = began.elapsed();
+                let why = readiness::why_not_ready(cluster, Some(&last)).await;
+                let nodes = readiness::find_failing_nodes(cluster).await;
+                self.course.stuck = Some(NoRecovery { time, why, nodes });
+            }
+        }
+
+        if self.in_doubt.is_some() {
+            let limit = self.limit(RECOVERY_LIMIT.max(3 * self.plan.system.blocked_after()));
+            self.course.termination = in_doubt::await_decisions(cluster, limit).await;
+        }
+    }
+
+    /// Waits until no node fails any more. One that is restarted each time may look ready in between.
+    async fn await_steady_nodes(&self, began: Instant, limit: Duration) -> Result<(), NoRecovery> {
+        let cluster = &*self.running.live;
+        loop {
+            let failures = self.running.restarts.recent_failures(cluster);
+            let Some(first) = failures.first() else {
+                return Ok(());
+            };
+            if began.elapsed() >= limit {
+                let why = format!(
+                    "{} fails again and again: it {}",
+                    node_name(first.node),
+                    first.exit
+                );
+                return Err(NoRecovery {
+                    time: began.elapsed(),
+                    why: cluster.with_log_tail(first.node, &why),
+                    nodes: failures.iter().map(|it| it.node).collect(),
+                });
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    async fn read_everything(&mut self) -> anyhow::Result<()> {
+        let run = &self.running.live.run;
+        let detects = run.system.detects(self.plan.system.nodes);
+        let settles = detects.map_or(Duration::ZERO, |it| settle_time(it.within));
+
+        let mut unanswered =
+            final_reads::read_everything(run, self.limit(READS_LIMIT), settles).await?;
+        let settling = Settling {
+            run,
+            live_check: self.live_check,
+            limit: self.plan.load.settle,
+            silence: self.limit(READS_LIMIT),
+            is_well: self.course.is_well(),
+        };
+        let is_right = settling.await_right(&mut unanswered).await?;
+
+        self.course.has_stale_reads = !is_right;
+        self.course.unanswered = Some(unanswered);
+        Ok(())
+    }
+
+    fn catch_up_limit(&self) -> Duration {
+        // Nodes of a cluster that did not recover are not blamed for being behind.
+        if self.course.recovered.is_none() {
+            return CRASHED_LIMIT;
+        }
+        self.limit(CATCH_UP_LIMIT.max(5 * self.plan.system.blocked_after()))
+    }
+
+    fn limit(&self, usual: Duration) -> Duration {
+        if self.has_lost_node() {
+            CRASHED_LIMIT
+        } else {
+            usual
+        }
+    }
+}

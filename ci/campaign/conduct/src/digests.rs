@@ -1,0 +1,250 @@
+//! Compares replicas. Equal positions must have equal digests, and a healed node must catch up.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+use tribunal_cluster::live::LiveCluster;
+use tribunal_cluster::probes;
+use tribunal_nemesis::{Node, node_name};
+use tribunal_record::digests::{Digests, Replica, ReplicaLag};
+use tribunal_runtime::adapter::NodeStatus;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// After so many polls without progress, the cluster receives another operation.
+const NOOP_POLLS: u32 = 20;
+
+/// How long replicas that have caught up may take to show the same position in one poll.
+const ALIGN_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Polls the replicas until all have the same position, two differ, or no lagging node makes
+/// progress for `timeout`.
+pub async fn compare(cluster: &LiveCluster, timeout: Duration) -> Digests {
+    if cluster.run.system.described_in().is_some() {
+        return Digests::NothingToCompare;
+    }
+    let (nodes, began) = (cluster.run.plans.len(), Instant::now());
+    let mut comparison = DigestPoller {
+        timeout,
+        ..DigestPoller::default()
+    };
+
+    loop {
+        let statuses = cluster.statuses().await;
+        let silent = nodes - statuses.len();
+        let has_digests = statuses.values().any(|status| status.digest.is_some());
+        if silent == 0 && (!has_digests || nodes < 2) {
+            return Digests::NothingToCompare;
+        }
+
+        if let Some(ended) = comparison.on_poll(began.elapsed(), &replicas(&statuses), silent) {
+            return ended;
+        }
+        if comparison.is_stuck {
+            probes::send_noop(&cluster.run, comparison.noops as usize).await;
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// The replicas that should reach the same position: only voters, if the membership can change.
+fn replicas(statuses: &BTreeMap<Node, NodeStatus>) -> Vec<Replica> {
+    let leaders = statuses.values().filter(|status| status.leads);
+    let leader = leaders.max_by_key(|status| status.epoch);
+    let members = leader.and_then(|status| status.members.as_ref());
+    let is_voter = |node| members.is_none_or(|members| members.voters.contains(node));
+    let voters = statuses.iter().filter(|(node, _)| is_voter(node));
+    let replica = |(node, status): (&Node, &NodeStatus)| {
+        Some(Replica {
+            node: node_name(*node),
+            applied: status.applied,
+            digest: status.digest?,
+        })
+    };
+    voters.filter_map(replica).collect()
+}
+
+/// The polls so far.
+///
+/// A lagging node must reach the position that the most advanced one had at first, however long
+/// that takes. A lack of progress is counted in polls, so that a slow machine or a stalled harness
+/// does not count against the nodes.
+#[derive(Default)]
+struct DigestPoller {
+    timeout: Duration,
+    /// The first replica that was seen at each position.
+    seen: BTreeMap<u64, Replica>,
+    /// The most advanced position at first.
+    goal: u64,
+    reached: BTreeMap<String, u64>,
+    /// The last time a node came closer to the goal, and the most advanced position then.
+    moved: (Duration, u64),
+    /// Polls without progress since then.
+    idle_polls: u32,
+    /// Set if the cluster should receive another operation.
+    is_stuck: bool,
+    noops: u32,
+}
+
+impl DigestPoller {
+    /// Processes a poll. Returns the result when it is clear.
+    fn on_poll(&mut self, now: Duration, replicas: &[Replica], silent: usize) -> Option<Digests> {
+        if let Some((one, other)) = mismatch(&mut self.seen, replicas) {
+            return Some(Digests::Different(one, other));
+        }
+
+        let is_even = |pair: &[Replica]| pair[0].applied == pair[1].applied;
+        let are_even = !replicas.is_empty() && replicas.windows(2).all(is_even);
+        if silent == 0 && are_even {
+            return Some(Digests::Equal(replicas.to_vec()));
+        }
+
+        let ahead = replicas.iter().max_by_key(|replica| replica.applied);
+        let front = ahead.map_or(0, |ahead| ahead.applied);
+        if self.reached.is_empty() {
+            self.goal = front;
+        }
+        if self.has_advanced(replicas) {
+            self.moved = (now, front);
+            self.idle_polls = 0;
+        } else if silent == 0 {
+            self.idle_polls += 1;
+        }
+
+        let stays = self.slowest(replicas);
+        self.is_stuck = stays.is_some()
+            && (self.idle_polls > 0 && self.idle_polls.is_multiple_of(NOOP_POLLS))
+            && POLL_INTERVAL * NOOP_POLLS * self.noops < self.timeout;
+        self.noops += u32::from(self.is_stuck);
+
+        let (since, front_then) = self.moved;
+        let still = now.saturating_sub(since);
+        // A node that has applied nothing may be a spare.
+        if let (Some(stays), Some(ahead)) = (stays.filter(|it| it.applied > 0), ahead)
+            && POLL_INTERVAL * self.idle_polls >= self.timeout
+            && front > front_then
+        {
+            return Some(Digests::Behind(ReplicaLag {
+                stays: stays.clone(),
+                ahead: ahead.clone(),
+                still_ms: still.as_millis() as u64,
+            }));
+        }
+
+        let limit = match stays {
+            Some(_) => 2 * self.timeout,
+            None => self.timeout.min(ALIGN_TIMEOUT),
+        };
+        if still < limit {
+            return None;
+        }
+        Some(Digests::Apart(replicas.to_vec(), silent))
+    }
+
+    /// Whether a node below the goal has advanced.
+    fn has_advanced(&mut self, replicas: &[Replica]) -> bool {
+        let mut nearer = false;
+        for replica in replicas {
+            let reached = self.reached.entry(replica.node.clone()).or_insert(0);
+            nearer |= replica.applied > *reached && *reached < self.goal;
+            *reached = replica.applied.max(*reached);
+        }
+        nearer
+    }
+
+    /// The last replica below the goal.
+    fn slowest<'a>(&self, replicas: &'a [Replica]) -> Option<&'a Replica> {
+        let is_behind = |it: &&Replica| self.reached[&it.node] < self.goal;
+        let behind = replicas.iter().filter(is_behind);
+        behind.min_by_key(|replica| replica.applied)
+    }
+}
+
+fn mismatch(seen: &mut BTreeMap<u64, Replica>, replicas: &[Replica]) -> Option<(Replica, Replica)> {
+    for replica in replicas {
+        let first = seen.entry(replica.applied);
+        let first = first.or_insert_with(|| replica.clone());
+        if first.digest != replica.digest {
+            return Some((first.clone(), replica.clone()));
+        }
+    }
+    None
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const PATIENCE: Duration = Duration::from_secs(30);
+
+    /// Looks at nodes for a time, of which these say where they are after so many looks.
+    fn after(looks: u32, silent: usize, said: impl Fn(u32) -> Vec<u64>) -> Option<Digests> {
+        let mut comparison = DigestPoller {
+            timeout: PATIENCE,
+            ..DigestPoller::default()
+        };
+        (0..looks).find_map(|look| {
+            let replicas = (1..)
+                .zip(said(look))
+                .map(|(node, at)| replica(node, at, at));
+            let replicas: Vec<Replica> = replicas.collect();
+            comparison.on_poll(POLL_INTERVAL * look, &replicas, silent)
+        })
+    }
+
+    #[test]
+    fn a_node_that_stands_still_while_others_go_on_does_not_catch_up() {
+        let stays = |look: u32| vec![90 + u64::from(look) / 20, 50, 90];
+        assert_eq!(after(600, 0, stays), None);
+        let Some(Digests::Behind(lag)) = after(601, 0, stays) else {
+            panic!("n2 stays where it is");
+        };
+        assert_eq!((&*lag.stays.node, lag.stays.applied), ("n2", 50));
+        assert_eq!((&*lag.ahead.node, lag.ahead.applied), ("n1", 120));
+        assert_eq!(lag.still_ms, 30_000);
+    }
+
+    #[test]
+    fn a_node_that_moves_has_all_the_time_it_needs() {
+        let comes = |look: u32| vec![90, (50 + u64::from(look) / 500).min(90)];
+        let Some(Digests::Equal(replicas)) = after(30_000, 0, comes) else {
+            panic!("n2 comes to 90");
+        };
+        assert_eq!(replicas[1].applied, 90);
+    }
+
+    #[test]
+    fn nobody_is_blamed_for_what_nobody_can_tell() {
+        let goes_on = |look: u32| 90 + u64::from(look) / 20;
+        let is_apart = |ended| matches!(ended, Some(Digests::Apart(..)));
+        // A node is silent; nobody goes on; one may be a spare; one is as far as all were.
+        assert!(is_apart(after(2_000, 1, |look| vec![goes_on(look), 50])));
+        assert!(is_apart(after(2_000, 0, |_| vec![90, 50])));
+        assert!(is_apart(after(2_000, 0, |look| vec![goes_on(look), 0])));
+        assert!(is_apart(after(2_000, 0, |look| vec![
+            goes_on(look) + 1,
+            goes_on(look)
+        ])));
+    }
+
+    fn replica(node: u8, applied: u64, digest: u64) -> Replica {
+        Replica {
+            node: node_name(node),
+            applied,
+            digest,
+        }
+    }
+
+    #[test]
+    fn replicas_are_compared_at_equal_positions_only() {
+        let mut seen = BTreeMap::new();
+        assert_eq!(
+            mismatch(&mut seen, &[replica(1, 5, 50), replica(2, 6, 60)]),
+            None
+        );
+        let late = replica(2, 5, 51);
+        let found = mismatch(&mut seen, std::slice::from_ref(&late));
+        assert_eq!(found, Some((replica(1, 5, 50), late)));
+    }
+}

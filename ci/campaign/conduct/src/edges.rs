@@ -1,0 +1,130 @@
+//! Sees who connects to whom before the first fault, and draws the schedule for these edges.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::path::Path;
+use std::time::Duration;
+
+use tokio::time::sleep;
+use tribunal_adapter::NodePlan;
+use tribunal_adapter::stack::Stack;
+use tribunal_cluster::workers::{LoadPace, Workers};
+use tribunal_containers::layout::finished_at;
+use tribunal_nemesis::Node;
+use tribunal_plan::edges::ObservedStart;
+use tribunal_terminal::output::joined;
+use tribunal_terminal::units::plural;
+
+use super::Conductor;
+
+/// Many programs connect only when a request needs it. So without a phase of pressure, clients work
+/// for this time first.
+const WARM_UP: Duration = Duration::from_secs(1);
+
+impl Conductor<'_> {
+    /// Does nothing for a system without services, or a schedule from a file.
+    pub(super) async fn adapt_to_edges(&mut self) -> anyhow::Result<()> {
+        let (faults, load) = (&self.plan.faults, &self.plan.load);
+        if self.plan.system.info.stack().is_none()
+            || !faults.is_drawn()
+            || faults.kinds.0.is_empty()
+        {
+            return Ok(());
+        }
+        if load.pressure.0.is_zero() && !load.workload.has_only_tests() {
+            self.warm_up().await?;
+        }
+
+        let calls = self.running.live.links.observed_calls().into_iter();
+        self.plan = self.plan.with_observed(ObservedStart {
+            calls: calls.map(|it| (it.link.from, it.link.to)).collect(),
+            times: self.running.start_times.clone(),
+            with_files: self.services_with_files(),
+            finished: self.finished_services(),
+        });
+        self.schedule = self.plan.load_schedule()?;
+        self.folder.save_plan(&self.plan, &self.schedule)?;
+
+        let progress = &self.running.live.run.progress;
+        progress.print_line(&self.describe_edges());
+        Ok(())
+    }
+
+    fn services_with_files(&self) -> BTreeSet<String> {
+        let run = &self.running.live.run;
+        let has_files = |plan: &&NodePlan| match self.plan.system.info.containers {
+            // A container always has folders, and empty files for its mounts.
+            Some(_) => has_data(&plan.data),
+            None => fs::read_dir(&plan.data).is_ok_and(|mut entries| entries.next().is_some()),
+        };
+        let plans = run.plans.iter().filter(has_files);
+        let services = plans.filter_map(|plan| run.system.stack()?.service_of(plan.node));
+        services.map(|service| service.name.clone()).collect()
+    }
+
+    /// The containers that have exited with 0 before they ever served, each with that time of the run.
+    pub(super) fn finished_jobs(&self) -> BTreeMap<Node, Duration> {
+        let run = &self.running.live.run;
+        let with_time = |plan: &NodePlan| {
+            let ago = finished_at(&plan.data)?.elapsed().unwrap_or_default();
+            Some((
+                plan.node,
+                run.recorder.started().elapsed().saturating_sub(ago),
+            ))
+        };
+        run.plans.iter().filter_map(with_time).collect()
+    }
+
+    fn finished_services(&self) -> BTreeSet<String> {
+        let jobs = self.finished_jobs();
+        let services = self
+            .plan
+            .system
+            .info
+            .stack()
+            .into_iter()
+            .flat_map(Stack::lasting_services);
+        let finished =
+            services.filter(|service| service.nodes().all(|node| jobs.contains_key(&node)));
+        finished.map(|service| service.name.clone()).collect()
+    }
+
+    async fn warm_up(&self) -> anyhow::Result<()> {
+        let load = &self.plan.load;
+        let pace = LoadPace {
+            seed: self.plan.seed,
+            rate: load.rate,
+            patience: load.timeout.0,
+        };
+        let all = Vec::from_iter(0..load.concurrency.into());
+        let mut workers = Workers::spawn(&self.running.live.run, &all, pace);
+        sleep(WARM_UP).await;
+
+        workers.stop();
+        workers.join().await
+    }
+
+    fn describe_edges(&self) -> String {
+        let edges = self.plan.observed_edges();
+        let seen = if edges.is_empty() {
+            "no service connects to another".to_owned()
+        } else {
+            format!("edges: {}", joined(edges, ", "))
+        };
+        let faults = plural(self.schedule.faults.len() as u64, "fault");
+        format!("{seen}; {faults} in {}", self.plan.time.length)
+    }
+}
+
+/// Whether a file at or below a path is not empty.
+fn has_data(path: &Path) -> bool {
+    let Ok(about) = fs::symlink_metadata(path) else {
+        return false;
+    };
+    if !about.is_dir() {
+        return about.is_file() && about.len() > 0;
+    }
+
+    let mut entries = fs::read_dir(path).into_iter().flatten().flatten();
+    entries.any(|entry| has_data(&entry.path()))
+}

@@ -1,0 +1,295 @@
+//! The reads at the end of a run: everything that clients wrote, through every node.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep};
+use tribunal_cluster::run_state::RunState;
+use tribunal_cluster::workers::is_refusal;
+use tribunal_histories::Value;
+use tribunal_record::course::MissedReads;
+use tribunal_runtime::adapter::{BoxFuture, Client, Completion, Invocation};
+use tribunal_workload::{REST_AFTER_FAILURE, ReadProgress};
+
+/// Number of clients that share the final reads of a node.
+const READERS: usize = 4;
+
+/// How long a read is repeated while it lacks an acknowledged write. The cluster is healed and idle
+/// by then, so a copy that is only behind needs a few heartbeats.
+const CATCH_UP_TIME: Duration = Duration::from_secs(2);
+
+/// The answers of a node to all its readers.
+#[derive(Clone, Copy)]
+struct NodeAnswers {
+    count: u64,
+    /// The time of the last one, or else the beginning of the final reads.
+    last: Instant,
+    /// The number of readers that have performed all their reads.
+    finished: usize,
+}
+
+#[derive(Clone, Copy)]
+struct ReadLimits {
+    /// How long a node may answer no read at all.
+    silence: Duration,
+    /// Until then, a read is repeated if the system has not come to rest.
+    rests_by: Instant,
+    /// Until then, a read is repeated if it lacks an acknowledged write.
+    catches_up_by: Instant,
+}
+
+/// One of the clients that read through a node.
+struct FinalReader {
+    run: Arc<RunState>,
+    /// The position of the node in the run's list.
+    index: usize,
+    process: u64,
+    client: Box<dyn Client>,
+    answers: Arc<Mutex<NodeAnswers>>,
+    limits: ReadLimits,
+    /// Set when some node has answered all reads.
+    is_all_read: Arc<AtomicBool>,
+}
+
+/// Performs the final reads at every node, and returns the nodes that did not complete them. A node
+/// that answers no read for `limit` is skipped. A read is repeated for up to `settles` while the
+/// answer shows that the system has not come to rest.
+pub async fn read_everything(
+    run: &Arc<RunState>,
+    limit: Duration,
+    settles: Duration,
+) -> anyhow::Result<Vec<MissedReads>> {
+    let reads = run.workload().final_reads();
+    run.progress
+        .set_total(reads.len() * run.client_plans().len());
+    let nodes: Vec<usize> = (0..run.client_plans().len()).collect();
+    read_through(run, &reads, &nodes, limit, settles).await
+}
+
+/// Performs these reads at every node that has not `missed` any. Nodes that miss one are added.
+pub async fn read_at_answering_nodes(
+    run: &Arc<RunState>,
+    reads: &[Invocation],
+    limit: Duration,
+    missed: &mut Vec<MissedReads>,
+) -> anyhow::Result<()> {
+    if reads.is_empty() {
+        return Ok(());
+    }
+
+    let answers = |index: &usize| missed.iter().all(|it| it.node != run.plans[*index].node);
+    let nodes: Vec<usize> = (0..run.client_plans().len()).filter(answers).collect();
+    run.progress.set_total(reads.len() * nodes.len());
+    missed.extend(read_through(run, reads, &nodes, limit, Duration::ZERO).await?);
+    Ok(())
+}
+
+/// Performs these reads at the nodes with these positions.
+async fn read_through(
+    run: &Arc<RunState>,
+    reads: &[Invocation],
+    nodes: &[usize],
+    limit: Duration,
+    settles: Duration,
+) -> anyhow::Result<Vec<MissedReads>> {
+    let began = Instant::now();
+    let limits = ReadLimits {
+        silence: limit,
+        rests_by: began + settles,
+        catches_up_by: began + CATCH_UP_TIME,
+    };
+
+    let is_all_read = Arc::new(AtomicBool::new(false));
+    let mut readers = JoinSet::new();
+    for &index in nodes {
+        let answers = Arc::new(Mutex::new(NodeAnswers {
+            count: 0,
+            last: began,
+            finished: 0,
+        }));
+        for part in 0..READERS {
+            let (process, client) = run.client(index);
+            let reader = FinalReader {
+                run: Arc::clone(run),
+                index,
+                process,
+                client,
+                answers: Arc::clone(&answers),
+                limits,
+                is_all_read: Arc::clone(&is_all_read),
+            };
+            let share = reads.iter().skip(part).step_by(READERS).cloned().collect();
+            let reading: BoxFuture<'static, _> = Box::pin(reader.read_all(share));
+            readers.spawn(reading);
+        }
+    }
+
+    let mut missed = Vec::new();
+    while let Some(done) = readers.join_next().await {
+        missed.extend(done??);
+    }
+    Ok(merge_by_node(missed))
+}
+
+fn merge_by_node(mut missed: Vec<MissedReads>) -> Vec<MissedReads> {
+    missed.sort_by_key(|reads| reads.node);
+    missed.dedup_by(|next, first| {
+        let is_same = next.node == first.node;
+        first.reads += if is_same { next.reads } else { 0 };
+        is_same
+    });
+    missed
+}
+
+impl FinalReader {
+    async fn read_all(mut self, reads: Vec<Invocation>) -> anyhow::Result<Option<MissedReads>> {
+        for (done, read) in reads.iter().enumerate() {
+            if let Some(mut missed) = self.read_to_end(read.clone()).await? {
+                missed.reads = reads.len() - done;
+                return Ok(Some(missed));
+            }
+            self.run.progress.advance();
+        }
+
+        let mut answers = self.answers.lock();
+        answers.finished += 1;
+        if answers.finished == READERS {
+            self.is_all_read.store(true, Ordering::Relaxed);
+        }
+        Ok(None)
+    }
+
+    /// Performs a read, and those that must follow it: a log or a queue is read in parts.
+    async fn read_to_end(&mut self, mut read: Invocation) -> anyhow::Result<Option<MissedReads>> {
+        // A wrong queue may never run empty. A node that answers late still has the usual time.
+        let deadline = Instant::now() + 2 * self.limits.silence;
+
+        while Instant::now() < deadline {
+            let answer = match self.await_answer(&read).await? {
+                Ok(answer) => answer,
+                Err(missed) => return Ok(Some(missed)),
+            };
+            match self.judge_answer(&read, &answer) {
+                ReadProgress::Complete => return Ok(None),
+                ReadProgress::Continue(next) => read = next,
+                ReadProgress::Behind => sleep(REST_AFTER_FAILURE).await,
+            }
+        }
+        Ok(Some(self.missed_read(&read)))
+    }
+
+    /// Decides what follows an answer. A read is only `Behind` while there is time to repeat it.
+    fn judge_answer(&self, read: &Invocation, answer: &Completion) -> ReadProgress {
+        let now = Instant::now();
+        let workload = self.run.workload();
+        if !workload.is_at_rest(answer) {
+            if workload.drains() {
+                return ReadProgress::Continue(read.clone());
+            }
+            if now < self.limits.rests_by {
+                return ReadProgress::Behind;
+            }
+        }
+
+        let Completion::Ok(value) = answer else {
+            return ReadProgress::Complete;
+        };
+        let mut unread = self.run.unread_writes();
+        unread.remove_read(read, value);
+
+        match workload.read_progress(read, value) {
+            next @ ReadProgress::Continue(_) => next,
+            _ if now >= self.limits.catches_up_by => ReadProgress::Complete,
+            _ if unread.has_write_for(read) => ReadProgress::Behind,
+            progress => progress,
+        }
+    }
+
+    /// Repeats a read until it has an answer. Gives up when the node has answered none of its
+    /// readers for too long: a node that is busy with the others is not silent.
+    async fn await_answer(
+        &mut self,
+        read: &Invocation,
+    ) -> anyhow::Result<Result<Completion, MissedReads>> {
+        let began = Instant::now();
+        let mut waited = Duration::ZERO;
+        loop {
+            let sent_at = Instant::now();
+            let done = self.run.perform(self.process, &mut *self.client, read);
+            let done = done.await?;
+            let took = sent_at.elapsed();
+            waited += took;
+
+            let why = match &done {
+                Completion::Fail(why) | Completion::Refused(why) | Completion::Info(why)
+                    if !self.run.entry.is_answer(&done) =>
+                {
+                    why.clone()
+                }
+                _ => {
+                    self.count_answer();
+                    return Ok(Ok(done));
+                }
+            };
+
+            let silent_since = self.answers.lock().last.max(began);
+            let refused = is_refusal(&self.run, &done, took);
+            if silent_since.elapsed() >= self.limits.silence || refused && self.may_be_standby() {
+                return Ok(Err(MissedReads {
+                    why: Some(why),
+                    refused,
+                    slow: waited > began.elapsed() * 9 / 10,
+                    ..self.missed_read(read)
+                }));
+            }
+
+            if let Completion::Info(_) = done {
+                (self.process, self.client) = self.run.client(self.index);
+            } else {
+                sleep(REST_AFTER_FAILURE).await;
+            }
+        }
+    }
+
+    /// Whether the node may refuse until the end, because another one serves in its place.
+    fn may_be_standby(&self) -> bool {
+        self.run.has_standbys
+            && self.answers.lock().count == 0
+            && self.is_all_read.load(Ordering::Relaxed)
+    }
+
+    fn count_answer(&self) {
+        let mut answers = self.answers.lock();
+        answers.count += 1;
+        answers.last = Instant::now();
+    }
+
+    fn missed_read(&self, read: &Invocation) -> MissedReads {
+        let answers = *self.answers.lock();
+        let nodes = self.run.client_plans().len();
+        MissedReads {
+            node: self.run.plans[self.index].node,
+            reads: 1,
+            first: describe_read(read),
+            answers: answers.count,
+            time: answers.last.elapsed(),
+            why: None,
+            refused: false,
+            slow: false,
+            served: self.run.meter().ever_answered(self.index, nodes),
+        }
+    }
+}
+
+fn describe_read(read: &Invocation) -> String {
+    let Invocation { f, key, value } = read;
+    match (key, value) {
+        (Value::Null, Value::Null) => format!("`{f}`"),
+        (Value::Null, value) => format!("`{f} {value}`"),
+        (key, Value::Null) => format!("`{f}` of key {key}"),
+        (key, value) => format!("`{f} {value}` of key {key}"),
+    }
+}

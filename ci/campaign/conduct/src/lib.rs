@@ -1,0 +1,286 @@
+//! The third step of a campaign: conducts a run on a cluster, and returns its record.
+//!
+//! ```text
+//!   start ── pressure ── load ── heal ── last fault ── quiet ── final reads ── digests ── stop
+//!                         │                                                                ▲
+//!                         └── Ctrl-C, a violation or a flood: heal, then straight to ──────┘
+//! ```
+//!
+//! Nothing here judges, and [`LiveCheck`] is the only way to a checker. An error is a mistake of the
+//! harness or of the user, and says nothing about the system.
+//!
+//! | module | holds |
+//! |---|---|
+//! | [`pressure`], [`edges`], [`load`], [`overtime`], [`minority_loss`] | the phases until everything is healed |
+//! | [`on_demand`] | in their place, for `tribunal up`: faults that the user asks for |
+//! | [`after_heal`], [`convergence`], [`final_reads`], [`settling`], [`digests`], [`printed_states`] | the phases after that |
+//! | [`own_tests`], [`suite_pace`] | the user's tests, in all phases |
+//! | [`leaders`], [`in_doubt`], [`flood`], [`machine`] | what is watched meanwhile |
+
+#![allow(missing_docs, reason = "only the program uses this crate")]
+#![cfg(unix)]
+
+#[macro_use]
+extern crate tribunal_terminal;
+
+mod after_heal;
+mod convergence;
+mod digests;
+mod edges;
+mod final_reads;
+mod flood;
+mod in_doubt;
+mod leaders;
+mod load;
+pub mod machine;
+mod minority_loss;
+pub mod on_demand;
+mod overtime;
+pub mod own_tests;
+mod pressure;
+mod printed_states;
+pub mod settling;
+mod suite_pace;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::task::JoinSet;
+use tokio::time::sleep;
+use tribunal_cluster::live::NodePoller;
+use tribunal_cluster::readiness::{self, FirstService};
+use tribunal_cluster::run_state::RunState;
+use tribunal_cluster::running::RunningCluster;
+use tribunal_cluster::{cpu, tested_program};
+use tribunal_nemesis::schedule::Schedule;
+use tribunal_nemesis::{BoxFuture, Nemesis};
+use tribunal_plan::Plan;
+use tribunal_plan::folder::RunFolder;
+use tribunal_plan::test_plan::TestPlan;
+use tribunal_record::course::Course;
+use tribunal_record::in_doubt::DoubtTracker;
+use tribunal_record::live_check::LiveCheck;
+use tribunal_record::{NodeRecord, RunRecord};
+use tribunal_report::run::Leadership;
+use tribunal_terminal::interrupt::Interrupt;
+use tribunal_terminal::units::{HumanTime, Time};
+
+use self::machine::MachineWatch;
+use self::own_tests::OwnTests;
+
+/// A run that is under way.
+pub struct Conductor<'a> {
+    /// A slow start may change the pace, and a thin load may add faults.
+    plan: Plan,
+    schedule: Schedule,
+    folder: &'a RunFolder,
+    live_check: &'a dyn LiveCheck,
+    tests: Option<Arc<OwnTests>>,
+    course: Course,
+    nemesis: Option<Nemesis>,
+    in_doubt: Option<NodePoller<DoubtTracker>>,
+    leaders: Option<NodePoller<Vec<Leadership>>>,
+    machine: MachineWatch,
+    /// It comes last, so that it is dropped after everything that uses the nodes.
+    running: RunningCluster,
+}
+
+impl<'a> Conductor<'a> {
+    pub fn new(
+        plan: Plan,
+        schedule: Schedule,
+        tests: Option<TestPlan>,
+        running: RunningCluster,
+        folder: &'a RunFolder,
+        live_check: &'a dyn LiveCheck,
+    ) -> anyhow::Result<Conductor<'a>> {
+        let run = &running.live.run;
+        live_check.follow(&run.header, &run.recorder);
+        let tests = tests
+            .map(|tests| OwnTests::new(tests, &plan, run))
+            .transpose()?;
+
+        Ok(Conductor {
+            plan,
+            schedule,
+            folder,
+            live_check,
+            tests,
+            course: Course::default(),
+            nemesis: None,
+            in_doubt: None,
+            leaders: None,
+            machine: MachineWatch::start(),
+            running,
+        })
+    }
+
+    /// Goes through the phases until the cluster can be stopped.
+    pub async fn run_phases(&mut self, interrupt: &mut Interrupt) -> anyhow::Result<()> {
+        let _ticker = spawn_ticker(&self.running.live.run);
+
+        let serves = tokio::select! {
+            serves = self.await_service() => serves?,
+            () = interrupt.wait() => false,
+        };
+        if serves {
+            self.adapt_to_start()?;
+            tokio::select! {
+                tried = self.try_without_faults() => tried?,
+                () = interrupt.wait() => {}
+            }
+        }
+
+        if serves && !interrupt.is_set() {
+            // Faults on other machines would outlast the harness, so their heal is never abandoned.
+            let is_local = !self.plan.system.info.is_remote();
+            let overdue = interrupt.overdue();
+            tokio::select! {
+                done = self.run_load(interrupt) => done?,
+                () = overdue, if is_local => {
+                    self.course.faults = self.nemesis.iter().flat_map(Nemesis::reports).collect();
+                }
+            }
+        }
+        self.course.interrupted |= interrupt.is_set();
+
+        if serves && !self.course.has_ended_early() {
+            let flood = flood::await_flood(&self.plan.system, self.folder);
+            tokio::select! {
+                done = self.run_after_heal() => done?,
+                () = interrupt.wait() => self.course.interrupted = true,
+                flood = flood => self.course.flood = Some(flood),
+            }
+        }
+        self.course.is_out_of_time = interrupt.is_out_of_time();
+        Ok(())
+    }
+
+    /// Whether a node has ended without being asked to.
+    pub fn has_lost_node(&self) -> bool {
+        !self.course.exits.is_empty()
+    }
+
+    /// Returns the record, and the cluster, which is stopped unless it is to keep running.
+    pub async fn finish(mut self, keeps_running: bool) -> (RunRecord, RunningCluster) {
+        let finished_jobs = self.finished_jobs();
+        let machine = self.machine.finish();
+        // Stopping the nodes one after the other can cause elections, which do not count.
+        let leaders = self.leaders.map(leaders::finish).unwrap_or_default();
+
+        let live = Arc::clone(&self.running.live);
+        let run = &live.run;
+        let program =
+            tested_program::find(&self.plan.system.info, &*run.system, &run.plans[0]).await;
+        // Nodes talk to each other while they shut down.
+        let calls = live.links.observed_calls();
+        if !keeps_running {
+            self.running.stop().await;
+        }
+
+        let mut course = self.course;
+        course.exits.extend(self.running.take_exits());
+        let blocked_after = self.plan.system.blocked_after();
+        course.blocked = self
+            .in_doubt
+            .map(|doubts| doubts.state().blocked(blocked_after, &course.faults));
+
+        let nodes = NodeRecord {
+            program,
+            calls,
+            detects: run.system.detects(self.plan.system.nodes),
+            leaders,
+            versions: live.version_spans(),
+            maintenance: live.maintenance.counts(),
+            file_calls: live.counted_calls(),
+            restarts: self.running.restarts.events(),
+            troubles: run.system.troubles(),
+            finished_jobs,
+        };
+        let record = RunRecord {
+            schedule: self.schedule,
+            timeline: run.timeline().clone(),
+            course,
+            clients: run.take_clients(),
+            nodes,
+            tests: self.tests.map(|tests| tests.record()),
+            findings: run.outputs.finish(),
+            machine,
+            cpu: cpu::since(self.running.cpu_before),
+        };
+        (record, self.running)
+    }
+
+    /// Returns false if the cluster failed to start, which the judge holds against the system.
+    async fn await_service(&mut self) -> anyhow::Result<bool> {
+        match readiness::await_service(&mut self.running).await? {
+            FirstService::Serves => {
+                self.running.live.run.outputs.note_serving();
+                return Ok(true);
+            }
+            FirstService::Silent(why) => self.course.never_served = Some(why),
+            FirstService::Crashed(event) => self.course.exits.push(event),
+        }
+        Ok(false)
+    }
+
+    /// Draws the schedule again if the start has shown that the system needs a slower pace.
+    fn adapt_to_start(&mut self) -> anyhow::Result<()> {
+        let start = self.running.began.elapsed();
+        let Some(paced) = self.plan.paced_for(start) else {
+            return Ok(());
+        };
+
+        self.plan = paced;
+        self.schedule = self.plan.load_schedule()?;
+        self.folder.save_plan(&self.plan, &self.schedule)?;
+        let progress = &self.running.live.run.progress;
+        progress.print_line(&pace_notice(&self.plan, start));
+        Ok(())
+    }
+
+    /// Runs the user's tests and the commands for maintenance once. What fails now says nothing about
+    /// faults.
+    async fn try_without_faults(&mut self) -> anyhow::Result<()> {
+        if let Some(tests) = &self.tests {
+            tests.try_on(&mut self.running).await?;
+        }
+        self.running.live.maintenance.try_all().await
+    }
+
+    fn collect_exits(&mut self) {
+        self.course.exits.extend(self.running.take_exits());
+    }
+}
+
+fn pace_notice(plan: &Plan, start: Duration) -> String {
+    let why = match plan.system.nodes {
+        1 => "there is only one node".to_owned(),
+        _ => format!("the cluster took {} to start", HumanTime(start)),
+    };
+
+    let (length, enough) = (plan.time.length, plan.schedule_options().time_for_turns());
+    let time = if length.0 < enough {
+        format!("with --time {}, each kind gets its turn", Time(enough))
+    } else {
+        format!("the load lasts {length} (--time changes that)")
+    };
+
+    let recovery = plan.faults.draw.recovery.unwrap_or_default();
+    format!("{why}, so faults come one at a time, with {recovery} to recover; {time}")
+}
+
+/// Updates the progress line until the returned set is dropped.
+fn spawn_ticker(run: &Arc<RunState>) -> JoinSet<()> {
+    let run = Arc::clone(run);
+    let mut ticker = JoinSet::new();
+    let tick: BoxFuture<'static, ()> = Box::pin(async move {
+        loop {
+            sleep(run.progress.period()).await;
+            let counts = run.meter().all;
+            run.progress.tick(counts);
+        }
+    });
+    ticker.spawn(tick);
+    ticker
+}

@@ -1,0 +1,282 @@
+//! The load: clients and faults at the same time, and then the heal.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::mpsc;
+use tokio::task::JoinSet;
+use tokio::time::Instant;
+use tribunal_adapter::{System, command};
+use tribunal_cluster::live::LiveCluster;
+use tribunal_cluster::workers::{LoadPace, Workers, join_all};
+use tribunal_nemesis::nemesis::Limits;
+use tribunal_nemesis::{BoxFuture, Cluster, Nemesis, Notice};
+use tribunal_report::phase::Phase;
+use tribunal_terminal::exit::is_usage;
+use tribunal_terminal::interrupt::Interrupt;
+use tribunal_workload::ObjectKind;
+
+use super::overtime::RunningLoad;
+use super::{Conductor, flood, in_doubt, leaders, minority_loss, pressure, suite_pace};
+
+const PACE_STREAM: u64 = 0x7061_6365;
+
+/// Everything that works on the cluster during the load.
+struct LoadTasks {
+    workers: Workers,
+    /// The user's tests.
+    drivers: JoinSet<anyhow::Result<()>>,
+    nemesis: Nemesis,
+    /// Carries out the schedule at the pace of a test suite, if it must. See [`suite_pace::carry_out`].
+    pace: JoinSet<bool>,
+    /// The errors from recording the notices of the nemesis.
+    errors: mpsc::UnboundedReceiver<anyhow::Error>,
+}
+
+impl Conductor<'_> {
+    /// Runs clients and nemesis until the time is up or Ctrl-C, then heals everything.
+    pub(super) async fn run_load(&mut self, interrupt: &mut Interrupt) -> anyhow::Result<()> {
+        let live = Arc::clone(&self.running.live);
+        self.leaders = leaders::spawn_poller(&live).await;
+        tokio::select! {
+            applied = pressure::apply(&self.plan.load, self.plan.seed, &live.run) => applied?,
+            () = interrupt.wait() => {}
+        }
+        tokio::select! {
+            adapted = self.adapt_to_edges() => adapted?,
+            () = interrupt.wait() => {}
+        }
+
+        live.run.enter_phase(Phase::Load);
+        self.in_doubt = in_doubt::spawn_poller(&live);
+        let mut tasks = self.spawn_tasks();
+        self.nemesis = Some(tasks.nemesis.clone());
+        self.await_load_end(&mut tasks, interrupt).await?;
+
+        live.run.enter_phase(Phase::Heal);
+        self.heal(&mut tasks, interrupt).await?;
+        self.run_last_fault(&tasks.nemesis, interrupt).await?;
+
+        if let Ok(error) = tasks.errors.try_recv() {
+            return Err(error);
+        }
+        self.course.faults = tasks.nemesis.reports();
+        Ok(())
+    }
+
+    /// The clients of the workload, if it has any.
+    pub(super) fn spawn_workers(&self) -> Workers {
+        let (live, load) = (&self.running.live, &self.plan.load);
+
+        // A client that gets a lock late must still be there to release it.
+        let patience = match load.workload.object {
+            ObjectKind::Locks => load.timeout.0,
+            _ => load.patience.0,
+        };
+        let pace = LoadPace {
+            seed: self.plan.seed ^ PACE_STREAM,
+            rate: load.rate,
+            patience,
+        };
+        let clients = if load.workload.has_only_tests() {
+            0
+        } else {
+            load.concurrency
+        };
+        Workers::spawn(&live.run, &Vec::from_iter(0..clients.into()), pace)
+    }
+
+    fn spawn_tasks(&self) -> LoadTasks {
+        let workers = self.spawn_workers();
+        let drivers = match &self.tests {
+            Some(tests) => tests.spawn_drivers(!self.schedule.faults.is_empty()),
+            None => JoinSet::new(),
+        };
+        let (nemesis, errors) = create_nemesis(&self.running.live);
+        LoadTasks {
+            workers,
+            drivers,
+            pace: self.spawn_schedule(&nemesis),
+            nemesis,
+            errors,
+        }
+    }
+
+    /// The set is empty unless the faults wait for a test suite.
+    fn spawn_schedule(&self, nemesis: &Nemesis) -> JoinSet<bool> {
+        let (nemesis, schedule, window) = (
+            nemesis.clone(),
+            self.schedule.clone(),
+            self.plan.fault_window(),
+        );
+        let mut pace = JoinSet::new();
+
+        if let Some(tests) = self.tests.clone().filter(|it| it.shows_recovery_only()) {
+            let carry_out =
+                async move { suite_pace::carry_out(&nemesis, &schedule, window, &tests).await };
+            pace.spawn(Box::pin(carry_out) as BoxFuture<'static, bool>);
+        } else {
+            let carry_out = async move { nemesis.run_within(&schedule, window).await };
+            tokio::spawn(Box::pin(carry_out) as BoxFuture<'static, ()>);
+        }
+        pace
+    }
+
+    /// Waits until the load has tested enough, or something ends it early.
+    async fn await_load_end(
+        &mut self,
+        tasks: &mut LoadTasks,
+        interrupt: &mut Interrupt,
+    ) -> anyhow::Result<()> {
+        let live = &*self.running.live;
+        let (run, exits, course) = (&live.run, &self.running.exits, &mut self.course);
+        let stops_on_invalid = self.plan.checks.stop_on_invalid;
+        let flood = flood::await_flood(&self.plan.system, self.folder);
+        let mut load = RunningLoad {
+            plan: &mut self.plan,
+            schedule: &mut self.schedule,
+            folder: self.folder,
+            run,
+            nemesis: &tasks.nemesis,
+            tests: self.tests.as_deref(),
+            exits,
+            began: Instant::now(),
+        };
+
+        tokio::select! {
+            uptime = load.await_end(&mut tasks.pace) => course.uptime = Some(uptime?),
+            () = live.maintenance.run_during_load() => unreachable!("it never ends"),
+
+            // The run ends early.
+            flood = flood => course.flood = Some(flood),
+            () = self.live_check.await_violation(), if stops_on_invalid => course.stopped = true,
+            () = run.await_failed_test(), if stops_on_invalid => course.stopped = true,
+            () = run.await_own_failure() => course.stopped = true,
+            () = interrupt.wait() => course.interrupted = true,
+            Err(error) = join_all(&mut tasks.drivers) => {
+                // A test that fails before the first fault is not to blame if the system has failed.
+                if !is_usage(&error) || exits.is_empty() && !run.outputs.has_violation() {
+                    return Err(error);
+                }
+                course.stopped = true;
+            }
+
+            // The harness has failed.
+            error = live.damage_reads.run_during_load(run) => return Err(error),
+            error = tasks.workers.await_failure() => return Err(error),
+            Some(error) = tasks.errors.recv() => return Err(error),
+        }
+
+        if course.interrupted {
+            course.uptime = Some(load.uptime());
+        }
+        Ok(())
+    }
+
+    /// Heals all faults. Open operations and tests may need that to come to their end.
+    async fn heal(
+        &mut self,
+        tasks: &mut LoadTasks,
+        interrupt: &mut Interrupt,
+    ) -> anyhow::Result<()> {
+        self.running.live.maintenance.stop();
+        tasks.pace.abort_all();
+        tasks.workers.stop();
+        if let Some(tests) = &self.tests {
+            tests.end_load();
+        }
+
+        self.course.healing = tasks.nemesis.heal_all().await;
+
+        self.end_drivers(&mut tasks.drivers, interrupt).await?;
+        tasks.workers.join().await?;
+        self.collect_exits();
+        Ok(())
+    }
+
+    /// Waits for the executions of tests that are running after the heal.
+    async fn end_drivers(
+        &mut self,
+        drivers: &mut JoinSet<anyhow::Result<()>>,
+        interrupt: &mut Interrupt,
+    ) -> anyhow::Result<()> {
+        let Some(tests) = &self.tests else {
+            return Ok(());
+        };
+        // A test may wait for a crashed node until its time limit.
+        if !self.course.has_ended_early() && self.running.exits.is_empty() {
+            tests.end_heal(false);
+            tokio::select! {
+                ended = join_all(drivers) => return ended,
+                () = interrupt.wait() => self.course.interrupted = true,
+            }
+        }
+
+        // The run has its result, so the set-up is no longer in question.
+        tests.end_heal(true);
+        while let Err(error) = join_all(drivers).await {
+            if !is_usage(&error) {
+                return Err(error);
+            }
+        }
+        Ok(())
+    }
+
+    /// Breaks a few nodes again, if the schedule says so and the cluster is whole.
+    async fn run_last_fault(
+        &mut self,
+        nemesis: &Nemesis,
+        interrupt: &mut Interrupt,
+    ) -> anyhow::Result<()> {
+        let Some(last) = &self.schedule.last else {
+            return Ok(());
+        };
+        if self.course.has_ended_early() || !self.course.is_healed() {
+            return Ok(());
+        }
+
+        let run = &self.running.live.run;
+        run.enter_phase(Phase::MinorityDown);
+        let id = self.schedule.faults.len() as u64;
+        let outlived = minority_loss::run(&self.plan, run, nemesis, (last, id), interrupt);
+        (self.course.survivors, self.course.healing) = outlived.await?;
+        Ok(())
+    }
+}
+
+/// The receiver gets errors from recording the notices of the nemesis.
+pub(super) fn create_nemesis(
+    cluster: &Arc<LiveCluster>,
+) -> (Nemesis, mpsc::UnboundedReceiver<anyhow::Error>) {
+    let (errors, receiver) = mpsc::unbounded_channel();
+    let recording = Arc::clone(&cluster.run);
+    let sink = move |notice: Notice| {
+        if let Err(error) = recording.record_notice(&notice) {
+            // Without a receiver, the run is over.
+            let _ = errors.send(error);
+        }
+    };
+
+    let run = &cluster.run;
+    let target: Arc<dyn Cluster> = Arc::<LiveCluster>::clone(cluster);
+    let limits = nemesis_limits(&*run.system);
+    let nemesis = Nemesis::with_limits(target, run.recorder.started(), sink, limits);
+    run.outputs.control_faults(nemesis.gate());
+    (nemesis, receiver)
+}
+
+/// The nemesis waits as long as the system may take.
+fn nemesis_limits(system: &dyn System) -> Limits {
+    let (default, patience) = (Limits::default(), system.patience());
+    let mut limits = Limits {
+        leader: patience.status + Duration::from_millis(500),
+        ready: patience.restart,
+        all: default.all + 2 * patience.restart.saturating_sub(default.ready),
+        ..default
+    };
+    if system.is_elsewhere() {
+        limits.process += command::LIMIT;
+        limits.all = limits.all.max(3 * command::LIMIT);
+    }
+    limits
+}

@@ -1,0 +1,87 @@
+//! Samples whether the machine gives the nodes and the harness their time.
+//!
+//! A timer alone cannot tell: the scheduler prefers a thread that has slept, so timers are punctual
+//! on a machine where real work takes thirty times as long. Linux counts for each thread how long it
+//! ran and how long it waited for a processor, and those counts are sampled here.
+
+#[cfg_attr(target_os = "linux", path = "machine/linux.rs")]
+#[cfg_attr(not(target_os = "linux"), path = "machine/unsupported.rs")]
+mod scheduler;
+
+use std::sync::Arc;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use tokio::task::{JoinSet, spawn_blocking};
+use tokio::time::sleep;
+use tribunal_record::machine::{MachineLog, MachineSample};
+
+use self::scheduler::SchedulerCounters;
+
+/// A timer that is later than this has been stalled.
+const TICK: Duration = Duration::from_millis(50);
+
+/// A sample reads three files for each thread, which takes milliseconds for a cluster in Java.
+const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Samples the machine until it is finished or dropped.
+pub struct MachineWatch {
+    samples: Arc<Mutex<Vec<MachineSample>>>,
+    _sampling: JoinSet<()>,
+}
+
+impl MachineWatch {
+    pub fn start() -> MachineWatch {
+        let samples = Arc::default();
+        let mut sampling = JoinSet::new();
+        sampling.spawn(sample_forever(Arc::clone(&samples)));
+        MachineWatch {
+            samples,
+            _sampling: sampling,
+        }
+    }
+
+    pub fn finish(self) -> MachineLog {
+        MachineLog {
+            samples: std::mem::take(&mut self.samples.lock()),
+            cores: thread::available_parallelism().map_or(1, usize::from),
+        }
+    }
+}
+
+async fn sample_forever(samples: Arc<Mutex<Vec<MachineSample>>>) {
+    let mut counters = SchedulerCounters::default();
+    let mut since = None;
+    let mut stalled = Duration::ZERO;
+    loop {
+        let asked = Instant::now();
+        let reading = spawn_blocking(move || (counters.read_change(), counters));
+        let Ok((threads, advanced)) = reading.await else {
+            return;
+        };
+        counters = advanced;
+        stalled += asked.elapsed().saturating_sub(SAMPLE_INTERVAL);
+
+        // The first reading has all that happened before the run.
+        let now = Instant::now();
+        if let Some(since) = since.replace(now) {
+            samples.lock().push(MachineSample {
+                time: since..now,
+                stalled,
+                threads,
+            });
+        }
+        stalled = sleep_and_measure_stall(now + SAMPLE_INTERVAL).await;
+    }
+}
+
+async fn sleep_and_measure_stall(until: Instant) -> Duration {
+    let mut stalled = Duration::ZERO;
+    while Instant::now() < until {
+        let began = Instant::now();
+        sleep(TICK).await;
+        stalled += began.elapsed().saturating_sub(2 * TICK);
+    }
+    stalled
+}

@@ -1,0 +1,108 @@
+//! After the other faults, breaks a few nodes and checks that the others serve without them.
+//! Healing everything first would hide the effect of a permanent fault.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+use tribunal_cluster::run_state::RunState;
+use tribunal_cluster::workers::{LoadPace, Workers};
+use tribunal_nemesis::schedule::LastFault;
+use tribunal_nemesis::{Healing, Nemesis, node_name};
+use tribunal_plan::Plan;
+use tribunal_record::course::MinorityLoss;
+use tribunal_terminal::interrupt::Interrupt;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// How long the others may take to answer, or ten election timeouts if that is longer.
+const SERVE_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The minimum rate in operations per second, so that a result comes soon.
+const RATE_MIN: f64 = 100.0;
+
+/// How many kinds of operations must take effect: the most frequent ones, usually a read and a
+/// write. Waiting for a rare one would take too long.
+const OPERATION_KINDS: usize = 2;
+
+/// Breaks a few nodes, and waits until each of the others has answered and the most frequent
+/// operations take effect again. Then heals everything. No result if the fault had no effect.
+pub async fn run(
+    plan: &Plan,
+    run: &Arc<RunState>,
+    nemesis: &Nemesis,
+    (last, id): (&LastFault, u64),
+    interrupt: &mut Interrupt,
+) -> anyhow::Result<(Option<MinorityLoss>, Healing)> {
+    // With fewer clients than nodes, some nodes have none.
+    let asked = run
+        .client_plans()
+        .iter()
+        .enumerate()
+        .take(plan.load.concurrency.into());
+    let left = asked.filter(|(_, node)| !last.nodes().contains(&node.node));
+    let indices: Vec<usize> = left.map(|(index, _)| index).collect();
+    let operations = run.meter().most_frequent(OPERATION_KINDS);
+    if indices.is_empty() || !nemesis.strike_last(last, id).await {
+        return Ok((None, nemesis.heal_all().await));
+    }
+
+    run.meter().forget_answers();
+    let pace = LoadPace {
+        seed: plan.seed ^ id,
+        rate: plan.load.rate.max(RATE_MIN),
+        patience: plan.load.patience.0,
+    };
+    let mut workers = Workers::spawn(run, &indices, pace);
+
+    let began = Instant::now();
+    let limit = SERVE_TIMEOUT.max(5 * plan.system.blocked_after());
+    let missing = tokio::select! {
+        biased;
+        missing = await_answers(run, &indices, &operations, limit) => Some(missing),
+        () = interrupt.wait() => None,
+    };
+    let time = began.elapsed();
+
+    // Requests to broken nodes may only end after the heal.
+    workers.stop();
+    let healing = nemesis.heal_all().await;
+    workers.join().await?;
+
+    let survivors = missing.map(|missing| MinorityLoss {
+        last: last.clone(),
+        nodes: run.plans.len(),
+        time,
+        missing,
+    });
+    Ok((survivors, healing))
+}
+
+/// Waits until the nodes at these positions have answered, and these operations have taken effect.
+/// Describes what is still missing at the limit.
+async fn await_answers(
+    run: &RunState,
+    indices: &[usize],
+    operations: &[String],
+    limit: Duration,
+) -> Vec<String> {
+    let began = Instant::now();
+    // Only the time in which the harness was running counts.
+    let mut awake = Duration::ZERO;
+    loop {
+        let (silent, failing) = run.meter().missing(indices, operations);
+        let is_over = silent.is_empty() && failing.is_empty();
+        if is_over || awake >= limit || began.elapsed() >= 2 * limit {
+            let silent = silent
+                .into_iter()
+                .map(|index| node_name(run.plans[index].node));
+            let silent = silent.map(|node| format!("{node} answered no client"));
+            let failing = failing.into_iter().map(|f| format!("no {f} took effect"));
+            return silent.chain(failing).collect();
+        }
+
+        let polled = Instant::now();
+        sleep(POLL_INTERVAL).await;
+        awake += polled.elapsed().min(2 * POLL_INTERVAL);
+    }
+}

@@ -1,0 +1,185 @@
+//! The load of `tribunal up`: it lasts until the user ends it, and has the faults that the user asks for.
+//!
+//! ```text
+//!   start ── up ── heal ── quiet ── final reads ── digests ── stop
+//!             ▲
+//!             └── `tribunal fault`, `heal`, `port` and `down`, through the socket
+//! ```
+//!
+//! | module | holds |
+//! |---|---|
+//! | [`socket`], [`messages`] | both ends of the socket, and what passes through it |
+//! | [`session`] | answers the requests |
+//! | [`ordered_faults`] | the faults so far |
+
+pub mod messages;
+mod ordered_faults;
+mod session;
+pub mod socket;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::Context;
+use tokio::sync::mpsc::UnboundedReceiver;
+use tokio::task::JoinSet;
+use tokio::time::timeout;
+use tribunal_cluster::workers::Workers;
+use tribunal_nemesis::{BoxFuture, Cluster};
+use tribunal_plan::types::List;
+use tribunal_report::phase::Phase;
+use tribunal_terminal::interrupt::Interrupt;
+use tribunal_terminal::units::Time;
+
+use self::messages::SystemOutline;
+use self::session::Session;
+use self::socket::ControlSocket;
+use super::load::create_nemesis;
+use super::{Conductor, flood, in_doubt, leaders, spawn_ticker};
+
+/// After the heal, every open request has its answer at once. This only bounds a client that hangs.
+const LAST_REPLIES: Duration = Duration::from_secs(2);
+
+/// Tells the user that the system is up.
+pub type Announce<'a> = &'a dyn Fn(&SystemOutline) -> anyhow::Result<()>;
+
+/// Everything that works on the cluster while it is up.
+struct SessionTasks {
+    session: Arc<Session>,
+    requests: JoinSet<()>,
+    workers: Workers,
+    /// The errors from recording the notices of the nemesis.
+    errors: UnboundedReceiver<anyhow::Error>,
+}
+
+impl Conductor<'_> {
+    /// Like [`Conductor::run_phases`]. Once the system is up, Ctrl-C is the usual end, and cuts nothing
+    /// short.
+    pub async fn run_on_demand(
+        &mut self,
+        socket: ControlSocket,
+        announce: Announce<'_>,
+        interrupt: &mut Interrupt,
+    ) -> anyhow::Result<()> {
+        let serves = tokio::select! {
+            serves = self.await_service() => serves?,
+            () = interrupt.wait() => false,
+        };
+        if !serves {
+            self.course.interrupted = interrupt.is_set();
+            return Ok(());
+        }
+
+        let mut tasks = self.begin_session().await;
+        let run = Arc::clone(&self.running.live.run);
+        run.progress.finish();
+        announce(&tasks.session.outline())?;
+
+        let _ticker = self.plan.has_clients().then(|| spawn_ticker(&run));
+        let taken = self.take_requests(socket, &mut tasks, interrupt).await;
+
+        // Faults on other machines would outlast the harness, so even an error waits for the heal.
+        let healed = self.end_session(tasks).await;
+        taken.and(healed)?;
+
+        if !self.course.has_ended_early() {
+            self.run_after_heal().await?;
+        }
+        Ok(())
+    }
+
+    async fn begin_session(&mut self) -> SessionTasks {
+        let live = Arc::clone(&self.running.live);
+        self.leaders = leaders::spawn_poller(&live).await;
+
+        // Entry points seldom sync the settings that they write, so the start counts as safe.
+        for node in live.nodes() {
+            if let Some(disk) = live.host.disk(node) {
+                disk.follow_writes();
+            }
+        }
+
+        live.run.enter_phase(Phase::Load);
+        self.in_doubt = in_doubt::spawn_poller(&live);
+        let (nemesis, errors) = create_nemesis(&live);
+        SessionTasks {
+            session: Arc::new(Session::new(&self.plan, live, nemesis, self.folder)),
+            requests: JoinSet::new(),
+            workers: self.spawn_workers(),
+            errors,
+        }
+    }
+
+    /// Returns when the user ends the run, or something else does.
+    async fn take_requests(
+        &mut self,
+        socket: ControlSocket,
+        tasks: &mut SessionTasks,
+        interrupt: &mut Interrupt,
+    ) -> anyhow::Result<()> {
+        let (live, session) = (Arc::clone(&self.running.live), Arc::clone(&tasks.session));
+        let system = self.plan.system.clone();
+        let flood = flood::await_flood(&system, self.folder);
+        let damage_reads = live.damage_reads.run_during_load(&live.run);
+        tokio::pin!(flood, damage_reads);
+
+        loop {
+            tokio::select! {
+                connection = socket.accept() => {
+                    let connection = connection.context("accept a request")?;
+                    let serve: BoxFuture<'static, ()> = Box::pin(Arc::clone(&session).serve(connection));
+                    tasks.requests.spawn(serve);
+                }
+                Some(served) = tasks.requests.join_next() => {
+                    served.context("answer a request")?;
+                    self.save_faults(&session)?;
+                }
+                Some(event) = self.running.exits.recv() => {
+                    session.note_crash(&event);
+                    self.course.exits.push(event);
+                }
+
+                // The run ends.
+                () = session.await_down() => return Ok(()),
+                () = interrupt.wait() => return Ok(()),
+                flood = &mut flood => {
+                    self.course.flood = Some(flood);
+                    return Ok(());
+                }
+                () = live.run.await_own_failure() => {
+                    self.course.stopped = true;
+                    return Ok(());
+                }
+
+                // The harness has failed.
+                error = &mut damage_reads => return Err(error),
+                error = tasks.workers.await_failure() => return Err(error),
+                Some(error) = tasks.errors.recv() => return Err(error),
+            }
+        }
+    }
+
+    async fn end_session(&mut self, mut tasks: SessionTasks) -> anyhow::Result<()> {
+        let session = &tasks.session;
+        self.course.orders = Some(session.orders());
+        self.running.live.run.enter_phase(Phase::Heal);
+
+        tasks.workers.stop();
+        self.course.healing = session.nemesis.heal_all().await;
+        tasks.workers.join().await?;
+        let _ = timeout(LAST_REPLIES, tasks.requests.join_all()).await;
+
+        self.collect_exits();
+        self.course.faults = session.nemesis.reports();
+        self.save_faults(session)?;
+        tasks.errors.try_recv().map_or(Ok(()), Err)
+    }
+
+    /// Writes the faults so far to the run's folder, as if a file had scheduled them.
+    fn save_faults(&mut self, session: &Session) -> anyhow::Result<()> {
+        self.schedule.faults = session.scheduled_faults();
+        self.plan.faults.kinds = List(self.schedule.kinds());
+        self.plan.time.length = Time(session.uptime().max(self.schedule.end()));
+        self.folder.save_plan(&self.plan, &self.schedule)
+    }
+}

@@ -1,0 +1,307 @@
+//! Answers the requests to a system that is up. Each has a task of its own, so a slow heal delays no other.
+
+use std::net::{SocketAddr, TcpListener};
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::Context;
+use parking_lot::Mutex;
+use serde_json::json;
+use tokio::sync::Notify;
+use tokio::task::JoinSet;
+use tokio::time::timeout;
+use tribunal_adapter::NodePlan;
+use tribunal_cluster::live::LiveCluster;
+use tribunal_cluster::net_choice::find_switch_fault;
+use tribunal_cluster::port_forward::forward_all;
+use tribunal_nemesis::netns::is_inside;
+use tribunal_nemesis::process::ExitEvent;
+use tribunal_nemesis::schedule::{Schedule, ScheduledFault};
+use tribunal_nemesis::{Nemesis, node_name};
+use tribunal_plan::Plan;
+use tribunal_plan::fault_order::{FaultOrder, parse_nodes};
+use tribunal_plan::folder::RunFolder;
+use tribunal_record::course::UserOrders;
+use tribunal_report::files::REPORT;
+use tribunal_terminal::program;
+use tribunal_terminal::units::whole_millis;
+
+use super::messages::{NodeOutline, Reply, Request, SystemOutline};
+use super::ordered_faults::{FaultStatus, OrderedFault, reply_about};
+use super::socket::Connection;
+
+pub struct Session {
+    plan: Plan,
+    live: Arc<LiveCluster>,
+    pub nemesis: Nemesis,
+    run: PathBuf,
+    /// The time of the run at which the system was up.
+    began: Duration,
+    faults: Mutex<Vec<OrderedFault>>,
+    ports: Mutex<JoinSet<()>>,
+    /// The nodes that have ended by themselves, in words.
+    crashes: Mutex<Vec<String>>,
+    failures: Mutex<Vec<String>>,
+    down: Notify,
+}
+
+impl Session {
+    pub fn new(plan: &Plan, live: Arc<LiveCluster>, nemesis: Nemesis, run: &RunFolder) -> Session {
+        Session {
+            plan: plan.clone(),
+            began: live.run.recorder.started().elapsed(),
+            live,
+            nemesis,
+            run: run.absolute().to_owned(),
+            faults: Mutex::default(),
+            ports: Mutex::default(),
+            crashes: Mutex::default(),
+            failures: Mutex::default(),
+            down: Notify::new(),
+        }
+    }
+
+    pub fn outline(&self) -> SystemOutline {
+        let stack = self.plan.system.info.stack();
+        let outline_of = |node: &NodePlan| NodeOutline {
+            name: node_name(node.node),
+            service: stack.and_then(|it| Some(it.service_of(node.node)?.name.clone())),
+            port: self.client_port(node),
+            log: node.data.with_file_name("log"),
+        };
+        SystemOutline {
+            run: self.run.clone(),
+            page: self.run.join(REPORT),
+            system: self.plan.system.name().to_owned(),
+            seed: self.plan.seed,
+            nodes: self.live.run.plans.iter().map(outline_of).collect(),
+        }
+    }
+
+    pub fn uptime(&self) -> Duration {
+        whole_millis(self.live.run.recorder.started().elapsed() - self.began)
+    }
+
+    pub fn orders(&self) -> UserOrders {
+        let faults = self.faults.lock();
+        let optional = faults.iter().filter(|fault| fault.is_optional);
+        UserOrders {
+            time: self.began..self.began + self.uptime(),
+            optional_faults: optional.map(|fault| fault.id).collect(),
+            failures: self.failures.lock().clone(),
+        }
+    }
+
+    pub fn scheduled_faults(&self) -> Vec<ScheduledFault> {
+        let (reports, faults) = (self.nemesis.reports(), self.faults.lock());
+        let scheduled = faults.iter().map(|fault| fault.as_carried_out(&reports));
+        scheduled.collect()
+    }
+
+    pub fn note_crash(&self, event: &ExitEvent) {
+        let what = format!("{} {} by itself", node_name(event.node), event.exit);
+        let says = self.live.with_log_tail(event.node, &what);
+        self.live.run.progress.print_line(&says);
+        self.crashes.lock().push(says);
+    }
+
+    /// Waits until the user asks for the end.
+    pub async fn await_down(&self) {
+        self.down.notified().await;
+    }
+
+    pub async fn serve(self: Arc<Session>, mut connection: Connection) {
+        let answer = match connection.receive().await {
+            Ok((request, listener)) => {
+                let reply = self.answer(request, listener).await;
+                reply.map_err(|error| format!("{error:#}"))
+            }
+            Err(why) => Err(why),
+        };
+        connection.reply(&answer).await;
+    }
+
+    async fn answer(
+        &self,
+        request: Request,
+        listener: Option<TcpListener>,
+    ) -> anyhow::Result<Reply> {
+        match request {
+            Request::List => Ok(self.list()),
+            Request::Fault(order) => self.inject(&order).await,
+            Request::Heal(ids) => self.heal(&ids).await,
+            Request::Port { target, port } => {
+                self.forward(&target, port, listener.context("no listener arrived")?)
+            }
+            Request::Down(failures) => {
+                self.failures.lock().extend(failures);
+                self.down.notify_one();
+                Ok(self.list())
+            }
+        }
+    }
+
+    fn list(&self) -> Reply {
+        let faults = self.faults.lock().clone();
+        let mut reply = reply_about(&self.statuses(&faults), "no fault so far");
+        reply.doubt = None;
+
+        let crashes = self.crashes.lock();
+        reply.fields["crashes"] = json!(*crashes);
+        for crash in crashes.iter() {
+            reply.text += &format!("\n{crash}");
+        }
+        reply
+    }
+
+    async fn inject(&self, order: &FaultOrder) -> anyhow::Result<Reply> {
+        let scheduled = order.resolve(&self.plan, &*self.live.run.system)?;
+        self.check_network(&scheduled)?;
+        let fault = self.begin(scheduled, order.is_optional)?;
+        fault.held.await_in_place().await;
+
+        if let Some(lasts) = order.lasts {
+            // Another command may heal it sooner.
+            let _ = timeout(lasts.0, fault.held.await_end()).await;
+            fault.held.release();
+            fault.held.await_end().await;
+        }
+        Ok(self.report(&[fault]))
+    }
+
+    fn check_network(&self, fault: &ScheduledFault) -> anyhow::Result<()> {
+        let alone = Schedule {
+            faults: vec![fault.clone()],
+            ..Schedule::default()
+        };
+        match find_switch_fault(&self.plan.system, &alone) {
+            Some(fault) if !is_inside() => refuse!(
+                "{fault} needs a switch, and this system has none; `{} up --net switch` gives it one, \
+                 or says why it cannot",
+                program::name()
+            ),
+            _ => Ok(()),
+        }
+    }
+
+    fn begin(
+        &self,
+        mut scheduled: ScheduledFault,
+        is_optional: bool,
+    ) -> anyhow::Result<OrderedFault> {
+        let mut faults = self.faults.lock();
+        let nodes = self.plan.system.nodes;
+        let is_in_the_way = |other: &&OrderedFault| {
+            !other.held.is_over() && scheduled.conflicts_with(&other.scheduled, nodes)
+        };
+        if let Some(OrderedFault { id, scheduled, .. }) = faults.iter().find(is_in_the_way) {
+            let (kind, targets) = (scheduled.fault, &scheduled.targets);
+            refuse!("fault {id}, the {kind} of {targets}, is in the way; heal it first");
+        }
+
+        let id = faults.len() as u64;
+        scheduled.at = self.uptime();
+        let fault = OrderedFault {
+            id,
+            held: self.nemesis.hold(scheduled.clone(), id),
+            scheduled,
+            is_optional,
+        };
+        faults.push(fault.clone());
+        Ok(fault)
+    }
+
+    async fn heal(&self, ids: &[u64]) -> anyhow::Result<Reply> {
+        let mut faults = self.faults.lock().clone();
+        if let Some(id) = ids.iter().find(|id| **id >= faults.len() as u64) {
+            refuse!(
+                "there is no fault {id}; `{} fault` lists them",
+                program::name()
+            );
+        }
+        if ids.is_empty() {
+            faults.retain(|fault| !fault.held.is_over());
+        } else {
+            faults.retain(|fault| ids.contains(&fault.id));
+        }
+
+        // A node may become ready only when the other faults are healed too.
+        for fault in &faults {
+            fault.held.release();
+        }
+        for fault in &faults {
+            fault.held.await_end().await;
+        }
+        Ok(self.report(&faults))
+    }
+
+    /// Describes faults that have changed, also in the output of `up`.
+    fn report(&self, faults: &[OrderedFault]) -> Reply {
+        let statuses = self.statuses(faults);
+        for status in &statuses {
+            self.live.run.progress.print_line(&status.says);
+        }
+        reply_about(&statuses, "no fault is in place")
+    }
+
+    fn statuses(&self, faults: &[OrderedFault]) -> Vec<FaultStatus> {
+        // In this order, a fault that counts as over has its final report.
+        let in_place = Vec::from_iter(faults.iter().map(|fault| !fault.held.is_over()));
+        let reports = self.nemesis.reports();
+
+        let statuses = faults
+            .iter()
+            .zip(in_place)
+            .filter_map(|(fault, in_place)| fault.status(in_place, &reports, &self.live));
+        statuses.collect()
+    }
+
+    /// Forwards a listener to a port of a node, or of the first node of a service.
+    fn forward(
+        &self,
+        target: &str,
+        port: Option<u16>,
+        listener: TcpListener,
+    ) -> anyhow::Result<Reply> {
+        let (node, inside) = self.find_port(target, port)?;
+        let outside = listener.local_addr()?;
+        listener.set_nonblocking(true)?;
+        let listener = tokio::net::TcpListener::from_std(listener)?;
+        self.ports.lock().spawn(forward_all(listener, inside));
+
+        Ok(Reply {
+            fields: json!({ "node": node, "host": outside.ip(), "port": outside.port() }),
+            text: outside.to_string(),
+            doubt: None,
+        })
+    }
+
+    /// The name of the node, and the address of the port in the network of the run.
+    fn find_port(&self, target: &str, port: Option<u16>) -> anyhow::Result<(String, SocketAddr)> {
+        let system = &self.plan.system;
+        if system.info.is_remote() {
+            refuse!(
+                "the nodes of {} run elsewhere; connect to their own addresses",
+                system.name()
+            );
+        }
+
+        let (named, plans) = (parse_nodes(target)?, &self.live.run.plans);
+        let Some(node) = plans.iter().find(|it| named.contains(&it.node)) else {
+            let known = Vec::from_iter(plans.iter().map(|it| node_name(it.node))).join(", ");
+            refuse!("there is no node {target}; there are {known}");
+        };
+        let Some(port) = port.or_else(|| self.client_port(node)) else {
+            refuse!("the description of {target} has no port; name the one on which it listens");
+        };
+        Ok((node_name(node.node), (node.client_listen.ip(), port).into()))
+    }
+
+    fn client_port(&self, node: &NodePlan) -> Option<u16> {
+        if self.plan.system.info.is_built_in() {
+            return Some(node.client_listen.port());
+        }
+        self.live.run.system.ports_of(node.node).first().copied()
+    }
+}

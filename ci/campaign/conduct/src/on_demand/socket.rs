@@ -1,0 +1,205 @@
+//! The Unix socket of a system that is up. It lies in a folder that only its user can enter, and
+//! refuses every other user, even root.
+//!
+//! A connection has one request and one answer, both in JSON. One byte comes before the request, and can
+//! carry a listener. The nodes have a network of their own, so only the client can open a port outside.
+
+use std::fs::{self, DirBuilder, File};
+use std::io::{self, ErrorKind, IoSlice, IoSliceMut, Read, Write};
+use std::net::{Shutdown, TcpListener};
+use std::os::fd::{AsRawFd, FromRawFd, OwnedFd, RawFd};
+use std::os::unix::fs::DirBuilderExt;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use anyhow::Context;
+use nix::fcntl::{FcntlArg, FdFlag, fcntl};
+use nix::sys::socket::{ControlMessage, ControlMessageOwned, MsgFlags, recvmsg, sendmsg};
+use nix::unistd::geteuid;
+use tokio::io::{AsyncReadExt, AsyncWriteExt, Interest};
+use tokio::net::{UnixListener, UnixStream};
+use tokio::time::timeout;
+use tribunal_plan::folder::RunFolder;
+use tribunal_report::files::{CONTROL, VERDICT};
+use tribunal_terminal::exit::usage;
+use tribunal_terminal::program;
+
+use super::messages::{Answer, Reply, Request};
+
+const SOCKET: &str = "socket";
+
+/// A client sends its whole request as soon as it has connected.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Linux allows less than this for all words of a command line.
+const REQUEST_SIZE_MAX: u64 = 16 << 20;
+
+const ONLY_ITS_USER: &str = "only the user who has started the system can control it";
+
+/// Removes its folder when it is dropped.
+pub struct ControlSocket {
+    listener: UnixListener,
+    folder: PathBuf,
+}
+
+pub struct Connection(UnixStream);
+
+impl ControlSocket {
+    /// Requests wait from now on, until they are accepted.
+    pub fn open(run: &RunFolder) -> anyhow::Result<ControlSocket> {
+        let folder = run.absolute().join(CONTROL);
+        let created = DirBuilder::new().mode(0o700).create(&folder);
+        let bound = created.and_then(|()| with_short_path(&folder, UnixListener::bind));
+        match bound {
+            Ok(listener) => Ok(ControlSocket { listener, folder }),
+            Err(error) => refuse!(
+                "cannot create a socket in {}: {error}; --out names another folder",
+                run.shown().display()
+            ),
+        }
+    }
+
+    pub async fn accept(&self) -> io::Result<Connection> {
+        let (stream, _) = self.listener.accept().await?;
+        Ok(Connection(stream))
+    }
+}
+
+impl Drop for ControlSocket {
+    fn drop(&mut self) {
+        // The user may have removed the whole run.
+        let _ = fs::remove_dir_all(&self.folder);
+    }
+}
+
+impl Connection {
+    /// Returns the request, with its listener if it has one.
+    pub async fn receive(&mut self) -> Result<(Request, Option<TcpListener>), String> {
+        let received = timeout(REQUEST_TIMEOUT, self.receive_bytes()).await;
+        let (bytes, listener) = received
+            .unwrap_or_else(|elapsed| Err(elapsed.into()))
+            .map_err(|error| format!("the request did not arrive: {error}"))?;
+
+        let peer = self.0.peer_cred().map_err(|error| error.to_string())?;
+        if peer.uid() != geteuid().as_raw() {
+            return Err(ONLY_ITS_USER.to_owned());
+        }
+
+        match serde_json::from_slice(&bytes) {
+            Ok(request) => Ok((request, listener.map(TcpListener::from))),
+            Err(error) => Err(format!(
+                "another version of Tribunal has started the system ({error}); use that one"
+            )),
+        }
+    }
+
+    async fn receive_bytes(&mut self) -> io::Result<(Vec<u8>, Option<OwnedFd>)> {
+        let stream = &mut self.0;
+        let descriptor = stream.as_raw_fd();
+        let first_byte = stream.async_io(Interest::READABLE, || receive_first_byte(descriptor));
+        let listener = first_byte.await?;
+
+        let mut bytes = Vec::new();
+        stream
+            .take(REQUEST_SIZE_MAX)
+            .read_to_end(&mut bytes)
+            .await?;
+        Ok((bytes, listener))
+    }
+
+    pub async fn reply(mut self, answer: &Answer) {
+        let bytes = serde_json::to_vec(answer).expect("an answer is plain data");
+        // A client that has gone needs no answer.
+        let _ = self.0.write_all(&bytes).await;
+    }
+}
+
+fn receive_first_byte(socket: RawFd) -> io::Result<Option<OwnedFd>> {
+    let mut byte = [0];
+    let mut buffers = [IoSliceMut::new(&mut byte)];
+    let mut space = nix::cmsg_space!(RawFd);
+    let message = recvmsg::<()>(socket, &mut buffers, Some(&mut space), MsgFlags::empty())?;
+
+    let mut received = None;
+    for control in message.cmsgs()? {
+        let ControlMessageOwned::ScmRights(descriptors) = control else {
+            continue;
+        };
+        for descriptor in descriptors {
+            // SAFETY: the kernel has just created this descriptor for this process.
+            let owned = unsafe { OwnedFd::from_raw_fd(descriptor) };
+            // A node that is restarted must not inherit it.
+            fcntl(&owned, FcntlArg::F_SETFD(FdFlag::FD_CLOEXEC))?;
+            received = Some(owned);
+        }
+    }
+    Ok(received)
+}
+
+/// Whether a system is up in this folder. A harness that was killed has left its socket, but not its lock.
+pub fn is_up(run: &Path) -> bool {
+    run.join(CONTROL).is_dir() && File::open(run).is_ok_and(|it| it.try_lock_shared().is_err())
+}
+
+/// Sends a request to the system that is up in this folder, and waits for the reply.
+pub fn ask(run: &Path, request: &Request, listener: Option<&TcpListener>) -> anyhow::Result<Reply> {
+    let connect = std::os::unix::net::UnixStream::connect;
+    let connected = with_short_path(&run.join(CONTROL), connect);
+    let mut stream = connected.map_err(|error| connect_error(run, &error))?;
+
+    let request = serde_json::to_vec(request)?;
+    let mut answer = Vec::new();
+    let exchanged = send_first_byte(stream.as_raw_fd(), listener)
+        .and_then(|()| stream.write_all(&request))
+        .and_then(|()| stream.shutdown(Shutdown::Write))
+        .and_then(|()| stream.read_to_end(&mut answer));
+    if exchanged.is_err() || answer.is_empty() {
+        refuse!(
+            "the system in {} has ended without an answer; the output of `{} up` says why",
+            run.display(),
+            program::name()
+        );
+    }
+
+    let answer: Answer = serde_json::from_slice(&answer).context("read the answer")?;
+    answer.map_err(usage)
+}
+
+fn send_first_byte(socket: RawFd, listener: Option<&TcpListener>) -> io::Result<()> {
+    let descriptor = listener.map(|listener| [listener.as_raw_fd()]);
+    let rights = Vec::from_iter(descriptor.as_ref().map(|it| ControlMessage::ScmRights(it)));
+    sendmsg::<()>(
+        socket,
+        &[IoSlice::new(&[0])],
+        &rights,
+        MsgFlags::empty(),
+        None,
+    )?;
+    Ok(())
+}
+
+fn connect_error(run: &Path, error: &io::Error) -> anyhow::Error {
+    let (shown, program) = (run.display(), program::name());
+    usage(match error.kind() {
+        ErrorKind::PermissionDenied => format!("{shown}: {ONLY_ITS_USER}"),
+        ErrorKind::NotFound if run.join(VERDICT).exists() => format!(
+            "the run in {shown} is over; start a system with `{program} up SYSTEM`, or name its \
+             folder with --run"
+        ),
+        ErrorKind::NotFound | ErrorKind::ConnectionRefused => format!(
+            "no system is up in {shown}; start one with `{program} up SYSTEM`, or name its folder \
+             with --run"
+        ),
+        _ => format!("cannot reach the system in {shown}: {error}"),
+    })
+}
+
+/// The address of a Unix socket has about 100 bytes, which is too few for many folders. Linux has a
+/// short path for every open folder.
+fn with_short_path<T>(folder: &Path, open: fn(PathBuf) -> io::Result<T>) -> io::Result<T> {
+    if !cfg!(target_os = "linux") {
+        return open(folder.join(SOCKET));
+    }
+    let folder = File::open(folder)?;
+    open(format!("/proc/self/fd/{}/{SOCKET}", folder.as_raw_fd()).into())
+}

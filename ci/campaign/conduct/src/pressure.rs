@@ -1,0 +1,36 @@
+//! A stretch without faults in which many clients race for few keys, as fast as they can.
+
+use std::sync::Arc;
+
+use tokio::time::sleep;
+use tribunal_cluster::run_state::RunState;
+use tribunal_cluster::workers::{LoadPace, Workers};
+use tribunal_plan::load::LoadPlan;
+use tribunal_report::phase::Phase;
+
+/// Returns when the last operation has ended.
+pub async fn apply(load: &LoadPlan, seed: u64, run: &Arc<RunState>) -> anyhow::Result<()> {
+    if load.pressure.0.is_zero() {
+        return Ok(());
+    }
+    run.enter_phase(Phase::Pressure);
+
+    // Clients wait for their answers: more of them would only lengthen the queues of a busy node.
+    let pace = LoadPace {
+        seed,
+        rate: f64::INFINITY,
+        patience: load.timeout.0,
+    };
+    let all = Vec::from_iter(0..load.clients_under_pressure().into());
+    let mut workers = Workers::spawn(run, &all, pace);
+    tokio::select! {
+        () = sleep(load.pressure.0) => {}
+        // The load then ends the run at once.
+        () = run.await_own_failure() => {}
+    }
+
+    workers.stop();
+    workers.join().await?;
+    run.workload().dismiss_workers(load.concurrency.into());
+    Ok(())
+}

@@ -1,0 +1,205 @@
+//! Compares the replicas of a third-party system by what its `digest` command prints.
+//!
+//! Such a state has no position, so a replica that lags looks like one that is wrong. It is blamed only
+//! when no replica has changed for a long time.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::File;
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::io::{self, BufRead, BufReader};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep};
+use tribunal_adapter::{BoxFuture, CommandLine, command};
+use tribunal_cluster::commands::manifest_folder;
+use tribunal_cluster::run_state::RunState;
+use tribunal_nemesis::{Node, node_name};
+use tribunal_record::digests::{Digests, StateDifference};
+use tribunal_terminal::units::HumanTime;
+
+use super::settling::poll_interval;
+
+/// The file in a node's folder that has its last state.
+const STATE_FILE: &str = "digest";
+
+/// Replicas that keep changing get so many times the patience of those that stand still: they may
+/// be catching up, but a `digest` with a clock in it must not hold the run for ever.
+const CHANGING_FACTOR: u32 = 4;
+
+/// A report shows so many characters of a line.
+const LINE_LENGTH_MAX: usize = 200;
+
+/// A node whose state is compared.
+#[derive(Clone)]
+struct Printer {
+    node: Node,
+    line: CommandLine,
+    folder: PathBuf,
+    file: PathBuf,
+}
+
+/// The hash of each node's state, or why it has none.
+type Round = BTreeMap<Node, Result<u64, String>>;
+
+/// Compares the nodes within each service, for a run that [`has_replicas`]. `patience` is how long
+/// different states may stand still.
+pub async fn compare(run: &RunState, patience: Duration) -> Digests {
+    let mut count = 0;
+    for printers in find_replicas(run) {
+        match await_equal_states(&printers, patience).await {
+            Digests::Agree(nodes) => count += nodes,
+            other => return other,
+        }
+    }
+    Digests::Agree(count)
+}
+
+/// Whether any service has replicas that print their states.
+pub fn has_replicas(run: &RunState) -> bool {
+    !find_replicas(run).is_empty()
+}
+
+/// The nodes of each service that has a `digest` and several nodes.
+fn find_replicas(run: &RunState) -> Vec<Vec<Printer>> {
+    let mut by_service: BTreeMap<Option<&str>, Vec<Printer>> = BTreeMap::new();
+    for plan in run.plans.iter() {
+        let Some(line) = run.system.digest_command(&plan.seen_by_clients(&run.plans)) else {
+            continue;
+        };
+        let service = run.system.stack().and_then(|it| it.service_of(plan.node));
+        let printers = by_service.entry(service.map(|it| it.name.as_str()));
+        printers.or_default().push(Printer {
+            node: plan.node,
+            line,
+            folder: manifest_folder(&*run.system, plan),
+            file: plan.data.with_file_name(STATE_FILE),
+        });
+    }
+    by_service.into_values().filter(|it| it.len() > 1).collect()
+}
+
+async fn await_equal_states(printers: &[Printer], patience: Duration) -> Digests {
+    let began = Instant::now();
+    let (mut last, mut changed) = (Round::new(), began);
+    let mut holders = BTreeMap::new();
+    loop {
+        let asked = Instant::now();
+        let round = ask_all(printers).await;
+        if has_common_state(&mut holders, &round) {
+            return Digests::Agree(printers.len());
+        }
+
+        // The words of an error may differ each time.
+        let hashes = |round: &Round| Vec::from_iter(round.values().map(|it| it.clone().ok()));
+        let is_new = hashes(&round) != hashes(&last);
+        if is_new {
+            changed = Instant::now();
+        }
+
+        let still = asked.saturating_duration_since(changed);
+        if still >= patience {
+            return judge_still_states(printers, &round, still);
+        }
+        if is_new && !last.is_empty() && began.elapsed() >= CHANGING_FACTOR * patience {
+            return Digests::NotCompared(format!(
+                "the states of the replicas still differed and changed {} after the final reads; \
+                 `digest` must not print times, counters, or anything else that changes without clients",
+                HumanTime(began.elapsed())
+            ));
+        }
+
+        last = round;
+        sleep(poll_interval(began.elapsed())).await;
+    }
+}
+
+/// Whether all nodes have printed one state, in this round or an earlier one: changes in the background
+/// may fall between the answers of a round. `holders` has the nodes that have printed each state.
+fn has_common_state(holders: &mut BTreeMap<u64, BTreeSet<Node>>, round: &Round) -> bool {
+    for (node, state) in round {
+        if let Ok(hash) = state {
+            holders.entry(*hash).or_default().insert(*node);
+        }
+    }
+    holders.values().any(|nodes| nodes.len() == round.len())
+}
+
+async fn ask_all(printers: &[Printer]) -> Round {
+    let mut tasks = JoinSet::new();
+    for printer in printers.iter().cloned() {
+        let asking = async move { (printer.node, printer.print_state().await) };
+        tasks.spawn(Box::pin(asking) as BoxFuture<'static, _>);
+    }
+    tasks.join_all().await.into_iter().collect()
+}
+
+impl Printer {
+    async fn print_state(&self) -> Result<u64, String> {
+        command::print_into(&self.line, &self.folder, &self.file).await?;
+        hash_file(&self.file).map_err(|error| format!("printed what cannot be read: {error}"))
+    }
+}
+
+/// Blames a node with the rarest state, if two nodes have printed different ones.
+fn judge_still_states(printers: &[Printer], round: &Round, still: Duration) -> Digests {
+    let state_of = |printer: &Printer| round[&printer.node].as_ref().ok();
+    let count_alike = |one: &&Printer| {
+        let alike = printers.iter().filter(|it| state_of(it) == state_of(one));
+        alike.count()
+    };
+    let answered = || printers.iter().filter(|it| state_of(it).is_some());
+
+    let usual = answered().rev().max_by_key(count_alike);
+    let odd = answered().filter(|it| state_of(it) != usual.and_then(state_of));
+    if let (Some(usual), Some(odd)) = (usual, odd.min_by_key(count_alike)) {
+        return match find_difference(odd, usual, still) {
+            Ok(difference) => Digests::StatesDiffer(difference),
+            Err(error) => Digests::NotCompared(format!("the states cannot be read: {error}")),
+        };
+    }
+
+    let mut failures = round.iter().filter_map(|(node, state)| {
+        let how = state.as_ref().err()?;
+        Some(format!("`digest` of {} {how}", node_name(*node)))
+    });
+    Digests::NotCompared(failures.next().unwrap_or_default())
+}
+
+fn find_difference(odd: &Printer, usual: &Printer, still: Duration) -> io::Result<StateDifference> {
+    let (mut odd_lines, mut usual_lines) = (lines_of(&odd.file)?, lines_of(&usual.file)?);
+    let mut number = 0;
+    let lines = loop {
+        number += 1;
+        let lines = [
+            odd_lines.next().transpose()?,
+            usual_lines.next().transpose()?,
+        ];
+        if lines[0] != lines[1] || lines[0].is_none() {
+            break lines;
+        }
+    };
+
+    let shorten = |line: Vec<u8>| format!("{:.LINE_LENGTH_MAX$}", String::from_utf8_lossy(&line));
+    Ok(StateDifference {
+        nodes: [odd.node, usual.node].map(node_name),
+        files: [odd.file.clone(), usual.file.clone()],
+        line: number,
+        texts: lines.map(|line| line.map(shorten)),
+        still_ms: still.as_millis() as u64,
+    })
+}
+
+/// A state may be larger than the memory, and need not be UTF-8.
+fn lines_of(file: &Path) -> io::Result<io::Split<BufReader<File>>> {
+    Ok(BufReader::new(File::open(file)?).split(b'\n'))
+}
+
+fn hash_file(file: &Path) -> io::Result<u64> {
+    let mut hasher = DefaultHasher::new();
+    for line in lines_of(file)? {
+        line?.hash(&mut hasher);
+    }
+    Ok(hasher.finish())
+}

@@ -1,0 +1,186 @@
+//! Checks that enough happened for a run to mean something. Its verdict is never invalid.
+
+use tribunal_nemesis::{FaultKind, FaultReport, node_name};
+use tribunal_plan::Plan;
+use tribunal_plan::load::LoadPlan;
+use tribunal_plan::types::List;
+use tribunal_record::course::{Course, MissedReads};
+use tribunal_record::meter::LoadMeter;
+use tribunal_record::{RunRecord, untested};
+use tribunal_report::failure::{Failure, FailureKind};
+use tribunal_report::run::Check;
+use tribunal_terminal::output::joined;
+
+use super::liveness::does_any_serve;
+use super::{outages, thin, user_orders};
+
+pub fn check(plan: &Plan, record: &RunRecord) -> Check {
+    let (course, meter) = (&record.course, &record.clients.meter);
+    let faults = &course.faults;
+    let effective = faults.iter().filter(|fault| fault.effective).count();
+    let (ok, all) = (meter.all.ok, faults.len());
+    let mut about = format!("{effective} of {all} faults took effect");
+    if plan.has_clients() {
+        about.insert_str(0, &format!("{ok} operations and "));
+    }
+
+    // It comes first, because other reasons may follow from it.
+    let mut missing = Vec::from_iter(
+        course
+            .uptime
+            .as_ref()
+            .and_then(outages::unexplained_failure),
+    );
+    missing.extend(why_operations_had_no_effect(&plan.load, meter));
+
+    // `--faults all` needs only one kind, and a series needs every kind only once in all its runs.
+    let mut needed = plan
+        .faults
+        .needed_kinds(&plan.system.info, &record.schedule);
+    needed.retain(|kind| !has_missed_all_moments(*kind, faults));
+    let has_all = plan.faults.has_all_kinds;
+    if plan.faults.is_on_demand {
+        missing.extend(user_orders::faults_without_effect(course));
+    } else if (has_all && effective > 0) || plan.series.can_leave_faults_to_others(has_all) {
+        needed.retain(|kind| why_no_effect(*kind, faults).is_some());
+        if !needed.is_empty() {
+            about += &format!("; without effect: {}", List(needed));
+        }
+    } else {
+        missing.extend(
+            needed
+                .iter()
+                .filter_map(|kind| why_no_effect(*kind, faults)),
+        );
+    }
+
+    if let Some(flood) = &course.flood {
+        // It explains everything else that is missing.
+        return Check::unknown("activity", about, FailureKind::Flood.because(flood));
+    }
+    missing.extend(why_incomplete(plan, record));
+
+    let Some(first) = missing.first() else {
+        return Check::valid("activity", about);
+    };
+    let all_reasons = joined(missing.iter().map(|reason| &reason.text), "; ");
+    Check::unknown("activity", about, first.kind.clone().because(all_reasons))
+}
+
+fn why_operations_had_no_effect(load: &LoadPlan, meter: &LoadMeter) -> Vec<Failure> {
+    let mut reasons = Vec::new();
+    for operation in untested::operations_without_effect(load, meter) {
+        let error = meter.common_error(&operation);
+        let error = error.map_or_else(String::new, |error| format!(" ({error})"));
+        let kind = FailureKind::OperationWithoutEffect(operation);
+        reasons.push(kind.clone().because(format!("{kind}{error}")));
+    }
+    reasons
+}
+
+/// Returns the reasons why the run did not come to a proper end, or tested too little.
+fn why_incomplete(plan: &Plan, record: &RunRecord) -> Vec<Failure> {
+    let course = &record.course;
+    if course.interrupted {
+        let cause = course.interruption();
+        let why = format!("{cause}: the checks cover only what was recorded until then");
+        return vec![FailureKind::Interrupted.because(why)];
+    }
+
+    let mut reasons = Vec::new();
+    for fault in &course.healing.unhealed {
+        reasons.push(FailureKind::NotHealed.because(format!("not healed: {fault}")));
+    }
+    reasons.extend(why_unsettled(course, plan.system.client_nodes()));
+    if let (Some(_), Some(why)) = (&course.unanswered, &record.clients.unread_writes) {
+        reasons.push(FailureKind::UnreadWrites.because(why));
+    }
+    if !course.stopped {
+        reasons.extend(thin::find_reasons(plan, record));
+    }
+    reasons
+}
+
+/// A moment is rare, so its absence says nothing about the run. A note reports it.
+fn has_missed_all_moments(kind: FaultKind, faults: &[FaultReport]) -> bool {
+    let mut mine = faults.iter().filter(|fault| fault.fault == kind).peekable();
+    mine.peek().is_some() && mine.all(FaultReport::has_missed_moment)
+}
+
+/// Reports a kind of fault that never took effect. One effective fault is enough: the cluster may
+/// often have no leader for the others to hit.
+fn why_no_effect(kind: FaultKind, faults: &[FaultReport]) -> Option<Failure> {
+    let mut mine = faults.iter().filter(|fault| fault.fault == kind);
+    if mine.clone().any(|fault| fault.effective) {
+        return None;
+    }
+    let why = mine.find_map(|fault| fault.reason.clone());
+    let why = why.map_or_else(String::new, |why| format!(" ({why})"));
+    Some(FailureKind::FaultWithoutEffect(kind).because(format!("no {kind} took effect{why}")))
+}
+
+fn why_unsettled(course: &Course, nodes: u8) -> Option<Failure> {
+    if let Some(why) = &course.never_served {
+        return Some(FailureKind::NeverServed.because(why));
+    }
+    if course.recovered.is_none() && !course.stopped {
+        let why = "the cluster did not serve again in time after the heal";
+        return Some(FailureKind::NoRecovery.because(why));
+    }
+
+    let unanswered = course.unanswered.as_ref()?;
+    let others_did = does_any_serve(unanswered, nodes.into());
+    let refuses = |node: &MissedReads| node.refused && !(node.slow && node.served);
+    let silent = unanswered
+        .iter()
+        .filter(|node| !(refuses(node) && others_did));
+    let silent = silent.map(|node| {
+        let name = node_name(node.node);
+        let (reads, first) = (node.reads, &node.first);
+        let Some(error) = &node.why else {
+            return format!("the final read {first} at {name} did not come to an end in time");
+        };
+        format!("{reads} final reads of {name} had no answer in time (last: {error})")
+    });
+
+    let silent: Vec<String> = silent.collect();
+    if silent.is_empty() {
+        return None;
+    }
+    Some(FailureKind::UnfinishedFinalReads.because(silent.join(", ")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    use serde_json::json;
+
+    #[test]
+    fn a_kind_of_fault_is_missing_if_none_took_effect() {
+        let report = |effective: bool| -> FaultReport {
+            let (outcome, reason) = match effective {
+                true => ("installed", None),
+                false => ("skipped", Some("no node says that it leads")),
+            };
+            let report = json!({
+                "id": 0, "fault": "membership", "shape": null, "targets": [],
+                "outcome": outcome, "reason": reason, "effective": effective,
+                "healed": effective, "evidence": {"says": "", "facts": {}}, "began_ns": 0,
+            });
+            serde_json::from_value(report).unwrap()
+        };
+        let mut faults = vec![report(false); 99];
+        let said = "no membership took effect (no node says that it leads)";
+        assert_eq!(
+            why_no_effect(FaultKind::Membership, &faults).unwrap().text,
+            said
+        );
+        assert_eq!(
+            why_no_effect(FaultKind::Kill, &faults).unwrap().text,
+            "no kill took effect"
+        );
+        faults.push(report(true));
+        assert!(why_no_effect(FaultKind::Membership, &faults).is_none());
+    }
+}

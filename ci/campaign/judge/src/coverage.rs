@@ -1,0 +1,206 @@
+//! What a run was asked for and did not reach: nodes that a fault never hit, and kills without a
+//! write that the node could have lost.
+
+use std::collections::BTreeSet;
+
+use tribunal_adapter::stack::Stack;
+use tribunal_histories::Value;
+use tribunal_nemesis::FaultOption;
+use tribunal_nemesis::report::AFTER_ACKNOWLEDGED;
+use tribunal_nemesis::{FaultKind, FaultReport, Node, ServiceEdge, node_name};
+use tribunal_plan::Plan;
+use tribunal_report::run::CoverageGap;
+use tribunal_report::stack::EdgeReport;
+use tribunal_terminal::output::joined;
+
+/// Lists what was not reached. If the user chose the targets or the schedule, other nodes are left
+/// out on purpose.
+pub fn find_gaps(
+    plan: &Plan,
+    faults: &[FaultReport],
+    edges: &[EdgeReport],
+    finished_jobs: &[Node],
+) -> Vec<CoverageGap> {
+    let is_chosen = plan.faults.draw.targets.is_some() || plan.faults.draw.shapes.is_some();
+    if is_chosen || !plan.faults.is_drawn() {
+        return Vec::new();
+    }
+
+    if let Some(stack) = plan.system.info.stack() {
+        return gaps_in_stack(stack, plan, faults, edges, finished_jobs);
+    }
+
+    let is_on_nodes = |kind: &&FaultKind| {
+        matches!(kind, FaultKind::Partition | FaultKind::Upgrade)
+            || FaultKind::ON_NODES.contains(kind)
+    };
+    let kinds = plan.faults.kinds.0.iter().filter(is_on_nodes);
+    let mut workload = plan.load.make_workload(&plan.system, plan.seed);
+    let has_last_write = workload.write_to_fresh_key().is_some();
+    let gaps = kinds.flat_map(|kind| gaps_of(*kind, plan.system.nodes, faults, has_last_write));
+    gaps.collect()
+}
+
+/// The services and the edges that no fault has hit. An edge may have appeared only under faults.
+fn gaps_in_stack(
+    stack: &Stack,
+    plan: &Plan,
+    faults: &[FaultReport],
+    edges: &[EdgeReport],
+    finished_jobs: &[Node],
+) -> Vec<CoverageGap> {
+    let effective = faults.iter().filter(|it| it.effective);
+    let targets: BTreeSet<&String> = effective.flat_map(|it| &it.targets).collect();
+    let service_of = |name: &str| {
+        let nodes = stack.lasting_nodes(name).ok()?;
+        Some(stack.service_of(nodes[0])?.name.clone())
+    };
+    let place_of = |target: &&String| match target.parse::<ServiceEdge>() {
+        Ok(edge) => {
+            Some(ServiceEdge::new(service_of(&edge.caller)?, service_of(&edge.callee)?).to_string())
+        }
+        Err(_) => service_of(target),
+    };
+    let hit: BTreeSet<String> = targets.iter().filter_map(place_of).collect();
+
+    // A container that has turned out to be a job cannot be hit.
+    let is_lasting = |name: &str| {
+        let nodes = stack.lasting_nodes(name);
+        nodes.is_ok_and(|nodes| nodes.iter().any(|node| !finished_jobs.contains(node)))
+    };
+    let services = stack.lasting_services().map(|it| it.name.clone());
+    let services = services.filter(|name| is_lasting(name));
+    let lasting_edges = edges.iter().filter(|it| is_lasting(&it.from));
+    let edges = lasting_edges.map(|it| ServiceEdge::new(&it.from, &it.to).to_string());
+    let kinds = || plan.faults.kinds.0.iter().copied();
+    let places: [(Option<FaultKind>, Vec<String>); 2] = [
+        (
+            kinds().find(|it| FaultKind::ON_NODES.contains(it)),
+            services.collect(),
+        ),
+        (kinds().find(|it| it.is_on_clients()), edges.collect()),
+    ];
+
+    let mut gaps = Vec::new();
+    for (kind, mut missed) in places {
+        missed.retain(|place| !hit.contains(place));
+        if let Some(fault) = kind.filter(|_| !missed.is_empty()) {
+            gaps.push(CoverageGap {
+                fault,
+                about: format!("no fault took effect on {}", joined(&missed, ", ")),
+                nodes: missed,
+            });
+        }
+    }
+    gaps
+}
+
+/// `has_last_write`: whether the workload has a write for the time right before a kill.
+fn gaps_of(
+    kind: FaultKind,
+    nodes: u8,
+    faults: &[FaultReport],
+    has_last_write: bool,
+) -> Vec<CoverageGap> {
+    let mine = faults.iter().filter(|it| it.fault == kind && it.effective);
+    let mine: Vec<&FaultReport> = mine.collect();
+    if mine.is_empty() {
+        // The verdict is unknown then, and says why.
+        return Vec::new();
+    }
+
+    let all: BTreeSet<String> = (1..=nodes).map(node_name).collect();
+    let hit = BTreeSet::from_iter(mine.iter().flat_map(|it| affected_nodes(it, &all)));
+    let missed: Vec<String> = all.difference(&hit).cloned().collect();
+    let needs_write = has_last_write && kind.has_option(FaultOption::Quiet);
+    let lacks_write = |node: &String| needs_write && !mine.iter().any(|it| follows_write(it, node));
+    let in_doubt: Vec<String> = hit.into_iter().filter(lacks_write).collect();
+
+    let mut gaps = Vec::new();
+    if !missed.is_empty() {
+        gaps.push(never_hit(kind, missed));
+    }
+    if !in_doubt.is_empty() {
+        gaps.push(never_after_write(kind, in_doubt));
+    }
+    gaps
+}
+
+fn never_hit(fault: FaultKind, nodes: Vec<String>) -> CoverageGap {
+    let names = joined(&nodes, ", ");
+    let was = if nodes.len() == 1 { "was" } else { "were" };
+    let about = match fault.silent_state() {
+        Some(state) => format!("{names} {was} never {state}"),
+        None => format!("no {fault} hit {names}"),
+    };
+    CoverageGap {
+        fault,
+        nodes,
+        about,
+    }
+}
+
+fn never_after_write(fault: FaultKind, nodes: Vec<String>) -> CoverageGap {
+    let names = joined(&nodes, ", ");
+    let about = format!("no acknowledged write preceded a {fault} of {names}");
+    CoverageGap {
+        fault,
+        nodes,
+        about,
+    }
+}
+
+/// The nodes that a fault hit; of a partition, those without a majority.
+fn affected_nodes(fault: &FaultReport, all: &BTreeSet<String>) -> Vec<String> {
+    let named = &fault.targets;
+    match fault.shape {
+        // Every node may still be part of a majority.
+        Some(shape) if !shape.has_sides() => Vec::new(),
+        Some(_) if 2 * named.len() == all.len() => all.iter().cloned().collect(),
+        Some(_) if 2 * named.len() > all.len() => {
+            let others = all.iter().filter(|node| !named.contains(node));
+            others.cloned().collect()
+        }
+        _ => named.clone(),
+    }
+}
+
+fn follows_write(fault: &FaultReport, node: &str) -> bool {
+    let nodes = fault.evidence.facts.get(AFTER_ACKNOWLEDGED);
+    matches!(nodes, Some(Value::List(nodes)) if nodes.contains(&node.into()))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn nodes_that_no_fault_hit_are_named() {
+        let report = |fault: &str, targets: &[&str], facts: serde_json::Value| -> FaultReport {
+            let shape = (fault == "partition").then_some("majority-minority");
+            let report = json!({
+                "id": 0, "fault": fault, "shape": shape, "targets": targets, "began_ns": 0,
+                "outcome": "installed", "effective": true, "healed": true,
+                "evidence": {"says": "", "facts": facts},
+            });
+            serde_json::from_value(report).unwrap()
+        };
+        let faults = [
+            report("kill", &["n1"], json!({"after_acknowledged_write": ["n1"]})),
+            report("kill", &["n2"], json!({})),
+            report("partition", &["n1", "n2"], json!({})),
+            report("pause", &["n1", "n2", "n3"], json!({})),
+        ];
+        let about = |kind| {
+            let untested = gaps_of(kind, 3, &faults, true).into_iter();
+            untested.map(|it| it.about).collect::<Vec<_>>()
+        };
+        let no_write = "no acknowledged write preceded a kill of n2";
+        assert_eq!(about(FaultKind::Kill), ["n3 was never killed", no_write]);
+        assert_eq!(about(FaultKind::Partition), ["n1, n2 were never cut off"]);
+        assert!(about(FaultKind::Pause).is_empty());
+        assert!(about(FaultKind::Clock).is_empty());
+    }
+}

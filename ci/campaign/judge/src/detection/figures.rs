@@ -1,0 +1,150 @@
+//! The times until failures are suspected, as a table and as JSON.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use tribunal_plan::checks::detection_limit;
+use tribunal_report::run::CheckTable;
+
+use super::DetectionRun;
+
+const TITLES: [&str; 8] = [
+    "fault",
+    "count",
+    "unnoticed",
+    "noticed first, ms",
+    "by all, ms",
+    "judged",
+    "false",
+    "lasting, ms",
+];
+
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub struct DetectorPromise {
+    pub within_ms: u64,
+    pub pairwise: bool,
+}
+
+/// The figures for one kind of fault.
+#[derive(Default)]
+pub struct DetectionStats {
+    pub faults: u64,
+    /// Faults that no node suspected in time, although one should have.
+    pub unnoticed: u64,
+    /// The time until the first node suspected the failure, and until the last one did.
+    pub first: Vec<u64>,
+    pub last: Vec<u64>,
+    /// Pairs of nodes that could be judged.
+    pub judged: u64,
+    /// Pairs without answers at the right time.
+    pub unasked: u64,
+    /// How long false suspicions lasted that began during such a fault.
+    pub mistakes: Vec<u64>,
+}
+
+pub type StatsByFault = BTreeMap<&'static str, DetectionStats>;
+
+/// In milliseconds.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize)]
+struct Percentiles {
+    min: f64,
+    median: f64,
+    p95: f64,
+    max: f64,
+}
+
+impl Percentiles {
+    /// Percentiles by the nearest rank.
+    fn new(lengths: &[u64]) -> Option<Percentiles> {
+        let mut lengths = lengths.to_vec();
+        lengths.sort_unstable();
+        let last = lengths.len().checked_sub(1)?;
+        let rank = |percent: usize| (lengths.len() * percent).div_ceil(100).max(1) - 1;
+        let at = |place: usize| lengths[place.min(last)] as f64 / 1e6;
+        Some(Percentiles {
+            min: at(0),
+            median: at(rank(50)),
+            p95: at(rank(95)),
+            max: at(last),
+        })
+    }
+
+    fn cell(lengths: &[u64]) -> String {
+        match Percentiles::new(lengths) {
+            Some(Percentiles {
+                min,
+                median,
+                p95,
+                max,
+            }) => format!("{min:.0} / {median:.0} / {p95:.0} / {max:.0}"),
+            None => "–".to_owned(),
+        }
+    }
+}
+
+impl DetectionStats {
+    /// Adds a fault, from the time that each pair needed to notice it; `None` if it did not.
+    pub fn add_delays(&mut self, delays: Vec<Option<u64>>) {
+        if !delays.is_empty() && delays.iter().all(Option::is_none) {
+            self.unnoticed += 1;
+        }
+        self.first.extend(delays.iter().flatten().min());
+        let of_all: Option<Vec<u64>> = delays.into_iter().collect();
+        self.last
+            .extend(of_all.and_then(|all| all.into_iter().max()));
+    }
+
+    fn to_json(&self, kind: &str) -> serde_json::Value {
+        let lasting = Percentiles::new(&self.mistakes);
+        json!({
+            "fault": kind,
+            "count": self.faults,
+            "unnoticed": self.unnoticed,
+            "first_ms": Percentiles::new(&self.first),
+            "last_ms": Percentiles::new(&self.last),
+            "judged": self.judged,
+            "unasked": self.unasked,
+            "false_suspicions": { "count": self.mistakes.len(), "lasting_ms": lasting },
+        })
+    }
+
+    /// The cells below [`TITLES`].
+    fn to_row(&self, kind: &str) -> Vec<String> {
+        vec![
+            kind.to_owned(),
+            self.faults.to_string(),
+            self.unnoticed.to_string(),
+            Percentiles::cell(&self.first),
+            Percentiles::cell(&self.last),
+            self.judged.to_string(),
+            self.mistakes.len().to_string(),
+            Percentiles::cell(&self.mistakes),
+        ]
+    }
+}
+
+pub fn figures(facts: &DetectionRun<'_>, stats: &StatsByFault) -> CheckTable {
+    let mut by_fault = Vec::new();
+    let mut rows = vec![TITLES.map(str::to_owned).to_vec()];
+    for (kind, stats) in stats {
+        by_fault.push(stats.to_json(kind));
+        rows.push(stats.to_row(kind));
+    }
+
+    let promise = facts.detects.map(|detects| DetectorPromise {
+        within_ms: detects.within.as_millis() as u64,
+        pairwise: detects.pairwise,
+    });
+    let allowed = facts.detects.map(|detects| detection_limit(detects.within));
+    CheckTable {
+        data: json!({
+            "promise": promise,
+            "allowed_ms": allowed.map(|limit| limit.as_millis() as u64),
+            "healed_ns": facts.healed,
+            "by_fault": by_fault,
+        }),
+        title: "time until a failure is suspected: min / median / p95 / max".to_owned(),
+        rows,
+    }
+}

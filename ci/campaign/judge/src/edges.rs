@@ -1,0 +1,221 @@
+//! Finds the edge behind a service that does not serve again after the heal.
+//!
+//! If `app-1` talked to `db` during the load, and has sent it nothing since the heal although
+//! clients kept asking, then its connections to `db` are the first thing to look at.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+
+use tribunal_adapter::stack::{Duty, Stack, StackService};
+use tribunal_catalog::SystemInfo;
+use tribunal_nemesis::mechanisms::ObservedCalls;
+use tribunal_nemesis::{FaultReport, Node, ServiceEdge, node_name};
+use tribunal_plan::edges::service_with;
+use tribunal_record::RunRecord;
+use tribunal_report::phase::Phase;
+use tribunal_report::stack::{EdgeReport, ServiceReport};
+use tribunal_terminal::output::joined;
+use tribunal_terminal::units::HumanTime;
+
+/// A program that is asked all the time does not rest for this long.
+const LONG_SILENCE: Duration = Duration::from_secs(2);
+
+/// The edges of a run, from each node.
+#[derive(Default)]
+pub struct NodeEdges(Vec<NodeEdge>);
+
+struct NodeEdge {
+    node: Node,
+    edge: ServiceEdge,
+    /// The time of its last data, if that was during the load and not after the heal.
+    silent_since: Option<Duration>,
+    /// Whether it was silent for the whole end of the load, too.
+    is_long_silent: bool,
+    /// A standby refuses its clients, and may have no more use for another service either.
+    may_stand_by: bool,
+}
+
+impl NodeEdges {
+    pub fn of(info: &SystemInfo, record: &RunRecord) -> NodeEdges {
+        let (Some(stack), Some(manifest)) = (info.stack(), info.manifest()) else {
+            return NodeEdges::default();
+        };
+
+        let mut last_data: BTreeMap<(Node, ServiceEdge), Option<Instant>> = BTreeMap::new();
+        for (caller, callee, calls) in between_services(stack, &record.nodes.calls) {
+            if caller.duty != Duty::Once {
+                let edge = ServiceEdge::new(&caller.name, &callee.name);
+                let last = last_data.entry((calls.link.from, edge)).or_default();
+                *last = calls.last_data.max(*last);
+            }
+        }
+
+        let start_of = |phase| record.timeline.phases().find(|(it, _)| *it == phase);
+        let load_end = start_of(Phase::Load).map(|(_, load)| load.end);
+        let under_faults = start_of(Phase::Load).zip(start_of(Phase::Recovery));
+        let under_faults =
+            under_faults.map(|((_, load), (_, recovery))| load.start..recovery.start);
+
+        let edges = last_data.into_iter().map(|((node, edge), last)| {
+            let is_silent = |at: &Instant| under_faults.as_ref().is_some_and(|it| it.contains(at));
+            let service = manifest.says.service_of(node);
+            NodeEdge {
+                node,
+                edge,
+                is_long_silent: last
+                    .zip(load_end)
+                    .is_some_and(|(at, end)| at + LONG_SILENCE < end),
+                may_stand_by: service.has_standbys || service.leader.is_some(),
+                silent_since: last.filter(is_silent).map(|at| at - record.timeline.origin),
+            }
+        });
+        NodeEdges(edges.collect())
+    }
+
+    /// Whether the node has stopped talking to a service, and has no reason to.
+    pub fn is_cut_off(&self, node: Node) -> bool {
+        self.of_nodes(&[node])
+            .any(|it| it.silent_since.is_some() && !it.may_stand_by)
+    }
+
+    /// The earliest time at which a node fell silent on one of the edges with these names.
+    pub fn first_silence(&self, names: &[&str]) -> Option<Duration> {
+        let is_named = |it: &&NodeEdge| names.contains(&it.edge.to_string().as_str());
+        let named = self.0.iter().filter(is_named);
+        named.filter_map(|it| it.silent_since).min()
+    }
+
+    /// Names the edges that may be why these nodes do not serve, in a sentence that follows another.
+    pub fn explain(&self, nodes: &[Node]) -> String {
+        let silent: Vec<String> = self
+            .of_nodes(nodes)
+            .filter_map(NodeEdge::describe)
+            .collect();
+        if !silent.is_empty() {
+            let silent = silent.join(", and ");
+            return format!(" Look at its connections first: {silent}.");
+        }
+
+        let edges = self.names(nodes);
+        if edges.is_empty() {
+            return String::new();
+        }
+        format!(" It depends on the edges {}.", joined(edges, ", "))
+    }
+
+    /// The silent edges of these nodes, or else all their edges.
+    pub fn suspects(&self, nodes: &[Node]) -> Vec<String> {
+        let silent = self.of_nodes(nodes).filter(|it| it.silent_since.is_some());
+        let silent = distinct_names(silent);
+        if silent.is_empty() {
+            return self.names(nodes);
+        }
+        silent
+    }
+
+    /// Describes each node that stopped talking to a service under faults, although the load went on.
+    pub fn describe_silent(&self) -> Vec<String> {
+        let silent = self
+            .0
+            .iter()
+            .filter(|it| it.is_long_silent && !it.may_stand_by);
+        let silent = silent.filter_map(NodeEdge::describe);
+        silent
+            .map(|it| format!("{it}: it may have failed to connect again"))
+            .collect()
+    }
+
+    fn names(&self, nodes: &[Node]) -> Vec<String> {
+        distinct_names(self.of_nodes(nodes))
+    }
+
+    fn of_nodes<'a>(&'a self, nodes: &'a [Node]) -> impl Iterator<Item = &'a NodeEdge> {
+        self.0.iter().filter(|it| nodes.contains(&it.node))
+    }
+}
+
+impl NodeEdge {
+    fn describe(&self) -> Option<String> {
+        let (node, since) = (node_name(self.node), HumanTime(self.silent_since?));
+        let (edge, callee) = (&self.edge, &self.edge.callee);
+        Some(format!(
+            "{node} has sent nothing to {callee} since {since} ({edge})"
+        ))
+    }
+}
+
+fn distinct_names<'a>(edges: impl Iterator<Item = &'a NodeEdge>) -> Vec<String> {
+    let mut names: Vec<String> = edges.map(|it| it.edge.to_string()).collect();
+    names.sort();
+    names.dedup();
+    names
+}
+
+/// The calls from one service to another, with both services.
+fn between_services<'a>(
+    stack: &'a Stack,
+    calls: &'a [ObservedCalls],
+) -> impl Iterator<Item = (&'a StackService, &'a StackService, &'a ObservedCalls)> {
+    let with_services = calls.iter().filter_map(|calls| {
+        let (from, to) = (calls.link.from, calls.link.to);
+        Some((stack.service_of(from)?, stack.service_of(to)?, calls))
+    });
+    with_services.filter(|(caller, callee, _)| caller.name != callee.name)
+}
+
+/// Describes the edges that faults were aimed at, and on which no connection was ever opened.
+pub fn describe_unused(stack: &Stack, faults: &[FaultReport], edges: &[EdgeReport]) -> Vec<String> {
+    let service_name = |name: &str| service_with(stack, name).map(|it| &it.name);
+    let is_used = |edge: &ServiceEdge| {
+        let ends = service_name(&edge.caller).zip(service_name(&edge.callee));
+        edges.iter().any(|it| ends == Some((&it.from, &it.to)))
+    };
+
+    let targets = faults.iter().flat_map(|fault| &fault.targets);
+    let aimed_at: BTreeSet<ServiceEdge> = targets.filter_map(|it| it.parse().ok()).collect();
+    let known = edges.iter().map(|it| ServiceEdge::new(&it.from, &it.to));
+    let known = match joined(known, ", ") {
+        none if none.is_empty() => "no service connected to another".to_owned(),
+        all => format!("the edges were {all}"),
+    };
+
+    let describe = |edge: &ServiceEdge| {
+        let ServiceEdge { caller, callee } = edge;
+        format!("{edge} is no edge, since {caller} never connected to {callee}; {known}")
+    };
+    let unused = aimed_at.iter().filter(|edge| !is_used(edge));
+    unused.map(describe).collect()
+}
+
+pub fn service_reports(stack: &Stack) -> Vec<ServiceReport> {
+    let report = |service: &StackService| ServiceReport {
+        name: service.name.clone(),
+        nodes: service.node_names(),
+        depends_on: service.depends_on.clone(),
+        once: service.duty == Duty::Once,
+        clients: service.duty == Duty::Clients,
+    };
+    stack.services().iter().map(report).collect()
+}
+
+pub fn edge_reports(stack: &Stack, record: &RunRecord) -> Vec<EdgeReport> {
+    let mut edges: BTreeMap<(&str, &str), EdgeReport> = BTreeMap::new();
+    for (caller, callee, calls) in between_services(stack, &record.nodes.calls) {
+        let edge = edges.entry((&caller.name, &callee.name));
+        let edge = edge.or_insert_with(|| EdgeReport {
+            from: caller.name.clone(),
+            to: callee.name.clone(),
+            ..EdgeReport::default()
+        });
+
+        let origin = record.timeline.origin;
+        let last = calls
+            .last_data
+            .map(|at| at.saturating_duration_since(origin));
+        edge.last_ms = edge
+            .last_ms
+            .max(last.unwrap_or_default().as_millis() as u64);
+        edge.connections += calls.connections;
+    }
+    edges.into_values().collect()
+}

@@ -1,0 +1,129 @@
+//! Checks the recorded history. It is read back from its file, as `tribunal verify` would do.
+
+use std::any::Any;
+
+use anyhow::{Context, anyhow};
+use tribunal_checker::ClientNames;
+use tribunal_checker::checkers::{Checker, CheckerReport};
+use tribunal_histories::{Event, History, HistoryError, Kind};
+use tribunal_plan::Plan;
+use tribunal_plan::folder::RunFolder;
+use tribunal_report::diagnosis;
+use tribunal_report::failure::FailureKind;
+use tribunal_report::run::Check;
+use tribunal_terminal::exit::usage;
+use tribunal_terminal::output::shell_path;
+
+/// The characters of an answer that fit in a few lines of an error.
+const ANSWER_SHOWN_MAX: usize = 200;
+
+/// A history with the proof that it is wrong, from which a page can be drawn.
+pub struct Refutation {
+    /// The name of the check in the report.
+    pub checker: &'static str,
+    pub history: History,
+    pub judged: CheckerReport,
+}
+
+/// Checks the history of a run. `role` describes the role of the node that gave the refuted answer.
+/// An error is a harness failure, unless an answer does not fit the workload.
+pub async fn check(
+    checker: Checker,
+    plan: &Plan,
+    folder: &RunFolder,
+    role: impl FnOnce(&History, &CheckerReport) -> Option<String>,
+) -> anyhow::Result<(Check, Option<Refutation>)> {
+    let (path, limits) = (folder.history(), plan.checks.limits());
+    let judging = tokio::task::spawn_blocking(move || {
+        let history = History::open(&path)?;
+        // Events that do not pair up are the recorder's mistake.
+        history.pairs()?;
+        let judged = checker.judge(&history, None, None, limits);
+        anyhow::Ok((history, judged))
+    });
+    let judging = judging
+        .await
+        .map_err(|error| match error.try_into_panic() {
+            Ok(panic) => checker_panic(&panic_message(&*panic), &kept_history(folder)),
+            Err(error) => error.into(),
+        })?;
+    let (history, judged) = judging.context("read back the history")?;
+    plan.load.check_own_programs()?;
+    let judged = judged.map_err(|error| misfit_error(&error, &history))?;
+
+    let (name, about) = (checker.checker(), judged.about.clone());
+    let Some((witness, shown)) = judged.witness.clone() else {
+        let check = match judged.reason {
+            Some(why) => Check::unknown(name, about, FailureKind::CheckerGaveUp.because(why)),
+            // The checker `activity` reports that nothing took effect.
+            None => Check::valid(name, about),
+        };
+        return Ok((check, None));
+    };
+
+    let mut check = Check::invalid(name, about, witness, shown);
+    check.broken_keys.clone_from(&judged.broken);
+    if let Some(mut mistake) = diagnosis::find_anomaly(&history, &judged, ClientNames::NONE) {
+        // The node that answered is named only if more than its answer points to it.
+        let role = role(&history, &judged);
+        let has_one_service = plan.system.info.stack().is_none();
+        if role.is_some() || has_one_service && diagnosis::is_answer_from_replica(&judged) {
+            let sentence = diagnosis::name_answering_node(&history, &judged);
+            mistake.text.extend(sentence);
+        }
+        mistake.text.extend(role.map(|role| format!(" {role}")));
+        check = check.saying(mistake);
+    }
+    let refutation = Refutation {
+        checker: name,
+        history,
+        judged,
+    };
+    Ok((check, Some(refutation)))
+}
+
+/// The error for an answer of a type that the workload's checker does not take.
+pub fn misfit_error(error: &HistoryError, history: &History) -> anyhow::Error {
+    let mut text = error.to_string();
+    if let Some(event) = refused_completion(error, history) {
+        let answer = event.value.to_string();
+        text += &format!("\n`{}` returned {answer:.ANSWER_SHOWN_MAX$}", event.f);
+    }
+    usage(format!(
+        "{text}\nthe run has no verdict: either the system gave this answer, or its driver must \
+         convert it"
+    ))
+}
+
+/// The completion of the operation at which a checker stopped.
+fn refused_completion<'a>(error: &HistoryError, history: &'a History) -> Option<&'a Event> {
+    let HistoryError::Malformed { line, .. } = error else {
+        return None;
+    };
+
+    // The header is line 1.
+    let events = history.events.get(line.checked_sub(2)?..)?;
+    let process = events.first()?.process;
+    let is_completion = |event: &&Event| event.process == process && event.kind != Kind::Invoke;
+    let completion = events.iter().find(is_completion);
+    completion.filter(|event| event.kind == Kind::Ok)
+}
+
+/// The harness failure for a panic in one of our checkers. `evidence` names its input.
+pub fn checker_panic(message: &str, evidence: &str) -> anyhow::Error {
+    anyhow!(
+        "a checker panicked: {message}\nthis is a bug in Tribunal {}, and says nothing about the \
+         system; please report it with this output and {evidence}",
+        env!("CARGO_PKG_VERSION")
+    )
+}
+
+pub fn panic_message(panic: &(dyn Any + Send)) -> String {
+    let formatted = panic.downcast_ref::<String>().map(String::as_str);
+    let message = formatted.or_else(|| panic.downcast_ref::<&str>().copied());
+    message.unwrap_or("no message").to_owned()
+}
+
+pub fn kept_history(folder: &RunFolder) -> String {
+    format!("the history in {}", shell_path(folder.shown()))
+}

@@ -1,0 +1,199 @@
+//! Adds to the first violation of a run the faults and the log lines that may lead to its cause.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use tribunal_checker::checkers::Proof;
+use tribunal_plan::folder::RunFolder;
+use tribunal_record::RunRecord;
+use tribunal_record::executions::{Execution, TestEnd};
+use tribunal_report::circumstances::{ChangedKey, Circumstances, NearbyFault};
+use tribunal_report::node_logs::LogTime;
+use tribunal_report::rare_lines::LogSearch;
+use tribunal_report::run::{Check, LIVENESS, RunReport, TESTS};
+use tribunal_report::stack::{EdgeReport, ServiceReport};
+use tribunal_report::trail::{RankedFault, Span, TimedFault, Trail};
+use tribunal_report::witness::WitnessFields;
+use tribunal_terminal::exit::Conclusion;
+
+use super::edges::NodeEdges;
+use super::history::Refutation;
+
+/// The time of a log line is that of the next look at its file, or of a coarse clock of the kernel.
+const LOG_PRECISION_MS: LogTime = 25;
+
+/// A program notices a broken connection, and logs that, soon after its last data.
+const SILENCE_AFTERMATH: Duration = Duration::from_secs(1);
+
+pub fn add_to(
+    report: &mut RunReport,
+    record: &RunRecord,
+    edges: &NodeEdges,
+    refutation: Option<&Refutation>,
+    folder: &RunFolder,
+) {
+    let hint = silence_hint(edges).or_else(|| background_hint(&report.services, &report.edges));
+    let checks = report.checks.iter_mut();
+    for check in checks.filter(|check| check.verdict == Conclusion::Invalid) {
+        let trail = match refutation.filter(|it| it.checker == check.checker) {
+            Some(refutation) => trail_in_history(refutation),
+            None => trail_in_record(check, record, edges),
+        };
+        if let Some(trail) = trail {
+            // The headline has ranked those of the history, and the list must agree with it.
+            let faults = trail.rank(match refutation {
+                Some(refutation) => TimedFault::all_of_history(&refutation.history),
+                None => TimedFault::all_of_run(&report.faults),
+            });
+            let found = collect(&trail, &faults, report.began_unix_ms, folder);
+            if let Some(says) = check.says.as_mut().filter(|_| trail.changes.is_some()) {
+                says.extend(hint);
+            } else if first_without_recovery(check, record).is_some() {
+                check
+                    .says
+                    .get_or_insert_default()
+                    .extend(silence_hint(edges));
+            }
+            check.circumstances = Some(found);
+            return;
+        }
+    }
+}
+
+/// Names the nodes that have stopped talking to a service. The sentence has a space before it.
+fn silence_hint(edges: &NodeEdges) -> Option<String> {
+    let silent = edges.describe_silent();
+    (!silent.is_empty()).then(|| format!(" Look here first: {}.", silent.join("; ")))
+}
+
+/// Names the services that nobody calls, so that all their calls are work in the background. The
+/// sentence has a space before it.
+fn background_hint(services: &[ServiceReport], edges: &[EdgeReport]) -> Option<String> {
+    let calls = || edges.iter().filter(|edge| edge.from != edge.to);
+    let is_in_background = |service: &&ServiceReport| {
+        let is_called = service.clients || calls().any(|edge| edge.to == service.name);
+        !service.once && !is_called && calls().any(|edge| edge.from == service.name)
+    };
+    let found = services.iter().filter(is_in_background);
+    match Vec::from_iter(found.map(|service| service.name.as_str()))[..] {
+        [] => None,
+        [only] => Some(format!(
+            " Look at {only} first: it is the one service that only works in the background."
+        )),
+        ref all => Some(format!(
+            " Look first at the services that only work in the background: {}.",
+            all.join(", ")
+        )),
+    }
+}
+
+fn trail_in_history(refutation: &Refutation) -> Option<Trail> {
+    let (history, judged) = (&refutation.history, &refutation.judged);
+    match judged.proof()? {
+        Proof::Order(witness) => Trail::of_key(history, witness, &judged.broken),
+        Proof::Operations(witness) => {
+            let invoked = BTreeSet::from_iter(WitnessFields::of(witness).invocations());
+            Trail::of_operations(history, &invoked)
+        }
+    }
+}
+
+/// The execution since which an ordinary suite has never passed again, if that is the violation. The
+/// cause is there, and not in the time that the run has waited for a recovery.
+fn first_without_recovery<'a>(check: &Check, record: &'a RunRecord) -> Option<&'a Execution> {
+    let tests = record.tests.as_ref()?;
+    if check.checker != TESTS || !tests.plan.shows_recovery_only {
+        return None;
+    }
+    let newest_first = tests.executions.iter().rev();
+    newest_first
+        .take_while(|it| it.end != TestEnd::Passed)
+        .last()
+}
+
+/// `None` if the violation has no time, as when the user's own checker has found it.
+fn trail_in_record(check: &Check, record: &RunRecord, edges: &NodeEdges) -> Option<Trail> {
+    if let Some(first) = first_without_recovery(check, record) {
+        return Some(Trail::before(first.began..first.ended));
+    }
+
+    let origin = record.timeline.origin;
+    let witness = WitnessFields::of(check.witness.as_ref()?);
+    if let Some(at_ms) = witness.at_ms {
+        let [from, until] = [witness.began_ms.unwrap_or(at_ms), at_ms].map(Duration::from_millis);
+        return Some(Trail::before(from..until));
+    }
+
+    match check.checker {
+        "crash" => {
+            let mut exits = record.course.exits.iter();
+            let exit = exits.find(|event| !event.exit.from_outside())?;
+            let at = exit.at.saturating_duration_since(origin);
+            Some(Trail::before(at..at))
+        }
+        LIVENESS => {
+            // What broke the connections is over by the time of the heal.
+            if let Some(at) = first_silence(check, edges) {
+                return Some(Trail::before(at..at + SILENCE_AFTERMATH));
+            }
+
+            let healed = Duration::from_nanos(record.course.healing.healed_ns);
+            let (_, last_phase) = record.timeline.phases().last()?;
+            let ended = last_phase.start.saturating_duration_since(origin);
+            Some(Trail::before(healed..ended))
+        }
+        _ => None,
+    }
+}
+
+/// When the first of the edges that a violation names fell silent.
+fn first_silence(check: &Check, edges: &NodeEdges) -> Option<Duration> {
+    let names = check.witness.as_ref()?.get("edges")?.as_array()?;
+    edges.first_silence(&Vec::from_iter(names.iter().filter_map(|it| it.as_str())))
+}
+
+fn collect(
+    trail: &Trail,
+    faults: &[RankedFault],
+    began_unix_ms: u64,
+    folder: &RunFolder,
+) -> Circumstances {
+    let widen = |time: &Span| ms(time.start) - LOG_PRECISION_MS..ms(time.end) + LOG_PRECISION_MS;
+    let close_times = Vec::from_iter(trail.close_times(faults).iter().map(widen));
+    let search = LogSearch {
+        began_unix_ms,
+        window: widen(&trail.window),
+        close_times: &close_times,
+    };
+    let found = search.run(folder.absolute());
+
+    let changes = trail.changes.as_ref().map(|changes| ChangedKey {
+        key: changes.key.clone(),
+        from_ms: ms(changes.time.start),
+        until_ms: ms(changes.time.end),
+        failing_keys: changes.of_failing_keys.len(),
+    });
+    let nearby = faults.iter().map(|ranked| {
+        let TimedFault { id, outline, time } = &ranked.fault;
+        NearbyFault {
+            id: *id,
+            says: outline.describe(),
+            from_ms: ms(time.start),
+            until_ms: (time.end != u64::MAX).then(|| ms(time.end)),
+            failing_keys: changes.as_ref().and(Some(ranked.failing_keys)),
+        }
+    });
+    Circumstances {
+        from_ms: ms(trail.window.start),
+        until_ms: ms(trail.window.end),
+        close_times: close_times.iter().map(|it| [it.start, it.end]).collect(),
+        faults: nearby.collect(),
+        changes,
+        log_lines: found.lines,
+        partial_logs: found.partial_logs,
+    }
+}
+
+fn ms(ns: u64) -> LogTime {
+    (ns / 1_000_000) as LogTime
+}

@@ -1,0 +1,362 @@
+//! Checks the history of a run while it is recorded, if its operations need a valid order. A
+//! violation can end the run early, but the verdict comes from the whole history after the run.
+
+use std::collections::BTreeSet;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::mpsc::{Receiver, RecvTimeoutError};
+use std::thread::{self, JoinHandle};
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use tokio::sync::watch;
+use tribunal_checker::checkers::Checker;
+use tribunal_checker::model::{Access, ModelSpec};
+use tribunal_checker::{Limits, Online, Spec};
+use tribunal_histories::{Event, Header, History, Kind, Recorder, Value};
+use tribunal_nemesis::BoxFuture;
+use tribunal_plan::checks::CheckPlan;
+use tribunal_record::live_check::LiveCheck;
+use tribunal_report::failure::FailureKind;
+use tribunal_report::run::{Check, LINEARIZABILITY, RunNote};
+use tribunal_terminal::exit::Conclusion;
+use tribunal_terminal::units::HumanTime;
+use tribunal_workload::{Judge, WorkloadInfo};
+
+use super::history::{checker_panic, panic_message};
+
+/// The minimum pause before the checker judges all events that wait.
+const FLUSH_INTERVAL: Duration = Duration::from_millis(10);
+
+/// The pause is also this many times as long as the last flush took.
+const FLUSH_BACKOFF: u32 = 20;
+
+pub struct LiveChecker {
+    /// The specification, if the operations need a valid order.
+    spec: Option<Spec>,
+    /// The user's model, if it has stale or eventual reads.
+    lagging_model: Option<&'static ModelSpec>,
+    history: PathBuf,
+    limits: Limits,
+    result: Arc<Mutex<LiveResult>>,
+    violated: watch::Sender<bool>,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct LiveResult {
+    /// The longest delay between recording an event and checking it.
+    pub lag: Duration,
+    /// The number of keys for which the checker was too slow.
+    pub given_up: usize,
+    /// Why the checker stopped early.
+    pub ended: Option<String>,
+    /// The violation with the earliest event.
+    pub violation: Option<LiveViolation>,
+    /// The message, if the checker has panicked.
+    pub panic: Option<String>,
+}
+
+#[derive(Clone, Debug)]
+pub struct LiveViolation {
+    /// `None` if the history has no keys.
+    pub key: Option<String>,
+    /// The event that showed the violation.
+    pub event: u64,
+}
+
+impl LiveResult {
+    /// Keeps the earliest violation. The checker may find them in another order.
+    fn add_violation(&mut self, violation: LiveViolation) {
+        let earliest = self.violation.as_ref();
+        if earliest.is_none_or(|earliest| violation.event < earliest.event) {
+            self.violation = Some(violation);
+        }
+    }
+
+    /// Fails as the harness if the checker has panicked. `evidence` names the history.
+    pub fn require_no_panic(&self, evidence: &str) -> anyhow::Result<()> {
+        match &self.panic {
+            Some(message) => Err(checker_panic(message, evidence)),
+            None => Ok(()),
+        }
+    }
+
+    pub fn note(&self) -> RunNote {
+        let seen = match &self.violation {
+            // The verdict may name an earlier one, on a key that was given up here.
+            Some(_) if self.given_up > 0 => "a violation".to_owned(),
+            Some(LiveViolation { key: None, event }) => format!("first violation at event {event}"),
+            Some(LiveViolation {
+                key: Some(key),
+                event,
+            }) => format!("first violation on key {key} at event {event}"),
+            None => "no violation".to_owned(),
+        };
+        let ended = match &self.ended {
+            None => String::new(),
+            Some(expected) => format!("; the check stopped early: expected {expected}"),
+        };
+        let given_up = match self.given_up {
+            0 => String::new(),
+            1 => "; one key was too hard to check live".to_owned(),
+            keys => format!("; {keys} keys were too hard to check live"),
+        };
+
+        let lag = HumanTime(self.lag);
+        let note =
+            format!("checked live: {seen} (the checker lagged by up to {lag}){given_up}{ended}");
+        if self.violation.is_none() && given_up.is_empty() && ended.is_empty() {
+            return RunNote::Usual(note);
+        }
+        RunNote::Telling(note)
+    }
+}
+
+impl LiveChecker {
+    pub fn new(checks: &CheckPlan, workload: &WorkloadInfo, history: PathBuf) -> LiveChecker {
+        let spec = match checks.judge {
+            Judge::History(Checker::Order(spec)) => Some(spec),
+            _ => None,
+        };
+        LiveChecker {
+            spec,
+            lagging_model: workload.own.and_then(|own| own.model_with_lagging_reads()),
+            history,
+            limits: checks.limits(),
+            result: Arc::default(),
+            violated: watch::Sender::new(false),
+        }
+    }
+
+    /// `None` if the workload is not checked live.
+    pub fn result(&self) -> Option<LiveResult> {
+        self.spec.map(|_| self.result.lock().clone())
+    }
+
+    /// The thread ends with the recorder.
+    fn spawn(&self, spec: Spec, header: &Header, recorder: &Recorder) -> JoinHandle<()> {
+        let (shared, violated) = (Arc::clone(&self.result), self.violated.clone());
+        let events = recorder.watch();
+        let online = Online::new(header, spec).in_batches();
+        thread::spawn(move || {
+            let check = || check_events(online, &events, &shared, &violated);
+            if let Err(panic) = catch_unwind(AssertUnwindSafe(check)) {
+                shared.lock().panic = Some(panic_message(&*panic));
+            }
+        })
+    }
+}
+
+impl LiveCheck for LiveChecker {
+    fn follow(&self, header: &Header, recorder: &Recorder) {
+        if let Some(spec) = self.spec {
+            self.spawn(spec, header, recorder);
+        }
+    }
+
+    fn await_violation(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async {
+            // The sender lives as long as this checker.
+            let _ = self
+                .violated
+                .subscribe()
+                .wait_for(|violated| *violated)
+                .await;
+        })
+    }
+
+    fn lagging_keys(
+        &self,
+        suspects: Option<BTreeSet<Value>>,
+    ) -> BoxFuture<'_, anyhow::Result<BTreeSet<Value>>> {
+        Box::pin(async move {
+            let Some(model) = self.lagging_model else {
+                return Ok(BTreeSet::new());
+            };
+            let (path, limits) = (self.history.clone(), self.limits.clone());
+            let find = move || {
+                let mut history = History::open(&path)?;
+                mark_eventual_reads(&mut history, model);
+                model.lagging_keys_among(&history, suspects.as_ref(), limits)
+            };
+            Ok(tokio::task::spawn_blocking(find).await??)
+        })
+    }
+}
+
+/// Marks all eventual reads as final, so that they are judged as if their time were up.
+fn mark_eventual_reads(history: &mut History, model: &ModelSpec) {
+    for place in 0..history.events.len() {
+        let event = &history.events[place];
+        let access = model.operation(&event.f).map(|it| it.access);
+        if event.kind == Kind::Invoke && access == Some(Access::Eventually) {
+            history.mark_final(place);
+        }
+    }
+}
+
+/// Turns a valid verdict into an unknown one if the live checker found a violation. One of the
+/// two checkers must be wrong.
+pub fn cross_check(live: &LiveResult, checks: &mut [Check]) {
+    let Some(LiveViolation { key, event }) = &live.violation else {
+        return;
+    };
+
+    let place = match key {
+        Some(key) => format!("on key {key} at event {event}"),
+        None => format!("at event {event}"),
+    };
+    for check in checks.iter_mut() {
+        if check.checker == LINEARIZABILITY && check.verdict == Conclusion::Valid {
+            let why = format!(
+                "the checker contradicts itself: during the run it found a violation {place}"
+            );
+            let reason = FailureKind::CheckerContradiction.because(why);
+            *check = Check::unknown(LINEARIZABILITY, check.about.clone(), reason);
+        }
+    }
+}
+
+/// Checks events until the recorder closes. `violated` is set at the first violation.
+fn check_events(
+    mut online: Online,
+    events: &Receiver<Event>,
+    shared: &Mutex<LiveResult>,
+    violated: &watch::Sender<bool>,
+) {
+    let (mut next_flush, mut index, mut is_over) = (Instant::now(), 0, false);
+    while !is_over {
+        let received = match next_flush.checked_duration_since(Instant::now()) {
+            Some(pause) => events.recv_timeout(pause),
+            None => Err(RecvTimeoutError::Timeout),
+        };
+        let result = match received {
+            Ok(event) => {
+                index = event.index;
+                online.event(&event)
+            }
+            Err(error) => {
+                is_over = error == RecvTimeoutError::Disconnected;
+                let began = Instant::now();
+                let result = online.flush();
+                let pause = FLUSH_INTERVAL.max(FLUSH_BACKOFF * began.elapsed());
+                next_flush = Instant::now() + pause;
+                result
+            }
+        };
+
+        let violation = match result {
+            Ok(violation) => violation,
+            // The check after the run reports this too.
+            Err(expected) => {
+                tracing::warn!(expected, index, "not judged online");
+                shared.lock().ended = Some(format!("{expected}, by event {index}"));
+                return;
+            }
+        };
+
+        let mut seen = shared.lock();
+        seen.lag = Duration::from_nanos(online.judged().lag);
+        seen.given_up = online.given_up();
+        if let Some(violation) = violation {
+            seen.add_violation(LiveViolation {
+                key: violation.key.map(|key| key.to_string()),
+                event: violation.event,
+            });
+            violated.send_replace(true);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tribunal_checker::model::{Model, ModelInterface, ModelState, StepReply, StepRequest};
+    use tribunal_plan::testing::planned;
+    use tribunal_terminal::exit::is_usage;
+
+    use super::*;
+
+    struct PanickingModel(ModelInterface);
+
+    impl Model for PanickingModel {
+        fn interface(&self) -> Result<&ModelInterface, String> {
+            Ok(&self.0)
+        }
+
+        fn step(&self, _: &StepRequest<'_>) -> Result<StepReply, String> {
+            panic!("on purpose")
+        }
+    }
+
+    fn panicking_spec() -> Spec {
+        let interface = ModelInterface {
+            operations: serde_json::from_str(r#"[{"name":"put"}]"#).unwrap(),
+            initial: ModelState::new(&serde_json::Value::Null, None),
+        };
+        ModelSpec::new("panics", Box::new(PanickingModel(interface))).spec()
+    }
+
+    #[test]
+    fn a_panic_of_a_checker_is_a_harness_failure_during_a_run_and_after_it() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("history.jsonl");
+        let header = Header::new("own:panics");
+        let recorder = Recorder::create(&path, &header).unwrap();
+        let spec = panicking_spec();
+        let checker = Checker::Order(spec);
+        let mut plan = planned("raft", 1);
+        plan.checks.judge = Judge::History(checker);
+        let live = LiveChecker::new(&plan.checks, plan.load.workload, path.clone());
+        let checking = live.spawn(spec, &header, &recorder);
+
+        let put = recorder.invoke(0, "put", None, &Value::Null, None).unwrap();
+        let answer = Value::Int(1);
+        recorder
+            .complete(put, Kind::Ok, &answer, None, None)
+            .unwrap();
+        drop(recorder);
+
+        checking.join().unwrap();
+        let error = live
+            .result()
+            .unwrap()
+            .require_no_panic("the history")
+            .unwrap_err();
+        assert!(!is_usage(&error) && error.to_string().contains("on purpose"));
+
+        let history = History::open(&path).unwrap();
+        let judge = || checker.judge(&history, None, None, Limits::default());
+        assert!(catch_unwind(AssertUnwindSafe(judge)).is_err());
+    }
+
+    #[test]
+    fn people_are_told_what_was_not_as_usual() {
+        let usual = LiveResult::default();
+        let hard = LiveResult {
+            given_up: 2,
+            ..LiveResult::default()
+        };
+        let broken = LiveResult {
+            violation: Some(LiveViolation {
+                key: Some("7".to_owned()),
+                event: 40,
+            }),
+            ..LiveResult::default()
+        };
+        assert!(matches!(usual.note(), RunNote::Usual(_)));
+        for (seen, says) in [
+            (hard, "2 keys were too hard"),
+            (broken.clone(), "first violation on key 7"),
+            (
+                LiveResult {
+                    given_up: 1,
+                    ..broken
+                },
+                "checked live: a violation (",
+            ),
+        ] {
+            assert!(matches!(seen.note(), RunNote::Telling(note) if note.contains(says)));
+        }
+    }
+}

@@ -1,0 +1,234 @@
+//! Checks that the cluster serves after the heal, with every node, and while a few stay broken.
+//!
+//! If n3 served before it was killed, and answers no final read after its restart, the run is
+//! invalid. An outage of the whole cluster is only unknown if a fault was not healed.
+
+use serde_json::json;
+use tribunal_nemesis::node_name;
+use tribunal_plan::system::SystemPlan;
+use tribunal_record::RunRecord;
+use tribunal_record::course::{Course, MinorityLoss, MissedReads, NoRecovery};
+use tribunal_report::counts::OpCounts;
+use tribunal_report::failure::FailureKind;
+use tribunal_report::run::{Check, LIVENESS};
+use tribunal_terminal::units::{HumanTime, plural};
+
+use super::edges::NodeEdges;
+
+/// Checks that the healed cluster serves again, with every node. `None` if the run ended before.
+pub fn check(system: &SystemPlan, record: &RunRecord) -> Option<Check> {
+    let edges = NodeEdges::of(&system.info, record);
+    check_course(&record.course, system, &edges)
+}
+
+fn check_course(course: &Course, system: &SystemPlan, edges: &NodeEdges) -> Option<Check> {
+    let nodes = system.client_nodes();
+    let survivors = course.survivors.as_ref();
+    let is_well = course.is_well();
+    let reads = course.unanswered.as_ref().filter(|_| is_well);
+    let found = [
+        check_recovery(course, system, edges),
+        survivors.and_then(|it| check_minority(it, course.is_healed())),
+        reads.and_then(|missed| check_final_reads(missed, nodes.into(), edges)),
+    ];
+    let found = found.into_iter().flatten();
+    found.max_by_key(|check| check.verdict)
+}
+
+fn check_recovery(course: &Course, system: &SystemPlan, edges: &NodeEdges) -> Option<Check> {
+    let (since, healed) = if course.faults.is_empty() {
+        ("after the load", "")
+    } else {
+        ("after the heal", ", though every fault was healed")
+    };
+
+    if let Some(recovered) = course.recovered {
+        let mut about = format!("served {} {since}", HumanTime(recovered));
+        if let Some(alone) = course.survivors.as_ref().filter(|it| it.missing.is_empty()) {
+            let served = format!(" served {}", HumanTime(alone.time));
+            about += &format!("; {}", alone.describe(&served));
+        }
+        return Some(Check::valid(LIVENESS, about));
+    }
+
+    let NoRecovery { time, why, nodes } = course.stuck.as_ref()?;
+    let mut about = format!("served nothing for {} {since}", HumanTime(*time));
+    let mut witness = json!({ "why": why });
+    let mut who = "The cluster".to_owned();
+    if let Some(stack) = system.info.stack() {
+        let services = nodes.iter().filter_map(|node| stack.service_of(*node));
+        let mut services: Vec<&str> = services.map(|it| it.name.as_str()).collect();
+        services.dedup();
+        who = services.join(" and ");
+        if nodes.iter().all(|node| *node > system.client_nodes()) {
+            about = format!("did not recover in {} {since}", HumanTime(*time));
+        }
+        witness["services"] = json!(services);
+        witness["edges"] = json!(edges.suspects(nodes));
+    }
+
+    let says = format!("{who} {about}{healed}.{}", edges.explain(nodes));
+    let says = FailureKind::NoRecovery.because(says);
+    let outage = Check::invalid(LIVENESS, about, witness, why.clone()).saying(says);
+    Some(excuse_outage(outage, course.is_healed()))
+}
+
+/// Checks that the other nodes serve while a few stay broken. `None` if they did.
+fn check_minority(survivors: &MinorityLoss, is_healed: bool) -> Option<Check> {
+    if survivors.missing.is_empty() {
+        return None;
+    }
+
+    let about = survivors.describe("");
+    let missing = survivors.missing.join(", ");
+    let shown = format!("{about}: {missing} for {}", HumanTime(survivors.time));
+    let says = FailureKind::MinorityOutage.because(format!("{}.", FailureKind::MinorityOutage));
+    let witness = json!({ "away": survivors.last, "why": survivors.missing });
+    let outage = Check::invalid(LIVENESS, about, witness, shown).saying(says);
+    Some(excuse_outage(outage, is_healed))
+}
+
+/// Checks that every node that ever served clients does so after the heal. Others may be standbys.
+fn check_final_reads(unanswered: &[MissedReads], nodes: usize, edges: &NodeEdges) -> Option<Check> {
+    let others_did = does_any_serve(unanswered, nodes);
+    let is_silent = |node: &&MissedReads| {
+        let may_refuse = others_did && !edges.is_cut_off(node.node);
+        let is_answer = node.why.is_none() || node.refused && may_refuse;
+        node.served && !is_answer
+    };
+    let silent = unanswered.iter().find(is_silent)?;
+
+    let (node, time) = (node_name(silent.node), HumanTime(silent.time));
+    let others = if others_did { ", while others did" } else { "" };
+    let about = if silent.answers == 0 {
+        format!("{node} answered no read for {time} after the heal{others}")
+    } else {
+        let answered = plural(silent.answers, "final read");
+        let open = &silent.first;
+        format!(
+            "{node} stopped answering after the heal: it answered {answered}, and then not {open} for {time}"
+        )
+    };
+
+    let why = silent.why.clone().unwrap_or_default();
+    let error = why.lines().next().unwrap_or_default();
+    let cause = edges.explain(&[silent.node]);
+    let says = format!("{about}. The last error was `{error}`.{cause}");
+    let says = FailureKind::SilentNode.because(says);
+
+    let mut witness = json!({ "node": node, "why": why });
+    let suspects = edges.suspects(&[silent.node]);
+    if !suspects.is_empty() {
+        witness["edges"] = json!(suspects);
+    }
+    let outage = Check::invalid(LIVENESS, about, witness, why);
+    Some(outage.saying(says))
+}
+
+pub fn does_any_serve(unanswered: &[MissedReads], nodes: usize) -> bool {
+    let in_vain = unanswered.iter().filter(|node| node.why.is_some());
+    in_vain.count() < nodes
+}
+
+/// Excuses an outage if something is still broken.
+fn excuse_outage(outage: Check, is_healed: bool) -> Check {
+    if is_healed {
+        return outage;
+    }
+    let excuse = FailureKind::NotHealed.because("a node crashed, or a fault was not healed");
+    Check::unknown(LIVENESS, outage.about, excuse)
+}
+
+/// Checks that at least this share of the operations succeeded.
+pub fn check_availability(wanted: f64, counts: OpCounts) -> Check {
+    let (ok, all, percent) = (counts.ok, counts.total(), wanted * 100.0);
+    let about = format!("{ok} of {all} operations succeeded, and {percent} % must");
+    if ok as f64 >= wanted * all as f64 {
+        return Check::valid("availability", about);
+    }
+
+    let says = FailureKind::LowAvailability.because(format!("Only {about}."));
+    Check::invalid("availability", about, json!(counts), String::new()).saying(says)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use tribunal_terminal::exit::Conclusion;
+
+    use super::*;
+
+    #[test]
+    fn whoever_is_left_must_serve_unless_a_fault_remains() {
+        let seconds = Duration::from_secs;
+        let last = r#"{"fault":"pause","targets":["n1","n4"]}"#;
+        let judged = |serve: bool, is_healed| {
+            let missing = if serve {
+                vec![]
+            } else {
+                vec!["no write took effect".to_owned()]
+            };
+            let survivors = MinorityLoss {
+                last: serde_json::from_str(last).unwrap(),
+                nodes: 5,
+                time: seconds(30),
+                missing,
+            };
+            let check = check_minority(&survivors, is_healed)?;
+            Some((check.verdict, check.about))
+        };
+        let about = "3 of 5 nodes after n1 and n4 were paused".to_owned();
+        let unknown = Some((Conclusion::Unknown, about.clone()));
+        assert_eq!(judged(true, true), None);
+        assert_eq!(judged(false, true), Some((Conclusion::Invalid, about)));
+        assert_eq!(judged(false, false), unknown);
+    }
+
+    #[test]
+    fn a_node_is_silent_unless_it_is_never_at_rest_or_leaves_it_to_others() {
+        let reads = |why: Option<&str>| MissedReads {
+            node: 3,
+            reads: 7,
+            first: "`poll 20` of key 4".to_owned(),
+            answers: 0,
+            time: Duration::from_secs(30),
+            why: why.map(str::to_owned),
+            refused: false,
+            slow: false,
+            served: true,
+        };
+        let silent = [reads(None), reads(Some("no leader"))];
+        let check = check_final_reads(&silent, 5, &NodeEdges::default()).unwrap();
+        let about = "n3 answered no read for 30.0 s after the heal, while others did";
+        assert_eq!(
+            (check.about.as_str(), check.verdict),
+            (about, Conclusion::Invalid)
+        );
+        assert!(check_final_reads(&silent[..1], 5, &NodeEdges::default()).is_none());
+        let spare = [MissedReads {
+            served: false,
+            ..reads(Some("no leader"))
+        }];
+        assert!(check_final_reads(&spare, 5, &NodeEdges::default()).is_none());
+        let standby = [MissedReads {
+            refused: true,
+            ..reads(Some("a standby"))
+        }];
+        assert!(check_final_reads(&standby, 2, &NodeEdges::default()).is_none());
+        let about = check_final_reads(&standby, 1, &NodeEdges::default())
+            .unwrap()
+            .about;
+        assert_eq!(about, "n3 answered no read for 30.0 s after the heal");
+
+        let stuck = [MissedReads {
+            answers: 223,
+            ..reads(Some("no leader"))
+        }];
+        let about = check_final_reads(&stuck, 3, &NodeEdges::default())
+            .unwrap()
+            .about;
+        let expected = "it answered 223 final reads, and then not `poll 20` of key 4 for 30.0 s";
+        assert!(about.ends_with(expected), "{about}");
+    }
+}

@@ -1,0 +1,206 @@
+//! Checks that no node has crashed or panicked by itself.
+
+use std::fs::File;
+use std::io::{BufRead, BufReader};
+use std::path::Path;
+use std::time::Duration;
+
+use serde_json::json;
+use tribunal_nemesis::nemesis::PUT_BACK;
+use tribunal_nemesis::process::ExitEvent;
+use tribunal_nemesis::{ExitEffect, FaultReport, Node, Outcome, node_name};
+use tribunal_plan::folder::RunFolder;
+use tribunal_plan::system::SystemPlan;
+use tribunal_record::RunRecord;
+use tribunal_record::fault_times::fault_before;
+use tribunal_report::failure::FailureKind;
+use tribunal_report::run::Check;
+use tribunal_terminal::units::times;
+
+use super::circumstances::{describe, describe_versions};
+
+/// Rust's panic message. A crash in other languages shows in the exit code.
+const PANIC: &str = "panicked at";
+
+const PANIC_LINES: usize = 12;
+
+pub fn check(system: &SystemPlan, record: &RunRecord, folder: &RunFolder) -> Check {
+    let exits = &record.course.exits;
+    let mut by_itself = exits.iter().filter(|event| !event.exit.from_outside());
+    if let Some(event) = by_itself.next() {
+        let mut check = crash_result(event, 1 + by_itself.count());
+        let at = event.at.saturating_duration_since(record.timeline.origin);
+        let versions = describe_versions(&record.nodes.versions, at);
+        let advice = restart_advice(system, record, event.node, at).unwrap_or_default();
+        check.says = check.says.map(|says| says + &versions + &advice);
+        return check;
+    }
+
+    for node in (1..=system.nodes).filter(|node| !may_panic(*node, record)) {
+        let log = folder.node(node).join("log");
+        if let Some(lines) = find_panic(&log) {
+            return panic_result(node, &log, &lines);
+        }
+    }
+
+    let nodes = system.nodes;
+    let about = if system.info.is_remote() {
+        format!("no panic in the logs of {nodes} nodes, which run elsewhere")
+    } else {
+        format!("none of {nodes} nodes crashed or panicked")
+    };
+    let Some(ExitEvent { node, exit, .. }) = exits.first() else {
+        return Check::valid("crash", about);
+    };
+    let node = node_name(*node);
+    let why = "another process sent the signal, or the kernel ran out of memory";
+    let reason = FailureKind::KilledFromOutside.because(format!("{node} {exit}: {why}"));
+    Check::unknown("crash", about, reason)
+}
+
+/// Many programs exit while their database is away, and leave the rest to a supervisor. The sentence
+/// has a space before it.
+fn restart_advice(
+    system: &SystemPlan,
+    record: &RunRecord,
+    node: Node,
+    at: Duration,
+) -> Option<String> {
+    let service = system.info.stack()?.service_of(node)?;
+    let alone = system.info.of_service(service);
+    let has_restarts = alone.programs().any(|it| it.restarts.is_some());
+    let fault = fault_before(&record.course.faults, at).filter(|_| !has_restarts)?;
+
+    let (fault, name) = (describe(fault), &service.name);
+    if system.info.container_of(Some(name)).is_some() {
+        return Some(format!(
+            " That was after {fault}. If it is meant to exit then, give {name} `restart: on-failure`. If \
+             it is a job, let a service wait for it with `condition: service_completed_successfully`."
+        ));
+    }
+    Some(format!(
+        " That was after {fault}. If it is meant to exit then, add `restarts = \"on-failure\"` to \
+         [service.{name}]."
+    ))
+}
+
+/// A node may panic over damaged files, over calls that failed, and if it expects to be restarted.
+fn may_panic(node: Node, record: &RunRecord) -> bool {
+    let name = node_name(node);
+    let excuses = |fault: &FaultReport| {
+        let may_end =
+            fault.fault.info().ends == ExitEffect::Maybe && fault.outcome != Outcome::Skipped;
+        fault.targets.contains(&name) && (may_end || fault.evidence.facts.contains_key(PUT_BACK))
+    };
+    record.course.faults.iter().any(excuses) || record.nodes.was_restarted(node)
+}
+
+fn panic_result(node: Node, log: &Path, lines: &[String]) -> Check {
+    let node = node_name(node);
+    let about = format!("{node} panicked");
+    let witness = json!({ "node": node, "exit": null, "log": log, "lines": lines });
+    let says = FailureKind::NodePanicked.because(format!("{about}."));
+    Check::invalid("crash", about, witness, log_tail(log, lines)).saying(says)
+}
+
+fn crash_result(event: &ExitEvent, count: usize) -> Check {
+    let (node, exit) = (node_name(event.node), event.exit);
+    let about = match count {
+        1 => format!("{node} {exit} unexpectedly"),
+        _ => format!("{node} {exit} unexpectedly, the first of {count} crashes"),
+    };
+
+    // With backtraces, the last lines do not show the reason.
+    let lines = find_panic(&event.log).unwrap_or_else(|| event.last_lines.clone());
+    let shown = log_tail(&event.log, &lines);
+    let (exit, log) = (exit.to_string(), &event.log);
+    let witness = json!({ "node": node, "exit": exit, "log": log, "lines": lines });
+    let says = format!("{node} {exit}.");
+    Check::invalid("crash", about, witness, shown)
+        .saying(FailureKind::NodeEnded(exit).because(says))
+}
+
+fn log_tail(log: &Path, lines: &[String]) -> String {
+    let lines = lines.iter().map(|line| format!("\n  {line}"));
+    format!("the end of {}:{}", log.display(), lines.collect::<String>())
+}
+
+fn find_panic(log: &Path) -> Option<Vec<String>> {
+    // A missing log shows elsewhere.
+    let lines = BufReader::new(File::open(log).ok()?).lines();
+    let lines = lines.map_while(Result::ok);
+    let found = lines.skip_while(|line| !line.contains(PANIC));
+    let found: Vec<String> = found.take(PANIC_LINES).collect();
+    (!found.is_empty()).then_some(found)
+}
+
+/// Says how often each node was restarted, and why first.
+pub fn restart_notes(restarts: &[ExitEvent]) -> Vec<String> {
+    let mut all = restarts.to_vec();
+    all.sort_by_key(|event| event.node);
+    let note = |ends: &[ExitEvent]| {
+        let (node, exit) = (node_name(ends[0].node), ends[0].exit);
+        let times = times(ends.len() as u64);
+        format!("{node} was restarted {times} after it {exit}")
+    };
+    let by_node = all.chunk_by(|one, other| one.node == other.node);
+    by_node.map(note).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    use std::time::Instant;
+
+    use tribunal_nemesis::process::{Exit, ExitRequest};
+
+    #[test]
+    fn a_panic_is_found_in_a_log() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(
+            file.path(),
+            "fine\nthread 'main' panicked at x.rs:1:\nboom\n",
+        )
+        .unwrap();
+        assert_eq!(find_panic(file.path()).unwrap().len(), 2);
+        std::fs::write(file.path(), "fine\n").unwrap();
+        assert_eq!(find_panic(file.path()), None);
+    }
+
+    #[test]
+    fn a_node_that_ended_is_told_with_its_last_words() {
+        let check = crash_result(
+            &ExitEvent {
+                node: 2,
+                pid: 1,
+                exit: Exit::Code(3),
+                asked: ExitRequest::Nothing,
+                last_lines: vec!["no disk".to_owned(), "  at x.py:1".to_owned()],
+                log: "nodes/2/log".into(),
+                at: Instant::now(),
+            },
+            1,
+        );
+        assert_eq!(check.says.as_deref(), Some("n2 exited with code 3."));
+        let shown = "the end of nodes/2/log:\n  no disk\n    at x.py:1";
+        assert_eq!(check.shown.as_deref(), Some(shown));
+    }
+
+    #[test]
+    fn the_restarts_of_a_node_are_one_note() {
+        let end = ExitEvent {
+            node: 2,
+            pid: 1,
+            exit: Exit::Signal(6),
+            asked: ExitRequest::Nothing,
+            last_lines: Vec::new(),
+            log: "log".into(),
+            at: Instant::now(),
+        };
+        assert_eq!(
+            restart_notes(&vec![end; 5]),
+            ["n2 was restarted 5 times after it was killed by SIGABRT"]
+        );
+    }
+}

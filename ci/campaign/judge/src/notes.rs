@@ -1,0 +1,277 @@
+//! The notes next to the verdict of a run: things that a reader must know to trust it.
+
+use std::path::Path;
+use std::thread;
+
+use tribunal_checker::model::Access;
+use tribunal_histories::Value;
+use tribunal_nemesis::report::LATE;
+use tribunal_nemesis::{FaultReport, node_name};
+use tribunal_plan::CONCURRENCY_MAX;
+use tribunal_plan::Plan;
+use tribunal_plan::folder::messages;
+use tribunal_plan::load::DEFAULT_RATE;
+use tribunal_record::RunRecord;
+use tribunal_record::course::Course;
+use tribunal_record::digests::Digests;
+use tribunal_record::meter::LoadMeter;
+use tribunal_report::counts::ByOperation;
+use tribunal_report::note::NoteText;
+use tribunal_report::run::{PhaseReport, RunNote, ThinKind, ThinNote};
+use tribunal_terminal::output::joined;
+use tribunal_terminal::units::HumanTime;
+use tribunal_workload::WorkloadInfo;
+
+use super::live::LiveResult;
+use super::{assertions, containers, node_ends, outages, own_tests, thin, unmet_faults};
+
+/// More clients than this for each core mostly wait for the processor, and for each other.
+const CLIENTS_PER_CORE: f64 = 64.0;
+
+pub fn collect(
+    plan: &Plan,
+    folder: &Path,
+    record: &RunRecord,
+    live: Option<&LiveResult>,
+    load: Option<&PhaseReport>,
+) -> Vec<RunNote> {
+    let mut notes = plan.system.unknown_operations();
+    notes.extend(notes_on_the_end(plan, &record.course));
+    if !plan.faults.is_drawn() {
+        notes.extend(record.course.faults.iter().filter_map(late_fault_note));
+    }
+    notes.extend(unused_operations(plan.load.workload, &record.clients.meter));
+    notes.extend(own_tests::notes(record));
+    notes.extend(containers::notes(record));
+    if !plan.faults.is_on_demand {
+        for (service, why) in &plan.faults.without_clock {
+            notes.push(format!("the fault clock leaves {service} out: {why}"));
+        }
+    }
+    notes.extend(assertions::notes(&plan.system.info, record));
+    notes.extend(node_ends::restart_notes(&record.nodes.restarts));
+    notes.extend(record.nodes.troubles.iter().cloned());
+    let operations = record.clients.meter.all.total();
+    notes.extend(messages::summarize(folder, operations));
+    notes.extend(plan.system.info.conventions.notes(plan.system.nodes));
+
+    let telling = notes.into_iter().map(RunNote::Telling);
+    let thin = thin_notes(plan, record, load).into_iter();
+    let mut notes: Vec<RunNote> = thin.map(RunNote::Thin).chain(telling).collect();
+    notes.extend(live.map(LiveResult::note));
+    let without_effect = ineffective_faults(&record.course.faults).into_iter();
+    notes.extend(without_effect.map(NoteText::finding).map(RunNote::InParts));
+    notes
+}
+
+/// Names the phases after the load that did not take place.
+fn notes_on_the_end(plan: &Plan, course: &Course) -> Vec<String> {
+    let mut notes = Vec::new();
+    let has_replicas = plan.system.nodes > 1
+        && plan.system.info.stack().is_none()
+        && !plan.load.workload.has_only_tests();
+    if course.interrupted {
+        notes.push(format!(
+            "{}: the checks cover only what was recorded, without final reads or a comparison of \
+             replicas",
+            course.interruption()
+        ));
+    } else if course.digests == Digests::NothingToCompare && has_replicas {
+        notes.push("replicas were not compared: the nodes report no digests".to_owned());
+    }
+
+    if course.stopped {
+        let note = "the run stopped at the first violation, without final reads or a comparison of replicas";
+        notes.push(note.to_owned());
+    }
+    notes
+}
+
+/// Names what the run tested little or not at all.
+fn thin_notes(plan: &Plan, record: &RunRecord, load: Option<&PhaseReport>) -> Vec<ThinNote> {
+    // Everything else follows from a flood, and more clients would make it worse. Nobody knows what
+    // tests ask of which node.
+    if record.course.flood.is_some() || plan.load.workload.has_only_tests() {
+        return Vec::new();
+    }
+    let mut notes = Vec::new();
+
+    // A steered run ends its node again and again by design, and the user has no schedule to change.
+    let is_news =
+        |note: &ThinNote| !plan.series.is_steered() || note.kind != ThinKind::LongDowntime;
+    notes.extend(load.and_then(|load| low_rate_note(plan, record, load)));
+    notes.extend(
+        record
+            .course
+            .uptime
+            .as_ref()
+            .and_then(outages::note)
+            .filter(is_news),
+    );
+    for unmet in unmet_faults::notes(&record.clients.exposure, &record.course.faults) {
+        // These give no advice.
+        notes.push(unmet.kind.note(NoteText::finding(unmet.text.to_string())));
+    }
+
+    if thin::lacks_success_under_faults(&plan.system, record) {
+        let note = "no operation took effect while a fault was in place: this run says little about \
+                    the system under faults";
+        notes.push(ThinKind::NoSuccessUnderAnyFault.note(NoteText::finding(note)));
+    }
+
+    notes.extend(final_read_notes(plan, record));
+    notes
+}
+
+fn low_rate_note(plan: &Plan, record: &RunRecord, load: &PhaseReport) -> Option<ThinNote> {
+    let cores = thread::available_parallelism().map_or(1, usize::from) as f64;
+    let cpu_seconds = record.cpu.harness + record.cpu.nodes;
+    let busy_cores = cpu_seconds / record.timeline.began.elapsed().as_secs_f64();
+
+    let by_operation = record.clients.meter.by_operation();
+    let text = rate_note(plan, load, &by_operation, useful_clients(cores, busy_cores))?;
+    Some(ThinKind::LowRate.note(text))
+}
+
+/// Names the nodes that refused their final reads, and a workload that has none.
+fn final_read_notes(plan: &Plan, record: &RunRecord) -> Vec<ThinNote> {
+    let mut notes = Vec::new();
+    let missed = record.course.unanswered.iter().flatten();
+    for node in missed.filter(|node| node.refused) {
+        let name = node_name(node.node);
+        let why = node.why.as_deref().unwrap_or_default();
+        let note = format!("{name} refused its final reads: {why}");
+        notes.push(ThinKind::RefusedFinalReads.note(NoteText::finding(note)));
+    }
+
+    if !record.clients.has_final_reads && record.clients.meter.all.ok > 0 {
+        let name = plan.load.workload.name;
+        let finding =
+            format!("the workload {name} has no read, so nothing was read back in the end");
+        let note = if plan.load.workload.has_own_operations() {
+            let advice = "mark a method of its model with @read, or lost writes can go unnoticed";
+            NoteText::with_advice(finding, advice)
+        } else {
+            NoteText::finding(finding)
+        };
+        notes.push(ThinKind::NoFinalReads.note(note));
+    }
+    notes
+}
+
+/// Names the operations of the user's model that no client has drawn.
+pub fn unused_operations(workload: &WorkloadInfo, meter: &LoadMeter) -> Option<String> {
+    let model = workload.own?.model()?;
+    let drawn = meter.by_operation();
+    let drawn: Vec<_> = drawn
+        .iter()
+        .filter_map(|it| model.operation(&it.f))
+        .collect();
+
+    // No client sends an eventual read, and a run that ends early never comes to it.
+    let of_clients = model
+        .operations()
+        .iter()
+        .filter(|it| it.access != Access::Eventually);
+    let names = of_clients.map(|operation| &operation.name);
+    let unused = joined(
+        names.filter(|name| drawn.iter().all(|it| it.name != **name)),
+        "`, `",
+    );
+    if unused.is_empty() {
+        return None;
+    }
+    Some(format!(
+        "no client asked for `{unused}` of the model; if a method is only a helper, begin its name with _"
+    ))
+}
+
+/// Reports a fault that did not begin when its schedule says.
+fn late_fault_note(fault: &FaultReport) -> Option<String> {
+    let Value::Int(late_ms) = fault.evidence.facts.get(LATE)? else {
+        return None;
+    };
+    let (id, kind) = (fault.id, fault.fault);
+    let late = HumanTime::secs(*late_ms as f64 / 1e3);
+    Some(format!(
+        "fault {id} ({kind}) was {late} late: it had to wait until another fault released its nodes, \
+         or until a node had its role"
+    ))
+}
+
+/// Reports that clients were much slower than the requested `--rate` because they waited for
+/// answers. The median ignores the few answers that are late because of faults.
+fn rate_note(
+    plan: &Plan,
+    load: &PhaseReport,
+    by_f: &[ByOperation],
+    useful_clients: f64,
+) -> Option<NoteText> {
+    let reached = load.counts.total() as f64 / load.seconds;
+    let most = by_f.iter().max_by_key(|it| it.counts.ok)?;
+    let wait = most.latency_ms?.p50 / 1e3;
+    let (clients, rate) = (f64::from(plan.load.concurrency), plan.load.rate);
+    // Whoever did not choose the rate only needs to know if few operations meet the faults.
+    let is_chosen = rate != DEFAULT_RATE && !plan.series.has_drawn_rate();
+    let least = if is_chosen {
+        rate / 2.0
+    } else {
+        DEFAULT_RATE / 10.0
+    };
+    if reached.max(clients / wait) >= least {
+        return None;
+    }
+
+    let finding = format!(
+        "asked for {rate} operations/s, clients reached {reached:.0}/s: each of the {clients} clients \
+         waits {} for an answer",
+        HumanTime::secs(wait)
+    );
+    let needed = (rate * wait).ceil();
+    if needed > useful_clients {
+        return Some(NoteText::finding(finding));
+    }
+    Some(NoteText::with_advice(
+        finding,
+        format!("try --concurrency {needed}"),
+    ))
+}
+
+/// The most clients that are worth suggesting, if the run kept `busy` of the `cores` busy.
+fn useful_clients(cores: f64, busy: f64) -> f64 {
+    // The note is about less than half of the rate, so the work would at least double.
+    if 2.0 * busy > cores {
+        return 0.0;
+    }
+    (cores * CLIENTS_PER_CORE).min(CONCURRENCY_MAX.into())
+}
+
+/// Faults that did not take effect, and why.
+fn ineffective_faults(faults: &[FaultReport]) -> Vec<String> {
+    let without: Vec<&FaultReport> = faults.iter().filter(|fault| !fault.effective).collect();
+    let why = |fault: &FaultReport| fault.reason.clone().unwrap_or("no evidence".to_owned());
+    let note = |alike: &[&FaultReport]| {
+        let who = match alike.len() - 1 {
+            0 => String::new(),
+            1 => " and a later one".to_owned(),
+            more => format!(" and {more} later ones"),
+        };
+        let (id, kind, why) = (alike[0].id, alike[0].fault, why(alike[0]));
+        format!("fault {id} ({kind}){who} did not take effect: {why}")
+    };
+    // A load that ended early leaves many with the same reason.
+    let alike = without.chunk_by(|one, next| why(one) == why(next));
+    alike.map(note).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn more_clients_are_suggested_only_if_the_machine_has_room() {
+        assert!((100.0..918.0).contains(&useful_clients(2.0, 0.2)));
+        assert!(useful_clients(2.0, 1.5) < 1.0);
+        assert!(useful_clients(64.0, 1.5) >= 918.0);
+    }
+}

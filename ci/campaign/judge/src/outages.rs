@@ -1,0 +1,155 @@
+//! Judges the time in which the cluster did not serve during the load.
+//!
+//! A run that was down for long without a fault as its cause is not valid: its answers were right, but
+//! nobody knows why it gave so few. For example, a load of 10 s that was down for 6 s is unknown if no
+//! fault explains 2 s of that.
+
+use std::time::Duration;
+
+use tribunal_record::uptime::{LoadUptime, length};
+use tribunal_report::failure::{Failure, FailureKind};
+use tribunal_report::note::NoteText;
+use tribunal_report::run::{ThinKind, ThinNote};
+use tribunal_terminal::units::HumanTime;
+
+/// A load that was down for most of its time is unknown from this much unexplained time on.
+const UNEXPLAINED_TOTAL_MAX: Duration = Duration::from_secs(2);
+
+/// Any load is unknown after a single unexplained time of this length, which is the limit for a
+/// recovery after the heal.
+const UNEXPLAINED_SINGLE_MAX: Duration = Duration::from_secs(30);
+
+/// The reason for an unknown verdict if the cluster served for too short a time, and the faults
+/// explain that.
+pub fn downtime_failure(uptime: &LoadUptime) -> Option<Failure> {
+    if uptime.is_enough() || lacks_explanation(uptime) {
+        return None;
+    }
+    Some(FailureKind::LongDowntime.because(describe(uptime).to_string()))
+}
+
+/// The reason for an unknown verdict if they do not. It also holds for a load that was cut short.
+pub fn unexplained_failure(uptime: &LoadUptime) -> Option<Failure> {
+    if !lacks_explanation(uptime) {
+        return None;
+    }
+    Some(FailureKind::UnexplainedOutage.because(describe(uptime).to_string()))
+}
+
+/// Describes a load that was down for longer than it served, or for a reason that is not known.
+pub fn note(uptime: &LoadUptime) -> Option<ThinNote> {
+    if !is_mostly_down(uptime) && unexplained_total(uptime) < UNEXPLAINED_TOTAL_MAX {
+        return None;
+    }
+    Some(ThinKind::LongDowntime.note(describe(uptime)))
+}
+
+fn lacks_explanation(uptime: &LoadUptime) -> bool {
+    let mut lengths = uptime.unexplained.iter().map(length);
+    lengths.any(|time| time >= UNEXPLAINED_SINGLE_MAX)
+        || is_mostly_down(uptime) && unexplained_total(uptime) >= UNEXPLAINED_TOTAL_MAX
+}
+
+fn is_mostly_down(uptime: &LoadUptime) -> bool {
+    uptime.down() > uptime.load / 2
+}
+
+fn unexplained_total(uptime: &LoadUptime) -> Duration {
+    uptime.unexplained.iter().map(length).sum()
+}
+
+fn describe(uptime: &LoadUptime) -> NoteText {
+    let (down, load) = (HumanTime(uptime.down()), HumanTime(uptime.load));
+    let mut text = format!("the cluster served nothing for {down} of a load of {load}");
+    if uptime.outages.len() > 1 {
+        text += &format!(", in {} outages", uptime.outages.len());
+    }
+
+    let longest = uptime.unexplained.iter().max_by_key(|span| length(span));
+    let cause = match (longest, uptime.better_recovery) {
+        (Some(span), _) if unexplained_total(uptime) >= UNEXPLAINED_TOTAL_MAX => format!(
+            "no fault explains {} of that; see the nodes' logs from {} to {}",
+            HumanTime(unexplained_total(uptime)),
+            HumanTime(span.start),
+            HumanTime(span.end)
+        ),
+        (_, Some(recovery)) => {
+            format!("leave more time between faults, as `--recovery {recovery}` does")
+        }
+        (_, None) => "leave more time between faults in the schedule".to_owned(),
+    };
+    NoteText::with_advice(text, cause)
+}
+
+#[cfg(test)]
+mod tests {
+    use tribunal_record::uptime::{OutageCauses, Span};
+
+    use super::*;
+
+    fn spans(seconds: &[(u64, u64)]) -> Vec<Span> {
+        let span = |&(from, until)| Duration::from_secs(from)..Duration::from_secs(until);
+        seconds.iter().map(span).collect()
+    }
+
+    fn uptime(load: u64, outages: &[(u64, u64)], faults: &[(u64, u64)]) -> LoadUptime {
+        let causes = OutageCauses {
+            faults: spans(faults),
+            recovery: Duration::from_secs(5),
+            unexplained_min: Duration::from_secs(1),
+        };
+        let mut uptime = LoadUptime {
+            needed: Duration::from_secs(10).min(Duration::from_secs(load) / 2),
+            ..LoadUptime::without_outages(Duration::from_secs(load))
+        };
+        for outage in spans(outages) {
+            uptime.add_outage(&outage, &causes);
+        }
+        uptime
+    }
+
+    #[test]
+    fn a_load_needs_time_in_which_the_cluster_serves() {
+        let kind = |load| downtime_failure(&uptime(load, &[(0, 12)], &[(0, 11)]));
+        assert_eq!(kind(20).unwrap().kind, FailureKind::LongDowntime);
+        assert!(kind(22).is_none());
+
+        let found = note(&uptime(22, &[(0, 6), (8, 14)], &[(0, 6), (8, 14)]));
+        let expected = "the cluster served nothing for 12.0 s of a load of 22.0 s, in 2 outages; \
+                        leave more time between faults in the schedule";
+        assert_eq!(found.unwrap().text.to_string(), expected);
+        assert_eq!(note(&uptime(20, &[(0, 10)], &[(0, 10)])), None);
+    }
+
+    #[test]
+    fn a_fault_explains_an_outage_from_its_beginning_until_the_recovery() {
+        for (faults, is_explained) in [
+            (&[][..], false),
+            (&[(2, 30)], true),
+            (&[(2, 10), (14, 28)], true),
+            // The outage was there before the faults.
+            (&[(4, 10), (14, 28)], false),
+            // It was still there long after one, and the next one changed nothing.
+            (&[(2, 10)], false),
+            (&[(2, 10), (20, 30)], false),
+        ] {
+            let failure = unexplained_failure(&uptime(45, &[(2, 32)], faults));
+            let expected = (!is_explained).then_some(FailureKind::UnexplainedOutage);
+            assert_eq!(failure.map(|it| it.kind), expected, "{faults:?}");
+        }
+
+        let text = unexplained_failure(&uptime(45, &[(2, 32)], &[(2, 10)]))
+            .unwrap()
+            .text;
+        let expected =
+            "no fault explains 17.0 s of that; see the nodes' logs from 15.0 s to 32.0 s";
+        assert!(text.ends_with(expected), "{text}");
+    }
+
+    #[test]
+    fn a_short_unexplained_outage_of_a_long_load_is_only_a_note() {
+        let short = uptime(600, &[(100, 110)], &[]);
+        assert!(unexplained_failure(&short).is_none() && note(&short).is_some());
+        assert!(unexplained_failure(&uptime(600, &[(100, 130)], &[])).is_some());
+    }
+}

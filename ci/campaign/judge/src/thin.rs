@@ -1,0 +1,113 @@
+//! Runs that tested too little: nothing took effect under faults, a node only returned errors, or the
+//! cluster was down most of the time. The load went on while that held, and more time did not help.
+
+use tribunal_catalog::SystemInfo;
+use tribunal_nemesis::node_name;
+use tribunal_plan::Plan;
+use tribunal_plan::system::SystemPlan;
+use tribunal_record::course::MissedReads;
+use tribunal_record::meter::LoadMeter;
+use tribunal_record::{RunRecord, untested};
+use tribunal_report::failure::{Failure, FailureKind};
+use tribunal_terminal::units::{HumanTime, plural};
+use tribunal_workload::WorkloadInfo;
+
+use super::outages;
+
+/// The reasons why a run that is over has tested too little.
+pub fn find_reasons(plan: &Plan, record: &RunRecord) -> Vec<Failure> {
+    let (course, meter) = (&record.course, &record.clients.meter);
+    let mut reasons = Vec::new();
+
+    // The faults of a steered run are short and late by design, and the soak has other runs.
+    let needs_success = !plan.load.workload.has_only_tests() && !plan.series.is_steered();
+    if needs_success && lacks_success_under_faults(&plan.system, record) {
+        let hint = if plan.faults.is_drawn() {
+            "try other --faults or --targets, or a higher --rate"
+        } else {
+            "let the faults of the schedule last longer, or raise --rate"
+        };
+        let why = format!("no operation took effect under any fault: {hint}");
+        reasons.push(FailureKind::NoSuccessUnderFaults.because(why));
+    }
+
+    reasons.extend(course.uptime.as_ref().and_then(outages::downtime_failure));
+
+    for stopped in meter.stopped_operations() {
+        let (f, since, error) = (stopped.f, HumanTime(stopped.last_ok), stopped.last_error);
+        let why = format!(
+            "no {f} took effect after {since}, although other operations did and no fault was in \
+             place (last: {error})"
+        );
+        reasons.push(FailureKind::OperationStopped(f).because(why));
+    }
+
+    let (info, workload) = (&plan.system.info, plan.load.workload);
+    if let Some(missed) = &course.unanswered
+        && untested::must_every_node_serve(info, workload)
+        && !has_only_one_primary(&plan.system, missed)
+    {
+        reasons.extend(nodes_that_only_fail(info, workload, meter));
+        reasons.extend(nodes_that_stopped_serving(missed, meter));
+    }
+    reasons
+}
+
+/// Whether an operation could have taken effect under a fault, and none did.
+pub fn lacks_success_under_faults(system: &SystemPlan, record: &RunRecord) -> bool {
+    !untested::untested_faults(system, &record.clients.exposure, &record.course.faults).is_empty()
+}
+
+fn nodes_that_only_fail(
+    info: &SystemInfo,
+    workload: &WorkloadInfo,
+    meter: &LoadMeter,
+) -> Vec<Failure> {
+    // A standby needs a primary, and a manifest that can be edited.
+    let has_primary = meter.by_node().values().any(|it| it.successes > 0);
+    let hint = match info.client_service() {
+        Some(service) if has_primary => {
+            let table = service.table_name();
+            format!("; if it is a standby, set `standbys = true` under {table}")
+        }
+        _ => String::new(),
+    };
+
+    let mut failures = Vec::new();
+    for node in untested::failing_nodes(info, workload, meter) {
+        let answers = &meter.by_node()[&node];
+        let (node, count) = (node_name(node), plural(answers.errors, "operation"));
+        let error = &answers.last_error;
+        failures.push(FailureKind::NodeOnlyFails.because(format!(
+            "{node} answered {count} with an error and none with success (last: {error}){hint}"
+        )));
+    }
+    failures
+}
+
+/// Describes the nodes that had successes, and then refused their final reads. These are probably
+/// broken, and `standbys = true` would hide that.
+fn nodes_that_stopped_serving(missed: &[MissedReads], meter: &LoadMeter) -> Vec<Failure> {
+    let mut failures = Vec::new();
+    for reads in missed.iter().filter(|reads| reads.refused) {
+        let answers = meter.by_node().get(&reads.node);
+        if answers.is_some_and(|it| it.successes > 0) {
+            let node = node_name(reads.node);
+            let error = reads.why.as_deref().unwrap_or_default();
+            let why = format!(
+                "{node} had served, and then refused its final reads ({error}); see its log"
+            );
+            failures.push(FailureKind::NodeOnlyFails.because(why));
+        }
+    }
+    failures
+}
+
+/// Whether the system has a leader, and all nodes but one refused the final reads. These are
+/// standbys, even if the description does not say so.
+fn has_only_one_primary(system: &SystemPlan, missed: &[MissedReads]) -> bool {
+    let service = system.info.client_service();
+    let has_leader = service.is_some_and(|it| it.leader.is_some());
+    let refusing = missed.iter().filter(|node| node.refused).count();
+    has_leader && refusing + 1 == usize::from(system.client_nodes())
+}

@@ -1,0 +1,97 @@
+//! Ends the checkers when the time of `--for` is up, and keeps what they have seen.
+
+use std::sync::mpsc::{self, RecvTimeoutError, Sender};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use serde_json::json;
+use tribunal_checker::interrupt as checkers;
+use tribunal_report::anomaly::Anomaly;
+use tribunal_report::failure::FailureKind;
+use tribunal_report::run::{Check, LINEARIZABILITY};
+use tribunal_terminal::exit::Conclusion;
+use tribunal_terminal::interrupt::Interrupt;
+
+use super::live::{LiveResult, LiveViolation};
+
+/// Checkers get this time even after the deadline, because the history may already hold a
+/// violation. Most histories take less than a second.
+const CHECK_GRACE: Duration = Duration::from_secs(3);
+
+/// Stops all checkers of this process after the deadline, unless it is dropped before. No check can
+/// follow then.
+pub struct CheckerDeadline {
+    _cancel: Sender<()>,
+}
+
+impl CheckerDeadline {
+    /// `None` if the command has no deadline.
+    pub fn start(interrupt: &Interrupt) -> Option<CheckerDeadline> {
+        let left = interrupt
+            .deadline()?
+            .saturating_duration_since(Instant::now());
+        let (cancel, cancelled) = mpsc::channel();
+
+        // A checker may block every thread of the runtime.
+        thread::spawn(move || {
+            let waited = cancelled.recv_timeout(left.saturating_add(CHECK_GRACE));
+            if waited == Err(RecvTimeoutError::Timeout) {
+                checkers::request();
+            }
+        });
+        Some(CheckerDeadline { _cancel: cancel })
+    }
+}
+
+/// Whether a [`CheckerDeadline`] has passed. A check that found nothing then proves nothing.
+pub fn are_checkers_stopped() -> bool {
+    checkers::is_requested()
+}
+
+/// Reports the violation that the live checker saw, if the deadline left no time to find it again.
+pub fn keep_live_violation(live: &LiveResult, checks: &mut [Check]) {
+    if let Some(LiveViolation { key, event }) = &live.violation
+        && are_checkers_stopped()
+    {
+        refute_undecided(checks, key.as_deref(), *event);
+    }
+}
+
+fn refute_undecided(checks: &mut [Check], key: Option<&str>, event: u64) {
+    let place = match key {
+        None => format!("event {event}"),
+        Some(key) => format!("event {event} on key {key}"),
+    };
+    let says = format!(
+        "No order explains the operations up to {place}. --for left no time for the evidence, which \
+         `verify` finds in the run's folder."
+    );
+
+    for check in checks {
+        if check.checker == LINEARIZABILITY && check.verdict == Conclusion::Unknown {
+            let witness = json!({ "explanation": says, "prefix": { "last": event } });
+            let refuted = Check::invalid(LINEARIZABILITY, &check.about, witness, String::new());
+            *check = refuted.saying(FailureKind::Anomaly(Anomaly::NoOrder(None)).because(&says));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_violation_that_was_seen_live_outlasts_a_stopped_checker() {
+        let stopped = FailureKind::CheckerGaveUp.because("it was interrupted");
+        let mut checks = [
+            Check::unknown(LINEARIZABILITY, "", stopped.clone()),
+            Check::unknown("activity", "", stopped),
+        ];
+        refute_undecided(&mut checks, Some("7"), 40);
+
+        let verdicts = checks.each_ref().map(|check| check.verdict);
+        assert_eq!(verdicts, [Conclusion::Invalid, Conclusion::Unknown]);
+        let says = checks[0].says.as_deref().unwrap_or_default();
+        assert!(says.contains("event 40 on key 7"), "{says}");
+    }
+}

@@ -1,0 +1,165 @@
+//! Runs every checker that applies to a run.
+
+use tribunal_plan::Plan;
+use tribunal_plan::folder::RunFolder;
+use tribunal_record::RunRecord;
+use tribunal_report::failure::FailureKind;
+use tribunal_report::run::{Check, RunReport};
+use tribunal_terminal::exit::{is_usage, usage};
+use tribunal_terminal::output::shell_path;
+use tribunal_terminal::program;
+use tribunal_workload::Judge;
+
+use super::circumstances::describe_node;
+use super::edges::NodeEdges;
+use super::history::{self, Refutation};
+use super::live::{self, LiveResult};
+use super::{
+    activity, assertions, containers, contract, detection, leads, liveness, node_ends, overload,
+    own_check, own_tests, replicas, summary, termination, time_limit, traces, user_orders,
+};
+
+/// A run's report, which is not in its folder yet.
+pub struct Judgement {
+    pub report: RunReport,
+    pub refutation: Option<Refutation>,
+}
+
+/// The checks so far, and the proof if one of them has refuted the history.
+struct Checked {
+    checks: Vec<Check>,
+    refutation: Option<Refutation>,
+}
+
+/// `live` is the result of checking the history while it was recorded.
+pub async fn judge_run(
+    plan: &Plan,
+    record: &RunRecord,
+    live: Option<&LiveResult>,
+    folder: &RunFolder,
+) -> anyhow::Result<Judgement> {
+    let checked = check_history(plan, record, folder).await;
+    let Checked {
+        mut checks,
+        refutation,
+    } = checked.map_err(|error| with_kept_history(error, plan, folder))?;
+    if let Some(live) = live {
+        live.require_no_panic(&history::kept_history(folder))?;
+        time_limit::keep_live_violation(live, &mut checks);
+        live::cross_check(live, &mut checks);
+    }
+    checks.extend(check_record(plan, record, folder).await?);
+
+    // Some violations prove nothing against the system.
+    overload::excuse_missed(&mut checks, record);
+    let unpromised =
+        contract::unpromised_kinds(&plan.system, &record.schedule, &record.course.faults);
+    contract::excuse_violations(&mut checks, plan.system.name(), &unpromised);
+
+    let mut report = summary::summarize(plan, record, live, folder, checks, unpromised);
+    let edges = NodeEdges::of(&plan.system.info, record);
+    leads::add_to(&mut report, record, &edges, refutation.as_ref(), folder);
+    Ok(Judgement { report, refutation })
+}
+
+/// Runs the checkers of the workload.
+async fn check_history(
+    plan: &Plan,
+    record: &RunRecord,
+    folder: &RunFolder,
+) -> anyhow::Result<Checked> {
+    plan.load.check_own_programs()?;
+    let (mut checks, refutation) = match plan.checks.judge {
+        Judge::History(checker) => {
+            let stack = plan.system.info.stack();
+            let role =
+                |history: &_, judged: &_| describe_node(&record.nodes, stack, history, judged);
+            let (check, refutation) = history::check(checker, plan, folder, role).await?;
+            (vec![check], refutation)
+        }
+        Judge::Detection => (
+            vec![check_detection(plan.system.nodes, record, folder)?],
+            None,
+        ),
+        Judge::OwnCheck | Judge::Tests => (Vec::new(), None),
+    };
+
+    if let Some(programs) = plan.load.workload.own {
+        let limit = plan.checks.timeout.0;
+        checks.extend(own_check::check_file(programs, &folder.history(), limit)?);
+    }
+    Ok(Checked { checks, refutation })
+}
+
+/// Runs the checkers that look at the rest of the run, in the order of the report.
+async fn check_record(
+    plan: &Plan,
+    record: &RunRecord,
+    folder: &RunFolder,
+) -> anyhow::Result<Vec<Check>> {
+    let (system, course, clients) = (&plan.system, &record.course, &record.clients);
+    let mut checks = Vec::from_iter(
+        clients
+            .unreadable_answer
+            .clone()
+            .map(check_unreadable_answer),
+    );
+
+    checks.extend(own_tests::check(record));
+    checks.extend(user_orders::check_tests(course));
+    checks.extend(assertions::check(record));
+    checks.extend(replicas::check(course));
+    checks.extend(termination::check(course));
+    checks.extend(traces::check(system, folder, &course.faults).await?);
+    checks.extend(liveness::check(system, record));
+    if let Some(wanted) = system.info.conventions.availability {
+        checks.push(liveness::check_availability(wanted, clients.meter.all));
+    }
+    checks.push(node_ends::check(system, record, folder));
+    checks.extend(containers::check_jobs(record));
+    checks.push(activity::check(plan, record));
+    Ok(checks)
+}
+
+fn check_detection(nodes: u8, record: &RunRecord, folder: &RunFolder) -> anyhow::Result<Check> {
+    // Suspicions must end only after a complete heal. Its time is 0 if the run never came to it.
+    let course = &record.course;
+    let healed_ns = course.healing.healed_ns;
+    let is_healed = course.is_healed() && !course.interrupted && healed_ns > 0;
+
+    let facts = detection::DetectionRun {
+        nodes,
+        faults: &course.faults,
+        detects: record.nodes.detects,
+        healed: is_healed.then_some(healed_ns),
+    };
+    detection::check(&facts, folder)
+}
+
+/// The check of a run that lost an answer, which may have been a wrong one.
+fn check_unreadable_answer(why: String) -> Check {
+    let reason = FailureKind::UnreadableAnswer.because(why);
+    Check::unknown("answers", "an answer is missing from the history", reason)
+}
+
+/// Adds to the mistake of a workload's program how the history can be judged once it is corrected.
+fn with_kept_history(error: anyhow::Error, plan: &Plan, folder: &RunFolder) -> anyhow::Error {
+    let Some(programs) = plan.load.workload.own else {
+        return error;
+    };
+    if !is_usage(&error) {
+        return error;
+    }
+
+    let flags = match (programs.model().is_some(), programs.has_check()) {
+        (true, true) => "--model FILE --check FILE",
+        (true, false) => "--model FILE",
+        (false, _) => "--check FILE",
+    };
+    let (name, run) = (&plan.system.info.name, shell_path(folder.shown()));
+    usage(format!(
+        "{error:#}\nthis says nothing about {name}. The history is kept: after a correction, `{} verify \
+         {run} {flags}` judges it",
+        program::name()
+    ))
+}

@@ -1,0 +1,155 @@
+//! The part of a plan that says how a run is judged.
+
+use std::time::Duration;
+
+use tribunal_catalog::{SystemInfo, lookup};
+use tribunal_checker::Limits;
+use tribunal_checker::checkers::Checker;
+use tribunal_checker::transactions::Level;
+use tribunal_nemesis::netns::is_inside;
+use tribunal_terminal::exit::usage;
+use tribunal_terminal::units::{Size, Time};
+use tribunal_workload::{Judge, ObjectKind, WorkloadInfo};
+
+use super::UserOptions;
+use super::load::LoadPlan;
+
+// The help of each flag repeats its default, and a test compares them.
+const DEFAULT_TIMEOUT: Time = Time(Duration::from_secs(120));
+const DEFAULT_MEMORY: Size = Size(2 << 30);
+
+/// The extra time of a failure detector on a busy machine.
+const DETECTION_SLACK: Duration = Duration::from_millis(500);
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct CheckPlan {
+    /// The judge of the workload, at the level below.
+    pub judge: Judge,
+    /// The isolation level, if it is not the workload's own.
+    pub level: Option<String>,
+    pub stop_on_invalid: bool,
+    /// The limits of each checker.
+    pub timeout: Time,
+    pub memory: Size,
+}
+
+impl CheckPlan {
+    pub fn resolve(
+        options: &UserOptions,
+        info: &SystemInfo,
+        load: &LoadPlan,
+    ) -> anyhow::Result<CheckPlan> {
+        let workload = load.workload;
+        let level = options.level.clone();
+        let level = level.or_else(|| default_level(info, workload));
+
+        let mut judge = workload.judge_of_run();
+        if let Some(level) = &level {
+            check_level(level, workload)?;
+            judge = judge.at_level(level);
+        }
+
+        let stop_on_invalid = options.stop_on_invalid.unwrap_or(false);
+        if stop_on_invalid {
+            check_live_checking(judge, info, load)?;
+        }
+
+        Ok(CheckPlan {
+            judge,
+            level,
+            stop_on_invalid,
+            timeout: options.check_timeout.unwrap_or(DEFAULT_TIMEOUT),
+            memory: options.check_memory.unwrap_or(DEFAULT_MEMORY),
+        })
+    }
+
+    pub fn limits(&self) -> Limits {
+        Limits {
+            time: Some(self.timeout.0),
+            memory: Some(usize::try_from(self.memory.0).unwrap_or(usize::MAX)),
+            ..Limits::default()
+        }
+    }
+}
+
+/// Refuses unknown isolation levels, and those that do not apply to the workload.
+fn check_level(name: &str, workload: &WorkloadInfo) -> anyhow::Result<()> {
+    let level = lookup::level(name)?;
+    if let Some(why) = workload.level_error(level) {
+        return Err(usage(why));
+    }
+
+    let is_snapshot = level == Checker::Level(Level::SnapshotIsolation);
+    let workload_name = workload.name;
+    match workload.judge {
+        Judge::History(Checker::Level(_)) => Ok(()),
+        Judge::History(Checker::Bank { .. }) if is_snapshot => Ok(()),
+        _ if workload.object == ObjectKind::Transactions => refuse!(
+            "the workload {workload_name} can only be checked with --level snapshot-isolation"
+        ),
+        _ => refuse!(
+            "--level {name} applies to transactions, and the workload {workload_name} has none; leave \
+             it out, or try --workload list-append"
+        ),
+    }
+}
+
+/// Refuses `--stop-on-invalid` if nothing can stop the run, and prints a note if its history cannot.
+fn check_live_checking(judge: Judge, info: &SystemInfo, load: &LoadPlan) -> anyhow::Result<()> {
+    if matches!(judge, Judge::History(Checker::Order(_)) | Judge::Tests) {
+        return Ok(());
+    }
+
+    let name = judge.name();
+    if !load.has_tests && !info.shares_ports() {
+        refuse!(
+            "--stop-on-invalid needs a workload that is checked during the run, and {name} is checked \
+             when the run is over; leave it out"
+        );
+    }
+
+    // In a network namespace, the outer process has already printed this.
+    if !is_inside() {
+        eprintln!(
+            "note: {name} is checked when the run is over, so only tests, logs and assertions can \
+             stop it"
+        );
+    }
+    Ok(())
+}
+
+/// Returns the isolation level for a workload, if the system promises less than the workload's own.
+fn default_level(info: &SystemInfo, workload: &WorkloadInfo) -> Option<String> {
+    if let Some(level) = info.manifest().and_then(|it| it.says.level.as_deref()) {
+        return level_to_check(level, workload.judge);
+    }
+
+    // A system whose own workload has a weaker level promises no more for the others.
+    match tribunal_workload::named(info.workload)?.judge {
+        Judge::History(Checker::Level(level)) if level != Level::StrictSerializable => {
+            level_to_check(level.name(), workload.judge)
+        }
+        _ => None,
+    }
+}
+
+/// The level to check, if the system promises `level`. Weaker workloads keep their own level, and a
+/// bank always has the same one.
+fn level_to_check(level: &str, usual: Judge) -> Option<String> {
+    let level = match usual {
+        Judge::History(Checker::Level(Level::StrictSerializable)) => level,
+        Judge::History(Checker::Bank { .. }) => Level::SnapshotIsolation.name(),
+        _ => return None,
+    };
+    Some(level.to_owned())
+}
+
+/// How long a failed node may go unsuspected, if the system promises `within`.
+pub fn detection_limit(within: Duration) -> Duration {
+    within + DETECTION_SLACK
+}
+
+/// How long false suspicions may last after the heal.
+pub fn settle_time(within: Duration) -> Duration {
+    2 * detection_limit(within)
+}

@@ -1,0 +1,472 @@
+//! The flag `--faults`, and the flags and fields for their options.
+//!
+//! A value may be for one kind of fault: `--targets kill:leader`, `--fault-lasts 1s,partition:3s`.
+
+use std::fmt;
+use std::str::FromStr;
+
+use clap::Args;
+use serde::{Deserialize, Deserializer, Serialize, de};
+use tribunal_catalog::SystemInfo;
+use tribunal_catalog::lookup::faults_named;
+use tribunal_nemesis::fault::UnknownWord;
+use tribunal_nemesis::schedule::ScheduleOptions;
+use tribunal_nemesis::{
+    ClockChange, CrashChoice, Cut, FaultKind, FaultOption, Shape, Strength, as_typed,
+};
+use tribunal_terminal::output::joined;
+use tribunal_terminal::units::{Time, in_range};
+
+use super::NODES_MAX;
+use super::target_choice::TargetChoice;
+use super::types::List;
+
+/// Options for drawing faults from the seed.
+#[derive(Args, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", default)]
+pub struct FaultOptions {
+    /// Nodes that faults may hit (except damage): one, minority, majority, all, rolling (one after the other), or those in a role: leader, coordinator, prepared; among services also db, app-1, db.leader, 'app->db'; for one kind of fault: kill:leader [default: any that the system supports]
+    #[arg(long, value_name = "LIST", help_heading = "Faults")]
+    pub targets: Option<List<TargetArg>>,
+    /// Shapes of partitions: isolate-one, majority-minority, halves, bridge, isolate-leader, isolate-coordinator, majorities-ring [default: any that the system supports; the ring only with --faults all]
+    #[arg(long, value_name = "LIST", help_heading = "Faults")]
+    pub shapes: Option<List<Shape>>,
+    /// How partitions cut a link: hold, reset [default: any of these]; with --net switch or router also in only
+    /// one direction: mute, deaf (TCP acknowledgements pass), out, in (nothing passes)
+    #[arg(long, value_name = "LIST", help_heading = "Faults")]
+    pub cuts: Option<List<Cut>>,
+    /// Changes to clocks, such as 'jump -2s,drift +20%,strobe 500ms' [default: random]
+    #[arg(long, value_name = "LIST", help_heading = "Faults")]
+    pub clocks: Option<List<ClockChange>>,
+    /// Strength of faults on packets, disks and processors, such as delay:80ms,loss:20%,rate:100kB/s,slow-disk:50ms,starve:10% [default: random]
+    #[arg(long, value_name = "LIST", help_heading = "Faults")]
+    pub strength: Option<List<StrengthArg>>,
+    /// Outputs after which crash-at ends a node: send, answer, early-send, early-answer, persist, persist-asked; only one kind of message or record: send:vote-reply; exactly the third: persist:vote#3 [default: any]
+    #[arg(long, value_name = "LIST", help_heading = "Faults")]
+    pub crash_after: Option<List<CrashChoice>>,
+    /// Maximum number of such outputs before the crash, if --crash-after does not set it [default: 32]
+    #[arg(long, value_name = "N", value_parser = in_range(1..=32_u32), help_heading = "Faults")]
+    pub crash_within: Option<u32>,
+    /// Time between the crash of the first target of crash-at and that of the others [default: 0s]
+    #[arg(long, value_name = "TIME", help_heading = "Faults")]
+    pub crash_lag: Option<Time>,
+    /// Mean time between the starts of two faults of the same kind; for one kind: 2s,partition:5s [default: a fifth of --time, 1s to 10s]
+    #[arg(long, value_name = "LIST", help_heading = "Faults")]
+    pub fault_interval: Option<Intervals>,
+    /// Mean duration of a fault; for one kind: 1s,partition:3s [default: half the interval]
+    #[arg(long, value_name = "LIST", help_heading = "Faults")]
+    pub fault_lasts: Option<Intervals>,
+    /// Inject one fault at a time, and leave the cluster this long to recover [default: the time it took to start, if that was 1.5s or more]
+    #[arg(long, value_name = "TIME", help_heading = "Faults", conflicts_with_all = ["fault_interval", "fault_lasts"])]
+    pub recovery: Option<Time>,
+    /// Maximum number of nodes that are down, paused, cut off or damaged at the same time [default: any number]
+    #[arg(long, value_name = "N", value_parser = in_range(1..=NODES_MAX), help_heading = "Faults")]
+    pub max_faulty: Option<u8>,
+    /// Time without faults at the end [default: a seventh of --time, at most 5s]
+    #[arg(long, value_name = "TIME", help_heading = "Faults")]
+    pub quiet: Option<Time>,
+}
+
+impl FaultOptions {
+    /// Returns these options, with those of `other` for missing ones.
+    pub fn or(self, other: FaultOptions) -> FaultOptions {
+        FaultOptions {
+            targets: self.targets.or(other.targets),
+            shapes: self.shapes.or(other.shapes),
+            cuts: self.cuts.or(other.cuts),
+            clocks: self.clocks.or(other.clocks),
+            strength: self.strength.or(other.strength),
+            crash_after: self.crash_after.or(other.crash_after),
+            crash_within: self.crash_within.or(other.crash_within),
+            crash_lag: self.crash_lag.or(other.crash_lag),
+            fault_interval: self.fault_interval.or(other.fault_interval),
+            fault_lasts: self.fault_lasts.or(other.fault_lasts),
+            recovery: self.recovery.or(other.recovery),
+            max_faulty: self.max_faulty.or(other.max_faulty),
+            quiet: self.quiet.or(other.quiet),
+        }
+    }
+
+    pub fn has_intervals(&self) -> bool {
+        self.fault_interval.is_some() || self.fault_lasts.is_some()
+    }
+
+    /// Removes the values that apply to none of `faults`. Returns each as it is typed, with the
+    /// faults that it does apply to; a value that names no kind applies to `any`.
+    pub fn remove_unused(
+        &mut self,
+        faults: &[FaultKind],
+        any: &[FaultKind],
+    ) -> Vec<(String, Vec<FaultKind>)> {
+        let mut unused = Vec::new();
+        let mut is_unused = |flag: &str, value: &dyn fmt::Display, kinds: Vec<FaultKind>| {
+            let is_unused = !kinds.iter().any(|kind| faults.contains(kind));
+            if is_unused {
+                unused.push((format!("--{flag} {value}"), kinds));
+            }
+            is_unused
+        };
+        let with = |option| {
+            let all = FaultKind::ALL.iter().copied();
+            all.filter(|kind| kind.has_option(option)).collect()
+        };
+        let named = |kind: Option<FaultKind>| kind.map_or(any.to_vec(), |kind| vec![kind]);
+
+        List::remove(&mut self.targets, |it| {
+            !faults.iter().any(|kind| it.applies_to(*kind)) && is_unused("targets", it, it.kinds())
+        });
+        List::remove(&mut self.strength, |it| {
+            is_unused("strength", it, named(it.fault))
+        });
+
+        // Only faults with the option use these.
+        (self.shapes).take_if(|it| is_unused("shapes", it, with(FaultOption::Shape)));
+        (self.cuts).take_if(|it| is_unused("cuts", it, with(FaultOption::Cut)));
+        (self.clocks).take_if(|it| is_unused("clocks", it, with(FaultOption::Clock)));
+        (self.crash_after).take_if(|it| is_unused("crash-after", it, with(FaultOption::Crash)));
+        (self.crash_within).take_if(|it| is_unused("crash-within", it, with(FaultOption::Crash)));
+        (self.crash_lag).take_if(|it| is_unused("crash-lag", it, with(FaultOption::Crash)));
+
+        // These apply to any fault.
+        (self.max_faulty).take_if(|it| is_unused("max-faulty", it, named(None)));
+        (self.quiet).take_if(|it| is_unused("quiet", it, named(None)));
+        (self.recovery).take_if(|it| is_unused("recovery", it, named(None)));
+
+        // Each value of these can name its own kind.
+        let (interval, lasts) = (&mut self.fault_interval, &mut self.fault_lasts);
+        for (flag, paces) in [("fault-interval", interval), ("fault-lasts", lasts)] {
+            paces.take_if(|Intervals(all)| {
+                all.retain(|it| !is_unused(flag, it, named(it.fault)));
+                all.is_empty()
+            });
+        }
+        unused
+    }
+
+    pub fn apply_to(&self, options: &mut ScheduleOptions) {
+        for target in List::items(&self.targets) {
+            // The others are for single services.
+            let TargetChoice::Nodes(nodes) = target.value else {
+                continue;
+            };
+            for kind in target.kinds() {
+                options.targets.entry(kind).or_default().push(nodes);
+            }
+        }
+
+        options.shapes = List::items(&self.shapes).to_vec();
+        options.cuts = List::items(&self.cuts).to_vec();
+        options.clocks = List::items(&self.clocks).to_vec();
+        let strengths = List::items(&self.strength).iter();
+        let strengths = strengths.filter_map(|it| Some((it.fault?, it.value)));
+        options.strengths = strengths.collect();
+
+        options.crash_after = List::items(&self.crash_after).to_vec();
+        options.crash_within = self.crash_within.map(u64::from);
+        options.crash_lag = self.crash_lag.unwrap_or_default().0;
+
+        // A value without a kind is the default for all kinds.
+        for paced in self.fault_interval.iter().flat_map(|paces| &paces.0) {
+            match paced.fault {
+                None => options.interval = Some(paced.value.0),
+                Some(kind) => options.paces.entry(kind).or_default().0 = Some(paced.value.0),
+            }
+        }
+        for paced in self.fault_lasts.iter().flat_map(|paces| &paces.0) {
+            match paced.fault {
+                None => options.lasts = Some(paced.value.0),
+                Some(kind) => options.paces.entry(kind).or_default().1 = Some(paced.value.0),
+            }
+        }
+
+        options.budget.all = self.max_faulty.map(usize::from);
+        options.quiet = self.quiet.map(|time| time.0);
+        options.recovery = self.recovery.unwrap_or_default().0;
+    }
+
+    /// Refuses options for faults that were not requested, and those that have no effect.
+    pub fn check(&self, info: &SystemInfo, faults: &List<FaultKind>) -> anyhow::Result<()> {
+        let on_all = info.cluster_faults();
+        let names_node = |it: &&TargetArg| it.fault.is_some_and(|kind| on_all.contains(&kind));
+        if let Some(target) = List::items(&self.targets).iter().find(names_node) {
+            refuse!(
+                "--targets {target}: this fault always affects the whole cluster, because its commands \
+                 name no node; leave it out"
+            );
+        }
+
+        let strengths = List::items(&self.strength);
+        for (index, strength) in strengths.iter().enumerate() {
+            if strengths[..index]
+                .iter()
+                .any(|it| it.fault == strength.fault)
+            {
+                refuse!("expected one strength for each kind, found --strength {strength} too");
+            }
+        }
+
+        self.check_used(faults)?;
+
+        if let (Some(within), Some(choices)) = (self.crash_within, &self.crash_after)
+            && choices.0.iter().all(|choice| choice.ordinal.is_some())
+        {
+            refuse!(
+                "--crash-within {within} has no effect, because --crash-after counts every output; leave it out"
+            );
+        }
+        if let Some(recovery) = self.recovery
+            && self.has_intervals()
+        {
+            refuse!(
+                "--recovery {recovery} injects one fault at a time, so --fault-interval and --fault-lasts \
+                 do not apply; leave out one or the other"
+            );
+        }
+        Ok(())
+    }
+
+    /// Refuses a value that applies to none of these faults.
+    fn check_used(&self, faults: &List<FaultKind>) -> anyhow::Result<()> {
+        let any = if faults.0.is_empty() {
+            FaultKind::DEFAULT
+        } else {
+            &faults.0
+        };
+        let unused = self.clone().remove_unused(&faults.0, any);
+        let Some((flag, about)) = unused.into_iter().next() else {
+            return Ok(());
+        };
+
+        let both = List([&faults.0[..], &about].concat());
+        let about = List(about);
+        let has_role = flag.starts_with("--targets") && !flag.contains(':');
+        let shapes = if has_role && faults.0.contains(&FaultKind::Partition) {
+            "--shapes isolate-leader, "
+        } else {
+            ""
+        };
+        refuse!(
+            "{flag} applies to {about}, but the faults are {faults}; try {shapes}--faults {both}, or leave it out"
+        )
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum FaultsArg {
+    /// Everything that the system and this machine support.
+    All,
+    #[serde(untagged)]
+    These(List<FaultKind>),
+}
+
+fn expand_packages(text: &str) -> String {
+    let words = text.split(',').map(str::trim);
+    let words = words.map(|word| match faults_named(word) {
+        Ok(faults) => List(faults).to_string(),
+        Err(_) => word.to_owned(),
+    });
+    joined(words, ",")
+}
+
+impl FaultsArg {
+    pub const NONE: FaultsArg = FaultsArg::These(List(Vec::new()));
+}
+
+impl FromStr for FaultsArg {
+    type Err = String;
+    fn from_str(text: &str) -> Result<Self, String> {
+        match expand_packages(text).parse() {
+            // A system may have its own fault with this name.
+            Err(_) if text == "all" => Ok(FaultsArg::All),
+            these => these.map(FaultsArg::These),
+        }
+    }
+}
+
+impl<'de> Deserialize<'de> for FaultsArg {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let words = List::<String>::deserialize(deserializer)?;
+        words.to_string().parse().map_err(de::Error::custom)
+    }
+}
+
+/// A value for one kind of fault, such as `kill:leader`, or for every kind that can have it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct PerFault<T> {
+    pub fault: Option<FaultKind>,
+    pub value: T,
+}
+
+/// The nodes that faults may hit: `leader`, `kill:leader`.
+pub type TargetArg = PerFault<TargetChoice>;
+
+/// The strength of a fault: `loss:20%`.
+pub type StrengthArg = PerFault<Strength>;
+
+/// A duration: `2s`, `partition:5s`.
+pub type IntervalArg = PerFault<Time>;
+
+/// A value that can differ by kind of fault.
+pub trait FaultValue: Sized {
+    /// Parses a value for faults of this kind, or for any.
+    fn parse(text: &str, fault: Option<FaultKind>) -> Result<Self, String>;
+}
+
+impl FaultValue for TargetChoice {
+    fn parse(text: &str, fault: Option<FaultKind>) -> Result<Self, String> {
+        let target: TargetChoice = text.parse()?;
+        let Some(kind) = fault.filter(|kind| !target.fits(*kind)) else {
+            return Ok(target);
+        };
+
+        if kind.has_option(FaultOption::Shape) {
+            return Err(format!("a {kind} has shapes, not targets"));
+        }
+        let allowed = List(kind.targets().to_vec());
+        Err(format!("a {kind} may hit {allowed}, not {target}"))
+    }
+}
+
+impl FaultValue for Strength {
+    fn parse(text: &str, fault: Option<FaultKind>) -> Result<Self, String> {
+        let Some(kind) = fault else {
+            return Err(format!(
+                "expected FAULT:STRENGTH such as loss:20%, not `{text}`"
+            ));
+        };
+        let strength: Strength = text.parse()?;
+        let Some((least, _)) = kind.strengths() else {
+            return Err(format!("a {kind} has no strength"));
+        };
+        let range = match least {
+            _ if strength.fits(kind) => return Ok(strength),
+            Strength::Percent(_) => ", from 1% to 100%",
+            _ => "",
+        };
+        Err(format!(
+            "expected a strength such as {least} of a {kind}{range}, not {strength}"
+        ))
+    }
+}
+
+impl FaultValue for Time {
+    fn parse(text: &str, _: Option<FaultKind>) -> Result<Self, String> {
+        text.parse()
+    }
+}
+
+impl TargetArg {
+    /// The built-in kinds of fault that it applies to, or the kind that it names.
+    pub fn kinds(&self) -> Vec<FaultKind> {
+        let all = match self.value {
+            TargetChoice::Nodes(_) => FaultKind::ON_NODES,
+            TargetChoice::Named(..) | TargetChoice::Edge(_) => FaultKind::ALL,
+        };
+        let fitting = || {
+            all.iter()
+                .copied()
+                .filter(|it| self.value.fits(*it))
+                .collect()
+        };
+        self.fault.map_or_else(fitting, |kind| vec![kind])
+    }
+
+    /// Like [`Self::kinds`], but a name also holds for a system's own faults.
+    pub fn applies_to(&self, kind: FaultKind) -> bool {
+        let is_for_own = self.fault.is_none() && matches!(self.value, TargetChoice::Named(..));
+        self.kinds().contains(&kind) || is_for_own && matches!(kind, FaultKind::Own(_))
+    }
+}
+
+impl<T: FaultValue> FromStr for PerFault<T> {
+    type Err = String;
+    fn from_str(text: &str) -> Result<Self, String> {
+        let (fault, value) = text.split_once(':').unzip();
+        let fault = fault.map(str::parse).transpose();
+        let fault = fault.map_err(|error: UnknownWord| error.to_string())?;
+        let value = T::parse(value.unwrap_or(text), fault)?;
+        Ok(PerFault { fault, value })
+    }
+}
+
+impl<T: fmt::Display> fmt::Display for PerFault<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.fault {
+            Some(fault) => write!(f, "{fault}:{}", self.value),
+            None => self.value.fmt(f),
+        }
+    }
+}
+
+/// Durations for all kinds of fault or for some. Written as a list: `2s,partition:5s`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Intervals(pub Vec<IntervalArg>);
+
+impl FromStr for Intervals {
+    type Err = String;
+    fn from_str(text: &str) -> Result<Self, String> {
+        let mut paces: Vec<IntervalArg> = Vec::new();
+        for word in text.split(',') {
+            let paced: IntervalArg = word.trim().parse()?;
+            if paces.iter().any(|other| other.fault == paced.fault) {
+                return Err(format!("expected one time for each kind, found {word} too"));
+            }
+            paces.push(paced);
+        }
+        Ok(Intervals(paces))
+    }
+}
+
+impl fmt::Display for Intervals {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        List(self.0.clone()).fmt(f)
+    }
+}
+
+as_typed!(TargetArg, Intervals, StrengthArg);
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::testing::drawn;
+
+    #[test]
+    fn a_package_stands_for_its_faults_in_flags_and_files() {
+        let faults: FaultsArg = "kill,packet".parse().unwrap();
+        let listed: FaultsArg = serde_json::from_str(r#"["kill", "packet"]"#).unwrap();
+        let expected = [&[FaultKind::Kill], FaultKind::ON_PACKETS].concat();
+        assert_eq!(faults, FaultsArg::These(List(expected)));
+        assert_eq!(listed, faults);
+        let none: FaultsArg = serde_json::from_str("[]").unwrap();
+        assert_eq!(none, FaultsArg::These(List(Vec::new())));
+    }
+
+    #[test]
+    fn a_pace_may_name_its_fault_once() {
+        let paces: Intervals = "2s,partition:5s".parse().unwrap();
+        assert_eq!(paces.to_string(), "2s,partition:5s");
+        for wrong in ["2s,3s", "flood:1s", "partition:", ""] {
+            assert!(wrong.parse::<Intervals>().is_err(), "{wrong}");
+        }
+    }
+
+    #[test]
+    fn an_aim_may_name_its_fault() {
+        for text in ["leader", "kill:majority", "coordinator", "compact:prepared"] {
+            assert_eq!(text.parse::<TargetArg>().unwrap().to_string(), text);
+        }
+        assert!("partition:one".parse::<TargetArg>().is_err());
+        assert!("membership:leader".parse::<TargetArg>().is_ok());
+        let error = "membership:coordinator".parse::<TargetArg>().unwrap_err();
+        assert_eq!(error, "a membership may hit one,leader, not coordinator");
+        let error = "transfer:leader".parse::<TargetArg>().unwrap_err();
+        assert_eq!(error, "a transfer may hit one, not leader");
+
+        // Only the system can tell that this is no service.
+        let error = drawn(json!({ "system": "raft", "targets": "kill:everyone" })).unwrap_err();
+        assert!(error.contains("majority"), "{error}");
+    }
+}

@@ -1,0 +1,527 @@
+//! The part of a plan that says which faults a run has.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use tribunal_adapter::Extent;
+use tribunal_catalog::SystemInfo;
+use tribunal_nemesis::netns::{self, is_inside};
+use tribunal_nemesis::schedule::{
+    self, Budget, DrawError, LastFault, Schedule, ScheduleOptions, StackOptions, Targets,
+};
+use tribunal_nemesis::{Cut, FaultKind, FaultOption, Target};
+use tribunal_terminal::exit::usage;
+use tribunal_terminal::units::Time;
+use tribunal_workload::WorkloadInfo;
+
+use super::edges::ObservedStart;
+use super::fault_flags::{FaultOptions, FaultsArg, Intervals, PerFault, TargetArg};
+use super::places::{self, Places};
+use super::refusals::require_whole_milliseconds;
+use super::roles::KnownRoles;
+use super::system::SystemPlan;
+use super::target_choice::TargetChoice;
+use super::types::{List, NetKind};
+use super::{UserOptions, support};
+
+/// How often the load's time is extended to make room for its faults.
+const EXTENSIONS_MAX: u32 = 4;
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct FaultPlan {
+    pub kinds: List<FaultKind>,
+    /// The file with exactly the faults of the run. Without one, they are drawn from the seed.
+    pub schedule_file: Option<PathBuf>,
+    /// Whether the user asks for each fault during the run. `kinds` are those that may come.
+    pub is_on_demand: bool,
+    pub draw: FaultOptions,
+    /// Whether all kinds were requested at once, so that a single one need not take effect.
+    pub has_all_kinds: bool,
+    pub is_beyond_contract: bool,
+    /// Whether kinds are left out if the start shows no edge for them: the user has named none.
+    can_drop_kinds: bool,
+    /// Known after the start of a system of several services.
+    pub observed: Option<ObservedStart>,
+    /// The services that the fault `clock` leaves out.
+    pub without_clock: BTreeMap<String, String>,
+}
+
+/// All else on which the drawn faults depend.
+#[derive(Clone, Copy)]
+pub struct DrawSetting<'a> {
+    pub system: &'a SystemPlan,
+    /// The length of the load.
+    pub time: Duration,
+    pub seed: u64,
+}
+
+impl FaultPlan {
+    pub fn resolve(
+        options: &UserOptions,
+        workload: &WorkloadInfo,
+        setting: DrawSetting<'_>,
+    ) -> anyhow::Result<FaultPlan> {
+        let info = &setting.system.info;
+        let asks_for_all = options.faults == Some(FaultsArg::All);
+        let kinds = requested_kinds(options, info);
+        let mut without_clock = BTreeMap::new();
+        if kinds.0.contains(&FaultKind::Clock) {
+            without_clock = places::find_services_without_clock(info);
+            if !asks_for_all && !options.is_on_demand {
+                places::require_any_clock(info, &without_clock)?;
+            }
+        }
+
+        let requested = FaultPlan {
+            kinds,
+            without_clock,
+            schedule_file: options.schedule.clone(),
+            is_on_demand: options.is_on_demand,
+            draw: places::prefer_services(info, with_pace_of(workload, options, setting.time)),
+            has_all_kinds: asks_for_all || options.all_faults.unwrap_or(false),
+            is_beyond_contract: options.beyond_contract.unwrap_or(false),
+            can_drop_kinds: info.stack().is_some() && options.faults.is_none(),
+            observed: None,
+        };
+        places::check_names(info, &requested.draw)?;
+        if requested.is_drawn() && !requested.is_beyond_contract {
+            let system = setting.system;
+            system.check_named_targets(&requested.kinds.0, &requested.draw)?;
+        }
+        require_whole_milliseconds("--crash-lag", requested.draw.crash_lag)?;
+
+        // Faults that do not fit this cluster are left out, unless the user named them.
+        let kinds = match options.faults {
+            Some(FaultsArg::All) => requested.supported_kinds(setting)?,
+            None if requested.is_drawn() => {
+                note_missing_partitions(info);
+                requested.fitting_kinds(setting)
+            }
+            _ => requested.kinds,
+        };
+        let faults = FaultPlan {
+            draw: with_cuts_for(info, &kinds.0, requested.draw),
+            kinds,
+            ..requested
+        };
+
+        // The faults that are left decide which flags make sense.
+        if faults.is_drawn() {
+            faults.check_flags(setting.system)?;
+        }
+        Ok(faults)
+    }
+
+    pub fn is_drawn(&self) -> bool {
+        self.schedule_file.is_none() && !self.is_on_demand
+    }
+
+    /// The kinds of fault that the user asked for, by name or with a schedule.
+    pub fn requested_kinds(&self, schedule: &Schedule) -> Vec<FaultKind> {
+        if self.is_drawn() {
+            return self.kinds.0.clone();
+        }
+        schedule.kinds()
+    }
+
+    /// The kinds of fault that must take effect.
+    pub fn needed_kinds(&self, info: &SystemInfo, schedule: &Schedule) -> Vec<FaultKind> {
+        let mut needed = self.requested_kinds(schedule);
+        needed.retain(|kind| !info.conventions.optional_faults.contains(kind));
+        needed
+    }
+
+    pub fn schedule_options(&self, setting: DrawSetting<'_>) -> ScheduleOptions {
+        let info = &setting.system.info;
+        let nodes = setting.system.nodes.into();
+        let known = KnownRoles::of(info);
+        let mut options = ScheduleOptions::new(&self.kinds.0, &known.roles, nodes, setting.time);
+        self.draw.apply_to(&mut options);
+
+        // The contract limits the nodes that a fault may hit.
+        let promised = setting.system.fault_budget();
+        options.budget.once = promised.once;
+        if !self.is_beyond_contract {
+            options.budget.with = promised.with;
+            options.budget.clocks = promised.clocks;
+        }
+        for fault in &options.budget.once {
+            options.targets.insert(*fault, vec![Target::All]);
+        }
+
+        let upgrade = info.services().find_map(|it| it.upgrade);
+        options.can_roll_back = upgrade.is_some_and(|it| it.rollback);
+        options.damaged_nodes = info.contract.damaged_nodes.map_or(1, |it| it.of(nodes));
+        options.can_lose_disks = info.contract.loses_disks;
+
+        // The system fills in what the user left open.
+        if self.has_all_kinds && options.shapes.is_empty() {
+            options.shapes = known.drawn_shapes();
+        }
+        if options.crash_after.is_empty() {
+            options.crash_after = info.crash_points();
+        }
+        options
+    }
+
+    /// Like [`Self::schedule_options`], if the system has several services.
+    pub(super) fn stack_options(&self, setting: DrawSetting<'_>) -> Option<StackOptions> {
+        let places = Places {
+            stack: setting.system.info.stack()?,
+            kinds: &self.kinds.0,
+            draw: &self.draw,
+            observed: self.observed.as_ref(),
+            hits_clients: self.has_all_kinds,
+            without_clock: &self.without_clock,
+        };
+
+        let mut edges = places.edge_options();
+        let mut services = Vec::new();
+        for (service, system) in &setting.system.services_alone() {
+            let options = self.schedule_options(DrawSetting { system, ..setting });
+
+            // A fault on an edge is one on the clients of the service that answers.
+            for edge in edges.iter_mut().filter(|it| it.services[1] == service.name) {
+                edge.faults
+                    .retain(|kind| options.budget.of(*kind) >= options.nodes);
+            }
+            services.push(places.service_options(service, &system.info, options));
+        }
+
+        Some(StackOptions {
+            common: self.schedule_options(setting),
+            services,
+            edges,
+        })
+    }
+
+    /// Draws faults of these kinds, which are among those of the plan.
+    fn draw_kinds(
+        &self,
+        kinds: &[FaultKind],
+        setting: DrawSetting<'_>,
+    ) -> Result<Schedule, DrawError> {
+        if let Some(mut options) = self.stack_options(setting) {
+            options.common.faults = kinds.to_vec();
+            return schedule::draw_stack(setting.seed, &options);
+        }
+        let mut options = self.schedule_options(setting);
+        options.faults = kinds.to_vec();
+        schedule::draw(setting.seed, &options)
+    }
+
+    /// These faults for the edges that the start of the system has shown.
+    pub fn with_observed(&self, observed: ObservedStart, setting: DrawSetting<'_>) -> FaultPlan {
+        let mut faults = FaultPlan {
+            observed: Some(observed),
+            ..self.clone()
+        };
+        let mut placed = faults.kinds.clone();
+        placed.0.retain(|kind| faults.has_nodes_for(*kind, setting));
+
+        // A kind that the user named stays on the guessed edges, where it shows that it has no effect.
+        if placed != faults.kinds && !self.can_drop_kinds && !self.has_all_kinds {
+            return self.clone();
+        }
+        faults.kinds = placed;
+        faults
+    }
+
+    /// Draws all faults but the last one.
+    pub fn draw_schedule(&self, setting: DrawSetting<'_>) -> anyhow::Result<Schedule> {
+        let mut kinds = self.kinds.0.clone();
+        loop {
+            match self.draw_kinds(&kinds, setting) {
+                Ok(drawn) => return Ok(drawn),
+                // Of all faults, use those that fit into the time.
+                Err(DrawError::NoRoom { fault }) if self.has_all_kinds && kinds.len() > 1 => {
+                    kinds.retain(|kind| *kind != fault);
+                }
+                Err(error) => {
+                    let hint = self.draw_hint(&error, setting);
+                    let hint = hint.map_or_else(String::new, |hint| format!("; {hint}"));
+                    return Err(usage(format!("{error}{hint}")).context("draw a schedule"));
+                }
+            }
+        }
+    }
+
+    /// Draws the nodes that stay broken at the end, if the system must serve without them.
+    pub fn draw_last_fault(&self, system: &SystemPlan, seed: u64) -> Option<LastFault> {
+        // Chosen settings may change how many nodes the system needs.
+        if system.has_unforeseen_settings() {
+            return None;
+        }
+        if system.info.stack().is_some() {
+            return self.draw_last_fault_of_service(system, seed);
+        }
+
+        // A restart may take longer than the rest of the run.
+        let mut kinds = self.kinds.0.clone();
+        kinds.retain(|kind| !kind.ends_processes() || system.info.is_built_in());
+
+        let budget = system.fault_budget();
+        let limits = kinds.iter().map(|kind| budget.of(*kind));
+        let limits = limits.chain(self.draw.max_faulty.map(usize::from));
+        let most = limits.fold(Extent::Minority.of(system.nodes.into()), usize::min);
+
+        let counts = (1..=most).rev();
+        let mut drawn =
+            counts.filter_map(|count| LastFault::draw(seed, &kinds, system.nodes, count));
+        drawn.find(|last| system.must_serve(last))
+    }
+
+    /// Draws the last fault within one of the services that must serve without some nodes.
+    fn draw_last_fault_of_service(&self, system: &SystemPlan, seed: u64) -> Option<LastFault> {
+        let mut candidates = Vec::new();
+        for (service, alone) in system.services_alone() {
+            candidates.extend(self.draw_last_fault(&alone, seed).map(|within| {
+                let nodes = within.nodes().iter().filter_map(|it| service.node_at(*it));
+                LastFault {
+                    fault: within.fault,
+                    targets: Targets::Nodes(nodes.collect()),
+                }
+            }));
+        }
+        candidates.retain(|last| system.must_serve(last));
+
+        let turn = seed.checked_rem(candidates.len() as u64)?;
+        Some(candidates.swap_remove(turn as usize))
+    }
+
+    /// The length of a load with room for every kind of fault, which is at least that of `setting`.
+    pub fn time_needed(&self, setting: DrawSetting<'_>) -> Duration {
+        let mut time = setting.time;
+        if self.kinds.0.is_empty() {
+            return time;
+        }
+        if let Some(options) = self.stack_options(setting) {
+            if !self.draw.has_intervals() {
+                let seconds = options.time_for_round().as_secs_f64().ceil();
+                time = time.max(Duration::from_secs_f64(seconds));
+            }
+        } else if self.draw.recovery.is_some() {
+            time = time.max(self.schedule_options(setting).time_for_turns());
+        }
+
+        for _ in 0..EXTENSIONS_MAX {
+            let drawn = self.draw_kinds(&self.kinds.0, DrawSetting { time, ..setting });
+            if !matches!(drawn, Err(DrawError::NoRoom { .. })) {
+                break;
+            }
+            time = time * 3 / 2;
+        }
+        time
+    }
+
+    fn check_flags(&self, system: &SystemPlan) -> anyhow::Result<()> {
+        self.draw.check(&system.info, &self.kinds)?;
+        if !self.is_beyond_contract {
+            system.check_contract(&self.kinds.0, &self.draw)?;
+        }
+        KnownRoles::of(&system.info).check_flags(&self.draw)
+    }
+
+    /// The kinds for which there are enough nodes, and which the system claims to survive.
+    fn fitting_kinds(&self, setting: DrawSetting<'_>) -> List<FaultKind> {
+        let mut kinds = self.kinds.clone();
+        if setting.system.info.stack().is_some() {
+            kinds
+                .0
+                .retain(|kind| self.is_aimed_at_service(*kind, setting));
+            return kinds;
+        }
+
+        let mut at_any_target = self.clone();
+        at_any_target.draw.targets = None;
+        at_any_target.draw.shapes = None;
+        let budget = setting.system.fault_budget();
+        kinds
+            .0
+            .retain(|kind| at_any_target.has_nodes_for(*kind, setting));
+        kinds
+            .0
+            .retain(|kind| self.is_beyond_contract || budget.of(*kind) > 0);
+        kinds
+    }
+
+    /// Whether a kind has a place. Whoever names only edges or services wants no faults elsewhere.
+    fn is_aimed_at_service(&self, kind: FaultKind, setting: DrawSetting<'_>) -> bool {
+        let targets = List::items(&self.draw.targets);
+        let is_place =
+            |it: &TargetArg| it.fault.is_none() && !matches!(it.value, TargetChoice::Nodes(_));
+        let is_left_out =
+            targets.iter().any(is_place) && !targets.iter().any(|it| it.applies_to(kind));
+        !is_left_out && self.has_nodes_for(kind, setting)
+    }
+
+    /// The fitting kinds that the system and this machine support. Prints a note about the others.
+    fn supported_kinds(&self, setting: DrawSetting<'_>) -> anyhow::Result<List<FaultKind>> {
+        let system = setting.system;
+        let adapter = system.info.start(system.bug.as_deref(), system.tuning())?;
+        let sees_messages = system.uses_router();
+        let sees_packets = sees_messages || can_have_switch(system);
+
+        let mut kinds = self.fitting_kinds(setting);
+        kinds.0.retain(|kind| {
+            (sees_packets || !kind.is_on_packets() && !kind.is_on_clients())
+                && !(sees_messages && is_beyond_routers(*kind))
+                && support::check_faults(&system.info, &*adapter, &[*kind]).is_ok()
+        });
+
+        // In a network namespace, the outer process has already printed this.
+        let mut left_out = self.kinds.clone();
+        left_out.0.retain(|kind| !kinds.0.contains(kind));
+        if !left_out.0.is_empty() && !is_inside() {
+            let name = system.name();
+            eprintln!(
+                "note: these faults are left out, since {name} or this machine does not support them: {left_out}"
+            );
+        }
+        Ok(kinds)
+    }
+
+    fn has_nodes_for(&self, kind: FaultKind, setting: DrawSetting<'_>) -> bool {
+        match self.draw_kinds(&[kind], setting) {
+            Err(DrawError::NoTarget { .. } | DrawError::NoPlace { .. }) => false,
+            // Each service has its own contract, and none of them allows it.
+            Err(DrawError::Budget { .. }) => setting.system.info.stack().is_none(),
+            _ => true,
+        }
+    }
+
+    /// Suggests a change if there are too few nodes.
+    fn draw_hint(&self, error: &DrawError, setting: DrawSetting<'_>) -> Option<String> {
+        match error {
+            DrawError::NoTarget { .. } => {
+                let mut kinds = self.kinds.clone();
+                kinds.0.retain(|kind| self.has_nodes_for(*kind, setting));
+                Some(format!("try more nodes, or --faults {kinds}"))
+            }
+            DrawError::NoPlace { .. } => Some(
+                "a service needs the keys for it, a contract that allows it, and a place among \
+                 --targets; or leave it out of --faults"
+                    .to_owned(),
+            ),
+            DrawError::Budget { fault, .. } | DrawError::NoRoom { fault } => {
+                let services = setting.system.services_alone();
+                let mut systems = services
+                    .iter()
+                    .map(|(_, alone)| alone)
+                    .chain([setting.system]);
+                let is_short = setting.system.info.stack().is_some()
+                    && matches!(error, DrawError::NoRoom { .. });
+                let longer = || format!("try --time {}", Time(self.time_needed(setting)));
+                let limit = systems.find_map(|system| self.limit_hint(*fault, system));
+                is_short.then(longer).or(limit)
+            }
+            _ => None,
+        }
+    }
+
+    /// The reason why a kind of fault may only hit few nodes, and what to change.
+    fn limit_hint(&self, kind: FaultKind, system: &SystemPlan) -> Option<String> {
+        let asked = Budget {
+            all: self.draw.max_faulty.map(usize::from),
+            ..Budget::default()
+        };
+        let promised = if self.is_beyond_contract {
+            usize::MAX
+        } else {
+            system.fault_budget().of(kind)
+        };
+
+        let flag = if kind.has_option(FaultOption::Shape) {
+            "--shapes"
+        } else {
+            "--targets"
+        };
+        let fewer = format!("try {flag} with fewer nodes");
+        match asked.of(kind) {
+            usize::MAX if promised == usize::MAX => None,
+            most if most <= promised => Some(format!(
+                "--max-faulty {most} allows no more: {fewer}, or a higher --max-faulty"
+            )),
+            _ => {
+                let promise = system.describe_promise(kind);
+                Some(format!("{promise}: {fewer}, or add --beyond-contract"))
+            }
+        }
+    }
+}
+
+fn requested_kinds(options: &UserOptions, info: &SystemInfo) -> List<FaultKind> {
+    match &options.faults {
+        Some(FaultsArg::These(kinds)) => kinds.clone(),
+        Some(FaultsArg::All) => List(all_kinds(info)),
+        None if options.is_on_demand => List(all_kinds(info)),
+        None => List(info.faults.clone()),
+    }
+}
+
+/// A fault of the system's own hides a built-in one with the same name.
+fn all_kinds(info: &SystemInfo) -> Vec<FaultKind> {
+    let own = info.own_faults();
+    let mut built_in = FaultKind::ALL.to_vec();
+    built_in.retain(|kind| own.iter().all(|it| it.name() != kind.name()));
+    [built_in, own].concat()
+}
+
+/// Some workloads need faults at a pace of their own. It applies unless the user set a pace, or a
+/// load that is too short for it.
+fn with_pace_of(workload: &WorkloadInfo, options: &UserOptions, time: Duration) -> FaultOptions {
+    let draw = options.draw.clone();
+    let Some((interval, lasts)) = workload.defaults.faults else {
+        return draw;
+    };
+    let is_drawn = options.faults != Some(FaultsArg::NONE) && options.schedule.is_none();
+    if !is_drawn || time < workload.defaults.time || draw.has_intervals() {
+        return draw;
+    }
+
+    let for_all = |value| Some(Intervals(vec![PerFault { fault: None, value }]));
+    FaultOptions {
+        fault_interval: for_all(Time(interval)),
+        fault_lasts: for_all(Time(lasts)),
+        ..draw
+    }
+}
+
+/// Lets partitions lose single messages. One that is only held would arrive in the end, even if its
+/// sender forgot to send it again.
+fn with_cuts_for(info: &SystemInfo, kinds: &[FaultKind], mut draw: FaultOptions) -> FaultOptions {
+    if info.sends_lines() && kinds.contains(&FaultKind::Partition) {
+        draw.cuts.get_or_insert(List(vec![Cut::Reset]));
+    }
+    draw
+}
+
+fn can_have_switch(system: &SystemPlan) -> bool {
+    system.net != NetKind::Proxy
+        && !system.info.is_remote()
+        && (is_inside() || netns::probe().is_ok())
+}
+
+/// Whether a fault needs packets, even where the harness knows the messages between the nodes.
+pub fn is_beyond_routers(fault: FaultKind) -> bool {
+    fault == FaultKind::Corrupt || fault.is_on_clients()
+}
+
+/// Prints that there are no partitions. Faults of the system's own may cut links.
+fn note_missing_partitions(info: &SystemInfo) {
+    if !info.is_remote() {
+        return;
+    }
+
+    let unless = if info.own_faults().is_empty() {
+        ""
+    } else {
+        " unless one of its own faults cuts links"
+    };
+    eprintln!(
+        "note: this run has no partitions{unless}, because the nodes of {} run elsewhere; to add \
+         some, write commands that cut links under [fault.cut-links] in system.toml",
+        info.name
+    );
+}

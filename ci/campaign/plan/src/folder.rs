@@ -1,0 +1,410 @@
+//! The folder of a run, and the link `latest`.
+
+pub mod messages;
+
+use std::fs::{self, File};
+use std::io::{self, ErrorKind};
+#[cfg(unix)]
+use std::os::unix::fs::symlink;
+#[cfg(windows)]
+use std::os::windows::fs::symlink_dir as symlink;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use anyhow::Context;
+use serde::{Deserialize, Deserializer};
+use tribunal_adapter::{node_names, toml_fields};
+use tribunal_nemesis::schedule::Schedule;
+use tribunal_report::files::{CAMPAIGN, HISTORY, LATEST, OUT, PATH, SCHEDULE, VERDICT};
+use tribunal_report::run::{RunNote, RunReport};
+use tribunal_report::saved::or_default;
+use tribunal_terminal::exit::usage;
+use tribunal_terminal::missing_path;
+use tribunal_terminal::output::{pretty, shell_path, write_atomic};
+use tribunal_terminal::program;
+
+use crate::Plan;
+use crate::node_counts::NodesArg;
+
+/// The ends of the names of runs.
+pub const BY_PATH: &str = "path";
+pub const BY_CRASHES: &str = "crashes";
+const SEED: &str = "seed";
+
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+/// How many runs an error lists.
+const LISTED_MAX: usize = 8;
+
+/// The folder of one run.
+///
+/// ```text
+///   tribunal-runs/
+///     raft-0007-seed42/
+///       campaign.toml        all options, with the defaults filled in
+///       schedule.json        the faults; written before the first one
+///       history.jsonl        the events of clients and the nemesis
+///       verdict.json         the output of `--format json`
+///       report.html          the course of the run
+///       linearizability.html why no order fits
+///       nodes/1/             data, log and optional trace of node n1
+///       nodes/app-1/         the same for a node of a service
+///       tests/               the output of the user's tests
+///       assertions/n1/       what n1 wrote through an SDK of Antithesis
+///     latest                 links to the newest run
+/// ```
+#[derive(Debug)]
+pub struct RunFolder {
+    shown: PathBuf,
+    absolute: PathBuf,
+    /// Locked while a process uses the run.
+    _lock: File,
+}
+
+impl RunFolder {
+    /// Creates the folder of a new run, and links `latest` to it. Runs have numbers instead of
+    /// dates, so that campaigns that start in the same second do not collide.
+    pub fn create(out: &Path, plan: &Plan) -> anyhow::Result<RunFolder> {
+        let seed = format!("{SEED}{}", plan.seed);
+        RunFolder::create_named(out, &plan.system.info.name, &seed)
+    }
+
+    /// The same for a run of this system, whose name ends in `what`: a seed or [`BY_PATH`].
+    pub fn create_named(out: &Path, system: &str, what: &str) -> anyhow::Result<RunFolder> {
+        let reading = || format!("create a run's folder in {}", out.display());
+        fs::create_dir_all(out).map_err(|error| create_error(out, &error))?;
+        // No other run may start between counting and linking, or `latest` could be the older one.
+        let _folder = lock_folder(out).with_context(reading)?;
+        let mut count = last_number(out, system).with_context(reading)? + 1;
+        loop {
+            let name = format!("{system}-{count:04}-{what}");
+            let shown = out.join(&name);
+            // Without a lock, another campaign may take the same number.
+            match fs::create_dir(&shown) {
+                Ok(()) => {
+                    let folder = RunFolder::open(&shown).with_context(reading)?;
+                    point_latest(out, &shown);
+                    return Ok(folder);
+                }
+                Err(error) if error.kind() == ErrorKind::AlreadyExists => count += 1,
+                Err(error) => return Err(create_error(out, &error)),
+            }
+        }
+    }
+
+    /// The folder of a run, once no other process uses it.
+    pub fn open(run: &Path) -> io::Result<RunFolder> {
+        Ok(RunFolder {
+            shown: run.to_owned(),
+            absolute: run.canonicalize()?,
+            _lock: lock_folder(run)?,
+        })
+    }
+
+    pub fn save_plan(&self, plan: &Plan, schedule: &Schedule) -> anyhow::Result<()> {
+        write(&self.absolute.join(CAMPAIGN), &plan.to_toml()?)?;
+        write(&self.absolute.join(SCHEDULE), &schedule.to_json())
+    }
+
+    /// Writes `verdict.json`. Even with a full disk, the verdict still counts, so an error only
+    /// becomes a note.
+    pub fn save_verdict(&self, report: &mut RunReport) {
+        let text = serde_json::to_string(report).map_err(anyhow::Error::from);
+        let path = self.absolute.join(VERDICT);
+        if let Err(error) = text.and_then(|text| write(&path, &(pretty(&text) + "\n"))) {
+            let why = format!("the verdict could not be saved: {error:#}");
+            let note = RunNote::Telling(why.clone());
+            if !report.notes.contains(&note) {
+                tracing::warn!("{why}");
+                report.notes.push(note);
+            }
+        }
+    }
+
+    /// Fails if the disk is full. Nodes crash then, which says nothing about the system.
+    pub fn check_space(&self) -> anyhow::Result<()> {
+        let probe = self.absolute.join(".room");
+        let written = fs::write(&probe, [0; 1 << 16]);
+        let _ = fs::remove_file(probe);
+        match written {
+            Err(error) if error.kind() == ErrorKind::StorageFull => refuse!(
+                "No space left on device: the disk of {} is full. Free some space, or choose another \
+                 folder with --out; `{} verify {}` checks what was recorded",
+                self.shown.display(),
+                program::name(),
+                shell_path(&self.shown)
+            ),
+            _ => Ok(()),
+        }
+    }
+
+    /// Waits until the folder has been removed. Later events would be lost.
+    pub async fn await_removal(&self) {
+        while self.absolute.is_dir() {
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    pub fn absolute(&self) -> &Path {
+        &self.absolute
+    }
+
+    /// The path as the user wrote it.
+    pub fn shown(&self) -> &Path {
+        &self.shown
+    }
+
+    pub fn history(&self) -> PathBuf {
+        self.absolute.join(HISTORY)
+    }
+
+    pub fn node(&self, node: u8) -> PathBuf {
+        node_folder(&self.absolute, node)
+    }
+}
+
+/// Locks a folder until the file is dropped, if its file system can do that.
+fn lock_folder(folder: &Path) -> io::Result<File> {
+    let file = File::open(folder)?;
+    if let Err(error) = file.lock() {
+        tracing::warn!(%error, "cannot lock {}", folder.display());
+    }
+    Ok(file)
+}
+
+/// Resolves `latest` and `.` to the run's own folder.
+pub fn resolve_link(run: &Path) -> PathBuf {
+    // With a trailing slash, the path would mean the link's target.
+    let run: PathBuf = run.components().collect();
+    match (run.file_name(), fs::read_link(&run)) {
+        (Some(_), Ok(target)) => run.with_file_name(target),
+        (Some(_), Err(_)) => run,
+        (None, _) => run.canonicalize().unwrap_or(run),
+    }
+}
+
+/// The folder for new runs: `out`, or else the one that holds `run`.
+pub fn out_for(out: Option<PathBuf>, run: &Path) -> PathBuf {
+    out.unwrap_or_else(|| match resolve_link(run).parent() {
+        Some(parent) if parent.as_os_str().is_empty() => ".".into(),
+        Some(parent) => parent.to_owned(),
+        None => OUT.into(),
+    })
+}
+
+pub fn write(path: &Path, text: &str) -> anyhow::Result<()> {
+    let written = write_atomic(path, text);
+    let path = path.display();
+    written.map_err(|error| match error.kind() {
+        ErrorKind::StorageFull => usage(format!(
+            "cannot write {path}: {error}; free some space, or choose another folder with --out"
+        )),
+        _ => anyhow::Error::new(error).context(format!("write {path}")),
+    })
+}
+
+pub fn create_error(out: &Path, error: &io::Error) -> anyhow::Error {
+    usage(format!(
+        "cannot create a run's folder in {}: {error}; --out names another",
+        out.display()
+    ))
+}
+
+pub fn node_folder(run: &Path, node: u8) -> PathBuf {
+    run.join("nodes").join(node_names::folder_name(node))
+}
+
+pub fn trace_of(run: &Path, node: u8) -> PathBuf {
+    node_folder(run, node).join(tribunal_runtime::trace::FILE)
+}
+
+/// The main options in the campaign file of a run. Unlike a [`Plan`], they can be read without
+/// the system, which may be gone.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub struct CampaignOutline {
+    pub system: String,
+    pub bug: Option<String>,
+    pub seed: Option<u64>,
+    #[serde(deserialize_with = "total_nodes")]
+    pub nodes: Option<u64>,
+    #[serde(deserialize_with = "or_default")]
+    pub faults: Vec<String>,
+    #[serde(deserialize_with = "or_default")]
+    pub workload: String,
+    /// The settings of the system, as `NAME=VALUE`.
+    #[serde(deserialize_with = "or_default")]
+    pub set: Vec<String>,
+    level: Option<String>,
+}
+
+fn total_nodes<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<u64>, D::Error> {
+    NodesArg::deserialize(deserializer).map(|nodes| Some(nodes.total()))
+}
+
+impl CampaignOutline {
+    pub fn of_run(run: &Path) -> CampaignOutline {
+        // Errors in the file are reported where all of it is needed.
+        toml_fields::read_file(&run.join(CAMPAIGN)).unwrap_or_default()
+    }
+}
+
+/// The isolation level that was requested for the run with this history.
+pub fn level_of(history: &Path) -> Option<String> {
+    if !history.ends_with(HISTORY) {
+        return None;
+    }
+    CampaignOutline::of_run(history.parent()?).level
+}
+
+fn last_number(out: &Path, system: &str) -> io::Result<u64> {
+    let mut greatest = 0;
+    for entry in fs::read_dir(out)? {
+        let name = entry?.file_name();
+        let count = name.to_str().and_then(|name| run_number(name, system));
+        greatest = greatest.max(count.unwrap_or(0));
+    }
+    Ok(greatest)
+}
+
+/// The `7` in `raft-0007-seed42`.
+fn run_number(name: &str, system: &str) -> Option<u64> {
+    let rest = name.strip_prefix(system)?.strip_prefix('-')?;
+    let (count, what) = rest.split_once('-')?;
+    let is_run = what == BY_PATH || what.starts_with(SEED);
+    count.parse().ok().filter(|_| is_run)
+}
+
+/// Links `latest` to a run, in one atomic step. Errors are ignored: a file system without symbolic
+/// links can still hold runs.
+pub fn point_latest(out: &Path, run: &Path) {
+    let name = run.file_name().unwrap_or_default();
+    let fresh = out.join(format!(".{LATEST}-{}", std::process::id()));
+    // An interrupted run may have left one.
+    let _ = fs::remove_file(&fresh);
+    let made = symlink(name, &fresh);
+    if let Err(error) = made.and_then(|()| fs::rename(&fresh, out.join(LATEST))) {
+        let _ = fs::remove_file(&fresh);
+        tracing::warn!(%error, "cannot point `{LATEST}` to {}", run.display());
+    }
+}
+
+/// Removes a run's folder, and `latest` if it pointed there. Ignores errors.
+pub fn remove(out: &Path, run: &Path) {
+    let _ = fs::remove_dir_all(run);
+    let latest = out.join(LATEST);
+    if !latest.exists() {
+        let _ = fs::remove_file(latest);
+    }
+}
+
+/// The error for a folder without `file`. It lists the runs in the folder, and the command to type.
+pub fn no_run_error(folder: &Path, file: &str, command: &str) -> anyhow::Error {
+    let shown = folder.display();
+    if folder.join(PATH).is_file() {
+        let why = "this run followed a path, and only `replay` works with it";
+        return usage(format!("{shown}: {why}"));
+    }
+    let expected = format!("{shown}: expected the folder of a run, with its {file}");
+    let runs = runs_in(folder, file);
+    let Some(newest) = runs.first() else {
+        return usage(expected);
+    };
+    let (program, newest) = (program::name(), shell_path(&folder.join(newest)));
+    let listed = runs[..runs.len().min(LISTED_MAX)].join(", ");
+    let more = match runs.len().saturating_sub(LISTED_MAX) {
+        0 => String::new(),
+        more => format!(" and {more} more"),
+    };
+    usage(format!(
+        "{expected}; try `{program} {command} {newest}`\nruns here: {listed}{more}"
+    ))
+}
+
+/// The error for a run that does not exist, with the one that the user may have meant.
+pub fn missing_run_error(run: &Path) -> anyhow::Error {
+    let mut hint = missing_path::hint(run);
+    let latest = Path::new(OUT).join(LATEST);
+    if hint.is_empty() && latest.exists() {
+        hint = format!("; the latest run is `{}`", shell_path(&latest));
+    }
+    let shown = run.display();
+    usage(format!(
+        "{shown}: expected the folder of a run, but it does not exist{hint}"
+    ))
+}
+
+/// The runs in a folder that have `file`: `latest` first, then in descending order.
+fn runs_in(folder: &Path, file: &str) -> Vec<String> {
+    let entries = fs::read_dir(folder).into_iter().flatten().flatten();
+    let runs = entries.filter(|entry| entry.path().join(file).is_file());
+    let mut runs = Vec::from_iter(runs.filter_map(|entry| entry.file_name().into_string().ok()));
+    runs.sort_unstable_by(|one, other| other.cmp(one));
+    runs.sort_by_key(|name| name != LATEST);
+    runs
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    use crate::testing::planned;
+
+    #[test]
+    fn runs_are_counted_and_latest_points_to_the_newest() {
+        let out = tempfile::tempdir().unwrap();
+        let one = RunFolder::create(out.path(), &planned("raft", 5)).unwrap();
+        let two = RunFolder::create(out.path(), &planned("raft", 6)).unwrap();
+        assert!(one.shown().ends_with("raft-0001-seed5"));
+        assert!(two.shown().ends_with("raft-0002-seed6"));
+        let latest = fs::read_link(out.path().join("latest")).unwrap();
+        assert_eq!(latest, Path::new("raft-0002-seed6"));
+    }
+
+    #[test]
+    fn of_runs_begun_at_once_latest_never_goes_back() {
+        let out = tempfile::tempdir().unwrap();
+        let number = |path: &Path| {
+            let name = path.file_name().unwrap().to_string_lossy().into_owned();
+            run_number(&name, "raft").unwrap()
+        };
+        let out = out.path();
+        std::thread::scope(|scope| {
+            for seed in 0..8 {
+                scope.spawn(move || {
+                    for _ in 0..50 {
+                        let mine = RunFolder::create(out, &planned("raft", seed)).unwrap();
+                        // Whatever it points to is there, and begun no earlier.
+                        let latest = out.join(LATEST).canonicalize().unwrap();
+                        assert!(number(&latest) >= number(mine.shown()));
+                    }
+                });
+            }
+        });
+    }
+
+    #[test]
+    fn a_folder_of_runs_is_refused_with_the_runs_in_it() {
+        let out = tempfile::tempdir().unwrap();
+        for seed in 1..=10 {
+            let run = RunFolder::create(out.path(), &planned("raft", seed)).unwrap();
+            fs::write(run.history(), "").unwrap();
+        }
+        let error = no_run_error(out.path(), HISTORY, "verify").to_string();
+        assert!(error.contains("/latest`"), "{error}");
+        assert!(
+            error.contains("runs here: latest, raft-0010-seed10, "),
+            "{error}"
+        );
+        assert!(error.ends_with(" and 3 more"), "{error}");
+        let error = no_run_error(&out.path().join("latest"), CAMPAIGN, "replay").to_string();
+        assert!(!error.contains("runs here"), "{error}");
+    }
+
+    #[test]
+    fn a_count_is_read_from_its_own_system_only() {
+        assert_eq!(run_number("raft-0007-seed42", "raft"), Some(7));
+        assert_eq!(run_number("raft-election-0007-seed42", "raft"), None);
+        assert_eq!(run_number("latest", "raft"), None);
+    }
+}

@@ -1,0 +1,172 @@
+//! The first step of a campaign: the user's options and a system become a [`Plan`]. No node runs yet.
+//!
+//! | module | holds |
+//! |---|---|
+//! | [`options`], [`fault_flags`], [`node_counts`], [`target_choice`], [`types`] | [`UserOptions`]: the options that the user gave |
+//! | [`system`], [`load`], [`faults`], [`time`], [`checks`], [`series`] | the parts of a plan |
+//! | [`variety`] | sizes, pressure and maintenance: their defaults, and where they cannot be |
+//! | [`contract`], [`roles`], [`support`] | what a system promises and can do; all else is refused |
+//! | [`schedule`], [`test_plan`] | the faults of a run, and the commands of the user's tests |
+//! | [`fault_order`] | one fault that the user asks for during a run |
+//! | [`edges`], [`places`] | among several services: who connects to whom, and where faults go |
+//! | [`swarm`] | the options that each run of a soak draws |
+//! | [`folder`], `file` | a run's folder, and the campaign file in it |
+//! | [`testing`] | plans for tests |
+
+#![allow(missing_docs, reason = "only the program uses this crate")]
+// Windows has no node processes, so code for them is unused there.
+#![cfg_attr(windows, allow(dead_code, unused_imports))]
+
+#[macro_use]
+extern crate tribunal_terminal;
+
+pub mod checks;
+pub mod contract;
+pub mod edges;
+pub mod fault_flags;
+pub mod fault_order;
+pub mod faults;
+mod file;
+pub mod folder;
+pub mod load;
+pub mod node_counts;
+mod options;
+mod places;
+mod refusals;
+mod roles;
+pub mod schedule;
+pub mod seed;
+pub mod series;
+mod support;
+pub mod swarm;
+pub mod system;
+mod target_choice;
+pub mod test_plan;
+pub mod testing;
+#[cfg(test)]
+mod tests;
+mod time;
+pub mod types;
+mod variety;
+
+use tribunal_adapter::System;
+use tribunal_adapter::service::Placement;
+use tribunal_adapter::template::Template;
+use tribunal_catalog::lookup;
+use tribunal_nemesis::netns::is_inside;
+use tribunal_nemesis::node_name;
+use tribunal_nemesis::schedule::Schedule;
+use tribunal_report::hosts::Hosts;
+
+use self::checks::CheckPlan;
+use self::faults::FaultPlan;
+use self::load::LoadPlan;
+pub use self::options::UserOptions;
+use self::series::{DrawnParts, SeriesState};
+use self::system::SystemPlan;
+use self::test_plan::TestPlan;
+use self::time::LoadTime;
+
+/// There is a link for every ordered pair of nodes.
+const NODES_MAX: u8 = 64;
+
+/// Each client has a connection, and many systems have a thread for each of them.
+pub const CONCURRENCY_MAX: u16 = 1024;
+
+/// TOML has no greater number.
+pub const SEED_MAX: u64 = i64::MAX as u64;
+
+/// A campaign with all its defaults. One function makes each part complete, and refuses what cannot
+/// work.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Plan {
+    pub seed: u64,
+    pub system: SystemPlan,
+    pub load: LoadPlan,
+    pub faults: FaultPlan,
+    pub time: LoadTime,
+    pub checks: CheckPlan,
+    pub series: SeriesState,
+}
+
+impl Plan {
+    /// The names that `[cluster] hosts` gives to the nodes.
+    pub fn hosts(&self) -> Hosts {
+        let service = self.system.info.client_service();
+        let Some(Placement::Local(local)) = service.map(|service| service.placement) else {
+            return Hosts::default();
+        };
+
+        let names = (1..=self.system.nodes).map(node_name);
+        let pairs = names.zip(local.hosts.iter().map(|host| host.0.clone()));
+        Hosts(pairs.filter(|(node, host)| node != host).collect())
+    }
+
+    pub fn resolve(options: &UserOptions) -> anyhow::Result<Plan> {
+        // All defaults depend on these.
+        let seed = options.seed.unwrap_or_else(seed::random_seed);
+        let system = SystemPlan::resolve(options)?;
+        let workload = load::choose_workload(options, &system.info)?;
+        let requested = LoadTime::requested(options, workload)?;
+
+        let load = LoadPlan::resolve(options, &system, workload, requested.length)?;
+        let faults = FaultPlan::resolve(options, workload, requested.draw_setting(&system, seed))?;
+        let time = requested.with_room_for(&faults, &system, seed);
+        let checks = CheckPlan::resolve(options, &system.info, &load)?;
+
+        // In a network namespace, the outer process has already printed this.
+        if let Some(bug) = &system.bug
+            && !is_inside()
+        {
+            lookup::warn_if_hidden(system.info.bug(bug)?, "run");
+        }
+
+        Ok(Plan {
+            seed,
+            system,
+            load,
+            faults,
+            time,
+            checks,
+            series: SeriesState::Alone,
+        })
+    }
+
+    /// The plan for the run of a series whose seed is `offset` after this one.
+    pub fn in_series(&self, offset: u64) -> Plan {
+        Plan {
+            seed: self.seed.wrapping_add(offset) & SEED_MAX,
+            series: SeriesState::InSeries(DrawnParts::default()),
+            ..self.clone()
+        }
+    }
+
+    /// Refuses what the system's adapter, or this machine, cannot do.
+    pub fn check_support(&self, adapter: &dyn System, schedule: &Schedule) -> anyhow::Result<()> {
+        support::check_use(self)?;
+        let kinds = self.faults.requested_kinds(schedule);
+        support::check_faults(&self.system.info, adapter, &kinds)?;
+        support::check_load(&self.system.info, &self.load)?;
+        support::check_compaction(adapter, self.system.compact_after)?;
+        support::check_crashes(adapter, &self.faults.draw, schedule)?;
+        support::check_syscalls(adapter, schedule)
+    }
+
+    /// Whether the run itself uses the system, with a workload or with the user's tests.
+    pub fn has_clients(&self) -> bool {
+        self.load.has_tests || !self.load.workload.has_only_tests()
+    }
+
+    /// Finds the commands of the user's tests, if there are any.
+    pub fn find_tests(&self) -> anyhow::Result<Option<TestPlan>> {
+        TestPlan::find(&self.system, &self.load, self.seed)
+    }
+
+    /// Whether nodes, drivers or tests reach the nodes on this machine by their host names.
+    pub fn needs_host_names(&self) -> bool {
+        let info = &self.system.info;
+        let mut words = self.load.test.iter().flat_map(|word| Template::parse(word));
+        let is_typed = info.shares_ports() && words.any(|word| word.has_host());
+        is_typed || info.manifest().is_some_and(|it| it.says.needs_host_names())
+    }
+}

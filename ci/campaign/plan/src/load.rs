@@ -1,0 +1,332 @@
+//! The part of a plan that says what clients do.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use tribunal_adapter::manifest_schema::TestTable;
+use tribunal_catalog::SystemInfo;
+use tribunal_catalog::lookup::{self, NameKind};
+use tribunal_terminal::program;
+use tribunal_terminal::units::{Share, Time};
+use tribunal_workload::{
+    LoadParams, ObjectKind, Sizes, TESTS_ONLY, TxnParams, WORKLOADS, Workload, WorkloadInfo,
+};
+
+use super::refusals::{first_given, require_positive};
+use super::seed::random_u64;
+use super::system::SystemPlan;
+use super::types::List;
+use super::{UserOptions, variety};
+
+// The help of each flag repeats its default, and a test compares them.
+pub const DEFAULT_RATE: f64 = 500.0;
+const DEFAULT_PATIENCE: Time = Time(Duration::from_millis(250));
+pub const DEFAULT_OPS_PER_KEY: u32 = 300;
+const DEFAULT_TIMEOUT: Time = Time(Duration::from_secs(5));
+
+/// Enough for a worker to restart, reconnect and work off the backlog of a long fault. Only a run
+/// with a wrong read waits so long.
+const DEFAULT_SETTLE: Duration = Duration::from_secs(30);
+
+/// The minimum for small clusters. With fewer clients, operations hardly ever overlap.
+const CLIENTS_MIN: u16 = 6;
+
+const DEFAULT_TEST_TIMEOUT: Time = Time(Duration::from_secs(60));
+
+/// The default number of executions at once. A test that was written for a cluster of its own may
+/// disturb a copy of itself, but the drivers of a template are meant to meet.
+const DEFAULT_PARALLEL: u16 = 1;
+const TEMPLATE_PARALLEL: u16 = 3;
+
+const WORKLOAD_STREAM: u64 = 0x776f_726b_6c6f_6164;
+
+/// [`UserOptions`] describes the fields that are flags.
+#[derive(Clone, Debug, PartialEq)]
+pub struct LoadPlan {
+    pub workload: &'static WorkloadInfo,
+    /// The optional operations of the workload that the system does not have.
+    unsupported: Vec<&'static str>,
+
+    pub concurrency: u16,
+    pub rate: f64,
+    pub patience: Time,
+    pub timeout: Time,
+    pub retry: bool,
+    /// The time after the heal in which the stale and eventual reads of a model must become right.
+    pub settle: Duration,
+
+    pub keys: u16,
+    pub ops_per_key: u32,
+    pub txn_keys: Option<u8>,
+    pub reads: Option<Share>,
+    pub zipf: Option<bool>,
+
+    pub sizes: Sizes,
+    pub pressure: Time,
+    pub maintenance: bool,
+
+    /// The command after `--`, and the folder in which it runs.
+    pub test: Vec<String>,
+    pub test_directory: Option<PathBuf>,
+    /// Whether there is such a command, or a `[test]` in the manifest.
+    pub has_tests: bool,
+    /// Unless it is empty, it replaces the `no-result` of the manifest.
+    pub no_result: Vec<u8>,
+}
+
+/// The number of clients that work at once, and the time limit of each of their operations.
+#[derive(Clone, Copy)]
+pub struct ClientLimits {
+    pub concurrency: u16,
+    pub timeout: Time,
+}
+
+impl LoadPlan {
+    /// `time` is the length of the load before any extension.
+    pub fn resolve(
+        options: &UserOptions,
+        system: &SystemPlan,
+        workload: &'static WorkloadInfo,
+        time: Time,
+    ) -> anyhow::Result<LoadPlan> {
+        let info = &system.info;
+        let defaults = workload.defaults;
+        let usual = usual_limits(options, system, workload);
+        let has_tests =
+            !options.test.is_empty() || test_table(info).is_some() || info.has_templates();
+
+        let load = LoadPlan {
+            workload,
+            unsupported: unsupported_operations(info, workload),
+            concurrency: options.concurrency.unwrap_or(usual.concurrency),
+            rate: options.rate.unwrap_or(DEFAULT_RATE),
+            patience: options.patience.unwrap_or(DEFAULT_PATIENCE),
+            timeout: options.timeout.unwrap_or(usual.timeout),
+            retry: options.retry.unwrap_or(false),
+            settle: settle_limit(info),
+            keys: options.keys.unwrap_or(defaults.keys),
+            ops_per_key: options.ops_per_key.unwrap_or(DEFAULT_OPS_PER_KEY),
+            txn_keys: options.txn_keys.or(defaults.txns.map(|txns| txns.keys)),
+            reads: options.reads.or(defaults.txns.map(|txns| txns.reads)),
+            zipf: options.zipf,
+            sizes: variety::choose_sizes(options.sizes, info, workload)?,
+            pressure: variety::choose_pressure(options, info, workload, time)?,
+            maintenance: variety::choose_maintenance(options.maintenance, info, workload)?,
+            test: options.test.clone(),
+            test_directory: choose_test_directory(options),
+            has_tests: has_tests && !options.is_on_demand,
+            no_result: options.no_result.clone(),
+        };
+
+        require_positive("--timeout", load.timeout)?;
+        // A user who asks for the faults also brings the clients.
+        if !options.is_on_demand {
+            load.check_tests(info)?;
+        }
+        check_transaction_flags(options, workload)?;
+        Ok(load)
+    }
+
+    /// The operations that clients perform.
+    pub fn operations(&self) -> impl Iterator<Item = &'static str> {
+        let all = self.workload.operations.iter().copied();
+        all.filter(|f| !self.unsupported.contains(f))
+    }
+
+    pub fn clients_under_pressure(&self) -> u16 {
+        if self.pressure.0.is_zero() {
+            return 0;
+        }
+        variety::clients_under_pressure(self.keys, self.workload)
+    }
+
+    /// Creates the source of the operations of one run.
+    pub fn make_workload(&self, system: &SystemPlan, seed: u64) -> Box<dyn Workload> {
+        let keys_from = if system.info.is_remote() {
+            unused_keys()
+        } else {
+            0
+        };
+        (self.workload.make)(LoadParams {
+            seed: seed ^ WORKLOAD_STREAM,
+            nodes: system.client_nodes(),
+            workers: self.concurrency.max(self.clients_under_pressure()).into(),
+            keys: self.keys.into(),
+            operations_per_key: self.ops_per_key.into(),
+            txns: TxnParams {
+                keys: self.txn_keys.unwrap_or_default(),
+                reads: self.reads.unwrap_or_default(),
+                zipf: self.zipf.unwrap_or_default(),
+                has_bulk_writes: self.sizes != Sizes::Small,
+            },
+            register_reads: self.reads.filter(|_| self.workload.is_register()),
+            unsupported: self.unsupported.clone(),
+            keys_from,
+        })
+    }
+
+    /// Fails if the user's model or clients have made a mistake.
+    pub fn check_own_programs(&self) -> anyhow::Result<()> {
+        match self.workload.failure() {
+            Some(why) => refuse!("{why}"),
+            None => Ok(()),
+        }
+    }
+
+    /// Refuses a test without a system for it, its flag without a test, and a run without any client.
+    fn check_tests(&self, info: &SystemInfo) -> anyhow::Result<()> {
+        let (name, program) = (&info.name, program::name());
+        if !self.test.is_empty() && info.is_built_in() {
+            refuse!(
+                "only Tribunal's own clients can talk to {name}, so it takes no command after --; \
+                 `{program} adapter new NAME` describes a system of your own"
+            );
+        }
+
+        if !self.no_result.is_empty() && !self.has_tests {
+            refuse!(
+                "--no-result names exit codes of your test, and this run has none; leave it out, or \
+                 name a test after --"
+            );
+        }
+
+        // `adapter check` takes a Compose file without tests.
+        if let Some(file) = info.file().filter(|_| info.containers.is_none())
+            && self.workload.has_only_tests()
+            && !self.has_tests
+        {
+            refuse!(
+                "{}: nothing would use {name}: add a [test] or a [client], or name your test, as in \
+                 `{program} run SYSTEM -- ./test.sh {{address}}`",
+                file.display()
+            );
+        }
+        Ok(())
+    }
+}
+
+pub fn choose_workload(
+    options: &UserOptions,
+    info: &SystemInfo,
+) -> anyhow::Result<&'static WorkloadInfo> {
+    let has_own_clients = !options.test.is_empty() || options.is_on_demand;
+    let default = if !has_own_clients || info.is_built_in() {
+        info.workload
+    } else {
+        TESTS_ONLY.name
+    };
+    let name = options.workload.as_deref().unwrap_or(default);
+    let workloads = info.workloads();
+    let chosen = *lookup::find(NameKind::Other("workload"), name, &workloads, |it| it.name)?;
+
+    if let ObjectKind::Custom(object) = chosen.object {
+        tribunal_workload::custom::check(object)?;
+    }
+    if info.supports(chosen) {
+        return Ok(chosen);
+    }
+
+    // The objects of built-in protocols are not meant for third-party systems.
+    let is_offered = |workload: &&&WorkloadInfo| {
+        let is_custom = matches!(workload.object, ObjectKind::Custom(_));
+        let lacks_tests = workload.has_only_tests() && info.workload != workload.name;
+        info.supports(workload) && !(is_custom && info.file().is_some()) && !lacks_tests
+    };
+    let offered = workloads.iter().filter(is_offered);
+    let offered = List(offered.map(|workload| workload.name).collect());
+    let (system, lacks) = (&info.name, info.why_unsupported(chosen));
+    refuse!("{system} does not support the workload `{name}`{lacks}; it supports {offered}")
+}
+
+fn usual_limits(
+    options: &UserOptions,
+    system: &SystemPlan,
+    workload: &WorkloadInfo,
+) -> ClientLimits {
+    // Where tests are the only clients, the flags for clients apply to them.
+    if workload.has_only_tests() {
+        return test_limits(&system.info, &options.test);
+    }
+    ClientLimits {
+        concurrency: (2 * u16::from(system.client_nodes())).max(CLIENTS_MIN),
+        timeout: DEFAULT_TIMEOUT,
+    }
+}
+
+fn settle_limit(info: &SystemInfo) -> Duration {
+    let limits = info.services().filter_map(|it| it.limits.settle);
+    limits.map(|limit| limit.0).max().unwrap_or(DEFAULT_SETTLE)
+}
+
+pub fn test_table(info: &SystemInfo) -> Option<&TestTable> {
+    info.manifest()?.says.test.as_ref()
+}
+
+/// The limits of the executions of tests, unless flags say otherwise. `typed` is the command after
+/// `--`.
+pub fn test_limits(info: &SystemInfo, typed: &[String]) -> ClientLimits {
+    let table = test_table(info);
+    let has_folder = table.is_some_and(|it| it.folder.is_some());
+    let has_command = !typed.is_empty() || table.is_some_and(|it| it.command.is_some());
+    let has_template = !has_command && (has_folder || info.has_templates());
+    let usual_parallel = if has_template {
+        TEMPLATE_PARALLEL
+    } else {
+        DEFAULT_PARALLEL
+    };
+
+    let parallel = table.and_then(|it| it.parallel.as_ref());
+    let timeout = table.and_then(|it| it.timeout);
+    ClientLimits {
+        concurrency: parallel.map_or(usual_parallel, |count| count.0),
+        timeout: timeout.map_or(DEFAULT_TEST_TIMEOUT, |limit| Time(limit.0)),
+    }
+}
+
+/// A full path, so that the run can be repeated from any folder.
+fn choose_test_directory(options: &UserOptions) -> Option<PathBuf> {
+    let folder = match &options.test_directory {
+        Some(folder) => folder,
+        None if options.test.is_empty() => return None,
+        None => Path::new("."),
+    };
+    std::path::absolute(folder).ok()
+}
+
+fn unsupported_operations(info: &SystemInfo, workload: &WorkloadInfo) -> Vec<&'static str> {
+    let is_supported = |f: &&str| match info.manifest() {
+        Some(manifest) => manifest.says.operations.iter().any(|own| own == f),
+        None => true,
+    };
+    let optional = workload.optional.iter().copied();
+    let variants = info.conventions.unsupported_operations.iter().copied();
+    optional
+        .filter(|f| !is_supported(f))
+        .chain(variants)
+        .collect()
+}
+
+/// Refuses the flags that shape transactions if the workload has none.
+fn check_transaction_flags(options: &UserOptions, workload: &WorkloadInfo) -> anyhow::Result<()> {
+    let given = first_given([
+        ("txn-keys", options.txn_keys.is_some()),
+        ("reads", options.reads.is_some() && !workload.is_register()),
+        ("zipf", options.zipf.is_some()),
+    ]);
+    let (Some(flag), None) = (given, workload.defaults.txns) else {
+        return Ok(());
+    };
+
+    let takes_flag =
+        |it: &&WorkloadInfo| it.defaults.txns.is_some() || flag == "reads" && it.is_register();
+    let fitting = WORKLOADS.iter().filter(takes_flag);
+    let fitting = List(fitting.map(|it| it.name).collect());
+    let other = workload.name;
+    refuse!("--{flag} works with the workloads {fitting}, not with {other}; leave it out")
+}
+
+/// A random first key, so that runs against a cluster that keeps its data use different keys. The
+/// clock could be set back and repeat numbers. JSON numbers are exact below 2^53.
+fn unused_keys() -> i64 {
+    ((random_u64() >> 31) << 20) as i64
+}

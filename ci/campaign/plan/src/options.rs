@@ -1,0 +1,476 @@
+//! The options that the user gave, as flags or in a campaign file. Each has the same name in both.
+
+use std::error::Error;
+use std::path::{Path, PathBuf};
+
+use clap::{Arg, Args, Command};
+use serde::{Deserialize, Serialize};
+use serde_json::Value as Json;
+use toml::de::DeTable;
+use tribunal_adapter::Manifest;
+use tribunal_adapter::toml_fields::{self, TomlError};
+use tribunal_catalog::declare_faults;
+use tribunal_terminal::exit::usage;
+use tribunal_terminal::output::joined;
+use tribunal_terminal::units::{Share, Size, Time, in_range};
+use tribunal_workload::Sizes;
+
+use super::fault_flags::{FaultOptions, FaultsArg};
+use super::node_counts::NodesArg;
+use super::types::{NetKind, SettingArg};
+use super::{CONCURRENCY_MAX, SEED_MAX};
+
+/// An option that is `None` was not given. `Plan::resolve` fills in the defaults.
+#[derive(Args, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", default)]
+pub struct UserOptions {
+    #[arg(skip)]
+    pub system: Option<String>,
+    /// Run a wrong version of the system (see `tribunal list bugs`)
+    #[arg(long, value_name = "NAME")]
+    pub bug: Option<String>,
+    /// Number of nodes in the cluster; for some services: app=3,etcd=5 [default: 5 for a built-in
+    /// system; otherwise as in its file, or 3]
+    #[arg(long, short = 'n', value_name = "N")]
+    pub nodes: Option<NodesArg>,
+    /// Operations that clients perform (see `tribunal list workloads`) [default: the
+    /// workload that fits the system]
+    #[arg(long, short, value_name = "NAME", help_heading = "Clients")]
+    pub workload: Option<String>,
+    /// Faults to inject (see `tribunal list faults`), none, or all that the system and this machine support [default: kill,pause,partition, if there are enough nodes; between services also lost-answers,client-cut,late-answers]
+    #[arg(long, short, value_name = "LIST|all|none", help_heading = "Faults")]
+    pub faults: Option<FaultsArg>,
+    /// Inject exactly the faults in this file, instead of drawing them from the seed
+    #[arg(long, value_name = "FILE", help_heading = "Faults",
+        conflicts_with_all = ["faults", "targets", "shapes", "cuts", "clocks", "strength", "fault_interval", "fault_lasts", "recovery", "quiet", "max_faulty"])]
+    pub schedule: Option<PathBuf>,
+    /// The way in which they are drawn.
+    #[command(flatten)]
+    #[serde(flatten)]
+    pub draw: FaultOptions,
+    /// All faults were requested at once, so a single one need not take effect.
+    #[arg(skip)]
+    pub all_faults: Option<bool>,
+    /// Faults come when the user asks for them, as in `tribunal up`. No file has this.
+    #[arg(skip)]
+    #[serde(skip)]
+    pub is_on_demand: bool,
+    /// Also inject faults that the system does not claim to survive; violations then prove nothing against it
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", help_heading = "Faults")]
+    pub beyond_contract: Option<bool>,
+    /// Links between nodes: switch (a separate network, whose packets the harness forwards), proxy
+    /// (a stream proxy in front of every node), router (the same for single messages, if these are
+    /// lines), or auto [default: auto]
+    #[arg(long, value_name = "KIND", help_heading = "Faults")]
+    pub net: Option<NetKind>,
+    /// Time during which clients send operations and faults occur [default: 20s; longer if the cluster recovers slowly]
+    #[arg(long, short, value_name = "TIME")]
+    pub time: Option<Time>,
+    /// Seed of the operations and faults [default: random, and printed]
+    #[arg(long, short, value_name = "S", value_parser = in_range(0..=SEED_MAX))]
+    pub seed: Option<u64>,
+    /// Maximum number of keys in a transaction [default: 4, or 2 if the workload groups its keys]
+    #[arg(long, value_name = "N", value_parser = in_range(1..=64_u8), help_heading = "Clients")]
+    pub txn_keys: Option<u8>,
+    /// Share of reads among the operations of registers and transactions, or among transactions if
+    /// the workload groups its keys [default: depends on the workload]
+    #[arg(long, value_name = "SHARE", help_heading = "Clients")]
+    pub reads: Option<Share>,
+    /// Use some keys far more often than others, by Zipf's law
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", help_heading = "Clients")]
+    pub zipf: Option<bool>,
+    /// Number of clients that work at the same time [default: twice the nodes, at least 6]
+    #[arg(long, short, value_name = "N", value_parser = in_range(1..=CONCURRENCY_MAX), help_heading = "Clients")]
+    pub concurrency: Option<u16>,
+    /// How long an operation may take before another client takes over [default: 250ms]
+    #[arg(long, value_name = "TIME", help_heading = "Clients")]
+    pub patience: Option<Time>,
+    /// Operations per second that all clients together aim for [default: 500]
+    #[arg(long, value_name = "R", value_parser = parse_positive, help_heading = "Clients")]
+    pub rate: Option<f64>,
+    /// Time before the first fault in which many clients race, without a limit on the rate [default: a
+    /// tenth of a --time of 10s or more, at most 5s; 0s with --rate or --concurrency]
+    #[arg(long, value_name = "TIME", help_heading = "Clients")]
+    pub pressure: Option<Time>,
+    /// Sizes of the values that clients write [default: mixed, if the client takes large values]
+    #[arg(long, value_name = "SIZES", help_heading = "Clients")]
+    pub sizes: Option<Sizes>,
+    /// Number of keys in use at the same time [default: 6, or 12 with
+    /// transactions]
+    #[arg(long, value_name = "N", value_parser = in_range(1..=u16::MAX), help_heading = "Clients")]
+    pub keys: Option<u16>,
+    /// Approximate number of operations on a key before a new key replaces it [default: 300]
+    #[arg(long, value_name = "N", value_parser = in_range(1..=u32::MAX), help_heading = "Clients")]
+    pub ops_per_key: Option<u32>,
+    /// Time after which a client gives up on an operation [default: 5s]
+    #[arg(long, value_name = "TIME", help_heading = "Clients")]
+    pub timeout: Option<Time>,
+    /// Retry an operation while its outcome is unknown, with the same session and serial number
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", help_heading = "Clients")]
+    pub retry: Option<bool>,
+    /// Time without a sign of life after which nodes elect a new leader: from this to twice this, at random [default: the system's]
+    #[arg(long, value_name = "TIME", help_heading = "Nodes")]
+    pub election_timeout: Option<Time>,
+    /// Time between two heartbeats of a leader [default: the system's]
+    #[arg(long, value_name = "TIME", help_heading = "Nodes")]
+    pub heartbeat: Option<Time>,
+    /// Delay every write to a node's disk by this much [default: 0s]
+    #[arg(long, value_name = "TIME", help_heading = "Nodes")]
+    pub disk_delay: Option<Time>,
+    /// Delay each write further, by a random time up to this [default: 0s]
+    #[arg(long, value_name = "TIME", help_heading = "Nodes")]
+    pub disk_jitter: Option<Time>,
+    /// Record every step of every node, for `tribunal verify RUN --trace`
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", help_heading = "Judging")]
+    pub trace: Option<bool>,
+    /// Number of log entries after which a node compacts its log [default: the system's]
+    #[arg(long, value_name = "N", value_parser = in_range(1..=u32::MAX), help_heading = "Nodes")]
+    pub compact_after: Option<u32>,
+    /// Run the system's commands for maintenance during the load [default: if it has any]
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", help_heading = "Nodes")]
+    pub maintenance: Option<bool>,
+    /// Change a setting of the system (see `tribunal list settings`), or a variable of a Compose file
+    #[arg(long, value_name = "NAME=VALUE", help_heading = "Nodes")]
+    pub set: Vec<SettingArg>,
+    /// Leave these services of a Compose file out
+    #[arg(
+        long,
+        value_name = "SERVICES",
+        value_delimiter = ',',
+        help_heading = "Nodes"
+    )]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub without: Vec<String>,
+    /// Isolation level to check for (see `tribunal list levels`) [default: depends on the workload]
+    #[arg(long, value_name = "LEVEL", help_heading = "Judging")]
+    pub level: Option<String>,
+    /// Stop at the first violation that the live check finds
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", help_heading = "Judging")]
+    pub stop_on_invalid: Option<bool>,
+    /// Exit codes of your test that mean neither a pass nor a violation, such as 75 if no node
+    /// answered [default: `no-result` in system.toml]
+    #[arg(long, value_name = "CODES", value_delimiter = ',', value_parser = in_range(1..=u8::MAX), help_heading = "Judging")]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub no_result: Vec<u8>,
+    /// Time limit for each checker [default: 2m]
+    #[arg(long, value_name = "TIME", help_heading = "Judging")]
+    pub check_timeout: Option<Time>,
+    /// Memory limit for each checker [default: 2GiB]
+    #[arg(long, value_name = "SIZE", help_heading = "Judging")]
+    pub check_memory: Option<Size>,
+    /// Your test, which runs again and again under faults, and passes with exit code 0. It can use
+    /// {address} and the other placeholders of system.toml
+    #[arg(last = true, value_name = "COMMAND")]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub test: Vec<String>,
+    /// The folder in which `test` runs.
+    #[arg(skip)]
+    pub test_directory: Option<PathBuf>,
+}
+
+fn parse_positive(text: &str) -> Result<f64, String> {
+    let number = text.parse().ok();
+    let number = number.filter(|rate: &f64| rate.is_finite() && *rate > 0.0);
+    number.ok_or_else(|| format!("expected a number above 0, not `{text}`"))
+}
+
+/// The flags of a campaign. None is required.
+fn flags() -> Command {
+    UserOptions::augment_args(Command::default().no_binary_name(true))
+}
+
+impl UserOptions {
+    /// Reads a campaign file. Paths in it are relative to its own folder.
+    pub fn read(path: &Path) -> anyhow::Result<UserOptions> {
+        let text = std::fs::read_to_string(path)
+            .map_err(|error| usage(format!("{}: {error}", path.display())))?;
+        declare_faults([path.as_os_str()]);
+        let folder = path.parent().unwrap_or(Path::new(""));
+        UserOptions::parse(&text, folder).map_err(|mistake| usage(mistake.in_file(path, &text)))
+    }
+
+    /// Reads the options that a run has recorded. Those that are missing did not exist yet, so the run
+    /// was without them.
+    pub fn read_recorded(path: &Path) -> anyhow::Result<UserOptions> {
+        Ok(UserOptions::read(path)?.or(UserOptions {
+            pressure: Some(Time::default()),
+            sizes: Some(Sizes::Small),
+            maintenance: Some(false),
+            ..UserOptions::default()
+        }))
+    }
+
+    fn parse(text: &str, folder: &Path) -> Result<UserOptions, TomlError> {
+        let (table, flags) = (toml_fields::parse(text)?, flags());
+        let names = flags.get_arguments().filter_map(Arg::get_long);
+        let names =
+            ["system"]
+                .into_iter()
+                .chain(names)
+                .chain(["all-faults", "test", "test-directory"]);
+        toml_fields::check_fields(&table, &Vec::from_iter(names))?;
+
+        // Errors have no position in flattened fields, so those are read separately first.
+        toml_fields::read::<FaultOptions>(text)?;
+        let mut options: UserOptions = toml_fields::read(text)?;
+        options.check_ranges(&table, &flags)?;
+
+        options.schedule = options.schedule.map(|schedule| folder.join(schedule));
+        if !options.test.is_empty() {
+            let directory = options.test_directory.unwrap_or_else(|| ".".into());
+            options.test_directory = Some(folder.join(directory));
+        }
+        if let Some(system) = &mut options.system
+            && Manifest::is_file(system)
+        {
+            *system = folder.join(&*system).to_string_lossy().into_owned();
+        }
+        Ok(options)
+    }
+
+    /// Passes the numbers of a file to the flags, because only these know their ranges.
+    fn check_ranges(&self, table: &DeTable<'_>, flags: &Command) -> Result<(), TomlError> {
+        let fields = serde_json::to_value(self).unwrap_or_default();
+        for (name, value) in table {
+            let number = match (fields.get(&**name.get_ref()), value.get_ref().as_float()) {
+                (Some(Json::Number(number)), _) => number.to_string(),
+                (Some(Json::Array(list)), _) if list.first().is_some_and(Json::is_number) => {
+                    joined(list, ",")
+                }
+                // JSON has no infinite numbers.
+                (_, Some(float)) => float.to_string(),
+                _ => continue,
+            };
+
+            let flag = format!("--{name}={number}");
+            let parsed = flags.clone().try_get_matches_from([flag]);
+            if let Some(why) = parsed.as_ref().err().and_then(Error::source) {
+                return Err(TomlError {
+                    what: format!("`{name}`: {why}"),
+                    at: Some(value.span().start),
+                });
+            }
+        }
+        Ok(())
+    }
+
+    /// Puts these flags over a file. They also override its schedule if they change how faults are
+    /// drawn, and its options for faults that they do not ask for.
+    pub fn override_file(self, mut file: UserOptions) -> UserOptions {
+        if self.faults.is_some() || self.draw != FaultOptions::default() {
+            file.schedule = None;
+        }
+
+        // `recovery` and an explicit pace exclude each other.
+        if self.draw.has_intervals() {
+            file.draw.recovery = None;
+        }
+        if self.draw.recovery.is_some() {
+            file.draw.fault_interval = None;
+            file.draw.fault_lasts = None;
+        }
+
+        if let Some(FaultsArg::These(faults)) = &self.faults {
+            file.draw.remove_unused(&faults.0, &faults.0);
+            file.all_faults = None;
+        }
+        if !self.test.is_empty() {
+            file.test_directory = None;
+        }
+        self.or(file)
+    }
+
+    /// Returns these options, with those of `other` for missing ones.
+    fn or(self, other: UserOptions) -> UserOptions {
+        UserOptions {
+            system: self.system.or(other.system),
+            bug: self.bug.or(other.bug),
+            nodes: self.nodes.or(other.nodes),
+            workload: self.workload.or(other.workload),
+            faults: self.faults.or(other.faults),
+            schedule: self.schedule.or(other.schedule),
+            draw: self.draw.or(other.draw),
+            all_faults: self.all_faults.or(other.all_faults),
+            is_on_demand: self.is_on_demand,
+            beyond_contract: self.beyond_contract.or(other.beyond_contract),
+            net: self.net.or(other.net),
+            time: self.time.or(other.time),
+            seed: self.seed.or(other.seed),
+            txn_keys: self.txn_keys.or(other.txn_keys),
+            reads: self.reads.or(other.reads),
+            zipf: self.zipf.or(other.zipf),
+            concurrency: self.concurrency.or(other.concurrency),
+            patience: self.patience.or(other.patience),
+            rate: self.rate.or(other.rate),
+            pressure: self.pressure.or(other.pressure),
+            sizes: self.sizes.or(other.sizes),
+            keys: self.keys.or(other.keys),
+            ops_per_key: self.ops_per_key.or(other.ops_per_key),
+            timeout: self.timeout.or(other.timeout),
+            retry: self.retry.or(other.retry),
+            election_timeout: self.election_timeout.or(other.election_timeout),
+            heartbeat: self.heartbeat.or(other.heartbeat),
+            disk_delay: self.disk_delay.or(other.disk_delay),
+            disk_jitter: self.disk_jitter.or(other.disk_jitter),
+            trace: self.trace.or(other.trace),
+            compact_after: self.compact_after.or(other.compact_after),
+            maintenance: self.maintenance.or(other.maintenance),
+            set: if self.set.is_empty() {
+                other.set
+            } else {
+                self.set
+            },
+            without: if self.without.is_empty() {
+                other.without
+            } else {
+                self.without
+            },
+            level: self.level.or(other.level),
+            stop_on_invalid: self.stop_on_invalid.or(other.stop_on_invalid),
+            no_result: if self.no_result.is_empty() {
+                other.no_result
+            } else {
+                self.no_result
+            },
+            check_timeout: self.check_timeout.or(other.check_timeout),
+            check_memory: self.check_memory.or(other.check_memory),
+            test: if self.test.is_empty() {
+                other.test
+            } else {
+                self.test
+            },
+            test_directory: self.test_directory.or(other.test_directory),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::FromArgMatches;
+
+    use super::*;
+    use crate::Plan;
+
+    fn refused(text: &str) -> String {
+        let mistake = UserOptions::parse(text, Path::new("")).unwrap_err();
+        mistake.in_file(Path::new("campaign.toml"), text)
+    }
+
+    #[test]
+    fn a_mistake_in_a_file_is_shown_where_it_stands() {
+        let error = refused("nodes = 3\ntime = \"abc\"\n");
+        assert!(
+            error.starts_with("campaign.toml:2:8: expected a duration"),
+            "{error}"
+        );
+        let error = refused("system = \"raft\"\nflood = true\n");
+        assert!(
+            error.starts_with("campaign.toml:2:1: unknown field `flood`"),
+            "{error}"
+        );
+        let error = refused("nodes = 3\nshapes = [\"halves\", \"thirds\"]\n");
+        assert!(
+            error.starts_with("campaign.toml:2:21: expected a shape"),
+            "{error}"
+        );
+        let error = refused("crash-lags = \"1s\"\n");
+        assert!(error.ends_with("did you mean `crash-lag`?"), "{error}");
+        let error = refused("faults = [\"kill\", \"flood\"]\n");
+        assert!(error.starts_with("campaign.toml:1:"), "{error}");
+        assert!(error.contains("kill, pause, partition"), "{error}");
+    }
+
+    #[test]
+    fn a_number_out_of_range_is_shown_where_it_stands() {
+        for (text, expected) in [
+            (
+                "time = \"5s\"\nnodes = 0\n",
+                "2:9: `nodes`: expected a whole number from 1 to 64, not `0`",
+            ),
+            (
+                "max-faulty = 0x41",
+                "1:14: `max-faulty`: expected a whole number from 1 to 64, not `65`",
+            ),
+            (
+                "rate = nan",
+                "1:8: `rate`: expected a number above 0, not `nan`",
+            ),
+            (
+                "rate = -1",
+                "1:8: `rate`: expected a number above 0, not `-1.0`",
+            ),
+        ] {
+            assert_eq!(refused(text), format!("campaign.toml:{expected}"));
+        }
+        assert!(UserOptions::parse("rate = 1_000.5\nkeys = 1_000", Path::new("")).is_ok());
+    }
+
+    fn flags_over(file: &str, words: &[&str]) -> UserOptions {
+        let file = UserOptions::parse(file, Path::new("")).unwrap();
+        let typed = UserOptions::from_arg_matches(&flags().get_matches_from(words)).unwrap();
+        typed.override_file(file)
+    }
+
+    #[test]
+    fn a_flag_outranks_the_file_and_its_default_does_not() {
+        let file = "nodes = 3\nretry = true\ntrace = true\nops-per-key = 9\n";
+        let both = flags_over(file, &["--nodes=7", "--trace=false"]);
+        assert_eq!(
+            (both.nodes, both.retry, both.trace),
+            (Some(NodesArg::Count(7)), Some(true), Some(false))
+        );
+        assert_eq!((both.ops_per_key, both.rate), (Some(9), None));
+    }
+
+    #[test]
+    fn a_flag_for_other_faults_leaves_out_what_the_file_says_of_its_own() {
+        let file = "faults = 'kill,partition'\ntargets = 'kill:leader'\ncuts = 'hold'\nquiet = '1s'\n\
+                    fault-lasts = '2s,kill:1s'\nschedule = 'schedule.json'";
+        let partition = flags_over(file, &["--faults=partition"]);
+        let expected = FaultOptions {
+            cuts: Some("hold".parse().unwrap()),
+            quiet: Some("1s".parse().unwrap()),
+            fault_lasts: Some("2s".parse().unwrap()),
+            ..FaultOptions::default()
+        };
+        assert_eq!((partition.draw, partition.schedule), (expected, None));
+        let none = flags_over(file, &["--faults=none"]);
+        assert_eq!(none.draw, FaultOptions::default());
+    }
+
+    #[test]
+    fn the_help_has_the_real_defaults() {
+        let resolve = |words: &[String]| {
+            let typed = flags_over(
+                "system = 'raft'\nseed = 1",
+                &Vec::from_iter(words.iter().map(String::as_str)),
+            );
+            Plan::resolve(&typed).unwrap()
+        };
+        let usual = resolve(&[]);
+
+        let flags = flags();
+        for name in [
+            "net",
+            "patience",
+            "rate",
+            "ops-per-key",
+            "timeout",
+            "check-timeout",
+            "check-memory",
+        ] {
+            let flag = flags
+                .get_arguments()
+                .find(|flag| flag.get_long() == Some(name));
+            let help = flag.unwrap().get_help().unwrap().to_string();
+            let default = help
+                .split_once("[default: ")
+                .unwrap()
+                .1
+                .trim_end_matches(']');
+            // A rate that the user has chosen holds for the whole run.
+            let explicit = resolve(&[format!("--{name}={default}"), "--pressure=2s".to_owned()]);
+            assert_eq!(explicit, usual, "{name}");
+        }
+    }
+}

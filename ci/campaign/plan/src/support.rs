@@ -1,0 +1,330 @@
+//! Refuses what a system or this machine cannot do.
+
+use std::path::Path;
+
+use tribunal_catalog::SystemInfo;
+use tribunal_nemesis::schedule::{Schedule, TriggerEvent};
+use tribunal_nemesis::{Carrier, FaultKind, FaultOption, FaultScope};
+use tribunal_runtime::adapter::{Capability, System};
+use tribunal_terminal::output::shell_path;
+use tribunal_terminal::program;
+use tribunal_workload::WORKLOADS;
+
+use super::Plan;
+use super::fault_flags::FaultOptions;
+use super::load::LoadPlan;
+use super::types::List;
+
+/// Refuses kinds of fault that cannot be injected.
+pub fn check_faults(
+    info: &SystemInfo,
+    adapter: &dyn System,
+    faults: &[FaultKind],
+) -> anyhow::Result<()> {
+    let name = adapter.name();
+    let any_has = |option| faults.iter().any(|kind| kind.has_option(option));
+    if any_has(FaultOption::Crash) && adapter.crash_code().is_none() {
+        refuse!(
+            "the nodes of {name} cannot crash at a chosen place; leave out crash-at, or try kill"
+        );
+    }
+    if any_has(FaultOption::Damage) && adapter.damageable().is_empty() {
+        let hint = damage_hint(adapter);
+        refuse!("{name} lists no files that may be damaged{hint}");
+    }
+
+    check_commands(info, faults)?;
+
+    for kind in faults {
+        if let Some(why) = find_obstacle(*kind, info, adapter) {
+            refuse!("the fault {kind} does not work on {name} here: {why}; leave it out");
+        }
+    }
+
+    check_capabilities(adapter, faults)?;
+
+    if let Some(versions) = adapter.versions()
+        && faults.contains(&FaultKind::Upgrade)
+    {
+        for service in info.services().filter(|it| it.upgrade.is_some()) {
+            let first = service.in_stack().map_or(1, |it| *it.nodes().start());
+            if let Err(why) = versions.may_change(first) {
+                refuse!("{name}: {why}");
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Why this machine cannot inject a kind of fault into the nodes of any service, if it cannot.
+fn find_obstacle(kind: FaultKind, info: &SystemInfo, adapter: &dyn System) -> Option<String> {
+    let Some(stack) = info.stack() else {
+        return kind.lacking(&adapter.programs());
+    };
+    let services = stack.lasting_services();
+    let obstacles = services.map(|it| info.of_service(it).find_obstacle(kind));
+    obstacles
+        .collect::<Option<Vec<String>>>()?
+        .into_iter()
+        .next()
+}
+
+fn damage_hint(adapter: &dyn System) -> String {
+    match adapter.described_in() {
+        _ if adapter.is_elsewhere() => ", since they run elsewhere; leave out damage".to_owned(),
+        Some(file) => {
+            let table = adapter.stack().map_or("[node]", |_| "[service.NAME]");
+            let file = file.display();
+            format!("; list some in {file}, as in damage = [\"wal/*\"] under {table}")
+        }
+        None => "; leave out damage".to_owned(),
+    }
+}
+
+/// Refuses faults for which the system's description has no command.
+fn check_commands(info: &SystemInfo, faults: &[FaultKind]) -> anyhow::Result<()> {
+    let has = |kind: &FaultKind| info.has_command_for(*kind);
+    let Some(kind) = faults.iter().find(|kind| !has(kind)) else {
+        return Ok(());
+    };
+
+    let name = &info.name;
+    let mut own = info.own_faults();
+    own.retain(|own| !info.faults.contains(own));
+    let there_is = List([&info.faults[..], &own].concat());
+    let hint = match kind {
+        FaultKind::Own(_) => String::new(),
+        _ => format!("; to add one, write a pair of commands under [fault.my-{kind}]"),
+    };
+    refuse!(
+        "the description of {name} has no command for the fault {kind}; it has {there_is}{hint}"
+    )
+}
+
+/// Refuses faults that need the help of a system that cannot give it.
+fn check_capabilities(adapter: &dyn System, faults: &[FaultKind]) -> anyhow::Result<()> {
+    let known = adapter.capabilities();
+    let lacks = |kind: &FaultKind| kind.info().needs.is_some_and(|need| !known.contains(&need));
+    let Some(kind) = faults.iter().find(|kind| lacks(kind)) else {
+        return Ok(());
+    };
+
+    let name = adapter.name();
+    let fits = List(faults.iter().copied().filter(|kind| !lacks(kind)).collect());
+    let table = match (kind, adapter.described_in().filter(|it| it.is_file())) {
+        (FaultKind::Membership | FaultKind::Upgrade, Some(file)) => {
+            let service = adapter.stack().map_or("", |_| "service.NAME.");
+            format!("add the table [{service}{kind}] to {}, or ", file.display())
+        }
+        _ => String::new(),
+    };
+    refuse!("{name} does not support the fault {kind}; {table}try --faults {fits}")
+}
+
+/// Refuses a run of containers in which nothing would use them.
+pub fn check_use(plan: &Plan) -> anyhow::Result<()> {
+    if plan.has_clients() || plan.faults.is_on_demand {
+        return Ok(());
+    }
+
+    let system = &plan.system;
+    let (name, program) = (system.name(), program::name());
+    let file = shell_path(Path::new(&system.source));
+    refuse!(
+        "no test would use the containers of {name}, and no image has commands for Antithesis; name \
+         your tests, as in `{program} run {file} -- pytest tests/`"
+    )
+}
+
+/// Refuses a workload that the system cannot serve, and options that do not work with it.
+pub fn check_load(info: &SystemInfo, load: &LoadPlan) -> anyhow::Result<()> {
+    let workload = load.workload;
+    let asked = workload.name;
+    if let Some(need) = workload.needs
+        && !info.capabilities.contains(&need)
+    {
+        let (name, usual) = (&info.name, WORKLOADS[0].name);
+        refuse!("{name} does not support the workload {asked}; try --workload {usual}");
+    }
+
+    if load.retry && workload.needs == Some(Capability::LocalReads) {
+        refuse!(
+            "--retry does not work with the workload {asked}: a repeated command returns the position \
+             of its first copy; leave out --retry"
+        );
+    }
+    if load.retry && workload.has_transactions() {
+        refuse!(
+            "--retry does not work with the workload {asked}: nodes cannot recognise the second copy \
+             of a transaction; leave out --retry"
+        );
+    }
+
+    let (keys, most) = (load.keys, workload.defaults.keys_max);
+    if keys > most {
+        refuse!("expected --keys of at most {most} for the workload {asked}, not {keys}");
+    }
+    Ok(())
+}
+
+pub fn check_compaction(adapter: &dyn System, compact_after: Option<u32>) -> anyhow::Result<()> {
+    if let Some(after) = compact_after
+        && !adapter.capabilities().contains(&Capability::Compaction)
+    {
+        let name = adapter.name();
+        refuse!("{name} has no log to compact; leave out --compact-after {after}");
+    }
+    Ok(())
+}
+
+/// Refuses faults at a moment if the harness cannot see it: a call on files, or a line of a log.
+pub fn check_syscalls(adapter: &dyn System, schedule: &Schedule) -> anyhow::Result<()> {
+    let mut events = schedule.faults.iter().filter_map(|fault| fault.after);
+    if adapter.is_elsewhere() && events.any(|it| matches!(it, TriggerEvent::Log(_))) {
+        refuse!(
+            "a fault cannot wait for a log line here: the nodes run elsewhere; {{\"ok\": 500}} waits \
+             for 500 operations instead"
+        );
+    }
+
+    let Some(call) = schedule
+        .awaited_actions()
+        .next()
+        .map(|it| it.describe(None))
+    else {
+        return Ok(());
+    };
+
+    let obstacle = if adapter.is_elsewhere() {
+        Some("they run elsewhere".to_owned())
+    } else {
+        FaultScope::Disks.lacking(&[])
+    };
+    if let Some(why) = obstacle {
+        refuse!(
+            "a fault cannot wait for a {call} here: {why}; {{\"ok\": 500}} waits for 500 operations \
+             instead"
+        );
+    }
+    Ok(())
+}
+
+/// Refuses a crash at a message or record that the system does not have.
+pub fn check_crashes(
+    adapter: &dyn System,
+    draw: &FaultOptions,
+    schedule: &Schedule,
+) -> anyhow::Result<()> {
+    let kinds = adapter.crash_kinds();
+    let choices = List::items(&draw.crash_after).iter();
+    let asked = choices.map(|choice| &choice.output);
+    let scheduled = schedule.faults.iter();
+    let scheduled = scheduled.filter_map(|fault| fault.crash.as_ref());
+
+    for output in asked.chain(scheduled.map(|place| &place.after)) {
+        let (Some(carrier), Some(of)) = (output.after.is_a(), &output.of) else {
+            continue;
+        };
+        let known = match carrier {
+            Carrier::Message => &kinds.messages,
+            Carrier::Record => &kinds.records,
+        };
+        if !known.contains(of) {
+            let (name, known) = (adapter.name(), List(known.clone()));
+            refuse!("{name} has no {carrier} `{of}` to crash after; there are: {known}");
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    use tribunal_runtime::adapter::{
+        BoxFuture, Client, ClientError, ClientOptions, CommandLine, NodePlan, NodeStatus,
+    };
+
+    use crate::testing::planned;
+
+    /// A system that is never started, with these capabilities.
+    struct Deaf {
+        known: &'static [Capability],
+    }
+
+    const DEAF: Deaf = Deaf { known: &[] };
+
+    impl System for Deaf {
+        fn name(&self) -> &str {
+            "deaf"
+        }
+        fn command(&self, _: &NodePlan) -> CommandLine {
+            unreachable!("nothing is started")
+        }
+        fn status<'a>(&'a self, _: &'a NodePlan) -> BoxFuture<'a, Result<NodeStatus, ClientError>> {
+            unreachable!("nobody is asked")
+        }
+        fn capabilities(&self) -> &[Capability] {
+            self.known
+        }
+        fn client(&self, _: &NodePlan, _: &[NodePlan], _: &ClientOptions) -> Box<dyn Client> {
+            unreachable!("nobody asks")
+        }
+    }
+
+    #[test]
+    fn a_crash_at_a_place_is_refused_where_nodes_cannot_be_asked() {
+        let info = planned("raft", 5).system.info;
+        let refused = check_faults(&info, &DEAF, &[FaultKind::CrashAt]);
+        let error = refused.unwrap_err().to_string();
+        assert!(error.contains("the nodes of deaf cannot"), "{error}");
+        assert!(check_faults(&info, &DEAF, FaultKind::DEFAULT).is_ok());
+    }
+
+    #[test]
+    fn a_place_to_crash_names_a_kind_that_the_system_has() {
+        let info = planned("raft", 5).system.info;
+        let raft = info.start(None, Default::default()).unwrap();
+        let asked = |after: &str| {
+            let draw = FaultOptions {
+                crash_after: Some(after.parse().unwrap()),
+                ..FaultOptions::default()
+            };
+            let checked = check_crashes(&*raft, &draw, &Schedule::default());
+            checked.map_err(|error| error.to_string())
+        };
+        assert_eq!(asked("answer,send:vote-reply,persist:append"), Ok(()));
+        let error = asked("send:append,persist-asked:vote-reply").unwrap_err();
+        let expected = "raft has no record `vote-reply` to crash after; there are: \
+                        vote,truncate-from,append,snapshot";
+        assert_eq!(error, expected);
+        let scheduled = r#"{"faults": [{"at":"1s","for":"1s","fault":"crash-at",
+            "crash":{"after":"send:lunch","ordinal":1},"targets":"all"}]}"#;
+        let path = std::path::Path::new("s.json");
+        let schedule = Schedule::parse(path, scheduled, 5).unwrap();
+        let error = check_crashes(&*raft, &FaultOptions::default(), &schedule).unwrap_err();
+        assert!(error.to_string().contains("no message `lunch`"), "{error}");
+    }
+
+    #[test]
+    fn what_a_system_cannot_do_is_refused_with_what_it_can() {
+        let faults = [FaultKind::Kill, FaultKind::Membership, FaultKind::Compact];
+        let info = planned("raft", 5).system.info;
+        let refused = |known, faults| {
+            let refused = check_faults(&info, &Deaf { known }, faults);
+            refused.err().map(|error| error.to_string())
+        };
+        assert_eq!(refused(Capability::OPERATOR, &faults[..]), None);
+        assert_eq!(
+            refused(&[Capability::Compaction], &faults).unwrap(),
+            "deaf does not support the fault membership; try --faults kill,compact"
+        );
+        assert_eq!(
+            refused(&[], &faults).unwrap(),
+            "deaf does not support the fault membership; try --faults kill"
+        );
+        let error = check_compaction(&DEAF, Some(5));
+        let error = error.unwrap_err().to_string();
+        assert!(error.contains("leave out --compact-after 5"), "{error}");
+    }
+}

@@ -1,0 +1,678 @@
+//! The options that each run of a soak draws from its seed, unless the user has fixed them.
+//!
+//! A run with a few kinds of fault has many of each, and no other kind hides their effects (Groce
+//! et al., "Swarm testing", ISSTA 2012, section 2).
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use rand::seq::{IndexedRandom, SliceRandom};
+use rand::{RngExt, SeedableRng};
+use rand_chacha::ChaCha8Rng;
+use tribunal_adapter::settings::Settings;
+use tribunal_catalog::registered;
+use tribunal_checker::checkers::Checker;
+use tribunal_checker::transactions::level::Guarantee;
+use tribunal_nemesis::FaultKind;
+use tribunal_nemesis::schedule::Schedule;
+use tribunal_report::coverage::{Choice, DrawnOption};
+use tribunal_report::files::SCHEDULE;
+use tribunal_report::moments::LoadChoice;
+use tribunal_terminal::exit::usage;
+use tribunal_terminal::units::{Share, Time};
+use tribunal_workload::{Judge, ObjectKind, Sizes, WorkloadInfo};
+
+use super::fault_flags::{FaultOptions, FaultsArg};
+use super::load::{DEFAULT_OPS_PER_KEY, DEFAULT_RATE};
+use super::series::{DrawnParts, SeriesState};
+use super::types::{List, SettingArg};
+use super::{Plan, UserOptions, support, variety};
+
+/// A run has up to this many kinds of fault, not counting their companions.
+const KINDS_MAX: usize = 4;
+
+/// These find the most bugs. Every run has some of them, beginning with the first, and they are added
+/// so many times as often as other kinds.
+const MAIN_KINDS: [FaultKind; 6] = [
+    FaultKind::Kill,
+    FaultKind::Partition,
+    FaultKind::PowerLoss,
+    FaultKind::DiskError,
+    FaultKind::Damage,
+    FaultKind::Pause,
+];
+const MAIN_WEIGHT: u32 = 5;
+
+/// The main kinds have all had their turn after this many runs.
+const MAIN_ROUND: usize = 3;
+
+/// Their histories show the order of all writes, so they come before the others.
+const KEEN_WORKLOADS: [&str; 3] = ["list-append", "register", "log"];
+
+/// Their answers show little of the data, so they come last.
+const DULL_WORKLOADS: [&str; 3] = ["unique-ids", "lock", "echo"];
+
+/// What the first kind does may stay hidden until the second one comes: a failed sync loses data
+/// with the power, and a damaged node may serve its files only when it leads.
+const COMPANIONS: [(FaultKind, FaultKind); 2] = [
+    (FaultKind::DiskError, FaultKind::PowerLoss),
+    (FaultKind::Damage, FaultKind::Kill),
+];
+
+// A value that stands twice is drawn twice as often.
+const SIZES: [Sizes; 4] = [Sizes::Small, Sizes::Mixed, Sizes::Mixed, Sizes::Large];
+const RATES: [f64; 4] = [DEFAULT_RATE, DEFAULT_RATE, 2_000.0, 10_000.0];
+
+/// The number of clients, as a multiple of the usual one.
+const CLIENT_FACTORS: [u16; 4] = [1, 1, 3, 6];
+
+/// Transactions can race for the creation of a key only once, so some runs replace their keys early.
+const FEW_OPS_PER_KEY: u32 = 20;
+const OPS_PER_KEY: [u32; 2] = [DEFAULT_OPS_PER_KEY, FEW_OPS_PER_KEY];
+
+/// A node must fall far behind in a short time, so a steered run has the most of both.
+const FULL_RATE: f64 = 10_000.0;
+const FULL_CLIENT_FACTOR: u16 = 6;
+
+/// Mixed values come first. They are almost as many as small ones, and also reach the thresholds
+/// that count bytes.
+const LADDER_SIZES: [Sizes; 4] = [Sizes::Mixed, Sizes::Large, Sizes::Mixed, Sizes::Small];
+
+/// One of this many series of outages draws its settings as a blind run does.
+const DRAWN_SETTINGS_PERIOD: usize = 3;
+
+/// Two in three of a register's usual operations are reads, and no node falls behind by those.
+const FULL_LOAD_READS: Share = Share(15);
+
+const STREAM: u64 = 0x73_7761_726d;
+
+/// Settings have a stream of their own, so that `[vary]` changes no other choice of a seed.
+const SETTINGS_STREAM: u64 = 0x7661_7279;
+
+pub struct Swarm {
+    options: UserOptions,
+    /// The plan with nothing drawn.
+    usual: Plan,
+    /// The workloads and the kinds of fault to draw from. Empty if there is no choice.
+    workloads: Vec<&'static str>,
+    faults: Vec<FaultKind>,
+    /// For each setting that varies, the values next to its usual one.
+    settings: Vec<Vec<SettingArg>>,
+}
+
+/// The plan of one run, and what was drawn for it.
+pub struct DrawnPlan {
+    pub plan: Plan,
+    pub choices: Vec<Choice>,
+}
+
+/// The strength of a load, as far as no flag fixes it.
+struct LoadShape {
+    sizes: Sizes,
+    client_factor: u16,
+    rate: f64,
+    /// Only for transactions.
+    ops_per_key: u32,
+}
+
+impl Swarm {
+    /// `usual` is the plan that `options` resolve to, with its network chosen.
+    pub fn new(options: UserOptions, usual: Plan) -> anyhow::Result<Swarm> {
+        // Flags for faults are meant for all the usual ones.
+        let draws_faults = match options.faults {
+            Some(FaultsArg::All) => true,
+            Some(FaultsArg::These(_)) => false,
+            None => options.draw == FaultOptions::default(),
+        };
+        let mut swarm = Swarm {
+            workloads: Vec::new(),
+            faults: Vec::new(),
+            settings: Vec::new(),
+            options,
+            usual,
+        };
+
+        if draws_faults && swarm.usual.faults.is_drawn() && swarm.usual.faults.kinds.0.len() > 1 {
+            swarm.faults = swarm.usual.faults.kinds.0.clone();
+        }
+        if swarm.options.workload.is_none() && swarm.options.test.is_empty() {
+            swarm.workloads = swarm.find_workloads()?;
+            swarm.sort_workloads();
+        }
+        swarm.settings = swarm.find_settings()?;
+        Ok(swarm)
+    }
+
+    pub fn draws_faults(&self) -> bool {
+        !self.faults.is_empty()
+    }
+
+    /// The workloads, kinds of fault and settings that a long soak should all have.
+    pub fn expected_choices(&self) -> Vec<Choice> {
+        let workloads = self
+            .workloads
+            .iter()
+            .map(|it| DrawnOption::Workload.with(it));
+        let faults = self.faults.iter().map(|it| DrawnOption::Faults.with(it));
+        let settings = self.settings.iter().flatten();
+        let settings = settings.map(|it| DrawnOption::Settings.with(it));
+        workloads.chain(faults).chain(settings).collect()
+    }
+
+    pub fn usual(&self) -> &Plan {
+        &self.usual
+    }
+
+    /// Whether the user has left the targets and times of faults to the soak.
+    pub fn can_steer(&self) -> bool {
+        self.usual.faults.is_drawn() && self.options.draw == FaultOptions::default()
+    }
+
+    /// Draws the run that has this `turn` among the drawn runs of all shards, from 0.
+    pub fn draw(&self, seed: u64, turn: usize) -> DrawnPlan {
+        let mut rng = ChaCha8Rng::seed_from_u64(seed ^ STREAM);
+        let faults = self.draw_faults(turn, &mut rng);
+        let settings = self.draw_settings(seed);
+
+        // A short load may have no room for these faults.
+        let resolved = self.resolve(self.workload_in(turn), faults, &settings, seed);
+        let plan = resolved.unwrap_or_else(|_| self.usual_with(seed));
+
+        // Files that are no longer written exist only after much data, and damage matters most there.
+        let has_damage = plan.faults.kinds.0.contains(&FaultKind::Damage) && self.draws_faults();
+        let sizes = pick(&SIZES, &mut rng);
+        let shape = LoadShape {
+            sizes: if has_damage { Sizes::Large } else { sizes },
+            client_factor: pick(&CLIENT_FACTORS, &mut rng),
+            rate: pick(&RATES, &mut rng),
+            ops_per_key: pick(&OPS_PER_KEY, &mut rng),
+        };
+        self.complete(plan, &settings, &shape)
+    }
+
+    /// The load for a series of long outages. The first ones have the usual workload, and no usual
+    /// value from `[vary]`.
+    pub fn choose_load(&self, seed: u64, ladder: usize) -> LoadChoice {
+        let mut rng = ChaCha8Rng::seed_from_u64(seed ^ SETTINGS_STREAM);
+        let settings = if (ladder + 1).is_multiple_of(DRAWN_SETTINGS_PERIOD) {
+            self.draw_settings(seed)
+        } else {
+            let unusual = self.settings.iter().filter_map(|it| it.choose(&mut rng));
+            unusual.cloned().collect()
+        };
+
+        let workload_turn = if ladder.is_multiple_of(2) {
+            ladder / 2
+        } else {
+            0
+        };
+        LoadChoice {
+            workload: self.workload_in(workload_turn).to_owned(),
+            sizes: LADDER_SIZES[ladder % LADDER_SIZES.len()].to_string(),
+            settings: settings.iter().map(SettingArg::to_string).collect(),
+        }
+    }
+
+    /// The plan with this schedule under full load. Flags, and the manifest as it is now, overrule
+    /// the choice.
+    pub fn steer(
+        &self,
+        seed: u64,
+        choice: &LoadChoice,
+        (schedule, length): (&Schedule, Duration),
+    ) -> anyhow::Result<DrawnPlan> {
+        let workload = self.workloads.iter().find(|it| **it == choice.workload);
+        let workload = workload.unwrap_or(&self.usual.load.workload.name);
+        let mut settings = self.settings.concat();
+        settings.retain(|it| choice.settings.contains(&it.to_string()));
+
+        let mut plan =
+            self.resolve(workload, self.usual.faults.kinds.0.clone(), &settings, seed)?;
+        plan.faults.kinds = List(schedule.kinds());
+        plan.faults.schedule_file = Some(PathBuf::from(SCHEDULE));
+        if plan.time.can_grow {
+            plan.time.length = Time(length);
+        }
+        if plan.load.workload.is_register() {
+            plan.load.reads.get_or_insert(FULL_LOAD_READS);
+        }
+        // Under full load, slow answers are usual. More clients would only lengthen the queues.
+        if self.options.patience.is_none() {
+            plan.load.patience = plan.load.timeout;
+        }
+
+        let sizes = SIZES.into_iter().find(|it| it.to_string() == choice.sizes);
+        let shape = LoadShape {
+            sizes: sizes.unwrap_or(Sizes::Small),
+            client_factor: FULL_CLIENT_FACTOR,
+            rate: FULL_RATE,
+            ops_per_key: FEW_OPS_PER_KEY,
+        };
+        Ok(self.complete(plan, &settings, &shape))
+    }
+
+    /// Gives a plan its load, and lists all that was chosen for it.
+    fn complete(&self, mut plan: Plan, settings: &[SettingArg], shape: &LoadShape) -> DrawnPlan {
+        let mut choices = Vec::new();
+        if !self.workloads.is_empty() {
+            choices.push(DrawnOption::Workload.with(plan.load.workload.name));
+        }
+        if self.draws_faults() {
+            let kinds = plan.faults.kinds.0.iter();
+            choices.extend(kinds.map(|kind| DrawnOption::Faults.with(kind)));
+        }
+        choices.extend(self.shape_load(&mut plan, shape));
+        let applied = settings.iter().filter(|it| plan.system.set.contains(it));
+        choices.extend(applied.map(|it| DrawnOption::Settings.with(it)));
+
+        let is_steered = self.usual.faults.is_drawn() && !plan.faults.is_drawn();
+        plan.series = SeriesState::InSeries(DrawnParts {
+            has_faults: self.draws_faults() || is_steered,
+            has_rate: choices.iter().any(|it| it.option == DrawnOption::Rate),
+            is_steered,
+            ..DrawnParts::default()
+        });
+        DrawnPlan { plan, choices }
+    }
+
+    fn usual_with(&self, seed: u64) -> Plan {
+        Plan {
+            seed,
+            ..self.usual.clone()
+        }
+    }
+
+    /// Puts the workloads into the order of their turns. The soak's seed decides among equals, so that
+    /// short soaks differ.
+    fn sort_workloads(&mut self) {
+        let usual = self.usual.load.workload.name;
+        self.workloads
+            .shuffle(&mut ChaCha8Rng::seed_from_u64(self.usual.seed ^ STREAM));
+        self.workloads.sort_by_key(|name| {
+            let is_keen = KEEN_WORKLOADS.contains(name);
+            (*name != usual, !is_keen, DULL_WORKLOADS.contains(name))
+        });
+    }
+
+    /// In every second round, the dull workloads have no turn.
+    fn workload_in(&self, turn: usize) -> &'static str {
+        let all = self.workloads.iter();
+        let better = all.clone().filter(|name| !DULL_WORKLOADS.contains(name));
+        let rounds = Vec::from_iter(all.chain(better).copied());
+        in_turn(&rounds, turn).unwrap_or(self.usual.load.workload.name)
+    }
+
+    /// The main kinds take turns, and so do the others, so that a short soak has many of them.
+    fn draw_faults(&self, turn: usize, rng: &mut ChaCha8Rng) -> Vec<FaultKind> {
+        let mut faults = self.usual.faults.kinds.0.clone();
+        if !self.draws_faults() {
+            return faults;
+        }
+
+        let main = Vec::from_iter(MAIN_KINDS.into_iter().filter(|it| faults.contains(it)));
+        let per_run = main.len().div_ceil(MAIN_ROUND);
+        let main_turns = turn * per_run..(turn + 1) * per_run;
+        let mut drawn = Vec::from_iter(main_turns.filter_map(|turn| in_turn(&main, turn)));
+        if turn == 0 {
+            // Even a soak of one run has kills and partitions.
+            drawn = Vec::from_iter(main.iter().copied().take(2));
+        }
+
+        // Each soak begins with another of these.
+        let others = Vec::from_iter(faults.iter().copied().filter(|it| !main.contains(it)));
+        let first = self.usual.seed as usize % faults.len();
+        drawn.extend(in_turn(&others, first + turn));
+
+        let weigh = |kind: &FaultKind| {
+            let is_between_services =
+                kind.is_on_clients() && self.usual.system.info.stack().is_some();
+            if MAIN_KINDS.contains(kind) || is_between_services {
+                MAIN_WEIGHT
+            } else {
+                1
+            }
+        };
+        for _ in drawn.len()..rng.random_range(drawn.len()..=KINDS_MAX) {
+            drawn.extend(faults.choose_weighted(rng, weigh).ok());
+        }
+        for (kind, companion) in COMPANIONS {
+            if drawn.contains(&kind) {
+                drawn.push(companion);
+            }
+        }
+
+        faults.retain(|kind| drawn.contains(kind));
+        faults
+    }
+
+    /// The settings that leave their usual value, which is as likely as each of the others.
+    fn draw_settings(&self, seed: u64) -> Vec<SettingArg> {
+        let mut rng = ChaCha8Rng::seed_from_u64(seed ^ SETTINGS_STREAM);
+        let draw =
+            |others: &Vec<SettingArg>| others.get(rng.random_range(0..=others.len())).cloned();
+        self.settings.iter().filter_map(draw).collect()
+    }
+
+    fn shape_load(&self, plan: &mut Plan, shape: &LoadShape) -> Vec<Choice> {
+        let (sizes, factor, rate) = (shape.sizes, shape.client_factor, shape.rate);
+        let mut choices = Vec::new();
+
+        // Only a run that has large values by default may have larger ones.
+        if self.options.sizes.is_none() && plan.load.sizes != Sizes::Small {
+            plan.load.sizes = sizes;
+            choices.push(DrawnOption::Sizes.with(sizes));
+        }
+        if !variety::can_raise_load(&plan.system.info, plan.load.workload) {
+            return choices;
+        }
+
+        if self.options.ops_per_key.is_none() && plan.load.workload.defaults.txns.is_some() {
+            plan.load.ops_per_key = shape.ops_per_key;
+            choices.push(DrawnOption::OpsPerKey.with(shape.ops_per_key));
+        }
+
+        // Under faults, many operations of unknown outcome on one key are too hard to check. So the
+        // keys grow with the clients, although more slowly, unless each has only a few operations.
+        if self.options.concurrency.is_none() && self.options.keys.is_none() {
+            plan.load.concurrency *= factor;
+            if plan.load.ops_per_key > FEW_OPS_PER_KEY {
+                plan.load.keys *= factor.div_ceil(2);
+            }
+            choices.push(DrawnOption::Clients.with(plan.load.concurrency));
+        }
+        if self.options.rate.is_none() {
+            // Large values at a high rate would fill the disk.
+            if plan.load.sizes != Sizes::Large {
+                plan.load.rate = rate;
+            }
+            choices.push(DrawnOption::Rate.with(plan.load.rate));
+        }
+        choices
+    }
+
+    /// The plan with this workload, these faults and these further settings, if it can be run.
+    fn resolve(
+        &self,
+        workload: &str,
+        faults: Vec<FaultKind>,
+        settings: &[SettingArg],
+        seed: u64,
+    ) -> anyhow::Result<Plan> {
+        let usual = &self.usual;
+        if workload == usual.load.workload.name
+            && faults == usual.faults.kinds.0
+            && settings.is_empty()
+        {
+            return Ok(self.usual_with(seed));
+        }
+
+        let mut draw = self.options.draw.clone();
+        draw.remove_unused(&faults, &faults);
+        let mut plan = Plan::resolve(&UserOptions {
+            workload: Some(workload.to_owned()),
+            faults: Some(FaultsArg::These(List(faults))),
+            all_faults: Some(usual.faults.has_all_kinds),
+            draw,
+            net: Some(usual.system.net),
+            seed: Some(seed),
+            set: [&self.options.set, settings].concat(),
+            // Its note has been printed.
+            bug: None,
+            ..self.options.clone()
+        })?;
+        plan.system.bug.clone_from(&usual.system.bug);
+        plan.load_schedule()?;
+        Ok(plan)
+    }
+
+    /// The values from `[vary]`, unless `--set` has fixed them. A bad one is refused before the night.
+    fn find_settings(&self) -> anyhow::Result<Vec<Vec<SettingArg>>> {
+        let usual = &self.usual;
+        let Some(manifest) = usual.system.info.manifest() else {
+            return Ok(Vec::new());
+        };
+        let fixed: Settings = SettingArg::settings(&self.options.set);
+
+        let mut settings = Vec::new();
+        for (name, values) in &manifest.says.vary {
+            if !fixed.contains_key(name) {
+                let others = values.0.iter();
+                let others = others.filter(|it| manifest.says.settings.get(name) != Some(it));
+                settings.push(Vec::from_iter(others.map(|it| SettingArg::new(name, it))));
+            }
+        }
+
+        for setting in settings.iter().flatten() {
+            let (workload, faults) = (usual.load.workload.name, usual.faults.kinds.0.clone());
+            let plan = self.resolve(workload, faults, std::slice::from_ref(setting), usual.seed);
+            plan.map_err(|error| error.context(format!("[vary] {setting}")))?;
+        }
+        Ok(settings)
+    }
+
+    /// The workloads that the system supports and that fit the user's options, if there are several.
+    fn find_workloads(&self) -> anyhow::Result<Vec<&'static str>> {
+        let (usual, info) = (&self.usual, &self.usual.system.info);
+        let mut workloads = info.workloads();
+        // Those of the program's protocols only share the names of some operations.
+        let is_foreign = |it: &WorkloadInfo| {
+            matches!(it.object, ObjectKind::Custom(_)) && info.manifest().is_some()
+        };
+        workloads.retain(|it| info.supports(it) && !is_foreign(it) && !it.has_only_tests());
+
+        match info
+            .manifest()
+            .filter(|it| !it.says.client.workloads.is_empty())
+        {
+            Some(manifest) => {
+                let listed = &manifest.says.client.workloads;
+                let is_unknown = |name: &&String| workloads.iter().all(|it| it.name != *name);
+                if let Some(name) = listed.iter().find(is_unknown) {
+                    let known = List(workloads.iter().map(|it| it.name).collect());
+                    let what =
+                        format!("`{name}` is no workload of this client; it supports {known}");
+                    return Err(usage(manifest.mistake("workloads", what)));
+                }
+                workloads.retain(|it| listed.iter().any(|name| name == it.name));
+            }
+            None if self.knows_client() && !info.is_remote() => {
+                workloads.retain(|it| self.is_promised(it))
+            }
+            None => return Ok(Vec::new()),
+        }
+
+        workloads.retain(|workload| {
+            let plan = self.resolve(workload.name, usual.faults.kinds.0.clone(), &[], usual.seed);
+            plan.is_ok_and(|plan| support::check_load(info, &plan.load).is_ok())
+        });
+        let names: Vec<&str> = workloads.iter().map(|it| it.name).collect();
+        Ok(if names == [usual.load.workload.name] {
+            Vec::new()
+        } else {
+            names
+        })
+    }
+
+    /// Whether the client comes with this program. The operations of another one do not tell its
+    /// workloads: `add` may be for a set or a counter, and `txn` may know only `append`.
+    fn knows_client(&self) -> bool {
+        let info = &self.usual.system.info;
+        let is_ours = match info.manifest() {
+            Some(manifest) => manifest.says.client.speaks.is_some(),
+            None => !registered::is_own(&info.name),
+        };
+        is_ours && info.own_workloads.is_empty() && !info.conventions.has_fixed_load
+    }
+
+    /// Whether a workload asks what the usual one suggests that the system promises, and has verdicts.
+    fn is_promised(&self, workload: &WorkloadInfo) -> bool {
+        if workload.name == self.usual.load.workload.name {
+            return true;
+        }
+        // Below this level, only lists show the order of their writes.
+        let is_weak = matches!(
+            self.usual.checks.judge,
+            Judge::History(Checker::Level(level)) if level.guarantee < Guarantee::SnapshotIsolation
+        );
+        // It is the usual workload with a weaker checker.
+        let is_repetition = matches!(
+            workload.judge,
+            Judge::History(Checker::Level(level)) if level.guarantee < Guarantee::Serializable
+        );
+        !is_weak && !is_repetition && !workload.is_converging()
+    }
+}
+
+/// `None` if there are no values.
+fn in_turn<T: Copy>(values: &[T], turn: usize) -> Option<T> {
+    Some(values[turn.checked_rem(values.len())?])
+}
+
+fn pick<T: Copy>(values: &[T], rng: &mut ChaCha8Rng) -> T {
+    values[rng.random_range(0..values.len())]
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    fn swarm(fields: Value) -> Swarm {
+        let options: UserOptions = serde_json::from_value(fields).unwrap();
+        let usual = Plan::resolve(&options).unwrap();
+        Swarm::new(options, usual).unwrap()
+    }
+
+    /// All that the first seeds draw for an option.
+    fn drawn(swarm: &Swarm, option: DrawnOption) -> Vec<String> {
+        let choices = (0..40).flat_map(|seed| swarm.draw(seed, seed as usize).choices);
+        let values = choices.filter(|it| it.option == option).map(|it| it.value);
+        Vec::from_iter(BTreeSet::from_iter(values))
+    }
+
+    #[test]
+    fn runs_differ_in_what_no_flag_fixes() {
+        let free = swarm(json!({ "system": "raft" }));
+        let zab = swarm(json!({ "system": "zab" }));
+        assert_eq!(
+            drawn(&zab, DrawnOption::Workload),
+            ["local-reads", "register"]
+        );
+        assert_eq!(
+            drawn(&free, DrawnOption::Faults),
+            ["kill", "partition", "pause"]
+        );
+        assert_eq!(drawn(&free, DrawnOption::Clients), ["10", "30", "60"]);
+        assert_eq!(drawn(&free, DrawnOption::Rate), ["10000", "2000", "500"]);
+        let counts = (0..40).map(|seed| free.draw(seed, 1).plan.faults.kinds.0.len());
+        assert_eq!(BTreeSet::from_iter(counts), [1, 2, 3].into());
+        for (turn, kind) in [FaultKind::Kill, FaultKind::Partition, FaultKind::Pause]
+            .iter()
+            .enumerate()
+        {
+            assert!(
+                free.draw(30, turn).plan.faults.kinds.0.contains(kind),
+                "{kind}"
+            );
+        }
+
+        let fixed = swarm(json!({
+            "system": "raft", "workload": "register", "faults": "kill,pause", "concurrency": 4, "rate": 9,
+        }));
+        let DrawnPlan { plan, choices } = fixed.draw(3, 0);
+        assert_eq!(choices, []);
+        assert_eq!(
+            plan,
+            Plan {
+                seed: 3,
+                series: SeriesState::InSeries(DrawnParts::default()),
+                ..fixed.usual
+            }
+        );
+    }
+
+    #[test]
+    fn some_runs_of_transactions_replace_their_keys_early() {
+        let of = |fields| drawn(&swarm(fields), DrawnOption::OpsPerKey).join(" ");
+        assert_eq!(of(json!({ "system": "postgres" })), "20 300");
+        assert_eq!(of(json!({ "system": "postgres", "ops-per-key": 7 })), "");
+        assert_eq!(of(json!({ "system": "raft" })), "");
+
+        // Many clients then meet on few keys.
+        let postgres = swarm(json!({ "system": "postgres" }));
+        let loads = (0..40).map(|seed| postgres.draw(seed, 0).plan.load);
+        let keys = loads.filter(|it| it.ops_per_key == 20).map(|it| it.keys);
+        assert_eq!(BTreeSet::from_iter(keys), [postgres.usual.load.keys].into());
+    }
+
+    #[test]
+    fn settings_vary_unless_they_are_set() {
+        let folder = tempfile::tempdir().unwrap();
+        let manifest = r#"
+            version = 1
+            name = "mine"
+            operations = ["read", "write"]
+            node = { command = ["sleep", "{set:size}"], ports = [7000] }
+            client.command = ["true"]
+            settings.size = "900"
+            vary.size = [900, 10, "1"]
+        "#;
+        std::fs::write(folder.path().join("system.toml"), manifest).unwrap();
+        let size_of = |swarm: &Swarm, seed| {
+            let plan = swarm.draw(seed, 0).plan;
+            assert_eq!(
+                plan.system.has_unforeseen_settings(),
+                !swarm.options.set.is_empty()
+            );
+            plan.system.info.manifest().unwrap().says.settings["size"].clone()
+        };
+
+        let free = swarm(json!({ "system": folder.path() }));
+        let sizes = BTreeSet::from_iter((0..20).map(|seed| size_of(&free, seed)));
+        assert_eq!(Vec::from_iter(sizes), ["1", "10", "900"]);
+        assert_eq!(drawn(&free, DrawnOption::Settings), ["size=1", "size=10"]);
+
+        let fixed = swarm(json!({ "system": folder.path(), "set": ["size=5"] }));
+        assert!((0..20).all(|seed| size_of(&fixed, seed) == "5"));
+    }
+
+    #[test]
+    fn the_same_seed_gives_the_same_runs() {
+        let [one, other] = [1, 1].map(|seed| swarm(json!({ "system": "mvcc", "seed": seed })));
+        for turn in 0..10 {
+            assert_eq!(one.draw(7, turn).plan, other.draw(7, turn).plan);
+        }
+    }
+
+    #[test]
+    fn the_workloads_that_see_most_come_first_and_most_often() {
+        let etcd = swarm(json!({ "system": "etcd" }));
+        let turns = Vec::from_iter((0..6).map(|turn| etcd.workload_in(turn)));
+        assert_eq!(turns[..2], ["register", "watch"]);
+        assert!(turns[2..4].contains(&"lock") && turns[2..4].contains(&"unique-ids"));
+        assert_eq!(turns[4..], ["register", "watch"]);
+    }
+
+    #[test]
+    fn a_driver_gets_only_the_workloads_and_sizes_that_its_manifest_names() {
+        let folder = tempfile::tempdir().unwrap();
+        let with = |fields: &str| {
+            let text = format!(
+                "version = 1\nname = 'mine'\noperations = ['txn', 'generate']\n\
+                 [node]\ncommand = ['sh']\nports = [7000]\n[client]\ncommand = ['sh']\n{fields}"
+            );
+            std::fs::write(folder.path().join("system.toml"), text).unwrap();
+            let swarm = swarm(json!({ "system": folder.path() }));
+            [DrawnOption::Workload, DrawnOption::Sizes].map(|it| drawn(&swarm, it).join(" "))
+        };
+
+        assert_eq!(with(""), ["", ""]);
+        assert_eq!(
+            with("workloads = ['unique-ids', 'write-skew']\nlarge-values = true"),
+            ["unique-ids write-skew", "large mixed small"]
+        );
+    }
+}

@@ -1,0 +1,285 @@
+//! The part of a plan that says which system runs, and with which nodes.
+
+use std::time::Duration;
+
+use tribunal_adapter::did_you_mean::did_you_mean;
+use tribunal_adapter::node_names;
+use tribunal_adapter::service::Placement;
+use tribunal_adapter::stack::{Duty, Stack, StackService};
+use tribunal_catalog::{SystemInfo, lookup};
+use tribunal_runtime::systems::Tuning;
+use tribunal_terminal::exit::usage;
+use tribunal_terminal::units::Time;
+use tribunal_workload::WORKLOADS;
+
+use super::UserOptions;
+use super::node_counts::NodesArg;
+use super::refusals::{first_given, require_whole_milliseconds};
+use super::types::{NetKind, SettingArg};
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct SystemPlan {
+    /// The system's name, or the full path of its manifest, so that a run can be repeated from any
+    /// folder.
+    pub source: String,
+    pub info: SystemInfo,
+    pub bug: Option<String>,
+    /// The number of nodes that run all the time, in all services together.
+    pub nodes: u8,
+    pub net: NetKind,
+    pub set: Vec<SettingArg>,
+    pub without: Vec<String>,
+
+    // Only built-in systems have these.
+    pub election_timeout: Option<Time>,
+    pub heartbeat: Option<Time>,
+    pub disk_delay: Option<Time>,
+    pub disk_jitter: Option<Time>,
+    pub compact_after: Option<u32>,
+    pub trace: bool,
+}
+
+impl SystemPlan {
+    pub fn resolve(options: &UserOptions) -> anyhow::Result<SystemPlan> {
+        let Some(name) = &options.system else {
+            refuse!("expected a system, such as `tribunal run raft`");
+        };
+        let info = tribunal_catalog::find_with(
+            name,
+            &SettingArg::settings(&options.set),
+            &options.without,
+        )?;
+        if !options.without.is_empty() && info.containers.is_none() {
+            refuse!(
+                "--without names services of a Compose file, and {} has none; leave it out",
+                info.name
+            );
+        }
+        if let Some(bug) = &options.bug {
+            info.bug(bug)?;
+        }
+
+        let (info, nodes) = choose_nodes(options.nodes.as_ref(), info)?;
+        node_names::declare(info.manifest().and_then(|it| it.says.stack()).cloned());
+
+        let source = match info.file() {
+            Some(file) => file.to_string_lossy().into_owned(),
+            None => name.clone(),
+        };
+        let system = SystemPlan {
+            source,
+            bug: options.bug.clone(),
+            nodes,
+            net: options.net.unwrap_or_default(),
+            set: options.set.clone(),
+            without: options.without.clone(),
+            election_timeout: options.election_timeout,
+            heartbeat: options.heartbeat,
+            disk_delay: options.disk_delay,
+            disk_jitter: options.disk_jitter,
+            compact_after: options.compact_after,
+            trace: options.trace.unwrap_or(false),
+            info,
+        };
+
+        system.check_times()?;
+        system.check_built_in_flags()?;
+        system.check_settings()?;
+        Ok(system)
+    }
+
+    pub fn name(&self) -> &str {
+        &self.info.name
+    }
+
+    /// The number of nodes that get clients. They are the first ones.
+    pub fn client_nodes(&self) -> u8 {
+        let stack = self.info.stack();
+        stack.map_or(self.nodes, |it| it.count_through(Duty::Clients))
+    }
+
+    /// The `--nodes` that leaves no number open.
+    pub fn nodes_arg(&self) -> NodesArg {
+        let stack = self.info.stack();
+        stack.map_or(NodesArg::Count(self.nodes), NodesArg::of_stack)
+    }
+
+    /// Each service that runs all the time, with the plan for a system of that service alone.
+    pub fn services_alone(&self) -> Vec<(&StackService, SystemPlan)> {
+        let services = self
+            .info
+            .stack()
+            .into_iter()
+            .flat_map(Stack::lasting_services);
+        let alone = |service: &StackService| SystemPlan {
+            info: self.info.of_service(service),
+            nodes: service.count,
+            ..self.clone()
+        };
+        services.map(|service| (service, alone(service))).collect()
+    }
+
+    /// The settings of the nodes, without their seed.
+    pub fn tuning(&self) -> Tuning {
+        Tuning {
+            heartbeat_ms: self.heartbeat.map(in_milliseconds),
+            election_ms: self.election_timeout.map(in_milliseconds),
+            disk_delay_ms: self.disk_delay.map(in_milliseconds),
+            disk_jitter_ms: self.disk_jitter.map(in_milliseconds),
+            compact_after: self.compact_after.map(u64::from),
+            settings: SettingArg::settings(&self.set),
+            ..Tuning::default()
+        }
+    }
+
+    /// The time for a node in doubt to ask all others, and to ask again: two election timeouts.
+    pub fn blocked_after(&self) -> Duration {
+        2 * self.tuning().spans().election
+    }
+
+    /// Whether the harness carries single messages between the nodes, unless a fault needs a switch.
+    pub fn uses_router(&self) -> bool {
+        self.info.sends_lines() && matches!(self.net, NetKind::Auto | NetKind::Router)
+    }
+
+    /// Prints how to reveal the wrong version that went unnoticed, if there is one.
+    pub fn print_bug_hint(&self) -> anyhow::Result<()> {
+        if let Some(name) = &self.bug {
+            let bug = self.info.bug(name)?;
+            lookup::print_bug_hint("run", &self.source, bug, "run", bug.run_args);
+        }
+        Ok(())
+    }
+
+    /// Whether a chosen setting has a value that `[vary]` does not list.
+    pub fn has_unforeseen_settings(&self) -> bool {
+        let chosen: Vec<(String, String)> = SettingArg::settings(&self.set);
+        let manifest = self.info.manifest();
+        let is_listed = |(name, value): &(String, String)| {
+            manifest.is_some_and(|it| it.says.is_varied_to(name, value))
+        };
+        !chosen.iter().all(is_listed)
+    }
+
+    /// Refuses settings with which a cluster of this size would not start.
+    pub fn check_settings(&self) -> anyhow::Result<()> {
+        self.info.check_settings(self.nodes, &self.tuning())
+    }
+
+    /// Refuses times with which no node would start.
+    fn check_times(&self) -> anyhow::Result<()> {
+        require_whole_milliseconds("--election-timeout", self.election_timeout)?;
+        require_whole_milliseconds("--heartbeat", self.heartbeat)?;
+        require_whole_milliseconds("--disk-delay", self.disk_delay)?;
+        require_whole_milliseconds("--disk-jitter", self.disk_jitter)?;
+
+        let spans = self.tuning().spans();
+        spans.check().map_err(|why| {
+            let (heartbeat, election) = (Time(spans.heartbeat), Time(spans.election));
+            usage(format!(
+                "no node would start with --heartbeat {heartbeat} --election-timeout {election}: \
+                 {why}; try an election timeout of several heartbeats"
+            ))
+        })
+    }
+
+    /// Refuses options for nodes that only built-in systems have.
+    fn check_built_in_flags(&self) -> anyhow::Result<()> {
+        let given = first_given([
+            ("election-timeout", self.election_timeout.is_some()),
+            ("heartbeat", self.heartbeat.is_some()),
+            ("disk-delay", self.disk_delay.is_some()),
+            ("disk-jitter", self.disk_jitter.is_some()),
+            ("compact-after", self.compact_after.is_some()),
+            ("trace", self.trace),
+        ]);
+        if let Some((file, flag)) = self.info.file().zip(given) {
+            let (name, file) = (&self.info.name, file.display());
+            refuse!("--{flag} works with built-in systems only; set it for {name} in {file}");
+        }
+        Ok(())
+    }
+
+    /// Describes the operations in the system's manifest that no workload uses.
+    pub fn unknown_operations(&self) -> Vec<String> {
+        let Some(manifest) = self.info.manifest() else {
+            return Vec::new();
+        };
+        let mut own_workloads = self.info.own_workloads.iter();
+        if own_workloads.any(|workload| workload.has_own_operations()) {
+            return Vec::new();
+        }
+
+        let known = WORKLOADS.iter().flat_map(|workload| workload.operations);
+        let known: Vec<&str> = known.copied().collect();
+        let mut mistakes = Vec::new();
+        for operation in &manifest.says.operations {
+            if !known.contains(&operation.as_str()) {
+                let hint = suggest_operation(operation, &known);
+                let what = format!("no workload asks for the operation `{operation}`{hint}");
+                mistakes.push(manifest.mistake("operations", what));
+            }
+        }
+        mistakes
+    }
+}
+
+fn suggest_operation(operation: &str, known: &[&str]) -> String {
+    // The initials of `compare-and-swap` are `cas`.
+    let words = operation.split(['-', '_']);
+    let initials: String = words.filter_map(|word| word.chars().next()).collect();
+    let short = known.iter().copied().find(|name| *name == initials);
+
+    let meant = short.or_else(|| did_you_mean(operation, known));
+    meant.map_or(String::new(), |name| format!("; did you mean `{name}`?"))
+}
+
+/// Returns the system with the requested nodes, and the number of those that run all the time.
+fn choose_nodes(asked: Option<&NodesArg>, info: SystemInfo) -> anyhow::Result<(SystemInfo, u8)> {
+    let (nodes, info) = match (asked, info.stack()) {
+        (None, _) => (info.nodes, info),
+        (Some(asked), Some(stack)) => {
+            let counts = asked.counts_in(stack)?;
+            let changed = info.with_node_counts(&counts);
+            let changed = changed.map_err(|why| usage(format!("--nodes {asked}: {why}")))?;
+            (changed.nodes, changed)
+        }
+        (Some(NodesArg::Count(count)), None) => (*count, info),
+        (Some(asked), None) => {
+            let name = &info.name;
+            refuse!("--nodes {asked}: {name} has no services; expected one number")
+        }
+    };
+    check_addresses(nodes, &info)?;
+    Ok((info, nodes))
+}
+
+/// Refuses a number of nodes for which the manifest lacks names or addresses.
+fn check_addresses(nodes: u8, info: &SystemInfo) -> anyhow::Result<()> {
+    let Some(service) = info.client_service() else {
+        return Ok(());
+    };
+
+    let name = &info.name;
+    match service.placement {
+        Placement::Local(local) => {
+            let hosts = local.hosts.len();
+            if (1..usize::from(nodes)).contains(&hosts) {
+                refuse!(
+                    "{name} has `hosts` for {hosts} nodes; add more names, or leave out --nodes {nodes}"
+                );
+            }
+        }
+        Placement::Remote(remote) => {
+            let addresses = remote.addresses.len();
+            if usize::from(nodes) != addresses {
+                refuse!("{name} has addresses for {addresses} nodes; leave out --nodes {nodes}");
+            }
+        }
+    }
+    Ok(())
+}
+
+fn in_milliseconds(time: Time) -> u64 {
+    u64::try_from(time.0.as_millis()).unwrap_or(u64::MAX)
+}

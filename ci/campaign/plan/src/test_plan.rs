@@ -1,0 +1,278 @@
+//! The user's tests: which commands a campaign has, and when each of them runs.
+
+mod template;
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use tribunal_adapter::Manifest;
+use tribunal_adapter::manifest_schema::{Command, TestTable, container_command};
+use tribunal_adapter::settings::fill_text;
+use tribunal_adapter::template::Template;
+use tribunal_catalog::SystemInfo;
+use tribunal_containers::HELPER_COMMAND;
+use tribunal_terminal::exit::usage;
+
+use super::load::{ClientLimits, LoadPlan, test_limits, test_table};
+use super::system::SystemPlan;
+
+/// When a command runs. All but the first two are the prefixes of Antithesis's test templates.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TestRole {
+    /// Again and again, and once more after the heal.
+    Command,
+    /// Once after the heal, whatever became of the others.
+    Audit,
+    First,
+    ParallelDriver,
+    SerialDriver,
+    SingletonDriver,
+    Anytime,
+    Eventually,
+    Finally,
+}
+
+impl TestRole {
+    /// Whether it runs while there are faults.
+    pub fn meets_faults(self) -> bool {
+        use TestRole::*;
+        !matches!(self, Audit | First | Eventually | Finally)
+    }
+}
+
+#[derive(Clone, Debug)]
+pub struct TestCommand {
+    /// Its name in reports.
+    pub name: String,
+    pub role: TestRole,
+    pub program: PathBuf,
+    pub arguments: Vec<Template>,
+    /// `None` for a folder in the run, which all such commands share.
+    pub directory: Option<PathBuf>,
+}
+
+impl TestCommand {
+    /// Whether it runs in the container of a node, and so meets that node's faults.
+    pub fn is_in_container(&self) -> bool {
+        let words = self.arguments.iter().take(2);
+        let words = words.map(|word| word.fill_without_node(Path::new("")));
+        words.eq([HELPER_COMMAND, "exec"])
+    }
+
+    /// Whether it was written to run beside other drivers in Antithesis, which never runs it alone on
+    /// purpose and lets it take any time.
+    pub fn may_need_company(&self) -> bool {
+        self.role == TestRole::ParallelDriver && self.is_in_container()
+    }
+}
+
+/// The tests of one run.
+#[derive(Debug)]
+pub struct TestPlan {
+    pub commands: Vec<TestCommand>,
+    pub environment: BTreeMap<String, Template>,
+    pub parallel: usize,
+    pub timeout: Duration,
+    pub no_result: Vec<u8>,
+    /// Whether a node may refuse all clients, so that a test has no result there.
+    pub has_standbys: bool,
+    /// Whether the command may fail from a fault until it has passed again, as an ordinary test suite
+    /// does.
+    pub shows_recovery_only: bool,
+    /// What of a template does not run, and why.
+    pub notes: Vec<String>,
+}
+
+impl TestPlan {
+    /// Finds the commands of the tests, if there are any.
+    pub fn find(
+        system: &SystemPlan,
+        load: &LoadPlan,
+        seed: u64,
+    ) -> anyhow::Result<Option<TestPlan>> {
+        let (Some(manifest), true) = (system.info.manifest(), load.has_tests) else {
+            return Ok(None);
+        };
+        let table = test_table(&system.info).cloned().unwrap_or_default();
+
+        let (mut commands, notes) = find_main_commands(&system.info, manifest, &table, load, seed)?;
+        if let Some(command) = &table.finally {
+            commands.push(table_command(
+                manifest,
+                "finally",
+                ("finally", TestRole::Audit),
+                command,
+            )?);
+        }
+
+        if commands.is_empty() {
+            refuse!(
+                "{}",
+                manifest.mistake("test", "missing field `command`, `folder` or `finally`")
+            );
+        }
+
+        // An empty address would look like a violation, above all to `shrink`.
+        let words = commands.iter().flat_map(|it| &it.arguments);
+        let words = words.chain(table.environment.values());
+        if let Some(manifest) = system.info.manifest()
+            && let Err(why) = manifest.says.check_service_names(words.clone())
+        {
+            refuse!("the command of the test: {why}");
+        }
+        if let Some(node) = words.filter_map(Template::highest_node).max()
+            && node > system.client_nodes()
+        {
+            refuse!("a test names {{n{node}}}, so it needs at least --nodes {node}");
+        }
+
+        let limits = if load.workload.has_only_tests() {
+            ClientLimits {
+                concurrency: load.concurrency,
+                timeout: load.timeout,
+            }
+        } else {
+            test_limits(&system.info, &load.test)
+        };
+        let no_result = if load.no_result.is_empty() {
+            table.no_result
+        } else {
+            load.no_result.clone()
+        };
+        let has_suite = commands.iter().any(|it| it.role == TestRole::Command);
+        Ok(Some(TestPlan {
+            shows_recovery_only: has_suite
+                && system.info.containers.is_some()
+                && no_result.is_empty(),
+            commands,
+            environment: table.environment,
+            parallel: limits.concurrency.into(),
+            timeout: limits.timeout.0,
+            no_result,
+            has_standbys: manifest.says.client_service().has_standbys,
+            notes,
+        }))
+    }
+
+    pub fn with_role(&self, role: TestRole) -> impl Iterator<Item = &TestCommand> {
+        self.commands.iter().filter(move |it| it.role == role)
+    }
+
+    /// Whether the executions of a command differ by their node.
+    pub fn names_a_node(&self, command: &TestCommand) -> bool {
+        let mut words = command.arguments.iter().chain(self.environment.values());
+        words.any(Template::is_for_one)
+    }
+
+    pub fn has_role(&self, role: TestRole) -> bool {
+        self.with_role(role).next().is_some()
+    }
+}
+
+/// The commands that run before the heal, and the notes about those of a template that do not.
+fn find_main_commands(
+    info: &SystemInfo,
+    manifest: &Manifest,
+    table: &TestTable,
+    load: &LoadPlan,
+    seed: u64,
+) -> anyhow::Result<(Vec<TestCommand>, Vec<String>)> {
+    if let Some(directory) = &load.test_directory
+        && !load.test.is_empty()
+    {
+        let found = typed_test(manifest, &load.test, directory);
+        let found = found.map_err(|why| usage(format!("the command after --: {why}")))?;
+        return Ok((vec![found], Vec::new()));
+    }
+
+    if let Some(command) = &table.command {
+        let found = table_command(manifest, "command", ("test", TestRole::Command), command)?;
+        return Ok((vec![found], Vec::new()));
+    }
+
+    let Some(folder) = &table.folder else {
+        if info.has_templates() {
+            return template::read_images(info, seed).map_err(usage);
+        }
+        return Ok((Vec::new(), Vec::new()));
+    };
+    let folder = manifest.here.join(folder.fill(&manifest.here));
+    template::read(&folder, seed).map_err(|why| usage(manifest.mistake("folder", why)))
+}
+
+/// The command in a `field` of the table `[test]`.
+fn table_command(
+    manifest: &Manifest,
+    field: &str,
+    name_and_role: (&str, TestRole),
+    command: &Command<Template>,
+) -> anyhow::Result<TestCommand> {
+    let found = find_command(manifest, name_and_role, &command.0, &manifest.here);
+    found.map_err(|why| usage(manifest.mistake("test", format!("`{field}`: {why}"))))
+}
+
+fn typed_test(
+    manifest: &Manifest,
+    typed: &[String],
+    directory: &Path,
+) -> Result<TestCommand, String> {
+    if let [only] = typed
+        && only.contains(' ')
+        && !directory.join(only).exists()
+    {
+        return Err(format!(
+            "expected a program and its arguments, without quotes around `{only}`"
+        ));
+    }
+
+    let parse = |word: &String| {
+        let word = fill_text(word, &manifest.says.settings).map_err(|mistake| mistake.what)?;
+        Template::parse(&word)
+    };
+    let mut typed = typed.to_vec();
+    if let Some(words) = container_command(&typed[0]) {
+        typed.splice(..1, words);
+    }
+    let words: Vec<Template> = typed.iter().map(parse).collect::<Result<_, _>>()?;
+    find_command(manifest, ("test", TestRole::Command), &words, directory)
+}
+
+/// Checks that the files of a command exist. One that runs only after the heal would otherwise look
+/// like a violation.
+fn find_command(
+    manifest: &Manifest,
+    (name, role): (&str, TestRole),
+    words: &[Template],
+    directory: &Path,
+) -> Result<TestCommand, String> {
+    let text_of = |word: &Template| word.fill_without_node(&manifest.here);
+    let first = text_of(&words[0]);
+    let program = if first.contains('/') {
+        Some(directory.join(&first)).filter(|path| path.is_file())
+    } else {
+        manifest.program(&first, "").ok()
+    };
+    let program = program.ok_or_else(|| format!("the program `{first}` was not found"))?;
+
+    // An interpreter's first argument is its script.
+    let script = words.get(1).filter(|it| it.is_for_all()).map(text_of);
+    let is_script = |it: &String| {
+        [".py", ".sh", ".js", ".rb"]
+            .iter()
+            .any(|end| it.ends_with(end))
+    };
+    if let Some(script) = script.filter(|it| is_script(it) && !it.contains([' ', '=']))
+        && !directory.join(&script).exists()
+    {
+        return Err(format!("there is no file {script}"));
+    }
+
+    Ok(TestCommand {
+        name: name.to_owned(),
+        role,
+        program,
+        arguments: words[1..].to_vec(),
+        directory: Some(directory.to_owned()),
+    })
+}

@@ -1,0 +1,24 @@
+//! Plans for the tests of this crate and of those above it.
+
+use serde_json::{Value, json};
+use tribunal_nemesis::schedule::Schedule;
+
+use super::Plan;
+
+/// The plan with these fields of a file, or why it is refused.
+pub fn resolved(fields: Value) -> Result<Plan, String> {
+    let options = serde_json::from_value(fields).map_err(|error| error.to_string())?;
+    Plan::resolve(&options).map_err(|error| error.to_string())
+}
+
+/// Like [`resolved`], with the faults of the run.
+pub fn drawn(fields: Value) -> Result<(Plan, Schedule), String> {
+    let plan = resolved(fields)?;
+    let schedule = plan.load_schedule();
+    Ok((plan, schedule.map_err(|error| format!("{error:#}"))?))
+}
+
+/// A plan with all its defaults.
+pub fn planned(system: &str, seed: u64) -> Plan {
+    resolved(json!({ "system": system, "seed": seed })).unwrap()
+}

@@ -1,0 +1,74 @@
+//! The part of a plan that says how long the load lasts.
+
+use std::time::Duration;
+
+use tribunal_terminal::units::Time;
+use tribunal_workload::WorkloadInfo;
+
+use super::UserOptions;
+use super::faults::{DrawSetting, FaultPlan};
+use super::refusals::require_positive;
+use super::system::SystemPlan;
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct LoadTime {
+    pub length: Time,
+    /// Whether the user set no time, so that the load may last longer.
+    pub can_grow: bool,
+    /// The length below which a later change of the plan does not go.
+    pub least: Duration,
+}
+
+impl LoadTime {
+    /// The time that the user or the workload asks for.
+    pub fn requested(options: &UserOptions, workload: &WorkloadInfo) -> anyhow::Result<LoadTime> {
+        let Some(length) = options.time else {
+            return Ok(LoadTime::usual(workload));
+        };
+        require_positive("--time", length)?;
+        Ok(LoadTime {
+            length,
+            can_grow: false,
+            least: Duration::ZERO,
+        })
+    }
+
+    pub fn usual(workload: &WorkloadInfo) -> LoadTime {
+        LoadTime {
+            length: Time(workload.defaults.time),
+            can_grow: true,
+            least: Duration::ZERO,
+        }
+    }
+
+    /// Extends the time to this length, if it can grow.
+    pub fn at_least(self, least: Duration) -> LoadTime {
+        if !self.can_grow {
+            return self;
+        }
+        LoadTime {
+            length: Time(self.length.0.max(least)),
+            least,
+            ..self
+        }
+    }
+
+    /// Extends the time, if it can grow, until there is room for every kind of fault.
+    pub fn with_room_for(self, faults: &FaultPlan, system: &SystemPlan, seed: u64) -> LoadTime {
+        if !self.can_grow || !faults.is_drawn() {
+            return self;
+        }
+        LoadTime {
+            length: Time(faults.time_needed(self.draw_setting(system, seed))),
+            ..self
+        }
+    }
+
+    pub fn draw_setting(self, system: &SystemPlan, seed: u64) -> DrawSetting<'_> {
+        DrawSetting {
+            system,
+            time: self.length.0,
+            seed,
+        }
+    }
+}

@@ -1,0 +1,225 @@
+//! Large values, pressure and maintenance. A run has each of them if it can, unless the user says
+//! otherwise.
+
+use std::time::Duration;
+
+use tribunal_catalog::SystemInfo;
+use tribunal_terminal::units::Time;
+use tribunal_workload::{Sizes, WorkloadInfo};
+
+use super::UserOptions;
+
+/// A shorter load is a quick trial, and gets no pressure.
+const PRESSURE_FROM: Duration = Duration::from_secs(10);
+
+/// The pressure lasts for this part of the load's time.
+const PRESSURE_DIVISOR: u32 = 10;
+const PRESSURE_MAX: Duration = Duration::from_secs(5);
+
+const CLIENTS_UNDER_PRESSURE: u16 = 48;
+
+/// With more clients on one key, the search for an order of their operations can take very long.
+const CLIENTS_PER_KEY_MAX: u16 = 8;
+
+/// The steps of a model are far slower. With 8 clients for each key, the queue in `docs/examples`
+/// took ten times as long to check.
+const OWN_CLIENTS_PER_KEY_MAX: u16 = 4;
+
+pub fn choose_sizes(
+    asked: Option<Sizes>,
+    info: &SystemInfo,
+    workload: &WorkloadInfo,
+) -> anyhow::Result<Sizes> {
+    match (asked, why_only_small(info, workload)) {
+        // Others may use a cluster that runs elsewhere, and it keeps the data.
+        (None, None) if info.is_remote() => Ok(Sizes::Small),
+        (_, None) => Ok(asked.unwrap_or(Sizes::Mixed)),
+        (None | Some(Sizes::Small), Some(_)) => Ok(Sizes::Small),
+        (Some(sizes), Some(why)) => refuse!("{why}; leave out --sizes {sizes}"),
+    }
+}
+
+/// The reason why all values must be small, if they must.
+fn why_only_small(info: &SystemInfo, workload: &WorkloadInfo) -> Option<String> {
+    let name = &info.name;
+    match info.manifest() {
+        None => Some(format!("the nodes of {name} store only numbers")),
+        Some(_) if !workload.can_have_large_values() => Some(format!(
+            "the values of the workload {} have a meaning, so they cannot be replaced",
+            workload.name
+        )),
+        Some(manifest) if !manifest.says.client.takes_large_values => Some(format!(
+            "the client of {name} takes only numbers, unless {} has `large-values = true` under \
+             [client]",
+            manifest.path.display()
+        )),
+        Some(_) => None,
+    }
+}
+
+/// The length of the pressure before a load of this `time`.
+pub fn choose_pressure(
+    options: &UserOptions,
+    info: &SystemInfo,
+    workload: &WorkloadInfo,
+    time: Time,
+) -> anyhow::Result<Time> {
+    if let Some(asked) = options.pressure {
+        let is_possible = workload.can_have_many_clients() || workload.has_own_operations();
+        if !asked.0.is_zero() && !is_possible {
+            let name = workload.name;
+            refuse!("the workload {name} keeps its clients; leave out --pressure {asked}");
+        }
+        return Ok(asked);
+    }
+
+    let is_fixed = options.rate.is_some() || options.concurrency.is_some();
+    if is_fixed || time.0 < PRESSURE_FROM || !has_pressure_by_default(info, workload) {
+        return Ok(Time::default());
+    }
+    Ok(Time(PRESSURE_MAX.min(time.0 / PRESSURE_DIVISOR)))
+}
+
+fn has_pressure_by_default(info: &SystemInfo, workload: &WorkloadInfo) -> bool {
+    match workload.own {
+        Some(own) if workload.has_own_operations() => own.wants_pressure() && !has_fixed_load(info),
+        _ => can_raise_load(info, workload),
+    }
+}
+
+/// The number of clients that race for this many keys.
+pub fn clients_under_pressure(keys: u16, workload: &WorkloadInfo) -> u16 {
+    let per_key = if workload.has_own_operations() {
+        OWN_CLIENTS_PER_KEY_MAX
+    } else {
+        CLIENTS_PER_KEY_MAX
+    };
+    CLIENTS_UNDER_PRESSURE.min(keys.saturating_mul(per_key))
+}
+
+/// Whether a run may have more clients and operations than the user has asked for.
+pub fn can_raise_load(info: &SystemInfo, workload: &WorkloadInfo) -> bool {
+    workload.can_have_many_clients() && !has_fixed_load(info)
+}
+
+fn has_fixed_load(info: &SystemInfo) -> bool {
+    info.conventions.has_fixed_load || info.is_remote()
+}
+
+pub fn choose_maintenance(
+    asked: Option<bool>,
+    info: &SystemInfo,
+    workload: &WorkloadInfo,
+) -> anyhow::Result<bool> {
+    let has_commands = info.services().any(|it| !it.maintenance.is_empty());
+    if asked == Some(true) && !has_commands {
+        let name = &info.name;
+        refuse!("{name} has no commands under [maintenance]; leave out --maintenance");
+    }
+
+    // The user's tests may not expect them: a compaction takes old revisions away.
+    Ok(asked.unwrap_or(has_commands && !workload.has_only_tests()))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use crate::testing::resolved;
+
+    fn variety(fields: Value) -> String {
+        match resolved(fields) {
+            Ok(it) => format!(
+                "{} {} {}",
+                it.load.sizes, it.load.pressure, it.load.maintenance
+            ),
+            Err(error) => error,
+        }
+    }
+
+    #[test]
+    fn a_run_has_what_it_can_have_unless_flags_say_otherwise() {
+        for (fields, expected) in [
+            (json!({ "system": "etcd" }), "mixed 2s true"),
+            (json!({ "system": "raft" }), "small 2s false"),
+            (json!({ "system": "etcd", "time": "10m" }), "mixed 5s true"),
+            (json!({ "system": "etcd", "time": "9s" }), "mixed 0s true"),
+            (json!({ "system": "etcd", "rate": 500 }), "mixed 0s true"),
+            (
+                json!({ "system": "etcd", "workload": "lock" }),
+                "small 0s true",
+            ),
+            (
+                json!({ "system": "postgres", "workload": "bank" }),
+                "small 2s true",
+            ),
+            (
+                json!({ "system": "etcd", "sizes": "small", "concurrency": 3, "pressure": "1s", "maintenance": false }),
+                "small 1s false",
+            ),
+        ] {
+            assert_eq!(variety(fields.clone()), expected, "{fields}");
+        }
+    }
+
+    #[test]
+    fn a_cluster_that_runs_elsewhere_gets_only_what_the_user_asks_for() {
+        let folder = tempfile::tempdir().unwrap();
+        let text = "version = 1\nname = 'mine'\nnodes.n1 = 'localhost'\nnode.ports = [2379]\n\
+                    client.speaks = 'etcd'";
+        std::fs::write(folder.path().join("system.toml"), text).unwrap();
+
+        let system = folder.path();
+        assert_eq!(variety(json!({ "system": system })), "small 0s false");
+        let asked = json!({ "system": system, "sizes": "large", "pressure": "1s" });
+        assert_eq!(variety(asked), "large 1s false");
+    }
+
+    #[test]
+    fn the_operations_of_a_model_get_pressure_unless_the_manifest_declines() {
+        let folder = tempfile::tempdir().unwrap();
+        let system = folder.path();
+        let model = "from tribunal_model import serve\nclass Key:\n  def put(self): pass\n\
+                     serve(Key, lambda rng, name: (yield 'put'))";
+        std::fs::write(system.join("model.py"), model).unwrap();
+        let write_manifest = |more: &str| {
+            let text = format!(
+                "version = 1\nname = 'mine'\nnode = {{ command = ['true'], ports = [1] }}\n\
+                 client.command = ['true']\n[workload.own]\nmodel = ['python3', 'model.py']\n{more}"
+            );
+            std::fs::write(system.join("system.toml"), text).unwrap();
+        };
+
+        write_manifest("");
+        assert_eq!(variety(json!({ "system": system })), "small 2s false");
+        write_manifest("pressure = false");
+        assert_eq!(variety(json!({ "system": system })), "small 0s false");
+        let asked = json!({ "system": system, "pressure": "1s" });
+        assert_eq!(variety(asked), "small 1s false");
+    }
+
+    #[test]
+    fn what_a_run_cannot_have_is_refused() {
+        for (fields, expected) in [
+            (
+                json!({ "system": "raft", "sizes": "large" }),
+                "store only numbers",
+            ),
+            (
+                json!({ "system": "etcd", "workload": "lock", "sizes": "mixed" }),
+                "have a meaning",
+            ),
+            (
+                json!({ "system": "etcd", "workload": "lock", "pressure": "1s" }),
+                "keeps its clients",
+            ),
+            (
+                json!({ "system": "raft", "maintenance": true }),
+                "has no commands",
+            ),
+        ] {
+            let error = variety(fields);
+            assert!(error.contains(expected), "{error}");
+        }
+    }
+}

@@ -1,0 +1,147 @@
+//! The course of a run, phase by phase.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+use std::time::Duration;
+
+use tribunal_nemesis::process::ExitEvent;
+use tribunal_nemesis::schedule::LastFault;
+use tribunal_nemesis::{FaultReport, Healing, node_name};
+use tribunal_runtime::adapter::NodeNumber;
+use tribunal_terminal::output::joined;
+
+use super::digests::Digests;
+use super::in_doubt::{BlockedTxns, Termination};
+use super::uptime::LoadUptime;
+
+/// A field keeps its default if the run ended before its phase.
+#[derive(Default)]
+pub struct Course {
+    // The start.
+    pub never_served: Option<String>,
+    /// Processes that ended without being asked to, then or later.
+    pub exits: Vec<ExitEvent>,
+
+    // The load.
+    pub faults: Vec<FaultReport>,
+    /// How long the cluster served, unless a violation or a flood ended the load.
+    pub uptime: Option<LoadUptime>,
+    pub blocked: Option<BlockedTxns>,
+    /// Set if the user has asked for each fault.
+    pub orders: Option<UserOrders>,
+
+    // The heal.
+    pub healing: Healing,
+    /// Whether the other nodes served during the last fault, which leaves a few nodes broken.
+    pub survivors: Option<MinorityLoss>,
+    /// The time from the heal until the cluster served again.
+    pub recovered: Option<Duration>,
+    /// Set if it did not.
+    pub stuck: Option<NoRecovery>,
+    /// Whether all transactions were decided in the end.
+    pub termination: Termination,
+
+    // The final reads.
+    /// Nodes that left final reads unanswered.
+    pub unanswered: Option<Vec<MissedReads>>,
+    /// Set if stale or eventual reads were still behind when their time was up.
+    pub has_stale_reads: bool,
+    pub digests: Digests,
+
+    // An early end.
+    /// Set if the nodes flooded each other.
+    pub flood: Option<String>,
+    /// Set by a violation, or by a mistake in the user's model.
+    pub stopped: bool,
+    pub interrupted: bool,
+    /// Set if the interruption was the deadline of `--for`, and not Ctrl-C.
+    pub is_out_of_time: bool,
+}
+
+impl Course {
+    pub fn has_ended_early(&self) -> bool {
+        self.interrupted || self.stopped || self.flood.is_some()
+    }
+
+    /// The cause of an interruption, in words.
+    pub fn interruption(&self) -> &'static str {
+        if self.is_out_of_time {
+            "cut short by --for"
+        } else {
+            "interrupted"
+        }
+    }
+
+    /// Whether all nodes and links work again.
+    pub fn is_healed(&self) -> bool {
+        self.exits.is_empty() && self.healing.complete()
+    }
+
+    /// Whether all faults are healed, and the cluster serves again.
+    pub fn is_well(&self) -> bool {
+        self.is_healed() && self.recovered.is_some()
+    }
+}
+
+/// What the user has said during `tribunal up`.
+pub struct UserOrders {
+    /// The time of the run in which the system was up.
+    pub time: Range<Duration>,
+    /// The ids of the faults that need no effect.
+    pub optional_faults: BTreeSet<u64>,
+    /// The failures of the user's tests, in their own words.
+    pub failures: Vec<String>,
+}
+
+pub struct NoRecovery {
+    pub time: Duration,
+    pub why: String,
+    /// The nodes that are not ready, or do not answer.
+    pub nodes: Vec<NodeNumber>,
+}
+
+/// The service of the remaining nodes while a few stay broken.
+pub struct MinorityLoss {
+    /// The fault on the others.
+    pub last: LastFault,
+    /// The number of all nodes.
+    pub nodes: usize,
+    /// The time until all of them had answered, or until the limit.
+    pub time: Duration,
+    /// What did not work until the end; empty if they serve.
+    pub missing: Vec<String>,
+}
+
+impl MinorityLoss {
+    /// Describes them: `3 of 5 nodes after n1 was killed`.
+    pub fn describe(&self, did: &str) -> String {
+        let how = self.last.fault.info().nodes_were;
+        let (nodes, away) = (self.nodes, self.last.nodes());
+        let names = joined(away.iter().copied().map(node_name), " and ");
+        let left = nodes - away.len();
+        let were = if away.len() == 1 { "was" } else { "were" };
+        format!("{left} of {nodes} nodes{did} after {names} {were} {how}")
+    }
+}
+
+/// The final reads that a node did not complete.
+pub struct MissedReads {
+    pub node: NodeNumber,
+    /// The number of reads without an answer.
+    pub reads: usize,
+    /// The first of them, in words.
+    pub first: String,
+    /// The number of answers that the node gave to final reads before.
+    pub answers: u64,
+    /// How long it has given no answer since.
+    pub time: Duration,
+    /// The last error; `None` if the node answers, but the read does not come to an end.
+    pub why: Option<String>,
+    /// Whether that was a refusal, which is fine if other nodes serve.
+    pub refused: bool,
+    /// Whether nearly all the time passed in waiting. Then nobody knows whether the node refuses or
+    /// hangs: a client can report both as a failure.
+    pub slow: bool,
+    /// Whether it answered clients before.
+    pub served: bool,
+}

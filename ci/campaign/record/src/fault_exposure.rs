@@ -1,0 +1,212 @@
+//! Counts the operations that met a fault: those sent to a node while it was cut off or paused, or
+//! after its restart. A fault that no operation met says nothing about the system.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+use tribunal_histories::Value;
+use tribunal_nemesis::{Edge, FaultKind, FaultReport, Notice, node_name};
+use tribunal_plan::system::SystemPlan;
+use tribunal_runtime::adapter::Completion;
+
+/// Faults by their position in the schedule.
+#[derive(Default)]
+pub struct FaultExposure {
+    faults: BTreeMap<u64, ExposedFault>,
+    /// Faults that an operation could still meet.
+    current: BTreeSet<u64>,
+    /// The nodes with clients, if there are others too. Any operation may need one of the others.
+    client_nodes: Option<Vec<String>>,
+}
+
+struct ExposedFault {
+    kind: FaultKind,
+    /// Empty if it affects all nodes.
+    nodes: Vec<String>,
+    is_open: bool,
+    operations: u64,
+    /// When the successful ones were answered, in nanoseconds since the run began.
+    answered: Vec<u64>,
+    /// From when to when the successful operations lasted that began while it was open, at any node.
+    successes: Vec<(Duration, Duration)>,
+}
+
+impl ExposedFault {
+    /// Whether an operation on one of its nodes would meet it now; after a kill, once the node is
+    /// back.
+    fn is_exposed(&self) -> bool {
+        self.is_open != self.kind.ends_processes()
+    }
+}
+
+impl FaultExposure {
+    pub fn new(system: &SystemPlan) -> FaultExposure {
+        let client_nodes = (1..=system.client_nodes()).map(node_name);
+        FaultExposure {
+            client_nodes: system.info.stack().map(|_| client_nodes.collect()),
+            ..FaultExposure::default()
+        }
+    }
+
+    pub fn on_notice(&mut self, notice: &Notice) {
+        let mut nodes = notice.report.targets.clone();
+        if let Some(with_clients) = &self.client_nodes
+            && nodes.iter().any(|it| !with_clients.contains(it))
+        {
+            nodes.clear();
+        }
+
+        let fault = ExposedFault {
+            kind: notice.kind,
+            nodes,
+            is_open: true,
+            operations: 0,
+            answered: Vec::new(),
+            successes: Vec::new(),
+        };
+        let fault = self.faults.entry(notice.fault).or_insert(fault);
+        fault.is_open = notice.edge == Edge::Begin;
+        let comes_back = notice.kind.ends_processes() && notice.report.effective;
+        if fault.is_open || comes_back {
+            self.current.insert(notice.fault);
+        } else {
+            self.current.remove(&notice.fault);
+        }
+    }
+
+    fn current(&self) -> impl Iterator<Item = (u64, &ExposedFault)> {
+        let current = self.current.iter();
+        current.filter_map(|id| Some((*id, self.faults.get(id)?)))
+    }
+
+    /// Whether any fault has begun.
+    pub fn has_any_fault(&self) -> bool {
+        !self.faults.is_empty()
+    }
+
+    pub fn active_kinds(&self) -> Vec<String> {
+        let open = self.current().filter(|(_, fault)| fault.is_open);
+        let kinds: BTreeSet<&str> = open.map(|(_, fault)| fault.kind.name()).collect();
+        kinds.into_iter().map(str::to_owned).collect()
+    }
+
+    pub fn open_faults(&self) -> Vec<u64> {
+        let open = self.current().filter(|(_, fault)| fault.is_open);
+        open.map(|(id, _)| id).collect()
+    }
+
+    /// Counts a successful operation that began while these faults were open.
+    pub fn record_success(&mut self, open: &[u64], invoked: Duration, completed: Duration) {
+        for id in open {
+            if let Some(fault) = self.faults.get_mut(id) {
+                fault.successes.push((invoked, completed));
+            }
+        }
+    }
+
+    /// Whether an operation began and took effect while one of these faults was in place. One that
+    /// only waited for the heal does not count.
+    pub fn has_success_under(&self, reports: &[FaultReport]) -> bool {
+        reports.iter().filter(|it| it.effective).any(|report| {
+            let in_place = time_in_place(report);
+            let from = Duration::from_nanos(*in_place.start());
+            let until = Duration::from_nanos(*in_place.end());
+
+            let fault = self.faults.get(&report.id);
+            let mut successes = fault.iter().flat_map(|fault| &fault.successes);
+            successes.any(|(invoked, completed)| from <= *invoked && *completed <= until)
+        })
+    }
+
+    /// The faults that an operation on this node would meet now.
+    pub fn faults_at(&self, node: &str) -> Vec<u64> {
+        let hits = |nodes: &[String]| nodes.is_empty() || nodes.iter().any(|it| it == node);
+        let met = self.current();
+        let met = met.filter(|(_, fault)| fault.is_exposed() && hits(&fault.nodes));
+        met.map(|(id, _)| id).collect()
+    }
+
+    /// Counts an operation that met these faults. `at` is its completion, since the run began.
+    pub fn record_operation(&mut self, faults: &[u64], completion: &Completion, at: Duration) {
+        for id in faults {
+            let Some(fault) = self.faults.get_mut(id) else {
+                continue;
+            };
+            fault.operations += 1;
+            if matches!(completion, Completion::Ok(_)) {
+                fault.answered.push(at.as_nanos() as u64);
+                if !fault.is_open {
+                    self.current.remove(id);
+                }
+            }
+        }
+    }
+
+    /// The number of operations that met a fault, and of those that took effect before the heal.
+    /// Operations that only succeeded after the heal say nothing about the fault.
+    pub fn counts_of(&self, report: &FaultReport) -> (u64, u64) {
+        let Some(fault) = self.faults.get(&report.id) else {
+            return (0, 0);
+        };
+        let felt = time_in_place(report);
+        let counts = |at: &&u64| fault.kind.ends_processes() || felt.contains(at);
+        let served = fault.answered.iter().filter(counts).count();
+        (fault.operations, served as u64)
+    }
+
+    pub fn add_to(&self, reports: &mut [FaultReport]) {
+        for report in reports.iter_mut().filter(|report| report.effective) {
+            let (all, ok) = self.counts_of(report);
+            let facts = [("operations_met", all), ("operations_met_ok", ok)];
+            for (name, count) in facts {
+                let count = Value::Int(count as i64);
+                report.evidence.facts.insert(name.to_owned(), count);
+            }
+        }
+    }
+}
+
+/// The nanoseconds from the effect of a fault until its heal. Some effects are only seen at the heal.
+fn time_in_place(report: &FaultReport) -> RangeInclusive<u64> {
+    let healed = report.times.heal_began_ns.unwrap_or(u64::MAX);
+    let effective = report.times.effective_ns.filter(|at| *at < healed);
+    effective.unwrap_or(report.times.began_ns)..=healed
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::report;
+
+    #[test]
+    fn a_success_counts_only_if_the_fault_was_in_place_all_the_time() {
+        let mut reports = [report(0, "partition")];
+        reports[0].times.effective_ns = Some(5);
+
+        for (invoked, completed, expected) in [
+            (1, 4, false),
+            (4, 6, false),
+            (6, 9, true),
+            (9, 30, false),
+            (11, 12, false),
+        ] {
+            let mut exposure = FaultExposure::default();
+            exposure.on_notice(&Notice {
+                fault: 0,
+                kind: FaultKind::Partition,
+                edge: Edge::Begin,
+                value: Value::Null,
+                time_ns: 0,
+                report: reports[0].clone(),
+            });
+            let [invoked, completed] = [invoked, completed].map(Duration::from_nanos);
+            exposure.record_success(&exposure.open_faults(), invoked, completed);
+            assert_eq!(
+                exposure.has_success_under(&reports),
+                expected,
+                "{invoked:?}"
+            );
+        }
+    }
+}

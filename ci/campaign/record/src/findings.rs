@@ -1,0 +1,140 @@
+//! The assertions of a run so far, and the first failure of each.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::time::Instant;
+
+use tribunal_adapter::antithesis::{AssertionEvent, AssertionKind, AssertionOutcome};
+use tribunal_nemesis::{Node, parse_node};
+use tribunal_report::assertions::{AssertionReport, AssertionResult};
+
+/// A program that puts values into its messages has any number of assertions.
+const ASSERTIONS_MAX: usize = 10_000;
+const FAILURES_MAX: usize = 100;
+
+/// Enough of a line to recognise it.
+const EXCERPT_LENGTH: usize = 80;
+
+/// The reason why lines of a log may have been missed.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum LogGap {
+    /// It was truncated, and no copy was found.
+    Truncated,
+    /// It went through all its rotations between two looks.
+    RotatedAway,
+    /// It cannot be read, with this error.
+    Unreadable(String),
+}
+
+#[derive(Default)]
+pub struct Findings {
+    assertions: BTreeMap<(AssertionKind, String), AssertionReport>,
+    failures: Vec<AssertionFailure>,
+    /// The number of last lines of an SDK that a kill has cut off before their outcome.
+    pub torn_lines: u64,
+    /// The other lines of an SDK that could not be read.
+    pub unreadable: Option<UnreadableLines>,
+    /// The number of times that lines of a node's log may have been missed.
+    pub log_gaps: BTreeMap<(Node, PathBuf, LogGap), u64>,
+    /// Whether a node has declared or reached an assertion of an SDK.
+    pub has_node_assertions: bool,
+    /// Whether a program has reported `setup_complete`.
+    pub is_set_up: bool,
+    /// The number of quiet periods that commands have asked for.
+    pub quiet_periods: u64,
+    /// A file from `logs` that no node has written.
+    pub missing_log: Option<PathBuf>,
+}
+
+pub struct UnreadableLines {
+    pub count: u64,
+    /// The program that wrote the first one, and its file.
+    pub source: String,
+    pub file: PathBuf,
+    /// The beginning of that line, or the error of its file.
+    pub text: String,
+}
+
+pub struct AssertionFailure {
+    pub event: AssertionEvent,
+    /// The node or the other program that wrote it.
+    pub source: String,
+    pub file: PathBuf,
+    /// When it was written, or a little later.
+    pub at: Instant,
+}
+
+impl Findings {
+    /// Counts an event from this file. Returns whether it is the first failure of its assertion.
+    pub fn add(&mut self, event: AssertionEvent, source: &str, file: &Path, at: Instant) -> bool {
+        self.has_node_assertions |= !event.kind.is_about_logs() && parse_node(source).is_some();
+
+        let has_failed = event.outcome == AssertionOutcome::Failed;
+        let has_room = self.assertions.len() < ASSERTIONS_MAX
+            || has_failed && self.failures.len() < FAILURES_MAX;
+        let key = (event.kind, event.message.clone());
+        if !has_room && !self.assertions.contains_key(&key) {
+            return false;
+        }
+
+        let report = self
+            .assertions
+            .entry(key)
+            .or_insert_with(|| declared(&event));
+        let is_first_failure = has_failed && report.result != AssertionResult::Failed;
+        match event.outcome {
+            AssertionOutcome::Failed => report.result = AssertionResult::Failed,
+            AssertionOutcome::Met if report.result == AssertionResult::NotMet => {
+                report.result = AssertionResult::Met;
+            }
+            AssertionOutcome::Met | AssertionOutcome::Declared => {}
+        }
+
+        if is_first_failure {
+            self.failures.push(AssertionFailure {
+                event,
+                source: source.to_owned(),
+                file: file.to_owned(),
+                at,
+            });
+        }
+        is_first_failure
+    }
+
+    /// Counts a line of an SDK that could not be read. Returns whether it is the first one.
+    pub fn add_unreadable(&mut self, text: &str, source: &str, file: &Path) -> bool {
+        let lines = self.unreadable.get_or_insert_with(|| UnreadableLines {
+            count: 0,
+            source: source.to_owned(),
+            file: file.to_owned(),
+            text: format!("{text:.EXCERPT_LENGTH$}"),
+        });
+        lines.count += 1;
+        lines.count == 1
+    }
+
+    /// In the order in which they were read.
+    pub fn failures(&self) -> &[AssertionFailure] {
+        &self.failures
+    }
+
+    /// The most urgent ones come first.
+    pub fn reports(&self) -> Vec<AssertionReport> {
+        let mut reports: Vec<AssertionReport> = self.assertions.values().cloned().collect();
+        reports.sort_by_key(|it| it.result);
+        reports
+    }
+}
+
+fn declared(event: &AssertionEvent) -> AssertionReport {
+    AssertionReport {
+        kind: event.kind,
+        message: event.message.clone(),
+        place: event.place.clone(),
+        result: if event.kind.must_be_met() {
+            AssertionResult::NotMet
+        } else {
+            AssertionResult::Held
+        },
+    }
+}

@@ -1,0 +1,109 @@
+//! The record of a run: all that happened and is not in its history.
+//!
+//! The cluster and the conductor fill it, and the judge reads it. It holds plain values, and no
+//! handle of a process.
+//!
+//! | module | holds |
+//! |---|---|
+//! | [`course`], [`digests`], [`in_doubt`] | the outcome of each phase |
+//! | [`timeline`], [`fault_times`] | the times of the phases, and those of the faults |
+//! | [`meter`], [`errors`], [`fault_exposure`] | counts of operations, and the faults that they met |
+//! | [`uptime`], [`untested`] | how much a load has tested so far |
+//! | [`executions`], [`contact`], [`test_record`] | the user's tests |
+//! | [`findings`] | the assertions in logs and from SDKs |
+//! | [`machine`] | the time that this machine withheld |
+//! | [`live_check`] | the one way in which a running campaign asks a checker |
+//! | [`testing`] | values for tests |
+
+#![allow(missing_docs, reason = "only the program uses this crate")]
+#![cfg(unix)]
+
+pub mod contact;
+pub mod course;
+pub mod digests;
+mod errors;
+pub mod executions;
+pub mod fault_exposure;
+pub mod fault_times;
+pub mod findings;
+pub mod in_doubt;
+pub mod live_check;
+pub mod machine;
+pub mod meter;
+pub mod test_record;
+pub mod testing;
+pub mod timeline;
+pub mod untested;
+pub mod uptime;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use tribunal_adapter::DetectionBound;
+use tribunal_nemesis::Node;
+use tribunal_nemesis::mechanisms::ObservedCalls;
+use tribunal_nemesis::process::ExitEvent;
+use tribunal_nemesis::schedule::Schedule;
+use tribunal_report::moments::NodeCalls;
+use tribunal_report::run::{CpuUsage, Leadership, MaintenanceCounts, VersionSpan};
+use tribunal_report::tested_program::TestedProgram;
+
+use self::course::Course;
+use self::fault_exposure::FaultExposure;
+use self::findings::Findings;
+use self::machine::MachineLog;
+use self::meter::LoadMeter;
+use self::test_record::TestRecord;
+use self::timeline::Timeline;
+
+pub struct RunRecord {
+    /// The faults that the run was to inject. A slow start or a thin load changes the planned ones.
+    pub schedule: Schedule,
+    pub timeline: Timeline,
+    pub course: Course,
+    pub clients: ClientRecord,
+    pub nodes: NodeRecord,
+    pub tests: Option<TestRecord>,
+    pub findings: Findings,
+    pub machine: MachineLog,
+    pub cpu: CpuUsage,
+}
+
+/// The operations of a run, in sums.
+pub struct ClientRecord {
+    pub meter: LoadMeter,
+    pub exposure: FaultExposure,
+    /// The acknowledged writes that no final read has covered, in words.
+    pub unread_writes: Option<String>,
+    pub has_final_reads: bool,
+    /// The first answer of a driver that could not be read.
+    pub unreadable_answer: Option<String>,
+}
+
+/// The nodes of a run, as they and their adapter have described them.
+pub struct NodeRecord {
+    pub program: TestedProgram,
+    /// Who has connected to whom, if a switch has seen that.
+    pub calls: Vec<ObservedCalls>,
+    /// How soon they promise to suspect a failed node, if they are failure detectors.
+    pub detects: Option<DetectionBound>,
+    /// Which node led when, if the nodes report it.
+    pub leaders: Vec<Leadership>,
+    /// Which node ran which version when, if any was upgraded.
+    pub versions: Vec<VersionSpan>,
+    pub maintenance: Vec<MaintenanceCounts>,
+    /// Their calls on files, if the run has counted them.
+    pub file_calls: Vec<NodeCalls>,
+    /// The ends after which a node was restarted.
+    pub restarts: Vec<ExitEvent>,
+    /// The problems of the adapter, such as a driver that had to be restarted.
+    pub troubles: Vec<String>,
+    /// The containers that have exited with 0 before they ever served, each with that time of the run.
+    pub finished_jobs: BTreeMap<Node, Duration>,
+}
+
+impl NodeRecord {
+    pub fn was_restarted(&self, node: Node) -> bool {
+        self.restarts.iter().any(|event| event.node == node)
+    }
+}

@@ -1,0 +1,404 @@
+//! Counts completed operations during a run, for progress lines and the final table.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::time::Duration;
+
+use hdrhistogram::Histogram;
+use tribunal_histories::Value;
+use tribunal_nemesis::FaultReport;
+use tribunal_report::counts::{Availability, ByOperation, Latencies, OUTAGE, OpCounts};
+use tribunal_report::outages::{OUTAGE_MIN, OutageLog};
+use tribunal_report::phase::Phase;
+use tribunal_runtime::adapter::{Completion, NodeNumber};
+
+use super::errors::{CommonError, ErrorStreak, ErrorTally, StoppedOperation};
+use super::fault_times::fault_window;
+
+/// The condition without any fault.
+pub const NO_FAULT: &str = "no fault";
+
+/// Slower operations count as this slow.
+const SLOWEST_US: u64 = 600_000_000;
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct PhaseCounts {
+    pub counts: OpCounts,
+    /// Operations that a healthy system would not refuse.
+    expected: OpCounts,
+}
+
+impl PhaseCounts {
+    /// The successful share of the operations that a healthy system would not refuse.
+    pub fn availability(self) -> Option<f64> {
+        let total = self.expected.total();
+        if total == 0 {
+            return None;
+        }
+        Some(self.expected.ok as f64 / total as f64)
+    }
+
+    fn add(&mut self, sample: &OpSample<'_>) {
+        self.counts.add(sample.completion);
+        if !sample.refusable {
+            self.expected.add(sample.completion);
+        }
+    }
+}
+
+struct OpStats {
+    counts: OpCounts,
+    ok_latency_us: Histogram<u32>,
+    errors: ErrorTally,
+    streak: ErrorStreak,
+}
+
+/// The answers to the operations that were sent to a node.
+#[derive(Clone, Debug, Default)]
+pub struct NodeOutcomes {
+    pub successes: u64,
+    pub errors: u64,
+    pub last_error: String,
+}
+
+#[derive(Default)]
+pub struct LoadMeter {
+    by_node: BTreeMap<NodeNumber, NodeOutcomes>,
+    by_f: BTreeMap<String, OpStats>,
+    by_phase: BTreeMap<Phase, PhaseCounts>,
+    /// By worker, the operations that took effect since the last reset. Empty if all were refused.
+    answered: BTreeMap<usize, BTreeSet<String>>,
+    ever_answered: BTreeSet<usize>,
+    by_condition: BTreeMap<String, PhaseCounts>,
+    pub all: OpCounts,
+    pub first_ok: Option<Duration>,
+    outages: OutageLog,
+}
+
+pub struct OpSample<'a> {
+    pub f: &'a str,
+    /// Whether a healthy system may refuse it.
+    pub refusable: bool,
+    pub phase: Phase,
+    /// The faults that were active at its invocation.
+    pub conditions: &'a [String],
+    /// When it completed, since the run began.
+    pub at: Duration,
+    pub latency: Duration,
+    pub completion: &'a Completion,
+}
+
+impl LoadMeter {
+    pub fn record(&mut self, sample: &OpSample<'_>) {
+        self.all.add(sample.completion);
+        self.by_phase.entry(sample.phase).or_default().add(sample);
+        for condition in sample.conditions {
+            let tally = self.by_condition.entry(condition.clone());
+            tally.or_default().add(sample);
+        }
+
+        let operations = self.by_f.entry(sample.f.to_owned());
+        let operations = operations.or_insert_with(|| OpStats {
+            counts: OpCounts::default(),
+            ok_latency_us: Histogram::new_with_bounds(1, SLOWEST_US, 3)
+                .expect("the bounds are in order"),
+            errors: ErrorTally::default(),
+            streak: ErrorStreak::default(),
+        });
+
+        operations.counts.add(sample.completion);
+        match sample.completion {
+            Completion::Ok(_) => {
+                let us = u64::try_from(sample.latency.as_micros()).unwrap_or(SLOWEST_US);
+                operations.ok_latency_us.saturating_record(us);
+            }
+            Completion::Fail(why) | Completion::Refused(why) | Completion::Info(why) => {
+                operations.errors.add(why);
+            }
+        }
+        let is_excused = sample.refusable || sample.conditions != [NO_FAULT];
+        let streak = &mut operations.streak;
+        streak.record(sample.completion, sample.at, is_excused, self.all.ok);
+
+        self.record_service(sample);
+    }
+
+    fn record_service(&mut self, sample: &OpSample<'_>) {
+        let asked = sample.at.saturating_sub(sample.latency);
+        if let Completion::Ok(_) = sample.completion {
+            self.first_ok.get_or_insert(sample.at);
+            self.outages.record_ok(asked, sample.at);
+            return;
+        }
+
+        // Only the nodes that fail are still asked, so this says nothing about the cluster.
+        if sample.phase == Phase::FinalReads {
+            return;
+        }
+        if sample.refusable && sample.phase != Phase::Load {
+            self.outages.record_request(asked);
+        } else {
+            self.outages.record_failure(asked, sample.at);
+        }
+    }
+
+    pub fn stopped_operations(&self) -> Vec<StoppedOperation> {
+        let all = self.by_f.iter();
+        all.filter_map(|(f, stats)| stats.streak.to_stopped(f))
+            .collect()
+    }
+
+    /// The most frequent error of the operations with this name.
+    pub fn common_error(&self, f: &str) -> Option<CommonError> {
+        self.by_f.get(f)?.errors.most_frequent().cloned()
+    }
+
+    /// The median latency of the slowest kind of operation.
+    pub fn usual_latency(&self) -> Duration {
+        let latencies = self.by_f.values().map(|stats| &stats.ok_latency_us);
+        let medians = latencies.map(|all| all.value_at_quantile(0.5));
+        Duration::from_micros(medians.max().unwrap_or(0))
+    }
+
+    /// The longest outage, including one that has not ended.
+    pub fn longest_without_ok(&self) -> Duration {
+        self.outages.longest()
+    }
+
+    pub fn add_outages_to(&self, reports: &mut [FaultReport]) {
+        for report in reports.iter_mut().filter(|report| report.effective) {
+            let window = fault_window(report);
+            let outage = self.outages.longest_during(window.start, window.end);
+            let outage = Value::Int(outage.as_millis() as i64);
+            report.evidence.facts.insert(OUTAGE.to_owned(), outage);
+        }
+    }
+
+    /// The outages of a load that lasts until now, as far as they are within it.
+    pub fn outages_in(&self, load: Range<Duration>) -> Vec<Range<Duration>> {
+        let ended = self.outages.ended().iter().copied();
+        let open = (self.outages.open_since().unwrap_or(load.start), load.end);
+
+        let all = ended.chain([open]);
+        let within = all.map(|(since, until)| since.max(load.start)..until.min(load.end));
+        within
+            .filter(|outage| outage.start + OUTAGE_MIN <= outage.end)
+            .collect()
+    }
+
+    /// Counts the outcome of an operation that was sent to a node. `is_answer` is also true for a
+    /// refusal that the workload expects.
+    pub fn record_at_node(&mut self, node: NodeNumber, completion: &Completion, is_answer: bool) {
+        let outcomes = self.by_node.entry(node).or_default();
+        if is_answer {
+            outcomes.successes += 1;
+        } else if let Completion::Fail(why) | Completion::Refused(why) = completion {
+            outcomes.errors += 1;
+            outcomes.last_error.clone_from(why);
+        }
+    }
+
+    pub fn by_node(&self) -> &BTreeMap<NodeNumber, NodeOutcomes> {
+        &self.by_node
+    }
+
+    pub fn by_operation(&self) -> Vec<ByOperation> {
+        let ms = |us: u64| us as f64 / 1e3;
+        let latencies = |all: &Histogram<u32>| Latencies {
+            p50: ms(all.value_at_quantile(0.50)),
+            p95: ms(all.value_at_quantile(0.95)),
+            p99: ms(all.value_at_quantile(0.99)),
+            max: ms(all.max()),
+        };
+        let one = |(f, stats): (&String, &OpStats)| ByOperation {
+            f: f.clone(),
+            counts: stats.counts,
+            latency_ms: (stats.counts.ok > 0).then(|| latencies(&stats.ok_latency_us)),
+        };
+        self.by_f.iter().map(one).collect()
+    }
+
+    pub fn phase(&self, phase: Phase) -> PhaseCounts {
+        self.by_phase.get(&phase).copied().unwrap_or_default()
+    }
+
+    pub fn most_frequent(&self, most: usize) -> Vec<String> {
+        let some = self.by_f.iter().filter(|(_, it)| it.counts.ok > 0);
+        let mut some: Vec<(u64, &String)> = some.map(|(f, it)| (it.counts.ok, f)).collect();
+        some.sort_unstable_by(|one, other| other.cmp(one));
+        let some = some.into_iter().take(most);
+        some.map(|(_, f)| f.clone()).collect()
+    }
+
+    /// Records that a worker had an answer: a successful operation `f`, or a refusal.
+    pub fn record_answer(&mut self, worker: usize, f: Option<&str>) {
+        self.ever_answered.insert(worker);
+        let known = self.answered.entry(worker).or_default();
+        known.extend(f.map(str::to_owned));
+    }
+
+    /// Whether a node ever answered a worker. Workers are assigned to the nodes in turn.
+    pub fn ever_answered(&self, index: usize, nodes: usize) -> bool {
+        let mut workers = self.ever_answered.iter();
+        workers.any(|worker| worker % nodes == index)
+    }
+
+    pub fn forget_answers(&mut self) {
+        self.answered.clear();
+    }
+
+    /// The workers without an answer, and the operations that never took effect.
+    pub fn missing(&self, workers: &[usize], operations: &[String]) -> (Vec<usize>, Vec<String>) {
+        let took_effect = |f: &String| self.answered.values().any(|known| known.contains(f));
+        let waits = |worker: &usize| !self.answered.contains_key(worker);
+        let workers = workers.iter().copied().filter(waits).collect();
+        let operations = operations.iter().filter(|f| !took_effect(f));
+        (workers, operations.cloned().collect())
+    }
+
+    pub fn by_fault(&self) -> Vec<Availability> {
+        let one = |(condition, tally): (&String, &PhaseCounts)| Availability {
+            during: condition.clone(),
+            counts: tally.counts,
+            availability: tally.availability(),
+        };
+        self.by_condition.iter().map(one).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    use crate::errors::STREAK_MAX;
+
+    fn count(meter: &mut LoadMeter, at_ms: u64, completion: Completion) {
+        meter.record(&OpSample {
+            f: "read",
+            refusable: false,
+            phase: Phase::Load,
+            conditions: &["kill".to_owned()],
+            at: Duration::from_millis(at_ms),
+            latency: Duration::from_millis(4),
+            completion: &completion,
+        });
+    }
+
+    #[test]
+    fn operations_are_counted_by_kind_phase_and_open_fault() {
+        let mut meter = LoadMeter::default();
+        count(&mut meter, 10, Completion::Ok(Value::Null));
+        count(&mut meter, 15, Completion::Info("timeout".to_owned()));
+        count(&mut meter, 90, Completion::Ok(Value::Null));
+        let expected = OpCounts {
+            ok: 2,
+            fail: 0,
+            info: 1,
+        };
+        assert_eq!(meter.all, expected);
+        assert_eq!(meter.phase(Phase::Load).counts, expected);
+        assert_eq!(meter.by_fault()[0].counts, expected);
+        assert_eq!(meter.phase(Phase::Load).availability(), Some(2.0 / 3.0));
+        // From when the next one was asked.
+        assert_eq!(meter.longest_without_ok(), Duration::from_millis(79));
+        count(&mut meter, 5000, Completion::Ok(Value::Null));
+        assert_eq!(meter.longest_without_ok(), Duration::from_millis(79));
+        // One that never ends counts as well.
+        for at_ms in [5204, 5500, 6200] {
+            count(&mut meter, at_ms, Completion::Info("timeout".to_owned()));
+        }
+        assert_eq!(meter.longest_without_ok(), Duration::from_millis(1000));
+        count(&mut meter, 6300, Completion::Ok(Value::Null));
+        for (from, until, outage) in [
+            (0, 5199, 0),
+            (5000, 5200, 1100),
+            (6299, 9000, 1100),
+            (6300, 9000, 0),
+        ] {
+            let [from, until, outage] = [from, until, outage].map(Duration::from_millis);
+            assert_eq!(meter.outages.longest_during(from, until), outage);
+        }
+        let latency = meter.by_operation()[0].latency_ms.unwrap();
+        assert!((3.9..4.1).contains(&latency.p50));
+    }
+
+    #[test]
+    fn everybody_is_answered_once_each_worker_and_each_operation_was() {
+        let mut meter = LoadMeter::default();
+        let operations = ["read".to_owned(), "write".to_owned()];
+        let write = &operations[1..];
+        meter.record_answer(0, Some("read"));
+        assert_eq!(
+            meter.missing(&[0, 2], &operations),
+            (vec![2], write.to_vec())
+        );
+        // A refusal is an answer, and takes no effect.
+        meter.record_answer(2, None);
+        assert_eq!(
+            meter.missing(&[0, 2], &operations),
+            (vec![], write.to_vec())
+        );
+        meter.record_answer(0, Some("write"));
+        assert_eq!(meter.missing(&[0, 2], &operations), (vec![], vec![]));
+        meter.forget_answers();
+        assert_eq!(meter.missing(&[0], write), (vec![0], write.to_vec()));
+        assert!(meter.most_frequent(2).is_empty());
+        count(&mut meter, 10, Completion::Ok(Value::Null));
+        assert_eq!(meter.most_frequent(2), ["read"]);
+    }
+
+    #[test]
+    fn an_operation_has_stopped_if_it_fails_while_others_work_and_no_fault_is_in_place() {
+        let (ok, error) = (Completion::Ok(Value::Null), Completion::Fail("full".into()));
+        let stopped = |condition: &str, read: &Completion, last_write: &Completion| {
+            let mut meter = LoadMeter::default();
+            let mut add = |f, completion| {
+                meter.record(&OpSample {
+                    f,
+                    refusable: false,
+                    phase: Phase::Load,
+                    conditions: &[condition.to_owned()],
+                    at: Duration::ZERO,
+                    latency: Duration::ZERO,
+                    completion,
+                });
+            };
+            add("write", &ok);
+            for _ in 0..STREAK_MAX {
+                add("read", read);
+                add("write", &error);
+            }
+            add("write", last_write);
+            meter.stopped_operations().len()
+        };
+
+        assert_eq!(stopped(NO_FAULT, &ok, &error), 1);
+        assert_eq!(stopped("kill", &ok, &error), 0);
+        assert_eq!(stopped(NO_FAULT, &error, &error), 0);
+        assert_eq!(stopped(NO_FAULT, &ok, &ok), 0);
+    }
+
+    #[test]
+    fn the_outages_of_a_load_include_the_first_and_the_open_one() {
+        let mut meter = LoadMeter::default();
+        for (failed_ms, served_ms) in [(1004, 3000), (5004, 5500)] {
+            count(&mut meter, failed_ms, Completion::Fail("down".to_owned()));
+            count(&mut meter, served_ms, Completion::Ok(Value::Null));
+        }
+        let outages_ms = |from_ms, until_ms| -> Vec<(u128, u128)> {
+            let load = Duration::from_millis(from_ms)..Duration::from_millis(until_ms);
+            let outages = meter.outages_in(load).into_iter();
+            outages
+                .map(|it| (it.start.as_millis(), it.end.as_millis()))
+                .collect()
+        };
+
+        assert_eq!(outages_ms(0, 5510), [(1000, 3000), (5000, 5500)]);
+        assert_eq!(
+            outages_ms(2000, 9000),
+            [(2000, 3000), (5000, 5500), (5500, 9000)]
+        );
+        // No operation had taken effect before the longest one.
+        assert_eq!(meter.longest_without_ok(), Duration::from_millis(2000));
+    }
+}

@@ -1,0 +1,165 @@
+//! What a load has not tested so far. While any of it is left, the load goes on. If it is still left
+//! in the end, the verdict is unknown.
+
+use std::collections::BTreeSet;
+
+use tribunal_catalog::SystemInfo;
+use tribunal_nemesis::{FaultKind, FaultReport, FaultScope, Node, ServiceEdge, parse_node};
+use tribunal_plan::load::LoadPlan;
+use tribunal_plan::system::SystemPlan;
+use tribunal_workload::WorkloadInfo;
+
+use super::fault_exposure::FaultExposure;
+use super::fault_times::faults_during;
+use super::meter::LoadMeter;
+use super::test_record::TestRecord;
+
+/// The kinds of operation that have never taken effect.
+pub fn operations_without_effect(load: &LoadPlan, meter: &LoadMeter) -> Vec<String> {
+    let operations = meter.by_operation();
+    // Only the user's clients know which operations they draw.
+    if load.workload.has_own_operations() {
+        let failing = operations.into_iter().filter(|it| it.counts.ok == 0);
+        return failing.map(|it| it.f).collect();
+    }
+
+    let has_effect = |f: &&str| operations.iter().any(|it| it.f == *f && it.counts.ok > 0);
+    let missing = load.operations().filter(|f| !has_effect(f));
+    missing.map(str::to_owned).collect()
+}
+
+/// The nodes of a third-party system that have answered with nothing but errors. Clients of built-in
+/// systems follow redirects, so the final reads find such a node.
+pub fn failing_nodes(info: &SystemInfo, workload: &WorkloadInfo, meter: &LoadMeter) -> Vec<Node> {
+    if !must_every_node_serve(info, workload) {
+        return Vec::new();
+    }
+    let nodes = meter.by_node().iter();
+    let failing = nodes.filter(|(_, answers)| answers.successes == 0 && answers.errors > 0);
+    failing.map(|(node, _)| *node).collect()
+}
+
+/// Whether this is a third-party system that has no standbys, as far as anybody has said.
+pub fn must_every_node_serve(info: &SystemInfo, workload: &WorkloadInfo) -> bool {
+    let Some(service) = info.client_service() else {
+        return false;
+    };
+    let with_standbys = info.conventions.workloads_with_standbys;
+    !service.has_standbys && !workload.has_only_tests() && !with_standbys.contains(&workload.name)
+}
+
+/// The faults under which an operation could have taken effect, if none took effect under any.
+/// For tests without a workload, see [`faults_without_result`].
+pub fn untested_faults<'a>(
+    system: &SystemPlan,
+    exposure: &FaultExposure,
+    faults: &'a [FaultReport],
+) -> Vec<&'a FaultReport> {
+    if exposure.has_success_under(faults) {
+        return Vec::new();
+    }
+    let effective = faults.iter().filter(|fault| fault.effective);
+    effective
+        .filter(|fault| can_serve_under(system, fault))
+        .collect()
+}
+
+/// The faults on edges of the kinds that have never taken effect. Such a fault needs traffic, and a
+/// short one can fall into a rest or a restart of the caller.
+pub fn edge_faults_without_effect(faults: &[FaultReport]) -> Vec<&FaultReport> {
+    let is_on_edge = |fault: &&FaultReport| {
+        let mut targets = fault.targets.iter();
+        targets.any(|target| target.contains(ServiceEdge::ARROW))
+    };
+    let has_effect = |kind| faults.iter().any(|it| it.fault == kind && it.effective);
+    let on_edges = faults.iter().filter(is_on_edge);
+    on_edges.filter(|it| !has_effect(it.fault)).collect()
+}
+
+/// The faults that executions of the user's tests met, if none of these executions has a result.
+/// One that is still running is left out: it may have its result after the heal.
+pub fn faults_without_result<'a>(
+    system: &SystemPlan,
+    tests: &TestRecord,
+    faults: &'a [FaultReport],
+) -> Vec<&'a FaultReport> {
+    let executions = || tests.executions.iter();
+    if executions().any(|execution| execution.has_result_under_fault(faults)) {
+        return Vec::new();
+    }
+
+    let met = executions().flat_map(|it| faults_during(faults, it.began, it.ended));
+    let met: BTreeSet<u64> = met.map(|fault| fault.id).collect();
+    let effective = faults.iter().filter(|fault| fault.effective);
+    effective
+        .filter(|fault| met.contains(&fault.id) && leaves_majority(system, fault))
+        .collect()
+}
+
+/// Whether clients can hope for an answer while this fault lasts. Otherwise it tests only what
+/// comes after it, as the kill of a single node does.
+fn can_serve_under(system: &SystemPlan, fault: &FaultReport) -> bool {
+    let is_promised = || system.serves_without(&nodes_hit(fault));
+    leaves_majority(system, fault) && (!fault.fault.ends_processes() || is_promised())
+}
+
+/// Whether this fault lasts for a time in which most nodes run.
+fn leaves_majority(system: &SystemPlan, fault: &FaultReport) -> bool {
+    // Among several services, any single node may be one that all others need.
+    let hit = nodes_hit(fault);
+    if system.info.stack().is_some() && (hit.is_empty() || !system.serves_without(&hit)) {
+        return false;
+    }
+
+    match fault.fault.info().strikes {
+        // A request to the cluster may be over before the next operation.
+        FaultScope::Cluster => false,
+        // It cannot be repeated for longer.
+        _ if fault.fault == FaultKind::Upgrade => false,
+        FaultScope::Links | FaultScope::Packets => true,
+        _ => 2 * hit.len() < usize::from(system.nodes),
+    }
+}
+
+fn nodes_hit(fault: &FaultReport) -> Vec<u8> {
+    let nodes = fault.targets.iter().filter_map(|name| parse_node(name));
+    nodes.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+    use tribunal_plan::testing::resolved;
+
+    use super::*;
+
+    #[test]
+    fn service_is_expected_under_a_fault_that_leaves_enough_nodes() {
+        for (system, nodes, fault, targets, expected) in [
+            ("raft", 3, "kill", &["n1"][..], true),
+            ("raft", 3, "kill", &["n1", "n2"], false),
+            ("raft", 1, "kill", &["n1"], false),
+            ("raft", 1, "pause", &["n1"], false),
+            ("raft", 3, "partition", &["n1", "n2"], true),
+            ("raft", 3, "compact", &["n1"], false),
+            // Its contract does not say that it serves without a node.
+            ("redis", 3, "kill", &["n1"], false),
+            ("redis", 3, "pause", &["n1"], true),
+        ] {
+            let plan = resolved(json!({ "system": system, "nodes": nodes })).unwrap();
+            let report = json!({
+                "id": 0, "fault": fault, "shape": null, "targets": targets, "began_ns": 0,
+                "outcome": "installed", "effective": true, "healed": true,
+                "evidence": {"says": "", "facts": {}},
+            });
+            let faults = [serde_json::from_value(report).unwrap()];
+
+            let untested = untested_faults(&plan.system, &FaultExposure::default(), &faults);
+            assert_eq!(
+                !untested.is_empty(),
+                expected,
+                "{system}: {fault} {targets:?}"
+            );
+        }
+    }
+}

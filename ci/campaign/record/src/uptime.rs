@@ -1,0 +1,185 @@
+//! The time in which the cluster served during the load, and whether faults explain the rest.
+//!
+//! A fault explains an outage from its beginning until the cluster has had time to recover from it.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use tribunal_nemesis::{FaultReport, Outcome};
+use tribunal_plan::Plan;
+use tribunal_terminal::units::Time;
+
+use super::fault_times::fault_window;
+use super::meter::LoadMeter;
+
+/// A load in which the cluster serves this long is never too thin. It is half of a default load.
+const SERVED_ENOUGH: Duration = Duration::from_secs(10);
+
+/// Most systems elect a leader and serve again within this time.
+const RECOVERY_USUAL: Duration = Duration::from_secs(5);
+
+/// A shorter outage needs no explanation: a collection of garbage or a slow sync takes as long.
+const UNEXPLAINED_MIN: Duration = Duration::from_secs(1);
+
+/// Nor does one that slow clients or slow operations can cause: this many of the mean gaps between
+/// two requests, and then this many of the slowest operations in a row.
+const REQUEST_GAPS: u32 = 10;
+const SLOW_OPERATIONS: u32 = 3;
+
+/// A span of time since the beginning of the history.
+pub type Span = Range<Duration>;
+
+/// The length of a load, and the part of it in which the cluster did not serve.
+#[derive(Clone, Debug)]
+pub struct LoadUptime {
+    pub load: Duration,
+    /// The lengths of the outages that met a fault, or that lack an explanation.
+    pub outages: Vec<Duration>,
+    /// The parts of these that no fault explains.
+    pub unexplained: Vec<Span>,
+    /// The least time in which the cluster must serve.
+    pub needed: Duration,
+    /// The `--recovery` that would help. `None` if a schedule sets the times of the faults.
+    pub better_recovery: Option<Time>,
+}
+
+/// The rule that tells which outages need an explanation, and which have one.
+pub struct OutageCauses {
+    /// From the beginning of each fault until its heal, in the order of their beginnings.
+    pub faults: Vec<Span>,
+    pub recovery: Duration,
+    /// The shortest time that needs an explanation.
+    pub unexplained_min: Duration,
+}
+
+impl LoadUptime {
+    /// Measures a load that has lasted until now.
+    pub fn measure(
+        plan: &Plan,
+        meter: &LoadMeter,
+        faults: &[FaultReport],
+        load: Span,
+    ) -> LoadUptime {
+        // A test takes its time, and may have its only result after the heal.
+        if plan.load.workload.has_only_tests() {
+            return LoadUptime::without_outages(length(&load));
+        }
+
+        // Whoever sets the time may want a short run with many faults.
+        let divisor = if plan.time.can_grow { 2 } else { 4 };
+        let mut uptime = LoadUptime {
+            needed: SERVED_ENOUGH.min(plan.time.length.0 / divisor),
+            better_recovery: better_recovery(plan),
+            ..LoadUptime::without_outages(length(&load))
+        };
+
+        let causes = OutageCauses::new(plan, meter, faults);
+        for outage in meter.outages_in(load) {
+            // A stack serves nothing while its only database is away, and that is as it should be.
+            if plan.system.info.stack().is_some() && causes.unexplained_part(&outage).is_none() {
+                continue;
+            }
+            uptime.add_outage(&outage, &causes);
+        }
+        uptime
+    }
+
+    pub fn without_outages(load: Duration) -> LoadUptime {
+        LoadUptime {
+            load,
+            outages: Vec::new(),
+            unexplained: Vec::new(),
+            needed: Duration::ZERO,
+            better_recovery: None,
+        }
+    }
+
+    pub fn add_outage(&mut self, outage: &Span, causes: &OutageCauses) {
+        let unexplained = causes.unexplained_part(outage);
+        if causes.has_fault_during(outage) || unexplained.is_some() {
+            self.outages.push(length(outage));
+        }
+        self.unexplained.extend(unexplained);
+    }
+
+    pub fn is_enough(&self) -> bool {
+        self.load.saturating_sub(self.down()) >= self.needed
+    }
+
+    pub fn down(&self) -> Duration {
+        self.outages.iter().sum()
+    }
+}
+
+impl OutageCauses {
+    fn new(plan: &Plan, meter: &LoadMeter, faults: &[FaultReport]) -> OutageCauses {
+        let injected = faults.iter().filter(|it| it.outcome != Outcome::Skipped);
+        let mut faults: Vec<Span> = injected.map(fault_window).collect();
+        faults.sort_by_key(|span| span.start);
+
+        let between_requests = Duration::from_secs_f64(plan.load.rate.recip().min(3600.0));
+        let usual_gap = REQUEST_GAPS * between_requests + SLOW_OPERATIONS * meter.usual_latency();
+        OutageCauses {
+            faults,
+            recovery: time_to_recover(plan),
+            unexplained_min: UNEXPLAINED_MIN.max(usual_gap),
+        }
+    }
+
+    fn has_fault_during(&self, outage: &Span) -> bool {
+        let mut faults = self.faults.iter();
+        faults.any(|fault| outage.start <= fault.end && fault.start < outage.end)
+    }
+
+    fn unexplained_part(&self, outage: &Span) -> Option<Span> {
+        if length(outage) < self.unexplained_min {
+            return None;
+        }
+
+        // A fault explains nothing that began well before it, or that outlasts its aftermath.
+        let mut explained_until = outage.start;
+        for fault in &self.faults {
+            if fault.start >= explained_until.saturating_add(self.unexplained_min) {
+                break;
+            }
+            let recovered = fault.end.saturating_add(self.recovery);
+            explained_until = explained_until.max(recovered);
+        }
+
+        let rest = explained_until..outage.end;
+        if length(&rest) < UNEXPLAINED_MIN {
+            return None;
+        }
+        Some(rest)
+    }
+}
+
+/// How long after a heal the cluster may still be down because of the fault.
+fn time_to_recover(plan: &Plan) -> Duration {
+    let between_faults = plan.faults.draw.recovery.unwrap_or_default().0;
+    let promised = plan
+        .system
+        .info
+        .services()
+        .filter_map(|it| it.limits.recovery);
+    let observed = plan.faults.observed.iter().flat_map(|it| it.times.values());
+    let of_services = promised.map(|limit| limit.0).chain(observed.copied()).max();
+
+    RECOVERY_USUAL
+        .max(2 * plan.system.blocked_after())
+        .max(between_faults)
+        .max(of_services.unwrap_or_default())
+}
+
+/// A time to recover that is longer than the campaign's.
+fn better_recovery(plan: &Plan) -> Option<Time> {
+    if !plan.faults.is_drawn() {
+        return None;
+    }
+    let current = plan.faults.draw.recovery.unwrap_or_default().0;
+    Some(Time(RECOVERY_USUAL.max(2 * current)))
+}
+
+pub fn length(span: &Span) -> Duration {
+    span.end.saturating_sub(span.start)
+}

@@ -1,0 +1,279 @@
+//! A short run that tests the description of a system and its driver, but
+//! not the system. The first failing step is a usage error that says where to correct it.
+
+mod faults;
+mod operations;
+mod services;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde::Serialize;
+use tokio::net::TcpStream;
+use tokio::time::{Instant, sleep};
+use tribunal_adapter::{Capability, NodePlan};
+use tribunal_cluster::live::LiveCluster;
+use tribunal_cluster::progress::RunProgress;
+use tribunal_cluster::purpose::Purpose;
+use tribunal_cluster::run_state::RunState;
+use tribunal_cluster::start::ClusterStart;
+use tribunal_cluster::{net_choice, open_adapter, readiness, tested_program};
+use tribunal_conduct::own_tests::OwnTests;
+use tribunal_judge::notes;
+use tribunal_nemesis::process::ExitEvent;
+use tribunal_nemesis::schedule::Schedule;
+use tribunal_nemesis::{Cluster, FaultKind, node_name};
+use tribunal_plan::Plan;
+use tribunal_plan::folder::RunFolder;
+use tribunal_plan::seed::random_u64;
+use tribunal_terminal::exit::usage;
+use tribunal_terminal::interrupt::Interrupt;
+use tribunal_terminal::units::{HumanTime, plural};
+
+use self::faults::{check_damage, check_pauses, check_restart, check_stop, try_fault};
+use self::operations::{check_answers, check_operations, try_own_check};
+use super::block_on;
+
+/// Short next to the start of a node, whose time the steps report.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+#[derive(Clone, Debug, Serialize)]
+pub struct AdapterStep {
+    pub name: &'static str,
+    pub about: String,
+    /// Suggests an improvement if nothing is wrong.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub note: Option<String>,
+}
+
+/// The outcome of a step that has succeeded.
+struct StepResult {
+    about: String,
+    note: Option<String>,
+}
+
+impl StepResult {
+    fn without_note(about: impl Into<String>) -> StepResult {
+        StepResult {
+            about: about.into(),
+            note: None,
+        }
+    }
+
+    fn not_tried() -> StepResult {
+        StepResult::without_note("not tried: there is no command for it")
+    }
+}
+
+/// Receives the name of a step, and what it found.
+type OnStep<'a> = dyn FnMut(&'static str, StepResult) -> anyhow::Result<()> + Send + 'a;
+
+/// Runs all steps, and passes each one to `on_step` when it has succeeded.
+pub fn run(
+    plan: Plan,
+    mut on_step: impl FnMut(AdapterStep) -> anyhow::Result<()> + Send,
+) -> anyhow::Result<()> {
+    let plan = net_choice::enter_namespace(plan, false)?;
+    let out = std::env::temp_dir().join(format!("tribunal-adapter-{:016x}", random_u64()));
+    let folder = RunFolder::create(&out, &plan)?;
+
+    let mut report = |name, StepResult { about, note }| on_step(AdapterStep { name, about, note });
+    let tried = block_on(run_steps(&plan, &folder, &mut report)).flatten();
+
+    // Keep the folder only if an error refers to it.
+    let path = out.to_string_lossy();
+    let refers = |error: &anyhow::Error| format!("{error:#}").contains(&*path);
+    if !tried.as_ref().is_err_and(refers) {
+        let _ = std::fs::remove_dir_all(&out);
+    }
+    tried
+}
+
+async fn run_steps(plan: &Plan, folder: &RunFolder, report: &mut OnStep<'_>) -> anyhow::Result<()> {
+    let mut interrupt = Interrupt::listen("stopping the nodes", "")?;
+    let system = open_adapter(plan)?;
+    let tests = plan.find_tests()?;
+
+    let began = Instant::now();
+    let start = ClusterStart {
+        plan,
+        schedule: &Schedule::default(),
+        purpose: Purpose::Run,
+        folder,
+        progress: &Arc::new(RunProgress::new(began.into_std(), None)),
+    };
+    let mut running = start.run(system, &mut interrupt).await?;
+    tokio::select! {
+        service = readiness::await_service(&mut running) => service?.into_result().map_err(usage)?,
+        () = interrupt.wait() => refuse!("interrupted before the cluster served"),
+    };
+
+    let cluster = &Arc::clone(&running.live);
+    services::report_starts(plan, &cluster.run, report).await?;
+    report("start", describe_start(plan, &cluster.run, began).await)?;
+
+    if let Some(tests) = tests {
+        let tests = OwnTests::new(tests, plan, &cluster.run)?;
+        tokio::select! {
+            tried = tests.try_on(&mut running) => tried?,
+            () = interrupt.wait() => refuse!("interrupted before the tests were done"),
+        }
+        let about = "those that are repeated under faults pass without them";
+        report("tests", StepResult::without_note(about))?;
+    }
+
+    // A node that has ended explains a failed step better than the step's own error.
+    let ended = tokio::select! {
+        done = check_faults(plan, folder, cluster, report) => match (done, running.exits.try_recv()) {
+            (Err(_), Ok(event)) => Some(event),
+            (done, _) => done.map(|()| None)?,
+        },
+        Some(event) = running.exits.recv() => Some(event),
+        () = interrupt.wait() => refuse!("interrupted before all steps were done"),
+    };
+    if let Some(ExitEvent { node, exit, .. }) = ended {
+        let mut why = format!("{} {exit}", node_name(node));
+        if plan.system.info.stack().is_some() {
+            why += "; if it may end while another service is away, give it `restarts`";
+        }
+        return Err(usage(cluster.with_log_tail(node, &why)));
+    }
+
+    report("stop", check_stop(cluster).await?)?;
+    let troubles = cluster.run.system.troubles();
+    if !troubles.is_empty() {
+        return Err(usage(troubles.join("; ")));
+    }
+    Ok(())
+}
+
+async fn describe_start(plan: &Plan, run: &RunState, began: Instant) -> StepResult {
+    let nodes = plural(plan.system.nodes, "node");
+    let served = HumanTime(began.elapsed());
+    let done = if run.entry.has_only_tests() {
+        ""
+    } else {
+        ", and a first operation done,"
+    };
+
+    let about = format!("{nodes} ready{done} after {served}");
+    // Each service has had a step of its own.
+    if plan.system.info.stack().is_some() {
+        return StepResult::without_note(about);
+    }
+
+    let tested = tested_program::find(&plan.system.info, &*run.system, &run.plans[0]).await;
+    StepResult {
+        about: format!("{about}; program: {tested}"),
+        note: find_closed_port(run, &run.plans[0]).await,
+    }
+}
+
+/// Performs operations, and applies the faults of a campaign.
+async fn check_faults(
+    plan: &Plan,
+    folder: &RunFolder,
+    cluster: &LiveCluster,
+    report: &mut OnStep<'_>,
+) -> anyhow::Result<()> {
+    let nodes = plan.system.nodes;
+    if !cluster.run.entry.has_only_tests() {
+        check_driver(plan, folder, cluster, report).await?;
+    }
+
+    let maintenance = &cluster.maintenance;
+    if !maintenance.names().is_empty() {
+        maintenance.try_all().await?;
+        let about = format!("each command succeeds: {}", maintenance.names().join(", "));
+        report("maintenance", StepResult::without_note(about))?;
+    }
+
+    if plan.system.info.stack().is_some() {
+        services::check_each(plan, cluster, FaultKind::Kill, report).await?;
+    } else if plan.system.info.has_command_for(FaultKind::Kill) {
+        let about = check_restart(cluster, nodes).await?;
+        report("kill", StepResult::without_note(about))?;
+    } else {
+        report("kill", StepResult::not_tried())?;
+    }
+
+    let files = cluster.run.system.damageable();
+    if !files.is_empty() {
+        report("damage", check_damage(cluster, &files))?;
+    }
+    for fault in plan.system.info.own_faults() {
+        let node = services::find_node_with(plan, fault).unwrap_or(nodes);
+        let about = try_fault(cluster, fault, node).await?;
+        report("fault", StepResult::without_note(about))?;
+    }
+
+    await_leader(cluster).await;
+    Ok(())
+}
+
+/// Waits for a leader, if the system has one. If none leads in time, its troubles say why.
+async fn await_leader(cluster: &LiveCluster) {
+    let system = &cluster.run.system;
+    let deadline = Instant::now() + system.patience().start;
+    while system.capabilities().contains(&Capability::Leader)
+        && cluster.leader().await.is_none()
+        && Instant::now() < deadline
+    {
+        sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Performs operations without faults, and while a node is paused.
+async fn check_driver(
+    plan: &Plan,
+    folder: &RunFolder,
+    cluster: &LiveCluster,
+    report: &mut OnStep<'_>,
+) -> anyhow::Result<()> {
+    let operations = check_operations(plan, &cluster.run).await;
+    // An operation may never succeed only because the model and the system disagree on another.
+    let answers = check_answers(plan, folder).await?;
+    let (about, note) = (operations?, note_unknown_operations(plan, &cluster.run));
+    report("operations", StepResult { about, note })?;
+    report("answers", answers)?;
+    if let Some(result) = try_own_check(plan, folder)? {
+        report("checker", result)?;
+    }
+
+    if plan.system.info.stack().is_some() {
+        return services::check_each(plan, cluster, FaultKind::Pause, report).await;
+    }
+    let paused = if plan.system.info.has_command_for(FaultKind::Pause) {
+        check_pauses(cluster, plan.system.nodes).await?
+    } else {
+        StepResult::not_tried()
+    };
+    report("pause", paused)
+}
+
+/// Names the operations that only the description or only the workload knows.
+fn note_unknown_operations(plan: &Plan, run: &RunState) -> Option<String> {
+    let mut unknown = plan.system.unknown_operations();
+    unknown.extend(notes::unused_operations(plan.load.workload, &run.meter()));
+    if unknown.is_empty() {
+        return None;
+    }
+    Some(unknown.join("; "))
+}
+
+/// A port without a listener. Clients could not reach it through a proxy.
+async fn find_closed_port(run: &RunState, plan: &NodePlan) -> Option<String> {
+    if run.system.is_elsewhere() {
+        return None;
+    }
+    let address = plan.client_listen.ip();
+    for port in run.system.ports_of(plan.node) {
+        if let Err(error) = TcpStream::connect((address, *port)).await {
+            return Some(format!(
+                "{} does not accept connections on port {port}, which `ports` names: {error}",
+                node_name(plan.node)
+            ));
+        }
+    }
+    None
+}

@@ -1,0 +1,242 @@
+//! Checks that each fault can be injected and healed, and that the nodes can be stopped.
+
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+use tribunal_adapter::{Completion, Invocation};
+use tribunal_cluster::live::LiveCluster;
+use tribunal_cluster::run_state::RunState;
+use tribunal_cluster::running::STOP_GRACE;
+use tribunal_histories::Value;
+use tribunal_nemesis::process::ProcessError;
+use tribunal_nemesis::{Cluster, Edge, FaultKind, Node, node_name};
+use tribunal_terminal::exit::usage;
+use tribunal_terminal::units::HumanTime;
+
+use super::{POLL_INTERVAL, StepResult};
+
+/// A client that waits longer than this was blocked by another client's request to a paused node.
+const BLOCKED_AFTER: Duration = Duration::from_millis(800);
+
+/// Pauses the last node. While the leader is paused, all clients may wait, so a note is dropped if
+/// the pause of another node does not repeat it.
+pub async fn check_pauses(cluster: &LiveCluster, nodes: u8) -> anyhow::Result<StepResult> {
+    let first = check_pause(cluster, nodes).await?;
+    if first.note.is_some() && nodes > 2 {
+        let second = check_pause(cluster, nodes - 1).await?;
+        if second.note.is_none() {
+            return Ok(second);
+        }
+    }
+    Ok(first)
+}
+
+/// Pauses a node. Only clients of that node should have to wait.
+pub async fn check_pause(cluster: &LiveCluster, paused: Node) -> anyhow::Result<StepResult> {
+    let (processes, run) = (cluster.processes(), &cluster.run);
+    processes.pause(paused).await.map_err(to_usage)?;
+
+    let write = some_write(run);
+    let at_paused = async {
+        let (index, began) = (usize::from(paused) - 1, Instant::now());
+        (run.invoke(index, &write).await, began.elapsed())
+    };
+    let at_first = async {
+        // The write must reach the driver first.
+        sleep(Duration::from_millis(50)).await;
+        let began = Instant::now();
+        send_probe(run, 1).await;
+        began.elapsed()
+    };
+    let limit = run.options.timeout + Duration::from_secs(1);
+    let (written, probe_time) = tokio::join!(tokio::time::timeout(limit, at_paused), at_first);
+    processes.resume(paused).await.map_err(to_usage)?;
+
+    let (node, f) = (node_name(paused), &write.f);
+    let Ok((completion, write_time)) = written else {
+        refuse!("`{f}` at {node} had no answer within {limit:?}");
+    };
+    let about = format!("{node} was paused: `{f}` there {}", describe(&completion));
+
+    // `fail` after some waiting means that the request was sent, and may still take effect.
+    let has_given_up = matches!(completion, Completion::Fail(_)) && write_time > BLOCKED_AFTER / 4;
+    // With a single node, all clients wait.
+    let is_blocked = paused > 1 && probe_time > BLOCKED_AFTER;
+    let note = if has_given_up {
+        Some(format!(
+            "a driver that has sent the {f} and gives up waiting must answer `info`: {node} may still \
+             carry it out, and a wrong `fail` makes a correct system look invalid"
+        ))
+    } else if is_blocked {
+        Some(format!(
+            "another client waited {} meanwhile, because the driver serves one client after the other; \
+             give each client a thread, or set `processes` under [client]",
+            HumanTime(probe_time)
+        ))
+    } else {
+        None
+    };
+    Ok(StepResult { about, note })
+}
+
+/// Kills and restarts a node, which must serve again with its data.
+pub async fn check_restart(cluster: &LiveCluster, node: Node) -> anyhow::Result<String> {
+    let (processes, run) = (cluster.processes(), &cluster.run);
+    processes.kill(node).await.map_err(to_usage)?;
+    let mut killed = format!("{} was killed", node_name(node));
+    if !run.entry.has_only_tests() {
+        let completion = send_probe(run, node).await;
+        killed += &format!(": a request there {}", describe(&completion));
+    }
+
+    processes.restart(node).await.map_err(to_usage)?;
+    let recovery = await_recovery(cluster, node).await?;
+    Ok(format!("{killed}; {recovery}"))
+}
+
+/// Waits until a restarted node serves or is a standby, and says how long that took.
+async fn await_recovery(cluster: &LiveCluster, node: Node) -> anyhow::Result<String> {
+    let (run, began) = (&cluster.run, Instant::now());
+    loop {
+        let answered = match cluster.ready(node).await {
+            Ok(()) if run.entry.has_only_tests() => Completion::Ok(Value::Null),
+            Ok(()) => send_probe(run, node).await,
+            Err(why) => Completion::Fail(why),
+        };
+        let time = HumanTime(began.elapsed());
+        if run.entry.is_answer(&answered) {
+            return Ok(format!("it served again {time} after its restart"));
+        }
+
+        let is_refusal = matches!(answered, Completion::Fail(_)) && !answered.is_timeout();
+        if run.has_standbys && is_refusal && cluster.ready(node).await.is_ok() {
+            return Ok(format!(
+                "it was a standby {time} after its restart: a request {}",
+                describe(&answered)
+            ));
+        }
+
+        let limit = run.system.patience().restart;
+        if began.elapsed() > limit {
+            let why = format!(
+                "{} does not serve again within {limit:?} after it was killed and restarted \
+                 (`restart` under [limits] gives it more time): a request {}",
+                node_name(node),
+                describe(&answered)
+            );
+            return Err(usage(cluster.with_log_tail(node, &why)));
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Lists the nodes with files that the fault `damage` could hit.
+pub fn check_damage(cluster: &LiveCluster, files: &[String]) -> StepResult {
+    let has_some = |node: &Node| {
+        let data = cluster.damageable(*node);
+        data.is_some_and(|data| data.found().is_ok_and(|found| !found.is_empty()))
+    };
+    let files = files.join(", ");
+    let nodes = cluster.nodes().into_iter().filter(has_some);
+    let nodes: Vec<String> = nodes.map(node_name).collect();
+
+    if nodes.is_empty() {
+        let note = format!("the fault `damage` would find no files to damage in {files}");
+        return StepResult {
+            about: format!("no node has {files}"),
+            note: Some(note),
+        };
+    }
+    StepResult::without_note(format!("{} has {files}", nodes.join(", ")))
+}
+
+pub async fn try_fault(
+    cluster: &LiveCluster,
+    fault: FaultKind,
+    node: Node,
+) -> anyhow::Result<String> {
+    let name = fault.name();
+    for edge in [Edge::Begin, Edge::End] {
+        let commands = cluster.own_fault(name, &[node], edge).await;
+        if let Some(failed) = commands.iter().find(|command| !command.done.is_well) {
+            refuse!("[fault.{name}]: {}", failed.done);
+        }
+    }
+
+    let began = Instant::now();
+    let limit = cluster.run.system.patience().restart;
+    while let Err(why) = cluster.answers(node).await {
+        if began.elapsed() > limit {
+            refuse!(
+                "[fault.{name}]: `heal` succeeded, but {} still does not answer after {limit:?}: {why}",
+                node_name(node)
+            );
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+    Ok(format!("{name} installed and healed"))
+}
+
+pub async fn check_stop(cluster: &LiveCluster) -> anyhow::Result<StepResult> {
+    let began = Instant::now();
+    let ends = cluster.host.stop_all(STOP_GRACE).await;
+    if ends.is_empty() {
+        let about = "nothing to stop: the nodes keep running as before";
+        return Ok(StepResult::without_note(about));
+    }
+    let about = format!("all nodes stopped after {}", HumanTime(began.elapsed()));
+
+    let mut killed = Vec::new();
+    for (node, end) in ends {
+        // A manifest can choose SIGKILL, which takes no time.
+        if end.map_err(to_usage)?.by_kill() && began.elapsed() >= STOP_GRACE {
+            killed.push(node_name(node));
+        }
+    }
+    if killed.is_empty() {
+        return Ok(StepResult::without_note(about));
+    }
+
+    let names = killed.join(", ");
+    let note =
+        format!("{names} did not stop on SIGTERM within {STOP_GRACE:?}, and had to be killed");
+    Ok(StepResult {
+        about,
+        note: Some(note),
+    })
+}
+
+/// Turns the failure of a command from the manifest into a usage error.
+pub fn to_usage(error: ProcessError) -> anyhow::Error {
+    match error {
+        ProcessError::Command { .. } => usage(error.to_string()),
+        other => other.into(),
+    }
+}
+
+/// An operation that changes the state, if the workload has one.
+fn some_write(run: &RunState) -> Invocation {
+    let mut workload = run.workload();
+    let mut drawn = (0..100).map(|_| workload.next(0));
+    let found = drawn.find(|asked| {
+        if run.entry.has_own_operations() {
+            return run.entry.is_write(asked);
+        }
+        asked.value != Value::Null
+    });
+    found.unwrap_or_else(|| workload.probe())
+}
+
+/// Performs a read that is not recorded.
+pub async fn send_probe(run: &RunState, node: Node) -> Completion {
+    let probe = run.workload().probe();
+    run.invoke(usize::from(node) - 1, &probe).await
+}
+
+pub fn describe(completion: &Completion) -> String {
+    match completion {
+        Completion::Ok(_) => "succeeded".to_owned(),
+        Completion::Refused(why) | Completion::Fail(why) => format!("failed ({why})"),
+        Completion::Info(why) => format!("had an unknown outcome ({why})"),
+    }
+}

@@ -1,0 +1,202 @@
+//! Checks that the driver performs each kind of operation, and that its answers make sense.
+
+use std::collections::BTreeSet;
+
+use tribunal_adapter::{Completion, Invocation};
+use tribunal_cluster::run_state::RunState;
+use tribunal_histories::Value;
+use tribunal_judge::{history, own_check};
+use tribunal_nemesis::{Node, node_name};
+use tribunal_plan::Plan;
+use tribunal_plan::folder::RunFolder;
+use tribunal_terminal::exit::Conclusion;
+use tribunal_terminal::output::joined;
+use tribunal_workload::{Judge, ObjectKind, Sizes};
+
+use super::StepResult;
+
+/// So many operations are performed in any case.
+const OPERATIONS_MIN: usize = 60;
+
+/// One operation of each kind must take effect among so many.
+const OPERATIONS_MAX: usize = 400;
+
+/// The results of the operations so far.
+#[derive(Default)]
+struct OperationTally {
+    /// The kinds that must still take effect, and those that have.
+    missing: BTreeSet<String>,
+    succeeded: BTreeSet<String>,
+    /// All values that clients have sent.
+    written: BTreeSet<Value>,
+    last_failure: Option<String>,
+}
+
+impl OperationTally {
+    fn is_complete(&self, count: usize, run: &RunState) -> bool {
+        // The user's clients need not draw every operation of their model.
+        let defined = run.entry.own.map_or(0, |own| own.operations().len());
+        let is_enough =
+            count >= OPERATIONS_MIN && self.succeeded.len() >= defined || count == OPERATIONS_MAX;
+        is_enough && self.missing.is_empty()
+    }
+
+    /// An eventual read that has no answer yet. No client draws one, but the driver must know it.
+    fn untried_eventual_read(&self, count: usize, run: &RunState) -> Option<Invocation> {
+        // If it fails again and again, the other operations must still get their turns.
+        if count < OPERATIONS_MIN || count % 2 == 1 {
+            return None;
+        }
+        let mut reads = run.workload().eventual_reads().into_iter();
+        reads.find(|read| !self.succeeded.contains(&read.f))
+    }
+
+    fn add(&mut self, run: &RunState, invocation: &Invocation, node: Node, done: &Completion) {
+        let f = &invocation.f;
+        collect_values(&mut self.written, &invocation.value);
+        if run.entry.has_own_operations() && !self.succeeded.contains(f) {
+            self.missing.insert(f.clone());
+        }
+
+        match done {
+            Completion::Ok(_) => {
+                self.missing.remove(f);
+                self.succeeded.insert(f.clone());
+            }
+            Completion::Refused(_) => {}
+            Completion::Fail(why) | Completion::Info(why) => {
+                self.last_failure = Some(format!("`{f}` at {} failed: {why}", node_name(node)));
+            }
+        }
+    }
+
+    /// Refuses an answer with a value that no client wrote, if the object only stores values.
+    fn check_values(&self, plan: &Plan, f: &str, node: Node, read: &Value) -> anyhow::Result<()> {
+        let stores = [ObjectKind::Keys, ObjectKind::Sets, ObjectKind::Queues];
+        if !stores.contains(&plan.load.workload.object) {
+            return Ok(());
+        }
+        let Some(value) = find_unwritten(&self.written, read) else {
+            return Ok(());
+        };
+
+        let of_sizes = match plan.load.sizes {
+            Sizes::Small => "",
+            _ => {
+                ", and a long text whole. If the system stores only numbers, set `large-values = false` under [client]"
+            }
+        };
+        refuse!(
+            "a {f} at {} returned {value}, which no client wrote: the driver must return \
+             values as it received them, a number as a number{of_sizes}",
+            node_name(node)
+        )
+    }
+}
+
+/// Performs one operation at a time, on each node in turn, until one of each kind took effect.
+pub async fn check_operations(plan: &Plan, run: &RunState) -> anyhow::Result<String> {
+    let mut tally = OperationTally {
+        missing: plan.load.operations().map(str::to_owned).collect(),
+        ..OperationTally::default()
+    };
+    let places = 0..run.client_plans().len();
+    let mut clients: Vec<_> = places.map(|index| run.client(index)).collect();
+
+    for count in 0..=OPERATIONS_MAX {
+        plan.load.check_own_programs()?;
+        if tally.is_complete(count, run) {
+            let all = joined(&tally.succeeded, ", ");
+            return Ok(format!("{count} at one node after the other: {all}"));
+        }
+
+        let index = count % clients.len();
+        // A lock must be released by the client that acquired it.
+        let worker = index % usize::from(plan.load.concurrency);
+        let untried = tally.untried_eventual_read(count, run);
+        let invocation = untried.unwrap_or_else(|| run.workload().next(worker));
+        let (process, client) = &mut clients[index];
+        let done = run.perform(*process, client.as_mut(), &invocation).await?;
+        run.workload().observe(worker, &invocation, &done);
+
+        tally.add(run, &invocation, client.node(), &done);
+        match &done {
+            Completion::Ok(read) => tally.check_values(plan, &invocation.f, client.node(), read)?,
+            // Its process may still be waiting, so a new one takes over.
+            Completion::Info(_) => clients[index] = run.client(index),
+            Completion::Fail(_) | Completion::Refused(_) => {}
+        }
+    }
+
+    let missing = joined(tally.missing, ", ");
+    let last = tally
+        .last_failure
+        .map_or(String::new(), |it| format!("; {it}"));
+    refuse!("no {missing} took effect among {OPERATIONS_MAX} operations without faults{last}")
+}
+
+/// Checks the answers to a single client. If they make no sense, the driver is the likely reason,
+/// but it can be the system.
+pub async fn check_answers(plan: &Plan, folder: &RunFolder) -> anyhow::Result<StepResult> {
+    let Judge::History(checker) = plan.checks.judge else {
+        return Ok(StepResult::without_note("not judged"));
+    };
+    let (check, _) = history::check(checker, plan, folder, |_, _| None).await?;
+    if check.verdict != Conclusion::Invalid {
+        return Ok(StepResult::without_note(check.about));
+    }
+
+    if plan.load.workload.has_own_operations() {
+        refuse!(
+            "the model and the system disagree without any fault, and with one client at a time, so \
+             look at the model and the driver first:\n  {}\n\
+             The driver must return exactly what the model's method returns, and use a separate object \
+             for each key. If any node may answer a read from an older copy, mark it with \
+             @read(stale=True). All operations are in {}",
+            check.says.unwrap_or_default(),
+            folder.history().display()
+        );
+    }
+
+    let shown = check.shown.unwrap_or_default();
+    let note = format!(
+        "the answers to one client at a time fit no order, even without faults: either the system \
+         returns stale values, or the driver changes them; `tribunal run` finds out more. {}",
+        shown.lines().next().unwrap_or_default()
+    );
+    Ok(StepResult {
+        about: check.about,
+        note: Some(note),
+    })
+}
+
+/// Runs the user's checker, if there is one. The history has no final reads, so only a crash of the
+/// checker is a mistake.
+pub fn try_own_check(plan: &Plan, folder: &RunFolder) -> anyhow::Result<Option<StepResult>> {
+    let Some(programs) = plan.load.workload.own else {
+        return Ok(None);
+    };
+    let check = own_check::check_file(programs, &folder.history(), plan.checks.timeout.0)?;
+    Ok(check.map(|check| {
+        let why = check.says.or(check.reason);
+        let note = why.map(|why| format!("without faults and without final reads, it says: {why}"));
+        let about = format!("it ran, and its verdict is {}", check.verdict);
+        StepResult { about, note }
+    }))
+}
+
+/// A value that was read but never written.
+fn find_unwritten(given: &BTreeSet<Value>, read: &Value) -> Option<Value> {
+    match read {
+        Value::Null => None,
+        Value::List(all) => all.iter().find_map(|one| find_unwritten(given, one)),
+        one => (!given.contains(one)).then(|| one.clone()),
+    }
+}
+
+fn collect_values(given: &mut BTreeSet<Value>, asked: &Value) {
+    match asked {
+        Value::List(all) => all.iter().for_each(|one| collect_values(given, one)),
+        one => drop(given.insert(one.clone())),
+    }
+}

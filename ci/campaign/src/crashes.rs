@@ -1,0 +1,234 @@
+//! Records a short run, and restarts the nodes on each disk that a crash during it could have left.
+//!
+//! Suppose that a node appends `x = 1` to its log, answers the client, and only then syncs. A power
+//! failure before the sync can leave a log without that record. The node restarts on this disk and
+//! reads `x` as nil. No order explains that read after an acknowledged write: invalid.
+//!
+//! | step | modules |
+//! |---|---|
+//! | start the nodes | `setup` |
+//! | record the workload and its calls | `recording`, `recorded_run` |
+//! | choose the next disk | `targets`, `search`, `recoveries`, `scenario` |
+//! | restart on it, with several clusters at once | `trial`, `jobs` |
+//! | judge the answers | `histories`, `judge`, `confirmation` |
+//! | report the violations, and keep their disks | `case`, `report`, `kept_disk`, `replay` |
+
+mod case;
+mod confirmation;
+mod histories;
+mod jobs;
+mod judge;
+mod kept_disk;
+mod recorded_run;
+mod recording;
+mod recoveries;
+mod replay;
+mod report;
+mod scenario;
+mod search;
+mod setup;
+mod status;
+mod targets;
+mod trial;
+mod untried;
+
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use tokio::runtime::Runtime;
+use tribunal_adapter::stack::Duty;
+use tribunal_nemesis::disk::crash::{DiskModel, PrivateMachine};
+use tribunal_plan::UserOptions;
+use tribunal_plan::folder::{BY_CRASHES, RunFolder};
+use tribunal_terminal::exit::Conclusion;
+use tribunal_terminal::units::Time;
+
+use self::jobs::JobCount;
+pub use self::kept_disk::KEPT;
+use self::recorded_run::RecordedRun;
+pub use self::replay::replay;
+pub use self::report::CrashReport;
+use self::search::{Search, SearchTimes};
+pub use self::setup::check_support;
+use self::setup::{CrashSetup, TimeBudget, enter_network, resolve};
+use self::status::StatusLine;
+use self::trial::{TrialCluster, TrialDisk};
+
+/// Without `--for`, the search ends after this time, once each crash point has had a disk.
+const USUAL_TIME: Time = Time(Duration::from_secs(90));
+
+/// The size of the recording, and of the search through its crashes.
+pub struct SearchOptions {
+    pub model: DiskModel,
+    pub writes: u32,
+    /// The services or nodes that lose power. Empty for all that write files.
+    pub targets: Vec<String>,
+    /// The time after which everything ends, even if crash points are left.
+    pub limit: Option<Time>,
+    /// Whether the search ends at the first violation, or when each crash point has had a disk.
+    pub is_one_round: bool,
+    /// Whether recoveries and the first start are left alone.
+    pub is_workload_only: bool,
+    /// The number of disks that are tried at once, unless the machine decides.
+    pub jobs: Option<u8>,
+    /// Whether the disk of each violation is kept.
+    pub keeps_disks: bool,
+}
+
+impl SearchOptions {
+    /// The time after which a violation, or a disk for each crash point, ends the search.
+    fn enough(&self) -> Duration {
+        if self.is_one_round {
+            return Duration::ZERO;
+        }
+        self.limit.unwrap_or(USUAL_TIME).0
+    }
+
+    /// The end of the search, for the status line.
+    fn describe_end(&self) -> String {
+        match self.limit {
+            _ if self.is_one_round => "; ends after all points".to_owned(),
+            Some(limit) => format!("; ends after {limit}"),
+            None => format!("; ends after {USUAL_TIME} and all points"),
+        }
+    }
+}
+
+/// Records a run in a new folder below `out`, and tries its crashes.
+pub fn run(
+    options: UserOptions,
+    search: &SearchOptions,
+    out: &Path,
+) -> anyhow::Result<CrashReport> {
+    let began = Instant::now();
+    let plan = resolve(options)?;
+    targets::check_names(&plan.system, &search.targets)?;
+    let plan = enter_network(plan)?;
+    let rights = PrivateMachine::obtain_rights();
+
+    let folder = RunFolder::create_named(out, &plan.system.info.name, BY_CRASHES)?;
+    let setup = CrashSetup {
+        plan,
+        folder,
+        model: search.model,
+        rights,
+        time_budget: search.limit.map(|limit| TimeBudget {
+            began,
+            limit: limit.0,
+            writes: search.writes,
+        }),
+    };
+
+    let on_interrupt = "reporting the disks so far";
+    setup.with_cluster(on_interrupt, |runtime, cluster, mut report| {
+        let Some(run) = runtime.block_on(cluster.record(search, began, &mut report))? else {
+            return Ok(report);
+        };
+        cluster.search(runtime, &run, report, search, began)
+    })
+}
+
+impl TrialCluster {
+    /// Tries the disks that the crashes of a run can leave.
+    fn search(
+        &mut self,
+        runtime: &Runtime,
+        run: &RecordedRun,
+        mut report: CrashReport,
+        options: &SearchOptions,
+        began: Instant,
+    ) -> anyhow::Result<CrashReport> {
+        self.draw_requests();
+        let end = options.describe_end();
+        let status = StatusLine::start(began, "restarting with nothing lost".to_owned(), end);
+
+        // If the nodes cannot recover from this disk, the losses on all others prove nothing.
+        let intact_began = Instant::now();
+        runtime.block_on(self.try_intact_disk(run, &mut report))?;
+        if report.verdict() == Conclusion::Valid {
+            let times = SearchTimes {
+                began,
+                enough: options.enough(),
+                deadline: self.interrupt.deadline(),
+                start: self
+                    .slowest
+                    .unwrap_or(run.first_start.max(intact_began.elapsed())),
+                restart_limit: self.restart_limit(),
+            };
+            let mut search = Search::new(run, report, times);
+            if !options.is_workload_only {
+                search.include_recoveries();
+                if !self.needs_set_up() {
+                    search.include_first_start();
+                }
+            }
+
+            status.set(search.progress());
+            let count = self.job_count(options);
+            report = jobs::work_through(search, runtime, self, count, &status)?.into_report();
+        }
+        drop(status);
+
+        let text = "starting again on the disks with violations".to_owned();
+        let _status = StatusLine::start(began, text, String::new());
+        for case in std::mem::take(&mut report.cases) {
+            runtime.block_on(self.confirm(case, run, &mut report))?;
+        }
+        if options.keeps_disks {
+            runtime.block_on(self.keep_cases(run, &mut report))?;
+        }
+        Ok(report)
+    }
+
+    /// Whether the workload or the cluster has a set-up. Nothing would repeat it after a crash of
+    /// the first start.
+    fn needs_set_up(&self) -> bool {
+        let run = &self.running.live.run;
+        let has_commands = self.plan.system.info.services().any(|service| {
+            let runs_once = service.in_stack().is_some_and(|it| it.duty == Duty::Once);
+            runs_once || !service.setup.0.is_empty()
+        });
+        run.workload().set_up().is_some() || has_commands
+    }
+
+    async fn try_intact_disk(
+        &mut self,
+        run: &RecordedRun,
+        report: &mut CrashReport,
+    ) -> anyhow::Result<()> {
+        let intact = run.intact();
+        let disk = TrialDisk {
+            starts_twice: true,
+            ..run.trial_disk(&intact)
+        };
+        let Some(restart) = self.restart_on(&disk).await? else {
+            // After the deadline, the search only counts what is left.
+            if self.interrupt.is_signalled() {
+                report.unknown = Some("interrupted".to_owned());
+            }
+            return Ok(());
+        };
+
+        if let Some(case) = run.judge(&intact, &restart, report)? {
+            report.add(case);
+            (report.disks, report.crash_points) = (1, 1);
+            let note = "no other disk was tried, because the restart with nothing lost went wrong";
+            report.notes.push(note.to_owned());
+        }
+        Ok(())
+    }
+
+    fn job_count(&self, options: &SearchOptions) -> JobCount {
+        let clusters = match options.jobs {
+            _ if self.machine.is_none() => 1,
+            Some(jobs) => jobs.into(),
+            None => {
+                return JobCount::to_fill_cores(self.slowest.unwrap_or_default(), self.cpu_time());
+            }
+        };
+        JobCount {
+            clusters,
+            delay: Duration::ZERO,
+        }
+    }
+}

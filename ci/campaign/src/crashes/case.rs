@@ -1,0 +1,424 @@
+//! One violation with the crash that caused it, in words.
+
+use std::collections::BTreeSet;
+use std::fmt::{self, Write};
+use std::path::PathBuf;
+
+use serde::{Deserialize, Serialize};
+use tribunal_adapter::Invocation;
+use tribunal_histories::History;
+use tribunal_nemesis::disk::crash::{CrashState, DiskModel, Recording, UnsyncedFile};
+use tribunal_nemesis::{Node, node_name};
+use tribunal_report::failure::FailureKind;
+use tribunal_report::witness::WitnessFields;
+use tribunal_terminal::output::shell_path;
+use tribunal_terminal::program;
+use tribunal_terminal::units::{plural, times};
+
+use super::histories::acknowledged_writes;
+use super::recorded_run::RecordedRun;
+use super::scenario::{Fate, Scenario, fate_of, without_digits};
+
+/// How many calls and files the text shows for a crash, so that a case fits on a screen.
+const CALLS_MAX: usize = 8;
+const FILES_MAX: usize = 5;
+
+/// A kill loses nothing, so its last calls say most.
+const CALLS_OF_KILL: usize = 4;
+
+/// What went wrong after a restart. Without a witness, the nodes did not serve.
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub struct Violation {
+    #[serde(skip_deserializing, skip_serializing_if = "Option::is_none")]
+    pub kind: Option<FailureKind>,
+    pub says: String,
+    pub witness: Option<serde_json::Value>,
+    /// All keys that are known to have no order.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub broken_keys: Vec<tribunal_histories::Value>,
+    #[serde(skip)]
+    pub shown: String,
+    /// Whether the first restart was right, and only the one after another kill was not.
+    #[serde(default)]
+    pub is_after_second_kill: bool,
+    /// Whether the nodes were given less time than their limit, and did not serve in it.
+    #[serde(skip)]
+    pub is_early_timeout: bool,
+}
+
+/// The part of a node's life in which the last crash of a case came.
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum CrashPhase {
+    #[default]
+    Workload,
+    Recovery,
+    FirstStart,
+}
+
+/// What was not safe at a crash.
+#[derive(Clone, Default, Serialize, Deserialize)]
+struct UnsafeChanges {
+    calls: Vec<(Fate, String)>,
+    /// The positions of the calls that lost a name, a size or an attribute, and no data.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    lost_metadata: Vec<usize>,
+    #[serde(default)]
+    files: Vec<UnsyncedFile>,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+pub struct CrashCase {
+    /// The crash in words.
+    crash: String,
+    /// The position of the node that crashed.
+    pub node: usize,
+    /// The service of that node, if the system has services.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub service: Option<String>,
+    pub model: DiskModel,
+    #[serde(default)]
+    pub phase: CrashPhase,
+    #[serde(flatten)]
+    changes: UnsafeChanges,
+    /// The changes of the recovery, if a second crash interrupted it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    recovery: Option<UnsafeChanges>,
+    #[serde(flatten)]
+    pub violation: Violation,
+    /// The number of crashes with the same kind of violation.
+    pub count: u64,
+    /// False for a refusal to start on zeros, unless the model is `posix`, and for one after a crash
+    /// of a start before any write was acknowledged.
+    pub is_counted: bool,
+    pub kept: Option<PathBuf>,
+    /// Whether the crash came after an acknowledged write. A refusal to start then costs data.
+    #[serde(skip)]
+    follows_a_write: bool,
+    #[serde(skip)]
+    pub origin: Option<(Scenario, History)>,
+}
+
+impl Violation {
+    /// The words of its sentence that have no digit.
+    fn words(&self) -> impl Iterator<Item = &str> {
+        let words = self.says.split_whitespace();
+        words.filter(|word| !word.contains(|letter: char| letter.is_ascii_digit()))
+    }
+}
+
+impl UnsafeChanges {
+    fn at(recording: &Recording, crash: &CrashState, asked: DiskModel) -> UnsafeChanges {
+        let mut calls = Vec::new();
+        let mut lost_metadata = Vec::new();
+        for (place, call) in recording.calls[..crash.call].iter().enumerate() {
+            let is_recent = asked == DiskModel::Kill && place + CALLS_OF_KILL >= crash.call;
+            let is_unsynced = crash.unsynced.range(call.steps.clone()).next().is_some();
+            if is_unsynced || is_recent && !call.steps.is_empty() {
+                let fate = fate_of(call, crash);
+                if fate != Fate::Kept && !recording.writes_data(call) {
+                    lost_metadata.push(calls.len());
+                }
+                calls.push((fate, call.text.clone()));
+            }
+        }
+
+        UnsafeChanges {
+            calls,
+            lost_metadata,
+            files: recording.unsynced_files(crash),
+        }
+    }
+
+    /// The end of the sentence about a power failure.
+    fn describe_loss(&self) -> &'static str {
+        let count = |fate: Fate| self.calls.iter().filter(|call| call.0 == fate).count();
+        let is_last_kept = self.calls.last().is_some_and(|call| call.0 == Fate::Kept);
+        match self.calls.len() {
+            all if count(Fate::Kept) == all => ", and nothing was lost",
+            all if count(Fate::Lost) == all => ", and all unsynced data was lost",
+            all if count(Fate::Lost) + 1 == all && is_last_kept => {
+                " with only the last write on the disk"
+            }
+            _ => ", and a part of the unsynced data was lost",
+        }
+    }
+
+    fn show(&self, text: &mut String) -> fmt::Result {
+        for file in self.files.iter().take(FILES_MAX) {
+            let (name, lost, writes) = (&file.name, file.lost, plural(file.writes, "write"));
+            let since = if file.was_synced {
+                " since its last sync"
+            } else {
+                ", never synced"
+            };
+            writeln!(text, "  `{name}`: {writes}{since}; {lost} lost")?;
+        }
+        if self.files.len() > FILES_MAX {
+            let more = plural((self.files.len() - FILES_MAX) as u64, "more file");
+            writeln!(text, "  … {more}")?;
+        }
+        if !self.files.is_empty() {
+            writeln!(text)?;
+        }
+
+        // A lost name or size is in no file's sum, so it is shown even if it came earlier.
+        let (earlier, last) = self
+            .calls
+            .split_at(self.calls.len().saturating_sub(CALLS_MAX));
+        let notable = self.lost_metadata.iter();
+        let notable = notable.filter_map(|position| earlier.get(*position));
+        let notable = Vec::from_iter(notable.take(CALLS_MAX / 2));
+        for (fate, call) in &notable {
+            writeln!(text, "  {fate:7} {call}")?;
+        }
+        if earlier.len() > notable.len() {
+            let skipped = plural((earlier.len() - notable.len()) as u64, "other call");
+            writeln!(text, "  …       {skipped} (--format json has all)")?;
+        }
+        for (fate, call) in last {
+            writeln!(text, "  {fate:7} {call}")?;
+        }
+        if !self.calls.is_empty() {
+            writeln!(text)?;
+        }
+        Ok(())
+    }
+}
+
+impl CrashCase {
+    pub fn new(
+        run: &RecordedRun,
+        scenario: Scenario,
+        before: History,
+        violation: Violation,
+    ) -> CrashCase {
+        let (recording, asked) = (&run.recording, run.model);
+        let phase = match scenario.second {
+            Some(_) => CrashPhase::Recovery,
+            None if scenario.is_in_first_start(recording) => CrashPhase::FirstStart,
+            None => CrashPhase::Workload,
+        };
+
+        let changes = UnsafeChanges::at(recording, &scenario.first, asked);
+        let event = describe_crash(run, recording, &scenario.first, &changes);
+        let last_write = acknowledged_writes(&before, run.plan.load.workload).last();
+        let mut crash = match phase {
+            CrashPhase::FirstStart => format!("During the first start, {event}."),
+            _ => format!("{}, {event}.", last_acknowledged(last_write.as_ref())),
+        };
+        let mut recovery = None;
+        if let Some((recording, second)) = &scenario.second {
+            let changes = recovery.insert(UnsafeChanges::at(recording, second, asked));
+            let event = describe_crash(run, recording, second, changes);
+            crash += &format!("\nDuring the recovery, {event}.");
+        }
+
+        let model = scenario.model(recording);
+        let is_before_any_write = phase != CrashPhase::Workload && last_write.is_none();
+        let may_refuse =
+            is_before_any_write || model == DiskModel::Zeros && asked != DiskModel::Posix;
+        let (last_recording, last) = scenario.last(recording);
+        let node = last_recording.calls[last.call].node;
+        let stack = run.plan.system.info.stack();
+        let service = stack.and_then(|stack| stack.service_of(node_at(node)));
+        CrashCase {
+            crash,
+            node,
+            service: service.map(|it| it.name.clone()),
+            model,
+            phase,
+            changes,
+            recovery,
+            count: 1,
+            is_counted: violation.witness.is_some() || !may_refuse,
+            violation,
+            follows_a_write: last_write.is_some(),
+            kept: None,
+            origin: Some((scenario, before)),
+        }
+    }
+
+    /// Whether two cases probably have the same cause.
+    pub fn is_like(&self, other: &CrashCase) -> bool {
+        // If nothing was lost, it makes no difference which service was meant to lose it.
+        if self.service != other.service && self.model.max(other.model) != DiskModel::Kill {
+            return false;
+        }
+
+        let (own, others) = (&self.violation, &other.violation);
+        match (&own.witness, &others.witness) {
+            // One loss shows as many kinds of anomaly, so only the files tell causes apart.
+            (Some(_), Some(_)) => {
+                let (own_files, other_files) = (self.damaged_files(), other.damaged_files());
+                let are_nested =
+                    own_files.is_subset(&other_files) || other_files.is_subset(&own_files);
+                are_nested
+                    && self.phase == other.phase
+                    && own.is_after_second_kill == others.is_after_second_kill
+            }
+            (None, None) => {
+                let is_first_start = |case: &CrashCase| case.phase == CrashPhase::FirstStart;
+                is_first_start(self) == is_first_start(other)
+                    && self.follows_a_write == other.follows_a_write
+                    && own.words().eq(others.words())
+            }
+            _ => false,
+        }
+    }
+
+    /// The files that lost writes in the last crash, without the numbers in their names.
+    fn damaged_files(&self) -> BTreeSet<String> {
+        let files = &self.recovery.as_ref().unwrap_or(&self.changes).files;
+        let damaged = files.iter().filter(|file| file.lost > 0);
+        damaged.map(|file| without_digits(&file.name)).collect()
+    }
+
+    /// Orders cases: those that count, with one crash, in the strictest model, with few and early
+    /// changes.
+    pub fn size(&self) -> impl Ord + use<> {
+        let size = self.origin.as_ref().map(|(scenario, _)| {
+            let crash = scenario.second.as_ref().map_or(&scenario.first, |it| &it.1);
+            let kept = crash.unsynced.len() - crash.lost.len();
+            (crash.lost.len().min(kept), crash.call, kept)
+        });
+        (!self.is_counted, self.phase, self.model, size)
+    }
+
+    /// The violation with its shortest proof, or with the checker's whole explanation.
+    pub fn show(&self, text: &mut String, is_detailed: bool) -> fmt::Result {
+        writeln!(text, "{}", self.crash)?;
+        let violation = &self.violation;
+        if violation.is_after_second_kill {
+            writeln!(
+                text,
+                "The first restart answered correctly. This came only after a second kill:"
+            )?;
+        }
+        if is_detailed && violation.witness.is_some() {
+            writeln!(
+                text,
+                "{}\n\n{}\n",
+                violation.says,
+                violation.shown.trim_end()
+            )?;
+        } else {
+            let witness = violation.witness.as_ref().map(WitnessFields::of);
+            let evidence = witness.unwrap_or_default().with_evidence(&violation.says);
+            writeln!(text, "{evidence}\n")?;
+        }
+
+        self.changes.show(text)?;
+        if let Some(recovery) = self.recovery.as_ref().filter(|it| !it.calls.is_empty()) {
+            writeln!(text, "In the recovery:")?;
+            recovery.show(text)?;
+        }
+
+        writeln!(text, "Seen {}. {}", times(self.count), self.conclusion())?;
+        if let Some(kept) = &self.kept {
+            // A container has no script.
+            let script = kept.join(format!("start-{}.sh", node_name(node_at(self.node))));
+            if script.exists() {
+                writeln!(text, "start the node on it: sh {}", shell_path(&script))?;
+            }
+            writeln!(
+                text,
+                "judge it again: {} replay {}",
+                program::name(),
+                shell_path(kept)
+            )?;
+        }
+        writeln!(text)
+    }
+
+    fn conclusion(&self) -> &'static str {
+        match self.model {
+            model
+                if !self.is_counted
+                    && (self.phase == CrashPhase::FirstStart || model != DiskModel::Zeros) =>
+            {
+                "Not counted: nothing had been acknowledged, so deleting the data folder loses nothing."
+            }
+            DiskModel::Kill if self.violation.witness.is_none() => {
+                "The recovery is wrong: it fails with nothing lost, so a kill is enough."
+            }
+            DiskModel::Kill => {
+                "The recovery is wrong, or the node answers before it writes: nothing was lost, so a kill is enough."
+            }
+            DiskModel::Ext4 => "ext4 or XFS can leave this disk.",
+            DiskModel::Zeros if self.is_counted => {
+                "ext4 or XFS can leave this disk, with zeros for appended data."
+            }
+            DiskModel::Zeros => {
+                "Not counted: the disk has zeros for appended data, which many programs leave to a repair tool. --disk posix counts it."
+            }
+            DiskModel::Posix => {
+                "This needs --disk posix: the model of ext4 and XFS does not allow the disk."
+            }
+        }
+    }
+}
+
+/// The node at a position of a recording.
+pub fn node_at(position: usize) -> Node {
+    Node::try_from(position + 1).expect("a recording has a folder for each node")
+}
+
+fn describe_crash(
+    run: &RecordedRun,
+    recording: &Recording,
+    crash: &CrashState,
+    changes: &UnsafeChanges,
+) -> String {
+    let name_at = |place: usize| node_name(node_at(recording.calls[place].node));
+    let next_call = recording.next_real_call(crash.call);
+    let mut moment = describe_moment(recording, next_call, run.model);
+
+    let are_all_killed = run.plan.system.info.stack().is_some() && crash.model == DiskModel::Kill;
+    if (are_all_killed || next_call != crash.call) && !recording.is_phase_end(next_call) {
+        moment += &format!(" at {}", name_at(next_call));
+    }
+    if are_all_killed {
+        return format!("all services were killed {moment}");
+    }
+
+    let node = name_at(crash.call);
+    if run.model == DiskModel::Kill {
+        return format!("{node} was killed {moment}");
+    }
+    let loss = changes.describe_loss();
+    format!("the power of {node} failed {moment}{loss}")
+}
+
+fn describe_moment(recording: &Recording, place: usize, asked: DiskModel) -> String {
+    let call = &recording.calls[place];
+    let phase_began = recording.start_calls.filter(|start| *start <= place);
+    let earlier = phase_began.unwrap_or(0)..place;
+    let mut own = earlier.filter(|earlier| recording.calls[*earlier].node == call.node);
+
+    // The phases end in this order: the start, the workload, the shutdown.
+    if recording.is_phase_end(place) {
+        let moment = match phase_began {
+            None => "as soon as it served",
+            Some(_) if own.any(|earlier| recording.is_phase_end(earlier)) => "after its shutdown",
+            Some(_) => "at the end of the workload",
+        };
+        return moment.to_owned();
+    }
+
+    if asked == DiskModel::Kill {
+        return format!("before `{}`", call.text);
+    }
+    let syncs = own.filter(|earlier| recording.calls[*earlier].is_sync);
+    format!("before sync {} (`{}`)", syncs.count() + 1, call.text)
+}
+
+fn last_acknowledged(last_write: Option<&Invocation>) -> String {
+    let Some(Invocation { f, key, value }) = last_write else {
+        return "Before any write was acknowledged".to_owned();
+    };
+    if *key == Default::default() {
+        return format!("After the {f} {value} was acknowledged");
+    }
+    format!("After the {f} of {value} to key {key} was acknowledged")
+}

@@ -1,0 +1,98 @@
+//! Decides whether a violation counts, by starting the nodes on its disk again.
+//!
+//! If a node misses a write twice on the same disk, the run is invalid. If it does so only once, the
+//! verdict is unknown: the search hurries, and its clusters may disturb each other.
+
+use tribunal_judge::time_limit::are_checkers_stopped;
+use tribunal_nemesis::disk::crash::{CrashState, DiskModel};
+use tribunal_terminal::units::Time;
+
+use super::case::CrashCase;
+use super::recorded_run::RecordedRun;
+use super::report::CrashReport;
+use super::scenario::Scenario;
+use super::trial::TrialCluster;
+
+impl TrialCluster {
+    /// Puts a case back into the report. A violation counts only if the same disk shows it again.
+    pub async fn confirm(
+        &mut self,
+        case: CrashCase,
+        run: &RecordedRun,
+        report: &mut CrashReport,
+    ) -> anyhow::Result<()> {
+        let (scenario, _) = case.origin.as_ref().expect("the search found this case");
+        if !case.is_counted {
+            report.add(case);
+            return Ok(());
+        }
+
+        // The losses are not to blame if the same crash goes wrong without them.
+        let intact = Scenario::of(CrashState::with_nothing_lost(scenario.first.call));
+        let mut suspects = vec![scenario];
+        if scenario.first.model != DiskModel::Kill {
+            suspects.insert(0, &intact);
+        }
+
+        let mut shortage = None;
+        for suspect in suspects {
+            let mut disk = run.trial_disk(suspect);
+            (self.slowest, disk.starts_twice) = (None, true);
+            self.catch_up_time = Default::default();
+            let Some(restart) = self.restart_on(&disk).await? else {
+                self.add_unconfirmed(case, report);
+                return Ok(());
+            };
+            if let Some(mut again) = run
+                .judge(suspect, &restart, report)?
+                .filter(|it| it.is_counted)
+            {
+                again.count = case.count;
+                report.add(again);
+                return Ok(());
+            }
+            shortage = restart.failure.and_then(|failure| failure.shortage);
+        }
+
+        if are_checkers_stopped() {
+            self.add_unconfirmed(case, report);
+            return Ok(());
+        }
+
+        let why = match shortage {
+            Some(shortage) => format!("this could not be confirmed, because {shortage}"),
+            None => "a second start on the same disk did not repeat this".to_owned(),
+        };
+        report.unknown = Some(format!("{why}: {}", case.violation.says));
+        if report.jobs > 1 {
+            let note = "several clusters ran at once; if they disturb each other, use --jobs 1";
+            report.note_once(note.to_owned());
+        }
+        Ok(())
+    }
+
+    /// Puts back a case for whose second start there was no time. It counts, unless the nodes may
+    /// only have been slow.
+    fn add_unconfirmed(&self, case: CrashCase, report: &mut CrashReport) {
+        let cause = if self.interrupt.is_signalled() {
+            "interrupted"
+        } else {
+            "the time was up"
+        };
+        if !case.violation.is_early_timeout {
+            report.note_once(format!("{cause}: a case was seen only once on its disk"));
+            report.add(case);
+            return;
+        }
+
+        let (limit, says) = (Time::rounded_up(self.restart_limit()), &case.violation.says);
+        let why = format!(
+            "{cause} before a slow restart got all of `limits.restart`, which needs {limit} more: {says}"
+        );
+        // The verdict shows no reason if another case counts.
+        report.notes.push(why);
+        report.unknown = Some(format!(
+            "{cause} before a slow restart was confirmed; add {limit} to --for"
+        ));
+    }
+}

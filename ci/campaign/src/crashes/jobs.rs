@@ -1,0 +1,240 @@
+//! Restarts several clusters at once, because most of a restart is waiting.
+//!
+//! The cluster that was recorded works on the calling thread. Each other one has a thread with a
+//! [`PrivateMachine`], on which it finds the same paths and addresses.
+
+use std::net::IpAddr;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+use std::{fs, thread};
+
+use anyhow::{Context, bail};
+use parking_lot::Mutex;
+use tokio::runtime::Runtime;
+use tokio::sync::watch;
+use tokio::time::sleep;
+use tribunal_cluster::progress::RunProgress;
+use tribunal_nemesis::disk::crash::PrivateMachine;
+use tribunal_plan::folder::RunFolder;
+use tribunal_terminal::exit::first_lines;
+use tribunal_terminal::interrupt::Interrupt;
+
+use super::recorded_run::RecordedRun;
+use super::search::{Job, Search};
+use super::status::StatusLine;
+use super::trial::{Request, TrialCluster};
+use crate::block_on;
+
+/// The most jobs without `--jobs`. Each needs the memory of a whole cluster.
+const DEFAULT_MAX: usize = 8;
+
+/// Without `--jobs`, the other clusters start after this time. A search that ends sooner would not
+/// repay their set-up.
+const DEFAULT_DELAY: Duration = Duration::from_secs(2);
+
+/// Short next to a restart.
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+
+/// The number of clusters, and how long all but the first wait before they start.
+#[derive(Clone, Copy)]
+pub struct JobCount {
+    pub clusters: usize,
+    pub delay: Duration,
+}
+
+/// What all clusters share.
+struct Jobs<'a, 'run> {
+    run: &'run RecordedRun,
+    search: Mutex<Search<'run>>,
+    status: &'a StatusLine,
+    is_over: watch::Sender<bool>,
+    delay: Duration,
+    /// The folder of the run, and the address of a node.
+    folder: PathBuf,
+    address: IpAddr,
+    requests: Vec<Request>,
+    interrupt: Interrupt,
+}
+
+impl JobCount {
+    /// As many clusters as keep the cores busy, if a restart takes this time and processor time.
+    pub fn to_fill_cores(time: Duration, cpu_time: Duration) -> JobCount {
+        let cores = thread::available_parallelism().map_or(1, usize::from);
+        let per_core = time.div_duration_f64(cpu_time.max(Duration::from_millis(1)));
+        JobCount {
+            clusters: ((cores as f64 * per_core) as usize).clamp(1, DEFAULT_MAX),
+            delay: DEFAULT_DELAY,
+        }
+    }
+}
+
+/// Works until the search is over. `first` belongs to `runtime`.
+pub fn work_through<'run>(
+    search: Search<'run>,
+    runtime: &Runtime,
+    first: &mut TrialCluster,
+    count: JobCount,
+    status: &StatusLine,
+) -> anyhow::Result<Search<'run>> {
+    let jobs = Jobs {
+        run: search.run,
+        search: Mutex::new(search),
+        status,
+        is_over: watch::Sender::new(false),
+        delay: count.delay,
+        folder: first.folder.absolute().to_owned(),
+        address: first.running.live.run.plans[0].client_listen.ip(),
+        requests: first.requests.clone(),
+        interrupt: first.interrupt.clone(),
+    };
+
+    thread::scope(|threads| {
+        let jobs = &jobs;
+        let others = (2..=count.clusters).map(|number| threads.spawn(move || jobs.help(number)));
+        let others: Vec<_> = others.collect();
+
+        let mut result = runtime.block_on(jobs.work(first));
+        jobs.is_over.send_replace(true);
+        for other in others {
+            let joined = other.join();
+            result = result.and(joined.unwrap_or_else(|panic| std::panic::resume_unwind(panic)));
+        }
+        result
+    })?;
+
+    Ok(jobs.search.into_inner())
+}
+
+impl Jobs<'_, '_> {
+    async fn work(&self, cluster: &mut TrialCluster) -> anyhow::Result<()> {
+        while !*self.is_over.borrow() {
+            let Some(job) = self.search.lock().next_job()? else {
+                break;
+            };
+
+            match job {
+                Job::Restart(fingerprint, disk) => {
+                    if let Some(restart) = cluster.restart_on(&disk).await? {
+                        self.search.lock().finish_restart(fingerprint, restart)?;
+                    }
+                }
+                Job::Record(crash, image) => {
+                    let recovery = cluster.record_recovery(&image).await?;
+                    if !self.interrupt.is_set() {
+                        self.search.lock().finish_recording(&crash, recovery);
+                    }
+                }
+                Job::Wait => sleep(POLL_INTERVAL).await,
+            }
+
+            let mut search = self.search.lock();
+            if self.interrupt.is_signalled() {
+                search.report.unknown = Some("interrupted".to_owned());
+            }
+            if self.interrupt.is_set() {
+                break;
+            }
+            self.status.set(search.progress());
+        }
+        Ok(())
+    }
+
+    /// Works with another cluster on this thread. If that cannot start, the others do its share.
+    fn help(&self, number: usize) -> anyhow::Result<()> {
+        let copy = self.folder.join(format!("job-{number}"));
+        let work = || match self.enter_machine(&copy) {
+            Ok(machine) => block_on(self.start_and_work(machine))?,
+            Err(error) => {
+                self.note_dropout(&error);
+                Ok(())
+            }
+        };
+        // The copy has its own name only outside the private machine.
+        let joined = thread::scope(|threads| threads.spawn(work).join());
+        let _ = fs::remove_dir_all(&copy);
+
+        let result = joined.unwrap_or_else(|panic| std::panic::resume_unwind(panic));
+        if result.is_err() {
+            self.is_over.send_replace(true);
+        }
+        result
+    }
+
+    fn enter_machine(&self, copy: &Path) -> anyhow::Result<PrivateMachine> {
+        fs::create_dir(copy)?;
+        let machine = PrivateMachine::enter_copy(&self.folder, copy, self.address);
+        machine.context("create namespaces")
+    }
+
+    async fn start_and_work(&self, machine: PrivateMachine) -> anyhow::Result<()> {
+        let mut is_over = self.is_over.subscribe();
+        let started = tokio::select! {
+            started = self.start_cluster(machine) => started,
+            _ = is_over.wait_for(|is_over| *is_over) => return Ok(()),
+        };
+
+        match started {
+            Ok(mut cluster) => {
+                self.search.lock().report.jobs += 1;
+                let result = self.work(&mut cluster).await;
+                cluster.kill().await;
+                result
+            }
+            Err(error) => {
+                self.note_dropout(&error);
+                Ok(())
+            }
+        }
+    }
+
+    /// Starts a cluster, and checks that it recovers from a disk of the recorded one.
+    async fn start_cluster(&self, machine: PrivateMachine) -> anyhow::Result<TrialCluster> {
+        sleep(self.delay).await;
+        let (run, folder) = (self.run, RunFolder::open(&self.folder)?);
+        let (plan, interrupt) = (run.plan.clone(), self.interrupt.clone());
+        // With a prefix, it prints no lines about its services.
+        let progress = RunProgress::new(Instant::now(), Some(String::new()));
+        let start =
+            TrialCluster::start(plan, folder, run.model, Some(machine), interrupt, progress);
+        let mut cluster = start.await?;
+        // The first disk replaces what this start would create, so nothing waits for it.
+        cluster.recorder.finish();
+        cluster.requests = self.requests.clone();
+
+        let intact = run.intact();
+        let restart = cluster.restart_on(&run.trial_disk(&intact)).await?;
+        let restart = restart.context("interrupted")?;
+        if let Some(case) = run.judge(&intact, &restart, &mut self.search.lock().report)? {
+            bail!("{}", case.violation.says);
+        }
+        Ok(cluster)
+    }
+
+    fn note_dropout(&self, error: &anyhow::Error) {
+        let mut search = self.search.lock();
+        if !search.report.has_dropout && !self.interrupt.is_set() {
+            let why = first_lines(&format!("{error:#}"), 1);
+            let note =
+                format!("fewer disks were tried at once, because a further cluster failed: {why}");
+            search.report.notes.push(note);
+            search.report.has_dropout = true;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn nodes_that_wait_get_more_jobs_than_nodes_that_compute() {
+        let clusters = |time, cpu_time| {
+            JobCount::to_fill_cores(Duration::from_millis(time), Duration::from_millis(cpu_time))
+                .clusters
+        };
+        let cores = thread::available_parallelism().unwrap().get();
+        assert_eq!(clusters(1500, 100), DEFAULT_MAX);
+        assert_eq!(clusters(100, 100), cores.min(DEFAULT_MAX));
+        assert_eq!(clusters(100, 1_000_000), 1);
+    }
+}

@@ -1,0 +1,204 @@
+//! Judges the history before a crash together with the answers after it.
+
+use tribunal_checker::checkers::Checker;
+use tribunal_checker::total_queue::{self, DEQUEUE};
+use tribunal_checker::{ClientNames, Verdict};
+use tribunal_histories::{Event, History, Kind};
+use tribunal_judge::time_limit::are_checkers_stopped;
+use tribunal_judge::{history, own_check};
+use tribunal_plan::Plan;
+use tribunal_report::diagnosis;
+use tribunal_report::failure::FailureKind;
+use tribunal_terminal::exit::Conclusion;
+use tribunal_workload::Judge;
+
+use super::case::{CrashCase, Violation};
+use super::histories::history_across;
+use super::recorded_run::RecordedRun;
+use super::report::CrashReport;
+use super::scenario::Scenario;
+use super::trial::{Restart, StartFailure};
+
+/// The checker. Weaker levels would allow a read to miss an acknowledged write.
+fn checker(plan: &Plan) -> Option<Checker> {
+    let judge = plan.load.workload.judge_of_run();
+    let is_strict = plan.checks.judge == judge.at_level("strict-serializable");
+    let judge = match (is_strict || plan.load.concurrency == 1, judge) {
+        (true, Judge::History(Checker::Level(_))) => judge.at_level("strict-serializable"),
+        (_, Judge::History(Checker::Level(_))) => judge.at_level("strong-snapshot-isolation"),
+        _ => judge,
+    };
+    match judge {
+        Judge::History(checker) => Some(checker),
+        Judge::Detection | Judge::OwnCheck | Judge::Tests => None,
+    }
+}
+
+/// Whether the dequeues that the crash cut off can have taken all elements that are missing from the
+/// emptied queues. A correct queue removes an element before it answers, so it leaves such disks.
+/// Any other dequeue without an answer leaves a doubt.
+fn does_crash_explain_missing(history: &History) -> anyhow::Result<bool> {
+    let mut strict = history.clone();
+    for event in &mut strict.events {
+        if event.f == DEQUEUE && event.kind == Kind::Info {
+            event.kind = Kind::Fail;
+        }
+    }
+
+    let verdict = total_queue::check(&strict)?.verdict;
+    Ok(!matches!(verdict, Verdict::Invalid(_)))
+}
+
+impl RecordedRun {
+    /// The case, if the restart after this scenario has a violation.
+    pub fn judge(
+        &self,
+        scenario: &Scenario,
+        restart: &Restart,
+        report: &mut CrashReport,
+    ) -> anyhow::Result<Option<CrashCase>> {
+        let before = self.history_before(scenario);
+        let violation = report.judge(&self.plan, &before, restart)?;
+        Ok(violation.map(|violation| CrashCase::new(self, scenario.clone(), before, violation)))
+    }
+}
+
+impl CrashReport {
+    /// Returns what is wrong with a restart after this history. If that cannot be decided, the
+    /// verdict is unknown.
+    pub fn judge(
+        &mut self,
+        plan: &Plan,
+        before: &History,
+        restart: &Restart,
+    ) -> anyhow::Result<Option<Violation>> {
+        // Wrong answers of the first start come before anything that the second one did.
+        let mut seen = Vec::new();
+        for (start, answers) in restart.answers.iter().enumerate() {
+            seen.extend_from_slice(answers);
+            if let Some(mut violation) = self.judge_answers(plan, before, &seen)? {
+                violation.is_after_second_kill = start > 0;
+                return Ok(Some(violation));
+            }
+        }
+
+        Ok(self.judge_failure(restart))
+    }
+
+    /// The violation, if the nodes did not serve and neither the harness nor the machine is to blame.
+    fn judge_failure(&mut self, restart: &Restart) -> Option<Violation> {
+        let StartFailure {
+            why,
+            is_early_timeout,
+            shortage,
+        } = restart.failure.as_ref()?;
+
+        // A node that served in spite of a refused call does not depend on it.
+        if let Some(refusal) = restart.refusal
+            && !self.notes.iter().any(|note| note == refusal)
+        {
+            self.unknown = Some(format!("{refusal}. After that, {why}"));
+            return None;
+        }
+
+        if let Some(shortage) = shortage {
+            let doubt = format!("a restart missed its time limit, but {shortage}");
+            self.note_once(doubt.clone());
+            self.add_doubt(Some(doubt));
+            return None;
+        }
+
+        let is_after_second_kill = !restart.answers.is_empty();
+        let mut says = why.clone();
+        if is_after_second_kill {
+            says.insert_str(0, "One restart later: ");
+        }
+        Some(Violation {
+            kind: Some(FailureKind::NoRecovery),
+            says,
+            is_after_second_kill,
+            is_early_timeout: *is_early_timeout,
+            ..Violation::default()
+        })
+    }
+
+    pub fn judge_answers(
+        &mut self,
+        plan: &Plan,
+        before: &History,
+        after: &[Event],
+    ) -> anyhow::Result<Option<Violation>> {
+        let all = history_across(before, after, plan.load.workload);
+        if let Some(violation) = self.run_checker(plan, &all, !after.is_empty())? {
+            return Ok(Some(violation));
+        }
+        // The user's checker may count on final reads, which only a restart has.
+        if after.is_empty() {
+            return Ok(None);
+        }
+        self.run_own_check(plan, &all)
+    }
+
+    fn run_own_check(&mut self, plan: &Plan, all: &History) -> anyhow::Result<Option<Violation>> {
+        let Some(programs) = plan.load.workload.own else {
+            return Ok(None);
+        };
+        let Some(check) = own_check::check_history(programs, all, plan.checks.timeout.0)? else {
+            return Ok(None);
+        };
+
+        if check.verdict != Conclusion::Invalid {
+            self.add_doubt(check.reason);
+            return Ok(None);
+        }
+        Ok(Some(Violation {
+            kind: check.kind,
+            says: check.says.unwrap_or_default(),
+            witness: check.witness,
+            shown: check.shown.unwrap_or_default(),
+            ..Violation::default()
+        }))
+    }
+
+    /// Keeps the first reason why a checker could not decide. A disk whose checker was stopped
+    /// counts as untried instead.
+    fn add_doubt(&mut self, reason: Option<String>) {
+        if self.unknown.is_none() && !are_checkers_stopped() {
+            self.unknown = reason;
+        }
+    }
+
+    /// Without final reads, a checker may be unable to decide, which the restarts make up for.
+    fn run_checker(
+        &mut self,
+        plan: &Plan,
+        all: &History,
+        has_final_reads: bool,
+    ) -> anyhow::Result<Option<Violation>> {
+        let Some(checker) = checker(plan) else {
+            return Ok(None);
+        };
+        let judged = checker.judge(all, None, None, plan.checks.limits());
+        plan.load.check_own_programs()?;
+        let judged = judged.map_err(|error| history::misfit_error(&error, all))?;
+
+        let (kind, says) = match diagnosis::diagnose(all, &judged, ClientNames::NONE) {
+            Some(mistake) => (Some(mistake.kind), mistake.text),
+            None => (None, judged.about.clone()),
+        };
+        if judged.reason.is_some()
+            && has_final_reads
+            && !(checker == Checker::Drained && does_crash_explain_missing(all)?)
+        {
+            self.add_doubt(judged.reason);
+        }
+        Ok(judged.witness.map(|(witness, shown)| Violation {
+            kind,
+            says,
+            witness: Some(witness),
+            broken_keys: judged.broken,
+            shown,
+            ..Violation::default()
+        }))
+    }
+}

@@ -1,0 +1,74 @@
+//! The run whose crashes are tried, and the disk that each of them leaves.
+
+use std::time::{Duration, Instant};
+
+use tribunal_histories::History;
+use tribunal_nemesis::disk::crash::{CrashPlan, CrashState, DiskModel, Recording};
+use tribunal_plan::Plan;
+
+use super::histories::history_until;
+use super::scenario::Scenario;
+use super::trial::{FIRST_START_WAIT_FACTOR, TrialDisk, WAIT_FACTOR};
+
+/// The run whose crashes are tried.
+pub struct RecordedRun {
+    pub plan: Plan,
+    pub model: DiskModel,
+    pub recording: Recording,
+    pub history: History,
+    /// The nodes whose crashes are tried, in the order of their turns.
+    pub targets: Vec<DiskTarget>,
+    /// The moment from which the history counts its times.
+    pub started: Instant,
+    /// The crash point at the end of the workload.
+    pub last_call: usize,
+    /// The time until the nodes served for the first time.
+    pub first_start: Duration,
+}
+
+/// Nodes of one service that lose power, each in its turn.
+pub struct DiskTarget {
+    /// The service, or its only node that was asked for. `None` for a system without services.
+    pub name: Option<String>,
+    /// The positions of the nodes.
+    pub nodes: Vec<usize>,
+}
+
+impl RecordedRun {
+    /// The positions of the nodes of each target.
+    pub fn target_nodes(&self) -> Vec<Vec<usize>> {
+        self.targets.iter().map(|it| it.nodes.clone()).collect()
+    }
+
+    /// The disks of the workload and the shutdown.
+    pub fn plan_crashes(&self, groups: &[Vec<usize>]) -> CrashPlan<'_> {
+        CrashPlan::new(&self.recording, self.model, self.plan.seed).for_groups(groups)
+    }
+
+    pub fn trial_disk(&self, scenario: &Scenario) -> TrialDisk {
+        let (recording, crash) = scenario.last(&self.recording);
+        let own = self.plan.load.workload.own;
+        let lagging_model = own.and_then(|own| own.model_with_lagging_reads());
+        TrialDisk {
+            image: scenario.disk(&self.recording),
+            before: lagging_model.map(|_| self.history_before(scenario)),
+            node: recording.calls[crash.call].node,
+            starts_twice: scenario.has_partial_call(&self.recording),
+            wait_factor: if scenario.is_in_first_start(&self.recording) {
+                FIRST_START_WAIT_FACTOR
+            } else {
+                WAIT_FACTOR
+            },
+        }
+    }
+
+    pub fn history_before(&self, scenario: &Scenario) -> History {
+        let call = &self.recording.calls[scenario.first.call];
+        history_until(&self.history, call, self.started)
+    }
+
+    /// The end of the workload, with nothing lost.
+    pub fn intact(&self) -> Scenario {
+        Scenario::of(CrashState::with_nothing_lost(self.last_call))
+    }
+}

@@ -1,0 +1,119 @@
+//! Restarts the nodes on a disk that a search has kept.
+
+use std::fmt::Display;
+use std::fs;
+use std::path::Path;
+
+use tribunal_histories::History;
+use tribunal_nemesis::disk::crash::{DiskImage, PrivateMachine};
+use tribunal_plan::folder::{BY_CRASHES, RunFolder};
+use tribunal_plan::{Plan, UserOptions};
+use tribunal_report::files::OUT;
+use tribunal_terminal::exit::usage;
+
+use super::kept_disk::{KEPT, KeptDisk, OPTIONS, WORKLOAD};
+use super::report::CrashReport;
+use super::setup::{CrashSetup, enter_network, resolve};
+use super::trial::{self, TrialDisk, WAIT_FACTOR};
+
+/// The contents of the folder of a kept disk.
+struct KeptFolder {
+    kept: KeptDisk,
+    plan: Plan,
+    /// The history up to the crash.
+    before: History,
+    image: DiskImage,
+}
+
+impl KeptFolder {
+    fn read(folder: &Path) -> anyhow::Result<KeptFolder> {
+        let file = folder.join(KEPT);
+        let unreadable = |why: &dyn Display| usage(format!("{}: {why}", file.display()));
+
+        let text = fs::read_to_string(&file).map_err(|why| unreadable(&why))?;
+        let kept: KeptDisk = serde_json::from_str(&text).map_err(|why| unreadable(&why))?;
+        let plan = resolve(UserOptions::read_recorded(&folder.join(OPTIONS))?)?;
+        let before = History::open(&folder.join(WORKLOAD)).map_err(|why| unreadable(&why))?;
+        let image = DiskImage::read(&trial::data_folders(folder, plan.system.nodes));
+        let mut image = image.map_err(|why| unreadable(&format!("cannot read its disk: {why}")))?;
+        image.set_owners(
+            &trial::data_folders(Path::new(""), plan.system.nodes),
+            &kept.owners,
+        );
+        Ok(KeptFolder {
+            kept,
+            plan,
+            before,
+            image,
+        })
+    }
+}
+
+/// Restarts the nodes on a disk that was kept in this folder, at most so many times.
+pub fn replay(kept_in: &Path, out: Option<&Path>, times: u32) -> anyhow::Result<CrashReport> {
+    let KeptFolder {
+        mut kept,
+        plan,
+        before,
+        image,
+    } = KeptFolder::read(kept_in)?;
+    let plan = enter_network(plan)?;
+    let rights = PrivateMachine::obtain_rights();
+
+    let setup = CrashSetup {
+        folder: prepare_folder(kept_in, &kept, &plan, out)?,
+        plan,
+        model: kept.asked,
+        rights,
+        time_budget: None,
+    };
+    let disk = TrialDisk {
+        image,
+        before: Some(before.clone()),
+        node: kept.case.node,
+        starts_twice: true,
+        wait_factor: WAIT_FACTOR,
+    };
+
+    setup.with_cluster("stopping the nodes", |runtime, cluster, mut report| {
+        let refusal = cluster.recorder.refusal();
+        report.notes.extend(refusal.map(str::to_owned));
+        cluster.recorder.finish();
+        cluster.requests = kept.requests;
+
+        for _ in 0..times {
+            let Some(restart) = runtime.block_on(cluster.restart_on(&disk))? else {
+                report.unknown = Some("interrupted".to_owned());
+                break;
+            };
+            report.disks += 1;
+            if let Some(violation) = report.judge(&cluster.plan, &before, &restart)? {
+                kept.case.violation = violation;
+                kept.case.count = 1;
+                report.add(kept.case);
+                break;
+            }
+        }
+        Ok(report)
+    })
+}
+
+/// Returns a folder without nodes in which the replay can run.
+fn prepare_folder(
+    kept_in: &Path,
+    kept: &KeptDisk,
+    plan: &Plan,
+    out: Option<&Path>,
+) -> anyhow::Result<RunFolder> {
+    // Some stores save the path of their folder, so the disk goes back to where it came from.
+    let is_in_place = kept_in.canonicalize()?.parent() == Some(&kept.run) && out.is_none();
+    let folder = if is_in_place {
+        RunFolder::open(&kept.run)?
+    } else {
+        let out = out.unwrap_or(Path::new(OUT));
+        RunFolder::create_named(out, &plan.system.info.name, BY_CRASHES)?
+    };
+
+    let _ = fs::remove_dir_all(folder.absolute().join("nodes"));
+    Ok(folder)
+}

@@ -1,0 +1,289 @@
+//! The violations that crashes caused: grouped, and with the smallest case of each group.
+
+use std::collections::BTreeSet;
+use std::fmt::{self, Write};
+use std::path::PathBuf;
+use std::time::Instant;
+
+use serde::Serialize;
+use tribunal_nemesis::FaultKind;
+use tribunal_nemesis::disk::crash::DiskModel;
+use tribunal_plan::Plan;
+use tribunal_plan::contract::beyond_contract_reason;
+use tribunal_plan::folder::{RunFolder, write};
+use tribunal_plan::system::SystemPlan;
+use tribunal_report::files::CRASHES;
+use tribunal_report::tested_program::TestedProgram;
+use tribunal_terminal::exit::Conclusion;
+use tribunal_terminal::output::{CliOutput, OutputFormat, joined};
+use tribunal_terminal::units::{HumanTime, plural, times};
+
+use super::case::CrashCase;
+use super::untried::Untried;
+
+/// How many cases are reported.
+const CASES_MAX: usize = 5;
+
+#[derive(Default, Serialize)]
+pub struct CrashReport {
+    system: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    bug: Option<String>,
+    pub program: Option<TestedProgram>,
+    nodes: u64,
+    workload: String,
+    /// The settings of the system, as `NAME=VALUE`.
+    set: Vec<String>,
+    seed: u64,
+    run: PathBuf,
+    /// `kill`, `ext4` or `posix`.
+    disk: &'static str,
+    pub writes: u32,
+    /// The number of crash points that were tried.
+    pub crash_points: u64,
+    /// The services whose disks were tried, in that order.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub services: Vec<ServiceCoverage>,
+    /// The number of different disks on which the nodes were started.
+    pub disks: u64,
+    /// The number of crashes during recoveries, and during the first start.
+    pub recovery_crashes: u64,
+    pub first_start_crashes: u64,
+    /// The number of clusters that restarted at the same time.
+    pub jobs: u64,
+    /// Whether a note says that a further cluster failed.
+    #[serde(skip)]
+    pub has_dropout: bool,
+    /// Whether these were all disks that one crash can leave in the model.
+    pub is_exhaustive: bool,
+    /// Set if the time was up before the search was.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    untried: Option<Untried>,
+    pub cases: Vec<CrashCase>,
+    pub notes: Vec<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    beyond_contract: Option<String>,
+    /// The positions of the nodes whose services do not claim to survive a power failure.
+    #[serde(skip)]
+    pub excluded_nodes: BTreeSet<usize>,
+    #[serde(skip)]
+    pub unknown: Option<String>,
+}
+
+/// The crash points of one service.
+#[derive(Serialize)]
+pub struct ServiceCoverage {
+    pub name: String,
+    /// The number of those that were tried.
+    pub crash_points: usize,
+    pub all_crash_points: usize,
+}
+
+/// The fault of a crash that a system's contract excludes, if there is one.
+fn find_excluded_fault(system: &SystemPlan, model: DiskModel) -> Option<FaultKind> {
+    let budget = system.fault_budget();
+    if model != DiskModel::Kill && budget.of(FaultKind::PowerLoss) == 0 {
+        return Some(FaultKind::PowerLoss);
+    }
+    if budget.of(FaultKind::Kill) < system.nodes.into() {
+        return Some(FaultKind::Kill);
+    }
+    None
+}
+
+impl CrashReport {
+    pub fn new(plan: &Plan, folder: &RunFolder, model: DiskModel) -> CrashReport {
+        let mut report = CrashReport {
+            system: plan.system.info.name.clone(),
+            bug: plan.system.bug.clone(),
+            nodes: plan.system.nodes.into(),
+            workload: plan.load.workload.name.to_owned(),
+            set: plan.system.set.iter().map(ToString::to_string).collect(),
+            seed: plan.seed,
+            jobs: 1,
+            run: folder.shown().to_owned(),
+            disk: ["kill", "ext4", "ext4", "posix"][model as usize],
+            ..CrashReport::default()
+        };
+        report.read_contracts(&plan.system, model);
+        report
+    }
+
+    fn read_contracts(&mut self, system: &SystemPlan, model: DiskModel) {
+        if system.info.stack().is_none() {
+            self.beyond_contract = find_excluded_fault(system, model).map(|it| it.to_string());
+        }
+
+        for (service, alone) in system.services_alone() {
+            // Every crash kills all services, and takes the power from only one.
+            if let Some(fault) = find_excluded_fault(&alone, DiskModel::Kill) {
+                self.beyond_contract = Some(format!("{fault} of {}", service.name));
+            }
+            if find_excluded_fault(&alone, model) == Some(FaultKind::PowerLoss) {
+                let positions = service.nodes().map(|node| usize::from(node) - 1);
+                self.excluded_nodes.extend(positions);
+            }
+        }
+    }
+
+    /// The fault that excuses the violations, if all are losses of services that exclude it.
+    fn find_excluded_loss(&self) -> Option<String> {
+        let mut services = BTreeSet::new();
+        for case in self.cases.iter().filter(|it| it.is_counted) {
+            if case.model == DiskModel::Kill || !self.excluded_nodes.contains(&case.node) {
+                return None;
+            }
+            services.extend(&case.service);
+        }
+
+        if services.is_empty() {
+            return None;
+        }
+        let services = joined(services, " and ");
+        Some(format!("{} of {services}", FaultKind::PowerLoss))
+    }
+
+    pub fn add(&mut self, mut case: CrashCase) {
+        if let Some(place) = self.cases.iter().position(|it| it.is_like(&case)) {
+            let mut other = self.cases.remove(place);
+            case.count += other.count;
+            other.count = case.count;
+            case = std::cmp::min_by_key(other, case, CrashCase::size);
+        }
+        self.cases.push(case);
+        self.cases.sort_by_key(CrashCase::size);
+        self.cases.truncate(CASES_MAX);
+    }
+
+    /// A crash point without a disk allows no valid verdict.
+    pub fn set_untried(&mut self, untried: Untried) {
+        if self.verdict() == Conclusion::Valid && !untried.has_tried_all_points() {
+            self.unknown = Some(untried.to_string());
+        } else {
+            self.notes.push(untried.to_string());
+        }
+        self.untried = Some(untried);
+    }
+
+    pub fn note_once(&mut self, note: String) {
+        if !self.notes.contains(&note) {
+            self.notes.push(note);
+        }
+    }
+
+    pub fn violations(&self) -> String {
+        let counted = self.cases.iter().filter(|it| it.is_counted);
+        plural(counted.map(|it| it.count).sum::<u64>(), "violation")
+    }
+
+    pub fn verdict(&self) -> Conclusion {
+        match (self.cases.iter().any(|it| it.is_counted), &self.unknown) {
+            (true, _) => Conclusion::Invalid,
+            (false, Some(_)) => Conclusion::Unknown,
+            (false, None) => Conclusion::Valid,
+        }
+    }
+
+    pub fn print(mut self, began: Instant, format: OutputFormat) -> anyhow::Result<Conclusion> {
+        if self.beyond_contract.is_none() {
+            self.beyond_contract = self.find_excluded_loss();
+        }
+        let (verdict, reason) = match (self.verdict(), &self.beyond_contract) {
+            (Conclusion::Invalid, Some(fault)) => {
+                let reason = beyond_contract_reason(&self.violations(), &self.system, fault);
+                (Conclusion::Unknown, Some(reason))
+            }
+            (verdict, _) => (verdict, self.unknown.clone()),
+        };
+
+        let mut text = String::new();
+        self.show_findings(&mut text)?;
+        self.show_coverage(&mut text, began)?;
+        self.show_verdict(&mut text, verdict, reason.as_deref())?;
+
+        let output = CliOutput::new("crashes", verdict, reason, began.elapsed(), self);
+        // A replay leaves the report of its run alone.
+        if output.own.writes > 0 || output.own.untried.is_some() {
+            let json = serde_json::to_string_pretty(&output)?;
+            write(&output.own.run.join(CRASHES), &json)?;
+        }
+        output.print(format, |_| text)
+    }
+
+    fn show_findings(&self, text: &mut String) -> fmt::Result {
+        // A replay records no writes. It is about one disk, so it has room for the details.
+        let is_detailed = self.writes == 0;
+        for case in &self.cases {
+            case.show(text, is_detailed)?;
+        }
+
+        for note in &self.notes {
+            writeln!(text, "note: {note}")?;
+        }
+        if let Some(program) = &self.program {
+            writeln!(text, "program: {program}")?;
+        }
+        Ok(())
+    }
+
+    /// Says how many crashes and disks were tried.
+    fn show_coverage(&self, text: &mut String, began: Instant) -> fmt::Result {
+        if self.crash_points > 0 {
+            let writes = plural(self.writes, "write");
+            let points = plural(self.crash_points, "crash point");
+            let disks = plural(self.disks, "different disk");
+            let tried = format!("{writes}, {points}, {disks} of the model {}", self.disk);
+            let time = HumanTime(began.elapsed());
+            writeln!(text, "{tried}; seed {}; {time}", self.seed)?;
+        }
+
+        if !self.services.is_empty() {
+            let counts = self.services.iter().map(|service| {
+                let (tried, all) = (service.crash_points, service.all_crash_points);
+                format!("{tried} of {all} at {}", service.name)
+            });
+            writeln!(text, "crash points: {}", joined(counts, ", "))?;
+        }
+
+        if self.recovery_crashes + self.first_start_crashes > 0 {
+            let recoveries = times(self.recovery_crashes);
+            let start = times(self.first_start_crashes);
+            writeln!(
+                text,
+                "recoveries were crashed {recoveries}, and the first start {start}"
+            )?;
+        }
+        Ok(())
+    }
+
+    /// Gives the verdict, and says what to try next.
+    fn show_verdict(
+        &self,
+        text: &mut String,
+        verdict: Conclusion,
+        reason: Option<&str>,
+    ) -> fmt::Result {
+        let about = match verdict {
+            Conclusion::Invalid => &self.violations(),
+            Conclusion::Unknown => reason.unwrap_or_default(),
+            _ if !self.cases.is_empty() => {
+                "on the disks that were tried, but for the refusals above"
+            }
+            _ if self.is_exhaustive => "on every disk",
+            _ => "on the disks that were tried, which are not all possible ones",
+        };
+        writeln!(text, "verdict: {verdict}: {about}")?;
+
+        let is_not_kept = |case: &CrashCase| case.is_counted && case.kept.is_none();
+        if self.crash_points > 0 && self.cases.iter().any(is_not_kept) {
+            let seed = self.seed;
+            writeln!(
+                text,
+                "next: add --seed {seed} --keep-disks to keep these disks"
+            )?;
+        } else if verdict == Conclusion::Valid && self.disk == "ext4" {
+            text.push_str("next: --kill, --disk posix, or more --writes to reach a checkpoint\n");
+        }
+        Ok(())
+    }
+}

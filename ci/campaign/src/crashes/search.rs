@@ -1,0 +1,332 @@
+//! Decides which disk comes next, and judges the restarts. All clusters share one [`Search`].
+//!
+//! Each crash point gets one disk first. After that, further disks of the workload take turns with
+//! crashes of recoveries. Crashes that leave the same disk share one restart, but each is judged
+//! against its own history: a disk without `x = 1` is right before that write was acknowledged, and
+//! wrong after it.
+
+use std::collections::{BTreeSet, HashMap};
+use std::hash::{BuildHasher, RandomState};
+use std::time::{Duration, Instant};
+
+use tribunal_judge::time_limit::are_checkers_stopped;
+use tribunal_nemesis::disk::crash::{CrashPlan, CrashState, DiskImage, Recording};
+use tribunal_terminal::exit::Conclusion;
+use tribunal_terminal::units::with_commas;
+
+use super::case::CrashCase;
+use super::histories::acknowledged_writes;
+use super::recorded_run::RecordedRun;
+use super::recoveries::{Recoveries, RecoveryJob};
+use super::report::{CrashReport, ServiceCoverage};
+use super::scenario::Scenario;
+use super::trial::{Restart, TrialDisk, WAIT_FACTOR, WAIT_MIN};
+use super::untried::Untried;
+
+const UNRECORDED_RECOVERY: &str =
+    "a recovery was not crashed, because it could not be recorded completely";
+
+/// How long the crashes that are left may be counted. A plan can have millions.
+const COUNTING_TIME: Duration = Duration::from_millis(300);
+
+/// A case is confirmed on two disks with two starts each. As much again is the margin.
+const STARTS_TO_CONFIRM: u32 = 8;
+
+/// The times by which a search decides when to end.
+pub struct SearchTimes {
+    /// The start of the command.
+    pub began: Instant,
+    /// The time after which the search ends, if it has found a violation or begun each crash point.
+    pub enough: Duration,
+    /// The end of `--for`, if it was given.
+    pub deadline: Option<Instant>,
+    /// The time of a start so far, and the system's limit for it.
+    pub start: Duration,
+    pub restart_limit: Duration,
+}
+
+pub enum Job {
+    /// Restart on a disk with this fingerprint.
+    Restart(u64, Box<TrialDisk>),
+    /// Record the recovery from this crash.
+    Record(CrashState, DiskImage),
+    /// Another cluster's result may bring more work.
+    Wait,
+}
+
+enum DiskStatus {
+    /// A cluster is restarting on it. These scenarios wait for the result.
+    Running(Vec<Scenario>),
+    Tried(Restart),
+}
+
+pub struct Search<'a> {
+    pub report: CrashReport,
+    pub run: &'a RecordedRun,
+    plan: CrashPlan<'a>,
+    recoveries: Recoveries,
+    crashes_recoveries: bool,
+    /// Many crashes leave the same disk, and differ in what was acknowledged.
+    disks: HashMap<u64, DiskStatus>,
+    hasher: RandomState,
+    /// The crash points for which a disk has been handed out, and those with a result.
+    begun: BTreeSet<usize>,
+    tried: BTreeSet<usize>,
+    running_jobs: usize,
+    is_turn_of_recoveries: bool,
+    times: SearchTimes,
+    search_began: Instant,
+    /// The number of scenarios with a result.
+    judged: u32,
+    /// Whether no step was left to hand out.
+    has_run_dry: bool,
+}
+
+impl<'a> Search<'a> {
+    pub fn new(run: &'a RecordedRun, report: CrashReport, times: SearchTimes) -> Search<'a> {
+        Search {
+            report,
+            run,
+            plan: run.plan_crashes(&run.target_nodes()),
+            recoveries: Recoveries::new(run.model, run.plan.seed, run.target_nodes()),
+            crashes_recoveries: false,
+            disks: HashMap::new(),
+            hasher: RandomState::new(),
+            begun: BTreeSet::new(),
+            tried: BTreeSet::new(),
+            running_jobs: 0,
+            is_turn_of_recoveries: false,
+            times,
+            search_began: Instant::now(),
+            judged: 0,
+            has_run_dry: false,
+        }
+    }
+
+    pub fn include_recoveries(&mut self) {
+        self.crashes_recoveries = true;
+    }
+
+    pub fn include_first_start(&mut self) {
+        self.recoveries.add_first_start(&self.run.recording);
+    }
+
+    /// `None` if the search is over.
+    pub fn next_job(&mut self) -> anyhow::Result<Option<Job>> {
+        while !self.is_time_up() {
+            let job = match self.next_step() {
+                Some(RecoveryJob::Try(scenario)) => self.job_for(scenario)?,
+                Some(RecoveryJob::Record(crash)) => {
+                    let image = self.run.recording.disk_after(&crash);
+                    Some(Job::Record(crash, image))
+                }
+                None if self.running_jobs > 0 => return Ok(Some(Job::Wait)),
+                None => {
+                    self.has_run_dry = true;
+                    break;
+                }
+            };
+
+            if job.is_some() {
+                self.running_jobs += 1;
+                self.is_turn_of_recoveries ^= true;
+                return Ok(job);
+            }
+        }
+        Ok(None)
+    }
+
+    fn is_time_up(&self) -> bool {
+        if self.is_near_deadline() {
+            return true;
+        }
+        let is_enough = self.has_begun_all_points() || self.report.verdict() == Conclusion::Invalid;
+        is_enough && self.times.began.elapsed() > self.times.enough
+    }
+
+    /// Whether the time that is left is needed to confirm the cases so far.
+    fn is_near_deadline(&self) -> bool {
+        let Some(deadline) = self.times.deadline else {
+            return false;
+        };
+
+        let mut needed = Duration::ZERO;
+        for case in self.report.cases.iter().filter(|it| it.is_counted) {
+            needed += STARTS_TO_CONFIRM * self.times.start;
+            if case.violation.is_early_timeout {
+                needed += self.times.restart_limit;
+            }
+        }
+        if !needed.is_zero() {
+            // Restarts that are under way come first, and may wait in vain.
+            needed += WAIT_MIN.max(WAIT_FACTOR * self.times.start);
+        }
+        deadline.saturating_duration_since(Instant::now()) <= needed
+    }
+
+    fn has_begun_all_points(&self) -> bool {
+        self.begun.len() == self.plan.points
+    }
+
+    /// Once each crash point has had a disk, recoveries get every other restart.
+    fn next_step(&mut self) -> Option<RecoveryJob> {
+        if self.is_turn_of_recoveries
+            && self.has_begun_all_points()
+            && let Some(job) = self.recoveries.next_job()
+        {
+            return Some(job);
+        }
+
+        let Some(crash) = self.plan.next() else {
+            self.report.is_exhaustive = self.plan.is_exhaustive;
+            return self.recoveries.next_job();
+        };
+        self.begun.insert(crash.call);
+        Some(RecoveryJob::Try(Scenario::of(crash)))
+    }
+
+    /// `None` if the scenario's disk needs no restart of its own.
+    fn job_for(&mut self, scenario: Scenario) -> anyhow::Result<Option<Job>> {
+        let disk = self.run.trial_disk(&scenario);
+        let files = disk.image.fingerprints(&self.run.recording.folders);
+        // A restart that waits for stale reads serves only crashes after the same writes.
+        let workload = self.run.plan.load.workload;
+        let writes = disk
+            .before
+            .as_ref()
+            .map(|it| acknowledged_writes(it, workload).count());
+        let fingerprint =
+            self.hasher
+                .hash_one((files, writes, disk.starts_twice, disk.wait_factor));
+
+        match self.disks.get_mut(&fingerprint) {
+            Some(DiskStatus::Running(waiting)) => waiting.push(scenario),
+            Some(DiskStatus::Tried(restart)) => {
+                let case = self.run.judge(&scenario, restart, &mut self.report)?;
+                self.count(&scenario, case);
+            }
+            None => {
+                self.disks
+                    .insert(fingerprint, DiskStatus::Running(vec![scenario]));
+                return Ok(Some(Job::Restart(fingerprint, Box::new(disk))));
+            }
+        }
+        Ok(None)
+    }
+
+    pub fn finish_restart(&mut self, fingerprint: u64, restart: Restart) -> anyhow::Result<()> {
+        self.running_jobs -= 1;
+        self.report.disks += 1;
+
+        if let Some(DiskStatus::Running(waiting)) = self.disks.remove(&fingerprint) {
+            for scenario in waiting {
+                let case = self.run.judge(&scenario, &restart, &mut self.report)?;
+                self.count(&scenario, case);
+            }
+        }
+        self.disks.insert(fingerprint, DiskStatus::Tried(restart));
+        Ok(())
+    }
+
+    pub fn finish_recording(&mut self, crash: &CrashState, recovery: Option<Recording>) {
+        self.running_jobs -= 1;
+        match recovery {
+            Some(recovery) => self.recoveries.add_recorded(crash, recovery),
+            None => self.report.note_once(UNRECORDED_RECOVERY.to_owned()),
+        }
+    }
+
+    fn count(&mut self, scenario: &Scenario, case: Option<CrashCase>) {
+        if case.is_none() && are_checkers_stopped() {
+            return;
+        }
+
+        self.judged += 1;
+        if scenario.second.is_some() {
+            self.report.recovery_crashes += 1;
+        } else if scenario.is_in_first_start(&self.run.recording) {
+            self.report.first_start_crashes += 1;
+        } else {
+            self.tried.insert(scenario.first.call);
+            if case.is_none() && self.crashes_recoveries {
+                self.recoveries.offer(&self.run.recording, &scenario.first);
+            }
+        }
+
+        if let Some(case) = case {
+            self.report.add(case);
+        }
+    }
+
+    pub fn progress(&self) -> String {
+        let (disks, found) = (with_commas(self.report.disks), self.report.violations());
+        let (tried, points) = (self.tried.len(), self.plan.points);
+        format!("{disks} disks, {tried} of {points} crash points, {found}")
+    }
+
+    pub fn into_report(mut self) -> CrashReport {
+        let (tried, points) = (self.tried.len(), self.plan.points);
+        self.report.crash_points = tried as u64;
+        self.report.is_exhaustive &= self.running_jobs == 0 && !are_checkers_stopped();
+        self.report.services = self.count_points_by_service();
+        // Each call of another service changes what a crash leaves, and only its syncs are points.
+        self.report.is_exhaustive &= self.report.services.is_empty();
+
+        // One round ends by request, and not for lack of time.
+        let has_run_out =
+            self.is_near_deadline() || !self.times.enough.is_zero() && self.is_time_up();
+        if has_run_out && !(self.has_run_dry && tried == points) {
+            let untried = self.count_untried();
+            self.report.set_untried(untried);
+        } else if tried < points {
+            let note = format!("the search ended after {tried} of {points} crash points");
+            self.report.notes.push(note);
+        }
+
+        if self.crashes_recoveries
+            && self.report.recovery_crashes == 0
+            && self.report.verdict() == Conclusion::Valid
+        {
+            let note = "no recovery was crashed; a longer --for leaves time for that";
+            self.report.notes.push(note.to_owned());
+        }
+        self.report
+    }
+
+    fn count_points_by_service(&self) -> Vec<ServiceCoverage> {
+        let calls = &self.run.recording.calls;
+        let mut services = Vec::new();
+        for target in &self.run.targets {
+            let Some(name) = &target.name else { continue };
+            let is_own = |call: &&usize| target.nodes.contains(&calls[**call].node);
+            let plan = self.run.plan_crashes(std::slice::from_ref(&target.nodes));
+            services.push(ServiceCoverage {
+                name: name.clone(),
+                crash_points: self.tried.iter().filter(is_own).count(),
+                all_crash_points: plan.points,
+            });
+        }
+        services
+    }
+
+    /// Counts the crashes without a result, and estimates their time from the pace so far.
+    fn count_untried(&mut self) -> Untried {
+        let spent = self.times.began.elapsed();
+        let per_crash = match self.judged {
+            // A disk may need two starts.
+            0 => 2 * self.times.start,
+            judged => self.search_began.elapsed() / judged,
+        };
+
+        let mut crashes = self.running_jobs + self.recoveries.waiting_jobs();
+        let counting = Instant::now();
+        let is_plan_counted = self.plan.by_ref().all(|_| {
+            crashes += 1;
+            counting.elapsed() < COUNTING_TIME
+        });
+
+        let points = (self.plan.points - self.tried.len()) as u64;
+        let is_complete = is_plan_counted && !self.recoveries.has_unrecorded();
+        Untried::in_search(spent, per_crash, points, crashes as u64, is_complete)
+    }
+}

@@ -1,0 +1,235 @@
+//! Plans a campaign without faults, and starts the first cluster for a search or a replay.
+
+use std::time::{Duration, Instant};
+
+use tokio::runtime::Runtime;
+use tribunal_checker::checkers::Checker;
+use tribunal_cluster::progress::RunProgress;
+use tribunal_cluster::{fd_limit, net_choice, tested_program};
+use tribunal_judge::time_limit::CheckerDeadline;
+use tribunal_nemesis::FaultScope;
+use tribunal_nemesis::disk::crash::{DiskModel, PrivateMachine};
+use tribunal_plan::fault_flags::FaultsArg;
+use tribunal_plan::folder::RunFolder;
+use tribunal_plan::node_counts::NodesArg;
+use tribunal_plan::{Plan, UserOptions};
+use tribunal_terminal::interrupt::{Interrupt, OutOfTime, new_runtime};
+use tribunal_terminal::output::joined;
+use tribunal_workload::{Judge, ObjectKind, WorkloadInfo};
+
+use super::report::CrashReport;
+use super::trial::TrialCluster;
+use super::untried::Untried;
+use crate::THREADS;
+
+/// All that the first cluster needs for its start.
+pub struct CrashSetup {
+    pub plan: Plan,
+    pub folder: RunFolder,
+    pub model: DiskModel,
+    /// Whether this process can create private machines. It must ask before it has threads.
+    pub rights: std::io::Result<()>,
+    /// Set if the command has `--for`.
+    pub time_budget: Option<TimeBudget>,
+}
+
+/// The time of `--for`, and the work that must fit into it.
+#[derive(Clone, Copy)]
+pub struct TimeBudget {
+    /// The start of the command.
+    pub began: Instant,
+    pub limit: Duration,
+    /// The number of writes that will be recorded.
+    pub writes: u32,
+}
+
+impl TimeBudget {
+    /// The work that is left if the time is up before the nodes serve for the first time.
+    fn untried_in_first_start(self) -> Untried {
+        let spent = self.began.elapsed();
+        Untried::before_search(spent, spent, Duration::ZERO, self.writes)
+    }
+}
+
+impl CrashSetup {
+    /// Starts the cluster, lets `work` fill in the report, and stops the cluster.
+    pub fn with_cluster(
+        self,
+        on_interrupt: &'static str,
+        work: impl FnOnce(&Runtime, &mut TrialCluster, CrashReport) -> anyhow::Result<CrashReport>,
+    ) -> anyhow::Result<CrashReport> {
+        let (plan, folder) = (self.plan, self.folder);
+        let progress = RunProgress::new(Instant::now(), None);
+        print_first_line(&plan, &folder, &progress);
+        let mut report = CrashReport::new(&plan, &folder, self.model);
+
+        // The threads of the runtime inherit the machine, so it comes first.
+        let machine = enter_machine(self.rights, &folder, &mut report);
+        if let Some(machine) = &machine
+            && plan.system.info.stack().is_some()
+        {
+            // Without it, the search only leaves more garbage behind.
+            let _ = machine.isolate_shared_memory(folder.absolute());
+        }
+        add_plan_notes(&plan, &mut report);
+
+        let runtime = new_runtime(THREADS)?;
+        let _context = runtime.enter();
+        let mut interrupt = Interrupt::listen(on_interrupt, "")?;
+        if let Some(budget) = self.time_budget {
+            interrupt = interrupt.with_time_limit(budget.began, budget.limit);
+        }
+        let _deadline = CheckerDeadline::start(&interrupt);
+
+        let started = runtime.block_on(async {
+            let start = TrialCluster::start(plan, folder, self.model, machine, interrupt, progress);
+            let mut cluster = start.await?;
+            cluster.await_service().await.map(|()| cluster)
+        });
+        let mut cluster = match (started, self.time_budget) {
+            (Err(error), Some(budget)) if error.is::<OutOfTime>() => {
+                report.set_untried(budget.untried_in_first_start());
+                return Ok(report);
+            }
+            (started, _) => started?,
+        };
+
+        let run = &cluster.running.live.run;
+        let program = tested_program::find(&cluster.plan.system.info, &*run.system, &run.plans[0]);
+        report.program = Some(runtime.block_on(program));
+
+        let report = work(&runtime, &mut cluster, report);
+        runtime.block_on(cluster.stop());
+        report
+    }
+}
+
+fn print_first_line(plan: &Plan, folder: &RunFolder, progress: &RunProgress) {
+    let (name, seed, shown) = (&plan.system.info.name, plan.seed, folder.shown().display());
+    let line = format!("{name} with seed {seed} in {shown}");
+    progress.print_line(&line);
+}
+
+/// Moves this thread to a private machine. If that fails, a note says what the search loses.
+fn enter_machine(
+    rights: std::io::Result<()>,
+    folder: &RunFolder,
+    report: &mut CrashReport,
+) -> Option<PrivateMachine> {
+    let machine = rights.and_then(|()| PrivateMachine::enter(folder.absolute()));
+    if let Err(why) = &machine {
+        report.notes.push(format!(
+            "this machine allows no namespaces ({why}), so the boot id stays the same, and \
+             disks are tried one at a time"
+        ));
+    }
+    machine.ok()
+}
+
+/// Notes the parts of a system's description that work differently here than in `run`.
+fn add_plan_notes(plan: &Plan, report: &mut CrashReport) {
+    let info = &plan.system.info;
+    if plan.load.has_tests || info.programs().any(|it| !it.log_never.is_empty()) {
+        let note = "[test] and `log-never` apply to `run` and `soak`, and were left out here";
+        report.notes.push(note.to_owned());
+    }
+
+    if plan.load.maintenance && !info.is_built_in() {
+        let names = info.services().flat_map(|it| it.maintenance.keys());
+        let names = joined(names.map(|it| format!("`{}`", it.0)), ", then ");
+        let note = format!("maintenance ran between the writes: {names}");
+        report.notes.push(note);
+    }
+}
+
+/// Services need a switch, so for them this runs the program again in a network of its own, and never
+/// returns. Other nodes have addresses of this machine.
+pub fn enter_network(plan: Plan) -> anyhow::Result<Plan> {
+    if plan.system.info.stack().is_none() {
+        return Ok(plan);
+    }
+    net_choice::enter_namespace(plan, false)
+}
+
+/// The campaign without faults, and with as few nodes as the system allows. Services keep the numbers
+/// of their manifest, because others may count on them.
+pub fn resolve(options: UserOptions) -> anyhow::Result<Plan> {
+    if let Some(why) = FaultScope::Disks.lacking(&[]) {
+        refuse!("the calls of a node cannot be recorded here: {why}");
+    }
+
+    let with_nodes = |nodes: Option<u8>| {
+        Plan::resolve(&UserOptions {
+            faults: Some(FaultsArg::NONE),
+            schedule: None,
+            nodes: options.nodes.clone().or(nodes.map(NodesArg::Count)),
+            ..options.clone()
+        })
+    };
+    let smallest = (1..=5).find_map(|nodes| with_nodes(Some(nodes)).ok());
+    let plan = match smallest {
+        Some(plan) if plan.system.info.stack().is_none() => plan,
+        _ => with_nodes(None)?,
+    };
+
+    fd_limit::raise(&plan.system, &plan.load)?;
+    check_support(&plan)?;
+    Ok(plan)
+}
+
+/// Refuses a plan whose crashes cannot be recorded or judged.
+pub fn check_support(plan: &Plan) -> anyhow::Result<()> {
+    let (name, workload) = (&plan.system.info.name, plan.load.workload.name);
+    if plan.system.info.is_remote() {
+        refuse!(
+            "the nodes of {name} run elsewhere; their calls can only be recorded on this machine"
+        );
+    }
+    if plan.load.workload.has_only_tests() {
+        refuse!(
+            "`crashes` must know which writes {name} has acknowledged, so it needs a [client]; tests \
+             meet power failures with `run --faults power-loss`"
+        );
+    }
+    if !can_show_loss(plan.load.workload) {
+        refuse!(
+            "the workload `{workload}` cannot show what a crash lost; choose another --workload"
+        );
+    }
+    Ok(())
+}
+
+/// Whether the answers after a restart are wrong if an acknowledged operation was lost.
+fn can_show_loss(workload: &WorkloadInfo) -> bool {
+    match workload.judge {
+        // The nodes need not store anything.
+        Judge::Detection | Judge::Tests | Judge::History(Checker::Echo) => false,
+        // A read may be stale.
+        Judge::History(
+            Checker::Converging(_)
+            | Checker::LocalReads
+            | Checker::Weaker { .. }
+            | Checker::Watches,
+        ) => false,
+        // A crash may release a lock.
+        Judge::History(_) => workload.object != ObjectKind::Locks,
+        Judge::OwnCheck => true,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tribunal_workload::WORKLOADS;
+
+    use super::*;
+
+    #[test]
+    fn workloads_that_cannot_show_a_loss_are_refused() {
+        let refused = WORKLOADS.iter().filter(|workload| !can_show_loss(workload));
+        let refused = Vec::from_iter(refused.map(|workload| workload.name)).join(" ");
+        assert_eq!(
+            refused,
+            "g-set g-counter pn-counter echo lock watch local-reads suspects"
+        );
+    }
+}

@@ -1,0 +1,540 @@
+//! Restarts the nodes on one disk, and reads every key.
+
+mod catch_up;
+mod services;
+
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::mpsc::Receiver;
+use std::time::{Duration, Instant};
+
+use anyhow::Context;
+use tokio::time::{sleep, timeout};
+use tribunal_adapter::log_tail::{cause_in, log_tail};
+use tribunal_adapter::{Completion, Invocation};
+use tribunal_cluster::progress::RunProgress;
+use tribunal_cluster::purpose::Purpose;
+use tribunal_cluster::run_state::RunState;
+use tribunal_cluster::running::{RunningCluster, STOP_GRACE};
+use tribunal_cluster::start::ClusterStart;
+use tribunal_cluster::{open_adapter, readiness};
+use tribunal_conduct::machine::MachineWatch;
+use tribunal_histories::{Event, Header, History, Value};
+use tribunal_nemesis::disk::crash::{
+    CallRecorder, DiskImage, DiskModel, PrivateMachine, Recording,
+};
+use tribunal_nemesis::process::ProcessState;
+use tribunal_nemesis::schedule::Schedule;
+use tribunal_nemesis::{Cluster, Node, node_name};
+use tribunal_plan::Plan;
+use tribunal_plan::folder::{RunFolder, node_folder};
+use tribunal_record::machine::Shortage;
+use tribunal_terminal::exit::{first_lines, usage};
+use tribunal_terminal::interrupt::Interrupt;
+use tribunal_terminal::output::joined;
+use tribunal_terminal::units::HumanTime;
+use tribunal_workload::ReadProgress;
+
+use self::catch_up::CatchUpTime;
+
+/// How often a node with `restarts = "on-failure"` is started again on one disk.
+const RESTARTS_MAX: u32 = 3;
+
+/// The search waits this long for a restart, or [`WAIT_FACTOR`] times as long as the slowest so far.
+pub const WAIT_MIN: Duration = Duration::from_secs(3);
+
+/// Generous, because a timeout that does not repeat makes the verdict unknown.
+pub const WAIT_FACTOR: u32 = 10;
+
+/// For a crash of the first start, after which a timeout does not count.
+pub const FIRST_START_WAIT_FACTOR: u32 = 3;
+
+/// The requests after a restart begin with a write for each of the two starts on a disk.
+const WRITES: usize = 2;
+
+/// The operation, its key and its value.
+pub type Request = (String, Value, Value);
+
+/// What clients saw after one start, or why the nodes did not serve.
+type StartResult = Result<Vec<Event>, StartFailure>;
+
+/// The reason why the nodes did not serve after a start.
+pub struct StartFailure {
+    pub why: String,
+    /// Whether the search stopped waiting before the system's own limit.
+    pub is_early_timeout: bool,
+    /// Set if that limit passed while the machine withheld time.
+    pub shortage: Option<Shortage>,
+}
+
+impl StartFailure {
+    fn of_exit(why: String) -> StartFailure {
+        StartFailure {
+            why,
+            is_early_timeout: false,
+            shortage: None,
+        }
+    }
+}
+
+/// The state of the wait for the nodes after one start.
+struct StartAttempt {
+    began: Instant,
+    /// The nodes that have been started.
+    nodes: Vec<Node>,
+    /// How often a node without a service is still started again if it exits.
+    restarts_left: u32,
+}
+
+/// The consequence of a completion for its request.
+enum RequestProgress {
+    Done,
+    /// The queue is not empty yet, so the request is sent again.
+    Repeat,
+    /// This request reads the rest.
+    Continue(Invocation),
+    /// The request had no answer, for this reason.
+    Failed(String),
+}
+
+impl RequestProgress {
+    /// The first request after a start is its write, so any answer to it is enough.
+    fn after(run: &RunState, request: &Invocation, done: Completion, is_first: bool) -> Self {
+        let is_draining = !is_first && run.workload().drains() && !run.workload().is_at_rest(&done);
+        match done {
+            Completion::Ok(_) | Completion::Refused(_) if is_first => RequestProgress::Done,
+            Completion::Ok(_) if is_draining => RequestProgress::Repeat,
+            Completion::Ok(answer) => match run.workload().read_progress(request, &answer) {
+                ReadProgress::Continue(rest) => RequestProgress::Continue(rest),
+                // After a crash, a log may well end before the last write of the workload.
+                _ => RequestProgress::Done,
+            },
+            Completion::Fail(why) | Completion::Refused(why) | Completion::Info(why) => {
+                RequestProgress::Failed(why)
+            }
+        }
+    }
+}
+
+/// A cluster that restarts again and again.
+pub struct TrialCluster {
+    pub plan: Plan,
+    pub folder: RunFolder,
+    pub model: DiskModel,
+    pub running: RunningCluster,
+    pub recorder: Arc<CallRecorder>,
+    /// Without it, the nodes see the real boot id.
+    pub machine: Option<PrivateMachine>,
+    pub interrupt: Interrupt,
+    /// The operations after each restart: a write for each of the two starts, then the reads.
+    pub requests: Vec<Request>,
+    /// The longest successful restart, while the search wants to save time on the others.
+    pub slowest: Option<Duration>,
+    pub catch_up_time: CatchUpTime,
+    pub header: Header,
+    /// All that clients do. The file of the run only gets the workload.
+    pub events: Receiver<Event>,
+}
+
+/// A disk to restart on.
+pub struct TrialDisk {
+    pub image: DiskImage,
+    /// The history up to the crash, if it decides how long reads are repeated.
+    pub before: Option<History>,
+    /// The position of the node that crashed.
+    pub node: usize,
+    /// Whether the nodes are killed after their answers, and must give them again.
+    pub starts_twice: bool,
+    /// How many times as long as the slowest restart so far a start may take.
+    pub wait_factor: u32,
+}
+
+/// The result of the starts on one disk.
+#[derive(Default)]
+pub struct Restart {
+    /// What clients saw after each start in which the nodes served.
+    pub answers: Vec<Vec<Event>>,
+    /// Why the nodes did not serve in the last start.
+    pub failure: Option<StartFailure>,
+    /// The sentence about calls that the harness has refused, if it has.
+    pub refusal: Option<&'static str>,
+}
+
+pub fn data_folders(run: &Path, nodes: u8) -> Vec<PathBuf> {
+    let data_folder = |node| node_folder(run, node).join("data");
+    (1..=nodes).map(data_folder).collect()
+}
+
+/// Adds to a node's failure that the harness has refused one of its calls, if it has.
+pub fn with_refusal(error: anyhow::Error, recorder: &CallRecorder) -> anyhow::Error {
+    match recorder.refusal() {
+        Some(refusal) => usage(format!("{error:#}\n{refusal}")),
+        None => error,
+    }
+}
+
+impl TrialCluster {
+    /// Starts the nodes on empty disks.
+    pub async fn start(
+        plan: Plan,
+        folder: RunFolder,
+        model: DiskModel,
+        machine: Option<PrivateMachine>,
+        mut interrupt: Interrupt,
+        progress: RunProgress,
+    ) -> anyhow::Result<Self> {
+        let purpose = Purpose::Crashes {
+            has_private_mounts: machine.is_some(),
+        };
+        let system = open_adapter(&plan)?;
+        let start = ClusterStart {
+            plan: &plan,
+            schedule: &Schedule::default(),
+            purpose,
+            folder: &folder,
+            progress: &Arc::new(progress),
+        };
+        let running = start.run(system, &mut interrupt).await?;
+
+        // The recorder keeps writing, to a file without a name.
+        fs::remove_file(folder.history())?;
+
+        let disk = running.live.host.disk(1);
+        let recorder = disk.and_then(|disk| disk.recorder());
+        Ok(TrialCluster {
+            recorder: recorder.context("the nodes have no recorder")?,
+            machine,
+            model,
+            requests: Vec::new(),
+            slowest: None,
+            catch_up_time: CatchUpTime::default(),
+            header: running.live.run.header.clone(),
+            events: running.live.run.recorder.watch(),
+            plan,
+            folder,
+            running,
+            interrupt,
+        })
+    }
+
+    /// Waits until the nodes serve for the first time.
+    pub async fn await_service(&mut self) -> anyhow::Result<()> {
+        let service = tokio::select! {
+            service = readiness::await_service(&mut self.running) => service,
+            () = self.interrupt.wait() => return Err(self.interrupt.to_error("before the cluster served")),
+        };
+
+        let service = service.map_err(|why| with_refusal(why, &self.recorder))?;
+        if let Err(why) = service.into_result() {
+            let why = format!(
+                "{why}\nit was started with --nodes {}",
+                self.plan.system.nodes_arg()
+            );
+            return Err(with_refusal(usage(why), &self.recorder));
+        }
+        // The operations so far belong to the start.
+        self.events.try_iter().for_each(drop);
+        Ok(())
+    }
+
+    pub async fn stop(&self) {
+        self.end_supervision();
+        self.running.live.host.stop_all(STOP_GRACE).await;
+    }
+
+    pub fn draw_requests(&mut self) {
+        let run = &self.running.live.run;
+        let mut workload = run.workload();
+        // A dequeue without an answer could hide a lost element.
+        let reads = workload.final_reads();
+        let eventual_reads = workload.eventual_reads();
+        let drains = workload.drains();
+        let is_write = |it: &Invocation| run.entry.is_write(it) && !(drains && reads.contains(it));
+
+        // A node that accepts a write has finished its recovery, and has a recent snapshot.
+        let writes = [(); WRITES].map(|()| {
+            let fresh = workload.write_to_fresh_key().map(|[write, _]| write);
+            let write = fresh.or_else(|| (0..1000).map(|_| workload.next(0)).find(is_write));
+            write.unwrap_or_else(|| workload.probe())
+        });
+
+        let all = writes.into_iter().chain(reads).chain(eventual_reads);
+        self.requests = all.map(|it| (it.f, it.key, it.value)).collect();
+    }
+
+    pub async fn kill(&self) {
+        self.end_supervision();
+        for node in 1..=self.plan.system.nodes {
+            // It may be dead already.
+            let _ = self.running.live.host.kill(node).await;
+        }
+    }
+
+    /// The processor time of the nodes since their last start.
+    pub fn cpu_time(&self) -> Duration {
+        let (host, nodes) = (&self.running.live.host, 1..=self.plan.system.nodes);
+        nodes.filter_map(|node| host.cpu_time(node)).sum()
+    }
+
+    /// Kills the nodes, and starts them on this disk. `None` after Ctrl-C or the deadline.
+    pub async fn restart_on(&mut self, disk: &TrialDisk) -> anyhow::Result<Option<Restart>> {
+        if self.interrupt.is_set() {
+            return Ok(None);
+        }
+        self.put_in_place(&disk.image).await?;
+
+        let mut restart = Restart::default();
+        for start in 0..=usize::from(disk.starts_twice) {
+            self.kill().await;
+            let write = self.requests.get(start).into_iter();
+            let requests = Vec::from_iter(write.chain(self.requests.iter().skip(WRITES)).cloned());
+            let started = self.start_again(disk.node, requests, disk.wait_factor);
+            let mut answers = match started.await? {
+                None => return Ok(None),
+                Some(Ok(answers)) => answers,
+                Some(Err(failure)) => {
+                    restart.failure = Some(failure);
+                    restart.refusal = self.recorder.refusal();
+                    break;
+                }
+            };
+
+            if let Some(before) = &disk.before {
+                let earlier = restart.answers.concat();
+                let mut interrupt = self.interrupt.clone();
+                // Reads that had no time to catch up would look like a loss.
+                restart.failure = tokio::select! {
+                    biased;
+                    () = interrupt.wait() => return Ok(None),
+                    done = self.catch_up(before, &earlier, &mut answers, disk.node) => done?,
+                };
+                if restart.failure.is_some() {
+                    break;
+                }
+            }
+            restart.answers.push(answers);
+        }
+        Ok(Some(restart))
+    }
+
+    /// Records a start on this disk, until the nodes serve. `None` if they do not, or if the
+    /// recording is incomplete.
+    pub async fn record_recovery(
+        &mut self,
+        image: &DiskImage,
+    ) -> anyhow::Result<Option<Recording>> {
+        self.put_in_place(image).await?;
+        self.recorder.begin(self.data_folders())?;
+
+        // The probe changes nothing, so the history before the first crash stays complete.
+        let Invocation { f, key, value } = self.running.live.run.workload().probe();
+        // A recorded start is slower than the others, and must not set their limit.
+        let slowest = self.slowest.take();
+        let served = self
+            .start_again(0, vec![(f, key, value)], WAIT_FACTOR)
+            .await?;
+        self.slowest = slowest;
+
+        let is_complete =
+            matches!(served, Some(Ok(_))) && matches!(self.recorder.end_phase(), Ok(Ok(_)));
+        let recording = self.recorder.finish();
+        if !is_complete {
+            return Ok(None);
+        }
+        Ok(Some(recording))
+    }
+
+    fn data_folders(&self) -> Vec<PathBuf> {
+        data_folders(self.folder.absolute(), self.plan.system.nodes)
+    }
+
+    /// Kills the nodes, and leaves their machine as the crash with this disk would.
+    async fn put_in_place(&self, image: &DiskImage) -> anyhow::Result<()> {
+        self.kill().await;
+        let written = image.write(&self.data_folders());
+        self.folder.check_space()?;
+        written.context("write a disk")?;
+
+        if let Some(machine) = &self.machine
+            && self.model != DiskModel::Kill
+        {
+            machine.reboot().context("change the boot id")?;
+        }
+        Ok(())
+    }
+
+    /// Starts the dead nodes on the files that they have. `None` after Ctrl-C or the deadline.
+    async fn start_again(
+        &mut self,
+        crashed: usize,
+        requests: Vec<Request>,
+        wait_factor: u32,
+    ) -> anyhow::Result<Option<StartResult>> {
+        let live = Arc::clone(&self.running.live);
+        let nodes = live.nodes();
+        for node in &nodes {
+            File::create(self.folder.node(*node).join("log"))?;
+            // Services take their turns within the time limit.
+            if self.plan.system.info.stack().is_none() {
+                live.host.restart_in_doubt(*node).await?;
+            }
+        }
+        self.events.try_iter().for_each(drop);
+
+        let (whole_limit, began) = (self.restart_limit(), Instant::now());
+        let shorten = |slowest: Duration| whole_limit.min(WAIT_MIN.max(wait_factor * slowest));
+        let limit = self.slowest.map_or(whole_limit, shorten);
+        // An early timeout proves nothing anyway, and most starts have one.
+        let is_early_timeout = limit < whole_limit;
+        let machine = if is_early_timeout {
+            None
+        } else {
+            Some(MachineWatch::start())
+        };
+
+        let (mut waiting, mut interrupt) = (String::new(), self.interrupt.clone());
+        let serving = async {
+            if let Some(failure) = self.start_services(&mut waiting).await? {
+                return Ok(Err(failure));
+            }
+            self.send_requests(requests, crashed, &mut waiting).await
+        };
+        let served = tokio::select! {
+            served = timeout(limit, serving) => served,
+            () = interrupt.wait() => return Ok(None),
+        };
+
+        let waited = began..Instant::now();
+        let result = match served {
+            Ok(result) => result?,
+            Err(_) => {
+                let cause = self.find_cause_of_silence(nodes[crashed]).await;
+                Err(StartFailure {
+                    why: format!("Within {}, {waiting}\n  {cause}", HumanTime(limit)),
+                    is_early_timeout,
+                    shortage: machine.and_then(|watch| watch.finish().shortage(&waited)),
+                })
+            }
+        };
+        if result.is_ok() {
+            self.slowest = self.slowest.max(Some(began.elapsed()));
+        }
+        Ok(Some(result))
+    }
+
+    pub fn restart_limit(&self) -> Duration {
+        let system = &*self.running.live.run.system;
+        match self.plan.system.info.stack() {
+            Some(stack) => services::restart_limit(stack, system),
+            None => system.patience().restart,
+        }
+    }
+
+    fn last_words(&self, node: Node) -> String {
+        let lines = self.running.live.host.last_lines(node);
+        cause_in(&lines).unwrap_or_else(|| joined(log_tail(lines, 2), "\n  "))
+    }
+
+    fn begin_attempt(&self, nodes: Vec<Node>) -> StartAttempt {
+        let run = &self.running.live.run;
+        let restarts = run.system.stack().is_none() && run.system.manners(&run.plans[0]).restarts;
+        StartAttempt {
+            began: Instant::now(),
+            nodes,
+            restarts_left: RESTARTS_MAX * u32::from(restarts),
+        }
+    }
+
+    /// Waits a little. Returns how a node has ended, if one has and no restart is left for it.
+    async fn find_exit(&self, attempt: &mut StartAttempt, what: &str) -> Option<StartFailure> {
+        sleep((attempt.began.elapsed() / 20).min(Duration::from_millis(100))).await;
+
+        let live = &self.running.live;
+        for &node in &attempt.nodes {
+            if let ProcessState::Exited { exit, .. } = live.host.state(node) {
+                let may_restart = match live.restart_policies.get(&node) {
+                    Some(policy) if policy.is_endless => policy.covers(exit),
+                    _ => attempt.restarts_left > 0,
+                };
+                if !may_restart || live.host.restart_in_doubt(node).await.is_err() {
+                    let (name, cause) = (node_name(node), self.last_words(node));
+                    let why = format!("{name} {what}: it {exit}:\n  {cause}");
+                    return Some(StartFailure::of_exit(why));
+                }
+                attempt.restarts_left = attempt.restarts_left.saturating_sub(1);
+            }
+        }
+        None
+    }
+
+    /// Waits until each node is ready, or one has ended for good.
+    async fn await_readiness(
+        &self,
+        attempt: &mut StartAttempt,
+        waiting: &mut String,
+    ) -> Result<(), StartFailure> {
+        let live = &self.running.live;
+        for node in live.nodes() {
+            while let Err(why) = live.ready(node).await {
+                *waiting = format!("{} does not start: {why}", node_name(node));
+                if let Some(failure) = self.find_exit(attempt, "does not start").await {
+                    return Err(failure);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Repeats each request until a node answers it. `waiting` says what is missing so far.
+    pub async fn send_requests(
+        &self,
+        requests: Vec<Request>,
+        mut index: usize,
+        waiting: &mut String,
+    ) -> anyhow::Result<StartResult> {
+        let run = &self.running.live.run;
+        let mut attempt = self.begin_attempt(self.running.live.nodes());
+        if let Err(failure) = self.await_readiness(&mut attempt, waiting).await {
+            return Ok(Err(failure));
+        }
+
+        let (mut process, mut client) = run.client(index);
+        for (place, (f, key, value)) in requests.into_iter().enumerate() {
+            let mut request = Invocation { f, key, value };
+            *waiting = format!("no `{}` is answered", request.f);
+            loop {
+                let done = run.perform(process, client.as_mut(), &request).await?;
+                if let Some(why) = run.system.unreadable_answer() {
+                    refuse!("{why}");
+                }
+
+                // The write may take effect, so it cannot be repeated.
+                let is_open = place == 0 && matches!(done, Completion::Info(_));
+                let why = match RequestProgress::after(run, &request, done, place == 0) {
+                    RequestProgress::Done => break,
+                    RequestProgress::Repeat => continue,
+                    RequestProgress::Continue(rest) => {
+                        request = rest;
+                        continue;
+                    }
+                    RequestProgress::Failed(why) => why,
+                };
+
+                *waiting = format!("no `{}` succeeds: {}", request.f, first_lines(&why, 1));
+                let what = "starts, and fails at a request";
+                if let Some(failure) = self.find_exit(&mut attempt, what).await {
+                    return Ok(Err(failure));
+                }
+
+                // Go on at the next node.
+                index += 1;
+                (process, client) = run.client(index);
+                if is_open {
+                    break;
+                }
+            }
+        }
+        Ok(Ok(self.events.try_iter().collect()))
+    }
+}

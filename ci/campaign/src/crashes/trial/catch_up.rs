@@ -1,0 +1,107 @@
+//! Gives a restarted node time to catch up, if the model has stale or eventual reads. Such a read
+//! must be right in the end, but not at once.
+
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+use tokio::time::{sleep, timeout};
+use tribunal_conduct::machine::MachineWatch;
+use tribunal_conduct::settling::poll_interval;
+use tribunal_histories::{Event, History, Value};
+
+use super::{Request, StartFailure, TrialCluster, WRITES};
+use crate::crashes::histories::history_across;
+
+/// How long a cluster waits for such reads.
+///
+/// A disk that has lost a write never catches up. A store that does this once does it on most disks,
+/// so later ones only wait twice as long as any disk has needed.
+#[derive(Default)]
+pub struct CatchUpTime {
+    has_waited_in_vain: bool,
+    longest: Duration,
+}
+
+impl CatchUpTime {
+    fn limit(&self, settle: Duration) -> Duration {
+        if self.has_waited_in_vain {
+            return settle.min(2 * self.longest);
+        }
+        settle
+    }
+}
+
+impl TrialCluster {
+    /// Repeats the reads that are behind `before` and the `earlier` answers, and adds the new
+    /// answers to `answers`. Returns a failure if they stay behind while the machine withholds time,
+    /// so that they prove nothing.
+    pub async fn catch_up(
+        &mut self,
+        before: &History,
+        earlier: &[Event],
+        answers: &mut Vec<Event>,
+        node: usize,
+    ) -> anyhow::Result<Option<StartFailure>> {
+        let workload = self.plan.load.workload;
+        let Some(model) = workload.own.and_then(|own| own.model_with_lagging_reads()) else {
+            return Ok(None);
+        };
+
+        let limit = self.catch_up_time.limit(self.plan.load.settle);
+        let (began, mut waited) = (Instant::now(), Duration::ZERO);
+        let mut machine = None;
+        loop {
+            let all = history_across(before, &[earlier, answers].concat(), workload);
+            let keys = model.lagging_keys_among(&all, None, self.plan.checks.limits())?;
+            if keys.is_empty() {
+                self.catch_up_time.longest = self.catch_up_time.longest.max(waited);
+                return Ok(None);
+            }
+            if waited >= limit {
+                self.catch_up_time.has_waited_in_vain = true;
+                return Ok(machine.and_then(|watch| excuse_wait(watch, began)));
+            }
+
+            // Most starts need no wait, and a sample of the machine is not free.
+            machine.get_or_insert_with(MachineWatch::start);
+            sleep(poll_interval(waited).min(limit - waited)).await;
+            waited = began.elapsed();
+            if let Some(failure) = self.find_ended_service().await {
+                return Ok(Some(failure));
+            }
+            match self.read_again(&keys, node).await? {
+                Some(events) => answers.extend(events),
+                // The node no longer serves, so its last answers stand.
+                None => return Ok(None),
+            }
+        }
+    }
+
+    /// Repeats the reads of these keys. `None` if they get no answer.
+    async fn read_again(
+        &self,
+        keys: &BTreeSet<Value>,
+        node: usize,
+    ) -> anyhow::Result<Option<Vec<Event>>> {
+        let reads = self.requests.iter().skip(WRITES);
+        let reads = reads.filter(|(_, key, _)| keys.contains(key));
+        let reads: Vec<Request> = reads.cloned().collect();
+
+        let mut waiting = String::new();
+        let sending = self.send_requests(reads, node, &mut waiting);
+        match timeout(self.restart_limit(), sending).await {
+            Ok(served) => Ok(served?.ok()),
+            Err(_) => Ok(None),
+        }
+    }
+}
+
+/// The failure of a wait in vain, if the machine has withheld time since it `began`.
+fn excuse_wait(watch: MachineWatch, began: Instant) -> Option<StartFailure> {
+    let shortage = watch.finish().shortage(&(began..Instant::now()))?;
+    Some(StartFailure {
+        why: "A read was not right within `limits.settle`".to_owned(),
+        is_early_timeout: false,
+        shortage: Some(shortage),
+    })
+}

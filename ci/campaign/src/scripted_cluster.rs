@@ -1,0 +1,321 @@
+//! The processes that follow a path, and the messages between them.
+//!
+//! Each process receives the events of its node in the order of the path. After each event, its state,
+//! its disk and its outputs must have the fingerprints that the model checker computed.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::{BufRead, BufReader, Write};
+use std::path::{Path, PathBuf};
+use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
+
+use anyhow::{Context, bail, ensure};
+use serde::{Serialize, Serializer};
+use serde_json::json;
+use tribunal_machine::NodeId;
+use tribunal_machine::fingerprint::Fingerprint;
+use tribunal_plan::folder::node_folder;
+use tribunal_runtime::options::EXIT_PANIC;
+use tribunal_runtime::runtime::{ScriptedInput, ScriptedResult, SentOutput};
+use tribunal_runtime::{BULK, Bulk};
+use tribunal_search::registry::System;
+use tribunal_search::script::{Event, Script, Transition};
+
+use super::scripted_model::ScriptedModel;
+use super::{ScriptFollower, server_of};
+
+/// A message, from the step in which it was sent to the one in which it arrived, if it did.
+#[derive(Clone, Serialize)]
+pub struct SentMessage {
+    #[serde(serialize_with = "serialize_node")]
+    from: NodeId,
+    #[serde(serialize_with = "serialize_node")]
+    to: NodeId,
+    message: String,
+    sent: usize,
+    pub arrived: Option<usize>,
+    /// Whether it arrived before.
+    copy: bool,
+    #[serde(skip)]
+    id: Fingerprint,
+    #[serde(skip)]
+    bytes: Vec<u8>,
+}
+
+fn serialize_node<S: Serializer>(node: &NodeId, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.collect_str(node)
+}
+
+pub struct ScriptedNode {
+    pub child: Child,
+    inputs: ChildStdin,
+    answers: BufReader<ChildStdout>,
+}
+
+impl Drop for ScriptedNode {
+    fn drop(&mut self) {
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+    }
+}
+
+pub struct ScriptedCluster {
+    server: &'static str,
+    model: &'static str,
+    bug: Option<String>,
+    config: String,
+    folder: PathBuf,
+    pub processes: BTreeMap<NodeId, ScriptedNode>,
+    pub sent: Vec<SentMessage>,
+    /// The steps that the processes have repeated.
+    pub taken: Vec<Option<Transition>>,
+    /// The number of the current step.
+    step: usize,
+}
+
+impl ScriptedCluster {
+    pub fn new(system: &dyn System, bug: Option<String>, folder: &Path) -> anyhow::Result<Self> {
+        Ok(ScriptedCluster {
+            server: server_of(system)?,
+            model: system.name(),
+            bug,
+            config: String::new(),
+            folder: folder.to_owned(),
+            processes: BTreeMap::new(),
+            sent: Vec::new(),
+            taken: Vec::new(),
+            step: 0,
+        })
+    }
+
+    /// Starts all nodes with empty disks.
+    pub fn restart(&mut self, script: &Script) -> anyhow::Result<()> {
+        (self.processes, self.sent, self.taken, self.step) = Default::default();
+        let (model, bounds) = (self.model.to_owned(), script.bounds);
+        self.config = serde_json::to_string(&ScriptedModel { model, bounds })?;
+        let old = (1..=bounds.nodes).map(|node| node_folder(&self.folder, node));
+        old.filter(|it| it.exists())
+            .try_for_each(fs::remove_dir_all)?;
+        script.start.iter().try_for_each(|it| self.take_turn(it))
+    }
+
+    /// Takes the steps of the script that it has not taken yet.
+    pub fn follow(&mut self, script: &Script) -> anyhow::Result<()> {
+        for turn in &script.steps[self.taken.len()..] {
+            self.step += 1;
+            let taken = turn.as_ref().map_or(Ok(()), |turn| self.take_turn(turn));
+            taken.with_context(|| format!("step {} differs on real processes", self.step))?;
+            self.taken.push(turn.clone());
+        }
+        Ok(())
+    }
+
+    /// Follows a script, from the start unless it continues the steps so far.
+    fn move_to_end(&mut self, script: &Script) -> anyhow::Result<()> {
+        // A process cannot take a step back, and after an error its state is unknown.
+        if self.processes.is_empty() || !script.steps.starts_with(&self.taken) {
+            self.restart(script)?;
+        }
+        self.follow(script)
+    }
+
+    /// Lets a node take its turn, and compares it with the path.
+    fn take_turn(&mut self, turn: &Transition) -> anyhow::Result<()> {
+        let Some(input) = self.prepare_input(turn)? else {
+            return Ok(());
+        };
+        let result = self.send(turn.node, &input);
+
+        // The path has no state for a node that panics.
+        if turn.state.is_none() {
+            return self.expect_panic(turn.node, result.is_ok());
+        }
+
+        let result = result?;
+        let difference = find_difference(turn, &result);
+        self.add_sent(turn.node, result.left);
+        match difference {
+            Some(difference) => bail!("{} {difference} than on the path", turn.node),
+            None => Ok(()),
+        }
+    }
+
+    /// Does what the host does before a turn, and returns the input if the process gets one.
+    fn prepare_input(&mut self, turn: &Transition) -> anyhow::Result<Option<ScriptedInput>> {
+        let node = turn.node;
+        let mut input = ScriptedInput {
+            turn: turn.clone(),
+            message: Vec::new(),
+        };
+
+        match &turn.event {
+            Event::Tick => return Ok(None),
+            Event::Halt => {
+                drop(self.processes.remove(&node));
+                return Ok(None);
+            }
+            Event::Start => self.start(node)?,
+            Event::Crash { damaged, .. } => {
+                self.send(node, &input)?;
+                // The process is killed where it stands.
+                drop(self.processes.remove(&node));
+                if *damaged {
+                    self.damage(node)?;
+                }
+                self.start(node)?;
+                input.turn.event = Event::Start;
+            }
+            Event::Message {
+                from,
+                message,
+                copy,
+            } => input.message = self.deliver(*from, *message, *copy)?,
+            _ => {}
+        }
+        Ok(Some(input))
+    }
+
+    /// Checks that a node has ended with a panic, instead of answering its last input.
+    fn expect_panic(&mut self, node: NodeId, has_answered: bool) -> anyhow::Result<()> {
+        let ended = self.processes.remove(&node).map(|mut it| it.child.wait());
+        let code = ended.transpose()?.and_then(|status| status.code());
+        let has_panicked = !has_answered && code == Some(EXIT_PANIC.into());
+        ensure!(has_panicked, "{node} does not panic");
+        Ok(())
+    }
+
+    /// Puts the messages among a node's outputs into the network.
+    fn add_sent(&mut self, from: NodeId, outputs: Vec<SentOutput>) {
+        for SentOutput { id, said, message } in outputs {
+            if let Some((to, bytes)) = message {
+                self.sent.push(SentMessage {
+                    from,
+                    to,
+                    message: said,
+                    sent: self.step,
+                    arrived: None,
+                    copy: false,
+                    id,
+                    bytes,
+                });
+            }
+        }
+    }
+
+    /// Takes a message from the network, unless a copy stays.
+    fn deliver(&mut self, from: NodeId, id: Fingerprint, copy: bool) -> anyhow::Result<Vec<u8>> {
+        let is_it = |it: &&mut SentMessage| it.from == from && it.id == id && it.arrived.is_none();
+        let found = self.sent.iter_mut().find(is_it);
+        let found = found.context("no process has sent the message that arrives")?;
+        found.arrived = Some(self.step);
+        let bytes = found.bytes.clone();
+
+        if copy {
+            let stays = SentMessage {
+                copy,
+                arrived: None,
+                ..found.clone()
+            };
+            self.sent.push(stays);
+        }
+        Ok(bytes)
+    }
+
+    fn start(&mut self, node: NodeId) -> anyhow::Result<()> {
+        let folder = node_folder(&self.folder, node.0);
+        fs::create_dir_all(&folder)?;
+        let log = folder.join("log");
+        let log = File::options().create(true).append(true).open(log)?;
+
+        let mut command = Command::new(std::env::current_exe()?);
+        command
+            .args(["node", self.server, "--node", &node.0.to_string()])
+            .args(["--listen", "127.0.0.1:0", "--client", "127.0.0.1:0"])
+            .args(["--led", &self.config, "--data"])
+            .arg(folder.join("data"))
+            .args(self.bug.iter().flat_map(|bug| ["--bug", bug.as_str()]))
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .stderr(log);
+
+        let mut child = command.spawn().context("start a node")?;
+        let (inputs, answers) = (child.stdin.take(), child.stdout.take());
+        let process = ScriptedNode {
+            inputs: inputs.expect("it is piped"),
+            answers: BufReader::new(answers.expect("it is piped")),
+            child,
+        };
+        self.processes.insert(node, process);
+        Ok(())
+    }
+
+    fn send(&mut self, node: NodeId, input: &ScriptedInput) -> anyhow::Result<ScriptedResult> {
+        let process = self.processes.get_mut(&node);
+        let process = process.with_context(|| format!("{node} does not run"))?;
+        let log = node_folder(&self.folder, node.0).join("log");
+        let ended = || format!("{node} has ended; see {}", log.display());
+
+        let line = serde_json::to_string(input)? + "\n";
+        let written = process.inputs.write_all(line.as_bytes());
+        written.with_context(ended)?;
+
+        let mut answer = String::new();
+        process.answers.read_line(&mut answer)?;
+        ensure!(!answer.is_empty(), ended());
+        Ok(serde_json::from_str(&answer)?)
+    }
+
+    /// Damages the data outside the journal.
+    fn damage(&self, node: NodeId) -> anyhow::Result<()> {
+        for file in fs::read_dir(node_folder(&self.folder, node.0).join("data"))? {
+            let file = file?;
+            if file.file_name().to_string_lossy().starts_with(BULK) {
+                let mut bulk = Bulk(fs::read(file.path())?);
+                bulk.damage();
+                fs::write(file.path(), bulk.0)?;
+            }
+        }
+        Ok(())
+    }
+
+    pub fn count_kinds(&self) -> BTreeMap<String, usize> {
+        let mut kinds = BTreeMap::new();
+        for message in self.sent.iter().filter(|it| !it.copy) {
+            let end = message.message.find(|c: char| !c.is_alphanumeric());
+            let kind = &message.message[..end.unwrap_or(message.message.len())];
+            *kinds.entry(kind.to_owned()).or_default() += 1;
+        }
+        kinds
+    }
+}
+
+/// The first way in which the result of a turn differs from the path.
+fn find_difference(turn: &Transition, result: &ScriptedResult) -> Option<&'static str> {
+    let outputs = result.left.iter().map(|output| &output.id);
+    if Some(result.state) != turn.state {
+        Some("is in another state")
+    } else if result.disk != turn.disk {
+        Some("has other data on its disk")
+    } else if !outputs.eq(&turn.left) {
+        Some("sends other messages or answers")
+    } else {
+        None
+    }
+}
+
+/// Processes that follow one script after another. Their data is removed when they end.
+pub fn follow_scripts(system: &dyn System, bug: Option<String>) -> anyhow::Result<ScriptFollower> {
+    let folder = tempfile::Builder::new().prefix("tribunal-").tempdir()?;
+    let mut running = (ScriptedCluster::new(system, bug, folder.path())?, folder);
+    Ok(Box::new(move |script| {
+        let (cluster, folder) = &mut running;
+        let differs = cluster.move_to_end(script).err();
+        if differs.is_some() {
+            cluster.processes.clear();
+        }
+
+        let ids = cluster.processes.iter();
+        let ids = BTreeMap::from_iter(ids.map(|(node, it)| (node.to_string(), it.child.id())));
+        json!({ "ids": ids, "folder": folder.path(), "differs": differs.map(|why| format!("{why:#}")) })
+    }))
+}

@@ -1,0 +1,481 @@
+//! Chooses the runs of a soak from the moments that it has seen.
+//!
+//! ```text
+//!   blind run ──┐                    ┌── the most promising situation, again,
+//!               ├── moments, and ────┤    with faults at its untried moments
+//!   long outage ┘   what led to them └─────────────<── new moments ──┘
+//! ```
+//!
+//! Mallory (Meng et al., CCS 2023) and CrashFuzz (Gao et al., ICSE 2023) steer faults by feedback from
+//! an instrumented program. Here the feedback is the calls on files and the lines of logs.
+//!
+//! Rare moments come first, and pairs of moment and fault that were never tried. The calls that need no
+//! fault are tried at every node, and again while a node catches up. A new moment in the recovery from
+//! an aimed fault is aimed at in turn; that run also repeats the first fault, which may be of another
+//! kind. When only tried pairs are left, blind runs take two of three turns from the aimed ones.
+//!
+//! | module | holds |
+//! |---|---|
+//! | `sightings` | the moments of a finished run, by what led to them |
+//! | `learning` | adds them to the memory |
+//! | `ranking` | the pairs of moment and fault that are most worth a try |
+//! | `ladder` | outages that grow longer until they show something new |
+//! | `overhead` | the time of runs outside their load, which decides how long a load is |
+//! | `intent`, `pace`, `schedules` | the purpose of a run, its times, and its faults |
+
+mod intent;
+mod ladder;
+mod learning;
+mod overhead;
+mod pace;
+mod ranking;
+mod schedules;
+mod sightings;
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use rand::SeedableRng;
+use rand_chacha::ChaCha8Rng;
+use tribunal_nemesis::schedule::Schedule;
+use tribunal_nemesis::{FaultKind, FaultScope, parse_node};
+use tribunal_plan::Plan;
+use tribunal_plan::series::FileWatch;
+use tribunal_plan::swarm::{DrawnPlan, Swarm};
+use tribunal_report::coverage::{Choice, DrawnOption};
+use tribunal_report::moment_memory::MomentMemory;
+use tribunal_report::moment_summary::MomentSummary;
+use tribunal_report::moments::{LoadChoice, MomentLead};
+use tribunal_report::run::RunReport;
+use tribunal_report::summary::system_label;
+use tribunal_terminal::exit::Conclusion;
+use tribunal_workload::Judge;
+
+use self::intent::Intent;
+use self::ladder::Ladder;
+use self::overhead::RunOverhead;
+use self::pace::SteeringPace;
+use self::ranking::AIMED_KINDS;
+use self::schedules::SteeredSchedule;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Turn {
+    Blind,
+    Explore,
+    Aim,
+}
+
+/// The runs of a soak repeat this order. Blind runs have all that no moment leads to: the other kinds
+/// of fault and of workload, and faults on many nodes.
+const ROUND: [Turn; 10] = [
+    Turn::Blind,
+    Turn::Explore,
+    Turn::Aim,
+    Turn::Blind,
+    Turn::Aim,
+    Turn::Aim,
+    Turn::Blind,
+    Turn::Explore,
+    Turn::Aim,
+    Turn::Aim,
+];
+
+/// If the best attack only repeats pairs, it gets one of this many turns, and blind runs get the others.
+const REPETITION_PERIOD: usize = 3;
+
+/// A single start may fail for any reason.
+const FAILED_STARTS_MAX: u32 = 3;
+
+const STREAM: u64 = 0x73_7465_6572;
+
+/// The next run of a soak.
+pub struct ChosenRun {
+    pub plan: Plan,
+    pub choices: Vec<Choice>,
+    /// Without one, the plan draws its own.
+    pub schedule: Option<Schedule>,
+    intent: Intent,
+}
+
+pub struct Steering {
+    swarm: Swarm,
+    /// The place of this shard, from 0.
+    shard: usize,
+    shard_count: usize,
+    /// `None` if the soak cannot aim.
+    memory: Option<MomentMemory>,
+    file: PathBuf,
+    /// The time of earlier soaks.
+    seconds_before: f64,
+    runs: usize,
+    blind_runs: usize,
+    explorations: usize,
+    /// The turns to aim in which the best attack had no untried pair.
+    stale_turns: usize,
+    /// The series of outages that is not over.
+    ladder: Option<Ladder>,
+    interception: Interception,
+    overhead: RunOverhead,
+}
+
+/// Whether the nodes work while their calls on files are intercepted. One that uses `sudo` does not.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Interception {
+    /// No node has come to its load yet.
+    Untried,
+    /// The nodes have started only without it.
+    InDoubt {
+        failed_starts: u32,
+    },
+    Works,
+    Impossible,
+}
+
+impl ChosenRun {
+    pub fn blind(DrawnPlan { plan, choices }: DrawnPlan) -> ChosenRun {
+        ChosenRun {
+            plan,
+            choices,
+            schedule: None,
+            intent: Intent::Blind,
+        }
+    }
+
+    fn is_watched(&self) -> bool {
+        self.plan.series.watches_files()
+    }
+
+    /// The conditions that its moments are remembered with.
+    fn load(&self) -> LoadChoice {
+        let settings = self
+            .choices
+            .iter()
+            .filter(|it| it.option == DrawnOption::Settings);
+        LoadChoice {
+            workload: self.plan.load.workload.name.to_owned(),
+            sizes: self.plan.load.sizes.to_string(),
+            settings: settings.map(|it| it.value.clone()).collect(),
+        }
+    }
+}
+
+impl Steering {
+    /// Continues from what earlier soaks have left in `out`.
+    pub fn new(
+        swarm: Swarm,
+        out: &Path,
+        (part, parts): (usize, usize),
+    ) -> anyhow::Result<Steering> {
+        let usual = swarm.usual();
+        let system = system_label(usual.system.name(), usual.system.bug.as_deref());
+        let file = MomentMemory::file_in(out, &system);
+
+        let faults = aimable_kinds(&swarm);
+        let mut memory = None;
+        if !faults.is_empty() {
+            let earlier = MomentMemory::read(&file)?;
+            let known = memory.insert(earlier.unwrap_or_else(|| MomentMemory::new(system)));
+            known.faults.extend(faults);
+        }
+
+        Ok(Steering {
+            shard: part - 1,
+            shard_count: parts,
+            seconds_before: memory.as_ref().map_or(0.0, |it| it.seconds),
+            interception: match FaultScope::Disks.lacking(&[]) {
+                Some(_) => Interception::Impossible,
+                None => Interception::Untried,
+            },
+            swarm,
+            memory,
+            file,
+            runs: 0,
+            blind_runs: 0,
+            explorations: 0,
+            stale_turns: 0,
+            ladder: None,
+            overhead: RunOverhead::default(),
+        })
+    }
+
+    pub fn swarm(&self) -> &Swarm {
+        &self.swarm
+    }
+
+    pub fn blind_runs(&self) -> u32 {
+        self.blind_runs as u32
+    }
+
+    pub fn summary(&self) -> Option<MomentSummary> {
+        Some(MomentSummary::new(self.memory.as_ref()?, self.file.clone()))
+    }
+
+    pub fn choose(&mut self, seed: u64) -> ChosenRun {
+        let steered = match self.next_turn() {
+            Turn::Blind => None,
+            Turn::Explore => self.explore(seed).or_else(|| self.aim(seed)),
+            Turn::Aim => self.aim(seed),
+        };
+        self.runs += 1;
+        steered.unwrap_or_else(|| self.draw_blind(seed))
+    }
+
+    /// An urgent ladder takes the next turn to aim, and a later turn to explore makes up for it.
+    fn next_turn(&self) -> Turn {
+        let turns_so_far = ROUND.iter().cycle().take(self.runs + 1);
+        let due = turns_so_far.filter(|turn| **turn == Turn::Explore).count();
+        match ROUND[self.runs % ROUND.len()] {
+            Turn::Blind => Turn::Blind,
+            _ if self.ladder.as_ref().is_some_and(|it| it.is_urgent) => Turn::Explore,
+            Turn::Explore if self.explorations < due => Turn::Explore,
+            Turn::Explore | Turn::Aim => Turn::Aim,
+        }
+    }
+
+    fn draw_blind(&mut self, seed: u64) -> ChosenRun {
+        let mut drawn = self.swarm.draw(seed, self.among_shards(self.blind_runs));
+        self.blind_runs += 1;
+        drawn.plan.time = drawn.plan.time.at_least(self.overhead.least_load());
+
+        // The first run shows that the nodes start at all.
+        if self.memory.is_some() && self.runs > 1 {
+            self.watch_files(&mut drawn.plan, FileWatch::WithoutWrites);
+        }
+        ChosenRun::blind(drawn)
+    }
+
+    fn explore(&mut self, seed: u64) -> Option<ChosenRun> {
+        let ladder = match self.ladder.take() {
+            Some(ladder) => ladder,
+            None => {
+                let number = self.among_shards(self.memory.as_ref()?.ladders as usize);
+                self.memory.as_mut()?.ladders += 1;
+                Ladder::begin(
+                    self.swarm.usual(),
+                    number,
+                    self.swarm.choose_load(seed, number),
+                )?
+            }
+        };
+
+        let schedule = schedules::explore(self.swarm.usual(), &ladder.outages(), self.pace())?;
+        let lead = ladder.lead();
+        self.explorations += 1;
+        self.steer(seed, &lead, schedule, Intent::Explore(ladder))
+    }
+
+    fn aim(&mut self, seed: u64) -> Option<ChosenRun> {
+        let mut rng = ChaCha8Rng::seed_from_u64(seed ^ STREAM);
+        let (usual, pace) = (self.swarm.usual(), self.pace());
+        let can_intercept = self.interception != Interception::Impossible;
+        let ranked = ranking::rank(self.memory.as_ref()?, usual, pace, can_intercept, &mut rng);
+
+        let (run, has_untried_pair) = ranked.into_iter().find_map(|attack| {
+            let schedule = schedules::attack(usual, &attack, pace, &mut rng)?;
+            let intent = Intent::Aim(attack.lead.clone());
+            let run = self.steer(seed, &attack.lead, schedule, intent)?;
+            Some((run, attack.has_untried_pair()))
+        })?;
+
+        if !has_untried_pair {
+            self.stale_turns += 1;
+            if !self.stale_turns.is_multiple_of(REPETITION_PERIOD) {
+                return None;
+            }
+        }
+        Some(run)
+    }
+
+    /// `None` if the run is not possible, as after a change to the manifest.
+    fn steer(
+        &self,
+        seed: u64,
+        lead: &MomentLead,
+        steered: SteeredSchedule,
+        intent: Intent,
+    ) -> Option<ChosenRun> {
+        let schedule = Schedule {
+            seed,
+            faults: steered.faults,
+            last: None,
+        };
+        let drawn = self
+            .swarm
+            .steer(seed, &lead.load, (&schedule, steered.length));
+        let DrawnPlan { mut plan, choices } = drawn.ok()?;
+
+        self.watch_files(&mut plan, FileWatch::WithWritesOf(parse_node(&lead.node)?));
+        Some(ChosenRun {
+            plan,
+            choices,
+            schedule: Some(schedule),
+            intent,
+        })
+    }
+
+    fn watch_files(&self, plan: &mut Plan, watch: FileWatch) {
+        if self.interception != Interception::Impossible {
+            plan.series.watch_files(watch);
+        }
+    }
+
+    /// The place among all shards of something that has this place in one.
+    fn among_shards(&self, place: usize) -> usize {
+        place * self.shard_count + self.shard
+    }
+
+    fn pace(&self) -> SteeringPace {
+        let restart_ms = self.memory.as_ref().map_or(0, |it| it.restart_ms);
+        SteeringPace::new(
+            self.swarm.usual(),
+            Duration::from_millis(restart_ms),
+            self.overhead.least_load(),
+        )
+    }
+
+    /// Notes that a run never came to its load. If that may be only because its calls were intercepted,
+    /// it must not count, and the result says so.
+    pub fn excuse_failed_start(&mut self, run: &ChosenRun) -> Option<&'static str> {
+        let Interception::InDoubt { failed_starts } = self.interception else {
+            return None;
+        };
+        if !run.is_watched() {
+            return None;
+        }
+
+        let failed_starts = failed_starts + 1;
+        if failed_starts < FAILED_STARTS_MAX {
+            self.interception = Interception::InDoubt { failed_starts };
+            return Some("the nodes did not start while their calls on files were intercepted");
+        }
+        self.interception = Interception::Impossible;
+        Some(
+            "the nodes do not start while their calls on files are intercepted, so faults now aim only at log lines",
+        )
+    }
+
+    /// Learns from a run whose folder is still there, `passed` after the soak began.
+    pub fn learn(
+        &mut self,
+        run: &ChosenRun,
+        report: &RunReport,
+        passed: Duration,
+    ) -> anyhow::Result<()> {
+        // Other runs wait for time limits.
+        if report.verdict == Conclusion::Valid {
+            self.overhead.add(&report.phases);
+        }
+        if report.load_phase().is_some() {
+            self.interception = match self.interception {
+                _ if run.is_watched() => Interception::Works,
+                Interception::Untried => Interception::InDoubt { failed_starts: 0 },
+                known => known,
+            };
+        }
+
+        let (usual, pace) = (self.swarm.usual(), self.pace());
+        let Some(memory) = &mut self.memory else {
+            return Ok(());
+        };
+
+        memory.seconds = self.seconds_before + passed.as_secs_f64();
+        let windows = sightings::collect(&run.plan, report, &run.load(), &run.intent);
+        let can_repeat = |lead: &MomentLead| schedules::can_repeat(usual, lead, pace);
+        let novel = learning::learn(memory, &run.plan, report, &run.intent, windows, can_repeat);
+        if let Intent::Explore(ladder) = &run.intent {
+            self.ladder = ladder.next(report, &novel);
+        }
+
+        // Another shard may use the same folder.
+        if self.shard_count > 1
+            && let Some(other) = MomentMemory::read(&self.file)?
+        {
+            memory.join(other);
+        }
+        memory.write(&self.file)
+    }
+}
+
+/// The kinds of fault that a soak may aim. Empty if it cannot aim.
+fn aimable_kinds(swarm: &Swarm) -> Vec<FaultKind> {
+    let usual = swarm.usual();
+    // Failure detectors need their faults at a pace of their own.
+    if !swarm.can_steer() || usual.system.info.is_remote() || usual.checks.judge == Judge::Detection
+    {
+        return Vec::new();
+    }
+
+    let kinds = AIMED_KINDS.into_iter().map(|(kind, _)| kind);
+    kinds
+        .filter(|kind| usual.faults.kinds.0.contains(kind))
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+    use tribunal_plan::UserOptions;
+
+    use super::*;
+
+    fn steering_of_raft(out: &Path) -> Steering {
+        let options: UserOptions = serde_json::from_value(json!({ "system": "raft" })).unwrap();
+        let usual = Plan::resolve(&options).unwrap();
+        Steering::new(Swarm::new(options, usual).unwrap(), out, (1, 1)).unwrap()
+    }
+
+    #[test]
+    fn the_first_run_is_blind_and_a_later_soak_aims_at_what_an_earlier_one_has_learnt() {
+        use tribunal_report::testing::{add, lead_at, line};
+
+        let out = tempfile::tempdir().unwrap();
+        let third_run = || {
+            let mut steering = steering_of_raft(out.path());
+            let [first, _, third] = [1, 2, 3].map(|seed| steering.choose(seed).schedule);
+            assert_eq!(first, None);
+            third.map(|schedule| schedule.to_json())
+        };
+        assert_eq!(third_run(), None);
+
+        let mut memory = MomentMemory::new("raft".to_owned());
+        add(&mut memory, &lead_at("n2"), &line("became leader"), 2);
+        memory
+            .write(&MomentMemory::file_in(out.path(), "raft"))
+            .unwrap();
+        let schedule = third_run().unwrap();
+        assert!(
+            schedule.contains(r#""after":{"log":"became leader"}"#),
+            "{schedule}"
+        );
+    }
+
+    #[test]
+    fn blind_runs_take_most_turns_when_every_pair_was_tried() {
+        use tribunal_report::testing::{add, lead_at, line};
+
+        let out = tempfile::tempdir().unwrap();
+        let mut steering = steering_of_raft(out.path());
+        let memory = steering.memory.as_mut().unwrap();
+        add(memory, &lead_at("n2"), &line("became leader"), 2);
+        memory.situations[0].targets[0].tried = AIMED_KINDS.map(|(kind, _)| (kind, 1)).into();
+
+        let are_aimed = [1, 2, 3, 4].map(|seed| steering.aim(seed).is_some());
+        assert_eq!(are_aimed, [false, false, true, false]);
+    }
+
+    #[test]
+    fn nodes_that_never_start_under_interception_are_spared_it() {
+        let out = tempfile::tempdir().unwrap();
+        let mut steering = steering_of_raft(out.path());
+        steering.interception = Interception::InDoubt { failed_starts: 0 };
+
+        let excused = (0..6).map(|seed| {
+            let run = steering.choose(seed);
+            steering.excuse_failed_start(&run).is_some()
+        });
+        assert_eq!(
+            Vec::from_iter(excused),
+            [false, true, true, true, false, false]
+        );
+    }
+}

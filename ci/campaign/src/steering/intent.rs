@@ -1,0 +1,12 @@
+//! The purpose of a run of a soak.
+
+use tribunal_report::moments::MomentLead;
+
+use super::ladder::Ladder;
+
+pub enum Intent {
+    Blind,
+    Explore(Ladder),
+    /// It repeats this lead.
+    Aim(MomentLead),
+}

@@ -1,0 +1,408 @@
+//! Adds the moments of a run to the memory, and the faults that came at them.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use tribunal_nemesis::{FaultKind, FaultReport, parse_node};
+use tribunal_plan::Plan;
+use tribunal_record::fault_times::{began, faults_during};
+use tribunal_report::moment_memory::{MomentMemory, MomentTarget, Tries};
+use tribunal_report::moments::{LONG_OUTAGE_SECONDS, Moment, MomentLead};
+use tribunal_report::run::RunReport;
+use tribunal_terminal::exit::Conclusion;
+
+use super::intent::Intent;
+use super::sightings::{LeadSightings, Sighting, aim_of};
+
+/// With this many new kinds of line, a node is doing something new. Fewer are often a warning.
+const NEW_LINES_MIN: usize = 3;
+
+/// Returns the leads that have shown new calls on files. A lead that the soak cannot repeat leaves its
+/// moments to others.
+pub fn learn(
+    memory: &mut MomentMemory,
+    plan: &Plan,
+    report: &RunReport,
+    intent: &Intent,
+    windows: Vec<LeadSightings>,
+    can_repeat: impl Fn(&MomentLead) -> bool,
+) -> Vec<MomentLead> {
+    if let Intent::Aim(lead) = intent {
+        count_tries(memory, plan, report, lead);
+    }
+    count_moments(memory, &windows, matches!(intent, Intent::Aim(_)));
+    if let Some(ms) = typical_restart_ms(&report.faults) {
+        memory.restart_ms = ms;
+    }
+
+    // Runs that repeat the faults of a failed one would mostly repeat its failure.
+    let mut novel = Vec::new();
+    if report.verdict != Conclusion::Invalid || matches!(intent, Intent::Explore(_)) {
+        novel = add_situations(memory, windows, can_repeat);
+    }
+    memory.forget_excess();
+    novel
+}
+
+fn count_tries(memory: &mut MomentMemory, plan: &Plan, report: &RunReport, lead: &MomentLead) {
+    let Some(node) = parse_node(&lead.node) else {
+        return;
+    };
+    // A moment cannot come at a node that an aimed fault has left unable to start.
+    let has_hit = report.faults.iter().any(|it| it.moment().is_some());
+    let counts_misses = !has_hit || report.verdict != Conclusion::Invalid;
+
+    for fault in &report.faults {
+        let Some(aim) = aim_of(plan, node, fault) else {
+            continue;
+        };
+        if fault.moment().is_some() && !was_cut_off_already(fault, &report.faults) {
+            let first = Tries {
+                count: 0,
+                first_after_seconds: memory.seconds,
+            };
+            let tried = &mut memory.record_mut(&aim.moment).tried;
+            tried.entry(aim.fault).or_insert(first).count += 1;
+        }
+
+        // Here a fault that came too late counts, too. It might do so in every run.
+        let Some(target) = memory.situation_mut(lead).target_mut(&aim.moment) else {
+            continue;
+        };
+        if !fault.has_missed_moment() {
+            *target.tried.entry(aim.fault).or_default() += 1;
+            target.misses = 0;
+        } else if counts_misses {
+            target.misses += 1;
+        }
+    }
+}
+
+/// Partitions can overlap, and a second one changes nothing for its node.
+fn was_cut_off_already(fault: &FaultReport, all: &[FaultReport]) -> bool {
+    let is_earlier_cut = |other: &&FaultReport| {
+        other.fault == FaultKind::Partition
+            && other.after.is_some()
+            && (began(other), other.id) < (began(fault), fault.id)
+    };
+    let in_place = faults_during(all, began(fault), began(fault));
+    fault.fault == FaultKind::Partition && in_place.iter().any(is_earlier_cut)
+}
+
+fn count_moments(memory: &mut MomentMemory, windows: &[LeadSightings], is_repetition: bool) {
+    // What a node does under the load alone, it also does during every fault.
+    let mut routine = BTreeSet::new();
+    for window in windows {
+        let is_load_alone = window.lead.as_ref().is_some_and(MomentLead::is_load_alone);
+        for (moment, sighting) in &window.moments {
+            let is_occasion = !is_repetition && !routine.contains(&(window.node, moment));
+            if is_load_alone {
+                routine.insert((window.node, moment));
+            }
+
+            let record = memory.record_mut(moment);
+            record.count += sighting.count;
+            record.occasions += u64::from(is_occasion);
+        }
+    }
+}
+
+/// The median of the times until a restarted node was ready.
+fn typical_restart_ms(faults: &[FaultReport]) -> Option<u64> {
+    // An aimed fault may have interrupted a start.
+    if faults.iter().any(|it| it.after.is_some()) {
+        return None;
+    }
+
+    let mut times = Vec::from_iter(faults.iter().flat_map(FaultReport::restart_times_ms));
+    times.sort_unstable();
+    times.get(times.len() / 2).copied()
+}
+
+/// Keeps each lead that has shown a moment for which no lead is known, as a fuzzer keeps an input with
+/// new coverage.
+fn add_situations(
+    memory: &mut MomentMemory,
+    windows: Vec<LeadSightings>,
+    can_repeat: impl Fn(&MomentLead) -> bool,
+) -> Vec<MomentLead> {
+    let possible = memory.situations.iter().filter(|it| can_repeat(&it.lead));
+    let targets = possible.flat_map(|it| &it.targets);
+    let reliable = targets.filter(|it| it.is_own && it.is_reliable());
+    let mut known: BTreeSet<Moment> = reliable.map(|it| it.moment.clone()).collect();
+
+    let mut novel = Vec::new();
+    for window in windows {
+        let Some(lead) = window.lead else {
+            continue;
+        };
+        let moments = window.moments.into_iter();
+        let (new, usual): (Vec<_>, Vec<_>) = moments.partition(|(it, _)| known.insert(it.clone()));
+        let has_new_calls = new.iter().any(|(it, _)| it.is_on_file());
+        if has_new_calls {
+            novel.push(lead.clone());
+        }
+        if lead.is_load_alone() || !has_new_calls {
+            add_routine_calls(memory, &lead, &usual);
+        }
+        if new.is_empty() {
+            continue;
+        }
+
+        // After an aimed fault, a usual call could not be told from the same call before that fault.
+        let unusual_from = start_of_unusual(&new).filter(|_| lead.first.is_none());
+        let situation = memory.situation_mut(&lead);
+        for (moment, _) in new {
+            situation.join_target(MomentTarget::new(moment, true));
+        }
+
+        // The call that does the harm may be a usual one in an unusual place, such as the write of a
+        // snapshot that was received. A fault hits the first call of a kind, so that must be in this place.
+        for (moment, sighting) in usual {
+            if moment.is_on_file() && unusual_from.is_some_and(|from| from <= sighting.first) {
+                situation.join_target(MomentTarget::new(moment, false));
+            }
+        }
+    }
+    novel
+}
+
+/// The same call does other harm at a primary than at a standby, within a large value than between
+/// small ones, and in a long catch-up than under the load alone. So each of these places gets the calls
+/// that need no fault, even if it has shown nothing new.
+fn add_routine_calls(memory: &mut MomentMemory, lead: &MomentLead, seen: &[(Moment, Sighting)]) {
+    let Some(place) = RoutinePlace::of(lead) else {
+        return;
+    };
+    let known = targets_where(memory, |other| RoutinePlace::of(other) == Some(place));
+    let routine = targets_where(memory, MomentLead::is_load_alone);
+    // A catch-up that has calls already must stay as rare as those.
+    if place.is_catching_up && known.iter().any(Moment::is_on_file) {
+        return;
+    }
+
+    for (moment, _) in seen {
+        let is_routine = lead.is_load_alone() || routine.contains(moment);
+        if moment.is_on_file() && is_routine && !known.contains(moment) {
+            let target = MomentTarget::new(moment.clone(), true);
+            memory.situation_mut(lead).join_target(target);
+        }
+    }
+}
+
+fn targets_where(memory: &MomentMemory, fits: impl Fn(&MomentLead) -> bool) -> BTreeSet<Moment> {
+    let situations = memory.situations.iter().filter(|it| fits(&it.lead));
+    let targets = situations.flat_map(|it| &it.targets);
+    targets.map(|it| it.moment.clone()).collect()
+}
+
+/// The leads at which the same call counts as the same.
+#[derive(Clone, Copy, PartialEq)]
+struct RoutinePlace<'a> {
+    node: &'a str,
+    sizes: &'a str,
+    is_catching_up: bool,
+}
+
+impl RoutinePlace<'_> {
+    fn of(lead: &MomentLead) -> Option<RoutinePlace<'_>> {
+        let is_catching_up = lead.is_return_after(LONG_OUTAGE_SECONDS);
+        if !is_catching_up && !lead.is_load_alone() {
+            return None;
+        }
+        Some(RoutinePlace {
+            node: &lead.node,
+            sizes: &lead.load.sizes,
+            is_catching_up,
+        })
+    }
+}
+
+/// The time at which a node began to do something new, if these new moments show that it did.
+fn start_of_unusual(new: &[(Moment, Sighting)]) -> Option<Duration> {
+    let (calls, lines): (Vec<_>, Vec<_>) = new.iter().partition(|(it, _)| it.is_on_file());
+    let signs = match calls.len() {
+        0 if lines.len() < NEW_LINES_MIN => return None,
+        0 => lines,
+        _ => calls,
+    };
+    signs.iter().map(|(_, sighting)| sighting.first).min()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+    use tribunal_nemesis::FileAction;
+    use tribunal_report::moments::Outage;
+    use tribunal_report::testing::{lead_at, line};
+
+    use super::*;
+
+    fn write(file: &str) -> Moment {
+        Moment {
+            action: Some(FileAction::Write),
+            ..line(file)
+        }
+    }
+
+    /// The moments come in this order.
+    fn window(lead: MomentLead, moments: &[Moment]) -> LeadSightings {
+        let sightings = (0..).map(|seconds| Sighting {
+            first: Duration::from_secs(seconds),
+            count: 1,
+        });
+        LeadSightings {
+            node: parse_node(&lead.node).unwrap(),
+            lead: Some(lead),
+            moments: moments.iter().cloned().zip(sightings).collect(),
+        }
+    }
+
+    fn return_of(node: &str) -> MomentLead {
+        let outage = Outage {
+            node: node.to_owned(),
+            fault: FaultKind::Kill,
+            seconds: 4,
+            has_leader_changes: false,
+            is_under_way: false,
+        };
+        MomentLead {
+            outage: Some(outage),
+            ..lead_at(node)
+        }
+    }
+
+    fn targets_of(memory: &MomentMemory) -> Vec<String> {
+        let targets = memory.situations.iter().flat_map(|situation| {
+            let node = &situation.lead.node;
+            let targets = situation.targets.iter();
+            targets.map(move |it| format!("{node} {} {}", it.moment.pattern, it.is_own))
+        });
+        targets.collect()
+    }
+
+    #[test]
+    fn a_lead_is_kept_for_a_new_moment_and_has_the_usual_calls_next_to_it() {
+        let received = [
+            write("lock"),
+            write("received"),
+            write("log"),
+            line("is up"),
+        ];
+        let windows = vec![
+            window(
+                return_of("n1"),
+                &[write("lock"), write("log"), line("is up")],
+            ),
+            window(return_of("n2"), &[write("log"), line("is up")]),
+            window(return_of("n3"), &received),
+            window(return_of("n4"), &[line("is slow"), write("log")]),
+        ];
+        let mut memory = MomentMemory::default();
+        let novel = add_situations(&mut memory, windows, |_| true);
+
+        assert_eq!(novel, [return_of("n1"), return_of("n3")]);
+        let expected = [
+            "n1 is up true",
+            "n1 lock true",
+            "n1 log true",
+            "n3 received true",
+            "n3 log false",
+            "n4 is slow true",
+        ];
+        assert_eq!(targets_of(&memory), expected);
+    }
+
+    #[test]
+    fn each_node_gets_the_calls_that_need_no_fault_once() {
+        let mut other_workload = lead_at("n2");
+        other_workload.load.workload = "set".to_owned();
+        let leads = [lead_at("n1"), lead_at("n2"), other_workload];
+        let windows = leads.map(|lead| window(lead, &[write("segment"), line("is up")]));
+
+        let mut memory = MomentMemory::default();
+        let novel = add_situations(&mut memory, windows.into(), |_| true);
+
+        assert_eq!(novel, [lead_at("n1")]);
+        let expected = ["n1 is up true", "n1 segment true", "n2 segment true"];
+        assert_eq!(targets_of(&memory), expected);
+    }
+
+    #[test]
+    fn a_long_catch_up_gets_the_routine_calls_even_if_it_shows_nothing_new() {
+        let mut long_return = return_of("n1");
+        long_return.outage.as_mut().unwrap().seconds = 12;
+        let windows = vec![
+            window(lead_at("n1"), &[write("segment")]),
+            window(return_of("n1"), &[write("segment"), write("recovery")]),
+            window(long_return.clone(), &[write("segment"), write("recovery")]),
+        ];
+        let mut memory = MomentMemory::default();
+        add_situations(&mut memory, windows, |_| true);
+
+        let targets = &memory.situation_mut(&long_return).targets;
+        assert_eq!(*targets, [MomentTarget::new(write("segment"), true)]);
+    }
+
+    #[test]
+    fn routine_calls_do_not_dilute_a_catch_up_that_has_shown_a_new_one() {
+        let mut long_return = return_of("n1");
+        long_return.outage.as_mut().unwrap().seconds = 12;
+        let calls = [write("log"), write("received"), write("segment")];
+        let windows = vec![
+            window(lead_at("n1"), &[write("log"), write("segment")]),
+            window(long_return.clone(), &calls),
+            window(long_return, &calls),
+        ];
+        let mut memory = MomentMemory::default();
+        add_situations(&mut memory, windows, |_| true);
+
+        assert_eq!(
+            targets_of(&memory)[2..],
+            ["n1 received true", "n1 segment false"]
+        );
+    }
+
+    #[test]
+    fn a_lead_that_cannot_be_repeated_leaves_its_moments_to_another() {
+        let mut memory = MomentMemory::default();
+        for node in ["n5", "n3"] {
+            let windows = vec![window(return_of(node), &[write("received")])];
+            add_situations(&mut memory, windows, |lead| lead.node != "n5");
+        }
+        assert_eq!(
+            targets_of(&memory),
+            ["n5 received true", "n3 received true"]
+        );
+    }
+
+    #[test]
+    fn of_partitions_at_once_only_the_first_is_a_try() {
+        let cut = |id: u64, began: u64| {
+            let report = json!({
+                "id": id, "fault": "partition", "shape": null, "targets": ["n1"],
+                "after": {"sync": 1}, "outcome": "installed", "effective": true, "healed": true,
+                "evidence": {"says": "", "facts": {}}, "began_ns": began, "healed_ns": began + 10,
+            });
+            serde_json::from_value::<FaultReport>(report).unwrap()
+        };
+        let cuts = [cut(0, 5), cut(1, 0), cut(2, 0), cut(3, 20)];
+        let are_idle = cuts.each_ref().map(|it| was_cut_off_already(it, &cuts));
+        assert_eq!(are_idle, [true, false, true, false]);
+    }
+
+    #[test]
+    fn a_routine_call_is_no_less_rare_for_the_faults_of_its_run() {
+        let both = [write("segment"), write("recovery")];
+        let windows = [
+            window(lead_at("n1"), &both[..1]),
+            window(return_of("n1"), &both),
+            window(return_of("n1"), &both),
+        ];
+        let mut memory = MomentMemory::default();
+        count_moments(&mut memory, &windows, false);
+
+        let counts = both.map(|it| memory.record_of(&it).map(|it| (it.count, it.occasions)));
+        assert_eq!(counts, [Some((3, 1)), Some((2, 2))]);
+    }
+}

@@ -1,0 +1,68 @@
+//! The times that a system needs in a steered run.
+
+use std::time::Duration;
+
+use tribunal_plan::Plan;
+
+/// A node that has restarted needs about this long to be found by its peers again.
+const REJOIN: Duration = Duration::from_millis(1_500);
+
+/// The time for the aimed faults of one run, unless its system is slow, and their most.
+const ATTACK_TIME: Duration = Duration::from_secs(30);
+const AIMS_MAX: usize = 12;
+
+/// The least time between the end of an outage and the end of the load.
+const CALM_END: Duration = Duration::from_secs(1);
+
+#[derive(Clone, Copy)]
+pub struct SteeringPace {
+    /// From the end of a node until it is back at work.
+    pub recovery: Duration,
+    least_load: Duration,
+    /// The length of the load, if the user has set it.
+    pub fixed_load: Option<Duration>,
+}
+
+impl SteeringPace {
+    pub fn new(usual: &Plan, restart: Duration, least_load: Duration) -> SteeringPace {
+        let time = usual.time;
+        SteeringPace {
+            recovery: restart + REJOIN,
+            least_load,
+            fixed_load: (!time.can_grow).then_some(time.length.0),
+        }
+    }
+
+    /// The number of aimed faults that a run with this outage has time for. A long outage is worth as
+    /// much time again.
+    pub fn aims_max(self, outage: Duration) -> usize {
+        let free_time = ATTACK_TIME.max(self.least_load).max(outage);
+        let time = self.fixed_load.map_or(free_time, |load| load / 2);
+        (time.div_duration_f64(self.recovery) as usize).clamp(2, AIMS_MAX)
+    }
+
+    pub fn has_room_until(self, end: Duration) -> bool {
+        self.fixed_load.is_none_or(|load| end + CALM_END <= load)
+    }
+
+    pub fn load_for(self, needed: Duration) -> Duration {
+        let needed = needed.max(self.least_load).as_secs_f64().ceil();
+        self.fixed_load.unwrap_or(Duration::from_secs_f64(needed))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_long_outage_gets_more_aimed_faults() {
+        let pace = SteeringPace {
+            recovery: Duration::from_secs(6),
+            least_load: Duration::ZERO,
+            fixed_load: None,
+        };
+        let aims = [0, 48, 600].map(|seconds| pace.aims_max(Duration::from_secs(seconds)));
+        assert_eq!(aims, [5, 8, AIMS_MAX]);
+    }
+}

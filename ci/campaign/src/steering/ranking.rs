@@ -1,0 +1,369 @@
+//! Finds the pairs of moment and fault that are most worth a try.
+//!
+//! The weights are judgement, not measurement. Only their order matters much.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use rand::RngExt;
+use rand_chacha::ChaCha8Rng;
+use tribunal_nemesis::{FaultKind, FileAction, Node, parse_node};
+use tribunal_plan::Plan;
+use tribunal_report::moment_memory::{MomentMemory, MomentTarget, Situation};
+use tribunal_report::moments::{Aim, LONG_OUTAGE_SECONDS, Moment, MomentLead, Outage};
+
+use super::pace::SteeringPace;
+
+/// The faults that are aimed, with their weights. Those that end a node leave the work half done.
+pub const AIMED_KINDS: [(FaultKind, f64); 5] = [
+    (FaultKind::Kill, 1.0),
+    (FaultKind::PowerLoss, 0.7),
+    (FaultKind::Terminate, 0.7),
+    (FaultKind::Pause, 0.25),
+    (FaultKind::Partition, 0.25),
+];
+
+/// A call is held back for its fault, while a line is only followed. There are also far more lines.
+const LINE_WEIGHT: f64 = 0.3;
+
+/// A sync of something that was never seen to change. PostgreSQL syncs every file and folder when it
+/// recovers, and a kill at any of them leaves the same files.
+const IDLE_SYNC_WEIGHT: f64 = 0.1;
+
+/// A pair that was only tried in other situations, and one that was tried in this one.
+const TRIED_ELSEWHERE_WEIGHT: f64 = 0.6;
+const TRIED_HERE_WEIGHT: f64 = 0.02;
+
+/// The factor for each time in a row that a moment did not come.
+const MISS_WEIGHT: f64 = 0.4;
+
+/// The factor for a situation that has only shown new lines.
+const WITHOUT_NEW_CALLS_WEIGHT: f64 = 0.5;
+
+/// Blind runs do not reach the moments after a long outage at all.
+const LONG_OUTAGE_WEIGHT: f64 = 3.0;
+
+/// The usual workload sees most, so a moment that came under another one has to be rarer.
+const OTHER_WORKLOAD_WEIGHT: f64 = 0.4;
+
+/// Chance decides among pairs of similar weight, so that shards try different ones.
+const JITTER: std::ops::Range<f64> = 0.75..1.25;
+
+/// A lead to repeat, and the faults to aim there.
+pub struct Attack {
+    pub lead: MomentLead,
+    /// Each with the number of its earlier tries in this situation.
+    pub aims: Vec<(Aim, u64)>,
+    /// The share of the situation's own moments that did not come the last time.
+    pub miss_share: f64,
+    score: f64,
+}
+
+impl Attack {
+    pub fn has_untried_pair(&self) -> bool {
+        self.aims.iter().any(|(_, tries)| *tries == 0)
+    }
+}
+
+pub fn is_aimed_kind(kind: FaultKind) -> bool {
+    AIMED_KINDS.iter().any(|(aimed, _)| *aimed == kind)
+}
+
+/// An attack on each situation with each kind of fault, the best first.
+///
+/// An attack has only one kind. Otherwise a system that fails under one would hide what the others do.
+pub fn rank(
+    memory: &MomentMemory,
+    usual: &Plan,
+    pace: SteeringPace,
+    can_intercept: bool,
+    rng: &mut ChaCha8Rng,
+) -> Vec<Attack> {
+    let aims_max = pace.aims_max(Duration::ZERO);
+    let rankers = AIMED_KINDS.map(|(fault, weight)| PairRanker {
+        memory,
+        fault,
+        fault_weight: weight,
+        fault_freshness: freshness(tries_of(memory, fault), aims_max),
+        usual_workload: usual.load.workload.name,
+        pace,
+        can_intercept,
+    });
+
+    let mut kinds_by_node = BTreeMap::new();
+    let mut attacks = Vec::new();
+    for situation in &memory.situations {
+        let node = parse_node(&situation.lead.node);
+        let Some(node) = node.filter(|node| *node <= usual.system.nodes) else {
+            continue;
+        };
+
+        let allowed = kinds_by_node
+            .entry(node)
+            .or_insert_with(|| kinds_at(usual, node));
+        for ranker in rankers.iter().filter(|it| allowed.contains(&it.fault)) {
+            attacks.extend(ranker.attack(situation, rng));
+        }
+    }
+    attacks.sort_by(|one, other| other.score.total_cmp(&one.score));
+    attacks
+}
+
+/// The kinds that may be aimed at a node. An aimed fault can end a node that is still starting.
+fn kinds_at(usual: &Plan, node: Node) -> Vec<FaultKind> {
+    let services = usual.system.services_alone();
+    let service = services.iter().find(|(it, _)| it.nodes().contains(&node));
+    let system = service.map_or(&usual.system, |(_, alone)| alone);
+    let survives_storm = system.fault_budget().of(FaultKind::RestartStorm) > 0;
+
+    let mut kinds = usual.kinds_for(node);
+    kinds
+        .retain(|kind| survives_storm || usual.faults.is_beyond_contract || !kind.ends_processes());
+    kinds
+}
+
+struct WeighedPair<'a> {
+    target: &'a MomentTarget,
+    weight: f64,
+}
+
+/// Weighs the pairs of one kind of fault.
+struct PairRanker<'a> {
+    memory: &'a MomentMemory,
+    fault: FaultKind,
+    fault_weight: f64,
+    fault_freshness: f64,
+    usual_workload: &'a str,
+    pace: SteeringPace,
+    can_intercept: bool,
+}
+
+impl PairRanker<'_> {
+    /// `None` if the situation has no moment to aim at.
+    fn attack(&self, situation: &Situation, rng: &mut ChaCha8Rng) -> Option<Attack> {
+        let of_place = self.rarity_of_place(situation);
+        let mut pairs = Vec::new();
+        for target in situation.targets.iter().filter(|it| self.is_aimable(it)) {
+            let rarity = if target.is_own {
+                self.rarity(target)
+            } else {
+                of_place
+            };
+            let weight = rarity * self.promise(target) * rng.random_range(JITTER);
+            pairs.push(WeighedPair { target, weight });
+        }
+        pairs.sort_by(|one, other| other.weight.total_cmp(&one.weight));
+        let outage = situation.lead.outage.as_ref().map(Outage::length);
+        let aims_max = self.pace.aims_max(outage.unwrap_or_default());
+        pairs.truncate(aims_max);
+
+        let of_situation = self.weight_of_lead(&situation.lead) * self.turn(situation, aims_max);
+        let of_pairs: f64 = pairs.iter().map(|pair| pair.weight).sum();
+
+        let aims = pairs.into_iter().map(|WeighedPair { target, .. }| {
+            let aim = Aim {
+                moment: target.moment.clone(),
+                fault: self.fault,
+            };
+            (aim, target.tried.get(&self.fault).copied().unwrap_or(0))
+        });
+        let attack = Attack {
+            lead: situation.lead.clone(),
+            aims: aims.collect(),
+            miss_share: miss_share(situation),
+            score: self.fault_weight * of_situation * of_pairs * rng.random_range(JITTER),
+        };
+        (!attack.aims.is_empty()).then_some(attack)
+    }
+
+    fn weight_of_lead(&self, lead: &MomentLead) -> f64 {
+        let mut weight = 1.0;
+        if lead.is_return_after(LONG_OUTAGE_SECONDS) {
+            weight *= LONG_OUTAGE_WEIGHT;
+        }
+        if lead.load.workload != self.usual_workload {
+            weight *= OTHER_WORKLOAD_WEIGHT;
+        }
+        weight
+    }
+
+    /// How much it is the turn of a situation with this fault, from 0 to 1. The first attack on a
+    /// situation has the best kind of fault, however often that was used elsewhere.
+    fn turn(&self, situation: &Situation, aims_max: usize) -> f64 {
+        let tries = situation.targets.iter().flat_map(|it| it.tried.values());
+        match tries.sum() {
+            0 => 1.0,
+            tries => freshness(tries, aims_max) * self.fault_freshness,
+        }
+    }
+
+    fn is_aimable(&self, target: &MomentTarget) -> bool {
+        let record = self.memory.record_of(&target.moment);
+        let is_visible = self.can_intercept || !target.moment.is_on_file();
+        is_visible && record.is_some_and(|it| it.can_be_aimed_at())
+    }
+
+    /// How much may be learnt from this fault at a moment, from 0 to 1.
+    fn promise(&self, target: &MomentTarget) -> f64 {
+        let (fault, record) = (self.fault, self.memory.record_of(&target.moment));
+        let novelty = match target.tried.get(&fault) {
+            Some(count) => TRIED_HERE_WEIGHT / *count as f64,
+            None if record.is_some_and(|it| it.tried.contains_key(&fault)) => {
+                TRIED_ELSEWHERE_WEIGHT
+            }
+            None => 1.0,
+        };
+        novelty * self.weight_of(&target.moment) * reliability(target)
+    }
+
+    fn weight_of(&self, moment: &Moment) -> f64 {
+        let has_record = |action| {
+            let action = Some(action);
+            self.memory
+                .record_of(&Moment {
+                    action,
+                    ..moment.clone()
+                })
+                .is_some()
+        };
+        match moment.action {
+            None => LINE_WEIGHT,
+            Some(FileAction::Sync)
+                if !has_record(FileAction::Write) && !has_record(FileAction::Create) =>
+            {
+                IDLE_SYNC_WEIGHT
+            }
+            Some(_) => 1.0,
+        }
+    }
+
+    /// From 0 to 1, for a moment that came on only one occasion.
+    fn rarity(&self, target: &MomentTarget) -> f64 {
+        let record = self.memory.record_of(&target.moment);
+        1.0 / record.map_or(1, |it| it.occasions.max(1)) as f64
+    }
+
+    /// A usual call is as rare as the moments of its situation, as long as those still come.
+    fn rarity_of_place(&self, situation: &Situation) -> f64 {
+        let own = situation.targets.iter().filter(|it| it.is_own);
+        let (calls, lines): (Vec<_>, Vec<_>) = own.partition(|it| it.moment.is_on_file());
+        let (signs, weight) = if calls.is_empty() {
+            (lines, WITHOUT_NEW_CALLS_WEIGHT)
+        } else {
+            (calls, 1.0)
+        };
+
+        let each = signs.iter().map(|it| self.rarity(it) * reliability(it));
+        weight * each.sum::<f64>() / signs.len().max(1) as f64
+    }
+}
+
+/// Falls with each run's worth of tries. So neither a situation with many moments nor the best kind of
+/// fault gets all runs.
+fn freshness(tries: u64, aims_max: usize) -> f64 {
+    let runs = tries as f64 / aims_max as f64;
+    1.0 / (1.0 + runs)
+}
+
+fn tries_of(memory: &MomentMemory, fault: FaultKind) -> u64 {
+    let tries = memory.moments().iter().flat_map(|it| it.tried.get(&fault));
+    tries.map(|it| it.count).sum()
+}
+
+fn reliability(target: &MomentTarget) -> f64 {
+    MISS_WEIGHT.powi(target.misses as i32)
+}
+
+fn miss_share(situation: &Situation) -> f64 {
+    let own = situation.targets.iter().filter(|it| it.is_own);
+    let awaited = Vec::from_iter(own.filter(|it| it.misses > 0 || !it.tried.is_empty()));
+    let missed = awaited.iter().filter(|it| it.misses > 0).count();
+    missed as f64 / awaited.len().max(1) as f64
+}
+
+#[cfg(test)]
+mod tests {
+    use rand::SeedableRng;
+    use serde_json::json;
+    use tribunal_plan::testing::resolved;
+    use tribunal_report::testing::{add, add_try, lead_at, line};
+
+    use super::*;
+
+    /// The node and the fault of the best attack, with each of some seeds.
+    fn best(memory: &MomentMemory) -> Vec<String> {
+        let usual = resolved(json!({ "system": "raft", "faults": "kill,pause" })).unwrap();
+        let pace = SteeringPace::new(&usual, Duration::ZERO, Duration::ZERO);
+        let mut all = Vec::from_iter((0..20).map(|seed| {
+            let mut rng = ChaCha8Rng::seed_from_u64(seed);
+            let attack = rank(memory, &usual, pace, true, &mut rng).remove(0);
+            format!("{} {}", attack.lead.node, attack.aims[0].0.fault)
+        }));
+        all.dedup();
+        all
+    }
+
+    #[test]
+    fn a_rare_moment_comes_first_and_an_untried_fault_before_a_tried_one() {
+        let mut memory = MomentMemory::default();
+        add(&mut memory, &lead_at("n1"), &line("is up"), 2);
+        add(&mut memory, &lead_at("n2"), &line("got a snapshot"), 2);
+        memory.record_mut(&line("is up")).occasions = 12;
+        // There is no such node any more.
+        add(&mut memory, &lead_at("n9"), &line("is gone"), 2);
+        assert_eq!(best(&memory), ["n2 kill"]);
+
+        memory.situations[1].targets[0]
+            .tried
+            .insert(FaultKind::Kill, 1);
+        assert_eq!(best(&memory), ["n2 pause"]);
+
+        memory.situations[1].targets[0].misses = 4;
+        assert_eq!(best(&memory), ["n1 kill"]);
+    }
+
+    #[test]
+    fn a_kind_of_fault_that_has_had_many_tries_gives_way_after_the_first_attack() {
+        let mut memory = MomentMemory::default();
+        add(&mut memory, &lead_at("n1"), &line("is up"), 2);
+        for number in 0..200 {
+            add_try(
+                &mut memory,
+                &line(&format!("said {number}")),
+                FaultKind::Kill,
+                1.0,
+            );
+        }
+        assert_eq!(best(&memory), ["n1 kill"]);
+
+        add(&mut memory, &lead_at("n1"), &line("is ready"), 2);
+        let tried = &mut memory.situations[0].targets[1].tried;
+        tried.insert(FaultKind::Kill, 1);
+        assert_eq!(best(&memory), ["n1 pause"]);
+    }
+
+    #[test]
+    fn a_long_outage_and_the_usual_workload_come_first() {
+        let mut memory = MomentMemory::default();
+        let mut usual = lead_at("n2");
+        usual.load.workload = "register".to_owned();
+        add(&mut memory, &lead_at("n1"), &line("is up"), 2);
+        add(&mut memory, &usual, &line("is ready"), 2);
+        assert_eq!(best(&memory), ["n2 kill"]);
+
+        let outage = Outage {
+            node: "n3".to_owned(),
+            fault: FaultKind::Kill,
+            seconds: 12,
+            has_leader_changes: false,
+            is_under_way: false,
+        };
+        let long_return = MomentLead {
+            node: "n3".to_owned(),
+            outage: Some(outage),
+            ..usual
+        };
+        add(&mut memory, &long_return, &line("is back"), 2);
+        assert_eq!(best(&memory), ["n3 kill"]);
+    }
+}

@@ -1,0 +1,326 @@
+//! Writes the faults of a steered run.
+//!
+//! ```text
+//!   explore   load ── away ── back ── away for longer ── back ── …
+//!   attack    load ── away ── back ─┬─ kill at moment A ── restart ─┬─ kill at moment B ── …
+//!                                   '── all aimed faults wait ──────'
+//! ```
+//!
+//! A node that is ended while it catches up must begin again. So one outage serves several aimed
+//! faults, and each but the first also interrupts a recovery.
+
+use std::path::Path;
+use std::time::Duration;
+
+use rand::RngExt;
+use rand::seq::IndexedRandom;
+use rand_chacha::ChaCha8Rng;
+use tribunal_nemesis::schedule::{Schedule, ScheduledFault, Targets, TriggerEvent};
+use tribunal_nemesis::{Cut, FILE_KIND_PREFIX, FaultKind, Node, Shape, parse_node};
+use tribunal_plan::Plan;
+use tribunal_report::files::SCHEDULE;
+use tribunal_report::moments::{Aim, MomentLead, Outage};
+
+use super::pace::SteeringPace;
+use super::ranking::Attack;
+
+const SECOND: Duration = Duration::from_secs(1);
+
+/// The load before the first outage of an exploration shows the moments that need no fault.
+const STEADY_LOAD: Duration = Duration::from_secs(4);
+
+/// In a cluster, the load goes on during the outages. An only node needs that time before its outage.
+const STEADY_LOAD_OF_ONLY_NODE: Duration = Duration::from_secs(25);
+
+/// The time after the last restart, in which a node catches up.
+const CATCH_UP: Duration = Duration::from_secs(3);
+
+/// The aimed faults begin to wait just before the node returns.
+const HEAD_START: Duration = Duration::from_millis(100);
+
+/// An outage that was just long enough may not be so again. It is repeated this much longer, and
+/// longer still if its moments did not come.
+const MARGIN: f64 = 1.25;
+const OUTAGE_MAX: Duration = Duration::from_secs(80);
+
+/// An ended node restarts at once. A pause or a cut outlasts the usual time limit for an election.
+const ENDED_FOR: Duration = Duration::from_millis(200);
+const SILENCED_FOR: Duration = Duration::from_secs(2);
+
+/// A pair that was tried before waits for one of this many calls.
+const REPEAT_ORDINAL_MAX: u64 = 4;
+
+/// The leader changes this often at the end of an outage, if there is time.
+const LEADER_CHANGES: u32 = 3;
+const LEADER_CHANGE_INTERVAL: Duration = Duration::from_secs(2);
+
+pub struct SteeredSchedule {
+    pub faults: Vec<ScheduledFault>,
+    /// The length of the load.
+    pub length: Duration,
+}
+
+/// These outages one after the other, as far as they fit. `None` if the run is not possible.
+pub fn explore(usual: &Plan, outages: &[Outage], pace: SteeringPace) -> Option<SteeredSchedule> {
+    let mut faults = Vec::new();
+    let steady = if usual.system.nodes == 1 {
+        STEADY_LOAD_OF_ONLY_NODE
+    } else {
+        STEADY_LOAD
+    };
+    let mut at = pace
+        .fixed_load
+        .map_or(steady, |load| whole_ms(load / 4).min(steady));
+    for outage in outages {
+        if !pace.has_room_until(at + outage.length()) {
+            break;
+        }
+        faults.extend(keep_away(usual, outage, at, outage.length())?);
+        at += outage.length() + pace.recovery + CATCH_UP;
+    }
+    checked(usual, faults, pace.load_for(at))
+}
+
+/// Repeats a lead, and aims faults at its moments. `None` if the run is not possible.
+pub fn attack(
+    usual: &Plan,
+    attack: &Attack,
+    pace: SteeringPace,
+    rng: &mut ChaCha8Rng,
+) -> Option<SteeredSchedule> {
+    let (lead, mut faults) = (&attack.lead, Vec::new());
+    let (mut waits_from, mut back_at) = (SECOND, SECOND);
+    if let Some(outage) = &lead.outage {
+        let lasts = outage.length().mul_f64(MARGIN + attack.miss_share);
+        let lasts = whole_ms(lasts.min(OUTAGE_MAX));
+        faults = keep_away(usual, outage, SECOND, lasts)?;
+        back_at += lasts;
+        if !outage.is_under_way {
+            waits_from = back_at - HEAD_START;
+        }
+    }
+
+    let first = lead.first.iter().map(|aim| (aim, 0));
+    let aims = Vec::from_iter(first.chain(attack.aims.iter().map(|(aim, tries)| (aim, *tries))));
+    let aims_end = waits_from + pace.recovery * aims.len() as u32;
+    let length = pace.load_for(aims_end.max(back_at + pace.recovery) + CATCH_UP);
+    if !pace.has_room_until(back_at + SILENCED_FOR) {
+        return None;
+    }
+
+    // The moments of the load alone are not to be met in the recovery from another fault.
+    let is_spread = lead.is_load_alone();
+    let gap = (length - waits_from - SILENCED_FOR) / (aims.len() as u32 + 1);
+    let node = parse_node(&lead.node)?;
+    for (place, (aim, tries)) in (0..).zip(aims) {
+        let at = if is_spread {
+            whole_ms(waits_from + gap * place)
+        } else {
+            waits_from
+        };
+        faults.push(aimed_fault(usual, aim, tries, (node, at), rng)?);
+    }
+    checked(usual, faults, length)
+}
+
+/// Whether this soak can repeat a lead. An earlier one may have had more nodes, faults or time.
+pub fn can_repeat(usual: &Plan, lead: &MomentLead, pace: SteeringPace) -> bool {
+    let find_node = |name: &str| parse_node(name).filter(|node| *node <= usual.system.nodes);
+    let may_hit = |name: &str, kind: FaultKind| {
+        find_node(name).is_some_and(|node| usual.kinds_for(node).contains(&kind))
+    };
+    let is_possible = |outage: &Outage| {
+        let end = SECOND + outage.length().mul_f64(MARGIN) + SILENCED_FOR;
+        may_hit(&outage.node, outage.fault) && pace.has_room_until(end)
+    };
+
+    find_node(&lead.node).is_some()
+        && lead.outage.as_ref().is_none_or(is_possible)
+        && lead
+            .first
+            .as_ref()
+            .is_none_or(|aim| may_hit(&lead.node, aim.fault))
+}
+
+fn aimed_fault(
+    usual: &Plan,
+    aim: &Aim,
+    tries: u64,
+    (node, at): (Node, Duration),
+    rng: &mut ChaCha8Rng,
+) -> Option<ScheduledFault> {
+    let lasts = if aim.fault.ends_processes() {
+        ENDED_FOR
+    } else {
+        SILENCED_FOR
+    };
+    let mut fault = fault_on(usual, aim.fault, node, at, lasts)?;
+    if fault.cut.is_some() && !usual.system.info.sends_lines() {
+        fault.cut = Cut::DEFAULT.choose(rng).copied();
+    }
+
+    let pattern = &aim.moment.pattern;
+    match aim.moment.action {
+        Some(action) => {
+            let ordinal = rng.random_range(1..=REPEAT_ORDINAL_MAX.min(tries + 1));
+            fault.after = Some(TriggerEvent::of_action(action, ordinal));
+            fault.file = Some(format!("{FILE_KIND_PREFIX}{pattern}"));
+        }
+        None => fault.after = Some(TriggerEvent::Log(pattern.parse().ok()?)),
+    }
+    Some(fault)
+}
+
+/// `None` if this kind may not hit the node.
+fn fault_on(
+    usual: &Plan,
+    kind: FaultKind,
+    node: Node,
+    at: Duration,
+    lasts: Duration,
+) -> Option<ScheduledFault> {
+    let mut fault = ScheduledFault::new(kind, at, lasts, Targets::Nodes(vec![node]));
+    if kind == FaultKind::Partition {
+        // Data that was only held would arrive, and let the node catch up without any help.
+        (fault.shape, fault.cut) = (Some(Shape::IsolateOne), Some(Cut::Reset));
+    }
+    usual.kinds_for(node).contains(&kind).then_some(fault)
+}
+
+/// The fault of an outage, and the changes of leaders if the contract allows them next to it.
+fn keep_away(
+    usual: &Plan,
+    outage: &Outage,
+    at: Duration,
+    lasts: Duration,
+) -> Option<Vec<ScheduledFault>> {
+    let node = parse_node(&outage.node)?;
+    let alone = vec![fault_on(usual, outage.fault, node, at, lasts)?];
+    if !outage.has_leader_changes {
+        return Some(alone);
+    }
+
+    let with_changes = [
+        alone.clone(),
+        leader_changes(usual, node, at + lasts, lasts),
+    ]
+    .concat();
+    Some(if is_allowed(usual, &with_changes) {
+        with_changes
+    } else {
+        alone
+    })
+}
+
+/// Disturbs the leader in the second half of an outage. In the first half, the node falls behind.
+fn leader_changes(usual: &Plan, node: Node, end: Duration, lasts: Duration) -> Vec<ScheduledFault> {
+    let allowed = usual.kinds_for(node);
+    let kind = [FaultKind::Kill, FaultKind::Pause]
+        .into_iter()
+        .find(|it| allowed.contains(it));
+    let (Some(kind), Some(leader)) = (kind, usual.leader_of(node)) else {
+        return Vec::new();
+    };
+
+    let before_end = (1..=LEADER_CHANGES)
+        .rev()
+        .map(|it| LEADER_CHANGE_INTERVAL * it);
+    let times = before_end.filter(|before| *before <= lasts / 2);
+    let change = |before| ScheduledFault::new(kind, end - before, SECOND, leader.clone());
+    times.map(change).collect()
+}
+
+fn is_allowed(usual: &Plan, faults: &[ScheduledFault]) -> bool {
+    let schedule = Schedule {
+        faults: faults.to_vec(),
+        ..Schedule::default()
+    };
+    usual.faults.is_beyond_contract || usual.system.is_promised(&schedule)
+}
+
+/// The faults as `replay` will read them, if the system promises to survive them.
+fn checked(usual: &Plan, faults: Vec<ScheduledFault>, length: Duration) -> Option<SteeredSchedule> {
+    let written = Schedule {
+        faults,
+        ..Schedule::default()
+    };
+    let nodes = usual.system.nodes.into();
+    let faults = Schedule::parse(Path::new(SCHEDULE), &written.to_json(), nodes)
+        .ok()?
+        .faults;
+
+    let is_possible = !faults.is_empty() && is_allowed(usual, &faults);
+    is_possible.then_some(SteeredSchedule { faults, length })
+}
+
+/// A schedule has whole milliseconds.
+fn whole_ms(time: Duration) -> Duration {
+    Duration::from_millis(time.as_millis() as u64)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+    use tribunal_plan::testing::resolved;
+
+    use super::*;
+
+    /// The faults of an exploration with outages of 1 s and 12 s.
+    fn explored(options: Value) -> Option<String> {
+        let usual = resolved(options).unwrap();
+        let outages = [1, 12].map(|seconds| Outage {
+            node: "n3".to_owned(),
+            fault: FaultKind::Kill,
+            seconds,
+            has_leader_changes: true,
+            is_under_way: false,
+        });
+        let pace = SteeringPace::new(&usual, Duration::from_millis(500), Duration::ZERO);
+
+        let faults = explore(&usual, &outages, pace)?.faults.into_iter();
+        let faults =
+            faults.map(|it| format!("{} {}-{}", it.targets, it.at.as_secs(), it.end().as_secs()));
+        Some(Vec::from_iter(faults).join(", "))
+    }
+
+    #[test]
+    fn a_lead_needs_its_node_its_fault_and_its_time() {
+        use tribunal_report::testing::lead_at;
+
+        let outage = Outage {
+            node: "n5".to_owned(),
+            fault: FaultKind::Pause,
+            seconds: 12,
+            has_leader_changes: false,
+            is_under_way: false,
+        };
+        let lead = MomentLead {
+            outage: Some(outage),
+            ..lead_at("n5")
+        };
+        let can = |options| {
+            let usual = resolved(options).unwrap();
+            let pace = SteeringPace::new(&usual, Duration::ZERO, Duration::ZERO);
+            can_repeat(&usual, &lead, pace)
+        };
+
+        assert!(can(json!({ "system": "raft" })));
+        assert!(!can(json!({ "system": "raft", "nodes": 3 })));
+        assert!(!can(json!({ "system": "raft", "faults": "kill" })));
+        assert!(!can(json!({ "system": "raft", "time": "10s" })));
+    }
+
+    #[test]
+    fn outages_grow_and_keep_to_the_flags() {
+        let all = "n3 4-5, n3 10-22, leader 16-17, leader 18-19, leader 20-21";
+        assert_eq!(explored(json!({ "system": "raft" })).as_deref(), Some(all));
+
+        let short = json!({ "system": "raft", "time": "8s" });
+        assert_eq!(explored(short).as_deref(), Some("n3 2-3"));
+        assert_eq!(explored(json!({ "system": "raft", "time": "1s" })), None);
+        assert_eq!(
+            explored(json!({ "system": "raft", "faults": "pause" })),
+            None
+        );
+    }
+}

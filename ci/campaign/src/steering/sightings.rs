@@ -1,0 +1,263 @@
+//! The moments of a finished run, by what led to them.
+
+use std::collections::{BTreeMap, HashMap};
+use std::time::Duration;
+
+use tribunal_adapter::log_kinds::pattern_of;
+use tribunal_nemesis::schedule::TriggerEvent;
+use tribunal_nemesis::{
+    FILE_KIND_PREFIX, FaultKind, FaultReport, FileAction, Node, Outcome, Shape, node_name,
+    parse_node,
+};
+use tribunal_plan::Plan;
+use tribunal_record::fault_times::{began, fault_window};
+use tribunal_report::moments::{Aim, LoadChoice, Moment, MomentLead, Outage};
+use tribunal_report::node_logs::node_folders;
+use tribunal_report::rare_lines::is_message;
+use tribunal_report::run::RunReport;
+
+use super::intent::Intent;
+use super::ranking::is_aimed_kind;
+
+/// A node may be ready before it has caught up, so the moments of this time after a heal belong to it.
+const AFTERMATH: Duration = Duration::from_secs(4);
+
+/// The kinds of line that are taken from one log. More than these are made of data.
+const LINE_KINDS_MAX: usize = 400;
+
+/// These files hold no data. A crash between the creation of one and its first write leaves it empty,
+/// and servers such as PostgreSQL then ask their operator to remove it.
+const LOCK_FILE_ENDINGS: [&str; 2] = [".pid", ".lock"];
+
+/// The moments that had the same lead.
+pub struct LeadSightings {
+    pub node: Node,
+    /// `None` if no run can be steered there.
+    pub lead: Option<MomentLead>,
+    pub moments: BTreeMap<Moment, Sighting>,
+}
+
+#[derive(Clone, Copy)]
+pub struct Sighting {
+    pub first: Duration,
+    pub count: u64,
+}
+
+/// The cause of a moment at a node: the index of a fault, and whether its heal had begun.
+type Cause = Option<(usize, bool)>;
+
+/// The windows of the load alone come first, and then the others in the order of their faults.
+pub fn collect(
+    plan: &Plan,
+    report: &RunReport,
+    load: &LoadChoice,
+    intent: &Intent,
+) -> Vec<LeadSightings> {
+    // The changes of leaders in a steered run are part of its outage.
+    let is_cause = |fault: &&FaultReport| {
+        let is_leader_change = plan.series.is_steered() && fault.has_hit_role();
+        fault.outcome != Outcome::Skipped && !is_leader_change
+    };
+    let mut faults = Vec::from_iter(report.faults.iter().filter(is_cause));
+    faults.sort_by_key(|fault| began(fault));
+
+    let mut counts: BTreeMap<(Cause, Node), BTreeMap<Moment, Sighting>> = BTreeMap::new();
+    for (node, moment, times) in calls(plan, report).into_iter().chain(lines(plan, report)) {
+        let name = node_name(node);
+        for at in times
+            .into_iter()
+            .filter(|at| report.activity.load.contains(at))
+        {
+            let window = counts
+                .entry((find_cause(&faults, &name, at), node))
+                .or_default();
+            let unseen = Sighting {
+                first: at,
+                count: 0,
+            };
+            window.entry(moment.clone()).or_insert(unseen).count += 1;
+        }
+    }
+
+    let windows = counts.into_iter().map(|((cause, node), moments)| {
+        let plain = MomentLead {
+            node: node_name(node),
+            load: load.clone(),
+            outage: None,
+            first: None,
+        };
+        let lead = match cause {
+            Some((index, is_healing)) => lead_after(plan, faults[index], is_healing, plain, intent),
+            None => Some(plain),
+        };
+        LeadSightings {
+            node,
+            lead,
+            moments,
+        }
+    });
+    windows.collect()
+}
+
+fn calls(plan: &Plan, report: &RunReport) -> Vec<(Node, Moment, Vec<Duration>)> {
+    let calls = report.activity.calls.iter();
+    let calls = calls.filter(|it| !is_lock_file(&it.files)).map(|it| {
+        let moment = moment_at(plan, it.node, Some(it.action), &it.files);
+        (it.node, moment, it.times.clone())
+    });
+    calls.collect()
+}
+
+fn is_lock_file(pattern: &str) -> bool {
+    LOCK_FILE_ENDINGS.iter().any(|it| pattern.ends_with(it))
+}
+
+fn lines(plan: &Plan, report: &RunReport) -> Vec<(Node, Moment, Vec<Duration>)> {
+    let mut all = Vec::new();
+    for folder in node_folders(&report.run) {
+        let Some(node) = parse_node(&folder.name) else {
+            continue;
+        };
+
+        let mut times: HashMap<String, Vec<Duration>> = HashMap::new();
+        for line in folder.read_log(report.began_unix_ms, &[]).lines {
+            if let Some(at_ms @ 0..) = line.at_ms.filter(|_| is_message(&line.text))
+                && let Some(pattern) = pattern_of(&line.text)
+                && (times.len() < LINE_KINDS_MAX || times.contains_key(&pattern))
+            {
+                let at = Duration::from_millis(at_ms as u64);
+                times.entry(pattern).or_default().push(at);
+            }
+        }
+        for (pattern, times) in times {
+            all.push((node, moment_at(plan, node, None, &pattern), times));
+        }
+    }
+    all
+}
+
+fn moment_at(plan: &Plan, node: Node, action: Option<FileAction>, pattern: &str) -> Moment {
+    let service = plan.system.info.stack().and_then(|it| it.service_of(node));
+    Moment {
+        service: service.map(|it| it.name.clone()).unwrap_or_default(),
+        action,
+        pattern: pattern.to_owned(),
+    }
+}
+
+/// The moment at which a fault was aimed, if it was aimed at one of this node.
+pub fn aim_of(plan: &Plan, node: Node, fault: &FaultReport) -> Option<Aim> {
+    let moment = match fault.after? {
+        TriggerEvent::Log(pattern) => moment_at(plan, node, None, pattern.as_str()),
+        event => {
+            let kind = fault.file.as_ref()?.strip_prefix(FILE_KIND_PREFIX)?;
+            moment_at(plan, node, Some(event.at_action()?.0), kind)
+        }
+    };
+    Some(Aim {
+        moment,
+        fault: fault.fault,
+    })
+}
+
+/// The latest fault on this node whose effects may last until then, or else the latest on any.
+fn find_cause(faults: &[&FaultReport], node: &str, at: Duration) -> Cause {
+    let lasts = |(_, fault): &(usize, &&FaultReport)| {
+        let window = fault_window(fault);
+        window.start <= at && at < window.end.saturating_add(AFTERMATH)
+    };
+    let mut lasting = faults.iter().enumerate().rev().filter(lasts);
+    let own = lasting
+        .clone()
+        .find(|(_, it)| it.targets.iter().any(|name| name == node));
+    let (index, fault) = own.or_else(|| lasting.next())?;
+
+    let heal = fault.times.heal_began_ns.map(Duration::from_nanos);
+    Some((index, heal.is_some_and(|heal| heal <= at)))
+}
+
+/// Adds a fault to the `plain` lead of a node. `None` if a steered run cannot repeat it.
+fn lead_after(
+    plan: &Plan,
+    fault: &FaultReport,
+    is_healing: bool,
+    plain: MomentLead,
+    intent: &Intent,
+) -> Option<MomentLead> {
+    let is_own = fault.targets.contains(&plain.node);
+    // A node that is shutting down cannot get a second fault.
+    if !is_aimed_kind(fault.fault) || is_own && !is_healing && fault.fault != FaultKind::Partition {
+        return None;
+    }
+
+    if fault.after.is_some() {
+        let Intent::Aim(repeated) = intent else {
+            return None;
+        };
+        let first = aim_of(plan, parse_node(&repeated.node)?, fault);
+        let lead = MomentLead {
+            first,
+            ..repeated.clone()
+        };
+        return (is_own && repeated.first.is_none()).then_some(lead);
+    }
+
+    let away = match &fault.targets[..] {
+        _ if !fault.shape.is_none_or(Shape::has_sides) => return None,
+        _ if is_own => &plain.node,
+        [only] => only,
+        _ => return None,
+    };
+    let lasted_ns = fault.times.heal_began_ns? - fault.times.began_ns;
+    let mut outage = Outage {
+        node: away.clone(),
+        fault: fault.fault,
+        seconds: ((lasted_ns as f64 / 1e9).round() as u16).max(1),
+        has_leader_changes: false,
+        is_under_way: !is_healing,
+    };
+    match intent {
+        Intent::Blind => {}
+        Intent::Explore(ladder) => outage.has_leader_changes = ladder.has_leader_changes,
+        // It is the same outage, although it had a margin.
+        Intent::Aim(repeated) => {
+            let planned = repeated.outage.as_ref()?;
+            outage.seconds = planned.seconds;
+            outage.has_leader_changes = planned.has_leader_changes;
+        }
+    }
+    Some(MomentLead {
+        outage: Some(outage),
+        ..plain
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn fault(kind: &str, node: &str, seconds: [u64; 2]) -> FaultReport {
+        let [began, healed] = seconds.map(|it| it * 1_000_000_000);
+        let report = json!({
+            "id": 0, "fault": kind, "shape": null, "targets": [node], "outcome": "installed",
+            "effective": true, "healed": true, "evidence": {"says": "", "facts": {}},
+            "began_ns": began, "heal_began_ns": healed, "healed_ns": healed,
+        });
+        serde_json::from_value(report).unwrap()
+    }
+
+    #[test]
+    fn a_moment_follows_the_last_fault_on_its_node_or_else_any() {
+        let (kill, pause) = (fault("kill", "n3", [1, 10]), fault("pause", "n1", [11, 12]));
+        let cause =
+            |node, seconds| find_cause(&[&kill, &pause], node, Duration::from_secs(seconds));
+
+        assert_eq!(cause("n3", 0), None);
+        assert_eq!(cause("n2", 5), Some((0, false)));
+        assert_eq!(cause("n3", 11), Some((0, true)));
+        assert_eq!(cause("n2", 11), Some((1, false)));
+        assert_eq!(cause("n3", 20), None);
+    }
+}

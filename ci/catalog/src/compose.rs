@@ -1,0 +1,210 @@
+//! Systems that a Compose file describes, alone or with a manifest.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use toml::{Table, Value};
+use tribunal_adapter::manifest_schema::{ComposeKeys, service_name_for};
+use tribunal_adapter::settings::Settings;
+use tribunal_adapter::{Manifest, manifest, toml_fields};
+use tribunal_containers::HELPER_COMMAND;
+use tribunal_containers::stack::{
+    ContainerService, ContainerStack, Readiness, Restart, StackRequest, compose_file_in,
+    is_compose_file,
+};
+use tribunal_terminal::exit::usage;
+
+/// The least times for the first start of a container, and for a later one. A database creates its
+/// files first, and many images have a JVM.
+const START_LIMIT: Duration = Duration::from_secs(120);
+const RESTART_LIMIT: Duration = Duration::from_secs(60);
+
+/// A manifest whose services are containers, at least in part.
+pub struct ComposedSystem {
+    pub manifest: Manifest,
+    pub containers: Arc<ContainerStack>,
+}
+
+/// Reads a Compose file, or a manifest that names one, or the folder of either, and gets the images.
+/// `None` for any other path.
+pub fn read(
+    path: &Path,
+    chosen: &Settings,
+    without: &[String],
+) -> anyhow::Result<Option<ComposedSystem>> {
+    let mut file = path.to_owned();
+    if path.is_dir() {
+        let own = Some(path.join(manifest::FILE)).filter(|it| it.is_file());
+        file = own.or_else(|| compose_file_in(path)).unwrap_or_default();
+    }
+
+    // A manifest may have any name. Other readers report a file that cannot be read.
+    let text = fs::read_to_string(&file).unwrap_or_default();
+    let is_manifest = toml_fields::parse(&text).is_ok_and(|it| !it.is_empty());
+    if is_compose_file(&file) && !is_manifest {
+        return read_alone(&file, chosen, without).map(Some);
+    }
+
+    if !is_manifest {
+        return Ok(None);
+    }
+    let keys = ComposeKeys::read(&text).map_err(|mistake| usage(mistake.in_file(&file, &text)))?;
+    let read = |keys| read_with_manifest(&file, &text, keys, chosen, without);
+    keys.map(read).transpose()
+}
+
+fn read_alone(
+    file: &Path,
+    chosen: &Settings,
+    without: &[String],
+) -> anyhow::Result<ComposedSystem> {
+    let request = StackRequest {
+        files: vec![file.to_owned()],
+        variables: chosen.clone(),
+        undeclared: chosen.keys().cloned().collect(),
+        without: without.to_vec(),
+    };
+    let containers = resolve(request)?;
+
+    let name = format!("{:.40}", containers.project);
+    let text = format!(
+        "version = 1\nname = {}\ncompose = \"\"\n",
+        Value::from(name)
+    );
+    let manifest =
+        Manifest::read_with_services(file, &text, &describe_services(&containers), chosen);
+
+    // The position would be one in that text.
+    let without_position = |error: String| match error.split_once(": ") {
+        Some((_, what)) => usage(format!("{}: {what}", file.display())),
+        None => usage(error),
+    };
+    let manifest = manifest.map_err(without_position)?;
+    Ok(ComposedSystem {
+        manifest,
+        containers,
+    })
+}
+
+fn read_with_manifest(
+    file: &Path,
+    text: &str,
+    keys: ComposeKeys,
+    chosen: &Settings,
+    without: &[String],
+) -> anyhow::Result<ComposedSystem> {
+    // A name with a dot is a setting of a service with `from`.
+    let is_undeclared = |name: &&String| !keys.settings.contains_key(*name) && !name.contains('.');
+    let undeclared = chosen.keys().filter(is_undeclared).cloned().collect();
+    let mut variables = keys.settings;
+    variables.extend(chosen.clone());
+
+    let folder = file.parent().unwrap_or(Path::new(""));
+    let containers = resolve(StackRequest {
+        files: keys.files.iter().map(|it| folder.join(it)).collect(),
+        variables,
+        undeclared,
+        without: [&keys.without, without].concat(),
+    })?;
+
+    let manifest =
+        Manifest::read_with_services(file, text, &describe_services(&containers), chosen);
+    let manifest = manifest.map_err(usage)?;
+    Ok(ComposedSystem {
+        manifest,
+        containers,
+    })
+}
+
+/// The files of the request may be relative.
+fn resolve(mut request: StackRequest) -> anyhow::Result<Arc<ContainerStack>> {
+    let shown: PathBuf = request.files[0].clone();
+    for file in &mut request.files {
+        let whole = fs::metadata(&file).and_then(|_| std::path::absolute(&file));
+        *file = whole.map_err(|error| usage(format!("{}: {error}", file.display())))?;
+    }
+
+    let resolved = tribunal_containers::resolve(&request, &|line| eprintln!("{line}"));
+    let containers = resolved.map_err(|why| usage(format!("{}: {why}", shown.display())))?;
+    refuse_equal_names(&containers, &shown)?;
+    Ok(containers)
+}
+
+fn refuse_equal_names(containers: &ContainerStack, file: &Path) -> anyhow::Result<()> {
+    for service in &containers.services {
+        let first = containers.service(&service_name_for(&service.compose_name));
+        if let Some(other) = first.filter(|it| it.compose_name != service.compose_name) {
+            let (one, other) = (&service.compose_name, &other.compose_name);
+            refuse!(
+                "{}: {one} and {other} would both be called {}; rename one",
+                file.display(),
+                service.name
+            );
+        }
+    }
+    Ok(())
+}
+
+/// The text of a `[service.NAME]` for each service.
+fn describe_services(containers: &ContainerStack) -> String {
+    let mut services = Table::new();
+    for service in &containers.services {
+        let is_once = containers.is_awaited_job(&service.name);
+        services.insert(
+            service.name.clone(),
+            describe_service(service, is_once).into(),
+        );
+    }
+    Table::from_iter([("service".to_owned(), services.into())]).to_string()
+}
+
+fn describe_service(service: &ContainerService, is_once: bool) -> Table {
+    let helper = |job: &[&str]| Value::from([&["{tribunal}", HELPER_COMMAND], job].concat());
+    let mut table = Table::new();
+    let mut set = |key: &str, value: Value| table.insert(key.to_owned(), value);
+
+    set("command", helper(&["run"]));
+    set("nodes", service.replicas.into());
+    set("once", is_once.into());
+    set(
+        "depends-on",
+        Vec::from_iter(service.depends_on.keys().cloned()).into(),
+    );
+    set("limits", describe_limits(&service.readiness).into());
+
+    if !service.ports.is_empty() {
+        set(
+            "ports",
+            Vec::from_iter(service.ports.iter().map(|it| u32::from(*it))).into(),
+        );
+    }
+    if service.readiness != Readiness::StaysUp {
+        let probe = ("command".to_owned(), helper(&["ready", "{folder}"]));
+        set("ready", Table::from_iter([probe]).into());
+    }
+    match service.restart {
+        Restart::Never => None,
+        Restart::OnFailure => set("restarts", "on-failure".into()),
+        Restart::Always => set("restarts", "always".into()),
+    };
+    table
+}
+
+fn describe_limits(readiness: &Readiness) -> Table {
+    let mut limits = vec![("start", START_LIMIT), ("restart", RESTART_LIMIT)];
+    if let Readiness::Health {
+        timeout, patience, ..
+    } = readiness
+    {
+        limits[0].1 = START_LIMIT.max(*patience);
+        // The runtime needs some time too, on a busy machine.
+        limits.push(("probe", *timeout + Duration::from_secs(2)));
+    }
+
+    let describe = |(name, time): (&str, Duration)| {
+        (name.to_owned(), format!("{}ms", time.as_millis()).into())
+    };
+    limits.into_iter().map(describe).collect()
+}

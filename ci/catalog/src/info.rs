@@ -1,0 +1,622 @@
+//! Everything that a campaign knows about a system before it starts.
+
+use std::collections::BTreeMap;
+use std::ffi::OsStr;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use anyhow::Context;
+use tribunal_adapter::manifest_schema::{ComposeKeys, FaultTable, NodeCounts, Program};
+use tribunal_adapter::service::{Placement, Service};
+use tribunal_adapter::settings::Settings;
+use tribunal_adapter::stack::{Duty, Stack, StackService};
+use tribunal_adapter::{
+    Capability, Contract, Manifest, ManifestSystem, System, manifest, toml_fields,
+};
+use tribunal_containers::stack::{ContainerService, ContainerStack};
+use tribunal_machine::NodeId;
+use tribunal_machine::bugs::Bug;
+use tribunal_nemesis::{CrashChoice, FaultKind, OwnFault};
+use tribunal_runtime::systems::{BuiltIn, LocalSystem, Tuning};
+use tribunal_terminal::exit::usage;
+use tribunal_terminal::output::{joined, shell_path};
+use tribunal_terminal::program;
+use tribunal_workload::{TESTS_ONLY, WORKLOADS, WorkloadInfo};
+
+use super::conventions::Conventions;
+use super::lookup::{self, faults_named};
+use super::{compose, find_entry, find_server, is_manifest, maelstrom, model};
+use crate::registered;
+
+/// The faults between two services.
+const EDGE_FAULTS: [FaultKind; 3] = [
+    FaultKind::LostAnswers,
+    FaultKind::ClientCut,
+    FaultKind::LateAnswers,
+];
+
+/// What a campaign knows of a system before it starts.
+#[derive(Clone, Debug)]
+pub struct SystemInfo {
+    /// For a system with a manifest, the name in it.
+    pub name: String,
+    pub capabilities: &'static [Capability],
+    /// The default workload.
+    pub workload: &'static str,
+    /// The workloads for which its manifest has a table.
+    pub own_workloads: Vec<&'static WorkloadInfo>,
+    pub nodes: u8,
+    pub faults: Vec<FaultKind>,
+    /// Each of several services has its own instead.
+    pub contract: Contract,
+    pub conventions: Conventions,
+    pub source: SystemSource,
+    /// The services of its Compose file, if it has one.
+    pub containers: Option<Arc<ContainerStack>>,
+    /// Set if this describes only the service with that name.
+    only_service: Option<String>,
+}
+
+#[derive(Clone, Debug)]
+pub enum SystemSource {
+    /// A built-in system.
+    BuiltIn(&'static BuiltIn),
+    File(Arc<Manifest>),
+}
+
+impl PartialEq for SystemInfo {
+    fn eq(&self, other: &SystemInfo) -> bool {
+        self.name == other.name
+    }
+}
+
+/// Finds a system by its name, or by the path of its manifest.
+pub fn find(system: &str) -> anyhow::Result<SystemInfo> {
+    find_with(system, &Settings::new(), &[])
+}
+
+/// Like [`find`], with chosen settings, and without some services of a Compose file. Built-in systems
+/// check their settings later.
+pub fn find_with(
+    system: &str,
+    chosen: &Settings,
+    without: &[String],
+) -> anyhow::Result<SystemInfo> {
+    let path = Path::new(system);
+    let shipped = Manifest::shipped_with(system, chosen);
+    let is_ours = registered::has_server(system);
+    // A folder without a manifest is read too, for an error that names the missing file.
+    let is_place = path.join(manifest::FILE).is_file() || path.is_dir() && shipped.is_none();
+    if Manifest::is_file(system) || !is_ours && is_place {
+        if let Some(composed) = compose::read(path, chosen, without)? {
+            return Ok(SystemInfo {
+                containers: Some(composed.containers),
+                ..from_manifest(composed.manifest, chosen)?
+            });
+        }
+        return match Manifest::read_with(path, chosen) {
+            Ok(manifest) => from_manifest(manifest, chosen),
+            Err(_) if is_other_file(path) => Err(no_manifest_error(path)),
+            Err(mistake) => Err(usage(mistake)),
+        };
+    }
+    if system == maelstrom::NAME && !chosen.contains_key("program") {
+        refuse!("expected your node, as in {system} --program ./node");
+    }
+    if let Some(manifest) = shipped {
+        return from_manifest(manifest.map_err(usage)?, chosen);
+    }
+    if find_entry(system).is_none() && is_other_file(path) {
+        return Err(no_manifest_error(path));
+    }
+    find_server(system).map(SystemInfo::built_in)
+}
+
+/// Whether this file is not even a manifest with mistakes. Most likely it is the user's server.
+fn is_other_file(path: &Path) -> bool {
+    // A manifest may have any name, but it describes its nodes.
+    let has_node_table = || {
+        fs::read_to_string(path)
+            .is_ok_and(|text| text.contains("\n[node]") || text.contains("\n[service."))
+    };
+    path.is_file() && !is_manifest(path) && !has_node_table()
+}
+
+fn no_manifest_error(file: &Path) -> anyhow::Error {
+    let (program, word) = (program::name(), shell_path(file));
+    let neighbour = file.with_file_name(manifest::FILE);
+    let remedy = if neighbour.is_file() {
+        format!("name the one next to it: {}", shell_path(&neighbour))
+    } else {
+        format!(
+            "`{program} adapter new NAME` creates one; put your command under [node]\n\
+             a node for Maelstrom needs none: {program} run maelstrom --program {word}"
+        )
+    };
+    usage(format!(
+        "{}: expected a system.toml or its folder; that file says how to start your server\n{remedy}",
+        file.display()
+    ))
+}
+
+fn from_manifest(manifest: Manifest, chosen: &Settings) -> anyhow::Result<SystemInfo> {
+    let own_workloads = tribunal_workload::own::workloads_of(&manifest)?;
+    let workload = default_workload(&manifest, &own_workloads)?;
+    if let Some(name) = &manifest.says.level {
+        lookup::level(name).map_err(|error| usage(manifest.mistake("level", error)))?;
+    }
+
+    let conventions = match manifest.says.name.0.as_str() {
+        maelstrom::NAME => maelstrom::conventions(chosen)?,
+        _ => Conventions::default(),
+    };
+    let mut whole = Contract::default();
+    for service in manifest.says.services() {
+        let own = contract(&manifest, service)?;
+        if service.name.is_none() {
+            whole = own;
+        }
+    }
+
+    Ok(SystemInfo {
+        name: manifest.says.name.0.clone(),
+        capabilities: manifest.capabilities(),
+        workload: workload.name,
+        own_workloads,
+        nodes: lasting_nodes(&manifest),
+        faults: default_faults(&manifest, &conventions)?,
+        contract: whole,
+        conventions,
+        source: SystemSource::File(Arc::new(manifest)),
+        containers: None,
+        only_service: None,
+    })
+}
+
+/// The number of nodes that run all the time.
+fn lasting_nodes(manifest: &Manifest) -> u8 {
+    match manifest.says.stack() {
+        Some(stack) => stack.count_through(Duty::Backend),
+        None => manifest.says.nodes.count(),
+    }
+}
+
+fn default_workload(
+    manifest: &Manifest,
+    own: &[&'static WorkloadInfo],
+) -> anyhow::Result<&'static WorkloadInfo> {
+    if !manifest.says.client.has_driver() {
+        return Ok(&TESTS_ONLY);
+    }
+
+    let operations = &manifest.says.operations;
+    // A table in the manifest shows what the user wants to test.
+    let own_operations = own.iter().find(|it| it.has_own_operations());
+    let checked = || own.iter().find(|it| it.is_supported_by(operations));
+    if let Some(workload) = own_operations.or_else(checked) {
+        return Ok(workload);
+    }
+
+    let mut fitting: Vec<_> = WORKLOADS
+        .iter()
+        .filter(|it| it.is_supported_by(operations))
+        .collect();
+    fitting.sort_by_key(|entry| !entry.operations.contains(&operations[0].as_str()));
+    let Some(workload) = fitting.first() else {
+        let asked = |entry: &&WorkloadInfo| entry.needs.is_none();
+        let needs = WORKLOADS.iter().filter(asked);
+        let needs = needs.map(|it| format!("{} ({})", it.name, joined(it.required_ops(), ", ")));
+        refuse!(
+            "{}: no workload uses only its operations, {}; the workloads use: {}. For other operations, write a \
+             model, as `{} adapter new NAME --model` shows",
+            manifest.path.display(),
+            operations.join(", "),
+            joined(needs, ", "),
+            program::name()
+        );
+    };
+    Ok(workload)
+}
+
+/// The default faults of a third-party system; all that have a command if its nodes run elsewhere.
+fn default_faults(
+    manifest: &Manifest,
+    conventions: &Conventions,
+) -> anyhow::Result<Vec<FaultKind>> {
+    let own = own_faults(manifest)?;
+    let service = manifest.says.client_service();
+    let mut faults: Vec<FaultKind> = match service.placement {
+        Placement::Local(_) => conventions.default_faults.to_vec(),
+        Placement::Remote(remote) => {
+            let kill = remote.commands.kill.as_ref().map(|_| FaultKind::Kill);
+            let pause = remote.commands.pause.as_ref().map(|_| FaultKind::Pause);
+            kill.into_iter().chain(pause).chain(own).collect()
+        }
+    };
+
+    if manifest.says.stack().is_some() {
+        faults.extend(EDGE_FAULTS);
+    }
+
+    // The table shows what the user wants to test.
+    if manifest.capabilities().contains(&Capability::Upgrade) {
+        faults.push(FaultKind::Upgrade);
+    }
+    Ok(faults)
+}
+
+/// The contract of a service, fault by fault. A package means all its faults, and a kill means
+/// all faults that end nodes, unless they are listed themselves.
+fn contract(manifest: &Manifest, service: Service<'_>) -> anyhow::Result<Contract> {
+    let declared = service.contract;
+    let mut stands = BTreeMap::new();
+    for (name, extent) in &declared.stands {
+        let faults = faults_named(name);
+        let faults = faults.map_err(|error| usage(manifest.mistake("stands", error)))?;
+        for fault in faults.iter().map(|fault| fault.name()) {
+            if fault == name || !declared.stands.contains_key(fault) {
+                stands.insert(fault.to_owned(), *extent);
+            }
+        }
+    }
+    if let Some(kill) = stands.get(FaultKind::Kill.name()).copied() {
+        for fault in FaultKind::ALL.iter().filter(|it| it.ends_processes()) {
+            stands.entry(fault.name().to_owned()).or_insert(kill);
+        }
+    }
+    Ok(Contract {
+        stands,
+        ..declared.clone()
+    })
+}
+
+/// The faults that a manifest adds. They are declared, so that `--faults` accepts them.
+fn own_faults(manifest: &Manifest) -> anyhow::Result<Vec<FaultKind>> {
+    let can_upgrade = manifest.capabilities().contains(&Capability::Upgrade);
+    let is_upgrade = |name| name == FaultKind::Upgrade.name() && can_upgrade;
+    let names = manifest.says.services().flat_map(|it| it.faults.keys());
+    let declared = names.map(|name| match OwnFault::declare(&name.0) {
+        Some(fault) if name.0 != "none" && !is_upgrade(name.0.as_str()) => {
+            Ok(FaultKind::Own(fault))
+        }
+        _ => {
+            let table = format!("fault.{}", name.0);
+            let taken = format!("the name [{table}] is taken; choose another");
+            Err(usage(manifest.mistake(&table, taken)))
+        }
+    });
+    let mut faults = declared.collect::<anyhow::Result<Vec<_>>>()?;
+    faults.sort_by_key(|fault| fault.name());
+    faults.dedup();
+    Ok(faults)
+}
+
+/// Declares the faults of the manifests that these words name, directly or in a campaign file, so
+/// that `--faults` accepts them.
+pub fn declare_faults<'a>(words: impl IntoIterator<Item = &'a OsStr>) {
+    #[derive(serde::Deserialize)]
+    struct Campaign {
+        system: String,
+    }
+    // Errors in these files are reported later, when they are read again.
+    for path in words.into_iter().map(Path::new) {
+        if path.extension() != Some("toml".as_ref()) && !path.is_dir() {
+            continue;
+        }
+        let campaign = toml_fields::read_file::<Campaign>(path);
+        let system = match (campaign, path.parent()) {
+            (Ok(campaign), Some(folder)) => folder.join(campaign.system),
+            _ => path.to_owned(),
+        };
+        if let Ok(manifest) = Manifest::read(&system) {
+            let _ = own_faults(&manifest);
+        } else {
+            declare_faults_of_containers(&system);
+        }
+    }
+}
+
+/// Reads only the manifest, because the variables for its Compose file are not known yet.
+fn declare_faults_of_containers(system: &Path) {
+    let text =
+        fs::read_to_string(system).or_else(|_| fs::read_to_string(system.join(manifest::FILE)));
+    if let Ok(Some(keys)) = ComposeKeys::read(&text.unwrap_or_default()) {
+        for name in &keys.faults {
+            OwnFault::declare(name);
+        }
+    }
+}
+
+impl SystemInfo {
+    /// Prepares the system to run, with the mistake named by `bug`.
+    pub fn start(&self, bug: Option<&str>, tuning: Tuning) -> anyhow::Result<Arc<dyn System>> {
+        let server = match &self.source {
+            SystemSource::BuiltIn(server) => *server,
+            SystemSource::File(manifest) => {
+                let foreign = ManifestSystem::new(Arc::clone(manifest)).map_err(usage)?;
+                return Ok(Arc::new(foreign));
+            }
+        };
+        let local = LocalSystem::new(server).context("find this program")?;
+        let local = local.with_bug(bug.map(str::to_owned));
+        Ok(Arc::new(local.with_tuning(tuning)))
+    }
+
+    /// Like [`SystemInfo::start`], for a run of this workload. Starts the workload's programs too.
+    pub fn start_for(
+        &self,
+        workload: &WorkloadInfo,
+        bug: Option<&str>,
+        tuning: Tuning,
+    ) -> anyhow::Result<Arc<dyn System>> {
+        if let (SystemSource::File(manifest), true) = (&self.source, workload.has_only_tests()) {
+            let system = ManifestSystem::without_driver(Arc::clone(manifest));
+            return Ok(Arc::new(system.map_err(usage)?));
+        }
+        let (SystemSource::File(manifest), Some(programs)) = (&self.source, workload.own) else {
+            return self.start(bug, tuning);
+        };
+
+        let mut system = ManifestSystem::new(Arc::clone(manifest)).map_err(usage)?;
+        if workload.has_own_operations() {
+            system = system.with_own_operations();
+        }
+        programs.start(manifest)?;
+        Ok(Arc::new(system))
+    }
+
+    /// All workloads by name. One of its own hides a built-in one with the same name.
+    pub fn workloads(&self) -> Vec<&'static WorkloadInfo> {
+        let mut built_in = tribunal_workload::all();
+        built_in.extend(self.manifest().map(|_| &TESTS_ONLY));
+        built_in.retain(|it| self.own_workloads.iter().all(|own| own.name != it.name));
+        [self.own_workloads.clone(), built_in].concat()
+    }
+
+    fn built_in(server: &'static BuiltIn) -> SystemInfo {
+        SystemInfo {
+            name: server.name.to_owned(),
+            capabilities: server.capabilities,
+            workload: server.workload,
+            own_workloads: Vec::new(),
+            nodes: 5,
+            faults: FaultKind::DEFAULT.to_vec(),
+            contract: Contract::default(),
+            conventions: Conventions::default(),
+            source: SystemSource::BuiltIn(server),
+            containers: None,
+            only_service: None,
+        }
+    }
+
+    pub fn manifest(&self) -> Option<&Manifest> {
+        match &self.source {
+            SystemSource::BuiltIn(_) => None,
+            SystemSource::File(manifest) => Some(manifest),
+        }
+    }
+
+    /// The services of its manifest. A built-in system has none.
+    pub fn services(&self) -> impl Iterator<Item = Service<'_>> {
+        let manifest = self.manifest().into_iter();
+        let all = manifest.flat_map(|manifest| manifest.says.services());
+        all.filter(|it| self.only_service.is_none() || it.name == self.only_service.as_deref())
+    }
+
+    /// The names and numbers of its nodes, if its manifest has `[service.NAME]`.
+    pub fn stack(&self) -> Option<&Stack> {
+        let stack = self.manifest()?.says.stack()?;
+        self.only_service.is_none().then_some(stack)
+    }
+
+    /// One of its services as a system of its own, with its contract and its capabilities.
+    pub fn of_service(&self, service: &StackService) -> SystemInfo {
+        let mut alone = SystemInfo {
+            name: service.name.clone(),
+            nodes: service.count,
+            only_service: Some(service.name.clone()),
+            ..self.clone()
+        };
+        if let Some(manifest) = self.manifest() {
+            let own = manifest.says.service_of(*service.nodes().start());
+            alone.capabilities = Manifest::capabilities_of(&[own]);
+            // Its mistakes were refused when the manifest was read.
+            alone.contract = contract(manifest, own).unwrap_or_default();
+        }
+        alone
+    }
+
+    /// The same system with other numbers of nodes for some services.
+    pub fn with_node_counts(self, counts: &NodeCounts) -> Result<SystemInfo, String> {
+        let Some(manifest) = self.manifest() else {
+            return Ok(self);
+        };
+        let manifest = manifest.with_node_counts(counts)?;
+        Ok(SystemInfo {
+            nodes: lasting_nodes(&manifest),
+            source: SystemSource::File(Arc::new(manifest)),
+            ..self
+        })
+    }
+
+    /// The files of the programs that its nodes run.
+    pub fn program_files(&self) -> Vec<PathBuf> {
+        let Some(manifest) = self.manifest() else {
+            return Vec::new();
+        };
+        let files_of = |service: Service<'_>| match self.container_of(service.name) {
+            Some(container) => container.process.programs.clone(),
+            None => manifest.program_files(service),
+        };
+        self.services().flat_map(files_of).collect()
+    }
+
+    /// The containers of the service with this name, if it has any.
+    pub fn container_of(&self, service: Option<&str>) -> Option<&ContainerService> {
+        self.containers.as_ref()?.service(service?)
+    }
+
+    /// Whether an image of it has test templates for Antithesis.
+    pub fn has_templates(&self) -> bool {
+        self.containers
+            .as_ref()
+            .is_some_and(|it| it.has_templates())
+    }
+
+    /// Why this machine cannot inject a kind of fault into the one service that this describes.
+    pub fn find_obstacle(&self, kind: FaultKind) -> Option<String> {
+        #[cfg(unix)]
+        if kind == FaultKind::Clock
+            && let Some(container) = self.container_of(self.only_service.as_deref())
+            && let Some(why) = container
+                .image
+                .why_no_preload(tribunal_nemesis::clock::library())
+        {
+            return Some(why);
+        }
+        kind.lacking(&self.program_files())
+    }
+
+    /// The service to which clients send their requests, if it has a manifest.
+    pub fn client_service(&self) -> Option<Service<'_>> {
+        if self.only_service.is_some() {
+            return self.services().next();
+        }
+        Some(self.manifest()?.says.client_service())
+    }
+
+    /// The programs of its local services.
+    pub fn programs(&self) -> impl Iterator<Item = &Program> {
+        self.services().filter_map(Service::program)
+    }
+
+    pub fn file(&self) -> Option<&Path> {
+        self.manifest().map(|manifest| &*manifest.path)
+    }
+
+    /// Whether its clients run in this program, and its nodes start at once.
+    pub fn is_built_in(&self) -> bool {
+        self.manifest().is_none()
+    }
+
+    /// Whether all nodes use the same ports, so that each needs its own address.
+    pub fn shares_ports(&self) -> bool {
+        self.programs().next().is_some()
+    }
+
+    /// Whether nodes tell each other their addresses.
+    pub fn advertises(&self) -> bool {
+        self.programs().any(|program| program.advertises)
+    }
+
+    /// Whether the harness can carry single messages between its nodes: these are lines, and none
+    /// bypasses the proxies.
+    pub fn sends_lines(&self) -> bool {
+        let has_lines = |program: &Program| program.sends_lines && !program.advertises;
+        self.shares_ports() && self.programs().all(has_lines)
+    }
+
+    /// Whether the other nodes must serve when these are gone for good.
+    pub fn serves_without(&self, nodes: u8, away: &[u8]) -> bool {
+        let SystemSource::BuiltIn(server) = self.source else {
+            return away.len() <= self.contract.serves_without.of(nodes.into());
+        };
+        // Simulations check the same promise.
+        let own = find_entry(&self.name);
+        let away: Vec<NodeId> = away.iter().copied().map(NodeId).collect();
+        own.is_some_and(|own| own.model.does_without(nodes, &away, server.as_model))
+    }
+
+    /// Refuses settings with which a cluster of this size would not start.
+    pub fn check_settings(&self, nodes: u8, tuning: &Tuning) -> anyhow::Result<()> {
+        let SystemSource::BuiltIn(system) = self.source else {
+            return Ok(());
+        };
+        let checked = system.check_settings(nodes, &tuning.settings, tuning.spans());
+        checked.map_err(|why| usage(format!("--set: {why}")))
+    }
+
+    /// Whether all its nodes run elsewhere.
+    pub fn is_remote(&self) -> bool {
+        !self.is_built_in() && self.services().all(Service::is_remote)
+    }
+
+    /// Whether its manifest has the command for a fault, if one is needed.
+    pub fn has_command_for(&self, fault: FaultKind) -> bool {
+        match (fault, self.client_service().map(|it| it.placement)) {
+            (FaultKind::Own(_), _) => self.own_fault(fault).is_some(),
+            (FaultKind::Terminate | FaultKind::Upgrade, Some(Placement::Remote(remote))) => {
+                remote.commands.stop.is_some() && remote.commands.start.is_some()
+            }
+            (_, Some(Placement::Remote(_))) => self.faults.contains(&fault),
+            _ => true,
+        }
+    }
+
+    fn own_fault(&self, fault: FaultKind) -> Option<&FaultTable> {
+        self.services().find_map(|it| it.fault(fault.name()))
+    }
+
+    pub fn own_faults(&self) -> Vec<FaultKind> {
+        let own = self.manifest().map(own_faults);
+        own.and_then(Result::ok).unwrap_or_default()
+    }
+
+    pub fn cluster_faults(&self) -> Vec<FaultKind> {
+        let mut own = self.own_faults();
+        own.retain(|fault| self.own_fault(*fault).is_some_and(|own| !own.is_of_nodes()));
+        own
+    }
+
+    /// The default places for `crash-at`; empty for any output.
+    pub fn crash_points(&self) -> Vec<CrashChoice> {
+        let mut outputs = CrashChoice::any();
+        // Few protocols that users write have outputs that do not wait for the disk.
+        let is_own = registered::own_protocol(&self.name).is_some();
+        outputs.retain(|choice| is_own && !choice.output.after.is_early());
+        outputs
+    }
+
+    pub fn bug(&self, name: &str) -> anyhow::Result<&'static Bug> {
+        match &self.source {
+            SystemSource::BuiltIn(server) => {
+                lookup::bug(server.name, model(server.name)?.bugs(), name)
+            }
+            SystemSource::File(_) => refuse!(
+                "{} has no wrong versions; leave out --bug {name}",
+                self.name
+            ),
+        }
+    }
+
+    pub fn why_unsupported(&self, workload: &WorkloadInfo) -> String {
+        let Some(manifest) = self.manifest() else {
+            return String::new();
+        };
+        if !manifest.says.client.has_driver() {
+            return format!(": {} has no [client]", manifest.path.display());
+        }
+        if workload.needs.is_some() {
+            return ", which no driver can serve".to_owned();
+        }
+        let is_missing = |f: &&str| !manifest.says.operations.iter().any(|own| own == f);
+        let missing: Vec<&str> = workload.required_ops().filter(is_missing).collect();
+        match missing.is_empty() {
+            true => String::new(),
+            false => format!(
+                ": `operations` in {} lacks {}, which its driver must support",
+                manifest.path.display(),
+                missing.join(" and ")
+            ),
+        }
+    }
+
+    pub fn supports(&self, workload: &WorkloadInfo) -> bool {
+        match self.manifest() {
+            Some(manifest) => workload.is_supported_by(&manifest.says.operations),
+            None => tribunal_workload::named(self.workload)
+                .is_some_and(|it| it.object == workload.object),
+        }
+    }
+}

@@ -1,0 +1,106 @@
+//! The systems that can be checked or run, with their wrong versions: the list in
+//! `tribunal-systems`, and what a program adds to it.
+//!
+//! | module | holds |
+//! |---|---|
+//! | [`info`] | the description of a system that a campaign works with |
+//! | [`compose`] | systems that a Compose file describes |
+//! | [`conventions`], [`maelstrom`] | the ways in which a campaign treats a system differently |
+//! | [`lookup`] | names that the user typed, and suggestions for unknown ones |
+
+#![allow(missing_docs, reason = "only the program uses this crate")]
+// Windows has no node processes, so code for them is unused there.
+#![cfg_attr(windows, allow(dead_code, unused_imports))]
+
+#[macro_use]
+extern crate tribunal_terminal;
+
+mod compose;
+mod conventions;
+mod info;
+pub mod lookup;
+pub mod maelstrom;
+
+use std::path::Path;
+
+use tribunal_adapter::{Manifest, manifest, shipped};
+use tribunal_runtime::systems::BuiltIn;
+use tribunal_search::registry;
+pub use tribunal_systems::registered;
+use tribunal_terminal::exit::usage;
+use tribunal_terminal::output::shell_word;
+use tribunal_terminal::program;
+
+pub use self::info::{SystemInfo, SystemSource, declare_faults, find, find_with};
+use self::lookup::NameKind;
+
+pub struct SystemEntry {
+    pub model: Box<dyn registry::System>,
+    /// Its server, if it can run as processes.
+    pub server: Option<&'static BuiltIn>,
+}
+
+/// All systems, except toys that can only be served.
+pub fn all() -> Vec<SystemEntry> {
+    let systems = registered::systems().into_iter();
+    let entry = |system: tribunal_systems::System| {
+        Some(SystemEntry {
+            model: system.model?(),
+            server: system.server.filter(|_| !system.is_toy),
+        })
+    };
+    systems.filter_map(entry).collect()
+}
+
+fn find_entry(name: &str) -> Option<SystemEntry> {
+    all().into_iter().find(|entry| entry.model.name() == name)
+}
+
+pub fn names() -> Vec<&'static str> {
+    let ours = all().into_iter().map(|entry| entry.model.name());
+    ours.chain(shipped::SYSTEMS.iter().map(|(name, _)| *name))
+        .collect()
+}
+
+/// Whether this is the path of a manifest, or of a folder that has one.
+pub fn is_manifest(path: &Path) -> bool {
+    path.extension().is_some_and(|it| it == "toml") || path.join(manifest::FILE).is_file()
+}
+
+/// The model of a system, or a usage error that lists what else the system supports.
+pub fn model(name: &str) -> anyhow::Result<Box<dyn registry::System>> {
+    if let Some(entry) = find_entry(name) {
+        return Ok(entry.model);
+    }
+    let is_file = Manifest::is_file(name) || is_manifest(Path::new(name));
+    Err(usage(match is_file || names().contains(&name) {
+        true => format!(
+            "{name} is a third-party system without a model of its protocol, and can only be run: {} run {}",
+            program::name(),
+            shell_word(name)
+        ),
+        false => lookup::unknown_name(NameKind::System, name, &names()),
+    }))
+}
+
+/// The server of a system, or a usage error that lists what else the system supports.
+fn find_server(name: &str) -> anyhow::Result<&'static BuiltIn> {
+    let Some(entry) = find_entry(name) else {
+        let unknown = lookup::unknown_name(NameKind::System, name, &names());
+        let program = program::name();
+        refuse!(
+            "{unknown}\nfor a system of your own, name the folder with its system.toml; \
+             `{program} adapter new NAME` creates one"
+        );
+    };
+    if let Some(server) = entry.server {
+        return Ok(server);
+    }
+    let program = program::name();
+    Err(usage(match entry.model.part_of() {
+        Some(whole) => format!(
+            "{name} is a part of {whole} and has no server of its own: {program} run {whole}"
+        ),
+        None => format!("{name} has a model, but no server: {program} check {name}"),
+    }))
+}

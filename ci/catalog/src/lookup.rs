@@ -1,0 +1,173 @@
+//! Finds names that the user typed, or suggests the nearest one.
+
+use std::fmt;
+
+use tribunal_adapter::did_you_mean::did_you_mean;
+use tribunal_checker::Checker;
+use tribunal_checker::transactions::Level;
+use tribunal_machine::bugs::Bug;
+use tribunal_nemesis::FaultKind;
+use tribunal_nemesis::fault::UnknownWord;
+use tribunal_terminal::exit::usage;
+use tribunal_terminal::output::{joined, shell_word};
+use tribunal_terminal::program;
+
+/// The kind of thing that a name stands for. Some kinds belong to the system with the given name.
+#[derive(Clone, Copy, Debug)]
+pub enum NameKind<'a> {
+    System,
+    Level,
+    Specification,
+    Profile(&'a str),
+    Property(&'a str),
+    Setting(&'a str),
+    Bug(&'a str),
+    /// One that `list` does not show, in words.
+    Other(&'a str),
+}
+
+impl NameKind<'_> {
+    /// Returns the command that lists all names of this kind.
+    fn list_command(self) -> Option<String> {
+        let list = match self {
+            NameKind::System => "systems".to_owned(),
+            NameKind::Level => "levels".to_owned(),
+            NameKind::Specification => "specs".to_owned(),
+            NameKind::Profile(system) => format!("profiles {system}"),
+            NameKind::Property(system) => format!("properties {system}"),
+            NameKind::Setting(system) => format!("settings {system}"),
+            NameKind::Bug(system) => format!("bugs {system}"),
+            NameKind::Other(_) => return None,
+        };
+        Some(format!("{} list {list}", program::name()))
+    }
+}
+
+impl fmt::Display for NameKind<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            NameKind::System => f.write_str("system"),
+            NameKind::Level => f.write_str("isolation level"),
+            NameKind::Specification => f.write_str("specification"),
+            NameKind::Profile(system) => write!(f, "profile of {system}"),
+            NameKind::Property(system) => write!(f, "property of {system}"),
+            NameKind::Setting(system) => write!(f, "setting of {system}"),
+            NameKind::Bug(system) => write!(f, "wrong version of {system}"),
+            NameKind::Other(words) => f.write_str(words),
+        }
+    }
+}
+
+/// Finds an entry by its name, or returns a usage error with the nearest name.
+pub fn find<'a, T>(
+    what: NameKind<'_>,
+    name: &str,
+    known: &'a [T],
+    name_of: impl Fn(&T) -> &str,
+) -> anyhow::Result<&'a T> {
+    if let Some(found) = known.iter().find(|item| name_of(item) == name) {
+        return Ok(found);
+    }
+    let names: Vec<&str> = known.iter().map(name_of).collect();
+    Err(usage(unknown_name(what, name, &names)))
+}
+
+/// The error for an unknown name, with the known names, or the command that lists them.
+pub fn unknown_name(what: NameKind<'_>, name: &str, known: &[&str]) -> String {
+    let near = did_you_mean(name, known).map(|near| format!("; did you mean `{near}`?"));
+    let sentence = format!("no {what} is called `{name}`{}", near.unwrap_or_default());
+    let all = known.join(", ");
+    match what.list_command().filter(|_| all.len() > 200) {
+        Some(command) => format!("{sentence}\n`{command}` lists them all"),
+        None if known.is_empty() => sentence + "\nthere are none",
+        None => format!("{sentence}\nknown: {all}"),
+    }
+}
+
+pub fn level(name: &str) -> anyhow::Result<Checker> {
+    let known = Level::ALL.map(|level| level.name());
+    let level = name.parse().map(Checker::Level);
+    level.map_err(|_| usage(unknown_name(NameKind::Level, name, &known)))
+}
+
+pub fn specification(name: &str) -> anyhow::Result<Checker> {
+    let is_there = |it: &&Checker| it.name() == name;
+    if let (None, Ok(level)) = (Checker::SPECS.iter().find(is_there), name.parse::<Level>()) {
+        refuse!("`{name}` is an isolation level of transactions; try --level {level}");
+    }
+    find(NameKind::Specification, name, Checker::SPECS, |it| {
+        it.name()
+    })
+    .copied()
+}
+
+/// A system's wrong version. Refuses one that the catalogue only describes without building it.
+pub fn bug<'a>(system: &str, bugs: &'a [Bug], name: &str) -> anyhow::Result<&'a Bug> {
+    let is_built = |bug: &&Bug| !bug.hosts.is_empty();
+    let described = bugs.iter().find(|bug| bug.name == name && !is_built(bug));
+    if let Some(Bug { about, .. }) = described {
+        refuse!("{name} is only described, and cannot be run: {about}");
+    }
+    let built: Vec<&Bug> = bugs.iter().filter(is_built).collect();
+    let what = NameKind::Bug(system);
+    find(what, name, &built, |bug| bug.name).copied()
+}
+
+/// Warns if this command is not known to reveal a wrong version: a valid verdict would mislead.
+pub fn warn_if_hidden(bug: &Bug, host: &str) {
+    if !bug.hosts.contains(&host) {
+        let command = |host: &&str| match *host {
+            "run" | "simulate" => format!("`{host}`"),
+            host => format!("`check --host {host}`"),
+        };
+        let known = joined(bug.hosts.iter().map(command), " and ");
+        let (name, host) = (bug.name, command(&host));
+        eprintln!("note: {name} is known to fail with {known}, but not with {host}");
+    }
+}
+
+/// Suggests the command that is known to reveal a wrong version.
+pub fn print_bug_hint(command: &str, system: &str, bug: &Bug, host: &str, args: &[&str]) {
+    if bug.hosts.contains(&host) {
+        let args = args.iter().map(|word| format!(" {}", shell_word(word)));
+        let (name, program, args) = (bug.name, program::name(), args.collect::<String>());
+        eprintln!(
+            "note: {name} went unnoticed; this command finds it: {program} {command} {system} \
+             --bug {name}{args}"
+        );
+    }
+}
+
+/// The faults with this name, or those of a package. A system's own fault wins over a package.
+pub fn faults_named(word: &str) -> Result<Vec<FaultKind>, UnknownWord> {
+    let package = FaultKind::PACKAGES.iter().find(|(name, _)| *name == word);
+    match (word.parse(), package) {
+        (Err(_), Some((_, faults))) => Ok(faults.to_vec()),
+        (fault, _) => fault.map(|fault| vec![fault]),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_is_only_described_is_refused_with_the_reason() {
+        let bugs = tribunal_raft::BUGS;
+        assert!(bug("raft", bugs, "vote-not-persisted").is_ok());
+        let error = bug("raft", bugs, "rejoin-empty-under-same-id").unwrap_err();
+        assert!(error.to_string().contains("not shown"), "{error}");
+    }
+
+    #[test]
+    fn a_near_miss_is_suggested_and_a_far_one_is_not() {
+        let known = ["kill", "pause", "partition"];
+        assert!(
+            unknown_name(NameKind::Other("fault"), "partitoin", &known)
+                .contains("did you mean `partition`?")
+        );
+        let far = unknown_name(NameKind::Other("fault"), "flood", &known);
+        assert!(!far.contains("did you mean"));
+        assert!(far.contains("known: kill, pause, partition"));
+    }
+}

@@ -1,0 +1,262 @@
+//! The data of a page, from a history and its witness.
+
+use std::collections::BTreeSet;
+
+use serde::Serialize;
+use serde_json::{Value as Json, json};
+use tribunal_checker::checkers::Proof;
+use tribunal_checker::linearizability::witness::Witness;
+use tribunal_checker::model::ModelSpec;
+use tribunal_histories::{FailedCas, History, HistoryError, Operation, Outcome};
+use tribunal_report::witness::WitnessFields;
+
+use super::faults::{FaultBar, faults, faults_between};
+use super::labels::{full_text, label, returned, truncate};
+
+/// Operations named by the witness are always included. A browser could draw ten times as many.
+const OPERATIONS_MAX: usize = 2_000;
+
+#[derive(Clone, Debug, Default, Serialize)]
+pub struct HistoryPage {
+    pub title: String,
+    pub(super) explanation: String,
+    /// The drawing in the terminal, for a single object.
+    #[serde(skip)]
+    pub text: Option<String>,
+    facts: Vec<PageFact>,
+    next: Vec<NextCommand>,
+    witness: Json,
+    /// Whether the states of the witness are descriptions that a model wrote, and not values.
+    has_model: bool,
+    /// The operations of the witness in its order. For a single object, also those around them.
+    operations: Vec<OperationBar>,
+    left_out: LeftOut,
+    faults: Vec<FaultBar>,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct PageInfo {
+    pub title: String,
+    pub facts: Vec<PageFact>,
+    pub next: Vec<NextCommand>,
+}
+
+#[derive(Clone, Debug, Serialize)]
+pub struct PageFact {
+    pub name: &'static str,
+    pub value: String,
+}
+
+impl PageFact {
+    pub fn new(name: &'static str, value: impl ToString) -> PageFact {
+        let value = value.to_string();
+        PageFact { name, value }
+    }
+}
+
+/// A suggested command.
+#[derive(Clone, Debug, Serialize)]
+pub struct NextCommand {
+    pub about: &'static str,
+    pub command: String,
+}
+
+/// The number of operations on the key that are not on the page.
+#[derive(Clone, Debug, Default, Serialize)]
+struct LeftOut {
+    /// Inside the prefix, but far from the witness.
+    before: usize,
+    /// After the prefix.
+    after: usize,
+}
+
+#[derive(Clone, Debug, Serialize)]
+struct OperationBar {
+    process: u64,
+    label: String,
+    f: String,
+    value: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    seen: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    node: Option<String>,
+    /// The node that answered, if the request went to another one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    answered_by: Option<String>,
+    /// Its state at the end of the prefix: `ok`, `fail`, `info` or `open`.
+    ending: &'static str,
+    /// Set if it had no effect and says nothing about the key.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    silent: bool,
+    invoked: u64,
+    invoked_ns: u64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    completed: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    completed_ns: Option<u64>,
+    /// How it ended after the prefix.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    later: Option<&'static str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    error: Option<String>,
+}
+
+impl HistoryPage {
+    /// The page of a refuted history. Fails if the events do not form operations.
+    pub fn new(
+        history: &History,
+        proof: Proof<'_>,
+        explanation: String,
+        about: PageInfo,
+    ) -> Result<HistoryPage, HistoryError> {
+        let all = history.operations()?;
+        let mut page = HistoryPage {
+            title: about.title,
+            explanation,
+            facts: about.facts,
+            next: about.next,
+            ..HistoryPage::default()
+        };
+        let witness = match proof {
+            Proof::Order(witness) => witness,
+            Proof::Operations(witness) => {
+                let fields = WitnessFields::of(witness);
+                let operations = fields.invocations().filter_map(|invoked| {
+                    let place = all.binary_search_by_key(&invoked, |it| it.invoked).ok()?;
+                    Some(OperationBar::new(&all[place], history, u64::MAX))
+                });
+                page.operations.extend(operations);
+                page.faults = faults_among(&page.operations, history);
+                page.witness = witness.clone();
+                return Ok(page);
+            }
+        };
+        if let Some(key) = &witness.key {
+            page.facts.push(PageFact::new("key", full_text(key)));
+        }
+        let last = witness.prefix.last;
+        let on_key: Vec<&Operation> = all.iter().filter(|it| it.key == witness.key).collect();
+        let begun = on_key.partition_point(|operation| operation.invoked <= last);
+        let kept = select_operations(&on_key[..begun], last, &named_by(witness));
+        let model = witness.spec.model();
+        for operation in &kept {
+            let bar = OperationBar::new(operation, history, last);
+            page.operations.push(bar.in_words_of(model, operation));
+        }
+        page.has_model = model.is_some();
+        page.left_out = LeftOut {
+            before: begun - kept.len(),
+            after: on_key.len() - begun,
+        };
+        page.faults = faults(history, last);
+        page.text = Some(witness.drawn().to_string());
+        page.witness = json!(witness);
+        Ok(page)
+    }
+}
+
+/// The faults from the first of these operations to the last.
+fn faults_among(operations: &[OperationBar], history: &History) -> Vec<FaultBar> {
+    let from = operations.iter().map(|it| it.invoked).min();
+    let ends = operations
+        .iter()
+        .map(|it| it.completed.unwrap_or(it.invoked));
+    match from.zip(ends.max()) {
+        Some((from, until)) => faults_between(history, from, until),
+        None => Vec::new(),
+    }
+}
+
+/// The operations that the witness names, by the index of their invocation.
+fn named_by(witness: &Witness) -> BTreeSet<u64> {
+    let steps = witness.orders.iter().flat_map(|order| &order.steps);
+    let placed = steps.map(|step| &step.operation);
+    let missing = witness.orders.iter().flat_map(|order| &order.missing);
+    let single = witness.refuted.iter().chain(&witness.failed_writer);
+    let evidence = witness.needed.iter().chain(&witness.optional);
+    let all = placed.chain(missing).chain(single).chain(evidence);
+    all.map(|shown| shown.invoked).collect()
+}
+
+/// The operations of the prefix that ended last, and those that are mentioned.
+fn select_operations<'a>(
+    begun: &[&'a Operation],
+    last: u64,
+    mentioned: &BTreeSet<u64>,
+) -> Vec<&'a Operation> {
+    // An operation with an unknown outcome probably took effect soon or never.
+    let over = |operation: &Operation| match operation.completed {
+        Some(_) if operation.outcome == Outcome::Info => operation.invoked,
+        Some(completed) => completed.min(last),
+        None => operation.invoked,
+    };
+    let mut ends: Vec<u64> = begun.iter().map(|operation| over(operation)).collect();
+    ends.sort_unstable_by(|one, other| other.cmp(one));
+    let oldest = ends.get(OPERATIONS_MAX - 1).copied().unwrap_or(0);
+    let is_kept = |operation: &&&Operation| {
+        over(operation) >= oldest || mentioned.contains(&operation.invoked)
+    };
+    begun.iter().filter(is_kept).copied().collect()
+}
+
+impl OperationBar {
+    /// Takes the label from the model, if there is one. Every answer to a model counts, also nil.
+    fn in_words_of(mut self, model: Option<&ModelSpec>, operation: &Operation) -> OperationBar {
+        let answer = match &operation.outcome {
+            Outcome::Ok(answer) => Some(answer),
+            Outcome::Fail | Outcome::Info => None,
+        };
+        let in_prefix = answer.filter(|_| self.later.is_none());
+        if let Some(label) =
+            model.and_then(|it| it.label(&operation.f, &operation.argument, in_prefix))
+        {
+            self.label = label;
+            self.seen = answer.map(full_text);
+        }
+        self
+    }
+
+    fn new(operation: &Operation, history: &History, last: u64) -> OperationBar {
+        let event = |index: u64| {
+            let place = history.events.partition_point(|event| event.index < index);
+            history
+                .events
+                .get(place)
+                .filter(|event| event.index == index)
+        };
+        let completion = operation.completed.and_then(event);
+        let in_prefix = operation.completed.is_some_and(|at| at <= last);
+        let became = match (&operation.outcome, completion) {
+            (_, None) => None,
+            (Outcome::Ok(_), _) => Some("ok"),
+            (Outcome::Fail, _) => Some("fail"),
+            (Outcome::Info, _) => Some("info"),
+        };
+        let answered_by = completion.and_then(|event| event.node.as_ref());
+        let answered_by = answered_by.filter(|node| operation.node.as_ref() != Some(node));
+        let failed_cas = history.header.failed_cas;
+        let observes = operation.f == "cas" && failed_cas == FailedCas::Observed;
+        // Inside the prefix, later completions are unknown.
+        let mut known = operation.clone();
+        if !in_prefix {
+            known.outcome = Outcome::Info;
+        }
+        OperationBar {
+            process: operation.process,
+            label: label(&known),
+            f: operation.f.clone(),
+            value: full_text(&operation.argument),
+            seen: returned(operation).map(full_text),
+            node: operation.node.clone(),
+            answered_by: answered_by.cloned(),
+            ending: became.filter(|_| in_prefix).unwrap_or("open"),
+            silent: in_prefix && operation.outcome == Outcome::Fail && !observes,
+            invoked: operation.invoked,
+            invoked_ns: event(operation.invoked).map_or(0, |event| event.time),
+            completed: operation.completed,
+            completed_ns: completion.map(|event| event.time),
+            later: became.filter(|_| !in_prefix),
+            error: completion.and_then(|it| it.error.as_deref()).map(truncate),
+        }
+    }
+}

@@ -1,0 +1,133 @@
+//! A refuted history as a single HTML page.
+//!
+//! | file | holds |
+//! |---|---|
+//! | [`data`], [`faults`], [`labels`] | the data: operations, faults as spans, short texts |
+//! | `boxes.*` | transactions, and the cycle that they form |
+//! | `sequence.js` | the same in the order of time, with the faults between them |
+//! | `page.*` | a register or another object without a valid order |
+//! | `model.js` | the joined data: ranks of events, positions of steps |
+//! | `view.js` | the visible part, and its layout |
+//! | `timeline.js`, `overview.js` | the lanes, and the strip above them |
+//! | `panel.js` | the texts around them |
+//! | `controls.js` | pointer, keys and buttons; starts everything |
+
+mod data;
+mod faults;
+mod labels;
+
+use std::io;
+use std::path::Path;
+
+pub use data::{HistoryPage, NextCommand, PageFact, PageInfo};
+use tribunal_plan::Plan;
+use tribunal_terminal::output;
+use tribunal_terminal::output::{joined, shell_path};
+use tribunal_terminal::program;
+
+pub use self::faults::plain_text;
+use super::html::{
+    FOREIGN_TEXT, FRAMED, OFFLINE_POLICY, check_marker, escape, fill_template, frame, script_json,
+};
+
+/// Identifies a page of ours. No other file is ever overwritten.
+const MARKER: &str = "<!doctype html>\n<!-- A refuted history, drawn by tribunal. -->\n";
+
+/// A kind of page. Its scripts share one scope, in this order.
+struct PageAssets {
+    body: &'static str,
+    style: &'static str,
+    scripts: &'static [&'static str],
+}
+
+/// For an object that has no valid order.
+const TIMELINE: PageAssets = PageAssets {
+    body: include_str!("page.html"),
+    style: include_str!("page.css"),
+    scripts: &[
+        FOREIGN_TEXT,
+        include_str!("model.js"),
+        include_str!("view.js"),
+        include_str!("timeline.js"),
+        include_str!("overview.js"),
+        include_str!("panel.js"),
+        include_str!("controls.js"),
+        FRAMED,
+    ],
+};
+
+/// For operations that contradict each other, such as transactions in a cycle.
+const BOXES: PageAssets = PageAssets {
+    body: include_str!("boxes.html"),
+    style: include_str!("boxes.css"),
+    scripts: &[
+        FOREIGN_TEXT,
+        include_str!("boxes.js"),
+        include_str!("sequence.js"),
+        FRAMED,
+    ],
+};
+
+pub fn render(page: &HistoryPage) -> String {
+    let assets = match page.text {
+        Some(_) => &TIMELINE,
+        None => &BOXES,
+    };
+    let parts = [
+        ("title", &*escape(&page.title)),
+        ("explanation", &escape(&page.explanation)),
+        ("witness", &escape(page.text.as_deref().unwrap_or_default())),
+        ("data", &script_json(page)),
+    ];
+    let body = fill_template(assets.body, &parts);
+    let title = format!("{}: {}", page.title, page.explanation);
+    let script = assets.scripts.concat();
+    MARKER.to_owned() + &frame(OFFLINE_POLICY, &title, assets.style, &body, &script)
+}
+
+/// The facts about a run for the page of its history.
+pub fn page_info(plan: &Plan, run: &Path) -> PageInfo {
+    let mut facts = vec![PageFact::new("system", &plan.system.info.name)];
+    facts.extend(plan.system.bug.iter().map(|bug| PageFact::new("bug", bug)));
+    facts.push(PageFact::new("seed", plan.seed));
+    facts.push(PageFact::new("nodes", plan.system.nodes));
+    let hosts = plan.hosts();
+    if !hosts.is_empty() {
+        let labels = hosts.0.keys().map(|node| hosts.label(node));
+        facts.push(PageFact::new("hosts", joined(labels, ", ")));
+    }
+    facts.push(PageFact::new("workload", plan.load.workload.name));
+    facts.push(PageFact::new("run", run.display()));
+    let (word, program) = (shell_path(run), program::name());
+    let next = |about, command: String| NextCommand { about, command };
+    let trust = plan.load.workload.own.map_or("", |_| " --trust");
+    let mut steps = vec![
+        next("run it again", format!("{program} replay {word}")),
+        next("judge it again", format!("{program} verify {word}{trust}")),
+    ];
+    if plan.system.trace {
+        let command = format!("{program} verify {word} --trace");
+        steps.push(next("what the nodes did", command));
+    }
+    let bug = plan.system.bug.as_ref();
+    let bug = bug.map_or_else(String::new, |bug| format!(" with {bug}"));
+    PageInfo {
+        title: format!("{}{bug}, seed {}", plan.system.info.name, plan.seed),
+        facts,
+        next: steps,
+    }
+}
+
+/// Writes the page. Overwrites only a page of ours.
+pub fn write(path: &Path, page: &HistoryPage) -> io::Result<()> {
+    check_target(path)?;
+    output::write_atomic(path, &render(page))
+}
+
+/// Fails if a file that is not a page of ours exists.
+pub fn check_target(path: &Path) -> io::Result<()> {
+    check_marker(path, MARKER)
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,537 @@
+//! The data for the plots of a run.
+//!
+//! A page shows a limited number of operations. It keeps the slowest ones, those around faults and
+//! violations, and a sample of the others. Sums always include all of them.
+
+use std::collections::{BTreeMap, HashMap};
+use std::fs::File;
+use std::io::{BufRead, BufReader};
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::Context;
+use serde::Serialize;
+use tribunal_histories::{Event, Kind, Process};
+use tribunal_nemesis::Outcome;
+use tribunal_report::outages::OutageLog;
+use tribunal_report::phase::Phase;
+use tribunal_report::run::{Leadership, MaintenanceSpan};
+use tribunal_report::saved::{SavedFault, SavedReport};
+use tribunal_report::stack::ServiceReport;
+use tribunal_terminal::output::joined;
+
+const OPERATIONS_MAX: usize = 100_000;
+
+const OUTAGE_NS: u64 = 1_000_000_000;
+
+/// The number of intervals into which the run is divided.
+const BUCKETS: usize = 240;
+
+/// Operations this close to the begin or end of a fault are kept.
+const AROUND_NS: u64 = 200_000_000;
+
+/// In columns, which take a tenth of the space of one JSON object for each operation.
+#[derive(Debug, Default, Serialize)]
+pub struct PlotData {
+    pub length_ms: f64,
+    /// The names to which the numbers below refer.
+    pub functions: Vec<String>,
+    pub nodes: Vec<String>,
+    pub keys: Vec<String>,
+    /// The invocation of each operation, in microseconds after the previous one.
+    pub begins: Vec<u64>,
+    /// In microseconds.
+    pub took: Vec<u64>,
+    /// 0 for ok, 1 for fail, 2 for info.
+    pub outcomes: Vec<u8>,
+    pub function_of: Vec<u16>,
+    pub node_of: Vec<u16>,
+    pub key_of: Vec<u32>,
+    pub process_of: Vec<u64>,
+    /// The number of operations that are not on the page.
+    pub left_out: usize,
+    pub parts: Vec<TimeBucket>,
+    pub faults: Vec<PlotFault>,
+    pub leaders: Vec<Leadership>,
+    pub maintenance: Vec<PlotMaintenance>,
+    /// Those that run all the time. Empty for a system with one kind of node.
+    pub services: Vec<ServiceReport>,
+    /// Outages while no fault was active.
+    pub outages: Vec<PlotOutage>,
+    /// When the first race of clients ended, and when the final reads began, in milliseconds. No
+    /// rate limits those two, so a chart of the rate takes its scale from the time between them.
+    pub pressure_end_ms: Option<f64>,
+    pub final_reads_ms: Option<f64>,
+    /// When the violation was complete, in milliseconds.
+    pub refuted: Option<f64>,
+}
+
+/// An interval of the run, with the operations that ended in it.
+#[derive(Clone, Copy, Debug, Default, Serialize)]
+pub struct TimeBucket {
+    pub ok: u32,
+    pub fail: u32,
+    pub info: u32,
+    /// Latencies of successful operations, in microseconds.
+    pub p50: u64,
+    pub p95: u64,
+    pub p99: u64,
+}
+
+/// In milliseconds since the run began.
+#[derive(Clone, Debug, Serialize)]
+pub struct PlotFault {
+    pub kind: String,
+    /// The kind, with its shape and targets.
+    pub label: String,
+    /// Nodes, or edges such as `app->db`.
+    pub targets: Vec<String>,
+    pub from_ms: f64,
+    pub until_ms: Option<f64>,
+    pub effective: bool,
+    pub evidence: String,
+    /// The longest outage that overlaps it.
+    pub silence_ms: f64,
+}
+
+#[derive(Clone, Debug, Serialize)]
+pub struct PlotMaintenance {
+    pub name: String,
+    #[serde(flatten)]
+    pub span: MaintenanceSpan,
+}
+
+/// In milliseconds.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize)]
+pub struct PlotOutage {
+    pub from_ms: f64,
+    pub until_ms: f64,
+}
+
+struct PlotOp {
+    begin: u64,
+    end: u64,
+    outcome: u8,
+    function: u16,
+    node: u16,
+    key: u32,
+    process: u64,
+}
+
+#[derive(Default)]
+struct NameTable(HashMap<String, u32>);
+
+impl NameTable {
+    fn intern(&mut self, name: String) -> u32 {
+        let next = self.0.len() as u32;
+        *self.0.entry(name).or_insert(next)
+    }
+
+    fn into_names(self) -> Vec<String> {
+        let mut all: Vec<(u32, String)> = self.0.into_iter().map(|(name, at)| (at, name)).collect();
+        all.sort_unstable();
+        all.into_iter().map(|(_, name)| name).collect()
+    }
+}
+
+/// Reads a history line by line, and adds faults and violations from the run's report.
+pub fn read(path: &Path, report: &SavedReport) -> anyhow::Result<PlotData> {
+    let reading = || format!("read {}", path.display());
+    let lines = BufReader::new(File::open(path).with_context(reading)?).lines();
+    // The last line may be cut off.
+    let events = lines.skip(1).map(|line| {
+        let line = line.with_context(reading)?;
+        anyhow::Ok(serde_json::from_str::<Event>(&line).ok())
+    });
+    from_events(events.filter_map(Result::transpose), report)
+}
+
+/// Like [`read`], for events in memory.
+pub fn from_events(
+    events: impl Iterator<Item = anyhow::Result<Event>>,
+    report: &SavedReport,
+) -> anyhow::Result<PlotData> {
+    let [mut functions, mut nodes, mut keys] = <[NameTable; 3]>::default();
+    let mut open: HashMap<u64, Event> = HashMap::new();
+    let mut operations = Vec::new();
+    let mut checks = report.checks.iter();
+    let refuted_at = checks.find_map(|check| check.witness.last_event());
+    let at_ms = report.checks.iter().find_map(|check| check.witness.at_ms);
+    let (mut last, mut refuted_ns) = (0, at_ms.map(|ms| ms.saturating_mul(1_000_000)));
+    for event in events {
+        let event = event?;
+        last = last.max(event.time);
+        if Some(event.index) == refuted_at {
+            refuted_ns = Some(event.time);
+        }
+        let Process::Client(process) = event.process else {
+            continue;
+        };
+        if event.kind == Kind::Invoke {
+            open.insert(process, event);
+            continue;
+        }
+        let Some(begun) = open.remove(&process) else {
+            continue;
+        };
+        operations.push(PlotOp {
+            begin: begun.time,
+            end: event.time.max(begun.time),
+            outcome: match event.kind {
+                Kind::Ok => 0,
+                Kind::Fail => 1,
+                Kind::Info | Kind::Invoke => 2,
+            },
+            function: functions.intern(begun.f) as u16,
+            node: nodes.intern(event.node.or(begun.node).unwrap_or_default()) as u16,
+            key: keys.intern(begun.key.map_or_else(String::new, |key| key.to_string())),
+            process,
+        });
+    }
+    let served = ok_times(&operations);
+    let faults = faults(report, &outage_log(&operations));
+    let outages = outages(&operations, served, &faults);
+    let parts = time_buckets(&operations, last);
+    operations.sort_by_key(|operation| operation.begin);
+    let final_reads = final_reads_begin(&operations, report);
+    let pressure_end = pressure_end(&operations, report);
+    let (kept, left_out) = sample_operations(operations, &faults, refuted_ns);
+    let mut data = PlotData {
+        length_ms: ms(last),
+        functions: functions.into_names(),
+        nodes: nodes.into_names(),
+        keys: keys.into_names(),
+        left_out,
+        parts,
+        faults,
+        outages,
+        leaders: report.leaders.clone(),
+        maintenance: maintenance(report),
+        services: Vec::from_iter(report.services.iter().filter(|it| !it.once).cloned()),
+        pressure_end_ms: pressure_end.map(ms),
+        final_reads_ms: final_reads.map(ms),
+        refuted: refuted_ns.map(ms),
+        ..PlotData::default()
+    };
+    let mut before = 0;
+    for operation in kept {
+        let begin = operation.begin / 1_000;
+        data.begins.push(begin - before);
+        before = begin;
+        let took = operation.end - operation.begin;
+        data.took.push(took / 1_000);
+        data.outcomes.push(operation.outcome);
+        data.function_of.push(operation.function);
+        data.node_of.push(operation.node);
+        data.key_of.push(operation.key);
+        data.process_of.push(operation.process);
+    }
+    Ok(data)
+}
+
+fn ms(ns: u64) -> f64 {
+    (ns / 1_000) as f64 / 1_000.0
+}
+
+fn time_buckets(operations: &[PlotOp], last: u64) -> Vec<TimeBucket> {
+    let length = last / BUCKETS as u64 + 1;
+    let mut parts = vec![TimeBucket::default(); BUCKETS];
+    let mut latencies: BTreeMap<usize, Vec<u64>> = BTreeMap::new();
+    for operation in operations {
+        let index = (operation.end / length) as usize;
+        let part = &mut parts[index.min(BUCKETS - 1)];
+        match operation.outcome {
+            0 => {
+                part.ok += 1;
+                let took = (operation.end - operation.begin) / 1_000;
+                latencies.entry(index).or_default().push(took);
+            }
+            1 => part.fail += 1,
+            _ => part.info += 1,
+        }
+    }
+    for (index, mut took) in latencies {
+        took.sort_unstable();
+        let at = |percent: usize| took[(took.len() * percent).div_ceil(100).max(1) - 1];
+        let part = &mut parts[index];
+        (part.p50, part.p95, part.p99) = (at(50), at(95), at(99));
+    }
+    parts
+}
+
+/// The completion times of successful operations, sorted.
+fn ok_times(operations: &[PlotOp]) -> Vec<u64> {
+    let served = operations.iter().filter(|it| it.outcome == 0);
+    let mut served: Vec<u64> = served.map(|it| it.end).collect();
+    served.sort_unstable();
+    served
+}
+
+/// The invocation of the first final read. The phases of a report have another clock than its
+/// history, so this counts operations. They must be sorted by their invocation.
+fn final_reads_begin(operations: &[PlotOp], report: &SavedReport) -> Option<u64> {
+    let count = report.operations_in(Phase::FinalReads..);
+    let first = operations.len().checked_sub(count)?;
+    operations.get(first).map(|operation| operation.begin)
+}
+
+/// The first invocation after the phase `pressure`, found in the same way.
+fn pressure_end(operations: &[PlotOp], report: &SavedReport) -> Option<u64> {
+    if report.operations_in(Phase::Pressure..=Phase::Pressure) == 0 {
+        return None;
+    }
+    let first_after = operations.get(report.operations_in(..=Phase::Pressure));
+    first_after.map(|operation| operation.begin)
+}
+
+/// The outages of operations that are in the order of their completion.
+fn outage_log(operations: &[PlotOp]) -> OutageLog {
+    let mut log = OutageLog::default();
+    for operation in operations {
+        let [invoked, completed] = [operation.begin, operation.end].map(Duration::from_nanos);
+        match operation.outcome {
+            0 => log.record_ok(invoked, completed),
+            _ => log.record_failure(invoked, completed),
+        }
+    }
+    log
+}
+
+fn maintenance(report: &SavedReport) -> Vec<PlotMaintenance> {
+    let mut all = Vec::new();
+    for command in &report.maintenance {
+        all.extend(command.executions.iter().map(|span| PlotMaintenance {
+            name: command.name.clone(),
+            span: span.clone(),
+        }));
+    }
+    all
+}
+
+fn faults(report: &SavedReport, outages: &OutageLog) -> Vec<PlotFault> {
+    let all = report.faults.iter();
+    let installed = all.filter(|fault| fault.outcome != Some(Outcome::Skipped));
+    let faults = installed.map(|fault| {
+        let (from, until) = (fault.began_ns, fault.healed_ns);
+        let how = [&fault.fault, &fault.shape, &fault.clock, &fault.error];
+        let words = how.into_iter().chain(&fault.targets);
+        let label = joined(words.filter(|word| !word.is_empty()), " ");
+        let moment = fault.evidence.moment().unwrap_or_default();
+        let evidence = [moment, &fault.evidence.says, &fault.reason].into_iter();
+        PlotFault {
+            kind: fault.fault.clone(),
+            label: report.hosts.label_in(&label),
+            targets: fault.targets.clone(),
+            from_ms: ms(from),
+            until_ms: until.map(ms),
+            effective: fault.effective,
+            evidence: joined(evidence.filter(|text| !text.is_empty()), "; "),
+            silence_ms: outage_of(fault, outages).as_millis() as f64,
+        }
+    });
+    faults.collect()
+}
+
+/// The outage that the run reported for a fault. Without a verdict there is none, so it is found in
+/// the history by the same rule.
+fn outage_of(fault: &SavedFault, outages: &OutageLog) -> Duration {
+    if let Some(reported) = fault.evidence.outage() {
+        return reported;
+    }
+    if !fault.effective {
+        return Duration::ZERO;
+    }
+
+    let until = fault.healed_ns.map_or(Duration::MAX, Duration::from_nanos);
+    outages.longest_during(Duration::from_nanos(fault.began_ns), until)
+}
+
+/// Outages that began while no fault was active.
+fn outages(operations: &[PlotOp], mut served: Vec<u64>, faults: &[PlotFault]) -> Vec<PlotOutage> {
+    // The last outage may not have an end.
+    served.extend(operations.iter().map(|it| it.end).max());
+    let gaps = served.windows(2).filter(|gap| gap[1] - gap[0] > OUTAGE_NS);
+    let mut asked: Vec<u64> = operations.iter().map(|it| it.begin).collect();
+    asked.sort_unstable();
+    // A request at the end of a gap does not make it an outage.
+    let is_asked = |from: u64, until: u64| {
+        let before = |at: u64| asked.partition_point(|begin| *begin < at);
+        before(from) < before(from + (until - from) / 2)
+    };
+    let is_open = |at: f64| {
+        let mut faults = faults.iter();
+        faults.any(|fault| fault.from_ms <= at && fault.until_ms.is_none_or(|until| at <= until))
+    };
+    let gaps = gaps.filter(|gap| !is_open(ms(gap[0])) && is_asked(gap[0], gap[1]));
+    let gap = |gap: &[u64]| PlotOutage {
+        from_ms: ms(gap[0]),
+        until_ms: ms(gap[1]),
+    };
+    gaps.map(gap).collect()
+}
+
+/// Selects the operations to draw, and counts the others.
+fn sample_operations(
+    operations: Vec<PlotOp>,
+    faults: &[PlotFault],
+    refuted: Option<u64>,
+) -> (Vec<PlotOp>, usize) {
+    let count = operations.len();
+    if count <= OPERATIONS_MAX {
+        return (operations, 0);
+    }
+    let mut longest: Vec<u64> = operations.iter().map(|it| it.end - it.begin).collect();
+    let tenth = OPERATIONS_MAX / 10;
+    let (_, slow, _) = longest.select_nth_unstable_by(tenth, |one, other| other.cmp(one));
+    let slow = *slow;
+    let edges = faults.iter();
+    let edges = edges.flat_map(|fault| [Some(fault.from_ms), fault.until_ms]);
+    let edges = edges.flatten().map(|ms| (ms * 1e6) as u64).chain(refuted);
+    let mut edges: Vec<u64> = edges.collect();
+    edges.sort_unstable();
+    let near = |at: u64| {
+        let next = edges.partition_point(|edge| *edge + AROUND_NS < at);
+        let next = edges.get(next);
+        next.is_some_and(|edge| edge.saturating_sub(AROUND_NS) <= at)
+    };
+    let step = count.div_ceil(OPERATIONS_MAX / 2);
+    let mut room = OPERATIONS_MAX / 2;
+    let mut kept = Vec::with_capacity(OPERATIONS_MAX);
+    for (index, operation) in operations.into_iter().enumerate() {
+        let is_notable = operation.end - operation.begin > slow || near(operation.begin);
+        if index % step == 0 {
+            kept.push(operation);
+        } else if is_notable && room > 0 {
+            room -= 1;
+            kept.push(operation);
+        }
+    }
+    let left_out = count - kept.len();
+    (kept, left_out)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn operation(begin: u64, took: u64) -> PlotOp {
+        PlotOp {
+            begin,
+            end: begin + took,
+            outcome: 0,
+            function: 0,
+            node: 0,
+            key: 0,
+            process: 0,
+        }
+    }
+
+    #[test]
+    fn of_very_many_the_slow_ones_and_those_around_faults_stay() {
+        let mut all: Vec<PlotOp> = (0..1_000_000)
+            .map(|at| operation(at * 1_000_000, 1_000))
+            .collect();
+        all[123_457].end += 5_000_000;
+        let begin = all[123_457].begin;
+        let (kept, left_out) = sample_operations(all, &[], None);
+        assert!(kept.len() <= OPERATIONS_MAX + 1 && kept.len() + left_out == 1_000_000);
+        assert!(kept.iter().any(|operation| operation.begin == begin));
+    }
+
+    /// The plots of one client whose reads succeed between these milliseconds.
+    fn plots(reads: &[(u64, u64)], report: serde_json::Value) -> PlotData {
+        let edges = reads
+            .iter()
+            .flat_map(|(from, to)| [("invoke", from), ("ok", to)]);
+        let events = edges.enumerate().map(|(index, (kind, at))| {
+            let event = json!({
+                "index": index, "time": at * 1_000_000, "process": 0, "type": kind, "f": "read",
+                "value": null,
+            });
+            Ok(serde_json::from_value(event)?)
+        });
+        from_events(events, &serde_json::from_value(report).unwrap()).unwrap()
+    }
+
+    #[test]
+    fn a_fault_has_the_outage_that_the_run_reported_or_would_report() {
+        let kill = |from: u64, until: u64, facts| {
+            json!({
+                "fault": "kill", "effective": true, "evidence": { "facts": facts },
+                "began_ns": from * 1_000_000, "healed_ns": until * 1_000_000,
+            })
+        };
+        let faults = [
+            kill(1_000, 1_500, json!({ "longest_without_ok_ms": 2_561 })),
+            // It begins in the middle of an outage.
+            kill(1_000, 1_500, json!({})),
+            // No client asks.
+            kill(3_000, 4_000, json!({})),
+        ];
+        let reads = [(0, 10), (10, 2_570), (5_000, 5_010)];
+        let data = plots(&reads, json!({ "faults": faults }));
+
+        let outages = Vec::from_iter(data.faults.iter().map(|fault| fault.silence_ms));
+        assert_eq!(outages, [2_561.0, 2_560.0, 0.0]);
+    }
+
+    #[test]
+    fn pressure_is_the_first_operations_and_the_final_reads_are_the_last() {
+        let reads = [(0, 10), (20, 30), (40, 41), (41, 42)];
+        let phase = |name, ok| json!({ "phase": name, "seconds": 1.0, "ok": ok });
+        let phases = [
+            phase("pressure", 1),
+            phase("load", 1),
+            phase("final reads", 2),
+        ];
+
+        let data = plots(&reads, json!({ "phases": phases }));
+        assert_eq!(data.final_reads_ms, Some(40.0));
+        assert_eq!(data.pressure_end_ms, Some(20.0));
+
+        let without = plots(&reads, json!({ "phases": [phase("load", 4)] }));
+        assert_eq!([without.pressure_end_ms, without.final_reads_ms], [None; 2]);
+    }
+
+    #[test]
+    fn an_outage_is_one_that_no_fault_explains_and_that_somebody_met() {
+        let second = 1_000_000_000;
+        // Served at 1, 3, 9 and 15 s; somebody asks at 4 s, and nobody between 9 and 14 s.
+        let mut all: Vec<PlotOp> = [1, 3, 9, 15]
+            .map(|end| operation(end * second - 1_000, 1_000))
+            .into();
+        all.push(PlotOp {
+            outcome: 2,
+            ..operation(4 * second, second)
+        });
+        let fault = |from_ms: f64, until_ms: f64| PlotFault {
+            kind: "kill".to_owned(),
+            label: "kill n1".to_owned(),
+            targets: Vec::new(),
+            from_ms,
+            until_ms: Some(until_ms),
+            effective: true,
+            evidence: String::new(),
+            silence_ms: 0.0,
+        };
+        let found = outages(&all, ok_times(&all), &[fault(5_000.0, 6_000.0)]);
+        let expected = PlotOutage {
+            from_ms: 3_000.0,
+            until_ms: 9_000.0,
+        };
+        assert_eq!(found, [expected]);
+        assert_eq!(
+            outages(&all, ok_times(&all), &[fault(2_500.0, 3_500.0)]),
+            []
+        );
+    }
+
+    #[test]
+    fn a_part_has_the_quantiles_of_what_ended_in_it() {
+        let all: Vec<PlotOp> = (1..=100).map(|took| operation(0, took * 1_000)).collect();
+        let part = time_buckets(&all, 24_000_000)[0];
+        assert_eq!((part.ok, part.p50, part.p95, part.p99), (100, 50, 95, 99));
+    }
+}

@@ -1,0 +1,236 @@
+//! The faults and the log lines around a violation, as data and for the terminal.
+//!
+//! A fault ranks higher the closer it came to the operations of the witness, or to the changes of the
+//! keys whose `@eventually` reads failed. Crashes and lost answers rank above faults that were only close.
+
+use std::ops::Range;
+
+use serde::{Deserialize, Serialize};
+use tribunal_checker::brief;
+use tribunal_histories::Value;
+use tribunal_terminal::output::{joined, plain, wrap_beside};
+use tribunal_terminal::units::{HumanTime, plural};
+
+use super::hosts::Hosts;
+use super::node_logs::LogTime;
+
+/// A longer name of a node would leave no room for its lines.
+const NODE_WIDTH_MAX: usize = 24;
+
+/// All times are milliseconds since the history began.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Circumstances {
+    /// From the first operation of the witness until the violation.
+    pub from_ms: LogTime,
+    pub until_ms: LogTime,
+    /// Set if the wrong read waits for work in the background. The time begins with the changes of its key then.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub changes: Option<ChangedKey>,
+    /// The times of the operations and of the likeliest fault, each from and until.
+    pub close_times: Vec<[LogTime; 2]>,
+    /// The likeliest cause comes first.
+    pub faults: Vec<NearbyFault>,
+    /// The most telling kinds come first.
+    pub log_lines: Vec<RareLine>,
+    /// The nodes whose logs were too long to read all of them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub partial_logs: Vec<String>,
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ChangedKey {
+    pub key: Option<Value>,
+    pub from_ms: LogTime,
+    pub until_ms: LogTime,
+    /// The number of all failing keys.
+    pub failing_keys: usize,
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct NearbyFault {
+    /// Its `id` among the faults of the run.
+    pub id: Option<u64>,
+    pub says: String,
+    pub from_ms: LogTime,
+    /// `None` if it was never healed.
+    pub until_ms: Option<LogTime>,
+    /// The number of failing keys that changed during it, or just before.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failing_keys: Option<usize>,
+}
+
+/// A kind of log line, by the first line of this kind.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct RareLine {
+    pub at_ms: LogTime,
+    /// The nodes that wrote such lines, beginning with the one that wrote this line.
+    pub nodes: Vec<String>,
+    pub text: String,
+    /// The number of such lines in the close times if there are any, or else in the whole time.
+    pub count: u64,
+    pub count_in_run: u64,
+    pub is_close: bool,
+}
+
+/// The number of faults and of log lines that a terminal shows.
+#[derive(Clone, Copy)]
+pub struct Room {
+    faults: usize,
+    log_lines: usize,
+}
+
+impl Room {
+    /// With the verdict, these fill half a screen.
+    pub const FOR_NODES: Room = Room {
+        faults: 2,
+        log_lines: 3,
+    };
+    /// Enough for a line of each service of a usual stack.
+    pub const FOR_SERVICES: Room = Room {
+        faults: 3,
+        log_lines: 6,
+    };
+    pub const VERBOSE: Room = Room {
+        faults: 10,
+        log_lines: 20,
+    };
+}
+
+impl Circumstances {
+    pub fn close_ranges(&self) -> Vec<Range<LogTime>> {
+        let times = self.close_times.iter();
+        times.map(|[from, until]| *from..*until).collect()
+    }
+
+    /// A sentence that says which faults are listed.
+    pub fn fault_heading(&self) -> String {
+        let faults = match self.faults.len() as u64 {
+            0 => "no fault".to_owned(),
+            count => plural(count, "fault"),
+        };
+        let (from, until) = (seconds(self.from_ms), seconds(self.until_ms));
+        let order = match self.faults.len() {
+            0 | 1 => "",
+            _ => ", the likeliest cause first",
+        };
+        let Some(changes) = &self.changes else {
+            return format!("{faults} from {from} until the violation at {until}{order}");
+        };
+
+        let key = changes
+            .key
+            .as_ref()
+            .map(|key| format!("key {}", brief(key)));
+        let key = key.unwrap_or_else(|| "the object".to_owned());
+        let last = seconds(changes.until_ms);
+        format!("{key} changed from {from} to {last}, and was wrong at {until}; {faults}{order}")
+    }
+
+    pub fn line_heading(&self) -> &'static str {
+        if self.log_lines.iter().any(|line| line.is_close) {
+            return "the rarest log lines from those seconds";
+        }
+        "no node logged anything then; the rarest other lines before the violation"
+    }
+
+    /// Empty if there is nothing to show.
+    pub fn lines(&self, hosts: &Hosts, room: Room, width: usize) -> Vec<String> {
+        if self.faults.is_empty() && self.log_lines.is_empty() {
+            return Vec::new();
+        }
+
+        let colon = if self.faults.is_empty() { "" } else { ":" };
+        let mut lines = wrap_beside("", &(self.fault_heading() + colon), width);
+        for fault in self.faults.iter().take(room.faults) {
+            let label = format!("{:>9}  ", seconds(fault.from_ms));
+            let text = hosts.label_in(&self.describe(fault));
+            lines.extend(wrap_beside(&label, &text, width));
+        }
+        lines.extend(self.log_table(hosts, room.log_lines, width));
+        lines
+    }
+
+    fn describe(&self, fault: &NearbyFault) -> String {
+        let mut text = fault.says.clone();
+        if let Some(until) = fault.until_ms {
+            let lasted = HumanTime::secs((until - fault.from_ms).max(0) as f64 / 1e3);
+            text += &format!(" ({lasted})");
+        }
+
+        let all = self.changes.as_ref().map_or(0, |it| it.failing_keys);
+        if let Some(keys @ 1..) = fault.failing_keys.filter(|_| all > 1) {
+            text += &format!("; {keys} of {all} failing keys changed then");
+        }
+        text
+    }
+
+    /// The most telling lines, in the order of time.
+    fn log_table(&self, hosts: &Hosts, count: usize, width: usize) -> Vec<String> {
+        // Lines from other seconds would only distract from close ones.
+        let has_close = self.log_lines.iter().any(|line| line.is_close);
+        let eligible = self.log_lines.iter().filter(|it| it.is_close == has_close);
+        let mut shown: Vec<&RareLine> = eligible.take(count).collect();
+        shown.sort_by_key(|line| line.at_ms);
+
+        let names = Vec::from_iter(shown.iter().map(|line| line.writers(hosts)));
+        let Some(name_width) = names.iter().map(|name| name.chars().count()).max() else {
+            return Vec::new();
+        };
+        let mut heading = self.line_heading().to_owned();
+        if !self.partial_logs.is_empty() {
+            let nodes = joined(&self.partial_logs, ", ");
+            heading += &format!(" (only parts were read of {nodes})");
+        }
+        let mut rows = wrap_beside("", &(heading + ":"), width);
+        for (line, name) in shown.iter().zip(names) {
+            let label = format!("{:>9}  {name:name_width$}  ", seconds(line.at_ms));
+            let repeats = match line.count {
+                1 => String::new(),
+                count => format!(" ({count} times)"),
+            };
+            let room = width.saturating_sub(label.chars().count() + repeats.len());
+            rows.push(format!("{label}{}{repeats}", cut(&plain(&line.text), room)));
+        }
+        rows
+    }
+}
+
+impl RareLine {
+    /// `app-1`, or `app-1 +2` if two other nodes wrote such lines too.
+    fn writers(&self, hosts: &Hosts) -> String {
+        let first = hosts.label(self.nodes.first().map_or("", String::as_str));
+        let first = cut_name(&first, NODE_WIDTH_MAX);
+        match self.nodes.len() {
+            0 | 1 => first,
+            count => format!("{first} +{}", count - 1),
+        }
+    }
+}
+
+fn seconds(ms: LogTime) -> String {
+    format!("{:.2} s", ms as f64 / 1e3)
+}
+
+/// Cuts a text to one line of this many characters.
+pub fn cut(text: &str, width: usize) -> String {
+    let text = text.replace(['\n', '\t'], " ");
+    if text.chars().count() <= width {
+        return text;
+    }
+    let kept = text.chars().take(width.saturating_sub(1));
+    kept.chain(['…']).collect()
+}
+
+/// Cuts the middle out of a name, since the nodes of a service, and its edges, differ at the end.
+pub fn cut_name(name: &str, width: usize) -> String {
+    let length = name.chars().count();
+    if length <= width {
+        return name.to_owned();
+    }
+    let end = name.chars().skip(length - width / 2);
+    cut(name, width - width / 2) + &String::from_iter(end)
+}

@@ -1,0 +1,57 @@
+//! The results of commands as types. They are put into words last, and words are never read back.
+//!
+//! | module | holds |
+//! |---|---|
+//! | [`run`], [`run_screen`], [`run_text`] | the report of a run: as data, on one screen, and with all tables |
+//! | [`counts`], [`note`], [`outages`], [`phase`], [`tested_program`], [`assertions`], [`stack`] | its parts |
+//! | [`failure`], [`anomaly`] | the kinds of failure, by which results are grouped |
+//! | [`diagnosis`], `wrong_answer` | the anomaly in a refuted history, and a sentence about it |
+//! | [`circumstances`] | the faults and the log lines around a violation |
+//! | [`trail`], [`fault_words`] | ranks those faults, and puts them into words |
+//! | [`node_logs`], [`rare_lines`] | reads the logs with their times, and ranks their lines |
+//! | [`hosts`] | the host names that people see next to `n1` |
+//! | [`summary`], [`totals`], [`shard`], [`junit`] | the results of many runs, of one machine, and for CI services |
+//! | [`coverage`] | what the runs of a soak have drawn |
+//! | [`moments`], [`moment_memory`], [`moment_summary`] | the events at nodes that faults are aimed at, what a soak has learnt of them, and its summary |
+//! | [`saved`], [`saved_path`], [`witness`] | reports that are read back from JSON |
+//! | [`files`] | the names of the files of a run |
+//! | [`testing`] | values for tests |
+
+#![allow(missing_docs, reason = "only the program uses this crate")]
+
+#[macro_use]
+extern crate tribunal_terminal;
+
+pub mod anomaly;
+pub mod assertions;
+pub mod circumstances;
+pub mod counts;
+pub mod coverage;
+pub mod diagnosis;
+pub mod failure;
+pub mod fault_words;
+pub mod files;
+pub mod hosts;
+pub mod junit;
+pub mod moment_memory;
+pub mod moment_summary;
+pub mod moments;
+pub mod node_logs;
+pub mod note;
+pub mod outages;
+pub mod phase;
+pub mod rare_lines;
+pub mod run;
+pub mod run_screen;
+pub mod run_text;
+pub mod saved;
+pub mod saved_path;
+pub mod shard;
+pub mod stack;
+pub mod summary;
+pub mod tested_program;
+pub mod testing;
+mod totals;
+pub mod trail;
+pub mod witness;
+mod wrong_answer;

@@ -1,0 +1,394 @@
+//! What the soaks of one system have learnt about its moments, and the file that keeps it.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+
+use anyhow::Context;
+use serde::{Deserialize, Serialize};
+use tribunal_nemesis::FaultKind;
+use tribunal_terminal::exit::usage;
+use tribunal_terminal::output::{self, shell_path};
+
+use super::files;
+use super::moments::{Moment, MomentLead};
+
+const FORMAT: u32 = 1;
+
+pub const ENDING: &str = ".moments.json";
+
+/// These keep the file below a few megabytes, even if all lines of a log differ. A night of etcd
+/// needs a fraction of each.
+const MOMENTS_MAX: usize = 1_500;
+const SITUATIONS_MAX: usize = 100;
+const TARGETS_MAX: usize = 150;
+
+/// After this many misses in a row, a lead is no longer trusted to reach a moment.
+const MISSES_MAX: u32 = 3;
+
+/// No soak writes greater times: thirty years in all, and an hour for a restart.
+const SECONDS_MAX: f64 = 1e9;
+const RESTART_MS_MAX: u64 = 3_600_000;
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct MomentMemory {
+    format: u32,
+    /// Includes the name of a wrong version.
+    pub system: String,
+    /// The time of all its soaks so far.
+    pub seconds: f64,
+    /// The kinds of fault that they could aim.
+    pub faults: BTreeSet<FaultKind>,
+    /// The number of series of longer and longer outages that they have begun.
+    pub ladders: u64,
+    /// The last restart that was measured, in milliseconds.
+    pub restart_ms: u64,
+    /// Sorted by moment.
+    moments: Vec<MomentRecord>,
+    pub situations: Vec<Situation>,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct MomentRecord {
+    #[serde(flatten)]
+    pub moment: Moment,
+    /// How often it came. Events within a tenth of a second may count as one.
+    pub count: u64,
+    /// How often a fault, or the load of a run, led to it at a node. Repetitions of a lead do not count.
+    pub occasions: u64,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub tried: BTreeMap<FaultKind, Tries>,
+}
+
+/// The faults of one kind that came at a moment.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Tries {
+    pub count: u64,
+    /// The time of all soaks before the first one.
+    pub first_after_seconds: f64,
+}
+
+/// A lead that has shown a new moment, with the moments that it is repeated for.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Situation {
+    pub lead: MomentLead,
+    pub targets: Vec<MomentTarget>,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct MomentTarget {
+    #[serde(flatten)]
+    pub moment: Moment,
+    /// Whether no earlier situation had it. Otherwise it is a usual call in an unusual place.
+    pub is_own: bool,
+    /// The faults that came at it in this situation.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub tried: BTreeMap<FaultKind, u64>,
+    /// How often in a row a fault has waited for it in vain.
+    pub misses: u32,
+}
+
+impl MomentMemory {
+    pub fn file_in(folder: &Path, system: &str) -> PathBuf {
+        folder.join(files::name_for(system) + ENDING)
+    }
+
+    pub fn new(system: String) -> MomentMemory {
+        MomentMemory {
+            format: FORMAT,
+            system,
+            ..MomentMemory::default()
+        }
+    }
+
+    /// `None` if there is no such file.
+    pub fn read(file: &Path) -> anyhow::Result<Option<MomentMemory>> {
+        let (shown, remedy) = (
+            file.display(),
+            format!("`rm {}` starts afresh", shell_path(file)),
+        );
+        let text = match fs::read_to_string(file) {
+            Ok(text) => text,
+            Err(error)
+                if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) =>
+            {
+                return Ok(None);
+            }
+            Err(error) => refuse!("{shown}: {error}; {remedy}"),
+        };
+
+        let mut memory: MomentMemory = serde_json::from_str(&text).map_err(|error| {
+            let (line, column) = (error.line(), error.column());
+            usage(format!(
+                "{shown}:{line}:{column}: expected what a soak has learnt: {error}; {remedy}"
+            ))
+        })?;
+        if memory.format > FORMAT {
+            refuse!("{shown} was written by a newer version of tribunal; {remedy}");
+        }
+        if !(0.0..=SECONDS_MAX).contains(&memory.seconds) || memory.restart_ms > RESTART_MS_MAX {
+            refuse!("{shown}: no soak has written such `seconds` or `restart_ms`; {remedy}");
+        }
+        memory.forget_excess();
+        Ok(Some(memory))
+    }
+
+    pub fn write(&self, file: &Path) -> anyhow::Result<()> {
+        let text = serde_json::to_string(self)?;
+        output::write_atomic(file, &text).with_context(|| format!("write {}", file.display()))
+    }
+
+    pub fn moments(&self) -> &[MomentRecord] {
+        &self.moments
+    }
+
+    pub fn record_of(&self, moment: &Moment) -> Option<&MomentRecord> {
+        Some(&self.moments[self.position_of(moment).ok()?])
+    }
+
+    /// Creates the record if there is none.
+    pub fn record_mut(&mut self, moment: &Moment) -> &mut MomentRecord {
+        let position = self.position_of(moment).unwrap_or_else(|position| {
+            let record = MomentRecord {
+                moment: moment.clone(),
+                count: 0,
+                occasions: 0,
+                tried: BTreeMap::new(),
+            };
+            self.moments.insert(position, record);
+            position
+        });
+        &mut self.moments[position]
+    }
+
+    fn position_of(&self, moment: &Moment) -> Result<usize, usize> {
+        self.moments.binary_search_by(|it| it.moment.cmp(moment))
+    }
+
+    /// Adds what another soak has learnt. Shards may have begun with the same file, so the greater of
+    /// two counts stands for their sum.
+    pub fn join(&mut self, other: MomentMemory) {
+        self.seconds = self.seconds.max(other.seconds);
+        self.ladders = self.ladders.max(other.ladders);
+        self.restart_ms = self.restart_ms.max(other.restart_ms);
+        self.faults.extend(other.faults);
+
+        for record in other.moments {
+            self.record_mut(&record.moment).join(record);
+        }
+        for situation in other.situations {
+            let known = self.situation_mut(&situation.lead);
+            for target in situation.targets {
+                known.join_target(target);
+            }
+        }
+        self.forget_excess();
+    }
+
+    /// Creates the situation if there is none.
+    pub fn situation_mut(&mut self, lead: &MomentLead) -> &mut Situation {
+        let known = self.situations.iter().position(|it| it.lead == *lead);
+        let position = known.unwrap_or_else(|| {
+            self.situations.push(Situation {
+                lead: lead.clone(),
+                targets: Vec::new(),
+            });
+            self.situations.len() - 1
+        });
+        &mut self.situations[position]
+    }
+
+    /// Keeps the limits. Lines that came only once go first.
+    pub fn forget_excess(&mut self) {
+        let worth = |it: &MomentRecord| (!it.tried.is_empty(), it.can_be_aimed_at(), it.count);
+        self.moments.sort_by_key(|it| Reverse(worth(it)));
+        self.moments.truncate(MOMENTS_MAX);
+        self.moments
+            .sort_by(|one, other| one.moment.cmp(&other.moment));
+
+        let mut situations = std::mem::take(&mut self.situations);
+        let is_useful = |it: &MomentTarget| {
+            self.record_of(&it.moment)
+                .is_some_and(MomentRecord::can_be_aimed_at)
+        };
+        for Situation { targets, .. } in &mut situations {
+            targets.retain(|it| self.record_of(&it.moment).is_some());
+            if targets.len() > TARGETS_MAX {
+                targets
+                    .sort_by_key(|it| Reverse((is_useful(it), it.moment.is_on_file(), it.is_own)));
+                targets.truncate(TARGETS_MAX);
+            }
+        }
+
+        situations.retain(|it| it.targets.iter().any(|target| target.is_own));
+        if situations.len() > SITUATIONS_MAX {
+            situations.sort_by_cached_key(|it| self.fewest_occasions_left(it));
+            situations.truncate(SITUATIONS_MAX);
+        }
+        self.situations = situations;
+    }
+
+    /// The occasions of the rarest moment that a situation is still needed for.
+    fn fewest_occasions_left(&self, situation: &Situation) -> u64 {
+        let is_left = |it: &&MomentTarget| {
+            let is_exhausted = !it.tried.is_empty() && it.tried.len() >= self.faults.len();
+            it.is_own && it.is_reliable() && !is_exhausted
+        };
+        let left = situation.targets.iter().filter(is_left);
+        let records = left.filter_map(|it| self.record_of(&it.moment));
+        let aimable = records.filter(|it| it.can_be_aimed_at());
+        aimable.map(|it| it.occasions).min().unwrap_or(u64::MAX)
+    }
+}
+
+impl MomentRecord {
+    /// A line that came only once may be made of data, and never come again.
+    pub fn can_be_aimed_at(&self) -> bool {
+        self.moment.is_on_file() || self.count > 1
+    }
+
+    fn join(&mut self, other: MomentRecord) {
+        self.count = self.count.max(other.count);
+        self.occasions = self.occasions.max(other.occasions);
+        for (fault, tries) in other.tried {
+            let known = self.tried.entry(fault).or_insert(tries);
+            known.count = known.count.max(tries.count);
+            known.first_after_seconds = known.first_after_seconds.min(tries.first_after_seconds);
+        }
+    }
+}
+
+impl Situation {
+    pub fn target_mut(&mut self, moment: &Moment) -> Option<&mut MomentTarget> {
+        self.targets.iter_mut().find(|it| it.moment == *moment)
+    }
+
+    pub fn join_target(&mut self, other: MomentTarget) {
+        let Some(known) = self.target_mut(&other.moment) else {
+            return self.targets.push(other);
+        };
+        known.is_own |= other.is_own;
+        for (fault, count) in other.tried {
+            let tried = known.tried.entry(fault).or_default();
+            *tried = count.max(*tried);
+        }
+    }
+}
+
+impl MomentTarget {
+    pub fn new(moment: Moment, is_own: bool) -> MomentTarget {
+        MomentTarget {
+            moment,
+            is_own,
+            tried: BTreeMap::new(),
+            misses: 0,
+        }
+    }
+
+    pub fn is_reliable(&self) -> bool {
+        self.misses < MISSES_MAX
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::{add, add_try, lead_at, line};
+
+    #[test]
+    fn lines_that_all_differ_neither_fill_the_file_nor_displace_a_moment_that_repeats() {
+        let mut memory = MomentMemory::new("mine".to_owned());
+        add(&mut memory, &lead_at("n1"), &line("zone moved"), 2);
+        for run in 0..2 * SITUATIONS_MAX {
+            for number in 0..20 {
+                let moment = line(&format!("said {run} {number}"));
+                add(&mut memory, &lead_at(&format!("n{run}")), &moment, 1);
+            }
+        }
+        memory.forget_excess();
+
+        assert_eq!(memory.moments().len(), MOMENTS_MAX);
+        assert!(memory.situations.len() <= SITUATIONS_MAX);
+        let kept = memory.situation_mut(&lead_at("n1"));
+        assert!(kept.target_mut(&line("zone moved")).is_some());
+    }
+
+    #[test]
+    fn a_new_lead_to_one_rare_moment_displaces_one_with_many_usual_moments() {
+        let mut memory = MomentMemory::new("mine".to_owned());
+        for run in 0..SITUATIONS_MAX {
+            for moment in [line("is up"), line("is ready")] {
+                add(&mut memory, &lead_at(&format!("n{run}")), &moment, 2);
+                memory.record_mut(&moment).occasions += 1;
+            }
+        }
+        add(&mut memory, &lead_at("rare"), &line("got a snapshot"), 2);
+        memory.forget_excess();
+
+        assert_eq!(memory.situations.len(), SITUATIONS_MAX);
+        assert!(memory.situations.iter().any(|it| it.lead.node == "rare"));
+    }
+
+    #[test]
+    fn shards_are_joined_without_counting_their_common_start_twice() {
+        let mut start = MomentMemory::new("mine".to_owned());
+        add(&mut start, &lead_at("n1"), &line("is up"), 5);
+        let (mut one, mut other) = (start.clone(), start);
+        add_try(&mut one, &line("is up"), FaultKind::Kill, 1.0);
+        add_try(&mut other, &line("is up"), FaultKind::Pause, 2.0);
+        add(&mut other, &lead_at("n2"), &line("is back"), 2);
+
+        one.join(other.clone());
+        let joined = one.clone();
+        one.join(other);
+        assert_eq!(one, joined);
+        let record = one.record_of(&line("is up")).unwrap();
+        assert_eq!(
+            (record.count, record.tried.len(), one.situations.len()),
+            (5, 2, 2)
+        );
+    }
+
+    #[test]
+    fn a_file_of_format_1_opens() {
+        let text = r#"{"format":1,"system":"etcd","seconds":446.2,"faults":["kill"],"ladders":1,
+            "restart_ms":900,"moments":[{"action":"create","pattern":"member/snap/tmp*","count":6,
+            "occasions":1,"tried":{"kill":{"count":1,"first_after_seconds":446.2}}}],
+            "situations":[{"lead":{"node":"n3","load":{"workload":"register","sizes":"small",
+            "settings":["snapshot-count=100"]},"outage":{"node":"n3","fault":"kill","seconds":12,
+            "has_leader_changes":false,"is_under_way":false}},"targets":[{"action":"create",
+            "pattern":"member/snap/tmp*","is_own":true,"tried":{"kill":1},"misses":0}]}]}"#;
+        let file = tempfile::NamedTempFile::new().unwrap();
+        fs::write(file.path(), text).unwrap();
+
+        let memory = MomentMemory::read(file.path()).unwrap().unwrap();
+        let written: serde_json::Value = serde_json::from_str(text).unwrap();
+        assert_eq!(serde_json::to_value(memory).unwrap(), written);
+    }
+
+    #[test]
+    fn the_file_is_read_as_it_was_written_and_a_broken_one_names_its_remedy() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = MomentMemory::file_in(folder.path(), "my/kv");
+        assert_eq!(MomentMemory::read(&file).unwrap(), None);
+
+        let mut memory = MomentMemory::new("my/kv".to_owned());
+        add(&mut memory, &lead_at("n1"), &line("is up"), 2);
+        add_try(&mut memory, &line("is up"), FaultKind::Kill, 1.5);
+        memory.write(&file).unwrap();
+        assert_eq!(MomentMemory::read(&file).unwrap(), Some(memory));
+
+        fs::write(&file, "{").unwrap();
+        let error = MomentMemory::read(&file).unwrap_err().to_string();
+        assert!(error.contains("my-kv.moments.json:1:1: "), "{error}");
+        assert!(error.ends_with("starts afresh"), "{error}");
+
+        let mut endless = MomentMemory::new("my/kv".to_owned());
+        endless.seconds = 1e30;
+        endless.write(&file).unwrap();
+        let error = MomentMemory::read(&file).unwrap_err().to_string();
+        assert!(error.contains("`seconds`"), "{error}");
+    }
+}

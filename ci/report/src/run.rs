@@ -1,0 +1,407 @@
+//! The report of a run, for `--format json` and `verdict.json`.
+
+use std::path::PathBuf;
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use tribunal_nemesis::{FaultKind, FaultReport};
+use tribunal_terminal::exit::Conclusion;
+use tribunal_terminal::output::joined;
+
+use super::assertions::AssertionReport;
+use super::circumstances::Circumstances;
+use super::counts::{Availability, ByOperation, OpCounts};
+use super::failure::{Failure, FailureKind};
+use super::hosts::Hosts;
+use super::moments::NodeActivity;
+use super::note::NoteText;
+use super::phase::Phase;
+use super::stack::{EdgeReport, ServiceReport};
+use super::tested_program::TestedProgram;
+
+/// The names of the checkers that other code asks for.
+pub const LINEARIZABILITY: &str = "linearizability";
+pub const LIVENESS: &str = "liveness";
+pub const DIGEST: &str = "digest";
+pub const OWN_CHECK: &str = "own-check";
+pub const TESTS: &str = "tests";
+pub const ASSERTIONS: &str = "assertions";
+pub const LOG: &str = "log-lines";
+
+#[derive(Clone, Debug, Serialize)]
+pub struct RunReport {
+    pub command: &'static str,
+    pub verdict: Conclusion,
+    /// Why the verdict is unknown.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
+    pub run: PathBuf,
+    /// Includes the name of a wrong version.
+    pub system: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub bug: Option<String>,
+    pub program: TestedProgram,
+    pub nodes: u8,
+    #[serde(skip_serializing_if = "Hosts::is_empty")]
+    pub hosts: Hosts,
+    /// In the order of the manifest, if it has services.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub services: Vec<ServiceReport>,
+    /// Who has connected to whom.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub edges: Vec<EdgeReport>,
+    pub workload: String,
+    /// The sizes of its values, as `--sizes` takes them.
+    pub sizes: String,
+    pub seed: u64,
+    pub operations: OpCounts,
+    pub faults: Vec<FaultReport>,
+    /// Sorted by epoch, if the nodes report who leads.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub leaders: Vec<Leadership>,
+    /// Which node ran which version when, if the system has two.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub versions: Vec<VersionSpan>,
+    /// The executions of the commands for maintenance, by name.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub maintenance: Vec<MaintenanceCounts>,
+    /// The executions of the user's tests, by command.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub tests: Vec<TestCounts>,
+    /// The most urgent ones come first.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub assertions: Vec<AssertionReport>,
+    /// Kinds of faults that the system does not claim to survive, which prove nothing.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub beyond_contract: Vec<FaultKind>,
+    /// What was asked for and not reached.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub untested: Vec<CoverageGap>,
+    pub checks: Vec<Check>,
+    pub replay: String,
+    pub seconds: f64,
+    /// From the command until the first successful operation.
+    pub seconds_to_first_operation: Option<f64>,
+    pub ok_per_second: f64,
+    pub seconds_without_ok_max: f64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub seconds_to_recover: Option<f64>,
+    /// Milliseconds since 1970, to find the run in the nodes' logs.
+    pub began_unix_ms: u64,
+    pub phases: Vec<PhaseReport>,
+    pub by_operation: Vec<ByOperation>,
+    /// Counts by the faults that were active at the invocation.
+    pub by_fault: Vec<Availability>,
+    pub cpu: CpuUsage,
+    pub notes: Vec<RunNote>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub page: Option<PathBuf>,
+    #[serde(skip)]
+    pub lines: Option<String>,
+    /// The same chart for one screen.
+    #[serde(skip)]
+    pub short_chart: Option<String>,
+    /// Whether Ctrl-C or a deadline ended the run early.
+    #[serde(skip)]
+    pub is_interrupted: bool,
+    /// A soak learns its moments from these.
+    #[serde(skip)]
+    pub activity: NodeActivity,
+}
+
+/// A time during which a node reported that it was the leader, in milliseconds since the run began.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Leadership {
+    pub node: String,
+    /// Term, ballot or epoch; 0 if the system has none.
+    pub epoch: u64,
+    pub from_ms: u64,
+    /// `None` if it led until the end.
+    pub until_ms: Option<u64>,
+}
+
+/// A time during which a node had one version, in milliseconds since the run began.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct VersionSpan {
+    pub node: String,
+    /// The settings that the versions differ in, such as `version=B`.
+    pub version: String,
+    pub from_ms: u64,
+    /// `None` if it had this version until the end.
+    pub until_ms: Option<u64>,
+    /// The number of operations that it answered.
+    pub answered: u64,
+}
+
+/// The executions of one command for maintenance.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct MaintenanceCounts {
+    pub name: String,
+    pub ok: u64,
+    pub failed: u64,
+    /// The number of crashes that came just after it had begun.
+    pub before_crashes: u64,
+    /// The first of them.
+    pub executions: Vec<MaintenanceSpan>,
+}
+
+/// One execution of a command for maintenance, in milliseconds since the run began.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MaintenanceSpan {
+    pub node: String,
+    pub from_ms: u64,
+    pub until_ms: u64,
+    pub ok: bool,
+}
+
+/// The executions of one command of the user's tests.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct TestCounts {
+    pub name: String,
+    pub passed: u64,
+    pub failed: u64,
+    pub no_result: u64,
+    /// Those that passed or failed while a fault was in place.
+    pub under_faults: u64,
+}
+
+/// A kind of fault, the nodes that it left out, and a sentence about them.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct CoverageGap {
+    pub fault: FaultKind,
+    pub nodes: Vec<String>,
+    pub about: String,
+}
+
+/// A note in addition to the verdict. JSON has all notes, and the terminal omits the usual ones.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+#[serde(untagged)]
+pub enum RunNote {
+    /// Always shown in full.
+    Telling(String),
+    /// Like `Telling`, but a full terminal may shorten its finding.
+    InParts(NoteText),
+    /// The summary of a series keeps these.
+    Thin(ThinNote),
+    /// Confirms that all was as usual.
+    Usual(String),
+}
+
+/// Names something that the run tested little or not at all.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+#[serde(transparent)]
+pub struct ThinNote {
+    #[serde(skip)]
+    pub kind: ThinKind,
+    pub text: NoteText,
+}
+
+/// The subject of a [`ThinNote`]. A series counts the notes of one kind together.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum ThinKind {
+    LowRate,
+    LongDowntime,
+    /// No client asked a node that was hit by the fault with this name.
+    NoRequestUnder(String),
+    /// No operation took effect at a node that was hit by the fault with this name.
+    NoSuccessUnder(String),
+    NoSuccessUnderAnyFault,
+    RefusedFinalReads,
+    NoFinalReads,
+}
+
+impl ThinKind {
+    /// Whether the note tells of the system's behaviour, not only of the run's.
+    pub fn may_explain_violation(&self) -> bool {
+        matches!(self, ThinKind::LongDowntime | ThinKind::RefusedFinalReads)
+    }
+
+    pub fn note(self, text: impl Into<NoteText>) -> ThinNote {
+        ThinNote {
+            kind: self,
+            text: text.into(),
+        }
+    }
+}
+
+#[derive(Clone, Debug, Default, Serialize)]
+pub struct Check {
+    pub checker: &'static str,
+    pub verdict: Conclusion,
+    /// The way in which it failed, if the checker has several.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub kind: Option<FailureKind>,
+    /// Why the verdict is unknown.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
+    pub about: String,
+    /// The mistake in one sentence.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub says: Option<String>,
+    pub witness: Option<Value>,
+    /// Only the first violation that has a time has them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub circumstances: Option<Circumstances>,
+    /// All keys that are known to have no order.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub broken_keys: Vec<tribunal_histories::Value>,
+    /// The witness for the terminal.
+    #[serde(skip)]
+    pub shown: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub page: Option<PathBuf>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub figures: Option<CheckTable>,
+}
+
+#[derive(Clone, Debug, Serialize)]
+#[serde(transparent)]
+pub struct CheckTable {
+    pub data: Value,
+    #[serde(skip)]
+    pub title: String,
+    /// The first row has the headings.
+    #[serde(skip)]
+    pub rows: Vec<Vec<String>>,
+}
+
+#[derive(Clone, Debug, Serialize)]
+pub struct PhaseReport {
+    pub phase: Phase,
+    pub seconds: f64,
+    #[serde(flatten)]
+    pub counts: OpCounts,
+    /// The successful share of the operations that a healthy system would not refuse.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub availability: Option<f64>,
+}
+
+#[derive(Clone, Copy, Debug, Default, Serialize)]
+pub struct CpuUsage {
+    /// Includes clients, links, recording and checking.
+    pub harness: f64,
+    pub nodes: f64,
+    /// The harness's share of the total.
+    pub harness_share: f64,
+}
+
+impl RunReport {
+    pub fn load_phase(&self) -> Option<&PhaseReport> {
+        self.phases.iter().find(|it| it.phase == Phase::Load)
+    }
+
+    /// Whether its operations are executions of tests. The time between two of them is no outage.
+    pub fn has_only_tests(&self) -> bool {
+        self.workload == TESTS && !self.tests.is_empty()
+    }
+
+    pub fn first_check(&self, verdict: Conclusion) -> Option<&Check> {
+        self.checks.iter().find(|check| check.verdict == verdict)
+    }
+}
+
+impl Check {
+    pub fn valid(checker: &'static str, about: impl Into<String>) -> Check {
+        Check {
+            checker,
+            verdict: Conclusion::Valid,
+            about: about.into(),
+            ..Check::default()
+        }
+    }
+
+    pub fn unknown(checker: &'static str, about: impl Into<String>, reason: Failure) -> Check {
+        Check {
+            verdict: Conclusion::Unknown,
+            kind: Some(reason.kind),
+            reason: Some(reason.text),
+            ..Check::valid(checker, about)
+        }
+    }
+
+    pub fn invalid(
+        checker: &'static str,
+        about: impl Into<String>,
+        witness: Value,
+        shown: String,
+    ) -> Check {
+        Check {
+            verdict: Conclusion::Invalid,
+            witness: Some(witness),
+            shown: Some(shown),
+            ..Check::valid(checker, about)
+        }
+    }
+
+    /// Adds the mistake in one sentence.
+    pub fn saying(mut self, mistake: Failure) -> Check {
+        self.kind = Some(mistake.kind);
+        self.says = Some(mistake.text);
+        self
+    }
+}
+
+/// The combined verdict, with the reason if it is unknown.
+pub fn overall_verdict(checks: &[Check]) -> (Conclusion, Option<String>) {
+    let worst = checks.iter().map(|check| check.verdict).max();
+    let verdict = worst.unwrap_or(Conclusion::Unknown);
+    if verdict != Conclusion::Unknown {
+        return (verdict, None);
+    }
+
+    // A flood ends the run early, which explains why any other checker could not tell.
+    let is_flood = |check: &Check| check.kind == Some(FailureKind::Flood);
+    let has_flood = checks.iter().any(is_flood);
+    let telling = checks.iter().filter(|check| !has_flood || is_flood(check));
+    let reasons = telling.filter_map(|check| {
+        let reason = check.reason.as_ref()?;
+        Some(format!("{}: {reason}", check.checker))
+    });
+    (verdict, Some(joined(reasons, "; ")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_witness_outweighs_any_number_of_unknowns() {
+        let unknown = || {
+            Check::unknown(
+                "digest",
+                "",
+                FailureKind::NoAnswer.because("no node could tell"),
+            )
+        };
+        let invalid = Check::invalid("crash", "", Value::Null, String::new());
+        assert_eq!(
+            overall_verdict(&[unknown(), invalid, unknown()]),
+            (Conclusion::Invalid, None)
+        );
+        let (verdict, reason) = overall_verdict(&[Check::valid("crash", ""), unknown()]);
+        assert_eq!(verdict, Conclusion::Unknown);
+        assert_eq!(reason.as_deref(), Some("digest: no node could tell"));
+    }
+
+    #[test]
+    fn a_flood_is_the_only_reason() {
+        let checks = [
+            Check::unknown(
+                "set",
+                "",
+                FailureKind::CheckerGaveUp.because("no read came"),
+            ),
+            Check::unknown("activity", "", FailureKind::Flood.because("a flood")),
+        ];
+        assert_eq!(
+            overall_verdict(&checks).1.as_deref(),
+            Some("activity: a flood")
+        );
+    }
+
+    #[test]
+    fn no_check_at_all_is_not_valid() {
+        assert_eq!(overall_verdict(&[]).0, Conclusion::Unknown);
+    }
+}

@@ -1,0 +1,254 @@
+//! The report of a run on one screen: the chart, the checkers, the verdict, and what to type next.
+//!
+//! Only a valid run is shortened to fit. Any other shows its evidence and its reasons in full. Words
+//! are cut only on a terminal, and never from advice.
+
+use tribunal_terminal::exit::Conclusion;
+use tribunal_terminal::output::{self, Detail, SUMMARY_HEIGHT, Screen, wrap_beside};
+use tribunal_terminal::units::HumanTime;
+
+use super::circumstances::Room;
+use super::note::NoteText;
+use super::run::{Check, RunReport};
+use super::run_text::{self, Warning};
+
+/// The parts of a report in their order, as lines that fit the width.
+struct RunScreen {
+    /// The chart, the checkers and the evidence, if there is any.
+    blocks: Vec<Vec<String>>,
+    verdict: Vec<String>,
+    warnings: Vec<WrappedWarning>,
+    next_steps: Vec<String>,
+}
+
+struct WrappedWarning {
+    lines: Vec<String>,
+    /// The lines for a full terminal, if cutting saves any.
+    shortened: Option<Vec<String>>,
+}
+
+pub fn show(report: &RunReport) -> String {
+    let width = output::summary_width();
+    let screen = RunScreen::new(report, width);
+    let lines = match report.verdict {
+        Conclusion::Valid => screen.fit(Screen::of_stdout().is_some()),
+        Conclusion::Invalid | Conclusion::Unknown => screen.lines(),
+    };
+    lines.join("\n")
+}
+
+impl RunScreen {
+    fn new(report: &RunReport, width: usize) -> RunScreen {
+        let mut blocks = Vec::new();
+        if let Some(chart) = &report.short_chart
+            && report.operations.total() > 0
+        {
+            blocks.push(split_lines(chart));
+        }
+        blocks.push(checker_lines(report, width));
+        blocks.extend(run_text::figure_tables(report).map(|table| split_lines(&table)));
+        blocks.extend(run_text::evidence(report, Detail::Summary).map(|shown| split_lines(&shown)));
+        let room = if report.services.is_empty() {
+            Room::FOR_NODES
+        } else {
+            Room::FOR_SERVICES
+        };
+        blocks.push(run_text::circumstances(report, room));
+        blocks.retain(|block| !block.is_empty());
+
+        let mut verdict = output::wrap_line(&figures(report), width);
+        let sentence = run_text::verdict_with_reason(report);
+        verdict.extend(wrap_beside("verdict: ", &sentence, width));
+
+        // A violation is proven, whichever faults the run has left out.
+        let is_proven = report.verdict == Conclusion::Invalid;
+        let mut warnings = run_text::warnings(report);
+        warnings.retain(|warning| !(is_proven && warning.is_about_coverage));
+        let wrap = |warning| WrappedWarning::new(warning, width);
+
+        RunScreen {
+            blocks,
+            verdict,
+            warnings: warnings.iter().map(wrap).collect(),
+            next_steps: run_text::next_steps(report),
+        }
+    }
+
+    fn lines(&self) -> Vec<String> {
+        let mut lines = Vec::new();
+        for block in &self.blocks {
+            lines.extend_from_slice(block);
+            lines.push(String::new());
+        }
+        lines.extend_from_slice(&self.verdict);
+        for warning in &self.warnings {
+            lines.extend_from_slice(&warning.lines);
+        }
+        lines.extend_from_slice(&self.next_steps);
+        lines
+    }
+
+    /// Shortens warnings on a terminal, and then removes blank lines, until the report fits. No
+    /// warning is left out, even if the report stays too long: the verdict would look better than it
+    /// is.
+    fn fit(mut self, is_terminal: bool) -> Vec<String> {
+        for index in (0..self.warnings.len()).rev() {
+            if is_terminal
+                && self.lines().len() > SUMMARY_HEIGHT
+                && let Some(shortened) = self.warnings[index].shortened.take()
+            {
+                self.warnings[index].lines = shortened;
+            }
+        }
+
+        let mut lines = self.lines();
+        if lines.len() > SUMMARY_HEIGHT {
+            lines.retain(|line| !line.is_empty());
+        }
+        lines
+    }
+}
+
+impl WrappedWarning {
+    fn new(warning: &Warning, width: usize) -> WrappedWarning {
+        let lines = wrap_beside(warning.label, &warning.text.to_string(), width);
+        let shortened = shorten(warning, width).filter(|it| it.len() < lines.len());
+        WrappedWarning { lines, shortened }
+    }
+}
+
+/// Returns the first line of the finding, with all of the advice below it.
+fn shorten(warning: &Warning, width: usize) -> Option<Vec<String>> {
+    let NoteText::Parts { finding, advice } = &warning.text else {
+        return None;
+    };
+
+    let mut lines = wrap_beside(warning.label, finding, width);
+    cut_to_one_line(&mut lines, width);
+    if let Some(advice) = advice {
+        let indent = " ".repeat(warning.label.len());
+        lines.extend(wrap_beside(&indent, advice, width));
+    }
+    Some(lines)
+}
+
+fn split_lines(text: &str) -> Vec<String> {
+    text.lines().map(str::to_owned).collect()
+}
+
+/// Keeps the first line of a wrapped text, and marks that there was more.
+fn cut_to_one_line(lines: &mut Vec<String>, width: usize) {
+    if lines.len() == 1 {
+        return;
+    }
+
+    let mut kept = lines[0].as_str();
+    // In a full line, the mark takes the place of the last word.
+    if kept.chars().count() >= width {
+        kept = kept.rsplit_once(' ').map_or(kept, |(start, _)| start);
+    }
+    *lines = vec![format!("{kept}…")];
+}
+
+fn checker_lines(report: &RunReport, width: usize) -> Vec<String> {
+    let widest = |cell: fn(&Check) -> &str| {
+        let lengths = report.checks.iter().map(|check| cell(check).len());
+        lengths.max().unwrap_or(0)
+    };
+    let name_width = widest(|check| check.checker);
+    let verdict_width = widest(|check| check.verdict.word());
+
+    let mut lines = Vec::new();
+    for check in &report.checks {
+        let (name, verdict) = (check.checker, check.verdict.word());
+        let label = format!("{name:name_width$}  {verdict:verdict_width$}  ");
+        let text = match &check.reason {
+            // An unknown verdict of the run has the reasons of its checkers.
+            Some(reason) if report.reason.is_none() => format!("{}: {reason}", check.about),
+            _ => check.about.clone(),
+        };
+        lines.extend(wrap_beside(&label, &report.hosts.label_in(&text), width));
+    }
+    lines
+}
+
+fn figures(report: &RunReport) -> String {
+    let mut figures = Vec::new();
+    if report.ok_per_second > 0.0 && !report.has_only_tests() {
+        let outage = HumanTime::secs(report.seconds_without_ok_max.max(0.0));
+        figures.push(format!("{:.0} ok/s", report.ok_per_second));
+        figures.push(format!("longest outage {outage}"));
+    }
+    figures.push(format!("{} in all", HumanTime::secs(report.seconds)));
+    figures.push("the page has the tables".to_owned());
+    figures.join("; ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Fits as many lines as a run of Raft has, and `count` notes with this text.
+    fn fit_with(text: &NoteText, count: usize, is_terminal: bool) -> Vec<String> {
+        let lines = |count| vec!["x".to_owned(); count];
+        let warning = Warning {
+            label: "note:    ",
+            text: text.clone(),
+            is_about_coverage: false,
+        };
+        let screen = RunScreen {
+            blocks: vec![lines(7), lines(6)],
+            verdict: lines(2),
+            warnings: (0..count)
+                .map(|_| WrappedWarning::new(&warning, 80))
+                .collect(),
+            next_steps: lines(2),
+        };
+        screen.fit(is_terminal)
+    }
+
+    fn words(count: usize) -> String {
+        vec!["word"; count].join(" ")
+    }
+
+    /// The same on a terminal, with warnings of two lines each.
+    fn fit_with_warnings(count: usize) -> Vec<String> {
+        fit_with(&NoteText::finding(words(22)), count, true)
+    }
+
+    #[test]
+    fn a_file_gets_every_word() {
+        let text = fit_with(&NoteText::finding(words(22)), 7, false).join("\n");
+        assert_eq!(text.matches("word").count(), 7 * 22, "{text}");
+    }
+
+    #[test]
+    fn a_full_terminal_keeps_the_advice() {
+        let advice = "try --concurrency 9";
+        let text = fit_with(&NoteText::with_advice(words(40), advice), 7, true).join("\n");
+        assert_eq!(text.matches('…').count(), 7, "{text}");
+        assert_eq!(text.matches(advice).count(), 7, "{text}");
+
+        let whole = NoteText::Whole(format!("{}; {advice}", words(28)));
+        let text = fit_with(&whole, 7, true).join("\n");
+        assert_eq!(text.matches(advice).count(), 7, "{text}");
+    }
+
+    #[test]
+    fn warnings_are_cut_only_as_far_as_the_screen_demands() {
+        for (count, cut) in [(0, 0), (2, 0), (3, 1), (5, 5), (7, 7)] {
+            let lines = fit_with_warnings(count);
+            assert!(lines.len() <= SUMMARY_HEIGHT, "{lines:#?}");
+            assert!(lines.iter().all(|line| line.chars().count() <= 80));
+            let shortened = lines.iter().filter(|line| line.ends_with('…'));
+            assert_eq!(shortened.count(), cut, "{lines:#?}");
+        }
+    }
+
+    #[test]
+    fn no_warning_is_left_out() {
+        let lines = fit_with_warnings(12);
+        let shown = lines.iter().filter(|line| line.starts_with("note:"));
+        assert_eq!(shown.count(), 12);
+    }
+}

@@ -1,0 +1,379 @@
+//! Our own reports, read back from JSON: the answer of a child process, or the verdict in the
+//! folder of a run.
+//!
+//! A report may come from any command, and from an earlier version. So every field is optional, and
+//! one that has another shape counts as missing.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::ops::RangeBounds;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Deserializer};
+use serde_json::Value as Json;
+use tribunal_nemesis::Outcome;
+use tribunal_terminal::exit::Conclusion;
+
+use super::circumstances::Circumstances;
+use super::counts::{OUTAGE, OpCounts};
+use super::files::{CRASHES, VERDICT};
+use super::hosts::Hosts;
+use super::phase::Phase;
+use super::run::{Leadership, MaintenanceSpan};
+use super::saved_path::SavedProperty;
+use super::stack::ServiceReport;
+use super::tested_program::TestedImage;
+use super::witness::WitnessFields;
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct SavedProgram {
+    pub images: Vec<TestedImage>,
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct SavedReport {
+    // Every command.
+    #[serde(deserialize_with = "or_default")]
+    pub verdict: Option<Conclusion>,
+    pub reason: Option<String>,
+    /// The message of a command that ended without a verdict.
+    pub error: Option<String>,
+    pub seconds: Option<f64>,
+
+    // `run`, and the commands that repeat a run.
+    #[serde(deserialize_with = "or_default")]
+    pub run: Option<PathBuf>,
+    #[serde(deserialize_with = "or_default")]
+    pub system: String,
+    pub bug: Option<String>,
+    #[serde(deserialize_with = "or_default")]
+    pub seed: Option<u64>,
+    #[serde(deserialize_with = "or_default")]
+    pub nodes: Option<u64>,
+    #[serde(deserialize_with = "or_default")]
+    pub hosts: Hosts,
+    #[serde(deserialize_with = "or_default")]
+    pub program: SavedProgram,
+    #[serde(deserialize_with = "or_default")]
+    pub services: Vec<ServiceReport>,
+    #[serde(deserialize_with = "or_default")]
+    pub workload: String,
+    pub began_unix_ms: Option<u64>,
+    /// Empty if no command can repeat the run.
+    #[serde(deserialize_with = "or_default")]
+    pub replay: Option<String>,
+    #[serde(deserialize_with = "or_default")]
+    pub operations: Option<OpCounts>,
+    #[serde(deserialize_with = "or_default")]
+    pub faults: Vec<SavedFault>,
+    #[serde(deserialize_with = "or_default")]
+    pub leaders: Vec<Leadership>,
+    #[serde(deserialize_with = "or_default")]
+    pub maintenance: Vec<SavedMaintenance>,
+    #[serde(deserialize_with = "or_default")]
+    pub checks: Vec<SavedCheck>,
+    #[serde(deserialize_with = "or_default")]
+    phases: Vec<SavedPhase>,
+
+    // `verify`.
+    #[serde(deserialize_with = "or_default")]
+    files: Vec<SavedCheck>,
+
+    // `check` and `simulate`.
+    #[serde(deserialize_with = "or_default")]
+    pub states: Option<StateCounts>,
+    #[serde(deserialize_with = "or_default")]
+    properties: Vec<SavedProperty>,
+
+    // `crashes`. The cases that count come first.
+    #[serde(deserialize_with = "or_default")]
+    cases: Vec<SavedCheck>,
+    #[serde(deserialize_with = "or_default")]
+    pub disk: String,
+    #[serde(deserialize_with = "or_default")]
+    pub disks: u64,
+    #[serde(deserialize_with = "or_default")]
+    pub set: Vec<String>,
+
+    // `shrink`.
+    #[serde(deserialize_with = "or_default")]
+    pub shrunk: Option<SavedShrink>,
+}
+
+/// The result of a checker in a run, of a file in `verify`, or of a disk in `crashes`.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct SavedCheck {
+    pub checker: Option<String>,
+    pub verdict: Option<Conclusion>,
+    /// The [`FailureKind`](super::failure::FailureKind) in words.
+    kind: Option<String>,
+    pub says: Option<String>,
+    #[serde(deserialize_with = "witness_fields")]
+    pub witness: WitnessFields,
+    #[serde(deserialize_with = "or_default")]
+    pub circumstances: Option<Circumstances>,
+    /// The crash that left the disk.
+    crash: Option<String>,
+}
+
+/// A command for maintenance.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct SavedMaintenance {
+    pub name: String,
+    pub executions: Vec<MaintenanceSpan>,
+}
+
+/// A fault. Its kind stays text, because it may come from a manifest that is gone.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct SavedFault {
+    pub fault: String,
+    pub targets: Vec<String>,
+    #[serde(deserialize_with = "or_default")]
+    pub shape: String,
+    #[serde(deserialize_with = "or_default")]
+    pub clock: String,
+    #[serde(deserialize_with = "or_default")]
+    pub error: String,
+    #[serde(deserialize_with = "or_default")]
+    pub outcome: Option<Outcome>,
+    pub effective: bool,
+    #[serde(deserialize_with = "or_default")]
+    pub evidence: SavedEvidence,
+    #[serde(deserialize_with = "or_default")]
+    pub reason: String,
+    pub began_ns: u64,
+    pub healed_ns: Option<u64>,
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct SavedEvidence {
+    pub says: String,
+    #[serde(deserialize_with = "or_default")]
+    facts: BTreeMap<String, Json>,
+}
+
+impl SavedEvidence {
+    /// The moment at which the fault came, in words.
+    pub fn moment(&self) -> Option<&str> {
+        self.facts.get(tribunal_nemesis::report::MOMENT)?.as_str()
+    }
+
+    /// The outage of the fault, if the run recorded it.
+    pub fn outage(&self) -> Option<Duration> {
+        self.facts.get(OUTAGE)?.as_u64().map(Duration::from_millis)
+    }
+}
+
+#[derive(Clone, Debug, Deserialize)]
+pub struct SavedPhase {
+    #[serde(deserialize_with = "or_default")]
+    phase: Option<Phase>,
+    pub seconds: f64,
+    pub availability: Option<f64>,
+    #[serde(default)]
+    ok: usize,
+    #[serde(default)]
+    fail: usize,
+    #[serde(default)]
+    info: usize,
+}
+
+#[derive(Clone, Copy, Debug, Deserialize)]
+pub struct StateCounts {
+    pub unique: u64,
+}
+
+#[derive(Clone, Debug, Deserialize)]
+pub struct SavedShrink {
+    /// The smallest campaign that still fails.
+    pub after: CampaignSize,
+    pub fails: u64,
+    pub runs: u64,
+    pub again: String,
+}
+
+#[derive(Clone, Copy, Debug, Deserialize)]
+pub struct CampaignSize {
+    pub faults: u64,
+    pub nodes: u64,
+}
+
+/// Reads a field, or returns its default if it has another shape.
+pub fn or_default<'de, D, T>(field: D) -> Result<T, D::Error>
+where
+    D: Deserializer<'de>,
+    T: DeserializeOwned + Default,
+{
+    let value = Json::deserialize(field)?;
+    Ok(serde_json::from_value(value).unwrap_or_default())
+}
+
+fn witness_fields<'de, D: Deserializer<'de>>(field: D) -> Result<WitnessFields, D::Error> {
+    Ok(WitnessFields::of(&Json::deserialize(field)?))
+}
+
+impl SavedReport {
+    /// Reads the verdict in the folder of a run. Returns `None` if there is no readable one.
+    pub fn of_run(folder: &Path) -> Option<SavedReport> {
+        SavedReport::read(&folder.join(VERDICT))
+    }
+
+    /// The same for a run of `crashes`.
+    pub fn of_crashes(folder: &Path) -> Option<SavedReport> {
+        SavedReport::read(&folder.join(CRASHES))
+    }
+
+    fn read(file: &Path) -> Option<SavedReport> {
+        serde_json::from_str(&fs::read_to_string(file).ok()?).ok()
+    }
+
+    /// The number of operations in these phases.
+    pub fn operations_in(&self, phases: impl RangeBounds<Phase>) -> usize {
+        let is_inside = |it: &&SavedPhase| it.phase.is_some_and(|phase| phases.contains(&phase));
+        let inside = self.phases.iter().filter(is_inside);
+        inside.map(|it| it.ok + it.fail + it.info).sum()
+    }
+
+    pub fn circumstances(&self) -> Option<&Circumstances> {
+        self.checks.iter().find_map(|it| it.circumstances.as_ref())
+    }
+
+    pub fn load_phase(&self) -> Option<&SavedPhase> {
+        self.phases.iter().find(|it| it.phase == Some(Phase::Load))
+    }
+
+    /// Returns the checkers of a run, or the files of `verify`, that have this verdict.
+    pub fn checks_with(&self, verdict: Conclusion) -> impl Iterator<Item = &SavedCheck> {
+        let checks = self.checks.iter().chain(&self.files);
+        checks.filter(move |check| check.verdict == Some(verdict))
+    }
+
+    /// Returns the violation with its evidence, or else the reason for the verdict.
+    pub fn explain(&self) -> Option<String> {
+        if let Some(case) = self.first_case() {
+            let crash = case.crash.as_deref().unwrap_or_default();
+            return Some(format!("{}\n{crash}", case.with_evidence()?));
+        }
+
+        let mut refuted = self.checks_with(Conclusion::Invalid);
+        refuted
+            .find_map(SavedCheck::with_evidence)
+            .or_else(|| self.short_reason())
+    }
+
+    /// Returns the error, the reason for an unknown verdict, or the first violation.
+    pub fn short_reason(&self) -> Option<String> {
+        if let Some(message) = self.error.as_ref().or(self.reason.as_ref()) {
+            return Some(message.clone());
+        }
+        if let Some(check) = self.checks_with(Conclusion::Invalid).next() {
+            return Some(check.short_reason());
+        }
+        self.violated_property()
+    }
+
+    /// Returns the way in which the command failed, in words that are the same for every seed.
+    pub fn failure_kind(&self) -> Option<String> {
+        let check = self.checks_with(self.verdict?).next().or(self.first_case());
+        match check.filter(|_| self.verdict != Some(Conclusion::Valid)) {
+            Some(check) => check.kind.clone().or(check.checker.clone()),
+            None => self.violated_property(),
+        }
+    }
+
+    /// The smallest violation that `crashes` found.
+    pub fn first_case(&self) -> Option<&SavedCheck> {
+        if self.verdict != Some(Conclusion::Invalid) {
+            return None;
+        }
+        self.cases.first()
+    }
+
+    fn violated_property(&self) -> Option<String> {
+        let property = self.properties.iter().find(|it| it.is_violated())?;
+        Some(format!("{} is violated", property.name))
+    }
+}
+
+impl SavedCheck {
+    fn with_evidence(&self) -> Option<String> {
+        Some(self.witness.with_evidence(self.says.as_ref()?))
+    }
+
+    fn short_reason(&self) -> String {
+        let message = self.witness.gist().or(self.says.as_deref());
+        match (&self.checker, message) {
+            (Some(checker), Some(message)) => format!("{checker}: {message}"),
+            (Some(checker), None) => format!("{checker} is violated"),
+            (None, message) => message.unwrap_or_default().to_owned(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn read(report: Json) -> SavedReport {
+        serde_json::from_value(report).unwrap()
+    }
+
+    #[test]
+    fn a_refuted_run_is_explained_with_the_operations_that_prove_it() {
+        let needed = json!([
+            { "process": 9, "f": "write", "value": 20 },
+            { "process": 3, "f": "read", "value": null, "seen": null },
+        ]);
+        let report = read(json!({
+            "verdict": "invalid",
+            "checks": [
+                { "checker": "digest", "verdict": "unknown", "witness": [1, 2] },
+                {
+                    "checker": "linearizability",
+                    "verdict": "invalid",
+                    "kind": "A stale read",
+                    "says": "A stale read: key 3.",
+                    "witness": { "needed": needed },
+                },
+            ],
+        }));
+
+        let expected = "A stale read: key 3.\n  process 9 write 20\n  process 3 read nil";
+        assert_eq!(report.explain().as_deref(), Some(expected));
+        assert_eq!(report.failure_kind().as_deref(), Some("A stale read"));
+    }
+
+    #[test]
+    fn a_field_of_another_shape_does_not_cost_the_verdict() {
+        let report = read(json!({ "verdict": "valid", "operations": 7, "faults": { "kill": 2 } }));
+        assert_eq!(report.verdict, Some(Conclusion::Valid));
+        assert_eq!(report.operations, None);
+        assert_eq!(report.failure_kind(), None);
+    }
+
+    #[test]
+    fn a_check_fails_by_its_property() {
+        let report = read(json!({
+            "verdict": "invalid",
+            "properties": [
+                { "name": "Log Matching", "result": "holds" },
+                { "name": "Election Safety", "result": "violated" },
+            ],
+        }));
+        let expected = Some("Election Safety is violated".to_owned());
+        assert_eq!(
+            (report.explain(), report.failure_kind()),
+            (expected.clone(), expected)
+        );
+    }
+}

@@ -1,0 +1,180 @@
+//! What one machine found, in a file that `merge` reads.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::path::{Path, PathBuf};
+
+use anyhow::Context;
+use serde::{Deserialize, Serialize};
+use tribunal_terminal::exit::usage;
+use tribunal_terminal::output::{self, shell_path};
+use tribunal_terminal::units::unix_ms;
+
+use super::files::CAMPAIGN;
+use super::summary::{ResultRow, Summary};
+
+const FORMAT: u32 = 1;
+
+const ENDING: &str = ".part.json";
+
+/// The results of one part of a suite, a soak or a check, or of a whole one.
+#[derive(Serialize, Deserialize)]
+pub struct ShardResult<S = Summary> {
+    pub format: u32,
+    /// The command that was split, such as `suite trial.toml`.
+    pub of: String,
+    /// A digest of everything that all parts have in common: entries, bounds, options.
+    pub plan: String,
+    /// Whether the command came to its end.
+    pub is_complete: bool,
+    pub shard: (usize, usize),
+    pub began_unix_ms: u64,
+    pub seconds: f64,
+    /// The number of entries or searches in all parts; 0 if they are not all named.
+    pub pieces: usize,
+    /// The unique states of a check.
+    pub states: u64,
+    /// Goals that no search of this part reached. It is enough if another part does.
+    pub missed: BTreeSet<String>,
+    #[serde(flatten)]
+    pub summary: S,
+    /// Valid results by name. A soak only counts its valid runs.
+    pub valid: Vec<ResultRow>,
+}
+
+impl<S: Serialize> ShardResult<S> {
+    pub fn new(of: String, plan: impl Hash, shard: Option<(usize, usize)>, summary: S) -> Self {
+        let mut hasher = DefaultHasher::new();
+        (env!("CARGO_PKG_VERSION"), plan).hash(&mut hasher);
+        ShardResult {
+            format: FORMAT,
+            of,
+            plan: format!("{:016x}", hasher.finish()),
+            is_complete: true,
+            shard: shard.unwrap_or((1, 1)),
+            began_unix_ms: unix_ms(),
+            seconds: 0.0,
+            pieces: 0,
+            states: 0,
+            missed: BTreeSet::new(),
+            summary,
+            valid: Vec::new(),
+        }
+    }
+
+    /// Writes it to a folder, and replaces an earlier result of the same part. A command does so when
+    /// it begins, too: if it is killed, nobody takes the earlier result for its own.
+    pub fn save(&self, folder: &Path) -> anyhow::Result<()> {
+        let of = super::files::name_for(&self.of);
+        let ((number, count), plan) = (self.shard, &self.plan[..8]);
+        let file = folder.join(format!("{of}-{plan}-{number}-of-{count}{ENDING}"));
+        let text = serde_json::to_string(self)?;
+        fs::create_dir_all(folder).with_context(|| format!("create {}", folder.display()))?;
+        output::write_atomic(&file, &text).with_context(|| format!("write {}", file.display()))
+    }
+}
+
+pub type ShardFile = (PathBuf, ShardResult);
+
+/// All parts in these folders, and what could not be read.
+pub fn read_all(folders: &[PathBuf]) -> anyhow::Result<(Vec<ShardFile>, Vec<String>)> {
+    let (mut parts, mut problems, mut known) = (Vec::new(), Vec::new(), BTreeSet::new());
+    for folder in folders {
+        let (mut files, shown) = (Vec::new(), folder.display());
+        if let Err(error) = find_files(folder, &mut files) {
+            problems.push(format!("cannot read {shown}: {error}"));
+        } else if files.is_empty() {
+            problems.push(format!("{shown} has no results"));
+        }
+        files.sort();
+        // A folder may be named twice.
+        files.retain(|file| known.insert(file.canonicalize().unwrap_or_else(|_| file.clone())));
+        for file in files {
+            match read(&file) {
+                Ok(part) => parts.push((file, part)),
+                Err(error) => problems.push(error.to_string()),
+            }
+        }
+    }
+    if parts.is_empty() {
+        let found = problems.join("; ");
+        refuse!(
+            "nothing to merge: {found}. `suite`, `soak` and `check --shard` write their results to \
+             tribunal-runs, or to the folder of --out"
+        );
+    }
+    Ok((parts, problems))
+}
+
+fn find_files(folder: &Path, files: &mut Vec<PathBuf>) -> std::io::Result<()> {
+    if folder.is_file() {
+        files.push(folder.to_owned());
+        return Ok(());
+    }
+    for entry in fs::read_dir(folder)? {
+        let path = entry?.path();
+        // Thousands of runs have nothing to find.
+        if path.is_dir() && !path.is_symlink() && !path.join(CAMPAIGN).exists() {
+            find_files(&path, files)?;
+        } else if path.to_string_lossy().ends_with(ENDING) {
+            files.push(path);
+        }
+    }
+    Ok(())
+}
+
+fn read(file: &Path) -> anyhow::Result<ShardResult> {
+    let shown = file.display();
+    let text = fs::read_to_string(file).map_err(|error| usage(format!("{shown}: {error}")))?;
+    let part: Result<ShardResult, _> = serde_json::from_str(&text);
+    let mut part = part.map_err(|error| {
+        let (line, column) = (error.line(), error.column());
+        usage(format!(
+            "{shown}:{line}:{column}: expected the results of a part: {error}"
+        ))
+    })?;
+    if part.format > FORMAT {
+        refuse!("{shown} was written by a newer version of tribunal; merge it with that one");
+    }
+    part.summary.valid = std::mem::take(&mut part.valid);
+    // The folder may come from another machine.
+    let folder = file.parent().unwrap_or(Path::new(""));
+    let kinds = part.summary.kinds.iter_mut();
+    for row in kinds.flat_map(|kind| &mut kind.runs) {
+        let here = row.run.file_name().map(|name| folder.join(name));
+        if let Some(here) = here.filter(|here| here.exists()) {
+            let (there, replay) = (shell_path(&row.run), &row.replay);
+            row.replay = replay.replace(&*there, &shell_path(&here));
+            row.run = here;
+        }
+    }
+    Ok(part)
+}
+
+/// The `shard` of all that takes about as long as any other, in the same order. `known` is the time
+/// in seconds and the name. Without known times, the names decide.
+pub fn select_shard<T>(
+    all: Vec<T>,
+    known: impl Fn(&T) -> (f64, String),
+    shard: (usize, usize),
+) -> Vec<T> {
+    let (part, of) = shard;
+    let known: Vec<(f64, String)> = all.iter().map(known).collect();
+    let mut order: Vec<usize> = (0..all.len()).collect();
+    order.sort_by(|one, other| {
+        let (one, other) = (&known[*one], &known[*other]);
+        other.0.total_cmp(&one.0).then_with(|| one.1.cmp(&other.1))
+    });
+    let mut loads = vec![(0, 0); of];
+    let mut is_mine = vec![false; all.len()];
+    for index in order {
+        let least = (0..of).min_by_key(|part| (loads[*part], *part));
+        let least = least.unwrap_or(0);
+        loads[least].0 += (known[index].0 * 1000.0) as u64;
+        loads[least].1 += 1;
+        is_mine[index] = least + 1 == part;
+    }
+    let mine = all.into_iter().zip(is_mine).filter(|(_, is_mine)| *is_mine);
+    mine.map(|(one, _)| one).collect()
+}

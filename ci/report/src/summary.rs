@@ -1,0 +1,685 @@
+//! The summary of several results: failures first, grouped by kind, with the commands to repeat
+//! them. `soak` writes it for its runs, and `merge` for everything that several machines found.
+
+use std::collections::BTreeSet;
+use std::fmt::{self, Write};
+use std::path::PathBuf;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use tabled::builder::Builder;
+use tribunal_terminal::exit::Conclusion;
+use tribunal_terminal::output::{self, joined, shell_path};
+use tribunal_terminal::program;
+use tribunal_terminal::units::{HumanTime, Time, plural};
+
+use super::assertions::AssertionTotal;
+use super::counts::OpCounts;
+use super::coverage::Coverage;
+use super::files::CAMPAIGN;
+use super::hosts::Hosts;
+use super::moment_summary::MomentSummary;
+use super::run::{Check, RunNote, RunReport, ThinKind};
+use super::totals::Totals;
+
+/// How many valid runs the terminal shows. The file has all of them.
+const VALID_SHOWN: usize = 20;
+
+/// How many runs of one kind the terminal shows.
+const GROUP_SHOWN: usize = 5;
+
+/// How many of the rarest moments the terminal shows.
+const MOMENTS_SHOWN: usize = 8;
+
+#[derive(Default, Serialize, Deserialize)]
+pub struct Summary {
+    pub verdicts: VerdictCounts,
+    /// Requested kinds of fault that took effect in no run.
+    #[serde(skip)]
+    pub missed: BTreeSet<String>,
+    /// Runs without a valid verdict: the worst kind first, then the most frequent.
+    pub kinds: Vec<FailureGroup>,
+    #[serde(default, skip_serializing_if = "Totals::is_empty")]
+    pub totals: Totals,
+    /// The programs that the runs tested, with their versions.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub programs: BTreeSet<String>,
+    /// What the runs tested little or not at all. It outlasts the folders of valid runs.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub notes: Vec<NoteGroup>,
+    /// What the runs of a soak have drawn. A kind of fault counts if it took effect.
+    #[serde(default, skip_serializing_if = "Coverage::is_empty")]
+    pub covered: Coverage,
+    /// For each system, the moments that its soaks know. `merge` reads them from their own files.
+    #[serde(skip_deserializing, skip_serializing_if = "Vec::is_empty")]
+    pub moments: Vec<MomentSummary>,
+    /// The runs that `--for` has cut short, one for each soak at most. They have no verdict.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub cut_runs: Vec<CutRun>,
+    /// The choices that a soak had no time for. Other shards may have covered them.
+    #[serde(skip_deserializing, skip_serializing_if = "Option::is_none")]
+    pub untried: Option<UntriedChoices>,
+    /// The assertions that must be met, over all runs.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub assertions: Vec<AssertionTotal>,
+    /// Whether one that no run has met makes the verdict unknown.
+    #[serde(skip)]
+    pub needs_assertions: bool,
+    /// Valid runs whose folders still exist.
+    #[serde(skip)]
+    pub valid: Vec<ResultRow>,
+    #[serde(skip)]
+    pub time: Duration,
+    #[serde(skip)]
+    pub planned: Option<u32>,
+}
+
+#[derive(Clone, Copy, Default, Serialize, Deserialize)]
+pub struct VerdictCounts {
+    pub invalid: u32,
+    pub unknown: u32,
+    pub valid: u32,
+}
+
+/// A run that was under way when the time of its soak was up.
+#[derive(Serialize, Deserialize)]
+pub struct CutRun {
+    pub seed: u64,
+    /// The time that it had, and an estimate of the time for all of it.
+    pub seconds: f64,
+    pub seconds_needed: f64,
+}
+
+/// The choices that no run of a soak had.
+#[derive(Serialize)]
+pub struct UntriedChoices {
+    pub choices: u64,
+    /// The least time for a soak that has them all, at the pace of this one.
+    pub seconds_needed: f64,
+}
+
+/// The notes of one kind, from several runs.
+#[derive(Serialize, Deserialize)]
+pub struct NoteGroup {
+    pub kind: ThinKind,
+    /// The note of the first run, and its seed.
+    pub note: String,
+    pub seed: u64,
+    /// How often the runs had such a note.
+    pub count: u64,
+}
+
+/// Runs that failed in the same way.
+#[derive(Serialize, Deserialize)]
+pub struct FailureGroup {
+    /// Includes the name of a wrong version.
+    pub system: String,
+    pub kind: String,
+    pub verdict: Conclusion,
+    pub runs: Vec<ResultRow>,
+}
+
+#[derive(Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ResultRow {
+    /// The name of a suite's entry or of a search. Runs have a seed.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub name: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub seed: Option<u64>,
+    pub why: String,
+    #[serde(skip_serializing_if = "Hosts::is_empty")]
+    pub hosts: Hosts,
+    pub operations: OpCounts,
+    /// How many faults had an effect, and their kinds.
+    pub faults: String,
+    pub struck: String,
+    pub seconds: f64,
+    pub began_unix_ms: u64,
+    pub run: PathBuf,
+    pub replay: String,
+}
+
+impl Summary {
+    /// Counts a run, and returns the number of runs of its kind. `None` for a valid run.
+    pub fn add_run(&mut self, report: &RunReport, time: Duration) -> Option<usize> {
+        self.time = time;
+        self.totals.add(Totals::of_run(report));
+        for fault in report.faults.iter().filter(|fault| fault.effective) {
+            self.missed.remove(fault.fault.name());
+        }
+
+        for total in report.assertions.iter().filter_map(AssertionTotal::of_run) {
+            total.add_to(&mut self.assertions);
+        }
+
+        self.programs.insert(report.program.to_string());
+        for note in &report.notes {
+            if let RunNote::Thin(note) = note {
+                self.add_note(NoteGroup {
+                    kind: note.kind.clone(),
+                    note: note.text.to_string(),
+                    seed: report.seed,
+                    count: 1,
+                });
+            }
+        }
+
+        let bug = report.bug.as_deref();
+        self.add_group(FailureGroup {
+            system: system_label(&report.system, bug),
+            kind: failure_kind(report),
+            verdict: report.verdict,
+            runs: vec![ResultRow::new(report)],
+        })
+    }
+
+    pub fn add_cut_run(&mut self, run: CutRun, time: Duration) {
+        self.time = time;
+        self.cut_runs.push(run);
+    }
+
+    /// Counts the choices that no run had. A run draws one value of most options, so the option
+    /// with the most of them decides how many runs are missing. Only the `blind_runs` draw them all.
+    pub fn estimate_untried(&mut self, blind_runs: u32) {
+        let (untried, runs) = (
+            self.covered.untried(),
+            self.verdicts.total().min(blind_runs),
+        );
+        let by_option = untried.chunk_by(|one, other| one == other);
+        let missing_runs = by_option.map(<[_]>::len).max().unwrap_or(0);
+        if missing_runs == 0 || runs == 0 {
+            return;
+        }
+
+        let cut: f64 = self.cut_runs.iter().map(|run| run.seconds).sum();
+        let per_run = (self.time.as_secs_f64() - cut) / f64::from(runs);
+        self.untried = Some(UntriedChoices {
+            choices: untried.len() as u64,
+            seconds_needed: per_run * (f64::from(runs) + missing_runs as f64),
+        });
+    }
+
+    /// The `--for` that a soak needs, if it was too short for a single run.
+    pub fn time_for_first_run(&self) -> Option<Time> {
+        if self.verdicts.total() > 0 {
+            return None;
+        }
+        let needed = self.cut_runs.iter().map(|run| run.seconds_needed);
+        needed.reduce(f64::max).map(as_flag)
+    }
+
+    fn why_no_run(&self) -> String {
+        match self.time_for_first_run() {
+            Some(needed) => format!("no run finished in time; try --for {needed}"),
+            None => "no run finished".to_owned(),
+        }
+    }
+
+    fn add_note(&mut self, new: NoteGroup) {
+        let mut known = self.notes.iter_mut();
+        match known.find(|known| known.kind == new.kind) {
+            Some(known) => known.count += new.count,
+            None => self.notes.push(new),
+        }
+    }
+
+    /// The assertions that no run has met.
+    pub fn unmet_assertions(&self) -> impl Iterator<Item = &AssertionTotal> {
+        self.assertions.iter().filter(|it| it.runs == 0)
+    }
+
+    /// The lines about all runs: their totals, what they covered, their notes, assertions and programs.
+    pub fn remarks(&self) -> Vec<String> {
+        let mut lines = Vec::new();
+        if !self.totals.is_empty() {
+            lines.push(format!("total:   {}", self.totals));
+        }
+        lines.extend(self.covered.lines());
+        if let Some(untried) = &self.untried {
+            let choices = plural(untried.choices, "choice");
+            let needed = as_flag(untried.seconds_needed);
+            lines.push(format!(
+                "untried: {choices}; covering all needs at least --for {needed}"
+            ));
+        }
+        lines.extend(self.moments.iter().flat_map(MomentSummary::lines));
+        for run in &self.cut_runs {
+            let (seed, spent) = (run.seed, HumanTime(to_duration(run.seconds)));
+            let needed = as_flag(run.seconds_needed);
+            lines.push(format!(
+                "cut:     seed {seed} does not count: --for ended it after {spent}, and it needs up to {needed}"
+            ));
+        }
+        for NoteGroup {
+            note, seed, count, ..
+        } in &self.notes
+        {
+            let when = match count {
+                1 => format!("seed {seed}"),
+                _ => format!("{count} times, first with seed {seed}"),
+            };
+            lines.push(format!("note:    {when}: {note}"));
+        }
+        for total in self.assertions.iter().filter(|it| it.runs > 0) {
+            lines.push(format!(
+                "met:     {total}, in {}",
+                plural(total.runs, "run")
+            ));
+        }
+        for total in self.unmet_assertions() {
+            lines.push(format!("not met: {total}"));
+        }
+        for program in &self.programs {
+            lines.push(format!("program: {program}"));
+        }
+        lines
+    }
+
+    /// Adds results of one kind, and returns how many of it there are. `None` for valid ones.
+    pub fn add_group(&mut self, new: FailureGroup) -> Option<usize> {
+        *self.verdicts.count_mut(new.verdict) += new.runs.len() as u32;
+        if new.verdict == Conclusion::Valid {
+            self.valid.extend(new.runs);
+            return None;
+        }
+        let name = |it: &FailureGroup| (it.verdict, it.system.clone(), it.kind.clone());
+        let mut count = new.runs.len();
+        match self.kinds.iter_mut().find(|it| name(it) == name(&new)) {
+            Some(known) => {
+                count += known.runs.len();
+                known.runs.extend(new.runs);
+            }
+            None => self.kinds.push(new),
+        }
+        let worst = |it: &FailureGroup| std::cmp::Reverse((it.verdict, it.runs.len()));
+        self.kinds.sort_by_key(worst);
+        Some(count)
+    }
+
+    pub fn merge(&mut self, other: Summary) {
+        self.verdicts.valid += other.verdicts.valid;
+        self.valid.extend(other.valid);
+        self.totals.add(other.totals);
+        self.programs.extend(other.programs);
+        self.covered.merge(other.covered);
+        self.cut_runs.extend(other.cut_runs);
+        for total in other.assertions {
+            total.add_to(&mut self.assertions);
+        }
+        for note in other.notes {
+            self.add_note(note);
+        }
+        for kind in other.kinds {
+            self.add_group(kind);
+        }
+    }
+
+    pub fn rows(&self) -> impl Iterator<Item = &ResultRow> {
+        let failed = self.kinds.iter().flat_map(|kind| &kind.runs);
+        failed.chain(&self.valid)
+    }
+
+    /// The worst verdict, with the reason if it is unknown.
+    pub fn verdict(&self) -> (Conclusion, Option<String>) {
+        let worst = self.kinds.first().map(|kind| kind.verdict);
+        let rows = self.kinds.iter().flat_map(|kind| &kind.runs);
+        let reasons = rows.map(|row| format!("{}: {}", row.title(), row.why));
+        let none = (self.verdicts.total() == 0).then(|| self.why_no_run());
+        let none = none.or_else(|| self.what_never_happened());
+        let reasons: Vec<String> = reasons.take(GROUP_SHOWN).chain(none).collect();
+        match worst {
+            Some(Conclusion::Invalid) => (Conclusion::Invalid, None),
+            _ if reasons.is_empty() => (Conclusion::Valid, None),
+            _ => (Conclusion::Unknown, Some(reasons.join("; "))),
+        }
+    }
+
+    /// Names the kinds of fault and the assertions that at least one run should have had.
+    fn what_never_happened(&self) -> Option<String> {
+        let mut clauses = Vec::new();
+        if !self.missed.is_empty() {
+            let kinds = joined(&self.missed, " and no ");
+            clauses.push(format!("no {kinds} took effect in any run"));
+        }
+
+        let mut unmet = self.unmet_assertions().filter(|_| self.needs_assertions);
+        if let Some(first) = unmet.next() {
+            clauses.push(match unmet.count() as u64 {
+                0 => format!("no run met the {first}"),
+                more => format!(
+                    "no run met the {first}, nor {}",
+                    plural(more, "other assertion")
+                ),
+            });
+        }
+        (!clauses.is_empty()).then(|| clauses.join("; "))
+    }
+
+    /// The numbers of runs by verdict.
+    pub fn heading(&self) -> String {
+        let runs = self.verdicts.total();
+        let cut = match self.planned.filter(|planned| *planned != runs) {
+            None => String::new(),
+            Some(planned) => format!(" of {planned}"),
+        };
+        let noun = match self.planned.unwrap_or(runs) {
+            1 => "run",
+            _ => "runs",
+        };
+        let (time, verdicts) = (HumanTime(self.time), self.verdicts);
+        let missed = match self.time_for_first_run() {
+            Some(_) => Some(self.why_no_run()),
+            None => self.what_never_happened(),
+        };
+        let missed = missed.map_or_else(String::new, |missed| format!("; {missed}"));
+        format!("{runs}{cut} {noun} in {time}: {verdicts}{missed}")
+    }
+
+    pub fn show(&self) -> String {
+        self.with_heading(GROUP_SHOWN, VALID_SHOWN, MOMENTS_SHOWN)
+    }
+
+    pub fn full_text(&self) -> String {
+        self.with_heading(usize::MAX, usize::MAX, usize::MAX) + "\n"
+    }
+
+    fn with_heading(&self, alike_max: usize, valid_max: usize, moments_max: usize) -> String {
+        let mut text = format!("{}\n\n{}", self.heading(), self.text(alike_max, valid_max));
+        for moments in &self.moments {
+            text = format!("{}\n\n{}", text.trim_end(), moments.table(moments_max));
+        }
+        let text = format!("{}\n\n{}", text.trim_end(), self.remarks().join("\n"));
+        text.trim_end().to_owned()
+    }
+
+    /// What to do about the worst failure, if it is a run.
+    pub fn shrink_hint(&self) -> String {
+        let worst = self.kinds.first();
+        let worst = worst.filter(|kind| kind.verdict == Conclusion::Invalid);
+        let run = worst.map(|kind| &kind.runs[0].run);
+        let run = run.filter(|run| run.join(CAMPAIGN).exists());
+        run.map_or_else(String::new, |run| {
+            format!("\nsmaller: {} shrink {}", program::name(), shell_path(run))
+        })
+    }
+
+    pub fn failures(&self) -> String {
+        self.text(GROUP_SHOWN, 0)
+    }
+
+    fn text(&self, alike_max: usize, valid_max: usize) -> String {
+        let mut text = String::new();
+        for it in &self.kinds {
+            let (system, kind, verdict, runs) = (&it.system, &it.kind, it.verdict, &it.runs);
+            let count = match runs.len() {
+                1 => String::new(),
+                count => format!(", {count} runs"),
+            };
+            let why = runs[0].why_with_hosts();
+            let _ = writeln!(text, "{verdict}: {system}: {kind}{count}\n    {why}");
+            for row in runs.iter().take(alike_max) {
+                let _ = writeln!(text, "    {}: {}", row.title(), row.replay);
+            }
+            if runs.len() > alike_max {
+                let _ = writeln!(text, "    and {} more", runs.len() - alike_max);
+            }
+            text.push('\n');
+        }
+        if valid_max > 0 && self.valid.len() > valid_max {
+            let _ = write!(text, "the {} others are valid", self.valid.len());
+            return text;
+        }
+        let mut table = Builder::default();
+        table.push_record(["seed", "ok", "fail", "info", "faults", "seconds", "run"]);
+        for row in self.valid.iter().take(valid_max) {
+            let OpCounts { ok, fail, info } = row.operations;
+            table.push_record([
+                row.seed.unwrap_or_default().to_string(),
+                ok.to_string(),
+                fail.to_string(),
+                info.to_string(),
+                row.faults.clone(),
+                format!("{:.1}", row.seconds),
+                row.run.display().to_string(),
+            ]);
+        }
+        if !self.valid.is_empty() && valid_max > 0 {
+            text += &output::table(table);
+        }
+        text.trim_end().to_owned()
+    }
+}
+
+impl VerdictCounts {
+    pub fn count_mut(&mut self, verdict: Conclusion) -> &mut u32 {
+        match verdict {
+            Conclusion::Invalid => &mut self.invalid,
+            Conclusion::Unknown => &mut self.unknown,
+            Conclusion::Valid => &mut self.valid,
+        }
+    }
+
+    pub fn total(self) -> u32 {
+        self.invalid + self.unknown + self.valid
+    }
+
+    pub fn add(&mut self, other: VerdictCounts) {
+        self.invalid += other.invalid;
+        self.unknown += other.unknown;
+        self.valid += other.valid;
+    }
+}
+
+impl fmt::Display for VerdictCounts {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (invalid, unknown, valid) = (self.invalid, self.unknown, self.valid);
+        write!(f, "{invalid} invalid, {unknown} unknown, {valid} valid")
+    }
+}
+
+impl ResultRow {
+    fn new(report: &RunReport) -> ResultRow {
+        let broken = report.first_check(Conclusion::Invalid);
+        let said = broken.map(|check| check_sentence(check).unwrap_or(&check.about).to_owned());
+        let effective = report.faults.iter().filter(|fault| fault.effective);
+        let struck: BTreeSet<String> = effective.clone().map(|it| it.fault.to_string()).collect();
+        ResultRow {
+            name: String::new(),
+            seed: Some(report.seed),
+            why: said.or_else(|| report.reason.clone()).unwrap_or_default(),
+            hosts: report.hosts.clone(),
+            operations: report.operations,
+            faults: format!("{} of {}", effective.count(), report.faults.len()),
+            struck: joined(struck, ", "),
+            seconds: report.seconds,
+            began_unix_ms: report.began_unix_ms,
+            run: report.run.clone(),
+            replay: report.replay.clone(),
+        }
+    }
+
+    pub fn why_with_hosts(&self) -> String {
+        self.hosts.label_in(&self.why)
+    }
+
+    pub fn title(&self) -> String {
+        let seed = self.seed.map(|seed| format!("seed {seed}"));
+        seed.unwrap_or_else(|| self.name.clone())
+    }
+}
+
+/// Seconds from a file may be anything.
+fn to_duration(seconds: f64) -> Duration {
+    Duration::try_from_secs_f64(seconds).unwrap_or_default()
+}
+
+fn as_flag(seconds: f64) -> Time {
+    Time::rounded_up(to_duration(seconds))
+}
+
+fn check_sentence(check: &Check) -> Option<&str> {
+    check.says.as_deref().or(check.reason.as_deref())
+}
+
+/// A system with the name of its wrong version, if it is one.
+pub fn system_label(system: &str, bug: Option<&str>) -> String {
+    joined([system].into_iter().chain(bug), " ")
+}
+
+/// How a run failed: `linearizability: A stale read`.
+pub fn failure_kind(report: &RunReport) -> String {
+    let Some(check) = report.first_check(report.verdict) else {
+        return String::new();
+    };
+    match &check.kind {
+        Some(kind) => format!("{}: {kind}", check.checker),
+        None => check.checker.to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_did_not_end_well_is_told_first_with_its_reason_and_its_replay() {
+        let row = |seed: u64| ResultRow {
+            seed: Some(seed),
+            why: "<b>a stale read</b>".to_owned(),
+            run: PathBuf::from(format!("runs/raft-0001-seed{seed}")),
+            replay: format!("tribunal replay runs/raft-0001-seed{seed}"),
+            ..ResultRow::default()
+        };
+        let kind = |kind: &str, verdict, seeds: &[u64]| FailureGroup {
+            system: "raft".to_owned(),
+            kind: kind.to_owned(),
+            verdict,
+            runs: seeds.iter().copied().map(row).collect(),
+        };
+        let summary = Summary {
+            verdicts: VerdictCounts {
+                invalid: 2,
+                unknown: 1,
+                valid: 2,
+            },
+            kinds: vec![
+                kind("linearizability", Conclusion::Invalid, &[7, 9]),
+                kind("activity", Conclusion::Unknown, &[3]),
+            ],
+            valid: [1, 2].map(row).into(),
+            time: Duration::from_secs(9000),
+            planned: Some(6),
+            ..Summary::default()
+        };
+        let text = summary.heading() + "\n\n" + &summary.text(1, 1);
+        let begins = "5 of 6 runs in 2 h 30 m: 2 invalid, 1 unknown, 2 valid\n\n\
+                      invalid: raft: linearizability, 2 runs\n    <b>a stale read</b>\n    \
+                      seed 7: tribunal replay runs/raft-0001-seed7\n    and 1 more\n\n\
+                      unknown: raft: activity\n";
+        assert!(text.starts_with(begins), "{text}");
+        assert!(text.ends_with("the 2 others are valid"), "{text}");
+        assert!(summary.full_text().contains("raft-0001-seed9"));
+        assert!(summary.full_text().contains("runs/raft-0001-seed2"));
+        assert_eq!(summary.verdict(), (Conclusion::Invalid, None));
+    }
+
+    #[test]
+    fn a_kind_of_fault_needs_an_effect_in_one_run_of_all() {
+        let mut summary = Summary {
+            verdicts: VerdictCounts {
+                valid: 2,
+                ..VerdictCounts::default()
+            },
+            missed: BTreeSet::from(["power-loss".to_owned()]),
+            ..Summary::default()
+        };
+        let why = "no power-loss took effect in any run";
+        assert!(summary.heading().ends_with(why), "{}", summary.heading());
+        let unknown = (Conclusion::Unknown, Some(why.to_owned()));
+        assert_eq!(summary.verdict(), unknown);
+        summary.missed.clear();
+        assert_eq!(summary.verdict(), (Conclusion::Valid, None));
+    }
+
+    #[test]
+    fn untried_choices_are_counted_with_the_time_for_their_runs() {
+        use crate::coverage::DrawnOption::{Sizes, Workload};
+
+        let mut summary = Summary::default();
+        summary.verdicts.valid = 2;
+        summary.covered.add(Workload.with("register"), 2);
+        for choice in [
+            Workload.with("set"),
+            Workload.with("log"),
+            Sizes.with("large"),
+        ] {
+            summary.covered.add(choice, 0);
+        }
+        let cut = CutRun {
+            seed: 3,
+            seconds: 5.0,
+            seconds_needed: 29.5,
+        };
+        summary.add_cut_run(cut, Duration::from_secs(45));
+        summary.estimate_untried(2);
+
+        let expected = "untried: 3 choices; covering all needs at least --for 81s\n\
+                        cut:     seed 3 does not count: --for ended it after 5.0 s, and it needs up to 30s";
+        assert!(summary.show().ends_with(expected), "{}", summary.show());
+        assert_eq!(summary.verdict(), (Conclusion::Valid, None));
+    }
+
+    #[test]
+    fn an_assertion_must_be_met_in_one_run_of_a_soak() {
+        let part = |runs| {
+            let mut summary = Summary::default();
+            summary.verdicts.valid = 1;
+            summary.assertions.push(AssertionTotal {
+                kind: tribunal_adapter::antithesis::AssertionKind::Sometimes,
+                message: "a log is cut".to_owned(),
+                runs,
+            });
+            serde_json::from_value::<Summary>(serde_json::to_value(summary).unwrap()).unwrap()
+        };
+        let mut all = part(0);
+        assert_eq!(all.verdict(), (Conclusion::Valid, None));
+        all.needs_assertions = true;
+        let why = "no run met the sometimes `a log is cut`".to_owned();
+        assert_eq!(all.verdict(), (Conclusion::Unknown, Some(why)));
+
+        all.merge(part(1));
+        assert_eq!(all.verdict(), (Conclusion::Valid, None));
+        assert!(
+            all.show()
+                .ends_with("met:     sometimes `a log is cut`, in 1 run")
+        );
+    }
+
+    #[test]
+    fn notes_of_one_kind_are_counted_together_and_survive_a_merge() {
+        let part = |seed: u64, notes: &[(ThinKind, &str)]| {
+            let mut summary = Summary::default();
+            for (kind, note) in notes {
+                summary.add_note(NoteGroup {
+                    kind: kind.clone(),
+                    note: (*note).to_owned(),
+                    seed,
+                    count: 1,
+                });
+            }
+            serde_json::from_value::<Summary>(serde_json::to_value(summary).unwrap()).unwrap()
+        };
+        let refused = |text| (ThinKind::RefusedFinalReads, text);
+        let unmet = (
+            ThinKind::NoSuccessUnder("kill".to_owned()),
+            "none of 8 took effect",
+        );
+        let mut all = part(4, &[refused("n2 refused its final reads: <busy>")]);
+        all.merge(part(5, &[refused("n3 refused its final reads: no"), unmet]));
+
+        let expected = "note:    2 times, first with seed 4: n2 refused its final reads: <busy>\n\
+                        note:    seed 5: none of 8 took effect";
+        assert!(all.show().ends_with(expected), "{}", all.show());
+    }
+}

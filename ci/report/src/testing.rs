@@ -1,0 +1,56 @@
+//! Small values for the tests of this crate and of those above it.
+
+use std::fs;
+use std::path::Path;
+
+use tribunal_adapter::log_index;
+use tribunal_nemesis::FaultKind;
+
+use super::moment_memory::{MomentMemory, MomentTarget, Tries};
+use super::moments::{LoadChoice, Moment, MomentLead};
+use super::node_logs::OUTPUT;
+
+pub fn line(pattern: &str) -> Moment {
+    Moment {
+        service: String::new(),
+        action: None,
+        pattern: pattern.to_owned(),
+    }
+}
+
+pub fn lead_at(node: &str) -> MomentLead {
+    MomentLead {
+        node: node.to_owned(),
+        load: LoadChoice::default(),
+        outage: None,
+        first: None,
+    }
+}
+
+/// Adds a moment that has come `count` times.
+pub fn add(memory: &mut MomentMemory, lead: &MomentLead, moment: &Moment, count: u64) {
+    memory.record_mut(moment).count += count;
+    let target = MomentTarget::new(moment.clone(), true);
+    memory.situation_mut(lead).join_target(target);
+}
+
+pub fn add_try(memory: &mut MomentMemory, moment: &Moment, fault: FaultKind, seconds: f64) {
+    let tries = Tries {
+        count: 1,
+        first_after_seconds: seconds,
+    };
+    memory.record_mut(moment).tried.insert(fault, tries);
+}
+
+/// Writes the log of a node with its index, for a history that began in 1970.
+pub fn write_log(run: &Path, node: &str, lines: &[(u64, impl AsRef<str>)]) {
+    let folder = run.join("nodes").join(node);
+    let (mut log, mut index) = (String::new(), String::new());
+    for (at_ms, line) in lines {
+        log += &format!("{}\n", line.as_ref());
+        index += &log_index::entry(*at_ms, log.len() as u64, Path::new(OUTPUT));
+    }
+    fs::create_dir_all(&folder).unwrap();
+    fs::write(folder.join(OUTPUT), log).unwrap();
+    fs::write(folder.join(log_index::FILE), index).unwrap();
+}

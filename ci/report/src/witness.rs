@@ -1,0 +1,173 @@
+//! The fields of a witness that reports and pages use, whichever checker wrote it.
+
+use serde::Deserialize;
+use serde_json::Value as Json;
+use tribunal_checker::brief;
+use tribunal_histories::Value;
+use tribunal_terminal::output::joined;
+
+use super::saved::or_default;
+
+/// Each checker writes only some of these fields.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct WitnessFields {
+    /// The checker's name for the anomaly, or for the violated property.
+    #[serde(deserialize_with = "or_default")]
+    pub anomaly: Option<String>,
+    #[serde(deserialize_with = "or_default")]
+    pub property: Option<String>,
+    /// The way in which the property is violated.
+    #[serde(deserialize_with = "or_default")]
+    pub pattern: Option<String>,
+    pub key: Json,
+    #[serde(deserialize_with = "or_default")]
+    explanation: Option<String>,
+    #[serde(deserialize_with = "or_default")]
+    why: Option<Reasons>,
+    /// The time of a violation that is no part of the history, in milliseconds since the run began.
+    #[serde(deserialize_with = "or_default")]
+    pub at_ms: Option<u64>,
+    /// The beginning of the test that failed then.
+    #[serde(deserialize_with = "or_default")]
+    pub began_ms: Option<u64>,
+    /// The edges of a cycle.
+    #[serde(deserialize_with = "or_default")]
+    pub links: Vec<Link>,
+    /// The operations that prove that one object has no order.
+    #[serde(deserialize_with = "or_default")]
+    needed: Vec<NeededOperation>,
+    /// The shortest beginning of the history that has no order.
+    #[serde(deserialize_with = "or_default")]
+    prefix: Option<Prefix>,
+    /// The operations that contradict each other.
+    #[serde(deserialize_with = "or_default")]
+    operations: Vec<OperationRef>,
+}
+
+/// One reason, or one for each edge of a cycle.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(untagged)]
+enum Reasons {
+    One(String),
+    Several(Vec<String>),
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct Link {
+    #[serde(deserialize_with = "or_default")]
+    pub kind: Dependency,
+    pub key: Json,
+}
+
+/// The kinds of edge between two transactions (Adya, "Weak Consistency", 1999, §3.1.3).
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+pub enum Dependency {
+    #[serde(rename = "ww")]
+    WriteWrite,
+    #[serde(rename = "wr")]
+    WriteRead,
+    #[serde(rename = "rw")]
+    ReadWrite,
+    #[serde(rename = "real-time")]
+    RealTime,
+    #[serde(rename = "session")]
+    Session,
+    #[default]
+    Other,
+}
+
+#[derive(Clone, Debug, Deserialize)]
+struct NeededOperation {
+    process: u64,
+    f: String,
+    #[serde(default)]
+    value: Value,
+    /// The answer, which may be nil. It is missing if the operation has none.
+    #[serde(default, deserialize_with = "present")]
+    seen: Option<Value>,
+}
+
+/// The index of an operation's invocation, alone or in a description of the operation.
+#[derive(Clone, Copy, Debug, Deserialize)]
+#[serde(untagged)]
+enum OperationRef {
+    Index(u64),
+    Described { invoked: u64 },
+}
+
+#[derive(Clone, Debug, Deserialize)]
+struct Prefix {
+    /// The index of its last event.
+    last: u64,
+}
+
+/// Tells a field that is `null` from one that is missing.
+fn present<'de, D: serde::Deserializer<'de>>(field: D) -> Result<Option<Value>, D::Error> {
+    Value::deserialize(field).map(Some)
+}
+
+impl WitnessFields {
+    /// Reads a witness. One that is no object has none of the fields.
+    pub fn of(witness: &Json) -> WitnessFields {
+        if !witness.is_object() {
+            return WitnessFields::default();
+        }
+        WitnessFields::deserialize(witness).unwrap_or_default()
+    }
+
+    fn reasons(&self) -> &[String] {
+        match &self.why {
+            Some(Reasons::One(reason)) => std::slice::from_ref(reason),
+            Some(Reasons::Several(reasons)) => reasons,
+            None => &[],
+        }
+    }
+
+    /// Returns the most telling of its texts.
+    pub fn gist(&self) -> Option<&str> {
+        let texts = [
+            self.explanation.as_ref(),
+            self.reasons().first(),
+            self.property.as_ref(),
+        ];
+        texts.into_iter().flatten().next().map(String::as_str)
+    }
+
+    /// Returns the index of the event that completes the violation.
+    pub fn last_event(&self) -> Option<u64> {
+        self.end_of_prefix().or_else(|| self.invocations().max())
+    }
+
+    /// Returns the index of the last event of the shortest beginning that has no order.
+    pub fn end_of_prefix(&self) -> Option<u64> {
+        self.prefix.as_ref().map(|prefix| prefix.last)
+    }
+
+    /// Returns the indexes of the invocations of the operations that contradict each other.
+    pub fn invocations(&self) -> impl Iterator<Item = u64> {
+        self.operations.iter().map(|operation| match *operation {
+            OperationRef::Index(invoked) | OperationRef::Described { invoked } => invoked,
+        })
+    }
+
+    /// Returns a sentence, with a line for each operation that proves it, or each edge of a cycle.
+    pub fn with_evidence(&self, sentence: &str) -> String {
+        let mut lines = vec![sentence.to_owned()];
+        lines.extend(self.needed.iter().map(NeededOperation::describe));
+        lines.extend(self.reasons().iter().take(self.links.len()).cloned());
+        joined(lines, "\n  ")
+    }
+}
+
+impl NeededOperation {
+    fn describe(&self) -> String {
+        let values = match (&self.value, &self.seen) {
+            (Value::Null, Some(answer)) => brief(answer),
+            (value, Some(answer)) => format!("{} -> {}", brief(value), brief(answer)),
+            (value, None) => brief(value),
+        };
+        format!("process {} {} {values}", self.process, self.f)
+    }
+}

@@ -1,0 +1,83 @@
+//! The rules for the crates below `ci/` that their dependencies cannot express.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+/// The Rust files below a folder of `ci/`, each with its code: no comments, and no tests.
+fn code_in(folder: &str) -> Vec<(PathBuf, String)> {
+    let mut waiting = vec![Path::new(env!("CARGO_MANIFEST_DIR")).join(folder)];
+    let mut files = Vec::new();
+    while let Some(path) = waiting.pop() {
+        if path.ends_with("tests") || path.ends_with("tests.rs") || path.ends_with("testing.rs") {
+            continue;
+        }
+
+        if path.is_dir() {
+            waiting.extend(fs::read_dir(path).unwrap().map(|it| it.unwrap().path()));
+        } else if path.extension().is_some_and(|it| it == "rs") {
+            let text = fs::read_to_string(&path).unwrap();
+            let lines = text
+                .lines()
+                .take_while(|line| !line.ends_with("mod tests {"));
+            let lines = lines.filter(|line| !line.trim_start().starts_with("//"));
+            files.push((path, Vec::from_iter(lines).join("\n")));
+        }
+    }
+    assert!(!files.is_empty(), "{folder}");
+    files
+}
+
+#[track_caller]
+fn assert_absent(folders: &[&str], texts: &[&str]) {
+    for (file, code) in folders.iter().flat_map(|folder| code_in(folder)) {
+        let found = texts.iter().find(|text| code.contains(**text));
+        assert_eq!(found, None, "{}", file.display());
+    }
+}
+
+#[test]
+fn campaigns_know_no_system_by_name() {
+    let built_in = tribunal_systems::all()
+        .iter()
+        .filter(|system| !system.is_toy);
+    let third_party = tribunal_adapter::shipped::SYSTEMS.iter().map(|it| it.0);
+    let names: Vec<&str> = built_in.map(|it| it.name).chain(third_party).collect();
+
+    for (file, code) in code_in("campaign") {
+        // A flag of `run` has the name of a system.
+        let code = code.replace(r#"("heartbeat", self.heartbeat"#, "");
+
+        for name in &names {
+            let module = name.replace('-', "_");
+            let uses = [
+                format!("\"{name}\""),
+                format!("catalog::{module}"),
+                format!("shipped::{module}"),
+                format!("{module}::NAME"),
+            ];
+            let found = uses.iter().find(|text| code.contains(*text));
+            assert_eq!(found, None, "{}", file.display());
+        }
+    }
+}
+
+#[test]
+fn only_pages_write_html() {
+    assert_absent(
+        &[
+            "src", "campaign", "catalog", "workload", "report", "terminal",
+        ],
+        &[
+            "<table", "<tr>", "<tr ", "<td", "<h1", "<p>", "<a href", "<iframe", "<script",
+        ],
+    );
+}
+
+#[test]
+fn a_step_either_has_processes_or_judges() {
+    assert_absent(
+        &["campaign/plan", "campaign/judge"],
+        &["Supervisor", "process::Command", "tokio::process"],
+    );
+    assert_absent(&["campaign/cluster", "campaign/conduct"], &["RunReport"]);
+}

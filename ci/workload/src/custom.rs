@@ -1,0 +1,166 @@
+//! The operations of a user's own protocol. Half of the workers only read: writers that wait behind
+//! a fault must not starve the reads that would show a stale node.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use parking_lot::Mutex;
+use rand::RngExt;
+use rand_chacha::ChaCha8Rng;
+use tribunal_checker::{Checker, Spec};
+use tribunal_histories::Value;
+use tribunal_nemesis::netns::is_inside;
+use tribunal_own::{ClientCalls, EncodedCall, Registration};
+use tribunal_runtime::adapter::Invocation;
+use tribunal_systems::registered;
+
+use super::{Judge, LoadParams, Workload, WorkloadInfo};
+
+/// How many calls are looked at to learn what they are called.
+const SAMPLED_CALLS: u64 = 64;
+
+/// The workload of a protocol, if it has one of its own. It is never freed.
+pub fn entry(added: &Registration) -> Option<&'static WorkloadInfo> {
+    if added.asks.has_transactions {
+        return None;
+    }
+    static ENTRIES: Mutex<BTreeMap<&str, &WorkloadInfo>> = Mutex::new(BTreeMap::new());
+    let mut entries = ENTRIES.lock();
+    let entry = entries.entry(added.name);
+    Some(entry.or_insert_with(|| Box::leak(Box::new(describe(*added)))))
+}
+
+/// Refuses a protocol if the test whether it serves would change the object that is checked. Notes
+/// if its histories may take too long to check.
+pub fn check(name: &str) -> anyhow::Result<()> {
+    let added = registered::own_protocol(name);
+    let Some(calls) = added.map(|own| own.asks).filter(|calls| !calls.has_keys) else {
+        return Ok(());
+    };
+    if (calls.read)().is_none() {
+        refuse!(
+            "the object of {name} has neither keys nor a call that only reads, so that nobody can see \
+             whether the cluster serves without changing it; give it `read`, or let the protocol \
+             have many of them: `type Object = Keyed<…>`"
+        );
+    }
+    // In a network namespace, the outer process has already printed this.
+    if matches!(calls.specification, Spec::Own(_)) && !is_inside() {
+        eprintln!(
+            "note: all operations of {name} are on one object, and checking a long history of it can end \
+             without a verdict; `type Object = Keyed<…>` spreads them over many short ones"
+        );
+    }
+    Ok(())
+}
+
+fn describe(added: Registration) -> WorkloadInfo {
+    let calls = added.asks;
+    let changes = (0..SAMPLED_CALLS).map(|number| (calls.change)(number).f);
+    let names: BTreeSet<String> = changes.chain((calls.read)().map(|read| read.f)).collect();
+    let names: Vec<&'static str> = names.into_iter().map(|name| &*name.leak()).collect();
+    WorkloadInfo {
+        name: added.name,
+        about: "the operations that this protocol offers",
+        operations: names.leak(),
+        judge: Judge::History(Checker::Order(calls.specification)),
+        object: super::ObjectKind::Custom(added.name),
+        make: Box::leak(Box::new(move |params| -> Box<dyn Workload> {
+            Box::new(CustomWorkload::new(calls, params))
+        })),
+        ..super::BASE
+    }
+}
+
+struct CustomWorkload {
+    calls: ClientCalls,
+    params: LoadParams,
+    streams: Vec<ChaCha8Rng>,
+    /// The keys in use, each with how many operations it has left.
+    keys: Vec<(i64, u64)>,
+    next_key: i64,
+    changes: u64,
+}
+
+impl CustomWorkload {
+    fn new(calls: ClientCalls, params: LoadParams) -> Self {
+        let mut object = CustomWorkload {
+            streams: params.worker_streams(),
+            keys: Vec::new(),
+            next_key: params.keys_from + 1,
+            changes: 0,
+            calls,
+            params,
+        };
+        let keys = object.params.keys.max(1) * usize::from(calls.has_keys);
+        object.keys = (0..keys).map(|_| object.new_key()).collect();
+        object
+    }
+
+    fn new_key(&mut self) -> (i64, u64) {
+        self.next_key += 1;
+        // Or all keys would be replaced at the same moment.
+        let most = self.params.operations_per_key.max(1);
+        let sooner = most / 5 * (self.next_key.unsigned_abs() % 2);
+        (self.next_key - 1, most - sooner)
+    }
+
+    /// The key of a worker's next operation; null where there are none.
+    fn key(&mut self, worker: usize) -> Value {
+        if self.keys.is_empty() {
+            return Value::Null;
+        }
+        let place = self.streams[worker].random_range(0..self.keys.len());
+        if self.keys[place].1 == 0 {
+            self.keys[place] = self.new_key();
+        }
+        let (key, left) = &mut self.keys[place];
+        *left -= 1;
+        Value::Int(*key)
+    }
+}
+
+fn op_on(call: EncodedCall, key: Value) -> Invocation {
+    super::op(&call.f, key, call.value)
+}
+
+impl Workload for CustomWorkload {
+    fn next(&mut self, worker: usize) -> Invocation {
+        let key = self.key(worker);
+        let reads_in_100 = if worker % 2 == 1 { 100 } else { 25 };
+        let reads = self.streams[worker].random_range(0..100) < reads_in_100;
+        if let Some(read) = (self.calls.read)().filter(|_| reads) {
+            return op_on(read, key);
+        }
+        self.changes += 1;
+        op_on((self.calls.change)(self.changes - 1), key)
+    }
+
+    fn write_to_fresh_key(&mut self) -> Option<[Invocation; 2]> {
+        let read = (self.calls.read)().filter(|_| self.calls.has_keys)?;
+        let (key, _) = self.new_key();
+        let calls = [(self.calls.change)(0), read];
+        Some(calls.map(|call| op_on(call, Value::Int(key))))
+    }
+
+    fn final_reads(&self) -> Vec<Invocation> {
+        let Some(read) = (self.calls.read)() else {
+            return Vec::new();
+        };
+        if !self.calls.has_keys {
+            return vec![op_on(read, Value::Null)];
+        }
+        let used = self.params.keys_from + 1..self.next_key;
+        used.map(|key| op_on(read.clone(), Value::Int(key)))
+            .collect()
+    }
+
+    /// A read; where there is none, a change of a key that nobody uses.
+    fn probe(&self) -> Invocation {
+        let probe = (self.calls.read)().unwrap_or_else(|| (self.calls.change)(0));
+        let key = match self.calls.has_keys {
+            true => Value::Int(self.params.keys_from),
+            false => Value::Null,
+        };
+        op_on(probe, key)
+    }
+}

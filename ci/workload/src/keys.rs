@@ -1,0 +1,186 @@
+//! The keys in use. Each serves a number of operations, and is then replaced by a new one.
+//!
+//! Every second slot replaces its key after a few operations, so there are always idle keys. They
+//! show whether the system lost data: in a busy key, the next write would hide the loss. Half of
+//! the idle keys are read now and then, because a node may miss data only for a while. The others
+//! are not read before the end of the run.
+
+use std::collections::VecDeque;
+
+use rand::RngExt;
+use rand_chacha::ChaCha8Rng;
+
+use super::LoadParams;
+
+/// The number of operations of a key that is replaced early.
+const EARLY_OPERATIONS: u64 = 8;
+
+/// The number of keys that are replaced after [`EARLY_OPERATIONS`] operations. Later ones serve longer, because
+/// every key takes time at the end of the run.
+const EARLY_KEYS: u64 = 128;
+
+/// The number of idle keys that are read now and then. They are the newest ones.
+const IDLE_KEYS: usize = 64;
+
+/// One of this many reads is for an idle key.
+const IDLE_READ_PERIOD: usize = 4;
+
+pub struct KeyPool {
+    /// The key before the first one.
+    unused: i64,
+    operations_per_key: u64,
+    in_use: Vec<ActiveKey>,
+    next: i64,
+    /// The number of operations in the last slot, whose keys are left early.
+    early: u64,
+    idle: VecDeque<i64>,
+}
+
+struct ActiveKey {
+    key: i64,
+    operations: u64,
+}
+
+impl KeyPool {
+    pub fn new(params: &LoadParams) -> KeyPool {
+        KeyPool::after(params.keys_from, params)
+    }
+
+    /// Those after this one.
+    pub fn after(unused: i64, params: &LoadParams) -> KeyPool {
+        let next = unused + 1 + params.keys.max(1) as i64;
+        let new = |key| ActiveKey { key, operations: 0 };
+        KeyPool {
+            unused,
+            operations_per_key: params.operations_per_key.max(1),
+            in_use: (unused + 1..next).map(new).collect(),
+            next,
+            early: 0,
+            idle: VecDeque::new(),
+        }
+    }
+
+    /// Draws a key for one more operation.
+    pub fn draw(&mut self, stream: &mut ChaCha8Rng) -> i64 {
+        self.take(stream.random_range(0..self.in_use.len()))
+    }
+
+    /// Draws a key to read, now and then an idle one.
+    pub fn draw_to_read(&mut self, stream: &mut ChaCha8Rng) -> i64 {
+        let idle = self.draw_idle(stream);
+        idle.unwrap_or_else(|| self.draw(stream))
+    }
+
+    /// Returns an idle key to read, now and then.
+    pub fn draw_idle(&self, stream: &mut ChaCha8Rng) -> Option<i64> {
+        let slot = stream.random_range(0..IDLE_READ_PERIOD * IDLE_KEYS);
+        self.idle.get(slot).copied()
+    }
+
+    /// Returns the key in this slot for one more operation.
+    pub fn take(&mut self, slot: usize) -> i64 {
+        if self.is_used_up(slot) {
+            self.replace(slot);
+        }
+        self.early += u64::from(self.is_early(slot));
+        self.in_use[slot].operations += 1;
+        self.in_use[slot].key
+    }
+
+    /// Counts one more operation of a key. Returns false if the key is no longer in use.
+    pub fn reuse(&mut self, key: i64) -> bool {
+        let found = self.in_use.iter().position(|it| it.key == key);
+        let slot = found.filter(|&slot| !self.is_used_up(slot));
+        slot.map(|slot| self.take(slot)).is_some()
+    }
+
+    pub fn retire(&mut self, key: i64) {
+        if let Some(slot) = self.in_use.iter().position(|it| it.key == key) {
+            self.replace(slot);
+        }
+    }
+
+    /// Like [`KeyPool::retire`], and the key is not drawn as an idle one either.
+    pub fn abandon(&mut self, key: i64) {
+        self.retire(key);
+        self.idle.retain(|idle| *idle != key);
+    }
+
+    /// A new key that is never drawn.
+    pub fn allocate(&mut self) -> i64 {
+        self.next += 1;
+        self.next - 1
+    }
+
+    fn is_early(&self, slot: usize) -> bool {
+        slot % 2 == 1
+    }
+
+    /// The limits of the busy keys differ a little. Otherwise all would be replaced at the same
+    /// moment, and a fault would only affect new keys.
+    fn is_used_up(&self, slot: usize) -> bool {
+        let (key, most) = (&self.in_use[slot], self.operations_per_key);
+        let most = match self.is_early(slot) {
+            true => most.min(EARLY_OPERATIONS.max(self.early / EARLY_KEYS)),
+            false => most - most / 25 * (key.key as u64 % 5),
+        };
+        key.operations >= most
+    }
+
+    fn replace(&mut self, slot: usize) {
+        let key = self.in_use[slot].key;
+        if key / 2 % 2 == 0 {
+            self.idle.push_front(key);
+            self.idle.truncate(IDLE_KEYS);
+        }
+        let key = self.allocate();
+        self.in_use[slot] = ActiveKey { key, operations: 0 };
+    }
+
+    /// Every key that had an operation.
+    pub fn used(&self) -> impl Iterator<Item = i64> {
+        let is_new = |key: &i64| {
+            let mut in_use = self.in_use.iter();
+            in_use.any(|it| it.key == *key && it.operations == 0)
+        };
+        (self.unused + 1..self.next).filter(move |key| !is_new(key))
+    }
+
+    /// A key that no operation uses.
+    pub fn probe_key(&self) -> i64 {
+        self.unused
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use super::*;
+    use crate::tests::test_params;
+
+    #[test]
+    fn some_keys_are_left_early_and_half_of_them_not_read_before_the_end() {
+        let mut keys = KeyPool::new(&test_params(3));
+        let mut stream = test_params(3).stream(1);
+        let mut asked: BTreeMap<i64, u64> = BTreeMap::new();
+        let mut visited = BTreeMap::new();
+        for at in 0..20_000 {
+            *asked.entry(keys.draw(&mut stream)).or_default() += 1;
+            if let Some(key) = keys.draw_idle(&mut stream) {
+                assert!(!keys.reuse(key), "{key} is in use");
+                visited.insert(key, at);
+            }
+        }
+        assert!(keys.used().eq(asked.keys().copied()));
+        let few = asked.values().filter(|count| **count < 20).count();
+        assert!(
+            (EARLY_KEYS as usize..3 * EARLY_KEYS as usize).contains(&few),
+            "{few}"
+        );
+        assert!((asked.len() / 3..asked.len() * 2 / 3).contains(&visited.len()));
+        let (&last, _) = asked.last_key_value().expect("keys");
+        keys.retire(last);
+        assert!(!keys.reuse(last) && keys.used().any(|key| key == last));
+    }
+}

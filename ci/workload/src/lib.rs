@@ -1,0 +1,912 @@
+//! Workloads: the operations of clients, and the checker for their results.
+//!
+//! A workload is a pure generator: it draws the next operation of a worker from that worker's own
+//! stream, and learns from completions. It knows no time, node or system, so tests need none.
+
+#![allow(missing_docs, reason = "only the program uses this crate")]
+
+#[macro_use]
+extern crate tribunal_terminal;
+
+mod bank;
+mod crdt;
+pub mod custom;
+mod echo;
+mod keys;
+mod list_append;
+mod lock;
+mod log;
+mod long_fork;
+pub mod own;
+mod reads_and_updates;
+mod register;
+mod sizes;
+mod suspects;
+mod tests_only;
+mod total_queue;
+mod transactions;
+mod unique_ids;
+mod unread;
+mod watch;
+mod write_skew;
+
+use std::time::Duration;
+
+use rand::SeedableRng;
+use rand_chacha::ChaCha8Rng;
+use tribunal_checker::checkers::Checker;
+use tribunal_checker::crdt::CrdtKind;
+pub use tribunal_checker::crdt::SETTLE_TIME;
+use tribunal_checker::echo::ECHO;
+use tribunal_checker::model::{Access, OWN_WORKLOAD};
+use tribunal_checker::transactions::Level;
+pub use tribunal_checker::transactions::TXN;
+use tribunal_checker::transactions::bank as banking;
+use tribunal_checker::transactions::level::Guarantee;
+use tribunal_checker::{
+    Spec, local_reads as reads, offset_log, total_queue as queues, unique_ids as ids, watches,
+};
+use tribunal_histories::objects::{AnswerKind, signature};
+use tribunal_histories::{Header, Value};
+use tribunal_report::run::{OWN_CHECK, TESTS};
+use tribunal_runtime::adapter::{Capability, Completion, Invocation};
+use tribunal_runtime::client::SUSPECTS;
+use tribunal_search::simulate::SimWorkload;
+use tribunal_search::system::WorkloadOp;
+use tribunal_systems::registered;
+use tribunal_terminal::units::Share;
+
+use self::own::OwnPrograms;
+pub use self::sizes::{Padding, Sizes};
+pub use self::tests_only::TESTS_ONLY;
+pub use self::unread::UnreadWrites;
+
+/// The parameters of a workload.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LoadParams {
+    pub seed: u64,
+    pub nodes: u8,
+    /// Each has its own stream.
+    pub workers: usize,
+    /// The number of keys in use at once.
+    pub keys: usize,
+    /// Roughly how many operations a key serves. Short histories are checked faster.
+    pub operations_per_key: u64,
+    pub txns: TxnParams,
+    /// The share of reads of every worker of a register, if it is not the usual mix.
+    pub register_reads: Option<Share>,
+    /// Optional operations that the system does not have.
+    pub unsupported: Vec<&'static str>,
+    /// The first unused key: not 0 if the system still holds the keys of earlier runs.
+    pub keys_from: i64,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct TxnParams {
+    /// The maximum number of keys in one, or the exact number if keys come in groups.
+    pub keys: u8,
+    /// The share of reads among operations, or among transactions if each of them reads a group.
+    pub reads: Share,
+    /// Whether some keys are used far more often than others.
+    pub zipf: bool,
+    /// Whether a few transactions write many new keys at once.
+    pub has_bulk_writes: bool,
+}
+
+impl TxnParams {
+    /// So many keys, of all keys alike, and so many reads in a hundred.
+    pub const fn new(keys: u8, reads: u8) -> TxnParams {
+        TxnParams {
+            keys,
+            reads: Share(reads),
+            zipf: false,
+            has_bulk_writes: false,
+        }
+    }
+}
+
+impl LoadParams {
+    /// One of the streams of randomness.
+    fn stream(&self, number: u64) -> ChaCha8Rng {
+        let mut stream = ChaCha8Rng::seed_from_u64(self.seed);
+        stream.set_stream(number);
+        stream
+    }
+
+    /// A stream for each worker; that of the number 0 is nobody's.
+    fn worker_streams(&self) -> Vec<ChaCha8Rng> {
+        let numbers = 1..=self.workers as u64;
+        numbers.map(|number| self.stream(number)).collect()
+    }
+}
+
+/// How far the answer to a final read has come.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ReadProgress {
+    Complete,
+    /// The answer has only a part, and this read asks for the rest.
+    Continue(Invocation),
+    /// The answer lacks something that was acknowledged. The node may still catch up.
+    Behind,
+}
+
+pub trait Workload: Send {
+    fn next(&mut self, worker: usize) -> Invocation;
+
+    /// Learns the outcome of an operation. If it took long, the worker may already send other
+    /// operations with a new client.
+    fn observe(&mut self, worker: usize, invocation: &Invocation, completion: &Completion) {
+        let _ = (worker, invocation, completion);
+    }
+
+    /// Learns that the workers from this number on have ended for good.
+    fn dismiss_workers(&mut self, first: usize) {
+        let _ = first;
+    }
+
+    /// A write to a key that has no other operations, and the read of that key. What a system loses
+    /// there, no later write hides.
+    fn write_to_fresh_key(&mut self) -> Option<[Invocation; 2]> {
+        None
+    }
+
+    /// The initial value of every key, for the header of the history.
+    fn initial(&self) -> Value {
+        Value::Null
+    }
+
+    /// The operation that writes the initial values, once before the load. It is not recorded.
+    fn set_up(&self) -> Option<Invocation> {
+        None
+    }
+
+    /// How long replicas may take to agree before the final reads.
+    fn settle_time(&self) -> Duration {
+        Duration::ZERO
+    }
+
+    /// Reads of everything that the run touched.
+    fn final_reads(&self) -> Vec<Invocation>;
+
+    /// Reads that are sent only after the heal, and repeated until they are right.
+    fn eventual_reads(&self) -> Vec<Invocation> {
+        Vec::new()
+    }
+
+    /// Tells whether the answer to a final read is all there is to read.
+    fn read_progress(&self, read: &Invocation, answer: &Value) -> ReadProgress {
+        let _ = (read, answer);
+        ReadProgress::Complete
+    }
+
+    /// Reads that should find something at every node before the final reads begin.
+    fn awaited_reads(&self) -> Vec<Invocation> {
+        Vec::new()
+    }
+
+    /// Whether a final read removes something, and is repeated until nothing is left.
+    fn drains(&self) -> bool {
+        false
+    }
+
+    /// Whether a final read shows that the system has come to rest.
+    fn is_at_rest(&self, completion: &Completion) -> bool {
+        let _ = completion;
+        true
+    }
+
+    /// An operation that does not affect the run. A system that completes it can serve.
+    fn probe(&self) -> Invocation;
+}
+
+/// A workload as the command line offers it.
+#[derive(Clone, Copy)]
+pub struct WorkloadInfo {
+    /// The name, as `--workload` takes it.
+    pub name: &'static str,
+    /// Its summary, in a sentence.
+    pub about: &'static str,
+    pub operations: &'static [&'static str],
+    /// Operations that a system need not have.
+    pub optional: &'static [&'static str],
+    /// Operations that a healthy system may refuse, so that their failures do not count against its
+    /// availability.
+    pub refusable: &'static [&'static str],
+    pub judge: Judge,
+    /// The kind of system that it asks.
+    pub object: ObjectKind,
+    /// Another ability that it needs.
+    pub needs: Option<Capability>,
+    pub defaults: RunDefaults,
+    pub make: &'static MakeWorkload,
+    /// The programs that a manifest names for it.
+    pub own: Option<&'static OwnPrograms>,
+}
+
+impl PartialEq for WorkloadInfo {
+    fn eq(&self, other: &WorkloadInfo) -> bool {
+        self.name == other.name
+    }
+}
+
+impl std::fmt::Debug for WorkloadInfo {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(self.name)
+    }
+}
+
+type MakeWorkload = dyn Fn(LoadParams) -> Box<dyn Workload> + Send + Sync;
+
+/// A kind of system, by what its nodes answer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ObjectKind {
+    /// A store of keys, each on its own.
+    Keys,
+    Sets,
+    /// Queues that elements are put into and taken out of.
+    Queues,
+    Counters,
+    Locks,
+    /// Something that gives out ids.
+    Ids,
+    /// Logs with offsets.
+    Logs,
+    /// Keys whose changes have revisions, and can be watched.
+    Watches,
+    Transactions,
+    /// One whose transactions search for keys by what they hold.
+    Searches,
+    Detectors,
+    /// The object of a protocol of one's own, by its name.
+    Custom(&'static str),
+    /// An object whose operations a manifest's own workload defines.
+    Own,
+    /// Whatever the user's tests ask.
+    Tests,
+}
+
+/// The defaults of a run.
+#[derive(Clone, Copy, Debug)]
+pub struct RunDefaults {
+    pub time: Duration,
+    /// The mean interval and duration of faults of one kind, for runs of at least this time. By
+    /// default, both depend on the time.
+    pub faults: Option<(Duration, Duration)>,
+    /// The number of keys in use at once.
+    pub keys: u16,
+    /// More of them cannot be asked for at once.
+    pub keys_max: u16,
+    /// The measure of transactions, where that can be chosen.
+    pub txns: Option<TxnParams>,
+}
+
+impl RunDefaults {
+    const BASE: RunDefaults = RunDefaults {
+        time: Duration::from_secs(20),
+        faults: None,
+        keys: 6,
+        keys_max: u16::MAX,
+        txns: None,
+    };
+
+    /// Where operations are about several keys, and refused when they meet.
+    const OF_TRANSACTIONS: RunDefaults = RunDefaults {
+        keys: 12,
+        ..RunDefaults::BASE
+    };
+
+    const fn of_transactions(keys: u8, reads: u8) -> RunDefaults {
+        RunDefaults {
+            txns: Some(TxnParams::new(keys, reads)),
+            ..RunDefaults::OF_TRANSACTIONS
+        }
+    }
+}
+
+/// What checks the results of a workload.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Judge {
+    /// The history is enough.
+    History(Checker),
+    /// Compares the suspicions of nodes with the faults.
+    Detection,
+    /// Only a checker of the user's own.
+    OwnCheck,
+    /// Only the user's tests.
+    Tests,
+}
+
+impl Judge {
+    /// The same at an isolation level that was asked for; of a bank there is one.
+    pub fn at_level(self, name: &str) -> Judge {
+        match (self, name.parse().map(Checker::Level)) {
+            (Judge::History(Checker::Level(_)), Ok(level)) => Judge::History(level),
+            (Judge::History(Checker::Bank { overdrafts, .. }), Ok(_)) => {
+                let snapshots = true;
+                Judge::History(Checker::Bank {
+                    overdrafts,
+                    snapshots,
+                })
+            }
+            _ => self,
+        }
+    }
+
+    /// The name in lists.
+    pub fn name(self) -> &'static str {
+        match self {
+            Judge::History(checker) => checker.name(),
+            Judge::Detection => "detection",
+            Judge::OwnCheck => OWN_CHECK,
+            Judge::Tests => TESTS,
+        }
+    }
+}
+
+/// Among the unsupported operations of a system whose values are numbers only.
+pub const CAS_FROM_NIL: &str = "cas from nil";
+
+/// Adds 1 to a counter.
+const INCREMENT: &str = "increment";
+/// Takes a lock, if it is free.
+const ACQUIRE: &str = "acquire";
+/// Gives a lock back.
+const RELEASE: &str = "release";
+
+/// A transaction whose reads are one search for keys by value: each holds its own number, or
+/// nothing. In a history, it is an ordinary transaction.
+pub const SCAN: &str = "scan";
+
+/// Every workload there is, those of the program's own protocols last.
+pub fn all() -> Vec<&'static WorkloadInfo> {
+    let own = registered::own_protocols();
+    let own = own.iter().filter_map(custom::entry);
+    WORKLOADS.iter().chain(own).collect()
+}
+
+pub fn named(name: &str) -> Option<&'static WorkloadInfo> {
+    all().into_iter().find(|entry| entry.name == name)
+}
+
+/// The workload `set`. Other rows say only what is different.
+const BASE: WorkloadInfo = WorkloadInfo {
+    name: "set",
+    about: "each element is added to a set once, and whole sets are read",
+    operations: &["add", "read"],
+    optional: &[],
+    refusable: &[],
+    judge: Judge::History(Checker::Order(Spec::Set)),
+    object: ObjectKind::Sets,
+    needs: None,
+    defaults: RunDefaults::BASE,
+    make: &|params| Box::new(reads_and_updates::ReadsAndUpdates::of_sets(params)),
+    own: None,
+};
+
+const LIST_APPEND: WorkloadInfo = WorkloadInfo {
+    name: "list-append",
+    about: "transactions that append to lists and read them",
+    operations: &[TXN],
+    judge: Judge::History(Checker::Level(Level::StrictSerializable)),
+    object: ObjectKind::Transactions,
+    defaults: RunDefaults::of_transactions(4, 65),
+    make: &|params| Box::new(list_append::ListAppend::new("append", params)),
+    ..BASE
+};
+
+/// Every workload that is shipped.
+pub static WORKLOADS: &[WorkloadInfo] = &[
+    WorkloadInfo {
+        name: "register",
+        about: "reads, writes and cas per key; half of the keys get distinct values, the others one of a few",
+        operations: &["read", "write", "cas"],
+        optional: &["cas"],
+        judge: Judge::History(Checker::Order(Spec::CasRegister)),
+        object: ObjectKind::Keys,
+        make: &|params| Box::new(register::RegisterWorkload::new(params)),
+        ..BASE
+    },
+    BASE,
+    WorkloadInfo {
+        name: "total-queue",
+        about: "each element is enqueued once and dequeued; the queues are emptied at the end",
+        operations: &[queues::ENQUEUE, queues::DEQUEUE],
+        judge: Judge::History(Checker::Drained),
+        object: ObjectKind::Queues,
+        make: &|params| Box::new(total_queue::TotalQueue::new(&params)),
+        ..BASE
+    },
+    WorkloadInfo {
+        name: "counter",
+        about: "counters are incremented and read",
+        operations: &[INCREMENT, "read"],
+        judge: Judge::History(Checker::Order(Spec::Counter)),
+        object: ObjectKind::Counters,
+        make: &|params| Box::new(reads_and_updates::ReadsAndUpdates::of_counters(params)),
+        ..BASE
+    },
+    WorkloadInfo {
+        name: "g-set",
+        about: "elements are added to one set; in the end, every node has all of them",
+        judge: Judge::History(Checker::Converging(CrdtKind::Set)),
+        make: &|params| Box::new(crdt::CrdtWorkload::new(&params, CrdtKind::Set, 1)),
+        ..BASE
+    },
+    WorkloadInfo {
+        name: "g-counter",
+        about: "numbers are added to one counter; in the end, every node has the sum",
+        judge: Judge::History(Checker::Converging(CrdtKind::Counter)),
+        make: &|params| Box::new(crdt::CrdtWorkload::new(&params, CrdtKind::Counter, 1)),
+        ..BASE
+    },
+    WorkloadInfo {
+        name: "pn-counter",
+        about: "like g-counter, with numbers below 0",
+        judge: Judge::History(Checker::Converging(CrdtKind::Counter)),
+        make: &|params| Box::new(crdt::CrdtWorkload::new(&params, CrdtKind::Counter, -5)),
+        ..BASE
+    },
+    WorkloadInfo {
+        name: "echo",
+        about: "every node returns what it is sent",
+        operations: &[ECHO],
+        judge: Judge::History(Checker::Echo),
+        object: ObjectKind::Ids,
+        make: &|_| Box::new(echo::EchoWorkload::default()),
+        ..BASE
+    },
+    WorkloadInfo {
+        name: "lock",
+        about: "locks are acquired and released; no two clients hold one at the same time",
+        operations: &[ACQUIRE, RELEASE],
+        judge: Judge::History(Checker::Order(Spec::OwnedMutex)),
+        object: ObjectKind::Locks,
+        // Clients are to meet at them.
+        defaults: RunDefaults {
+            keys: 3,
+            ..RunDefaults::BASE
+        },
+        make: &|params| Box::new(lock::LockWorkload::new(params)),
+        ..BASE
+    },
+    WorkloadInfo {
+        name: "unique-ids",
+        about: "ids are generated; none is given out twice",
+        operations: &[ids::GENERATE],
+        judge: Judge::History(Checker::UniqueIds),
+        object: ObjectKind::Ids,
+        make: &|_| Box::new(unique_ids::UniqueIds),
+        ..BASE
+    },
+    WorkloadInfo {
+        name: "log",
+        about: "messages are sent to logs and polled by offset; none is lost or moved",
+        operations: &[offset_log::SEND, offset_log::POLL],
+        // Of a history whose header says so; see `judge_of_run`.
+        judge: Judge::History(Checker::Order(Spec::Log)),
+        object: ObjectKind::Logs,
+        make: &|params| Box::new(log::LogWorkload::new(params)),
+        ..BASE
+    },
+    WorkloadInfo {
+        name: "watch",
+        about: "keys are stored, erased, compacted and watched; events come once, in order and without gaps",
+        operations: &[
+            watches::STORE,
+            watches::ERASE,
+            watches::WATCH,
+            watches::COMPACT,
+        ],
+        optional: &[watches::COMPACT],
+        judge: Judge::History(Checker::Watches),
+        object: ObjectKind::Watches,
+        make: &|params| Box::new(watch::WatchWorkload::new(params)),
+        ..BASE
+    },
+    WorkloadInfo {
+        name: "local-reads",
+        about: "set per key, and get from one node's own copy; each returns the position it reflects",
+        operations: &[reads::SET, reads::GET],
+        // A node refuses a client that has seen more than the node has.
+        refusable: &[reads::GET],
+        judge: Judge::History(Checker::LocalReads),
+        object: ObjectKind::Keys,
+        needs: Some(Capability::LocalReads),
+        make: &|params| Box::new(reads_and_updates::ReadsAndUpdates::with_local_reads(params)),
+        ..BASE
+    },
+    LIST_APPEND,
+    WorkloadInfo {
+        name: "snapshots",
+        about: "like list-append, but a transaction may read from an older snapshot",
+        judge: Judge::History(Checker::Level(Level::SnapshotIsolation)),
+        ..LIST_APPEND
+    },
+    WorkloadInfo {
+        name: "rw-register",
+        about: "transactions that write registers and read them",
+        make: &|params| Box::new(list_append::ListAppend::new("w", params)),
+        ..LIST_APPEND
+    },
+    WorkloadInfo {
+        name: "long-fork",
+        about: "keys are written one after the other and read together",
+        defaults: RunDefaults::of_transactions(2, 80),
+        make: &|params| Box::new(long_fork::LongFork::new(params)),
+        ..LIST_APPEND
+    },
+    WorkloadInfo {
+        name: "predicates",
+        about: "transactions that search for keys by value, and add one",
+        operations: &[SCAN],
+        object: ObjectKind::Searches,
+        defaults: RunDefaults::of_transactions(2, 50),
+        make: &|params| Box::new(long_fork::LongFork::predicates(params)),
+        ..LIST_APPEND
+    },
+    WorkloadInfo {
+        name: "write-skew",
+        about: "transactions that read a pair of keys and write one of them",
+        defaults: RunDefaults::of_transactions(2, 25),
+        make: &|params| Box::new(write_skew::WriteSkew::new(params)),
+        ..LIST_APPEND
+    },
+    WorkloadInfo {
+        name: "bank",
+        about: "transfers between accounts that must not be overdrawn, and reads of all accounts",
+        operations: &[banking::TRANSFER, banking::READ],
+        judge: Judge::History(Checker::BANK),
+        object: ObjectKind::Transactions,
+        // Every read is of all accounts.
+        defaults: RunDefaults {
+            keys_max: 256,
+            ..RunDefaults::OF_TRANSACTIONS
+        },
+        make: &|params| Box::new(bank::BankWorkload::new(&params)),
+        ..BASE
+    },
+    WorkloadInfo {
+        name: "suspects",
+        about: "every node reports which others it suspects to have failed",
+        operations: &[SUSPECTS],
+        judge: Judge::Detection,
+        object: ObjectKind::Detectors,
+        // A fault says something if it lasts until it must be noticed.
+        defaults: RunDefaults {
+            time: Duration::from_secs(60),
+            faults: Some((Duration::from_secs(14), Duration::from_secs(5))),
+            ..RunDefaults::BASE
+        },
+        make: &|LoadParams { nodes, .. }| Box::new(suspects::Suspects { nodes }),
+        ..BASE
+    },
+];
+
+impl WorkloadInfo {
+    /// Why a level says nothing of what it records, if that is so.
+    pub fn level_error(&self, level: Checker) -> Option<String> {
+        let Checker::Level(asked) = level else {
+            return None;
+        };
+        let allows_phantoms = asked.guarantee == Guarantee::RepeatableRead;
+        (allows_phantoms && self.object == ObjectKind::Searches).then(|| {
+            format!(
+                "--level {asked} allows phantoms, and the workload {} looks for nothing else; try --level \
+                 serializable",
+                self.name
+            )
+        })
+    }
+
+    /// Whether a system with these operations supports it.
+    pub fn is_supported_by(&self, operations: &[String]) -> bool {
+        let has = |f: &str| operations.iter().any(|own| own == f);
+        self.needs.is_none() && self.required_ops().all(has)
+    }
+
+    pub fn required_ops(&self) -> impl Iterator<Item = &'static str> {
+        let all = self.operations.iter().copied();
+        all.filter(|f| !self.optional.contains(f))
+    }
+
+    /// Whether it is the workload `register`, which has no transactions and still takes `--reads`.
+    pub fn is_register(&self) -> bool {
+        self.name == WORKLOADS[0].name && self.own.is_none()
+    }
+
+    pub fn has_transactions(&self) -> bool {
+        matches!(self.object, ObjectKind::Transactions | ObjectKind::Searches)
+    }
+
+    /// The workload as a source of operations for simulations. These are short, so they use few
+    /// keys, and begin anywhere in the sequence of a protocol's own calls.
+    pub fn for_simulator(&'static self) -> SimWorkload {
+        const DRAWN: usize = 128;
+        let draw = move |seed: u64| {
+            let (keys, keys_from, skipped) = match self.object {
+                ObjectKind::Custom(_) => (1 + seed % 3, -1, seed / 3 % 40),
+                ObjectKind::Keys => (1, 0, 0),
+                _ => (4, 0, 0),
+            };
+            let mut workload = (self.make)(LoadParams {
+                register_reads: None,
+                seed,
+                nodes: 1,
+                workers: 1,
+                keys: keys as usize,
+                operations_per_key: u32::MAX.into(),
+                txns: self.defaults.txns.unwrap_or_default(),
+                unsupported: Vec::new(),
+                keys_from,
+            });
+            let probe = workload.probe().f;
+            let next = || {
+                let drawn = workload.next(0);
+                let is_read = !is_write(&drawn) || self.is_own() && drawn.f == probe;
+                // All operations are drawn before the run, as if each had succeeded.
+                if !is_read {
+                    workload.observe(0, &drawn, &Completion::Ok(drawn.value.clone()));
+                }
+                let Invocation { f, key, value } = drawn;
+                WorkloadOp {
+                    f,
+                    key,
+                    value,
+                    is_read,
+                }
+            };
+            std::iter::repeat_with(next)
+                .skip(skipped as usize)
+                .take(DRAWN)
+                .collect()
+        };
+        SimWorkload {
+            name: self.name,
+            draw: Box::new(draw),
+        }
+    }
+
+    /// Whether its object has a specification of its own.
+    pub fn is_own(&self) -> bool {
+        matches!(self.judge, Judge::History(Checker::Order(Spec::Own(_))))
+    }
+
+    /// What judges its runs. It differs from `judge` for `log`, because a history with this name in
+    /// its header has `append` and `read`.
+    pub fn judge_of_run(&self) -> Judge {
+        match self.object {
+            ObjectKind::Logs => Judge::History(Checker::OffsetLog),
+            _ => self.judge,
+        }
+    }
+
+    /// Whether the operations are the user's own. Their names then mean nothing to Tribunal.
+    pub fn has_own_operations(&self) -> bool {
+        self.object == ObjectKind::Own
+    }
+
+    /// Whether only the user's tests are the clients, so that no driver runs.
+    pub fn has_only_tests(&self) -> bool {
+        self.object == ObjectKind::Tests
+    }
+
+    /// Whether the system only stores its values, so that they can be of any size.
+    pub fn can_have_large_values(&self) -> bool {
+        matches!(
+            (self.object, self.judge),
+            (
+                ObjectKind::Keys | ObjectKind::Sets | ObjectKind::Logs,
+                Judge::History(Checker::Order(_))
+            ) | (ObjectKind::Queues, Judge::History(Checker::Drained))
+                | (ObjectKind::Transactions, Judge::History(Checker::Level(_)))
+                | (ObjectKind::Watches, _)
+        ) && !self.is_own()
+    }
+
+    /// Whether any number of clients can come and go. Those of a lock or a model are in the middle
+    /// of something, and the search of a specification of one's own may not cope with many.
+    pub fn can_have_many_clients(&self) -> bool {
+        use ObjectKind::{Custom, Detectors, Locks, Own, Tests};
+        !matches!(self.object, Custom(_) | Detectors | Locks | Own | Tests) && !self.is_converging()
+    }
+
+    /// Whether its replicas may differ for a while.
+    pub fn is_converging(&self) -> bool {
+        matches!(self.judge, Judge::History(Checker::Converging(_)))
+    }
+
+    /// Whether one of its operations may change something.
+    pub fn is_write(&self, invocation: &Invocation) -> bool {
+        match self.own {
+            Some(own) if self.has_own_operations() => !own.access(&invocation.f).is_read(),
+            _ => is_write(invocation),
+        }
+    }
+
+    /// Whether the operation with this name only has to be right eventually.
+    pub fn is_eventual(&self, f: &str) -> bool {
+        self.own
+            .is_some_and(|own| own.access(f) == Access::Eventually)
+    }
+
+    /// The first mistake of the user's model or clients, if the workload has them.
+    pub fn failure(&self) -> Option<String> {
+        self.own?.failure()
+    }
+
+    /// Whether a completion is an answer. A refusal is one if another client holds the lock, and
+    /// may be one for an operation of the user's own.
+    pub fn is_answer(&self, completion: &Completion) -> bool {
+        match completion {
+            Completion::Refused(_) => matches!(self.object, ObjectKind::Locks | ObjectKind::Own),
+            completion => matches!(completion, Completion::Ok(_)),
+        }
+    }
+
+    /// The answer as recorded in the history. A nil answer usually stands for the argument.
+    pub fn recorded_value<'a>(&self, request: &'a Invocation, answer: &'a Value) -> &'a Value {
+        // Only the specification of an object of one's own knows what nil means.
+        let keeps_nil = self.is_own() || signature(&request.f).answer == AnswerKind::NilIsAnswer;
+        match (answer, self.object) {
+            (_, ObjectKind::Watches) if request.f == watches::COMPACT => &request.value,
+            (_, ObjectKind::Own | ObjectKind::Watches) => answer,
+            (Value::Null, ObjectKind::Counters) if request.f == "read" => &Value::Int(0),
+            (Value::Bool(false), ObjectKind::Locks) => answer,
+            // Some drivers return a token.
+            (_, ObjectKind::Locks) => &Value::Bool(true),
+            (Value::Null, _) if !keeps_nil => &request.value,
+            _ => answer,
+        }
+    }
+
+    /// The name of its histories. For a well-known object, that is the name of its specification.
+    fn history_name(&self) -> String {
+        match (self.object, self.judge) {
+            (ObjectKind::Logs, _) => self.judge_of_run().name().to_owned(),
+            (ObjectKind::Custom(_), Judge::History(Checker::Order(spec))) if !self.is_own() => {
+                spec.name().to_owned()
+            }
+            (ObjectKind::Own, _) => format!("{OWN_WORKLOAD}{}", self.name),
+            _ => self.name.to_owned(),
+        }
+    }
+
+    /// The header of its histories. A cas fails by mismatch, but also when a node refuses it. Only
+    /// a mismatch would be an observation, so a failed cas says nothing.
+    pub fn header(&self, initial: Value) -> Header {
+        Header {
+            initial,
+            ..Header::new(&self.history_name())
+        }
+    }
+}
+
+/// Whether an operation of a built-in workload may change something. Unknown ones count as writes.
+fn is_write(invocation: &Invocation) -> bool {
+    let is_read = |step: &Value| matches!(step, Value::List(it) if it.first() == Some(&"r".into()));
+    match (&*invocation.f, &invocation.value) {
+        ("read" | "get" | "poll" | watches::WATCH, _) => false,
+        ("txn" | "scan", Value::List(steps)) => !steps.iter().all(is_read),
+        _ => true,
+    }
+}
+
+/// An operation on a key; on none, where its value names several.
+fn op(f: &str, key: impl Into<Value>, value: Value) -> Invocation {
+    Invocation {
+        f: f.to_owned(),
+        key: key.into(),
+        value,
+    }
+}
+
+fn read(key: i64) -> Invocation {
+    op("read", key, Value::Null)
+}
+
+/// Says which value a key has after a completion, if that tells.
+pub fn value_after(invocation: &Invocation, completion: &Completion) -> Option<Value> {
+    match (completion, &invocation.value) {
+        (Completion::Ok(value), _) if invocation.f == "read" => Some(value.clone()),
+        (Completion::Ok(_) | Completion::Info(_), Value::List(pair)) => pair.last().cloned(),
+        (Completion::Ok(_) | Completion::Info(_), Value::Null) => None,
+        (Completion::Ok(_) | Completion::Info(_), value) => Some(value.clone()),
+        (Completion::Fail(_) | Completion::Refused(_), _) => None,
+    }
+}
+
+/// How long a worker waits after a failure, so that a node that refuses at once does not fill the
+/// history with refusals.
+pub const REST_AFTER_FAILURE: Duration = Duration::from_millis(50);
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+    use std::path::Path;
+
+    use tribunal_adapter::driver::{Driver, DriverClient};
+    use tribunal_adapter::system::{Client, CommandLine};
+
+    use super::*;
+
+    /// Parameters as small as tests like them.
+    pub fn test_params(seed: u64) -> LoadParams {
+        LoadParams {
+            seed,
+            nodes: 3,
+            workers: 4,
+            keys: 3,
+            operations_per_key: 50,
+            txns: TxnParams::new(4, 50),
+            unsupported: Vec::new(),
+            register_reads: None,
+            keys_from: 0,
+        }
+    }
+
+    #[test]
+    fn the_same_seed_draws_the_same_operations() {
+        for entry in WORKLOADS {
+            let drawn = |seed| {
+                let mut workload = (entry.make)(test_params(seed));
+                let drawn = (0..500).map(|at| workload.next(at % 4));
+                drawn.collect::<Vec<Invocation>>()
+            };
+            assert_eq!(drawn(7), drawn(7), "{}", entry.name);
+            // Whom nodes suspect is asked in turn, and ids are all alike.
+            let is_drawn = !matches!(entry.object, ObjectKind::Detectors | ObjectKind::Ids);
+            assert_eq!(drawn(7) != drawn(8), is_drawn, "{}", entry.name);
+        }
+    }
+
+    /// A driver that answers every operation with this value.
+    fn client_answering(folder: &Path, answer: &Value) -> DriverClient {
+        let script = r#"read -r l; echo '{"type":"hello_ok","version":1}'
+            read -r l; echo '{"type":"open_ok","client":1}'
+            id=1
+            while read -r l; do echo "{\"type\":\"ok\",\"id\":$id,\"value\":$0}"; id=$((id+1)); done"#;
+        let command = CommandLine {
+            program: "/bin/sh".into(),
+            arguments: vec!["-c".into(), script.into(), answer.to_string()],
+            environment: Default::default(),
+        };
+        let (node, paths) = ((1, String::new()), (folder.into(), folder.join("log")));
+        let driver = Driver::new(command, paths, [node.clone()].into(), 1);
+        DriverClient::new(driver.into(), node, Duration::from_secs(120))
+    }
+
+    #[tokio::test]
+    async fn the_answers_of_every_workload_pass_through_a_driver_into_the_history() {
+        let folder = tempfile::tempdir().unwrap();
+        for answer in [Value::Int(-77), Value::Null] {
+            let mut client = client_answering(folder.path(), &answer);
+            for entry in WORKLOADS {
+                let mut workload = (entry.make)(test_params(1));
+                let drawn = (0..500).map(|at| workload.next(at % 4));
+                let mut requests: BTreeMap<_, _> = drawn.map(|it| (it.f.clone(), it)).collect();
+                if entry.object == ObjectKind::Locks {
+                    requests.insert(RELEASE.into(), op(RELEASE, 1, Value::Null));
+                }
+                for f in entry.operations {
+                    let request = &requests[*f];
+                    let Completion::Ok(returned) = client.invoke(request).await else {
+                        panic!("{}: {f} was not answered", entry.name);
+                    };
+                    let expected = match (*f, &answer) {
+                        (ACQUIRE | RELEASE, _) => &Value::Bool(true),
+                        ("write" | "cas" | "add" | "enqueue" | "transfer", _) => &request.value,
+                        ("read", Value::Null) if entry.name == "counter" => &Value::Int(0),
+                        ("txn" | "scan" | "read" | "set", Value::Null) => &request.value,
+                        ("txn" | "scan" | "read" | "set" | "get" | "dequeue", _) => &answer,
+                        ("increment" | "generate" | "echo" | "send" | "poll", _) => &answer,
+                        (SUSPECTS | "store" | "erase" | "watch", _) => &answer,
+                        ("compact", _) => &request.value,
+                        _ => panic!("say here, and in `SIGNATURES`, what {f} returns"),
+                    };
+                    let recorded = entry.recorded_value(request, &returned);
+                    assert_eq!(recorded, expected, "{}: {f} -> {answer}", entry.name);
+                }
+            }
+        }
+    }
+}

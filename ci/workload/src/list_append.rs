@@ -1,0 +1,176 @@
+//! Transactions that read several keys and change them: Elle's list-append and rw-register.
+//!
+//! No key gets a value twice, so a read names the write that it saw. The read of a list shows every
+//! version of the key, in order.
+
+use rand::RngExt;
+use rand_chacha::ChaCha8Rng;
+use tribunal_histories::Value;
+use tribunal_runtime::adapter::Invocation;
+
+use super::keys::KeyPool;
+use super::transactions::{Distribution, first_key, micro, probe, read, txn};
+use super::{LoadParams, Workload};
+
+/// The number of new keys that a bulk write has.
+const BULK_KEYS: usize = 32;
+
+/// The number of transactions before the first bulk write. Each later one comes after [`BULK_FACTOR`]
+/// times as many: a short run has some, and a long one has few more keys to read in the end.
+const FIRST_BULK: u64 = 10;
+const BULK_FACTOR: u64 = 4;
+
+/// The generator of the workloads `list-append` and `rw-register`.
+pub struct ListAppend {
+    params: LoadParams,
+    /// What changes a key: `append`, or `w`.
+    change: &'static str,
+    spread: Distribution,
+    worker_streams: Vec<ChaCha8Rng>,
+    keys: KeyPool,
+    next_value: i64,
+    /// The number of transactions so far, and the one that is the next bulk write.
+    drawn: u64,
+    next_bulk: u64,
+}
+
+impl ListAppend {
+    pub fn new(change: &'static str, params: LoadParams) -> Self {
+        ListAppend {
+            change,
+            spread: Distribution::over(params.keys, params.txns.zipf),
+            worker_streams: params.worker_streams(),
+            keys: KeyPool::after(first_key(&params) - 1, &params),
+            next_value: 0,
+            drawn: 0,
+            next_bulk: FIRST_BULK,
+            params,
+        }
+    }
+
+    fn draw_micro(&mut self, worker: usize) -> Value {
+        let stream = &mut self.worker_streams[worker];
+        let reads = self.params.txns.reads.draw(stream);
+        if let Some(idle) = self.keys.draw_idle(stream).filter(|_| reads) {
+            return read(idle);
+        }
+        let key = self.keys.take(self.spread.draw(stream));
+        if reads {
+            return read(key);
+        }
+        self.write(key)
+    }
+
+    fn write_in_bulk(&mut self) -> Invocation {
+        let keys: Vec<i64> = (0..BULK_KEYS).map(|_| self.keys.allocate()).collect();
+        txn(keys.into_iter().map(|key| self.write(key)).collect())
+    }
+
+    fn write(&mut self, key: i64) -> Value {
+        self.next_value += 1;
+        micro(self.change, key, Value::Int(self.next_value))
+    }
+}
+
+impl Workload for ListAppend {
+    fn next(&mut self, worker: usize) -> Invocation {
+        self.drawn += 1;
+        if self.params.txns.has_bulk_writes && self.drawn == self.next_bulk {
+            self.next_bulk *= BULK_FACTOR;
+            return self.write_in_bulk();
+        }
+
+        let most = self.params.txns.keys.max(1);
+        let length = self.worker_streams[worker].random_range(1..=most);
+        txn((0..length).map(|_| self.draw_micro(worker)).collect())
+    }
+
+    fn write_to_fresh_key(&mut self) -> Option<[Invocation; 2]> {
+        let key = self.keys.allocate();
+        Some([txn(vec![self.write(key)]), txn(vec![read(key)])])
+    }
+
+    fn final_reads(&self) -> Vec<Invocation> {
+        self.keys.used().map(|key| txn(vec![read(key)])).collect()
+    }
+
+    fn probe(&self) -> Invocation {
+        probe(&self.params)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::{BTreeMap, BTreeSet};
+
+    use super::*;
+    use crate::tests::test_params;
+
+    fn workload(seed: u64) -> ListAppend {
+        ListAppend::new("append", test_params(seed))
+    }
+
+    /// The parts of every micro-operation of so many transactions.
+    fn drawn(workload: &mut ListAppend, count: usize) -> Vec<Vec<Value>> {
+        let mut all = Vec::new();
+        for at in 0..count {
+            let Value::List(micros) = workload.next(at % 4).value else {
+                panic!("a transaction is a list")
+            };
+            all.extend(micros.into_iter().map(|micro| match micro {
+                Value::List(parts) => parts,
+                other => panic!("{other} is no micro-operation"),
+            }));
+        }
+        all
+    }
+
+    #[test]
+    fn no_value_is_appended_twice_and_keys_are_replaced() {
+        let mut appended = BTreeSet::new();
+        let mut asked: BTreeMap<Value, u64> = BTreeMap::new();
+        for parts in drawn(&mut workload(3), 1_000) {
+            if parts[0] == "append".into() {
+                *asked.entry(parts[1].clone()).or_default() += 1;
+                assert!(appended.insert((parts[1].clone(), parts[2].clone())));
+            }
+        }
+        assert!(appended.len() > 500 && asked.len() > 20);
+        assert!(asked.values().all(|count| *count <= 50));
+    }
+
+    #[test]
+    fn every_key_is_read_once_more_and_none_is_probed() {
+        let mut workload = workload(1);
+        let used: BTreeSet<Value> = drawn(&mut workload, 200)
+            .into_iter()
+            .map(|parts| parts[1].clone())
+            .collect();
+        let key_of = |micro: &Value| match micro {
+            Value::List(parts) => parts[1].clone(),
+            other => other.clone(),
+        };
+        let keys_of = |invocation: &Invocation| match &invocation.value {
+            Value::List(micros) => micros.iter().map(key_of).collect::<BTreeSet<_>>(),
+            _ => BTreeSet::new(),
+        };
+        let read: BTreeSet<Value> = workload.final_reads().iter().flat_map(keys_of).collect();
+        assert!(read.is_superset(&used));
+        let probed = keys_of(&workload.probe());
+        assert_eq!(probed.len(), 3);
+        assert!(read.is_disjoint(&probed));
+    }
+
+    #[test]
+    fn bulk_writes_come_early_and_ever_more_rarely() {
+        let mut params = test_params(1);
+        params.txns.has_bulk_writes = true;
+        let mut workload = ListAppend::new("append", params);
+
+        let is_bulk = |_: &u64| workload.next(0).value.as_list().unwrap().len() == BULK_KEYS;
+        assert_eq!(
+            Vec::from_iter((1..=1000).filter(is_bulk)),
+            [10, 40, 160, 640]
+        );
+    }
+}

@@ -1,0 +1,168 @@
+//! Messages that are sent to logs, and polls that start from an offset.
+//!
+//! Most polls start near the end of the log, which keeps the answers short. An answer may leave out
+//! later messages. So the final polls of a log start at its beginning, and each goes on where the one
+//! before it ended. One more starts at the last known offset, and shows what came after it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use rand::RngExt;
+use rand_chacha::ChaCha8Rng;
+use tribunal_checker::offset_log::{POLL, SEND};
+use tribunal_histories::Value;
+use tribunal_runtime::adapter::{Completion, Invocation};
+
+use super::keys::KeyPool;
+use super::{LoadParams, ReadProgress, Workload, op};
+
+const POLLS_IN_100: u32 = 50;
+
+/// How far before the last known offset a poll may start.
+const REWIND_MAX: i64 = 10;
+
+pub struct LogWorkload {
+    worker_streams: Vec<ChaCha8Rng>,
+    keys: KeyPool,
+    next_message: i64,
+    /// The last known offset of each log.
+    last: BTreeMap<i64, i64>,
+    /// The logs that acknowledged a message without its offset, so that their end is not known.
+    open_ended: BTreeSet<i64>,
+}
+
+impl LogWorkload {
+    pub fn new(params: LoadParams) -> Self {
+        LogWorkload {
+            worker_streams: params.worker_streams(),
+            keys: KeyPool::new(&params),
+            next_message: 0,
+            last: BTreeMap::new(),
+            open_ended: BTreeSet::new(),
+        }
+    }
+}
+
+fn poll(key: i64, from: i64) -> Invocation {
+    op(POLL, key, Value::Int(from))
+}
+
+/// The offset of the last message in the answer of a poll.
+fn last_offset(answer: &Value) -> Option<i64> {
+    match answer.as_list()?.last()?.as_list()? {
+        [Value::Int(offset), _] => Some(*offset),
+        _ => None,
+    }
+}
+
+impl Workload for LogWorkload {
+    fn next(&mut self, worker: usize) -> Invocation {
+        let stream = &mut self.worker_streams[worker];
+        if stream.random_range(0..100) < POLLS_IN_100 {
+            let key = self.keys.draw_to_read(stream);
+            let back = stream.random_range(0..=REWIND_MAX);
+            let last = self.last.get(&key).copied().unwrap_or(0);
+            return poll(key, last.saturating_sub(back).max(0));
+        }
+        self.next_message += 1;
+        let key = self.keys.draw(stream);
+        op(SEND, key, Value::Int(self.next_message))
+    }
+
+    fn observe(&mut self, _: usize, invocation: &Invocation, completion: &Completion) {
+        let (SEND, Value::Int(key)) = (&*invocation.f, &invocation.key) else {
+            return;
+        };
+        match completion {
+            Completion::Ok(Value::Int(offset)) => {
+                let last = self.last.entry(*key).or_insert(*offset);
+                *last = (*last).max(*offset);
+            }
+            Completion::Ok(_) => drop(self.open_ended.insert(*key)),
+            _ => {}
+        }
+    }
+
+    fn read_progress(&self, read: &Invocation, answer: &Value) -> ReadProgress {
+        let (Value::Int(key), Value::Int(from)) = (&read.key, &read.value) else {
+            return ReadProgress::Complete;
+        };
+        let end = self.last.get(key).copied();
+        let is_end_known = end.is_some() && !self.open_ended.contains(key);
+
+        match last_offset(answer) {
+            // The checker refutes a poll that goes backwards.
+            Some(reached) if reached < *from => ReadProgress::Complete,
+            Some(reached) if Some(reached) < end || !is_end_known => {
+                ReadProgress::Continue(poll(*key, reached.saturating_add(1)))
+            }
+            None if Some(*from) <= end => ReadProgress::Behind,
+            _ => ReadProgress::Complete,
+        }
+    }
+
+    fn awaited_reads(&self) -> Vec<Invocation> {
+        self.last
+            .iter()
+            .map(|(key, last)| poll(*key, *last))
+            .collect()
+    }
+
+    fn final_reads(&self) -> Vec<Invocation> {
+        let whole = self.keys.used().map(|key| poll(key, 0));
+        whole.chain(self.awaited_reads()).collect()
+    }
+
+    fn probe(&self) -> Invocation {
+        poll(self.keys.probe_key(), 0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tests::test_params;
+
+    #[test]
+    fn logs_are_polled_near_their_end_and_whole_when_all_is_over() {
+        let mut log = LogWorkload::new(test_params(3));
+        let sent = (0..).map(|at| log.next(at % 4)).find(|it| it.f == SEND);
+        let sent = sent.expect("a message");
+        log.observe(0, &sent, &Completion::Ok(Value::Int(40)));
+        let polled = |it: &Invocation| it.f == POLL && it.key == sent.key;
+        let next = (0..).map(|at| log.next(at % 4)).find(polled);
+        let from = next.expect("a poll").value;
+        assert!(from >= Value::Int(30) && from <= Value::Int(40), "{from}");
+        let last: Vec<Value> = log
+            .final_reads()
+            .into_iter()
+            .filter(polled)
+            .map(|it| it.value)
+            .collect();
+        assert_eq!(last, [Value::Int(0), Value::Int(40)]);
+    }
+
+    #[test]
+    fn final_polls_go_on_until_the_last_acknowledged_offset() {
+        let mut log = LogWorkload::new(test_params(3));
+        let send = |key: i64| op(SEND, key, Value::Int(9));
+        log.observe(0, &send(1), &Completion::Ok(Value::Int(40)));
+        log.observe(0, &send(2), &Completion::Ok(Value::Null));
+
+        for (key, from, answer, expected) in [
+            (1, 0, "[[0,5],[19,6]]", ReadProgress::Continue(poll(1, 20))),
+            (1, 20, "[[39,7]]", ReadProgress::Continue(poll(1, 40))),
+            (1, 20, "[[39,7],[40,9]]", ReadProgress::Complete),
+            (1, 40, "[]", ReadProgress::Behind),
+            (1, 20, "null", ReadProgress::Behind),
+            (1, 20, "[[0,5]]", ReadProgress::Complete),
+            (2, 0, "[[0,9]]", ReadProgress::Continue(poll(2, 1))),
+            (2, 1, "[]", ReadProgress::Complete),
+            (3, 0, "[[0,8]]", ReadProgress::Continue(poll(3, 1))),
+            (3, 0, "[]", ReadProgress::Complete),
+        ] {
+            let answer = serde_json::from_str(answer).unwrap();
+            let progress = log.read_progress(&poll(key, from), &answer);
+            assert_eq!(progress, expected, "key {key} from {from}: {answer}");
+        }
+    }
+}

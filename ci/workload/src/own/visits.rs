@@ -1,0 +1,403 @@
+//! The operations that the user's clients draw. A *visit* is a short sequence of operations of one
+//! client on one key, in which each may depend on the answers before it.
+//!
+//! Tribunal chooses the keys. The seed and the name of a visit depend only on the campaign's seed,
+//! its worker and its number, so the same seed draws the same visits.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+
+use parking_lot::Mutex;
+use rand::RngExt;
+use rand_chacha::ChaCha8Rng;
+use tribunal_adapter::did_you_mean::did_you_mean;
+use tribunal_adapter::{Completion, Invocation};
+use tribunal_checker::model::{Access, ModelOperation};
+use tribunal_histories::Value;
+
+use super::OwnPrograms;
+use super::program::ModelProgram;
+use super::protocol::{Request, VisitLine};
+use crate::keys::KeyPool;
+use crate::{LoadParams, Workload, op};
+
+/// Each change with an unknown outcome multiplies the search of its key. At this many, the key is
+/// replaced, and its visits end.
+const UNKNOWN_MAX: usize = 4;
+
+/// A client that ends this many visits in a row without an operation has none.
+const EMPTY_VISITS_MAX: usize = 1_000;
+
+/// The number of visits, and of operations in each, in which a change is looked for.
+const CHANGE_TRIES: usize = 10;
+
+/// Every language can read a seed below this from JSON.
+const SEED_LIMIT: u64 = 1 << 53;
+
+/// The streams of seeds come after those of all workers.
+const FIRST_SEED_STREAM: u64 = 1 << 32;
+
+/// The program that has the clients.
+pub struct Clients {
+    program: ModelProgram,
+    /// Held during a request, so that the one process that knows the visits gets it.
+    turn: Mutex<()>,
+    next_visit: AtomicU64,
+    failure: OnceLock<String>,
+}
+
+impl Clients {
+    pub fn new(program: ModelProgram) -> Clients {
+        Clients {
+            program,
+            turn: Mutex::default(),
+            next_visit: AtomicU64::new(1),
+            failure: OnceLock::new(),
+        }
+    }
+
+    pub fn start(&self) -> Result<(), String> {
+        if !self.program.describe()?.has_client {
+            let why =
+                "has no client, which draws the operations; pass one, as in `serve(Model, client)`";
+            return Err(self.program.mistake(why));
+        }
+        Ok(())
+    }
+
+    pub fn program(&self) -> &ModelProgram {
+        &self.program
+    }
+
+    pub fn operations(&self) -> &[ModelOperation] {
+        let description = self.program.describe();
+        description.map_or(&[], |it| &it.interface.operations)
+    }
+
+    pub fn failure(&self) -> Option<String> {
+        self.failure.get().cloned()
+    }
+
+    fn fail(&self, why: String) {
+        self.failure.get_or_init(|| why);
+    }
+
+    /// After a mistake, every visit ends at once.
+    fn request(&self, request: &Request<'_>) -> VisitLine {
+        let _turn = self.turn.lock();
+        if self.failure.get().is_some() {
+            return VisitLine::End;
+        }
+
+        match self.program.request(request) {
+            Ok(VisitLine::Error(error)) => self.fail(format!("{error}\n  in a visit of a client")),
+            Ok(line) => return line,
+            Err(why) => self.fail(why),
+        }
+        VisitLine::End
+    }
+}
+
+pub struct Visits {
+    programs: &'static OwnPrograms,
+    clients: &'static Clients,
+    keys: KeyPool,
+    /// One for each worker, and a last one for the harness's own operations.
+    lanes: Vec<Lane>,
+    /// A longer visit is ended, so that its worker goes on to new keys.
+    visit_max: u64,
+    unknown_changes: BTreeMap<i64, usize>,
+    /// The keys that were replaced for their unknown outcomes.
+    spent: BTreeSet<i64>,
+    /// The reads that need no argument, except the eventual ones.
+    plain_reads: Vec<String>,
+    /// Without such reads: the reads that clients have drawn, with their keys and arguments.
+    drawn_reads: BTreeSet<(i64, String, Value)>,
+    probe: Invocation,
+}
+
+struct Lane {
+    key_stream: ChaCha8Rng,
+    seed_stream: ChaCha8Rng,
+    begun: u64,
+    visit: Option<Visit>,
+}
+
+struct Visit {
+    number: u64,
+    key: i64,
+    operations: u64,
+    last: Invocation,
+    /// Whether the last operation has not ended yet.
+    is_open: bool,
+    /// Nil until the last operation has succeeded.
+    answer: Value,
+}
+
+impl Visits {
+    pub fn new(
+        programs: &'static OwnPrograms,
+        clients: &'static Clients,
+        params: LoadParams,
+    ) -> Visits {
+        let lane = |number: u64| Lane {
+            key_stream: params.stream(1 + number),
+            seed_stream: params.stream(FIRST_SEED_STREAM + number),
+            begun: 0,
+            visit: None,
+        };
+        let is_plain_read = |it: &&ModelOperation| {
+            matches!(it.access, Access::Read | Access::StaleRead) && it.parameters.is_empty()
+        };
+        let plain_reads = programs.operations().iter().filter(is_plain_read);
+
+        let keys = KeyPool::new(&params);
+        let probe_key = keys.probe_key();
+        let mut visits = Visits {
+            programs,
+            clients,
+            keys,
+            lanes: (0..=params.workers as u64).map(lane).collect(),
+            visit_max: params.operations_per_key,
+            unknown_changes: BTreeMap::new(),
+            spent: BTreeSet::new(),
+            plain_reads: plain_reads.map(|it| it.name.clone()).collect(),
+            drawn_reads: BTreeSet::new(),
+            probe: op("read", probe_key, Value::Null),
+        };
+
+        // Nobody judges the key of the probe, so a change does no harm there.
+        let read = visits.plain_read(probe_key);
+        if let Some(probe) = read.or_else(|| visits.draw_alone(probe_key, |_| true)) {
+            visits.probe = probe;
+        }
+        visits
+    }
+
+    fn plain_read(&self, key: i64) -> Option<Invocation> {
+        Some(op(self.plain_reads.first()?, key, Value::Null))
+    }
+
+    /// Begins the next visit of a lane that has an operation. `None` after a mistake of the clients.
+    fn begin(&mut self, lane: usize, key: i64) -> Option<Visit> {
+        for _ in 0..EMPTY_VISITS_MAX {
+            let name = format!(
+                "c{}",
+                self.lanes[lane].begun * self.lanes.len() as u64 + lane as u64
+            );
+            self.lanes[lane].begun += 1;
+            let seed = self.lanes[lane].seed_stream.random_range(0..SEED_LIMIT);
+
+            let number = self.clients.next_visit.fetch_add(1, Relaxed);
+            let visit = number;
+            if let Some(first) = self.draw(&Request::Visit { visit, seed, name }, key) {
+                return Some(Visit {
+                    number,
+                    key,
+                    operations: 1,
+                    last: first,
+                    is_open: true,
+                    answer: Value::Null,
+                });
+            }
+        }
+
+        let why = format!("has a client that drew no operation in {EMPTY_VISITS_MAX} visits");
+        self.clients.fail(self.clients.program.mistake(&why));
+        None
+    }
+
+    /// Tells a visit the last answer. `None` if the visit is over.
+    fn resume(&mut self, mut visit: Visit) -> Option<Visit> {
+        if visit.operations >= self.visit_max || self.spent.contains(&visit.key) {
+            self.leave(&visit);
+            return None;
+        }
+
+        let request = Request::Resume {
+            visit: visit.number,
+            answer: std::mem::take(&mut visit.answer),
+        };
+        visit.last = self.draw(&request, visit.key)?;
+        visit.is_open = true;
+        visit.operations += 1;
+        Some(visit)
+    }
+
+    /// An outcome is known to be unknown only after a timeout, and many changes begin until then.
+    /// So after the first unknown one, those that are open count too.
+    fn replace_if_spent(&mut self, key: i64) {
+        let Some(&unknown) = self.unknown_changes.get(&key) else {
+            return;
+        };
+        let visits = self.lanes.iter().flat_map(|lane| &lane.visit);
+        let open = visits.filter(|visit| visit.key == key && visit.is_open);
+        let changes = open.filter(|visit| !self.programs.access(&visit.last.f).is_read());
+
+        if unknown + changes.count() >= UNKNOWN_MAX && self.spent.insert(key) {
+            self.keys.abandon(key);
+        }
+    }
+
+    fn leave(&self, visit: &Visit) {
+        let visit = visit.number;
+        self.clients.request(&Request::Leave { visit });
+    }
+
+    fn draw(&self, request: &Request<'_>, key: i64) -> Option<Invocation> {
+        let VisitLine::Invoke { f, value, place } = self.clients.request(request) else {
+            return None;
+        };
+        if self
+            .programs
+            .model()
+            .is_some_and(|model| model.operation(&f).is_none())
+        {
+            self.clients
+                .fail(unknown_operation(&f, place, self.programs.operations()));
+            return None;
+        }
+        if self.programs.access(&f) == Access::Eventually {
+            self.clients.fail(early_eventual_read(&f, place));
+            return None;
+        }
+        Some(op(&f, key, value))
+    }
+
+    /// Draws a single operation for the harness, from visits in which nothing is answered.
+    fn draw_alone(&mut self, key: i64, fits: impl Fn(&Invocation) -> bool) -> Option<Invocation> {
+        for _ in 0..CHANGE_TRIES {
+            let mut next = Some(self.begin(self.lanes.len() - 1, key)?);
+            while let Some(visit) = next {
+                let is_found = fits(&visit.last);
+                if is_found || visit.operations == CHANGE_TRIES as u64 {
+                    self.leave(&visit);
+                    if is_found {
+                        return Some(visit.last);
+                    }
+                    break;
+                }
+                next = self.resume(visit);
+            }
+        }
+        None
+    }
+}
+
+impl Workload for Visits {
+    fn next(&mut self, worker: usize) -> Invocation {
+        let visit = self.lanes[worker].visit.take();
+        let mut visit = visit.and_then(|visit| self.resume(visit));
+        if let Some(visit) = &visit {
+            // The visit stays with its key, even if that has just been replaced.
+            self.keys.reuse(visit.key);
+        } else {
+            let key = self.keys.draw_to_read(&mut self.lanes[worker].key_stream);
+            visit = self.begin(worker, key);
+        }
+
+        // The campaign is about to notice the mistake of the clients.
+        let Some(visit) = visit else {
+            return self.probe();
+        };
+        let next = visit.last.clone();
+        if self.plain_reads.is_empty() && self.programs.access(&next.f).is_read() {
+            self.drawn_reads
+                .insert((visit.key, next.f.clone(), next.value.clone()));
+        }
+        let key = visit.key;
+        self.lanes[worker].visit = Some(visit);
+        self.replace_if_spent(key);
+        next
+    }
+
+    fn observe(&mut self, worker: usize, invocation: &Invocation, completion: &Completion) {
+        // A late answer belongs to an operation that its visit has given up.
+        let visit = self.lanes[worker].visit.as_mut();
+        if let Some(visit) = visit.filter(|visit| visit.last == *invocation) {
+            visit.is_open = false;
+            if let Completion::Ok(answer) = completion {
+                visit.answer = answer.clone();
+            }
+        }
+
+        if let (Completion::Info(_), Value::Int(key)) = (completion, &invocation.key)
+            && !self.programs.access(&invocation.f).is_read()
+        {
+            *self.unknown_changes.entry(*key).or_default() += 1;
+            self.replace_if_spent(*key);
+        }
+    }
+
+    /// An unfinished visit may hold something, such as a lock, that only it would give back. So its
+    /// key is replaced.
+    fn dismiss_workers(&mut self, first: usize) {
+        for lane in first..self.lanes.len() {
+            if let Some(visit) = self.lanes[lane].visit.take() {
+                self.leave(&visit);
+                self.keys.retire(visit.key);
+            }
+        }
+    }
+
+    fn write_to_fresh_key(&mut self) -> Option<[Invocation; 2]> {
+        self.plain_reads.first()?;
+        let (key, programs) = (self.keys.allocate(), self.programs);
+        let change = self.draw_alone(key, |it| !programs.access(&it.f).is_read())?;
+        Some([change, self.plain_read(key)?])
+    }
+
+    fn final_reads(&self) -> Vec<Invocation> {
+        let mut reads = Vec::new();
+        for key in self.keys.used() {
+            reads.extend(self.plain_reads.iter().map(|f| op(f, key, Value::Null)));
+        }
+        let drawn = self.drawn_reads.iter();
+        reads.extend(drawn.map(|(key, f, value)| op(f, *key, value.clone())));
+        reads
+    }
+
+    fn eventual_reads(&self) -> Vec<Invocation> {
+        let operations = self.programs.operations().iter();
+        let eventual = operations.filter(|it| it.access == Access::Eventually);
+
+        let mut reads = Vec::new();
+        for operation in eventual {
+            let keys = self.keys.used();
+            reads.extend(keys.map(|key| op(&operation.name, key, Value::Null)));
+        }
+        reads
+    }
+
+    fn probe(&self) -> Invocation {
+        self.probe.clone()
+    }
+}
+
+/// The program outlives a run, and would keep its visits.
+impl Drop for Visits {
+    fn drop(&mut self) {
+        for visit in self.lanes.iter().flat_map(|lane| &lane.visit) {
+            self.leave(visit);
+        }
+    }
+}
+
+fn early_eventual_read(f: &str, place: Option<String>) -> String {
+    let place = place.map_or(String::new(), |place| format!("{place}: "));
+    format!(
+        "{place}the client asks for `{f}`, which the model marks `eventually`; Tribunal sends it \
+         after the heal, so leave it out of the client"
+    )
+}
+
+fn unknown_operation(f: &str, place: Option<String>, operations: &[ModelOperation]) -> String {
+    let names: Vec<&str> = operations.iter().map(|it| it.name.as_str()).collect();
+    let hint = match did_you_mean(f, &names) {
+        Some(meant) => format!("did you mean `{meant}`?"),
+        None => format!("it has {}", names.join(", ")),
+    };
+    let place = place.map_or(String::new(), |place| format!("{place}: "));
+    format!("{place}the client asks for `{f}`, which the model does not have; {hint}")
+}

@@ -1,0 +1,224 @@
+//! Reads, writes and compare-and-sets of many keys, each a register of its own.
+//!
+//! Keys alternate between two kinds of values, which expose different mistakes. If every value is
+//! distinct, a read names the write that it saw, and a lost or repeated write shows at once. With
+//! few values, a cas often finds what it expects, so a cas that takes effect twice shows. Half of
+//! the workers only read: writers that wait behind a fault must not starve the reads that would
+//! show a stale node.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use rand::RngExt;
+use rand_chacha::ChaCha8Rng;
+use tribunal_histories::Value;
+use tribunal_runtime::adapter::{Completion, Invocation};
+use tribunal_terminal::units::Share;
+
+use super::keys::KeyPool;
+use super::{CAS_FROM_NIL, LoadParams, Workload, op, read, value_after};
+
+/// The number of values that a key with a small domain takes.
+const DOMAIN: i64 = 5;
+
+/// The number of lately seen values that a key remembers for its next cas.
+const REMEMBERED: usize = 4;
+
+pub struct RegisterWorkload {
+    has_cas: bool,
+    reads: Option<Share>,
+    /// What a cas expects of a key that seems to be empty.
+    empty: Value,
+    keys: KeyPool,
+    recent: BTreeMap<i64, VecDeque<Value>>,
+    worker_streams: Vec<ChaCha8Rng>,
+    next_value: i64,
+}
+
+impl RegisterWorkload {
+    pub fn new(params: LoadParams) -> Self {
+        RegisterWorkload {
+            has_cas: !params.unsupported.contains(&"cas"),
+            reads: params.register_reads,
+            empty: Value::from(params.unsupported.contains(&CAS_FROM_NIL).then_some(0)),
+            keys: KeyPool::new(&params),
+            recent: BTreeMap::new(),
+            worker_streams: params.worker_streams(),
+            next_value: DOMAIN,
+        }
+    }
+
+    fn new_value(&mut self, worker: usize, key: i64) -> Value {
+        if key % 2 == 1 {
+            self.next_value += 1;
+            return Value::Int(self.next_value);
+        }
+        Value::Int(self.worker_streams[worker].random_range(0..DOMAIN))
+    }
+
+    fn old_value(&mut self, worker: usize, key: i64) -> Value {
+        let Some(seen) = self.recent.get(&key) else {
+            return Value::Null;
+        };
+        // The newest half of the time: most cas should have a chance.
+        let stream = &mut self.worker_streams[worker];
+        let newest = stream.random_bool(0.5);
+        let at = match newest {
+            true => 0,
+            false => stream.random_range(0..seen.len()),
+        };
+        seen[at].clone()
+    }
+}
+
+impl Workload for RegisterWorkload {
+    fn next(&mut self, worker: usize) -> Invocation {
+        let stream = &mut self.worker_streams[worker];
+        let usual = if worker % 2 == 1 { 100 } else { 25 };
+        let reads_in_100 = self.reads.map_or(usual, |share| i32::from(share.0));
+        let draw = stream.random_range(0..100);
+        if draw < reads_in_100 {
+            return read(self.keys.draw_to_read(stream));
+        }
+        let key = self.keys.draw(stream);
+        let (f, value) = if draw % 2 == 0 || !self.has_cas {
+            ("write", self.new_value(worker, key))
+        } else {
+            let old = self.old_value(worker, key).max(self.empty.clone());
+            let new = self.new_value(worker, key);
+            ("cas", Value::List(vec![old, new]))
+        };
+        op(f, key, value)
+    }
+
+    fn observe(&mut self, _: usize, invocation: &Invocation, completion: &Completion) {
+        let (Some(value), Value::Int(key)) = (value_after(invocation, completion), &invocation.key)
+        else {
+            return;
+        };
+        let seen = self.recent.entry(*key).or_default();
+        if seen.front() != Some(&value) {
+            seen.push_front(value);
+            seen.truncate(REMEMBERED);
+        }
+    }
+
+    fn write_to_fresh_key(&mut self) -> Option<[Invocation; 2]> {
+        let key = self.keys.allocate();
+        self.next_value += 1;
+        Some([op("write", key, Value::Int(self.next_value)), read(key)])
+    }
+
+    fn final_reads(&self) -> Vec<Invocation> {
+        self.keys.used().map(read).collect()
+    }
+
+    fn probe(&self) -> Invocation {
+        read(self.keys.probe_key())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+    use crate::tests::test_params;
+
+    fn register(seed: u64) -> RegisterWorkload {
+        RegisterWorkload::new(test_params(seed))
+    }
+
+    fn drawn(seed: u64, count: usize) -> Vec<Invocation> {
+        let mut register = register(seed);
+        let ask = |at: usize| {
+            let invocation = register.next(at % 4);
+            let done = Completion::Ok(invocation.value.clone());
+            register.observe(0, &invocation, &done);
+            invocation
+        };
+        (0..count).map(ask).collect()
+    }
+
+    #[test]
+    fn one_worker_draws_the_same_however_often_others_ask() {
+        let alone = register(1).next(2);
+        let mut busy = register(1);
+        (0..20).for_each(|_| drop(busy.next(0)));
+        assert_eq!(busy.next(2).f, alone.f);
+        assert_eq!(busy.next(2).f, {
+            let mut alone = register(1);
+            alone.next(2);
+            alone.next(2).f
+        });
+    }
+
+    #[test]
+    fn keys_are_used_up_and_replaced() {
+        let mut asked: BTreeMap<Value, u64> = BTreeMap::new();
+        // Idle ones are read now and then.
+        let changes = |invocation: &Invocation| invocation.f != "read";
+        for invocation in drawn(3, 2_000).into_iter().filter(changes) {
+            *asked.entry(invocation.key).or_default() += 1;
+        }
+        assert!(asked.len() > 30);
+        assert!(asked.values().all(|count| *count <= 50));
+    }
+
+    #[test]
+    fn every_kind_of_operation_is_asked_of_both_kinds_of_keys() {
+        let kinds: BTreeSet<(String, bool)> = drawn(5, 500)
+            .into_iter()
+            .map(|i| (i.f, matches!(i.key, Value::Int(key) if key % 2 == 1)))
+            .collect();
+        assert_eq!(kinds.len(), 6);
+    }
+
+    #[test]
+    fn values_of_odd_keys_are_written_once() {
+        let mut written = BTreeSet::new();
+        for invocation in drawn(5, 2_000) {
+            let odd = matches!(invocation.key, Value::Int(key) if key % 2 == 1);
+            let new = value_after(&invocation, &Completion::Info(String::new()));
+            if let (true, Some(new)) = (odd, new) {
+                assert!(written.insert(new));
+            }
+        }
+    }
+
+    #[test]
+    fn a_cas_expects_a_value_that_was_lately_seen() {
+        let mut register = register(9);
+        let seen = Value::Int(123_456);
+        for key in 1..=3 {
+            register.observe(0, &read(key), &Completion::Ok(seen.clone()));
+        }
+        let cas = (0..).map(|_| register.next(0)).find(|i| i.f == "cas");
+        let Some(Value::List(pair)) = cas.map(|i| i.value) else {
+            panic!("a cas has a pair")
+        };
+        assert_eq!(pair[0], seen);
+    }
+
+    #[test]
+    fn final_reads_ask_for_every_key_that_was_used_and_for_no_other() {
+        let mut register = RegisterWorkload::new(LoadParams {
+            keys: 200,
+            operations_per_key: 3,
+            ..test_params(2)
+        });
+        let used: BTreeSet<Value> = (0..300).map(|at| register.next(at % 4).key).collect();
+        let read: BTreeSet<Value> = register.final_reads().into_iter().map(|i| i.key).collect();
+        assert_eq!(used, read);
+        assert!(!used.contains(&register.probe().key));
+    }
+
+    #[test]
+    fn a_share_of_reads_holds_for_every_worker() {
+        let mut register = RegisterWorkload::new(LoadParams {
+            register_reads: Some(Share(10)),
+            ..test_params(1)
+        });
+        let reads = (0..1_000).filter(|_| register.next(1).f == "read").count();
+        assert!((50..150).contains(&reads), "{reads}");
+    }
+}

@@ -1,0 +1,321 @@
+//! Large values that stay small in the history.
+//!
+//! Workloads write numbers. On its way to the system, a number may become a long text, `"17:kT3…"`,
+//! which depends only on the seed, the key and the number. A text that comes back becomes the number
+//! again if every byte is right. Otherwise it becomes a short description of the damage, which no
+//! client wrote, so that the checker of the workload refutes it.
+
+use std::fmt;
+use std::ops::Range;
+
+use serde::{Deserialize, Serialize};
+use tribunal_checker::offset_log::{POLL, SEND};
+use tribunal_checker::total_queue::{DEQUEUE, ENQUEUE};
+use tribunal_checker::transactions::TXN;
+use tribunal_checker::watches::{STORE, WATCH};
+use tribunal_histories::Value;
+use tribunal_runtime::adapter::Invocation;
+
+/// No text is longer than 2^18 bytes: etcd, ZooKeeper and NATS refuse about four times as much.
+const EXPONENT_MAX: u64 = 18;
+
+/// An element is shorter by this many halvings, because every read returns its whole list.
+const ELEMENT_SHIFT: u64 = 6;
+
+/// With [`Sizes::Mixed`], one of this many values is a text.
+const MIXED_PERIOD: u64 = 4;
+
+/// How much of a wrong text the history shows.
+const CHARACTERS_SHOWN: usize = 24;
+
+const LETTERS: &[u8] = b"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]
+#[serde(rename_all = "lowercase")]
+pub enum Sizes {
+    /// Only numbers.
+    Small,
+    /// A quarter of the values are texts of 16 bytes to 256 KiB.
+    Mixed,
+    /// All values are texts of 1 KiB to 256 KiB.
+    Large,
+}
+
+impl fmt::Display for Sizes {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Sizes::Small => "small",
+            Sizes::Mixed => "mixed",
+            Sizes::Large => "large",
+        })
+    }
+}
+
+/// Translates between the numbers of a workload and the values that the system stores.
+pub struct Padding {
+    sizes: Sizes,
+    seed: u64,
+    /// Random letters, of which each text is a part.
+    letters: String,
+}
+
+/// A value in an operation that the system stores.
+struct Stored<'a> {
+    key: i64,
+    /// Whether it is one of many in a list or set.
+    is_element: bool,
+    value: &'a mut Value,
+}
+
+impl Padding {
+    /// `None` if all values stay numbers.
+    pub fn new(sizes: Sizes, seed: u64) -> Option<Padding> {
+        if sizes == Sizes::Small {
+            return None;
+        }
+        let letter = |place| LETTERS[(mix(place) % LETTERS.len() as u64) as usize];
+        let letters = (0..2 << EXPONENT_MAX).map(letter).map(char::from).collect();
+        Some(Padding {
+            sizes,
+            seed,
+            letters,
+        })
+    }
+
+    /// The operation as the system gets it.
+    pub fn enlarge(&self, invocation: &Invocation) -> Invocation {
+        let mut sent = invocation.clone();
+        for stored in in_request(&invocation.f, &invocation.key, &mut sent.value) {
+            if let Value::Int(number) = *stored.value {
+                *stored.value = self.stored_form(&stored, number);
+            }
+        }
+        sent
+    }
+
+    /// Turns the answer to an operation into what the history gets.
+    pub fn reduce(&self, invocation: &Invocation, answer: &mut Value) {
+        for stored in in_answer(&invocation.f, &invocation.key, answer) {
+            *stored.value = self.recorded_form(&stored);
+        }
+    }
+
+    fn stored_form(&self, place: &Stored<'_>, number: i64) -> Value {
+        let drawn = mix(mix(mix(self.seed) ^ place.key as u64) ^ number as u64);
+        let least_exponent = match self.sizes {
+            Sizes::Mixed if drawn.is_multiple_of(MIXED_PERIOD) => 4,
+            Sizes::Large => 10,
+            Sizes::Small | Sizes::Mixed => return Value::Int(number),
+        };
+
+        // Each power of two is as likely as any other.
+        let exponent = within(mix(drawn ^ 1), least_exponent..EXPONENT_MAX);
+        let length = within(mix(drawn ^ 2), 1 << exponent..2 << exponent);
+        let length = length >> if place.is_element { ELEMENT_SHIFT } else { 0 };
+        let start = within(mix(drawn ^ 3), 0..1 << EXPONENT_MAX);
+
+        let letters = &self.letters[start as usize..(start + length) as usize];
+        Value::Text(format!("{number}:{letters}"))
+    }
+
+    fn recorded_form(&self, stored: &Stored<'_>) -> Value {
+        let (number, found) = match &*stored.value {
+            Value::Int(number) => (Some(*number), number.to_string()),
+            Value::Text(text) => {
+                let number = text
+                    .split_once(':')
+                    .and_then(|(number, _)| number.parse().ok());
+                (number, text.clone())
+            }
+            other => return other.clone(),
+        };
+
+        match number.map(|number| (number, self.stored_form(stored, number))) {
+            Some((number, written)) if written == *stored.value => Value::Int(number),
+            Some((number, Value::Text(written))) => describe_damage(number, &written, &found),
+            _ if found.len() <= CHARACTERS_SHOWN => stored.value.clone(),
+            _ => Value::Text(format!(
+                "{found:.CHARACTERS_SHOWN$}… ({} bytes)",
+                found.len()
+            )),
+        }
+    }
+}
+
+fn describe_damage(number: i64, written: &str, found: &str) -> Value {
+    let pairs = written.bytes().zip(found.bytes());
+    let right = pairs
+        .take_while(|(written, found)| written == found)
+        .count();
+    // Reports shorten a longer text.
+    let how = if right == found.len() { "cut" } else { "wrong" };
+    Value::Text(format!("{number} {how} at {right}"))
+}
+
+/// The values that an operation writes or compares.
+fn in_request<'a>(f: &str, key: &Value, value: &'a mut Value) -> Vec<Stored<'a>> {
+    match (f, value) {
+        (TXN, value) => in_transaction(value),
+        ("cas", Value::List(pair)) => of_key(key, false, pair),
+        ("add", element) => of_key(key, true, [element]),
+        ("write" | ENQUEUE | SEND | STORE, value) => of_key(key, false, [value]),
+        _ => Vec::new(),
+    }
+}
+
+fn in_answer<'a>(f: &str, key: &Value, answer: &'a mut Value) -> Vec<Stored<'a>> {
+    match (f, answer) {
+        (TXN, answer) => in_transaction(answer),
+        ("read" | DEQUEUE, answer) => in_read(key, answer),
+        (POLL | WATCH, Value::List(pairs)) => {
+            let messages = pairs.iter_mut().filter_map(|pair| match pair {
+                Value::List(offset_and_message) => offset_and_message.get_mut(1),
+                _ => None,
+            });
+            of_key(key, false, messages)
+        }
+        _ => Vec::new(),
+    }
+}
+
+fn in_read<'a>(key: &Value, answer: &'a mut Value) -> Vec<Stored<'a>> {
+    match answer {
+        Value::List(elements) => of_key(key, true, elements),
+        value => of_key(key, false, [value]),
+    }
+}
+
+fn in_transaction(steps: &mut Value) -> Vec<Stored<'_>> {
+    let Value::List(steps) = steps else {
+        return Vec::new();
+    };
+    let mut all = Vec::new();
+    for step in steps {
+        if let Value::List(parts) = step
+            && let [Value::Text(f), key, value] = &mut parts[..]
+        {
+            all.extend(match f.as_str() {
+                "r" => in_read(key, value),
+                f => of_key(key, f == "append", [value]),
+            });
+        }
+    }
+    all
+}
+
+fn of_key<'a>(
+    key: &Value,
+    is_element: bool,
+    values: impl IntoIterator<Item = &'a mut Value>,
+) -> Vec<Stored<'a>> {
+    // Only a driver's mistake gives a key that is no number, and the checker reports that.
+    let key = if let Value::Int(key) = key { *key } else { 0 };
+    let stored = |value| Stored {
+        key,
+        is_element,
+        value,
+    };
+    values.into_iter().map(stored).collect()
+}
+
+fn within(drawn: u64, range: Range<u64>) -> u64 {
+    range.start + drawn % (range.end - range.start)
+}
+
+/// SplitMix64 (Steele, Lea and Flood, 2014). It must never change: disks that `crashes` has kept hold
+/// the texts that it gave.
+fn mix(number: u64) -> u64 {
+    let number = number.wrapping_add(0x9e37_79b9_7f4a_7c15);
+    let number = (number ^ (number >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+    let number = (number ^ (number >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+    number ^ (number >> 31)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::{op, read};
+
+    fn value(json: serde_json::Value) -> Value {
+        serde_json::from_value(json).unwrap()
+    }
+
+    fn written(padding: &Padding, key: i64, number: i64) -> Value {
+        padding.enlarge(&op("write", key, number.into())).value
+    }
+
+    fn reduced(padding: &Padding, invocation: &Invocation, mut answer: Value) -> Value {
+        padding.reduce(invocation, &mut answer);
+        answer
+    }
+
+    #[test]
+    fn mixed_values_range_from_numbers_to_hundreds_of_kilobytes() {
+        let padding = Padding::new(Sizes::Mixed, 7).unwrap();
+        let lengths = (0..1000).map(|number| match written(&padding, 3, number) {
+            Value::Text(text) => text.len(),
+            _ => 0,
+        });
+        let lengths: Vec<usize> = lengths.collect();
+        let count = |range: Range<usize>| lengths.iter().filter(|it| range.contains(it)).count();
+
+        assert!((700..800).contains(&count(0..1)));
+        assert!(count(16..100) > 20 && count(100_000..263_000) > 10);
+        assert_eq!(count(263_000..usize::MAX), 0);
+    }
+
+    #[test]
+    fn what_comes_back_whole_is_the_number_again() {
+        let padding = Padding::new(Sizes::Large, 7).unwrap();
+        let sent = |f, number: i64| padding.enlarge(&op(f, 3, number.into())).value;
+        let answers = [
+            ("read", sent("write", 5), json!(5)),
+            ("read", Value::Null, json!(null)),
+            ("read", Value::List(vec![sent("add", 5)]), json!([5])),
+            (DEQUEUE, sent(ENQUEUE, 5), json!(5)),
+            (POLL, value(json!([[9, sent(SEND, 5)]])), json!([[9, 5]])),
+            (SEND, 9.into(), json!(9)),
+            (
+                WATCH,
+                value(json!([[8, null], [9, sent(STORE, 5)]])),
+                json!([[8, null], [9, 5]]),
+            ),
+        ];
+        for (f, answer, expected) in answers {
+            let asked = op(f, 3, Value::Null);
+            assert_eq!(reduced(&padding, &asked, answer), value(expected), "{f}");
+        }
+
+        let cas = padding.enlarge(&op("cas", 3, value(json!([null, 5]))));
+        assert_eq!(cas.value, Value::List(vec![Value::Null, sent("write", 5)]));
+
+        let steps = json!([["append", 1, 5], ["w", 2, 6], ["r", 1, [5]], ["r", 2, 6]]);
+        let txn = op(TXN, Value::Null, value(steps));
+        let answer = padding.enlarge(&txn).value;
+        assert!(answer.to_string().len() > 2000);
+        assert_eq!(reduced(&padding, &txn, answer), txn.value);
+    }
+
+    #[test]
+    fn damage_is_described_in_a_few_words() {
+        let padding = Padding::new(Sizes::Large, 7).unwrap();
+        let Value::Text(text) = written(&padding, 3, 5) else {
+            panic!("a large value is a text");
+        };
+        let seen = |answer: Value| reduced(&padding, &read(3), answer).to_string();
+        let flipped = format!("{}!{}", &text[..700], &text[701..]);
+
+        // The length is part of the disks that `crashes` keeps.
+        assert_eq!(text.len(), 52924);
+        assert_eq!(seen(text[..512].into()), "\"5 cut at 512\"");
+        assert_eq!(seen((*flipped).into()), "\"5 wrong at 700\"");
+        assert_eq!(seen(5.into()), "\"5 cut at 1\"");
+        assert!(seen(written(&padding, 4, 5)).starts_with("\"5 wrong at 2"));
+        assert_eq!(
+            seen((*"é".repeat(900)).into()),
+            format!("\"{}… (1800 bytes)\"", "é".repeat(24))
+        );
+    }
+}

@@ -1,0 +1,72 @@
+//! The systems of the running program: the shipped ones, and those that a user's own program adds.
+
+use std::collections::BTreeSet;
+
+use parking_lot::RwLock;
+use tribunal_own::Registration;
+use tribunal_runtime::systems::BuiltIn;
+
+use crate::System;
+
+static PROGRAM: RwLock<ProgramSystems> = RwLock::new(ProgramSystems {
+    added: Vec::new(),
+    is_alone: false,
+});
+
+struct ProgramSystems {
+    added: Vec<Registration>,
+    /// Whether the built-in systems are left out.
+    is_alone: bool,
+}
+
+/// Adds the protocols of the program. For duplicate names, the first one wins.
+pub fn add(added: Vec<Registration>, is_alone: bool) {
+    let mut now = PROGRAM.write();
+    now.is_alone = is_alone;
+    for system in added {
+        if !now.added.iter().any(|known| known.name == system.name) {
+            now.added.push(system);
+        }
+    }
+}
+
+fn with_program<T>(what: impl FnOnce(&ProgramSystems) -> T) -> T {
+    what(&PROGRAM.read())
+}
+
+/// All systems, the user's own first. For duplicate names, the first one wins.
+pub fn systems() -> Vec<System> {
+    let (own, is_alone) = with_program(|program| (program.added.clone(), program.is_alone));
+    let shipped = crate::all().iter().filter(|_| !is_alone);
+    let all = own.into_iter().map(System::from).chain(shipped.copied());
+    let mut known = BTreeSet::new();
+    all.filter(|system| known.insert(system.name)).collect()
+}
+
+/// The systems that implement `Protocol`.
+pub fn own_protocols() -> Vec<Registration> {
+    let own = systems().into_iter().filter_map(|system| system.own);
+    own.collect()
+}
+
+/// The one of [`own_protocols`] with this name.
+pub fn own_protocol(name: &str) -> Option<Registration> {
+    own_protocols().into_iter().find(|own| own.name == name)
+}
+
+/// Whether the user's program has added a system with this name.
+pub fn is_own(name: &str) -> bool {
+    with_program(|program| program.added.iter().any(|own| own.name == name))
+}
+
+/// All servers, including toys that can only be served.
+pub fn all_servers() -> Vec<&'static BuiltIn> {
+    let all = systems().into_iter();
+    all.filter_map(|system| system.server).collect()
+}
+
+/// Whether a built-in system with this name can run as processes.
+pub fn has_server(name: &str) -> bool {
+    let is_it = |system: &System| !system.is_toy && system.server.is_some_and(|it| it.name == name);
+    systems().iter().any(is_it)
+}
