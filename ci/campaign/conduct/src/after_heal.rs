@@ -14,18 +14,6 @@ use tribunal_report::phase::Phase;
 use super::settling::Settling;
 use super::{Conductor, convergence, digests, final_reads, in_doubt, printed_states};
 
-/// How long a healed cluster may take to serve again. A longer restart limit of the system wins.
-const RECOVERY_LIMIT: Duration = Duration::from_secs(30);
-
-/// How long a node may leave all final reads unanswered.
-const READS_LIMIT: Duration = Duration::from_secs(30);
-
-/// Replaces the other limits after a crash: the verdict is clear, and the node will not come back.
-const CRASHED_LIMIT: Duration = Duration::from_secs(3);
-
-/// How long a lagging node may make no progress, or ten election timeouts if that is longer.
-const CATCH_UP_LIMIT: Duration = Duration::from_secs(30);
-
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 impl Conductor<'_> {
@@ -35,7 +23,7 @@ impl Conductor<'_> {
 
         live.run.enter_phase(Phase::Recovery);
         self.await_recovery().await;
-        let agreement = convergence::await_agreement(&live.run).await;
+        let agreement = convergence::await_agreement(&live.run, self.plan.deadlines).await;
 
         live.run.enter_phase(Phase::FinalReads);
         self.read_everything().await?;
@@ -69,7 +57,7 @@ impl Conductor<'_> {
     async fn await_recovery(&mut self) {
         let cluster = &*self.running.live;
         let began = Instant::now();
-        let limit = self.limit(RECOVERY_LIMIT.max(cluster.run.system.patience().restart));
+        let limit = self.limit_of_at_least(cluster.run.system.patience().restart);
         match readiness::await_all_ready(cluster, began + limit).await {
             Ok(()) => {
                 let time = began.elapsed();
@@ -87,7 +75,7 @@ impl Conductor<'_> {
         }
 
         if self.in_doubt.is_some() {
-            let limit = self.limit(RECOVERY_LIMIT.max(3 * self.plan.system.blocked_after()));
+            let limit = self.limit_of_at_least(3 * self.plan.system.blocked_after());
             self.course.termination = in_doubt::await_decisions(cluster, limit).await;
         }
     }
@@ -121,13 +109,13 @@ impl Conductor<'_> {
         let detects = run.system.detects(self.plan.system.nodes);
         let settles = detects.map_or(Duration::ZERO, |it| settle_time(it.within));
 
-        let mut unanswered =
-            final_reads::read_everything(run, self.limit(READS_LIMIT), settles).await?;
+        let silence = self.limit_of_at_least(Duration::ZERO);
+        let mut unanswered = final_reads::read_everything(run, silence, settles).await?;
         let settling = Settling {
             run,
             live_check: self.live_check,
             limit: self.plan.load.settle,
-            silence: self.limit(READS_LIMIT),
+            silence,
             is_well: self.course.is_well(),
         };
         let is_right = settling.await_right(&mut unanswered).await?;
@@ -137,19 +125,21 @@ impl Conductor<'_> {
         Ok(())
     }
 
+    /// How long a lagging node may make no progress: at least ten election timeouts.
     fn catch_up_limit(&self) -> Duration {
         // Nodes of a cluster that did not recover are not blamed for being behind.
         if self.course.recovered.is_none() {
-            return CRASHED_LIMIT;
+            return self.plan.deadlines.after_crash();
         }
-        self.limit(CATCH_UP_LIMIT.max(5 * self.plan.system.blocked_after()))
+        self.limit_of_at_least(5 * self.plan.system.blocked_after())
     }
 
-    fn limit(&self, usual: Duration) -> Duration {
+    /// The deadline for a system that is known to need this time.
+    fn limit_of_at_least(&self, needed: Duration) -> Duration {
         if self.has_lost_node() {
-            CRASHED_LIMIT
+            self.plan.deadlines.after_crash()
         } else {
-            usual
+            self.plan.deadlines.service().max(needed)
         }
     }
 }

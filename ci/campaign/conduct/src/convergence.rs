@@ -1,26 +1,22 @@
 //! Gives the replicas of a converging workload time to agree. The reads are not recorded.
 
-use std::time::Duration;
-
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 use tribunal_adapter::{Completion, Invocation};
 use tribunal_cluster::probes;
 use tribunal_cluster::run_state::RunState;
 use tribunal_histories::Value;
 use tribunal_nemesis::node_name;
+use tribunal_plan::deadlines::Deadlines;
 use tribunal_record::digests::Digests;
 use tribunal_report::phase::Phase;
 use tribunal_terminal::units::HumanTime;
 use tribunal_workload::{REST_AFTER_FAILURE, SETTLE_TIME};
 
-/// How long a copy of a log may take to catch up at the end, as in Maelstrom.
-const LOG_CATCH_UP_TIMEOUT: Duration = Duration::from_secs(10);
-
 /// Compares what the replicas hold in the end. `None` if the workload needs no time to agree.
-pub async fn await_agreement(run: &RunState) -> Option<Digests> {
+pub async fn await_agreement(run: &RunState, deadlines: Deadlines) -> Option<Digests> {
     let awaited = run.workload().awaited_reads();
     let is_empty = |it: &Value| *it == Value::Null || *it == Value::List(Vec::new());
-    let until = Instant::now() + LOG_CATCH_UP_TIMEOUT;
+    let until = Instant::now() + deadlines.log_catch_up();
     probes::await_values(run, &awaited, until, is_empty).await;
 
     let settles = run.workload().settle_time();

@@ -15,9 +15,6 @@ use tribunal_terminal::interrupt::Interrupt;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// How long the others may take to answer, or ten election timeouts if that is longer.
-const SERVE_TIMEOUT: Duration = Duration::from_secs(30);
-
 /// The minimum rate in operations per second, so that a result comes soon.
 const RATE_MIN: f64 = 100.0;
 
@@ -56,7 +53,11 @@ pub async fn run(
     let mut workers = Workers::spawn(run, &indices, pace);
 
     let began = Instant::now();
-    let limit = SERVE_TIMEOUT.max(5 * plan.system.blocked_after());
+    // At least ten election timeouts.
+    let limit = plan
+        .deadlines
+        .service()
+        .max(5 * plan.system.blocked_after());
     let missing = tokio::select! {
         biased;
         missing = await_answers(run, &indices, &operations, limit) => Some(missing),

@@ -12,7 +12,6 @@ use tribunal_nemesis::schedule::{Schedule, ScheduledFault};
 use tribunal_nemesis::{FaultReport, Nemesis};
 use tribunal_plan::Plan;
 use tribunal_plan::folder::RunFolder;
-use tribunal_plan::schedule::OVERTIME;
 use tribunal_record::untested;
 use tribunal_record::uptime::LoadUptime;
 use tribunal_terminal::units::{Time, whole_millis};
@@ -20,10 +19,6 @@ use tribunal_terminal::units::{Time, whole_millis};
 use super::own_tests::OwnTests;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
-
-/// How much longer the load may last if the cluster was down for most of it: ten seconds to
-/// recover, and ten to serve.
-const RECOVERY_OVERTIME: Duration = Duration::from_secs(20);
 
 /// The lengths of the faults that are added if nothing took effect under those of the schedule. The
 /// last one outlasts an election on a busy machine, and the timeout of an operation.
@@ -59,13 +54,13 @@ impl RunningLoad<'_> {
         let planned_end = Instant::now().max(self.began + self.plan.time.length.0);
         sleep_until(planned_end).await;
 
-        while self.lacks_effect() && planned_end.elapsed() < OVERTIME {
+        while self.lacks_effect() && planned_end.elapsed() < self.plan.deadlines.overtime() {
             sleep(POLL_INTERVAL).await;
         }
 
         while !self.uptime().is_enough()
             && self.can_gain_from_time()
-            && planned_end.elapsed() < RECOVERY_OVERTIME
+            && planned_end.elapsed() < self.plan.deadlines.recovery_overtime()
         {
             sleep(POLL_INTERVAL).await;
         }
@@ -94,7 +89,8 @@ impl RunningLoad<'_> {
     }
 
     fn can_gain_from_time(&self) -> bool {
-        let expected_operations = self.plan.load.rate * OVERTIME.as_secs_f64();
+        let expected_operations =
+            self.plan.load.rate * self.plan.deadlines.overtime().as_secs_f64();
         expected_operations >= 1.0 && self.exits.is_empty()
     }
 
@@ -171,7 +167,8 @@ impl RunningLoad<'_> {
 
     /// Waits until the next operation takes effect. Returns false if none does in time.
     async fn await_success(&self) -> bool {
-        let (before, deadline) = (self.run.meter().all.ok, Instant::now() + OVERTIME);
+        let before = self.run.meter().all.ok;
+        let deadline = Instant::now() + self.plan.deadlines.overtime();
         while self.run.meter().all.ok == before {
             if Instant::now() >= deadline {
                 return false;

@@ -45,9 +45,6 @@ const WARM_UP: Duration = Duration::from_secs(3);
 /// The same for containers, of which most have no health check. An open port says little.
 const CONTAINER_WARM_UP: Duration = Duration::from_secs(10);
 
-/// How long an execution without a result is repeated after the heal.
-const RECOVERY_LIMIT: Duration = Duration::from_secs(30);
-
 /// The pause after an execution that did not pass. A command may fail within a millisecond.
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -59,6 +56,8 @@ pub struct OwnTests {
     seed: u64,
     /// The least time from the start of one execution of a worker to that of its next one.
     interval: Duration,
+    /// How long an execution without a result is repeated after the heal.
+    recovery_limit: Duration,
     /// A serial driver holds it alone.
     turn: RwLock<()>,
     needs_host_names: bool,
@@ -78,6 +77,7 @@ impl OwnTests {
             run: Arc::clone(run),
             seed: plan.seed,
             interval: Duration::from_secs_f64(interval),
+            recovery_limit: plan.deadlines.service(),
             turn: RwLock::default(),
             needs_host_names: plan.needs_host_names(),
             has_containers: plan.system.info.containers.is_some(),
@@ -292,7 +292,7 @@ impl OwnTests {
             }
             if ends
                 .iter()
-                .any(|(began, _)| *began >= healed + RECOVERY_LIMIT)
+                .any(|(began, _)| *began >= healed + self.recovery_limit)
             {
                 self.after_heal.lock().has_stopped_faults = true;
                 return false;
@@ -423,7 +423,7 @@ impl OwnTests {
         let mut deadline = Instant::now();
         // Otherwise it has had that time already.
         if !self.after_heal.lock().has_stopped_faults {
-            deadline += RECOVERY_LIMIT;
+            deadline += self.recovery_limit;
         }
         self.executor.excuse_failures_until(deadline);
 

@@ -253,7 +253,7 @@ fn why_too_little(tests: &TestRecord, record: &RunRecord) -> Option<Failure> {
     }
 
     if tests.after_heal.has_stopped_faults {
-        let why = "the test passed again only at the very end, more than 30 s after a heal, and the later \
+        let why = "the test passed again only at the very end, past the deadline after a heal, and the later \
             faults were left out";
         return Some(FailureKind::NoTestAfterHeal.because(why));
     }

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use anyhow::Context;
 use tribunal_adapter::toml_fields;
 use tribunal_report::files::SCHEDULE;
+use tribunal_terminal::units::Time;
 
 use super::fault_flags::FaultsArg;
 use super::{Plan, UserOptions};
@@ -39,6 +40,7 @@ impl Plan {
         UserOptions {
             seed: Some(self.seed),
             time: Some(self.time.length),
+            deadline: Some(Time(self.deadlines.service())),
 
             system: Some(system.source.clone()),
             bug: system.bug.clone(),

@@ -3,7 +3,7 @@
 //! | module | holds |
 //! |---|---|
 //! | [`options`], [`fault_flags`], [`node_counts`], [`target_choice`], [`types`] | [`UserOptions`]: the options that the user gave |
-//! | [`system`], [`load`], [`faults`], [`time`], [`checks`], [`series`] | the parts of a plan |
+//! | [`system`], [`load`], [`faults`], [`time`], [`deadlines`], [`checks`], [`series`] | the parts of a plan |
 //! | [`variety`] | sizes, pressure and maintenance: their defaults, and where they cannot be |
 //! | [`contract`], [`roles`], [`support`] | what a system promises and can do; all else is refused |
 //! | [`schedule`], [`test_plan`] | the faults of a run, and the commands of the user's tests |
@@ -22,6 +22,7 @@ extern crate tribunal_terminal;
 
 pub mod checks;
 pub mod contract;
+pub mod deadlines;
 pub mod edges;
 pub mod fault_flags;
 pub mod fault_order;
@@ -59,6 +60,7 @@ use tribunal_nemesis::schedule::Schedule;
 use tribunal_report::hosts::Hosts;
 
 use self::checks::CheckPlan;
+use self::deadlines::Deadlines;
 use self::faults::FaultPlan;
 use self::load::LoadPlan;
 pub use self::options::UserOptions;
@@ -85,6 +87,7 @@ pub struct Plan {
     pub load: LoadPlan,
     pub faults: FaultPlan,
     pub time: LoadTime,
+    pub deadlines: Deadlines,
     pub checks: CheckPlan,
     pub series: SeriesState,
 }
@@ -127,6 +130,7 @@ impl Plan {
             load,
             faults,
             time,
+            deadlines: Deadlines::resolve(options)?,
             checks,
             series: SeriesState::Alone,
         })

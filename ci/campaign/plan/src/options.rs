@@ -166,6 +166,9 @@ pub struct UserOptions {
     /// The folder in which `test` runs.
     #[arg(skip)]
     pub test_directory: Option<PathBuf>,
+    /// How long nodes without a fault may take to serve. The other deadlines are shares of it.
+    #[arg(skip)]
+    pub deadline: Option<Time>,
 }
 
 fn parse_positive(text: &str) -> Result<f64, String> {
@@ -203,11 +206,12 @@ impl UserOptions {
     fn parse(text: &str, folder: &Path) -> Result<UserOptions, TomlError> {
         let (table, flags) = (toml_fields::parse(text)?, flags());
         let names = flags.get_arguments().filter_map(Arg::get_long);
-        let names =
-            ["system"]
-                .into_iter()
-                .chain(names)
-                .chain(["all-faults", "test", "test-directory"]);
+        let names = ["system"].into_iter().chain(names).chain([
+            "all-faults",
+            "test",
+            "test-directory",
+            "deadline",
+        ]);
         toml_fields::check_fields(&table, &Vec::from_iter(names))?;
 
         // Errors have no position in flattened fields, so those are read separately first.
@@ -295,6 +299,7 @@ impl UserOptions {
             beyond_contract: self.beyond_contract.or(other.beyond_contract),
             net: self.net.or(other.net),
             time: self.time.or(other.time),
+            deadline: self.deadline.or(other.deadline),
             seed: self.seed.or(other.seed),
             txn_keys: self.txn_keys.or(other.txn_keys),
             reads: self.reads.or(other.reads),

@@ -19,9 +19,6 @@ use super::places::SLOW_START;
 use super::roles::KnownRoles;
 use super::time::LoadTime;
 
-/// How much longer the load may last, if a requested kind of fault has not taken effect.
-pub const OVERTIME: Duration = Duration::from_secs(10);
-
 impl Plan {
     /// The faults of the run.
     pub fn load_schedule(&self) -> anyhow::Result<Schedule> {
@@ -132,7 +129,7 @@ impl Plan {
         };
         FaultWindow {
             quiet,
-            end: time + OVERTIME,
+            end: time + self.deadlines.overtime(),
         }
     }
 

@@ -12,7 +12,7 @@ fn a_campaign_is_read_back_as_it_was_written() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("campaign.toml");
     for fields in [
-        json!({ "system": "raft", "targets": "kill:leader" }),
+        json!({ "system": "raft", "targets": "kill:leader", "deadline": "3s" }),
         json!({ "system": "raft", "faults": "all", "net": "proxy", "set": ["pre-vote=0"] }),
         json!({ "system": "mvcc", "faults": "none", "zipf": true, "rate": 0.5 }),
     ] {

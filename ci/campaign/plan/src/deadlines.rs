@@ -1,0 +1,80 @@
+//! The part of a plan that says how long a run waits for its cluster.
+
+use std::time::Duration;
+
+use tribunal_terminal::units::Time;
+
+use super::UserOptions;
+use super::refusals::require_positive;
+
+/// Outlasts several elections and a restart, also on a busy machine.
+const USUAL: Duration = Duration::from_secs(30);
+
+/// All of them follow from one time, so they keep their order if it changes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Deadlines(Duration);
+
+impl Deadlines {
+    pub fn resolve(options: &UserOptions) -> anyhow::Result<Deadlines> {
+        let time = options.deadline.unwrap_or(Time(USUAL));
+        require_positive("`deadline`", time)?;
+        Ok(Deadlines(time.0))
+    }
+
+    /// How long nodes without a fault may take to serve, to answer a final read, or to catch up.
+    pub fn service(self) -> Duration {
+        self.0
+    }
+
+    /// Replaces that after a crash: the verdict is clear, and the node will not come back.
+    pub fn after_crash(self) -> Duration {
+        self.0 / 10
+    }
+
+    /// How much longer the load may last, if a kind of fault or of operation has not taken effect.
+    pub fn overtime(self) -> Duration {
+        self.0 / 3
+    }
+
+    /// How much longer the load may last if the cluster was down for most of it: one overtime to
+    /// recover, and one to serve.
+    pub fn recovery_overtime(self) -> Duration {
+        2 * self.overtime()
+    }
+
+    /// How long a copy of a log may take to catch up at the end; usually 10 s, as in Maelstrom.
+    pub fn log_catch_up(self) -> Duration {
+        self.0 / 3
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use crate::testing::{planned, resolved};
+
+    #[test]
+    fn the_deadlines_of_the_manual_shrink_together() {
+        let short = resolved(json!({ "system": "raft", "deadline": "3s" })).unwrap();
+        for (deadlines, expected_ms) in [
+            (
+                planned("raft", 1).deadlines,
+                [30_000, 3_000, 10_000, 20_000, 10_000],
+            ),
+            (short.deadlines, [3_000, 300, 1_000, 2_000, 1_000]),
+        ] {
+            let times = [
+                deadlines.service(),
+                deadlines.after_crash(),
+                deadlines.overtime(),
+                deadlines.recovery_overtime(),
+                deadlines.log_catch_up(),
+            ];
+            assert_eq!(times.map(|time| time.as_millis()), expected_ms);
+        }
+
+        let error = resolved(json!({ "system": "raft", "deadline": "0s" })).unwrap_err();
+        assert!(error.contains("`deadline`"), "{error}");
+    }
+}
