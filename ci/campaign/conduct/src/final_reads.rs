@@ -293,3 +293,62 @@ fn describe_read(read: &Invocation) -> String {
         (key, value) => format!("`{f} {value}` of key {key}"),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::{self, Responder};
+
+    /// Returns the missed reads, and the whole seconds that all reads took.
+    async fn read(has_standbys: bool, respond: Responder) -> (Vec<MissedReads>, u64) {
+        let (mut run, _folder) = testing::fake_run(respond);
+        run.has_standbys = has_standbys;
+        // Only keys that the load has used are read.
+        run.workload().next(0);
+
+        let began = Instant::now();
+        let missed = read_everything(&Arc::new(run), Duration::from_secs(30), Duration::ZERO).await;
+        (missed.unwrap(), began.elapsed().as_secs())
+    }
+
+    fn fail_if(is_failing: bool, error: &str) -> Completion {
+        if is_failing {
+            return Completion::Fail(error.to_owned());
+        }
+        Completion::Ok(Value::Null)
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_node_may_answer_just_before_the_deadline() {
+        let (missed, seconds) = read(false, |node, time| {
+            fail_if(node == 3 && time.as_secs() < 29, "not yet")
+        })
+        .await;
+        assert_eq!((missed.len(), seconds), (0, 29));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_node_that_refuses_is_asked_until_the_deadline_unless_it_may_be_a_standby() {
+        for (has_standbys, expected_seconds) in [(false, 30), (true, 0)] {
+            let (missed, seconds) =
+                read(has_standbys, |node, _| fail_if(node == 3, "not here")).await;
+
+            assert_eq!((missed.len(), seconds), (1, expected_seconds));
+            assert_eq!((missed[0].node, missed[0].refused), (3, true));
+            assert_eq!(missed[0].why.as_deref(), Some("not here"));
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_timeout_is_no_refusal() {
+        let (missed, seconds) =
+            read(true, |node, _| fail_if(node == 3, "the login timed out")).await;
+        assert_eq!((missed[0].node, missed[0].refused, seconds), (3, false, 30));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn no_node_is_a_standby_while_none_serves() {
+        let (missed, seconds) = read(true, |_, _| fail_if(true, "no primary")).await;
+        assert_eq!((missed.len(), seconds), (3, 30));
+    }
+}

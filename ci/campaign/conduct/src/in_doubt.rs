@@ -27,13 +27,17 @@ pub fn spawn_poller(cluster: &Arc<LiveCluster>) -> Option<NodePoller<DoubtTracke
     Some(poller)
 }
 
-/// Waits until everything is decided. Two polls in a row must show it, because the nodes do not
-/// answer at the same moment.
+/// Waits until everything is decided.
 pub async fn await_decisions(cluster: &LiveCluster, limit: Duration) -> Termination {
+    await_none_open(async || find_open(cluster).await, limit).await
+}
+
+/// Two polls in a row must show it, because the nodes do not answer at the same moment.
+async fn await_none_open(poll: impl AsyncFn() -> OpenTxns, limit: Duration) -> Termination {
     let began = Instant::now();
     let mut was_clean = false;
     loop {
-        let open = find_open(cluster).await;
+        let open = poll().await;
         let waited = began.elapsed();
         let is_clean = open == OpenTxns::default();
         if is_clean && was_clean {
@@ -68,4 +72,40 @@ async fn find_open(cluster: &LiveCluster) -> OpenTxns {
         }
     }
     open
+}
+
+#[cfg(test)]
+mod tests {
+    use std::ops::Range;
+
+    use super::*;
+
+    const LIMIT: Duration = Duration::from_secs(30);
+
+    async fn with_undecided_during(time_ms: Range<u128>) -> Termination {
+        let began = Instant::now();
+        let poll = async || {
+            let mut open = OpenTxns::default();
+            if time_ms.contains(&began.elapsed().as_millis()) {
+                open.undecided.insert("n1".to_owned(), 1);
+            }
+            open
+        };
+        await_none_open(poll, LIMIT).await
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_decision_may_come_until_the_deadline_and_one_clean_poll_is_not_enough() {
+        let late = with_undecided_during(0..29_000).await;
+        assert_eq!(
+            late,
+            Termination::Reached(Duration::from_secs(29) + POLL_INTERVAL)
+        );
+
+        let missed = with_undecided_during(1..31_000).await;
+        assert!(
+            matches!(missed, Termination::Missed(LIMIT, _)),
+            "{missed:?}"
+        );
+    }
 }

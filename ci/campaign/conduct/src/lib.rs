@@ -41,6 +41,8 @@ mod pressure;
 mod printed_states;
 pub mod settling;
 mod suite_pace;
+#[cfg(test)]
+mod testing;
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -107,3 +107,40 @@ async fn await_answers(
         awake += polled.elapsed().min(2 * POLL_INTERVAL);
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing;
+
+    /// n1 reads at once, and n2 writes after `delay_s`. The harness first stands still for `stall_s`.
+    async fn find_missing(delay_s: u64, stall_s: u64) -> Vec<String> {
+        let (run, _folder) = testing::fake_run(|_, _| unreachable!("the test counts the answers"));
+        let clients = async {
+            run.meter().record_answer(0, Some("read"));
+            let delay = sleep(Duration::from_secs(delay_s));
+            tokio::time::advance(Duration::from_secs(stall_s)).await;
+            delay.await;
+            run.meter().record_answer(1, Some("write"));
+        };
+
+        let operations = ["read", "write"].map(str::to_owned);
+        let waiting = await_answers(&run, &[0, 1], &operations, Duration::from_secs(30));
+        tokio::join!(waiting, clients).0
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_other_nodes_have_until_the_deadline() {
+        assert!(find_missing(29, 0).await.is_empty());
+        assert_eq!(
+            find_missing(31, 0).await,
+            ["n2 answered no client", "no write took effect"]
+        );
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_stalled_harness_extends_the_deadline_to_twice_its_length_at_most() {
+        assert!(find_missing(59, 40).await.is_empty());
+        assert_eq!(find_missing(61, 40).await.len(), 2);
+    }
+}

@@ -48,7 +48,7 @@ type Round = BTreeMap<Node, Result<u64, String>>;
 pub async fn compare(run: &RunState, patience: Duration) -> Digests {
     let mut count = 0;
     for printers in find_replicas(run) {
-        match await_equal_states(&printers, patience).await {
+        match await_equal_states(&printers, ask_all, patience).await {
             Digests::Agree(nodes) => count += nodes,
             other => return other,
         }
@@ -80,13 +80,17 @@ fn find_replicas(run: &RunState) -> Vec<Vec<Printer>> {
     by_service.into_values().filter(|it| it.len() > 1).collect()
 }
 
-async fn await_equal_states(printers: &[Printer], patience: Duration) -> Digests {
+async fn await_equal_states(
+    printers: &[Printer],
+    ask: impl AsyncFn(&[Printer]) -> Round,
+    patience: Duration,
+) -> Digests {
     let began = Instant::now();
     let (mut last, mut changed) = (Round::new(), began);
     let mut holders = BTreeMap::new();
     loop {
         let asked = Instant::now();
-        let round = ask_all(printers).await;
+        let round = ask(printers).await;
         if has_common_state(&mut holders, &round) {
             return Digests::Agree(printers.len());
         }
@@ -202,4 +206,72 @@ fn hash_file(file: &Path) -> io::Result<u64> {
         line?.hash(&mut hasher);
     }
     Ok(hasher.finish())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Compares three nodes, each of which prints its `state` at a time since the start. Returns the
+    /// whole seconds of that too.
+    async fn compare_states(state: fn(Node, Duration) -> Result<String, String>) -> (Digests, u64) {
+        let folder = tempfile::tempdir().unwrap();
+        let printers = [1, 2, 3].map(|node| Printer {
+            node,
+            line: CommandLine {
+                program: PathBuf::new(),
+                arguments: Vec::new(),
+                environment: BTreeMap::new(),
+            },
+            folder: PathBuf::new(),
+            file: folder.path().join(node_name(node)),
+        });
+
+        let began = Instant::now();
+        let print = |printer: &Printer| {
+            std::fs::write(&printer.file, state(printer.node, began.elapsed())?).unwrap();
+            Ok(hash_file(&printer.file).unwrap())
+        };
+        let ask = async |all: &[Printer]| all.iter().map(|it| (it.node, print(it))).collect();
+        let digests = await_equal_states(&printers, ask, Duration::from_secs(30)).await;
+        (digests, began.elapsed().as_secs())
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_replica_that_stays_different_is_named_with_its_first_wrong_line() {
+        let (digests, seconds) = compare_states(|node, _| match node {
+            1 => Ok("a=1\n".to_owned()),
+            _ => Ok("a=1\nb=2\n".to_owned()),
+        })
+        .await;
+
+        let Digests::StatesDiffer(difference) = digests else {
+            panic!("{digests:?}");
+        };
+        assert_eq!(difference.nodes, ["n1", "n2"]);
+        assert_eq!(difference.line, 2);
+        assert_eq!(difference.texts, [None, Some("b=2".to_owned())]);
+        assert!((30..32).contains(&seconds), "{seconds}");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_replica_that_still_moves_has_more_time() {
+        let (digests, _) = compare_states(|node, time| match node {
+            1 => Ok((time.as_secs() / 25).to_string()),
+            _ => Ok("3".to_owned()),
+        })
+        .await;
+        assert_eq!(digests, Digests::Agree(3));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn states_that_never_stop_changing_are_not_compared() {
+        let (digests, seconds) = compare_states(|node, time| Ok(format!("{node} {time:?}"))).await;
+
+        let Digests::NotCompared(why) = digests else {
+            panic!("{digests:?}");
+        };
+        assert!(why.contains("still differed and changed"), "{why}");
+        assert!((120..122).contains(&seconds), "{seconds}");
+    }
 }

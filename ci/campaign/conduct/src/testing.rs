@@ -1,0 +1,99 @@
+//! A run of three nodes that are only a function, for tests on tokio's paused clock.
+
+use std::collections::BTreeMap;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tempfile::TempDir;
+use tokio::time::Instant;
+use tribunal_adapter::{
+    BoxFuture, Client, ClientError, ClientOptions, CommandLine, Completion, Invocation, NodePlan,
+    NodeStatus, System,
+};
+use tribunal_cluster::outputs::OutputWatch;
+use tribunal_cluster::progress::RunProgress;
+use tribunal_cluster::run_state::RunState;
+use tribunal_nemesis::Node;
+use tribunal_plan::folder::RunFolder;
+use tribunal_plan::testing::resolved;
+
+/// The response of a node, at a time since the start.
+pub type Responder = fn(Node, Duration) -> Completion;
+
+/// Returns the state of the run, and the folder with its history.
+pub fn fake_run(respond: Responder) -> (RunState, TempDir) {
+    let plan = resolved(serde_json::json!({ "system": "etcd", "nodes": 3, "seed": 1 })).unwrap();
+    let out = tempfile::tempdir().unwrap();
+    let folder = RunFolder::create(out.path(), &plan).unwrap();
+
+    let unused = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
+    let plans = (1..=3).map(|node| NodePlan {
+        node,
+        peer_listen: unused,
+        client_listen: unused,
+        peers: BTreeMap::new(),
+        data: folder.node(node),
+        cluster: String::new(),
+        trace: None,
+    });
+
+    let began = Instant::now();
+    let run = RunState::new(
+        Arc::new(FakeSystem { respond, began }),
+        plans.collect(),
+        OutputWatch::default(),
+        &plan,
+        &folder,
+        &Arc::new(RunProgress::new(began.into_std(), None)),
+        began.into_std(),
+    );
+    (run.unwrap(), out)
+}
+
+#[derive(Clone, Copy)]
+struct FakeSystem {
+    respond: Responder,
+    began: Instant,
+}
+
+impl System for FakeSystem {
+    fn name(&self) -> &str {
+        "fake"
+    }
+
+    fn described_in(&self) -> Option<&Path> {
+        Some(Path::new("system.toml"))
+    }
+
+    fn command(&self, _: &NodePlan) -> CommandLine {
+        unreachable!("no node is started")
+    }
+
+    fn status<'a>(&'a self, _: &'a NodePlan) -> BoxFuture<'a, Result<NodeStatus, ClientError>> {
+        Box::pin(async { Ok(NodeStatus::default()) })
+    }
+
+    fn client(&self, plan: &NodePlan, _: &[NodePlan], _: &ClientOptions) -> Box<dyn Client> {
+        Box::new(FakeClient {
+            system: *self,
+            node: plan.node,
+        })
+    }
+}
+
+struct FakeClient {
+    system: FakeSystem,
+    node: Node,
+}
+
+impl Client for FakeClient {
+    fn node(&self) -> Node {
+        self.node
+    }
+
+    fn invoke<'a>(&'a mut self, _: &'a Invocation) -> BoxFuture<'a, Completion> {
+        Box::pin(async { (self.system.respond)(self.node, self.system.began.elapsed()) })
+    }
+}
