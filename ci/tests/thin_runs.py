@@ -3,12 +3,10 @@
 import json
 import os
 import sys
-import time
 
 flaw, here = sys.argv[1], os.path.dirname(__file__)
 nodes, logs, registers = {}, {}, {}
 served = 0
-load_began = None
 
 
 def is_napping():
@@ -21,15 +19,6 @@ def is_napping():
     is_awake = flaw == "first-nap" and naps > 1
     open(f"{here}/seen", "w").close()
     return not is_awake
-
-
-def is_stalling(key):
-    """Whether the first three seconds of the load have not passed. Probes use key 0."""
-    global load_began
-    if key == 0 and load_began is None:
-        return False
-    load_began = load_began or time.monotonic()
-    return time.monotonic() < load_began + 3
 
 
 def poll(key, start):
@@ -55,20 +44,10 @@ def perform(node, f, key, value):
     # The outage begins with the load, however long the fault takes to begin. Probes use key 0.
     if flaw == "dozes" and key != 0 and not os.path.exists(f"{here}/healed"):
         return {"type": "fail", "error": "dozing"}
-    if flaw == "stalls" and is_stalling(key):
-        return {"type": "fail", "error": "stalling"}
     if flaw == "down" and key != 0:
         return {"type": "fail", "error": "down"}
-    if flaw == "fills" and f == "write" and registers:
-        return {"type": "fail", "error": "disk full"}
-    if flaw == "unreadable" and f == "read" and key != 0:
-        return {"type": "fail", "error": f"no table for key {key}"}
     if node == "n3" and flaw == "refuses":
         return {"type": "fail", "error": "not here"}
-    if node == "n3" and flaw == "tires":
-        served += 1
-        if served > 5:
-            return {"type": "fail", "error": "internal error"}
     if node == "n3" and flaw == "hangs":
         served += 1
         if served > 5:

@@ -1,4 +1,5 @@
-//! Runs that read everything in the end, and go on until they have tested something.
+//! Runs that read everything in the end, and go on until they have tested something. The rules
+//! of their verdicts have their tests in `tribunal-judge`.
 
 use std::fs;
 use std::path::Path;
@@ -150,15 +151,6 @@ fn a_load_goes_on_if_the_cluster_was_down_for_most_of_it() {
 }
 
 #[test]
-fn an_outage_that_no_fault_explains_is_unknown_and_is_the_longest_outage() {
-    let (code, report, stderr) = ThinSystem::new().run("--time 3s --faults none --set flaw=stalls");
-
-    assert_eq!(code, 2, "{stderr}");
-    assert_contains(&report["reason"], "no fault explains");
-    assert!(report["seconds_without_ok_max"].as_f64() > Some(2.9));
-}
-
-#[test]
 fn a_scheduled_fault_that_has_to_wait_is_reported() {
     let system = ThinSystem::new();
     let pause = r#"{"at":"0s","for":"3s","fault":"pause","targets":["n1"]}"#;
@@ -169,7 +161,6 @@ fn a_scheduled_fault_that_has_to_wait_is_reported() {
     assert_contains(&report["notes"], "fault 1 (kill) was ");
 }
 
-/// These wait for the time limit of the final reads.
 mod sweeps {
     use std::os::unix::process::CommandExt;
     use std::process::Stdio;
@@ -180,13 +171,14 @@ mod sweeps {
     use nix::unistd::Pid;
 
     use super::*;
-    use crate::support::{command, done, object};
+    use crate::support::{command, done, object, short_deadline};
 
     #[test]
     #[ignore = "a sweep: run by .ci/run"]
     fn a_node_that_only_returns_errors_must_be_a_standby() {
         let system = ThinSystem::new();
-        let flags = "--time 1s --faults none --set flaw=refuses";
+        let deadline = short_deadline(&system.0, "3s");
+        let flags = &format!("--time 1s --faults none --set flaw=refuses {deadline}");
 
         let (code, report, stderr) = system.run(flags);
         assert_eq!(code, 2, "{stderr}");
@@ -197,30 +189,6 @@ mod sweeps {
         let (code, report, stderr) = system.run(flags);
         assert_eq!(code, 0, "{}: {stderr}", report["reason"]);
         assert_contains(&report["notes"], "n3 refused its final reads");
-    }
-
-    #[test]
-    #[ignore = "a sweep: run by .ci/run"]
-    fn a_few_successes_do_not_hide_a_node_that_refuses_ever_after() {
-        let (code, report, stderr) =
-            ThinSystem::new().run("--time 2s --faults none --set flaw=tires");
-        assert_eq!(code, 2, "{stderr}");
-        assert_contains(
-            &report["reason"],
-            "n3 had served, and then refused its final reads",
-        );
-        assert!(!report.to_string().contains("standbys"), "{report}");
-    }
-
-    #[test]
-    #[ignore = "a sweep: run by .ci/run"]
-    fn the_verdict_has_the_error_that_all_reads_got() {
-        let (code, report, stderr) =
-            ThinSystem::new().run("--time 1s --faults none --set flaw=unreadable");
-
-        assert_ne!(code, 0, "{stderr}");
-        let activity = report["checks"].as_array().unwrap().last().unwrap();
-        assert_contains(&activity["reason"], "ended with `no table for key");
     }
 
     #[test]
@@ -236,24 +204,16 @@ mod sweeps {
         assert_contains(&summary["reason"], "no fault explains");
     }
 
-    #[test]
-    #[ignore = "a sweep: run by .ci/run"]
-    fn reads_do_not_hide_that_writes_have_stopped_working() {
-        let (code, report, stderr) =
-            ThinSystem::new().run("--time 1s --faults none --set flaw=fills");
-
-        assert_eq!(code, 2, "{stderr}");
-        assert_contains(&report["reason"], "no write took effect after");
-        assert_contains(&report["reason"], "(last: disk full)");
-    }
-
-    /// A node answers no read for 30 s, and the harness stands still for a part of that time.
+    /// A node answers no read until the deadline, and the harness stands still for a part of that time.
     #[test]
     #[ignore = "a sweep: run by .ci/run"]
     fn a_deadline_that_is_missed_for_lack_of_time_is_unknown() {
         let system = ThinSystem::new();
+        let deadline = short_deadline(&system.0, "6s");
         // For a switch, the harness would start again in a process group of its own.
-        let flags = "--time 2s --faults none --set flaw=hangs --net proxy --format json";
+        let flags = &format!(
+            "--time 2s --faults none --set flaw=hangs --net proxy --format json {deadline}"
+        );
         let mut run = command(&system.arguments(flags));
         let run = run.process_group(0).stdout(Stdio::piped());
         let mut run = run.stderr(Stdio::null()).spawn().unwrap();
@@ -275,10 +235,13 @@ mod sweeps {
     #[test]
     #[ignore = "a sweep: run by .ci/run"]
     fn a_node_whose_operations_time_out_does_not_refuse() {
-        let (code, report, stderr) =
-            ThinSystem::new().run("--time 2s --faults none --set flaw=hangs");
+        let system = ThinSystem::new();
+        let deadline = short_deadline(&system.0, "6s");
+        let (code, report, stderr) = system.run(&format!(
+            "--time 2s --faults none --set flaw=hangs {deadline}"
+        ));
         assert_eq!(code, 1, "{}: {stderr}", report["reason"]);
-        assert_contains(&report["checks"], "n3 answered no read for 30");
+        assert_contains(&report["checks"], "n3 answered no read for 6");
     }
 
     #[test]
@@ -289,7 +252,9 @@ mod sweeps {
         fs::write(system.0.path().join("system.toml"), manifest).unwrap();
         let schedule = system.schedule(r#"{"at":"2s","for":"1s","fault":"nap","targets":["n3"]}"#);
 
-        let (code, report, stderr) = system.run(&format!("--time 4s {schedule} --set flaw=hangs"));
+        let deadline = short_deadline(&system.0, "3s");
+        let (code, report, stderr) =
+            system.run(&format!("--time 4s {schedule} --set flaw=hangs {deadline}"));
         assert_eq!(code, 2, "{}: {stderr}", report["checks"]);
         assert_contains(&report["reason"], "not healed");
     }

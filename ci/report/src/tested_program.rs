@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use tribunal_containers::stack::ContainerService;
 use tribunal_terminal::output::joined;
 
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Default, Serialize)]
 pub struct TestedProgram {
     /// `None` if the nodes run elsewhere.
     pub path: Option<PathBuf>,

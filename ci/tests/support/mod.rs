@@ -78,6 +78,13 @@ pub fn json_until(
     enough.unwrap_or_else(|| within(16))
 }
 
+/// Returns the flag for a campaign file in this folder, for a run that is meant to miss a deadline.
+pub fn short_deadline(folder: impl AsRef<Path>, time: &str) -> String {
+    let file = folder.as_ref().join("deadline.toml");
+    fs::write(&file, format!("deadline = '{time}'")).expect("the folder is the test's");
+    format!("--campaign={}", file.display())
+}
+
 pub fn is_invalid(answer: &Value) -> bool {
     answer["verdict"] == "invalid"
 }

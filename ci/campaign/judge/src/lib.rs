@@ -65,6 +65,8 @@ mod replicas;
 mod summary;
 #[cfg(unix)]
 mod termination;
+#[cfg(all(test, unix))]
+mod tests;
 #[cfg(unix)]
 mod thin;
 #[cfg(unix)]

@@ -70,6 +70,7 @@ pub struct RunRecord {
 }
 
 /// The operations of a run, in sums.
+#[derive(Default)]
 pub struct ClientRecord {
     pub meter: LoadMeter,
     pub exposure: FaultExposure,
@@ -81,6 +82,7 @@ pub struct ClientRecord {
 }
 
 /// The nodes of a run, as they and their adapter have described them.
+#[derive(Default)]
 pub struct NodeRecord {
     pub program: TestedProgram,
     /// Who has connected to whom, if a switch has seen that.

@@ -30,7 +30,11 @@ impl Timeline {
     }
 
     pub fn enter(&mut self, phase: Phase) {
-        self.phases.push((phase, Instant::now()));
+        self.enter_at(phase, Instant::now());
+    }
+
+    pub fn enter_at(&mut self, phase: Phase, at: Instant) {
+        self.phases.push((phase, at));
     }
 
     pub fn phases(&self) -> impl Iterator<Item = (Phase, Range<Instant>)> {

@@ -1,0 +1,383 @@
+//! Each checker has its say in the verdict.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use tribunal_adapter::antithesis::{AssertionEvent, AssertionKind, AssertionOutcome};
+use tribunal_nemesis::Outcome;
+use tribunal_nemesis::process::{Exit, ExitEvent, ExitRequest};
+use tribunal_plan::testing::planned;
+use tribunal_record::course::{MinorityLoss, NoRecovery, UserOrders};
+use tribunal_record::digests::{Digests, Replica, ReplicaLag, StateDifference};
+use tribunal_record::executions::{TestEnd, TestStage};
+use tribunal_record::in_doubt::{BlockedTxns, OpenTxns, Termination};
+use tribunal_report::run_screen;
+use tribunal_terminal::exit::Conclusion::{Invalid, Unknown};
+
+use super::builder::{RecordBuilder, run, run_of, run_with_tests, silence_of};
+use super::{assert_all, assert_valid};
+use crate::live::{LiveResult, LiveViolation};
+
+const WAITED: Duration = Duration::from_secs(30);
+
+pub fn stuck() -> RecordBuilder {
+    run().course(|course| {
+        course.recovered = None;
+        course.stuck = Some(NoRecovery {
+            time: WAITED,
+            why: "no leader".to_owned(),
+            nodes: vec![1],
+        });
+    })
+}
+
+pub fn down_without_minority() -> RecordBuilder {
+    let loss = MinorityLoss {
+        last: serde_json::from_str(r#"{"fault":"kill","targets":["n1"]}"#).unwrap(),
+        nodes: 3,
+        time: WAITED,
+        missing: vec!["no write took effect".to_owned()],
+    };
+    run().course(|course| course.survivors = Some(loss))
+}
+
+pub fn undecided() -> RecordBuilder {
+    let mut open = OpenTxns::default();
+    open.undecided.insert("n1".to_owned(), 1);
+    run().course(|course| {
+        course.blocked = Some(BlockedTxns::default());
+        course.termination = Termination::Missed(WAITED, open);
+    })
+}
+
+pub fn unavailable() -> RecordBuilder {
+    let failing = run().failing(|it| it.second == 3);
+    failing.with(|run| run.plan.system.info.conventions.availability = Some(0.99))
+}
+
+pub fn compared(digests: Digests) -> RecordBuilder {
+    run().course(|course| course.digests = digests)
+}
+
+fn replica(node: &str, applied: u64, digest: u64) -> Replica {
+    Replica {
+        node: node.to_owned(),
+        applied,
+        digest,
+    }
+}
+
+pub fn diverged() -> RecordBuilder {
+    compared(Digests::Different(
+        replica("n1", 40, 1),
+        replica("n2", 40, 2),
+    ))
+}
+
+pub fn lagging() -> RecordBuilder {
+    compared(Digests::Behind(ReplicaLag {
+        stays: replica("n2", 38, 1),
+        ahead: replica("n1", 40, 2),
+        still_ms: 30_000,
+    }))
+}
+
+pub fn with_different_states() -> RecordBuilder {
+    compared(Digests::StatesDiffer(StateDifference {
+        nodes: ["n1", "n2"].map(str::to_owned),
+        files: ["1/digest", "2/digest"].map(PathBuf::from),
+        line: 2,
+        texts: [None, Some("b=2".to_owned())],
+        still_ms: 30_000,
+    }))
+}
+
+fn unhealed(run: RecordBuilder) -> RecordBuilder {
+    run.course(|course| course.healing.unhealed.push("n2".to_owned()))
+}
+
+fn exit_of_n2(exit: Exit) -> ExitEvent {
+    ExitEvent {
+        node: 2,
+        pid: 0,
+        exit,
+        asked: ExitRequest::Nothing,
+        last_lines: Vec::new(),
+        log: PathBuf::new(),
+        at: Instant::now(),
+    }
+}
+
+#[test]
+fn a_wrong_read_outranks_all_that_is_unknown() {
+    assert_valid(vec![(run(), "nothing happened")]);
+
+    let wrong = || run().with(|it| it.value_read = 7);
+    let table = vec![
+        (wrong(), "returned 7"),
+        (wrong().course(|it| it.interrupted = true), "returned 7"),
+        (unhealed(wrong()), "returned 7"),
+    ];
+    assert_all("linearizability", Invalid, table);
+}
+
+#[test]
+fn only_injected_faults_beyond_the_contract_excuse_a_violation() {
+    let wrong_under = |kind| {
+        let run = run_of("contract.stands.pause = 'none'").fault(kind, 5..7);
+        run.with(|it| it.value_read = 7)
+    };
+    let table = vec![(wrong_under("pause"), "does not claim to survive (pause)")];
+    assert_all("linearizability", Unknown, table);
+
+    let skipped = wrong_under("pause").course(|it| it.faults[0].outcome = Outcome::Skipped);
+    let table = vec![(wrong_under("kill"), "returned 7"), (skipped, "returned 7")];
+    assert_all("linearizability", Invalid, table);
+}
+
+#[test]
+fn what_was_seen_and_is_not_in_the_history_leaves_no_run_valid() {
+    let live = LiveResult {
+        violation: Some(LiveViolation {
+            key: None,
+            event: 3,
+        }),
+        ..LiveResult::default()
+    };
+    let seen_live = run().with(|it| it.live = Some(live));
+    assert_all(
+        "linearizability",
+        Unknown,
+        vec![(seen_live, "contradicts itself")],
+    );
+
+    let garbled = run().with(|it| it.record.clients.unreadable_answer = Some("no JSON".into()));
+    assert_all("answers", Unknown, vec![(garbled, "no JSON")]);
+
+    let mut torn = run();
+    torn.record
+        .findings
+        .add_unreadable("{", "n1", Path::new("sdk.jsonl"));
+    assert_all("assertions", Unknown, vec![(torn, "could not be read")]);
+}
+
+#[test]
+fn a_healed_cluster_must_serve() {
+    let table = vec![
+        (stuck(), "served nothing for 30.0 s after the load"),
+        (
+            stuck().fault("pause", 5..7),
+            "though every fault was healed",
+        ),
+        (down_without_minority(), "2 of 3 nodes after n1 was killed"),
+        (
+            run().missing(silence_of(3)),
+            "n3 answered no read for 30.0 s",
+        ),
+    ];
+    assert_all("liveness", Invalid, table);
+    assert_all(
+        "availability",
+        Invalid,
+        vec![(unavailable(), "2280 of 2400")],
+    );
+    assert_all(
+        "termination",
+        Invalid,
+        vec![(undecided(), "decisions did not arrive")],
+    );
+}
+
+#[test]
+fn a_cluster_that_was_not_healed_is_not_blamed() {
+    let table = vec![
+        (unhealed(stuck()), "a fault was not healed"),
+        (unhealed(down_without_minority()), "a fault was not healed"),
+    ];
+    assert_all("liveness", Unknown, table);
+    assert_all(
+        "activity",
+        Unknown,
+        vec![(unhealed(run().missing(silence_of(3))), "not healed")],
+    );
+    assert_all(
+        "termination",
+        Unknown,
+        vec![(unhealed(undecided()), "not checked")],
+    );
+    assert_all(
+        "digest",
+        Unknown,
+        vec![(unhealed(lagging()), "n2 does not catch up")],
+    );
+}
+
+#[test]
+fn replicas_must_become_equal() {
+    let table = vec![
+        (diverged(), "replicas differ at position 40"),
+        (unhealed(diverged()), "replicas differ at position 40"),
+        (lagging(), "n2 does not catch up"),
+        (with_different_states(), "n1 and n2 hold different states"),
+        (compared(Digests::Disagree("n1 has 2".into())), "n1 has 2"),
+    ];
+    assert_all("digest", Invalid, table);
+
+    let table = vec![
+        (
+            compared(Digests::Apart(vec![replica("n1", 40, 1)], 2)),
+            "n1 at 40, 2 silent",
+        ),
+        (compared(Digests::NotCompared("busy".into())), "busy"),
+    ];
+    assert_all("digest", Unknown, table);
+    assert_valid(vec![(compared(Digests::Agree(3)), "they agree")]);
+}
+
+#[test]
+fn a_node_must_not_end_or_panic_by_itself() {
+    let ended = |exit| run().course(|it| it.exits.push(exit_of_n2(exit)));
+    let panicked = || {
+        run().with(|it| {
+            fs::create_dir_all(it.folder.node(2)).unwrap();
+            fs::write(
+                it.folder.node(2).join("log"),
+                "thread 'io' panicked at wal.rs:7",
+            )
+            .unwrap();
+        })
+    };
+    let table = vec![
+        (ended(Exit::Code(3)), "n2 exited with code 3"),
+        (ended(Exit::Signal(6)), "SIGABRT"),
+        (panicked(), "n2 panicked"),
+        (panicked().fault("pause", 5..7), "n2 panicked"),
+    ];
+    assert_all("crash", Invalid, table);
+    assert_all(
+        "crash",
+        Unknown,
+        vec![(ended(Exit::Signal(9)), "another process sent the signal")],
+    );
+
+    let exited = panicked().with(|it| {
+        it.record.course.exits.push(ExitEvent {
+            log: it.folder.node(2).join("log"),
+            ..exit_of_n2(Exit::Code(101))
+        });
+    });
+    let witness = exited.judge().checks.into_iter().find_map(|it| it.witness);
+    assert_eq!(
+        witness.unwrap()["lines"][0],
+        "thread 'io' panicked at wal.rs:7"
+    );
+
+    let restart = exit_of_n2(Exit::Code(101));
+    assert_valid(vec![
+        (panicked().fault("disk-error", 5..7), "its disk failed"),
+        (
+            panicked().with(|it| it.record.nodes.restarts.push(restart)),
+            "it expects to be restarted",
+        ),
+    ]);
+}
+
+#[test]
+fn a_container_that_exits_after_a_fault_may_have_given_up() {
+    let done_at = |second| {
+        let mut run = run().fault("pause", 5..7);
+        run.record
+            .nodes
+            .finished_jobs
+            .insert(3, Duration::from_secs(second));
+        run
+    };
+    assert_all(
+        "jobs",
+        Unknown,
+        vec![(done_at(6), "n3 exited with 0 at 6.0 s")],
+    );
+    assert_valid(vec![(done_at(4), "it is a job")]);
+}
+
+#[test]
+fn a_failed_assertion_is_a_violation() {
+    for (checker, kind) in [
+        ("assertions", AssertionKind::Always),
+        ("log-lines", AssertionKind::LogNever),
+    ] {
+        let event = AssertionEvent {
+            kind,
+            message: "two leaders".to_owned(),
+            place: None,
+            details: "two leaders".into(),
+            outcome: AssertionOutcome::Failed,
+        };
+        let mut run = run();
+        run.record
+            .findings
+            .add(event, "n1", Path::new("log"), Instant::now());
+        assert_all(checker, Invalid, vec![(run, "two leaders")]);
+    }
+}
+
+#[test]
+fn the_users_tests_must_pass_under_a_fault_and_after_the_heal() {
+    use TestEnd::{Failed, NoResultCode, Passed, TimedOut};
+    use TestStage::{Last, Load};
+
+    let orders = UserOrders {
+        time: Duration::ZERO..WAITED,
+        optional_faults: Default::default(),
+        failures: vec!["a seat is lost".to_owned()],
+    };
+    let table = vec![
+        (
+            run_with_tests(&[(Load, Failed), (Last, Passed)]),
+            "1 passed, 1 failed",
+        ),
+        (run_with_tests(&[(Last, TimedOut)]), "0 passed, 1 failed"),
+        (
+            run().course(|it| it.orders = Some(orders)),
+            "a seat is lost",
+        ),
+    ];
+    assert_all("tests", Invalid, table);
+
+    let passing = || run_with_tests(&[(Load, Passed), (Last, Passed)]);
+    let table = vec![
+        (
+            run_with_tests(&[(Last, NoResultCode)]),
+            "had no result after the heal",
+        ),
+        (
+            passing().fault("pause", 5..7),
+            "no execution that met a fault",
+        ),
+    ];
+    assert_all("tests", Unknown, table);
+    assert_valid(vec![(
+        passing().fault("pause", 2..4),
+        "an execution met the pause",
+    )]);
+}
+
+#[test]
+fn a_valid_run_ends_with_one_screen() {
+    let mut report = down_without_minority()
+        .course(|it| it.survivors.as_mut().unwrap().missing.clear())
+        .course(|it| it.digests = Digests::Equal(vec![replica("n1", 4_000, 1); 5]))
+        .fault("kill", 2..4)
+        .fault("pause", 6..8)
+        .fault("partition", 10..12)
+        .with(|it| it.plan = planned("raft", 1))
+        .judge();
+    // The command adds these.
+    report.short_chart = Some("chart\n".repeat(7));
+    report.page = Some("report.html".into());
+
+    let screen = run_screen::show(&report);
+    assert!(screen.contains("\nverdict: valid\n"), "{screen}");
+    assert!(screen.lines().count() <= 24, "{screen}");
+}
