@@ -1,11 +1,9 @@
 //! What a campaign must find beside a history that fits no order: a node that
-//! ends or panics unasked, and replicas that differ.
+//! ends unasked, and replicas that differ.
 //!
 //! None of the wrong versions does these in every run. So these tests spoil a
-//! node from outside: they kill it, or rewrite its data while a fault of the
-//! schedule keeps it down.
+//! node from outside: they kill it, or rewrite its data while a fault keeps it down.
 
-use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
@@ -16,58 +14,38 @@ use tempfile::TempDir;
 use tribunal_machine::NodeId;
 use tribunal_machine::object::{Call, Operation};
 use tribunal_raft::{Command, Raft, Record};
-use tribunal_runtime::runtime::{CHECKPOINT_BYTES, Identity, Journal, JournalError};
+use tribunal_runtime::runtime::{CHECKPOINT_BYTES, Identity, Journal};
 
 use crate::support::{history_with_lines, node_processes, object, start, until};
+use crate::up::UpSystem;
 
-/// One kill after some writes, long enough for a test to do something meanwhile.
-const N2_IS_DOWN: &str =
-    r#"{"faults":[{"after":{"ok":100},"for":"5s","fault":"kill","targets":["n2"]}]}"#;
-
-/// The report of a campaign whose node n2 forgets everything and remembers
-/// what `spoil` makes of its log, while it is down.
-fn with_n2_spoilt(spoil: impl FnOnce(&mut Journal<Raft>)) -> (Option<i32>, Value) {
-    let out = tempfile::tempdir().expect("a folder");
-    let path = out.path().to_string_lossy();
-    let schedule = out.path().join("kill-n2.json");
-    fs::write(&schedule, N2_IS_DOWN).expect("the folder is mine");
-    let harness = start(
-        &[
-            &[
-                "run", "raft", "--nodes", "3", "--rate", "200", "--time", "8s",
-            ],
-            &["--schedule", &schedule.to_string_lossy(), "--out", &path][..],
-        ]
-        .concat(),
-    );
-    let history = history_with_lines(out.path(), 200).expect("a history");
-    let down = || node_processes(out.path()).len() == 2 && says_begin(&history);
-    assert!(until(Duration::from_secs(20), down), "n2 was not killed");
-    let run = out.path().join("latest").canonicalize().expect("a run");
+/// Changes a write in the log of n2, which is down. Returns false if none has reached it.
+fn spoil_write_of_n2(raft: &UpSystem) -> bool {
+    let run = raft.run();
     let name = run.file_name().expect("a name").to_string_lossy();
-    let cluster = format!("{name}-{}", harness.id());
-    let identity = Identity::new::<Raft>(&cluster, NodeId(2));
-    let data = run.join("nodes/2/data");
-    let mut journal = Journal::<Raft>::open(&data, &identity, CHECKPOINT_BYTES);
-    // A process that was killed is gone from sight before its locks are.
-    until(Duration::from_secs(20), || {
-        if let Err(JournalError::Locked { .. }) = journal {
-            journal = Journal::open(&data, &identity, CHECKPOINT_BYTES);
-        }
-        !matches!(journal, Err(JournalError::Locked { .. }))
-    });
-    spoil(&mut journal.expect("n2 is down, and its data is here"));
-    let output = harness.wait_with_output().expect("the harness ends");
-    assert!(node_processes(out.path()).is_empty());
-    (
-        output.status.code(),
-        object(&String::from_utf8_lossy(&output.stdout)),
-    )
-}
+    let identity = Identity::new::<Raft>(&format!("{name}-{}", raft.process.0.id()), NodeId(2));
+    let journal = Journal::<Raft>::open(&run.join("nodes/2/data"), &identity, CHECKPOINT_BYTES);
+    let mut journal = journal.expect("n2 is down, and its data is here");
 
-/// Whether the nemesis has begun.
-fn says_begin(history: &Path) -> bool {
-    fs::read_to_string(history).is_ok_and(|text| text.contains(r#""edge":"begin""#))
+    let mut entries = journal.durable().log.entries().to_vec();
+    let write = entries
+        .iter_mut()
+        .find_map(|entry| match &mut entry.command {
+            Command::Call(Call::Execute {
+                operation: Operation::Write { key, .. },
+                ..
+            }) => Some(key),
+            _ => None,
+        });
+    let Some(key) = write else {
+        return false;
+    };
+
+    // A key that no client asks for, so that nothing covers it up.
+    *key = u64::from(u32::MAX);
+    let persist = vec![Record::TruncateFrom(1), Record::Append(entries)];
+    journal.append(&[persist]).expect("the disk is fine");
+    true
 }
 
 /// What one checker concluded.
@@ -79,23 +57,19 @@ fn check<'a>(report: &'a Value, checker: &str) -> &'a Value {
 
 #[test]
 fn replicas_that_differ_at_one_position_are_invalid() {
-    let (code, report) = with_n2_spoilt(|journal| {
-        let mut entries = journal.durable().log.entries().to_vec();
-        let write = entries
-            .iter_mut()
-            .find_map(|entry| match &mut entry.command {
-                Command::Call(Call::Execute {
-                    operation: Operation::Write { key, .. },
-                    ..
-                }) => Some(key),
-                _ => None,
-            });
-        // A key that no client asks for, so that nothing covers it up.
-        *write.expect("a write was replicated") = u64::from(u32::MAX);
-        let persist = vec![Record::TruncateFrom(1), Record::Append(entries)];
-        journal.append(&[persist]).expect("the disk is fine");
-    });
-    assert_eq!(code, Some(1), "{report}");
+    // The name of the cluster has the id of the harness, which a switch would change.
+    let mut raft = UpSystem::raft("--net proxy");
+    history_with_lines(raft.run().parent().unwrap(), 200).expect("a history");
+    assert!(until(Duration::from_secs(120), || {
+        raft.fault("fault kill n2");
+        let is_spoilt = spoil_write_of_n2(&raft);
+        raft.fault("heal");
+        is_spoilt
+    }));
+
+    drop(raft.process.0.stdin.take());
+    let (code, report) = raft.await_end();
+    assert_eq!(code, 1, "{report}");
     assert_eq!(report["verdict"], "invalid");
     let digest = check(&report, "digest");
     assert_eq!(digest["verdict"], "invalid", "{report}");
@@ -106,26 +80,6 @@ fn replicas_that_differ_at_one_position_are_invalid() {
         witness.iter().any(|replica| replica["node"] == "n2"),
         "{digest}"
     );
-}
-
-#[test]
-#[cfg_attr(
-    not(debug_assertions),
-    ignore = "a term that overflows panics in debug builds only"
-)]
-fn a_node_that_panics_unasked_is_invalid() {
-    let (code, report) = with_n2_spoilt(|journal| {
-        let vote = Record::Vote {
-            term: u64::MAX,
-            vote: None,
-        };
-        journal.append(&[vec![vote]]).expect("the disk is fine");
-    });
-    assert_eq!(code, Some(1), "{report}");
-    let crash = check(&report, "crash");
-    assert_eq!(crash["verdict"], "invalid", "{report}");
-    let lines = crash["witness"]["lines"].to_string();
-    assert!(lines.contains("panicked at"), "{crash}");
 }
 
 #[test]

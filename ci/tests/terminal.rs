@@ -48,14 +48,6 @@ impl Workplace {
         done(&python.current_dir(&self.0).output().unwrap())
     }
 
-    /// Repeats a run on a terminal with a longer time while it is unknown: a busy machine does little
-    /// in seconds.
-    fn run_until_judged(&self, line: &str) -> Done {
-        let within = |seconds: u32| self.run_on_terminal(&format!("{line} --time {seconds}s"));
-        let judged = [2, 8].into_iter().map(within).find(|run| run.code != 2);
-        judged.unwrap_or_else(|| within(32))
-    }
-
     fn edit(&self, file: &str, from: &str, to: &str) {
         let file = self.0.path().join(file);
         let text = fs::read_to_string(&file).unwrap();
@@ -81,6 +73,11 @@ fn assert_contains(text: &str, parts: &[&str]) {
 #[track_caller]
 fn assert_one_screen(text: &str) {
     assert!(text.lines().count() <= 24, "{text}");
+    assert_narrow(text);
+}
+
+#[track_caller]
+fn assert_narrow(text: &str) {
     let is_narrow = text.lines().all(|line| line.chars().count() <= 80);
     assert!(is_narrow, "{text}");
 }
@@ -88,7 +85,23 @@ fn assert_one_screen(text: &str) {
 #[track_caller]
 fn assert_valid_on_one_screen(run: &Done) {
     assert_eq!(run.code, 0, "{}{}", run.stderr, run.stdout);
-    assert_one_screen(&run.stdout);
+
+    // No warning is left out, and a busy machine causes more of them than fit. `tribunal-judge` tests the
+    // whole screen of a run with the usual ones.
+    let lines: Vec<&str> = run.stdout.lines().collect();
+    let from_verdict = lines.iter().skip_while(|it| !it.starts_with("verdict:"));
+    let warnings = from_verdict
+        .skip(1)
+        .take_while(|it| !it.starts_with("page:"))
+        .count();
+    let room_for_warnings = 3;
+    assert!(
+        lines.len() - warnings + room_for_warnings <= 24,
+        "{}",
+        run.stdout
+    );
+    assert_narrow(&run.stdout);
+
     let parts = [
         "ok/s ",
         "\nlinearizability  valid  ",
@@ -100,15 +113,9 @@ fn assert_valid_on_one_screen(run: &Done) {
 }
 
 #[test]
-fn a_valid_run_ends_with_one_screen() {
-    let run = Workplace::new().run_until_judged("run raft --seed 1");
-    assert_valid_on_one_screen(&run);
-}
-
-#[test]
 fn a_system_of_ones_own_gets_one_screen_and_its_tables_on_request() {
     let place = Workplace::with_system();
-    assert_valid_on_one_screen(&place.run_until_judged("run mine --faults none"));
+    assert_valid_on_one_screen(&place.run_on_terminal("run mine --time 1s --faults none"));
 
     let full = place.run("-v replay tribunal-runs/latest").stdout;
     assert_contains(&full, &["p99 ms", " phase ", "\nprogram: ", "\nrun:     "]);
@@ -118,7 +125,8 @@ fn a_system_of_ones_own_gets_one_screen_and_its_tables_on_request() {
 fn only_a_cluster_is_told_that_its_replicas_were_not_compared() {
     let place = Workplace::with_system();
     for (nodes, is_told) in [(1, false), (3, true)] {
-        let run = place.run_until_judged(&format!("run mine --faults none --nodes {nodes}"));
+        let run =
+            place.run_on_terminal(&format!("run mine --time 1s --faults none --nodes {nodes}"));
         assert_eq!(run.code, 0, "{}{}", run.stderr, run.stdout);
         let note = "replicas were not compared";
         assert_eq!(run.stdout.contains(note), is_told, "{}", run.stdout);

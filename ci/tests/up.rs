@@ -16,8 +16,8 @@ use tempfile::TempDir;
 use crate::support::{self, Killed, node_processes, object};
 
 /// A system that is up.
-struct UpSystem {
-    process: Killed,
+pub struct UpSystem {
+    pub process: Killed,
     output: BufReader<ChildStdout>,
     /// The first line of its output.
     outline: Value,
@@ -43,7 +43,7 @@ impl UpSystem {
         }
     }
 
-    fn raft(flags: &str) -> UpSystem {
+    pub fn raft(flags: &str) -> UpSystem {
         let words = format!("raft --nodes 3 {flags}");
         UpSystem::start_in(tempfile::tempdir().unwrap(), words.trim_end())
     }
@@ -57,7 +57,7 @@ impl UpSystem {
     }
 
     /// The first fault of a command that succeeds.
-    fn fault(&self, words: &str) -> Value {
+    pub fn fault(&self, words: &str) -> Value {
         let (code, answer) = self.ask(words);
         assert_eq!(code, 0, "{words}: {answer}");
         answer["faults"][0].clone()
@@ -84,12 +84,12 @@ impl UpSystem {
         answer.trim().to_owned()
     }
 
-    fn run(&self) -> PathBuf {
+    pub fn run(&self) -> PathBuf {
         self.outline["run"].as_str().unwrap().into()
     }
 
     /// The exit code of `up`, and its last line.
-    fn await_end(&mut self) -> (i32, Value) {
+    pub fn await_end(&mut self) -> (i32, Value) {
         let report = next_object(&mut self.output);
         (self.process.0.wait().unwrap().code().unwrap(), report)
     }

@@ -112,6 +112,9 @@ fn a_watch_that_drops_events_is_refuted() {
 #[test]
 fn maintenance_that_never_works_is_an_error() {
     let store = Store::new();
+    // The command is repeated for as long as a restart may take.
+    let manifest = format!("{MANIFEST}[limits]\nrestart = '500ms'");
+    fs::write(format!("{}/system.toml", store.system), manifest).unwrap();
     let (code, _, stderr) = json(&store.words("run", "--faults none --set port=7001"));
     assert_eq!(code, 254, "{stderr}");
     assert!(stderr.contains("`rewrite` under [maintenance]"), "{stderr}");

@@ -898,11 +898,11 @@ async fn a_node_that_refuses_damaged_files_gets_them_back() {
     while !run.cluster.data(2).exists() || run.cluster.ready(2).await.is_err() {
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
-    let reports = run
-        .reports(
-            r#"{"at":"10ms","for":"200ms","fault":"damage","damage":"delete","targets":["n2"]}"#,
-        )
-        .await;
+    // Without room, the fault would be skipped if the machine stalls for its 200 ms.
+    let damage =
+        r#"{"at":"10ms","for":"200ms","fault":"damage","damage":"delete","targets":["n2"]}"#;
+    run.start(damage, DEADLINE).await.unwrap();
+    let reports = run.nemesis.reports();
     assert_healed(&reports[0]);
     let says = &reports[0].evidence.says;
     for part in [

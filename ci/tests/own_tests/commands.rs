@@ -3,7 +3,7 @@
 use std::fs;
 
 use super::{KILL, Scripted, assert_says, check};
-use crate::support::json;
+use crate::support::{json, short_deadline};
 
 /// Waits for the restart of n1 if it begins during the load, so that it meets a fault on any machine.
 const AWAITS_RESTART: &str = "grep -qs invoke {run}/history.jsonl || exit 0; \
@@ -32,17 +32,26 @@ fn a_test_that_fails_under_a_fault_is_a_violation_with_its_output() {
 }
 
 #[test]
-fn after_the_heal_the_test_must_end_at_every_node() {
+fn after_the_heal_the_test_needs_a_result_at_every_node() {
     let system = Scripted::new("", "[settings]\nwedged = 'n3'");
-    let hangs = "grep -qs kill {run}/history.jsonl && [ {node} = {set:wedged} ] && sleep 1000; :";
+    let gives_up = "grep -qs kill {run}/history.jsonl && [ {node} = {set:wedged} ] && exit 75; :";
+    let deadline = short_deadline(&system.0, "300ms");
     let (code, report) = system.run(
         &[KILL],
-        &["--timeout=1s", "--rate=5", "--", "sh", "-c", hangs],
+        &[
+            &deadline,
+            "--no-result=75",
+            "--rate=5",
+            "--",
+            "sh",
+            "-c",
+            gives_up,
+        ],
     );
-    assert_eq!(code, 1, "{report}");
+    assert_eq!(code, 2, "{report}");
     assert_says(
-        &check(&report, "tests")["says"],
-        &["`test` at n3 did not end", "after the heal"],
+        &check(&report, "tests")["reason"],
+        &["`test` at n3 had no result after the heal"],
     );
 }
 
