@@ -466,58 +466,6 @@ mod tests {
     }
 
     #[test]
-    fn recorded_objects_are_judged_as_their_whole_histories_are() {
-        let recorded = [
-            recorded_agrees::<Counter> as fn(&str, &[Sample<'_>]),
-            recorded_agrees::<Queue>,
-            recorded_agrees::<KeyValue>,
-            recorded_agrees::<Lease>,
-        ];
-        let calls: [(&str, &[Sample<'_>]); 4] = [
-            (
-                "0",
-                &[
-                    ("read", "null", "[0,1,2,3,4,-1]"),
-                    ("add", "1", "[null]"),
-                    ("add-and-get", "2", "[1,2,3,4]"),
-                    ("get-and-add", "-1", "[0,1,2,3]"),
-                ],
-            ),
-            (
-                "null",
-                &[
-                    ("enqueue", "1", "[null]"),
-                    ("enqueue", "2", "[null]"),
-                    ("dequeue", "null", "[null,1,2]"),
-                    ("peek", "null", "[null,1,2]"),
-                ],
-            ),
-            (
-                "[]",
-                &[
-                    ("read", "null", "[[],[1],[2],[1,2],[2,1],[1,1],[2,2]]"),
-                    ("append", "1", "[null]"),
-                    ("append", "2", "[null]"),
-                    ("write", "[1]", "[null]"),
-                    ("cas", "[[1],[]]", "[null]"),
-                ],
-            ),
-            (
-                "null",
-                &[
-                    ("acquire", "null", "[1,2,3,false]"),
-                    ("renew", "1", "[null,false]"),
-                    ("guarded", "2", "[null,false]"),
-                    ("release", "1", "[null,false]"),
-                ],
-            ),
-        ];
-        for (agrees, (initial, calls)) in recorded.into_iter().zip(calls) {
-            agrees(initial, calls);
-        }
-    }
-
-    #[test]
     fn who_is_answered_otherwise_than_where_it_stood_is_placed_anew() {
         let cas = RegisterCall::Cas { from: 0, to: 1 };
         let (read, one) = (RegisterCall::Read, RegisterReturn::Value(1));
@@ -558,5 +506,62 @@ mod tests {
         checker.invoke(0, RegisterCall::Write(1));
         checker.complete(0, RegisterReturn::Done);
         checker.complete(0, RegisterReturn::Done);
+    }
+
+    mod sweeps {
+        use super::*;
+
+        #[test]
+        #[ignore = "a sweep: run by .ci/run"]
+        fn recorded_objects_are_judged_as_their_whole_histories_are() {
+            let recorded = [
+                recorded_agrees::<Counter> as fn(&str, &[Sample<'_>]),
+                recorded_agrees::<Queue>,
+                recorded_agrees::<KeyValue>,
+                recorded_agrees::<Lease>,
+            ];
+            let calls: [(&str, &[Sample<'_>]); 4] = [
+                (
+                    "0",
+                    &[
+                        ("read", "null", "[0,1,2,3,4,-1]"),
+                        ("add", "1", "[null]"),
+                        ("add-and-get", "2", "[1,2,3,4]"),
+                        ("get-and-add", "-1", "[0,1,2,3]"),
+                    ],
+                ),
+                (
+                    "null",
+                    &[
+                        ("enqueue", "1", "[null]"),
+                        ("enqueue", "2", "[null]"),
+                        ("dequeue", "null", "[null,1,2]"),
+                        ("peek", "null", "[null,1,2]"),
+                    ],
+                ),
+                (
+                    "[]",
+                    &[
+                        ("read", "null", "[[],[1],[2],[1,2],[2,1],[1,1],[2,2]]"),
+                        ("append", "1", "[null]"),
+                        ("append", "2", "[null]"),
+                        ("write", "[1]", "[null]"),
+                        ("cas", "[[1],[]]", "[null]"),
+                    ],
+                ),
+                (
+                    "null",
+                    &[
+                        ("acquire", "null", "[1,2,3,false]"),
+                        ("renew", "1", "[null,false]"),
+                        ("guarded", "2", "[null,false]"),
+                        ("release", "1", "[null,false]"),
+                    ],
+                ),
+            ];
+            for (agrees, (initial, calls)) in recorded.into_iter().zip(calls) {
+                agrees(initial, calls);
+            }
+        }
     }
 }

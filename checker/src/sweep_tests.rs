@@ -1,22 +1,34 @@
-//! Checks of very many histories: a part of them in every run of the tests, all of
-//! them in a sweep.
+//! Checks of very many histories: a part of them for every commit, all of them in a long sweep.
 
-/// Makes two tests of functions that are told to check one history in so many.
+/// Makes two tests of functions that are told to check one history in so many. With `as sweeps`, the
+/// part is too slow for `cargo test`.
 macro_rules! swept {
-    ($($check:ident: 1 in $part:literal;)+) => {$(
+    ($($check:ident: 1 in $part:literal $(as $sweeps:ident)?;)+) => {$(
         mod $check {
-            #[test]
-            fn in_part() {
-                super::$check($part);
-            }
+            swept!(@part $check, $part $(, $sweeps)?);
 
-            mod sweeps {
+            mod long_sweeps {
                 #[test]
-                #[ignore = "a sweep: run by .ci/run"]
+                #[ignore = "a long sweep: run by .ci/run all"]
                 fn whole() {
                     super::super::$check(1);
                 }
             }
         }
     )+};
+    (@part $check:ident, $part:literal) => {
+        #[test]
+        fn in_part() {
+            super::$check($part);
+        }
+    };
+    (@part $check:ident, $part:literal, sweeps) => {
+        mod sweeps {
+            #[test]
+            #[ignore = "a sweep: run by .ci/run"]
+            fn in_part() {
+                super::super::$check($part);
+            }
+        }
+    };
 }

@@ -227,18 +227,10 @@ const LOG: [&str; 200] = {
 
 const LIMIT: usize = 8 << 20;
 
-/// One test, since what others hold would count.
-#[test]
-fn no_check_holds_more_than_it_may() {
-    searches_within_limit(Spec::Stack, &["push", "pop"], does);
-    sorts_within_limits(Spec::Register, "write", "read");
-    forgets_what_is_over(Spec::Register, "write", "read");
-}
-
-mod sweeps {
+mod long_sweeps {
     /// Never runs beside the test above: ignored tests are run on their own.
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a long sweep: run by .ci/run all"]
     fn no_check_of_any_object_holds_more_than_it_may() {
         super::check_every_object();
     }
@@ -454,4 +446,17 @@ fn appended_texts() -> History {
         }
     }
     History::new(Header::new("kv"), events)
+}
+
+mod sweeps {
+    use super::*;
+
+    /// One test, since what others hold would count.
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn no_check_holds_more_than_it_may() {
+        searches_within_limit(Spec::Stack, &["push", "pop"], does);
+        sorts_within_limits(Spec::Register, "write", "read");
+        forgets_what_is_over(Spec::Register, "write", "read");
+    }
 }

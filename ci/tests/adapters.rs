@@ -41,68 +41,6 @@ fn run(system: &Path, flags: &[&str]) -> (i32, Value, String) {
     )
 }
 
-#[test]
-fn a_new_system_works_at_once() {
-    let folder = tempfile::tempdir().unwrap();
-    let system = sample(folder.path());
-    let (code, said, stderr) = json(&["adapter", "check", system.to_str().unwrap()]);
-    assert_eq!(code, 0, "{stderr}");
-    let steps = said["steps"].as_array().unwrap();
-    let names: Vec<&str> = steps
-        .iter()
-        .map(|step| step["name"].as_str().unwrap())
-        .collect();
-    assert_eq!(
-        names,
-        ["start", "operations", "answers", "pause", "kill", "stop"]
-    );
-    let start = steps[0]["about"].to_string();
-    assert!(start.contains("mine/server.py, modified "), "{start}");
-    let (code, said, stderr) = run(
-        &system,
-        &[
-            "--time",
-            "4s",
-            "--faults",
-            "partition",
-            "--fault-interval",
-            "1500ms",
-        ],
-    );
-    assert_eq!(code, 0, "{stderr}");
-    assert!(
-        said["faults"]
-            .as_array()
-            .unwrap()
-            .iter()
-            .all(|fault| fault["effective"] == true),
-        "{said}"
-    );
-    assert_eq!(said["system"], "mine");
-}
-
-#[test]
-fn a_server_that_loses_its_last_write_when_it_is_killed_is_refuted() {
-    let folder = tempfile::tempdir().unwrap();
-    let system = sample(folder.path());
-    let server = system.join("server.py");
-    let text = fs::read_to_string(&server).unwrap();
-    // Each write brings the one before it to the disk.
-    let write = r#"journal.write(json.dumps([key, new]) + "\n")"#;
-    let late = r#"journal.write(held.pop()); held.append(json.dumps([key, new]) + "\n")"#;
-    let text = text.replacen(write, late, 1);
-    let text = text.replacen("store, lock =", "held = [\"\"]\nstore, lock =", 1);
-    assert!(text.contains(late) && text.contains("held ="), "{text}");
-    fs::write(server, text).unwrap();
-    let fault = r#""for": "0s", "fault": "kill", "quiet": true, "targets": ["n1"]"#;
-    is_refuted_under(folder.path(), &system, fault);
-}
-
-#[test]
-fn nodes_that_know_nothing_of_each_other_are_refuted() {
-    refutes_separate_nodes("proxy");
-}
-
 fn refutes_separate_nodes(net: &str) {
     let folder = tempfile::tempdir().unwrap();
     let system = sample(folder.path());
@@ -122,17 +60,6 @@ fn refutes_separate_nodes(net: &str) {
     assert!(said["checks"][0]["witness"].is_object(), "{said}");
 }
 
-#[test]
-fn a_switch_either_works_or_is_refused_with_a_remedy() {
-    let out = tempfile::tempdir().unwrap();
-    let flags = ["--net", "switch", "--time", "1s", "--faults", "none"];
-    let out = ["--out", out.path().to_str().unwrap()];
-
-    let (code, _, stderr) = json(&[&["run", "raft"], &flags[..], &out].concat());
-    let is_refused = code == 254 && stderr.contains("try: ");
-    assert_eq!(is_refused, !has_switch(), "{stderr}");
-}
-
 /// Repeats a fault until the system is refuted. The fault must have taken effect.
 fn is_refuted_under(folder: &Path, system: &Path, fault: &str) {
     let schedule = folder.join("schedule.json");
@@ -145,88 +72,6 @@ fn is_refuted_under(folder: &Path, system: &Path, fault: &str) {
     assert_eq!(code, 1, "{stderr}");
     let mut faults = said["faults"].as_array().unwrap().iter();
     assert!(faults.any(|fault| fault["effective"] == true), "{said}");
-}
-
-#[test]
-fn what_trusts_the_time_of_day_is_refuted_once_a_clock_is_moved() {
-    let folder = tempfile::tempdir().unwrap();
-    let system = sample(folder.path());
-    edited(&system, ", \"cas\"", "");
-    let server = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/examples/last-write-wins.py");
-    fs::copy(server, system.join("server.py")).unwrap();
-    let fault = r#""for": "2s", "fault": "clock", "clock": "jump +1h", "targets": ["n2"]"#;
-    is_refuted_under(folder.path(), &system, fault);
-}
-
-#[test]
-fn what_does_not_sync_is_refuted_by_a_power_loss() {
-    let folder = tempfile::tempdir().unwrap();
-    let system = sample(folder.path());
-    let server = system.join("server.py");
-    let text = fs::read_to_string(&server).unwrap();
-    let lines = text.lines().filter(|line| !line.contains("os.fsync"));
-    fs::write(&server, lines.collect::<Vec<_>>().join("\n")).unwrap();
-    let fault = r#""for": "600ms", "fault": "power-loss", "targets": ["n1"]"#;
-    is_refuted_under(folder.path(), &system, fault);
-}
-
-#[test]
-fn what_is_wrong_with_a_system_is_said_with_its_place() {
-    let folder = tempfile::tempdir().unwrap();
-    for (name, from, to, expected) in [
-        (
-            "field",
-            "ports =",
-            "port =",
-            "system.toml:10:1: unknown field `port`",
-        ),
-        (
-            "program",
-            "\"python3\", \"{here}/server.py\"",
-            "\"no-such-program\"",
-            "`no-such-program` was not found",
-        ),
-        (
-            "programs",
-            "ports =",
-            "programs = [\"no-such-server\"]\nports =",
-            "`no-such-server` was not found",
-        ),
-        (
-            "script",
-            "server.py",
-            "sever.py",
-            "n1 exited with code 2 before the cluster served",
-        ),
-        (
-            "driver",
-            "driver.py",
-            "river.py",
-            "the driver ended with exit status 2: ",
-        ),
-        (
-            "end",
-            r#""python3", "{here}/server.py", "{node}", "{address}", "{peers}", "{data}""#,
-            "'sh', '-c', 'python3 {here}/server.py {node} {address} {peers} {data} & \
-             until [ -s {data}/journal ]; do sleep 0.01; done; exit 3'",
-            "n1 exited with code 3; ",
-        ),
-    ] {
-        let place = folder.path().join(name);
-        fs::create_dir(&place).unwrap();
-        let system = sample(&place);
-        edited(&system, from, to);
-        let mut check = command(&["adapter", "check", system.to_str().unwrap()]);
-        // What an error points to is kept.
-        let done = done(&check.env("TMPDIR", &place).output().unwrap());
-        assert_eq!(done.code, 254, "{name}: {}", done.stderr);
-        // Any of the nodes may be the first to end.
-        let said = done
-            .stderr
-            .replace("n2 exited", "n1 exited")
-            .replace("n3 exited", "n1 exited");
-        assert!(said.contains(expected), "{name}: {said}");
-    }
 }
 
 #[test]
@@ -333,42 +178,6 @@ fn a_check_that_fails_stops_the_nodes_that_it_started() {
     assert!(until(Duration::from_secs(10), is_gone));
 }
 
-#[test]
-fn a_run_says_why_it_has_no_partitions_and_no_leader() {
-    let folder = tempfile::tempdir().unwrap();
-    let Hosted(system) = &hosted(folder.path(), 50);
-    let file = system.join("system.toml");
-    let text = fs::read_to_string(&file).unwrap();
-    let (before, after) = text.split_once("[fault.nap]").unwrap();
-    let (_, client) = after.split_once("[client]").unwrap();
-    fs::write(&file, format!("{before}[client]{client}")).unwrap();
-    let leader = r#"leader = { command = ["sh", "-c", "echo no such tool; exit 7"] }"#;
-    edited(system, "[7000]", &format!("[7000]\n{leader}"));
-    let (_, said, stderr) = run(system, &["--time", "1s"]);
-    assert!(stderr.contains("this run has no partitions"), "{stderr}");
-    let notes = said["notes"].to_string();
-    assert!(notes.contains("exit status: 7: no such tool"), "{said}");
-}
-
-#[test]
-fn a_command_that_does_nothing_is_no_fault() {
-    let folder = tempfile::tempdir().unwrap();
-    let Hosted(system) = &hosted(folder.path(), 150);
-    edited(system, "\"{here}/host.sh\", \"kill\"", "\"-c\", \"exit 3\"");
-    let (code, said, _) = run(system, &["--time", "2s", "--faults", "kill"]);
-    assert_eq!(code, 2, "{said}");
-    let reason = said["reason"].as_str().unwrap();
-    assert!(reason.contains("exited with 3"), "{reason}");
-    let flags = ["run", system.to_str().unwrap(), "--faults", "partition"];
-    let refused = tribunal(&flags);
-    assert_eq!(refused.code, 254);
-    assert!(
-        refused.stderr.contains("it has kill,pause,nap"),
-        "{}",
-        refused.stderr
-    );
-}
-
 mod sweeps {
     use super::*;
 
@@ -419,6 +228,207 @@ mod sweeps {
         // They hold what the first run left; the second uses other keys.
         let (code, said, stderr) = run(system, &["--time", "1s", "--faults", "none"]);
         assert_eq!(code, 0, "{stderr} {said}");
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_command_that_does_nothing_is_no_fault() {
+        let folder = tempfile::tempdir().unwrap();
+        let Hosted(system) = &hosted(folder.path(), 150);
+        edited(system, "\"{here}/host.sh\", \"kill\"", "\"-c\", \"exit 3\"");
+        let (code, said, _) = run(system, &["--time", "2s", "--faults", "kill"]);
+        assert_eq!(code, 2, "{said}");
+        let reason = said["reason"].as_str().unwrap();
+        assert!(reason.contains("exited with 3"), "{reason}");
+        let flags = ["run", system.to_str().unwrap(), "--faults", "partition"];
+        let refused = tribunal(&flags);
+        assert_eq!(refused.code, 254);
+        assert!(
+            refused.stderr.contains("it has kill,pause,nap"),
+            "{}",
+            refused.stderr
+        );
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_new_system_works_at_once() {
+        let folder = tempfile::tempdir().unwrap();
+        let system = sample(folder.path());
+        let (code, said, stderr) = json(&["adapter", "check", system.to_str().unwrap()]);
+        assert_eq!(code, 0, "{stderr}");
+        let steps = said["steps"].as_array().unwrap();
+        let names: Vec<&str> = steps
+            .iter()
+            .map(|step| step["name"].as_str().unwrap())
+            .collect();
+        assert_eq!(
+            names,
+            ["start", "operations", "answers", "pause", "kill", "stop"]
+        );
+        let start = steps[0]["about"].to_string();
+        assert!(start.contains("mine/server.py, modified "), "{start}");
+        let (code, said, stderr) = run(
+            &system,
+            &[
+                "--time",
+                "4s",
+                "--faults",
+                "partition",
+                "--fault-interval",
+                "1500ms",
+            ],
+        );
+        assert_eq!(code, 0, "{stderr}");
+        assert!(
+            said["faults"]
+                .as_array()
+                .unwrap()
+                .iter()
+                .all(|fault| fault["effective"] == true),
+            "{said}"
+        );
+        assert_eq!(said["system"], "mine");
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_run_says_why_it_has_no_partitions_and_no_leader() {
+        let folder = tempfile::tempdir().unwrap();
+        let Hosted(system) = &hosted(folder.path(), 50);
+        let file = system.join("system.toml");
+        let text = fs::read_to_string(&file).unwrap();
+        let (before, after) = text.split_once("[fault.nap]").unwrap();
+        let (_, client) = after.split_once("[client]").unwrap();
+        fs::write(&file, format!("{before}[client]{client}")).unwrap();
+        let leader = r#"leader = { command = ["sh", "-c", "echo no such tool; exit 7"] }"#;
+        edited(system, "[7000]", &format!("[7000]\n{leader}"));
+        let (_, said, stderr) = run(system, &["--time", "1s"]);
+        assert!(stderr.contains("this run has no partitions"), "{stderr}");
+        let notes = said["notes"].to_string();
+        assert!(notes.contains("exit status: 7: no such tool"), "{said}");
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_server_that_loses_its_last_write_when_it_is_killed_is_refuted() {
+        let folder = tempfile::tempdir().unwrap();
+        let system = sample(folder.path());
+        let server = system.join("server.py");
+        let text = fs::read_to_string(&server).unwrap();
+        // Each write brings the one before it to the disk.
+        let write = r#"journal.write(json.dumps([key, new]) + "\n")"#;
+        let late = r#"journal.write(held.pop()); held.append(json.dumps([key, new]) + "\n")"#;
+        let text = text.replacen(write, late, 1);
+        let text = text.replacen("store, lock =", "held = [\"\"]\nstore, lock =", 1);
+        assert!(text.contains(late) && text.contains("held ="), "{text}");
+        fs::write(server, text).unwrap();
+        let fault = r#""for": "0s", "fault": "kill", "quiet": true, "targets": ["n1"]"#;
+        is_refuted_under(folder.path(), &system, fault);
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_switch_either_works_or_is_refused_with_a_remedy() {
+        let out = tempfile::tempdir().unwrap();
+        let flags = ["--net", "switch", "--time", "1s", "--faults", "none"];
+        let out = ["--out", out.path().to_str().unwrap()];
+
+        let (code, _, stderr) = json(&[&["run", "raft"], &flags[..], &out].concat());
+        let is_refused = code == 254 && stderr.contains("try: ");
+        assert_eq!(is_refused, !has_switch(), "{stderr}");
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn nodes_that_know_nothing_of_each_other_are_refuted() {
+        refutes_separate_nodes("proxy");
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn what_does_not_sync_is_refuted_by_a_power_loss() {
+        let folder = tempfile::tempdir().unwrap();
+        let system = sample(folder.path());
+        let server = system.join("server.py");
+        let text = fs::read_to_string(&server).unwrap();
+        let lines = text.lines().filter(|line| !line.contains("os.fsync"));
+        fs::write(&server, lines.collect::<Vec<_>>().join("\n")).unwrap();
+        let fault = r#""for": "600ms", "fault": "power-loss", "targets": ["n1"]"#;
+        is_refuted_under(folder.path(), &system, fault);
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn what_is_wrong_with_a_system_is_said_with_its_place() {
+        let folder = tempfile::tempdir().unwrap();
+        for (name, from, to, expected) in [
+            (
+                "field",
+                "ports =",
+                "port =",
+                "system.toml:10:1: unknown field `port`",
+            ),
+            (
+                "program",
+                "\"python3\", \"{here}/server.py\"",
+                "\"no-such-program\"",
+                "`no-such-program` was not found",
+            ),
+            (
+                "programs",
+                "ports =",
+                "programs = [\"no-such-server\"]\nports =",
+                "`no-such-server` was not found",
+            ),
+            (
+                "script",
+                "server.py",
+                "sever.py",
+                "n1 exited with code 2 before the cluster served",
+            ),
+            (
+                "driver",
+                "driver.py",
+                "river.py",
+                "the driver ended with exit status 2: ",
+            ),
+            (
+                "end",
+                r#""python3", "{here}/server.py", "{node}", "{address}", "{peers}", "{data}""#,
+                "'sh', '-c', 'python3 {here}/server.py {node} {address} {peers} {data} & \
+             until [ -s {data}/journal ]; do sleep 0.01; done; exit 3'",
+                "n1 exited with code 3; ",
+            ),
+        ] {
+            let place = folder.path().join(name);
+            fs::create_dir(&place).unwrap();
+            let system = sample(&place);
+            edited(&system, from, to);
+            let mut check = command(&["adapter", "check", system.to_str().unwrap()]);
+            // What an error points to is kept.
+            let done = done(&check.env("TMPDIR", &place).output().unwrap());
+            assert_eq!(done.code, 254, "{name}: {}", done.stderr);
+            // Any of the nodes may be the first to end.
+            let said = done
+                .stderr
+                .replace("n2 exited", "n1 exited")
+                .replace("n3 exited", "n1 exited");
+            assert!(said.contains(expected), "{name}: {said}");
+        }
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn what_trusts_the_time_of_day_is_refuted_once_a_clock_is_moved() {
+        let folder = tempfile::tempdir().unwrap();
+        let system = sample(folder.path());
+        edited(&system, ", \"cas\"", "");
+        let server =
+            Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/examples/last-write-wins.py");
+        fs::copy(server, system.join("server.py")).unwrap();
+        let fault = r#""for": "2s", "fault": "clock", "clock": "jump +1h", "targets": ["n2"]"#;
+        is_refuted_under(folder.path(), &system, fault);
     }
 }
 

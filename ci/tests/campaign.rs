@@ -231,6 +231,123 @@ mod sweeps {
         becomes_smaller(run, &path);
         assert!(node_processes(out.path()).is_empty());
     }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_cluster_left_running_stays_until_ctrl_c_and_leaves_nothing() {
+        let (out, path) = folder();
+        let more = [
+            "--time",
+            "2s",
+            "--faults",
+            "none",
+            "--leave-running",
+            "--out",
+            &path,
+        ];
+        let mut harness = Killed(spawn(&[&["run", "raft"], &CALM[..], &more].concat()));
+        let mut stderr = BufReader::new(harness.0.stderr.take().expect("a pipe"));
+        let address = |line: &str| line.strip_prefix("  n")?.split(' ').nth(1)?.parse().ok();
+        for _ in 0..3 {
+            let node: SocketAddr = said(&mut stderr, address).expect("where each node listens");
+            TcpStream::connect(node).expect("a node that serves");
+        }
+        // It is judged, and still there.
+        let verdict = fs::read_to_string(out.path().join("latest/verdict.json"));
+        assert!(
+            verdict
+                .expect("a verdict")
+                .contains(r#""verdict": "valid""#)
+        );
+        assert_eq!(node_processes(out.path()).len(), 3);
+        assert!(harness.0.try_wait().expect("it is mine").is_none());
+        kill(Pid::from_raw(harness.0.id() as i32), Signal::SIGINT).expect("the harness lives");
+        let status = harness.0.wait().expect("the harness ends");
+        assert_eq!(status.code(), Some(0));
+        assert!(node_processes(out.path()).is_empty());
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_night_that_finds_something_says_what_and_how_to_repeat_it() {
+        let (_out, path) = folder();
+        let bug = ["soak", "raft", "--bug", "local-read-at-follower"];
+        // The time limit cuts the first run short, and its violation still counts.
+        let calm = ["--time", "1h", "--faults", "none", "--swarm=false"];
+        let words = [&bug[..], &calm, &["--seed", "7", "--out", &path]].concat();
+        let (code, night, stderr) = json_until(&words, ("--for", 3), is_invalid);
+        assert_eq!(code, 1, "{night}: {stderr}");
+        assert_eq!(night["verdicts"]["invalid"], 1);
+        let kind = &night["kinds"][0];
+        let name = kind["kind"].as_str().expect("a name");
+        assert!(name.starts_with("linearizability: "), "{name}");
+        let replay = kind["runs"][0]["replay"].as_str().expect("a command");
+        let line = stderr.lines().find(|line| line.contains("seed 7"));
+        assert!(line.is_some_and(|line| line.ends_with(replay)), "{stderr}");
+        for page in ["summary.html", "summary.txt"] {
+            let text = fs::read_to_string(Path::new(&path).join(page)).expect(page);
+            assert!(text.contains(replay), "{text}");
+        }
+        let (code, merged, _) = json(&["merge", &path, "--out", &path]);
+        assert_eq!((code, &merged["kinds"]), (1, &night["kinds"]));
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_replay_has_the_same_schedule_and_campaign() {
+        let (_out, path) = folder();
+        let (_, first, stderr) = run(&["--time", "3s", "--seed", "77", "--out", &path]);
+        let folder = first["run"].as_str().unwrap_or_else(|| panic!("{stderr}"));
+        let (_, again, stderr) = json(&["replay", folder]);
+        let other = again["run"].as_str().unwrap_or_else(|| panic!("{stderr}"));
+        assert_ne!(folder, other);
+        for name in ["schedule.json", "campaign.toml"] {
+            let read = |folder: &str| fs::read_to_string(Path::new(folder).join(name)).unwrap();
+            assert_eq!(read(folder), read(other), "{name}");
+        }
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_wrong_version_that_runs_are_not_known_to_show_is_noted() {
+        let (_out, path) = folder();
+        let more = ["--time", "1s", "--faults", "none", "--out", &path, "--bug"];
+        let said = |bug| run(&[&more[..], &[bug]].concat()).2;
+        let note = "ack-above-durable-index is known to fail with `check --host staged`, but not with `run`";
+        assert!(said("ack-above-durable-index").contains(note));
+        let said = said("vote-not-persisted");
+        let how = "this command finds it: tribunal run raft --bug vote-not-persisted --time 12s";
+        assert!(said.contains(how), "{said}");
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn several_runs_of_one_campaign_have_seeds_of_their_own_and_the_worst_verdict() {
+        let (_out, path) = folder();
+        let more = [
+            "--time",
+            "2s",
+            "--faults",
+            "none",
+            "--seed",
+            "5",
+            "--test-count",
+            "2",
+        ];
+        let (code, series, stderr) = run(&[&more[..], &["--out", &path]].concat());
+        assert_eq!(code, 0, "{stderr}");
+        let seeds: Vec<&Value> = series["runs"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .map(|run| &run["seed"])
+            .collect();
+        assert_eq!(seeds, [5, 6]);
+        assert!(stderr.contains("; the others need about "), "{stderr}");
+        let summary = fs::read_to_string(series["summary"].as_str().unwrap()).unwrap();
+        assert!(summary.starts_with("2 runs in "), "{summary}");
+        assert!(Path::new(series["page"].as_str().unwrap()).is_file());
+    }
 }
 
 #[test]
@@ -273,20 +390,6 @@ fn becomes_smaller(run: &Path, out: &str) {
 }
 
 #[test]
-fn a_replay_has_the_same_schedule_and_campaign() {
-    let (_out, path) = folder();
-    let (_, first, stderr) = run(&["--time", "3s", "--seed", "77", "--out", &path]);
-    let folder = first["run"].as_str().unwrap_or_else(|| panic!("{stderr}"));
-    let (_, again, stderr) = json(&["replay", folder]);
-    let other = again["run"].as_str().unwrap_or_else(|| panic!("{stderr}"));
-    assert_ne!(folder, other);
-    for name in ["schedule.json", "campaign.toml"] {
-        let read = |folder: &str| fs::read_to_string(Path::new(folder).join(name)).unwrap();
-        assert_eq!(read(folder), read(other), "{name}");
-    }
-}
-
-#[test]
 fn ctrl_c_heals_stops_and_judges_what_was_recorded() {
     let (out, path) = folder();
     let arguments = [
@@ -307,40 +410,6 @@ fn ctrl_c_heals_stops_and_judges_what_was_recorded() {
     );
     assert!(report["operations"]["ok"].as_u64() > Some(0));
     assert!(history.with_file_name("verdict.json").exists());
-    assert!(node_processes(out.path()).is_empty());
-}
-
-#[test]
-fn a_cluster_left_running_stays_until_ctrl_c_and_leaves_nothing() {
-    let (out, path) = folder();
-    let more = [
-        "--time",
-        "2s",
-        "--faults",
-        "none",
-        "--leave-running",
-        "--out",
-        &path,
-    ];
-    let mut harness = Killed(spawn(&[&["run", "raft"], &CALM[..], &more].concat()));
-    let mut stderr = BufReader::new(harness.0.stderr.take().expect("a pipe"));
-    let address = |line: &str| line.strip_prefix("  n")?.split(' ').nth(1)?.parse().ok();
-    for _ in 0..3 {
-        let node: SocketAddr = said(&mut stderr, address).expect("where each node listens");
-        TcpStream::connect(node).expect("a node that serves");
-    }
-    // It is judged, and still there.
-    let verdict = fs::read_to_string(out.path().join("latest/verdict.json"));
-    assert!(
-        verdict
-            .expect("a verdict")
-            .contains(r#""verdict": "valid""#)
-    );
-    assert_eq!(node_processes(out.path()).len(), 3);
-    assert!(harness.0.try_wait().expect("it is mine").is_none());
-    kill(Pid::from_raw(harness.0.id() as i32), Signal::SIGINT).expect("the harness lives");
-    let status = harness.0.wait().expect("the harness ends");
-    assert_eq!(status.code(), Some(0));
     assert!(node_processes(out.path()).is_empty());
 }
 
@@ -392,58 +461,6 @@ fn a_run_whose_folder_is_removed_ends_with_a_word() {
 }
 
 #[test]
-fn several_runs_of_one_campaign_have_seeds_of_their_own_and_the_worst_verdict() {
-    let (_out, path) = folder();
-    let more = [
-        "--time",
-        "2s",
-        "--faults",
-        "none",
-        "--seed",
-        "5",
-        "--test-count",
-        "2",
-    ];
-    let (code, series, stderr) = run(&[&more[..], &["--out", &path]].concat());
-    assert_eq!(code, 0, "{stderr}");
-    let seeds: Vec<&Value> = series["runs"]
-        .as_array()
-        .unwrap()
-        .iter()
-        .map(|run| &run["seed"])
-        .collect();
-    assert_eq!(seeds, [5, 6]);
-    assert!(stderr.contains("; the others need about "), "{stderr}");
-    let summary = fs::read_to_string(series["summary"].as_str().unwrap()).unwrap();
-    assert!(summary.starts_with("2 runs in "), "{summary}");
-    assert!(Path::new(series["page"].as_str().unwrap()).is_file());
-}
-
-#[test]
-fn a_night_that_finds_something_says_what_and_how_to_repeat_it() {
-    let (_out, path) = folder();
-    let bug = ["soak", "raft", "--bug", "local-read-at-follower"];
-    // The time limit cuts the first run short, and its violation still counts.
-    let calm = ["--time", "1h", "--faults", "none", "--swarm=false"];
-    let words = [&bug[..], &calm, &["--seed", "7", "--out", &path]].concat();
-    let (code, night, stderr) = json_until(&words, ("--for", 3), is_invalid);
-    assert_eq!(code, 1, "{night}: {stderr}");
-    assert_eq!(night["verdicts"]["invalid"], 1);
-    let kind = &night["kinds"][0];
-    let name = kind["kind"].as_str().expect("a name");
-    assert!(name.starts_with("linearizability: "), "{name}");
-    let replay = kind["runs"][0]["replay"].as_str().expect("a command");
-    let line = stderr.lines().find(|line| line.contains("seed 7"));
-    assert!(line.is_some_and(|line| line.ends_with(replay)), "{stderr}");
-    for page in ["summary.html", "summary.txt"] {
-        let text = fs::read_to_string(Path::new(&path).join(page)).expect(page);
-        assert!(text.contains(replay), "{text}");
-    }
-    let (code, merged, _) = json(&["merge", &path, "--out", &path]);
-    assert_eq!((code, &merged["kinds"]), (1, &night["kinds"]));
-}
-
-#[test]
 fn a_run_in_which_too_little_happened_is_unknown() {
     let (_out, path) = folder();
     let more = [
@@ -452,17 +469,4 @@ fn a_run_in_which_too_little_happened_is_unknown() {
     let (code, report, stderr) = run(&more);
     assert_eq!(code, 2, "{stderr}");
     assert!(report["reason"].as_str().unwrap().contains("took effect"));
-}
-
-#[test]
-fn a_wrong_version_that_runs_are_not_known_to_show_is_noted() {
-    let (_out, path) = folder();
-    let more = ["--time", "1s", "--faults", "none", "--out", &path, "--bug"];
-    let said = |bug| run(&[&more[..], &[bug]].concat()).2;
-    let note =
-        "ack-above-durable-index is known to fail with `check --host staged`, but not with `run`";
-    assert!(said("ack-above-durable-index").contains(note));
-    let said = said("vote-not-persisted");
-    let how = "this command finds it: tribunal run raft --bug vote-not-persisted --time 12s";
-    assert!(said.contains(how), "{said}");
 }

@@ -77,11 +77,6 @@ fn log_verdict(way: &str, flags: &[&str]) -> (i32, Value) {
 /// Ends the search once each crash point has had the disk that loses all unsynced data.
 const ONE_ROUND: &[&str] = &["--one-round"];
 
-#[test]
-fn a_store_that_syncs_correctly_is_valid() {
-    are_valid(&["rename"]);
-}
-
 fn are_valid(ways: &[&str]) {
     for way in ways.iter().copied() {
         let (code, report) = verdict(way, &[]);
@@ -94,14 +89,6 @@ fn are_valid(ways: &[&str]) {
             "{report}"
         );
     }
-}
-
-#[test]
-fn memory_that_is_never_synced_survives_a_kill_and_no_power_failure() {
-    let (code, report) = verdict("map-unsynced", &["--kill"]);
-    assert_eq!(code, 0, "{report}");
-    let (code, report) = verdict("map-unsynced", &[]);
-    assert_eq!(code, 1, "{report}");
 }
 
 #[test]
@@ -131,20 +118,6 @@ fn a_write_after_its_answer_is_lost_in_a_kill() {
 
 fn lacks_namespaces(report: &Value) -> bool {
     report["notes"].to_string().contains("no namespaces")
-}
-
-#[test]
-fn a_power_failure_changes_the_boot_id_and_a_kill_does_not() {
-    let (code, report) = log_verdict("boot-id", ONE_ROUND);
-    assert_eq!(code, i32::from(lacks_namespaces(&report)), "{report}");
-
-    let (_, report) = log_verdict("boot-id", &["--kill"]);
-    assert!(
-        report["cases"][0]["says"]
-            .to_string()
-            .contains("the same boot"),
-        "{report}"
-    );
 }
 
 #[test]
@@ -187,31 +160,6 @@ fn a_loss_that_comes_only_after_the_second_kill_is_told_as_such() {
     );
 }
 
-#[test]
-fn a_violation_is_told_once_with_its_file_and_a_suite_gets_the_reason() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut words = set_up(folder.path(), Some((LOG_STORE, "syncfs-elsewhere")));
-    words.extend(ONE_ROUND.iter().map(|word| word.to_string()));
-
-    let output = command(&[]).args(&words).output().unwrap();
-    let text = String::from_utf8_lossy(&output.stdout);
-    assert!(
-        text.contains("`log`: 2 writes since its last sync; 2 lost"),
-        "{text}"
-    );
-    assert_eq!(text.matches("Seen ").count(), 1, "{text}");
-
-    let suite = format!("[[entry]]\nname = 'mine'\nexpected = 'valid'\ncommand = {words:?}\n");
-    fs::write(folder.path().join("suite.toml"), suite).unwrap();
-    let mut run_suite = command(&["suite", "suite.toml", "--junit", "junit.xml"]);
-    let output = run_suite.current_dir(folder.path()).output().unwrap();
-    let junit = fs::read_to_string(folder.path().join("junit.xml")).unwrap_or_default();
-    assert!(
-        junit.contains("A stale read") && junit.contains("the power of n1 failed"),
-        "{junit}{output:?}"
-    );
-}
-
 /// Crashes queues that do not sync the operation with this name.
 fn queue_verdict(unsynced: &str, flags: &[&str]) -> (i32, Value) {
     let folder = tempfile::tempdir().unwrap();
@@ -222,17 +170,6 @@ fn queue_verdict(unsynced: &str, flags: &[&str]) -> (i32, Value) {
         &words,
         &[&["--workload", "total-queue"], ONE_ROUND, flags].concat(),
     )
-}
-
-#[test]
-fn a_queue_may_lose_only_the_element_of_a_dequeue_that_the_crash_cut_off() {
-    // A kill between the write of a dequeue and its answer takes the element away.
-    let (code, report) = queue_verdict("nothing", &["--kill"]);
-    assert_eq!(code, 0, "{report}");
-
-    let (code, report) = queue_verdict("enqueue", &[]);
-    let property = &report["cases"][0]["witness"]["property"];
-    assert_eq!((code, property), (1, &"lost".into()), "{report}");
 }
 
 /// Runs `crashes` on `crashes_log.py` with a line put before another, which makes it hang. Repeats
@@ -498,5 +435,73 @@ mod sweeps {
         );
         let version = concat!("tribunal ", env!("CARGO_PKG_VERSION"));
         assert_eq!(report["program"]["version"], version);
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_power_failure_changes_the_boot_id_and_a_kill_does_not() {
+        let (code, report) = log_verdict("boot-id", ONE_ROUND);
+        assert_eq!(code, i32::from(lacks_namespaces(&report)), "{report}");
+
+        let (_, report) = log_verdict("boot-id", &["--kill"]);
+        assert!(
+            report["cases"][0]["says"]
+                .to_string()
+                .contains("the same boot"),
+            "{report}"
+        );
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_queue_may_lose_only_the_element_of_a_dequeue_that_the_crash_cut_off() {
+        // A kill between the write of a dequeue and its answer takes the element away.
+        let (code, report) = queue_verdict("nothing", &["--kill"]);
+        assert_eq!(code, 0, "{report}");
+
+        let (code, report) = queue_verdict("enqueue", &[]);
+        let property = &report["cases"][0]["witness"]["property"];
+        assert_eq!((code, property), (1, &"lost".into()), "{report}");
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_store_that_syncs_correctly_is_valid() {
+        are_valid(&["rename"]);
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_violation_is_told_once_with_its_file_and_a_suite_gets_the_reason() {
+        let folder = tempfile::tempdir().unwrap();
+        let mut words = set_up(folder.path(), Some((LOG_STORE, "syncfs-elsewhere")));
+        words.extend(ONE_ROUND.iter().map(|word| word.to_string()));
+
+        let output = command(&[]).args(&words).output().unwrap();
+        let text = String::from_utf8_lossy(&output.stdout);
+        assert!(
+            text.contains("`log`: 2 writes since its last sync; 2 lost"),
+            "{text}"
+        );
+        assert_eq!(text.matches("Seen ").count(), 1, "{text}");
+
+        let suite = format!("[[entry]]\nname = 'mine'\nexpected = 'valid'\ncommand = {words:?}\n");
+        fs::write(folder.path().join("suite.toml"), suite).unwrap();
+        let mut run_suite = command(&["suite", "suite.toml", "--junit", "junit.xml"]);
+        let output = run_suite.current_dir(folder.path()).output().unwrap();
+        let junit = fs::read_to_string(folder.path().join("junit.xml")).unwrap_or_default();
+        assert!(
+            junit.contains("A stale read") && junit.contains("the power of n1 failed"),
+            "{junit}{output:?}"
+        );
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn memory_that_is_never_synced_survives_a_kill_and_no_power_failure() {
+        let (code, report) = verdict("map-unsynced", &["--kill"]);
+        assert_eq!(code, 0, "{report}");
+        let (code, report) = verdict("map-unsynced", &[]);
+        assert_eq!(code, 1, "{report}");
     }
 }

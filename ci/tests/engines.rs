@@ -14,26 +14,6 @@ fn check_small(flags: &[&str]) -> (i32, Value) {
 }
 
 #[test]
-fn stateright_is_the_default_unless_a_flag_needs_files() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().to_str().unwrap();
-
-    for (flags, engine) in [
-        (&[][..], "stateright"),
-        (&["--engine", "compact"], "compact"),
-        (&["--spill", path], "compact"),
-        (&["--checkpoint", path], "compact"),
-        (&["--resume", path], "compact"),
-    ] {
-        let (code, report) = check_small(flags);
-        assert_eq!((code, report["engine"].as_str()), (0, Some(engine)));
-    }
-
-    let summary = tribunal(&SMALL).stdout;
-    assert!(summary.contains(", with stateright\n"), "{summary}");
-}
-
-#[test]
 fn a_check_that_runs_out_of_memory_proposes_to_spill() {
     let (code, report, _) = json(&["check", "raft", "--profile", "whole", "--memory", "1MiB"]);
 
@@ -42,7 +22,7 @@ fn a_check_that_runs_out_of_memory_proposes_to_spill() {
     assert!(reason.contains("`--spill DIR`"), "{reason}");
 }
 
-mod sweeps {
+mod long_sweeps {
     use super::*;
 
     /// A system's smallest search is always compared, and its others up to this many states.
@@ -85,7 +65,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a long sweep: run by .ci/run all"]
     fn both_engines_visit_the_same_states_of_every_system() {
         for command in small_searches() {
             assert_eq!(compare_engines(&command), "valid", "{command}");
@@ -94,7 +74,7 @@ mod sweeps {
 
     /// With one thread, both take the same way, and stop at the same state.
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a long sweep: run by .ci/run all"]
     fn both_engines_refute_the_wrong_versions_of_the_small_searches() {
         let small = small_searches();
         let (_, bugs, _) = json(&["list", "bugs"]);
@@ -120,5 +100,30 @@ mod sweeps {
         for protocol in ["raft", "paxos", "zab", "two-phase"] {
             assert!(systems.contains(protocol), "{systems:?}");
         }
+    }
+}
+
+mod sweeps {
+    use super::*;
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn stateright_is_the_default_unless_a_flag_needs_files() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().to_str().unwrap();
+
+        for (flags, engine) in [
+            (&[][..], "stateright"),
+            (&["--engine", "compact"], "compact"),
+            (&["--spill", path], "compact"),
+            (&["--checkpoint", path], "compact"),
+            (&["--resume", path], "compact"),
+        ] {
+            let (code, report) = check_small(flags);
+            assert_eq!((code, report["engine"].as_str()), (0, Some(engine)));
+        }
+
+        let summary = tribunal(&SMALL).stdout;
+        assert!(summary.contains(", with stateright\n"), "{summary}");
     }
 }

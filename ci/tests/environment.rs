@@ -19,12 +19,6 @@ fn run(script: &str, clients: &str, out: &Path) -> (i32, Value, String) {
     (done.code, object(&done.stdout), done.stderr)
 }
 
-/// As `nohup` starts it.
-#[test]
-fn a_run_that_ignores_the_end_of_its_terminal_goes_on_to_a_verdict() {
-    survives_the_end_of_its_terminal("proxy");
-}
-
 fn survives_the_end_of_its_terminal(net: &str) {
     let out = tempfile::tempdir().expect("a folder");
     let path = out.path().to_str().expect("a path");
@@ -86,5 +80,12 @@ mod sweeps {
         assert_eq!(code, 0, "{}: {stderr}", report["reason"]);
         let history = std::fs::read_to_string(out.path().join("latest/history.jsonl"));
         assert!(!history.expect("a history").contains("open files"));
+    }
+
+    /// As `nohup` starts it.
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_run_that_ignores_the_end_of_its_terminal_goes_on_to_a_verdict() {
+        survives_the_end_of_its_terminal("proxy");
     }
 }

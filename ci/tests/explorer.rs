@@ -280,57 +280,6 @@ fn a_long_search_reports_its_progress_and_can_be_stopped() {
 }
 
 #[test]
-fn every_model_can_be_explored_to_its_first_goal() {
-    let (_, systems, _) = json(&["list", "systems"]);
-    let is_checked = |it: &&Value| it["check"] == true;
-    let systems: Vec<_> = items(&systems["items"]).iter().filter(is_checked).collect();
-    assert!(systems.len() >= 16, "{systems:?}");
-    for name in systems.into_iter().map(|it| text(&it["name"])) {
-        let explorer = Explorer::start(&format!("explore {name} --address"));
-        let setup = explorer.setup();
-        let mut properties = items(&setup["properties"]).iter();
-        let goal = &properties.find(|it| it["kind"] == "sometimes").unwrap()["name"];
-        let found = explorer.search(text(goal), text(&setup["path"]));
-        assert_eq!(found["result"], "found", "{name}: {goal}");
-        let view = explorer.view(&found["path"]);
-        assert!(items(&view["state"]["reached"]).contains(goal), "{name}");
-        assert_eq!(view["state"]["broken"], serde_json::json!([]), "{name}");
-    }
-}
-
-#[test]
-fn a_saved_path_is_continued_at_its_violation() {
-    let folder = tempfile::tempdir().unwrap();
-    let page = folder.path().join("way.html");
-    let page = page.to_str().unwrap();
-    for command in [
-        "check raft --bug vote-not-persisted --profile contested",
-        "check raft --bug dedup-table-not-in-snapshot --profile restored --property Linearizability",
-        "simulate raft --bug local-read-at-follower --workload register --seeds 1..50",
-        "check tla-two-phase --bug commit-on-first-prepared",
-    ] {
-        let words = format!("{command} --html {page}");
-        let (code, found, stderr) = json(&Vec::from_iter(words.split(' ')));
-        assert_eq!(code, 1, "{command}: {stderr}");
-        let mut properties = items(&found["properties"]).iter();
-        let violated = properties.find(|it| it["result"] == "violated").unwrap();
-        let view = Explorer::start(&format!("explore {page} --address")).click(&[]);
-        let listed = |steps| Vec::from_iter(items(steps).iter().map(|it| it["action"].clone()));
-        assert_eq!(listed(&view["steps"]), listed(&violated["path"]));
-        let mut broken = items(&view["state"]["broken"]).iter();
-        assert!(
-            broken.any(|it| it["property"] == violated["name"]),
-            "{command}"
-        );
-    }
-    let overwrites = tribunal(&["explore", page, "--html", page]);
-    assert!(overwrites.stderr.contains("would replace the path"));
-    let refused = tribunal(&["explore", page, "--nodes", "4"]);
-    assert_eq!(refused.code, 254);
-    assert!(refused.stderr.contains("leave out those flags"));
-}
-
-#[test]
 fn real_processes_take_the_steps_and_end_with_the_explorer() {
     let mut explorer =
         Explorer::start("explore raft --bug vote-not-persisted --processes --address");
@@ -360,11 +309,11 @@ fn real_processes_take_the_steps_and_end_with_the_explorer() {
     assert!(!folder.exists() && !Path::new(&process).exists());
 }
 
-mod sweeps {
+mod long_sweeps {
     use super::*;
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a long sweep: run by .ci/run all"]
     fn a_violation_of_liveness_is_not_lost() {
         let flags = "two-phase --bug commit-on-timeout --profile alone --property AC5";
         let explorer = Explorer::start(&format!("explore {flags} --address"));
@@ -380,5 +329,62 @@ mod sweeps {
         tribunal(&["simulate", "two-phase", "--bug", bug, "--html", page]);
         let setup = Explorer::start(&format!("explore {page} --address")).setup();
         assert!(text(&setup["note"]).contains("violated Nothing Is Left Behind"));
+    }
+}
+
+mod sweeps {
+    use super::*;
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_saved_path_is_continued_at_its_violation() {
+        let folder = tempfile::tempdir().unwrap();
+        let page = folder.path().join("way.html");
+        let page = page.to_str().unwrap();
+        for command in [
+            "check raft --bug vote-not-persisted --profile contested",
+            "check raft --bug dedup-table-not-in-snapshot --profile restored --property Linearizability",
+            "simulate raft --bug local-read-at-follower --workload register --seeds 1..50",
+            "check tla-two-phase --bug commit-on-first-prepared",
+        ] {
+            let words = format!("{command} --html {page}");
+            let (code, found, stderr) = json(&Vec::from_iter(words.split(' ')));
+            assert_eq!(code, 1, "{command}: {stderr}");
+            let mut properties = items(&found["properties"]).iter();
+            let violated = properties.find(|it| it["result"] == "violated").unwrap();
+            let view = Explorer::start(&format!("explore {page} --address")).click(&[]);
+            let listed = |steps| Vec::from_iter(items(steps).iter().map(|it| it["action"].clone()));
+            assert_eq!(listed(&view["steps"]), listed(&violated["path"]));
+            let mut broken = items(&view["state"]["broken"]).iter();
+            assert!(
+                broken.any(|it| it["property"] == violated["name"]),
+                "{command}"
+            );
+        }
+        let overwrites = tribunal(&["explore", page, "--html", page]);
+        assert!(overwrites.stderr.contains("would replace the path"));
+        let refused = tribunal(&["explore", page, "--nodes", "4"]);
+        assert_eq!(refused.code, 254);
+        assert!(refused.stderr.contains("leave out those flags"));
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn every_model_can_be_explored_to_its_first_goal() {
+        let (_, systems, _) = json(&["list", "systems"]);
+        let is_checked = |it: &&Value| it["check"] == true;
+        let systems: Vec<_> = items(&systems["items"]).iter().filter(is_checked).collect();
+        assert!(systems.len() >= 16, "{systems:?}");
+        for name in systems.into_iter().map(|it| text(&it["name"])) {
+            let explorer = Explorer::start(&format!("explore {name} --address"));
+            let setup = explorer.setup();
+            let mut properties = items(&setup["properties"]).iter();
+            let goal = &properties.find(|it| it["kind"] == "sometimes").unwrap()["name"];
+            let found = explorer.search(text(goal), text(&setup["path"]));
+            assert_eq!(found["result"], "found", "{name}: {goal}");
+            let view = explorer.view(&found["path"]);
+            assert!(items(&view["state"]["reached"]).contains(goal), "{name}");
+            assert_eq!(view["state"]["broken"], serde_json::json!([]), "{name}");
+        }
     }
 }

@@ -24,29 +24,6 @@ fn run_in(folder: &TempDir, name: &str, arguments: &[&str]) -> (i32, Value, Stri
 }
 
 #[test]
-fn a_node_gets_its_verdict_with_the_flags_of_maelstrom() {
-    let (code, answer, stderr) = run("node.py", &["--workload", "echo", "--node-count", "2"]);
-    assert_eq!(
-        (code, &answer["nodes"]),
-        (0, &2.into()),
-        "{answer}: {stderr}"
-    );
-    let notes = answer["notes"].to_string();
-    assert!(
-        notes.contains(" messages per operation: gossip "),
-        "{notes}"
-    );
-    let (code, answer, _) = run("wrong.py", &["--workload", "echo"]);
-    assert_eq!((code, &answer["checks"][0]["checker"]), (1, &"echo".into()));
-    // Three stores that do not talk to each other are not one.
-    let three = ["-w", "lin-kv", "--node-count", "3"];
-    let until_refuted = ["--time-limit", "60", "--stop-on-invalid"];
-    let (code, answer, _) = run("node.py", &[&three[..], &until_refuted].concat());
-    assert_eq!(code, 1, "{answer}");
-    assert_eq!(answer["checks"][0]["checker"], "linearizability");
-}
-
-#[test]
 fn single_messages_are_lost_and_drawn() {
     let folder = tempfile::tempdir().unwrap();
     let schedule = folder.path().join("loss.json");
@@ -84,21 +61,6 @@ fn output_that_is_no_message_is_named_with_its_line() {
     assert!(stderr.contains("starting up"), "{stderr}");
 }
 
-#[test]
-fn the_node_n0_may_answer_the_clients_of_all() {
-    let flags = "-w lin-kv --node-count 3 --concurrency 2n --log-stderr --availability 0.1";
-    let (code, answer, stderr) = run("hub.py", &flags.split(' ').collect::<Vec<_>>());
-    assert_eq!(code, 0, "{answer}: {stderr}");
-    let (notes, checks) = (answer["notes"].to_string(), answer["checks"].to_string());
-    assert!(notes.contains("calls itself n0 is n3"), "{notes}");
-    assert!(notes.contains("--log-stderr is not needed"), "{notes}");
-    assert!(checks.contains("and 10 % must"), "{checks}");
-    // Some cas fail.
-    let (code, answer, _) = run("hub.py", &["--node-count", "1", "--availability", "total"]);
-    assert_eq!(code, 1, "{answer}");
-    assert!(answer["checks"].to_string().contains("Only "), "{answer}");
-}
-
 mod sweeps {
     use super::*;
 
@@ -114,5 +76,45 @@ mod sweeps {
         let phases = answer["phases"].to_string();
         assert!(!phases.contains("final reads"), "{phases}");
         assert!(!answer["notes"].to_string().contains("--concurrency"));
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_node_gets_its_verdict_with_the_flags_of_maelstrom() {
+        let (code, answer, stderr) = run("node.py", &["--workload", "echo", "--node-count", "2"]);
+        assert_eq!(
+            (code, &answer["nodes"]),
+            (0, &2.into()),
+            "{answer}: {stderr}"
+        );
+        let notes = answer["notes"].to_string();
+        assert!(
+            notes.contains(" messages per operation: gossip "),
+            "{notes}"
+        );
+        let (code, answer, _) = run("wrong.py", &["--workload", "echo"]);
+        assert_eq!((code, &answer["checks"][0]["checker"]), (1, &"echo".into()));
+        // Three stores that do not talk to each other are not one.
+        let three = ["-w", "lin-kv", "--node-count", "3"];
+        let until_refuted = ["--time-limit", "60", "--stop-on-invalid"];
+        let (code, answer, _) = run("node.py", &[&three[..], &until_refuted].concat());
+        assert_eq!(code, 1, "{answer}");
+        assert_eq!(answer["checks"][0]["checker"], "linearizability");
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn the_node_n0_may_answer_the_clients_of_all() {
+        let flags = "-w lin-kv --node-count 3 --concurrency 2n --log-stderr --availability 0.1";
+        let (code, answer, stderr) = run("hub.py", &flags.split(' ').collect::<Vec<_>>());
+        assert_eq!(code, 0, "{answer}: {stderr}");
+        let (notes, checks) = (answer["notes"].to_string(), answer["checks"].to_string());
+        assert!(notes.contains("calls itself n0 is n3"), "{notes}");
+        assert!(notes.contains("--log-stderr is not needed"), "{notes}");
+        assert!(checks.contains("and 10 % must"), "{checks}");
+        // Some cas fail.
+        let (code, answer, _) = run("hub.py", &["--node-count", "1", "--availability", "total"]);
+        assert_eq!(code, 1, "{answer}");
+        assert!(answer["checks"].to_string().contains("Only "), "{answer}");
     }
 }

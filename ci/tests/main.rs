@@ -23,7 +23,6 @@ mod nodes;
 mod own_models;
 mod own_tests;
 mod printed_states;
-mod protocols;
 mod replay;
 mod serve;
 mod service_disks;

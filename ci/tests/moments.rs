@@ -64,55 +64,11 @@ fn moment_of(report: &Value, fault: usize) -> &str {
     moment.as_str().unwrap_or_default()
 }
 
-#[test]
-fn a_kill_at_a_rename_finds_the_mistake_and_the_report_names_the_moment() {
-    let kill = r#"{"after": {"rename": 2}, "file": "journal", "for": "100ms", "fault": "kill", "targets": ["n1"]}"#;
-    let (code, report) = Store::new().run(kill, "--set mistake=deletes-first", is_invalid);
-
-    assert_eq!(code, 1, "{report}");
-    let cause = &report["checks"][0]["circumstances"]["faults"][0]["says"];
-    assert_eq!(cause, "n1 was killed at its 2nd rename to journal");
-}
-
-#[test]
-fn faults_hit_a_node_that_is_still_starting_and_a_missed_moment_leaves_the_verdict_alone() {
-    let faults = r#"
-        {"at": "100ms", "for": "500ms", "fault": "kill", "targets": ["n1"]},
-        {"after": {"create": 1}, "file": "recovering", "for": "50ms", "fault": "kill", "targets": ["n1"]},
-        {"after": {"delete": 1}, "file": "recovering", "for": "50ms", "fault": "kill", "targets": ["n1"]},
-        {"at": "600ms", "after": {"log": "shortening.*writes"}, "for": "50ms", "fault": "kill", "targets": ["n1"]},
-        {"after": {"log": "never printed"}, "for": "50ms", "fault": "pause", "targets": ["n1"]}"#;
-    let is_enough =
-        |report: &Value| !moment_of(report, 4).is_empty() && report["verdict"] == "valid";
-    let (code, report) = Store::new().run(faults, "", is_enough);
-    assert_eq!(code, 0, "{report}");
-
-    // The faults are in the order of their times.
-    for (fault, start) in [
-        (0, "at its first creation of recovering, after "),
-        (1, "at its first deletion of recovering, after "),
-        (4, "at its log line `shortening.*writes`"),
-    ] {
-        assert!(moment_of(&report, fault).starts_with(start), "{report}");
-    }
-    let (missed, first) = (&report["faults"][2], &report["faults"][3]);
-    assert_eq!(
-        missed["reason"],
-        "waited in vain until a node logs `never printed`"
-    );
-    assert!(
-        report["notes"].to_string().contains("never printed"),
-        "{report}"
-    );
-    assert_eq!(first["healed"], true, "{report}");
-    assert!(first["healed_ns"].as_u64() > report["faults"][1]["effective_ns"].as_u64());
-}
-
-mod sweeps {
+mod long_sweeps {
     use super::*;
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a long sweep: run by .ci/run all"]
     fn a_soak_learns_the_moment_and_replay_and_merge_keep_it() {
         let store = Store::new();
         let flags = "--faults kill --time 6s --concurrency 4 --set mistake=deletes-first";
@@ -138,5 +94,55 @@ mod sweeps {
         let (_, merged, _) = json(&["merge", &store.out, "--out", &joined]);
         assert_eq!(merged["moments"][0]["rows"], summary["moments"][0]["rows"]);
         assert!(fs::exists(format!("{joined}/mine.moments.json")).unwrap());
+    }
+}
+
+mod sweeps {
+    use super::*;
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_kill_at_a_rename_finds_the_mistake_and_the_report_names_the_moment() {
+        let kill = r#"{"after": {"rename": 2}, "file": "journal", "for": "100ms", "fault": "kill", "targets": ["n1"]}"#;
+        let (code, report) = Store::new().run(kill, "--set mistake=deletes-first", is_invalid);
+
+        assert_eq!(code, 1, "{report}");
+        let cause = &report["checks"][0]["circumstances"]["faults"][0]["says"];
+        assert_eq!(cause, "n1 was killed at its 2nd rename to journal");
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn faults_hit_a_node_that_is_still_starting_and_a_missed_moment_leaves_the_verdict_alone() {
+        let faults = r#"
+        {"at": "100ms", "for": "500ms", "fault": "kill", "targets": ["n1"]},
+        {"after": {"create": 1}, "file": "recovering", "for": "50ms", "fault": "kill", "targets": ["n1"]},
+        {"after": {"delete": 1}, "file": "recovering", "for": "50ms", "fault": "kill", "targets": ["n1"]},
+        {"at": "600ms", "after": {"log": "shortening.*writes"}, "for": "50ms", "fault": "kill", "targets": ["n1"]},
+        {"after": {"log": "never printed"}, "for": "50ms", "fault": "pause", "targets": ["n1"]}"#;
+        let is_enough =
+            |report: &Value| !moment_of(report, 4).is_empty() && report["verdict"] == "valid";
+        let (code, report) = Store::new().run(faults, "", is_enough);
+        assert_eq!(code, 0, "{report}");
+
+        // The faults are in the order of their times.
+        for (fault, start) in [
+            (0, "at its first creation of recovering, after "),
+            (1, "at its first deletion of recovering, after "),
+            (4, "at its log line `shortening.*writes`"),
+        ] {
+            assert!(moment_of(&report, fault).starts_with(start), "{report}");
+        }
+        let (missed, first) = (&report["faults"][2], &report["faults"][3]);
+        assert_eq!(
+            missed["reason"],
+            "waited in vain until a node logs `never printed`"
+        );
+        assert!(
+            report["notes"].to_string().contains("never printed"),
+            "{report}"
+        );
+        assert_eq!(first["healed"], true, "{report}");
+        assert!(first["healed_ns"].as_u64() > report["faults"][1]["effective_ns"].as_u64());
     }
 }

@@ -82,15 +82,6 @@ fn repeat(is_meant: impl Fn(&str, &str) -> bool) -> usize {
 }
 
 #[test]
-fn real_processes_repeat_the_paths_of_twenty_wrong_versions() {
-    let is_one = |system: &str, name: &str| {
-        let mut all = WRONG.iter().filter(|(its, _)| *its == system);
-        all.any(|(_, names)| names.contains(&name))
-    };
-    assert_eq!(repeat(is_one), 20);
-}
-
-#[test]
 #[ignore = "takes minutes; the manual says it of all"]
 fn real_processes_repeat_the_paths_of_all_wrong_versions() {
     assert!(repeat(|system, _| !system.starts_with("tla-")) > 150);
@@ -110,39 +101,6 @@ fn repeats(bug: &Value) {
 }
 
 #[test]
-fn a_correct_version_does_not_follow_the_path_of_a_wrong_one() {
-    let folder = tempfile::tempdir().unwrap();
-    let page = folder.path().join("way.html");
-    let page = page.to_string_lossy();
-    let wrong = [
-        "check",
-        "raft",
-        "--bug",
-        "vote-not-persisted",
-        "--threads=1",
-    ];
-    let drawn = support::tribunal(&[&wrong[..], &["--html", &page]].concat());
-    assert!(drawn.stderr.contains("replay"), "{}", drawn.stderr);
-
-    let out = folder.path().join("runs");
-    let out = out.to_string_lossy();
-    let (code, answer, _) = support::json(&["replay", &page, "--out", &out]);
-    assert_eq!((code, &answer["processes"]), (1, &json!(3)));
-    let run = answer["run"].as_str().unwrap();
-    let path = format!("{run}/path.json");
-    let text = fs::read_to_string(&path).unwrap();
-    fs::write(
-        &path,
-        text.replace("\"bug\":\"vote-not-persisted\",", "\"bug\":null,"),
-    )
-    .unwrap();
-    let (code, answer, _) = support::json(&["replay", run]);
-    let reason = answer["reason"].as_str().unwrap();
-    assert!(reason.starts_with("step 1 differs"), "{answer}");
-    assert_eq!(code, 2);
-}
-
-#[test]
 fn what_is_no_path_is_refused() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("a.json");
@@ -155,5 +113,53 @@ fn what_is_no_path_is_refused() {
         let done = support::tribunal(&["replay", &file.to_string_lossy()]);
         assert_eq!(done.code, 254);
         assert!(done.stderr.contains(expected), "{}", done.stderr);
+    }
+}
+
+mod sweeps {
+    use super::*;
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_correct_version_does_not_follow_the_path_of_a_wrong_one() {
+        let folder = tempfile::tempdir().unwrap();
+        let page = folder.path().join("way.html");
+        let page = page.to_string_lossy();
+        let wrong = [
+            "check",
+            "raft",
+            "--bug",
+            "vote-not-persisted",
+            "--threads=1",
+        ];
+        let drawn = support::tribunal(&[&wrong[..], &["--html", &page]].concat());
+        assert!(drawn.stderr.contains("replay"), "{}", drawn.stderr);
+
+        let out = folder.path().join("runs");
+        let out = out.to_string_lossy();
+        let (code, answer, _) = support::json(&["replay", &page, "--out", &out]);
+        assert_eq!((code, &answer["processes"]), (1, &json!(3)));
+        let run = answer["run"].as_str().unwrap();
+        let path = format!("{run}/path.json");
+        let text = fs::read_to_string(&path).unwrap();
+        fs::write(
+            &path,
+            text.replace("\"bug\":\"vote-not-persisted\",", "\"bug\":null,"),
+        )
+        .unwrap();
+        let (code, answer, _) = support::json(&["replay", run]);
+        let reason = answer["reason"].as_str().unwrap();
+        assert!(reason.starts_with("step 1 differs"), "{answer}");
+        assert_eq!(code, 2);
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn real_processes_repeat_the_paths_of_twenty_wrong_versions() {
+        let is_one = |system: &str, name: &str| {
+            let mut all = WRONG.iter().filter(|(its, _)| *its == system);
+            all.any(|(_, names)| names.contains(&name))
+        };
+        assert_eq!(repeat(is_one), 20);
     }
 }

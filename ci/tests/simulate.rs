@@ -17,24 +17,6 @@ fn timeless(mut answer: Value) -> Value {
 }
 
 #[test]
-fn the_same_seeds_give_the_same_answer_on_any_number_of_threads() {
-    let (code, first) = run_seeds(&["--seeds", "1..40"]);
-    assert_eq!((code, &first["verdict"]), (0, &"valid".into()), "{first}");
-    assert_eq!(first["seeds"]["run"], 40);
-    assert!(first["seeds_per_second"].as_f64() > Some(0.0));
-    let (_, again) = run_seeds(&["--seed-count", "40", "--threads", "3"]);
-    assert_eq!(timeless(first), timeless(again));
-}
-
-#[test]
-fn a_whole_check_has_seeds_before_and_after_its_searches() {
-    let (code, report, _) = answered(&["check", "single-decree", "--seeds", "50"]);
-    assert_eq!((code, &report["seeds_run"]), (0, &60.into()), "{report}");
-    let last = json!({ "first": 11, "last": 60, "run": 50 });
-    assert_eq!(report["simulated"]["seeds"], last);
-}
-
-#[test]
 fn a_violation_is_named_before_its_path_is_shortened() {
     let words = ["simulate", "raft", "--bug", "vote-not-persisted"];
     let (code, report, stderr) = answered(&[&words[..], &["--shorten", "1ns"]].concat());
@@ -140,18 +122,6 @@ fn what_cannot_be_simulated_is_refused() {
 }
 
 #[test]
-fn a_transaction_that_never_ends_is_left_behind() {
-    let (code, answer, _) =
-        answered(&["simulate", "two-phase", "--bug", "in-doubt-nobody-is-asked"]);
-    let mut properties = answer["properties"].as_array().unwrap().iter();
-    let violated = properties.find(|it| it["result"] == "violated").unwrap();
-    assert_eq!(
-        (code, &violated["name"]),
-        (1, &"Nothing Is Left Behind".into())
-    );
-}
-
-#[test]
 fn a_setting_that_chooses_operations_is_not_replaced_by_a_workload() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("events");
@@ -169,42 +139,11 @@ fn a_setting_that_chooses_operations_is_not_replaced_by_a_workload() {
     assert!(both.stderr.contains("leave one out"), "{}", both.stderr);
 }
 
-#[test]
-fn a_chosen_workload_drives_every_seed() {
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("events");
-    let events = |workload| {
-        let words = [
-            "simulate",
-            "mvcc",
-            "--seeds",
-            "1",
-            "--workload",
-            workload,
-            "--trace",
-        ];
-        tribunal(&[&words[..], &[file.to_str().unwrap()]].concat());
-        std::fs::read_to_string(&file).unwrap()
-    };
-    let (lists, registers) = (events("list-append"), events("rw-register"));
-    assert!(
-        lists.contains(r#"["append","#) && !lists.contains(r#"["w","#),
-        "{lists}"
-    );
-    assert!(registers.contains(r#"["w","#) && !registers.contains(r#"["append","#));
-    let refused = tribunal(&["simulate", "raft", "--workload", "bank"]);
-    assert!(
-        refused.code == 254 && refused.stderr.contains("register"),
-        "{}",
-        refused.stderr
-    );
-}
-
-mod sweeps {
+mod long_sweeps {
     use super::*;
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a long sweep: run by .ci/run all"]
     fn a_leader_that_waits_for_a_stopped_node_keeps_the_majority_from_going_on() {
         let bounds = ["--halts=1", "--crashes=0", "--set=rounds=1"];
         let words = ["check", "zab-election", "--bug=leader-never-gives-up"];
@@ -214,7 +153,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a long sweep: run by .ci/run all"]
     fn a_long_path_gives_way_to_a_shorter_one_of_another_seed() {
         let bug = "simulate heartbeat --bug suspicion-never-withdrawn";
         let words: Vec<&str> = bug.split(' ').collect();
@@ -232,7 +171,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a long sweep: run by .ci/run all"]
     fn ctrl_c_and_the_time_limit_end_in_unknown_with_what_was_covered() {
         let seeds = ["simulate", "raft", "--seeds", "1..1000000000"];
         let (code, broken_off) = interrupted(&seeds);
@@ -245,5 +184,74 @@ mod sweeps {
             assert!(reason.contains(word), "{answer}");
             assert!(answer["seeds"]["run"].as_u64() > Some(0), "{answer}");
         }
+    }
+}
+
+mod sweeps {
+    use super::*;
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_chosen_workload_drives_every_seed() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("events");
+        let events = |workload| {
+            let words = [
+                "simulate",
+                "mvcc",
+                "--seeds",
+                "1",
+                "--workload",
+                workload,
+                "--trace",
+            ];
+            tribunal(&[&words[..], &[file.to_str().unwrap()]].concat());
+            std::fs::read_to_string(&file).unwrap()
+        };
+        let (lists, registers) = (events("list-append"), events("rw-register"));
+        assert!(
+            lists.contains(r#"["append","#) && !lists.contains(r#"["w","#),
+            "{lists}"
+        );
+        assert!(registers.contains(r#"["w","#) && !registers.contains(r#"["append","#));
+        let refused = tribunal(&["simulate", "raft", "--workload", "bank"]);
+        assert!(
+            refused.code == 254 && refused.stderr.contains("register"),
+            "{}",
+            refused.stderr
+        );
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_transaction_that_never_ends_is_left_behind() {
+        let (code, answer, _) =
+            answered(&["simulate", "two-phase", "--bug", "in-doubt-nobody-is-asked"]);
+        let mut properties = answer["properties"].as_array().unwrap().iter();
+        let violated = properties.find(|it| it["result"] == "violated").unwrap();
+        assert_eq!(
+            (code, &violated["name"]),
+            (1, &"Nothing Is Left Behind".into())
+        );
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_whole_check_has_seeds_before_and_after_its_searches() {
+        let (code, report, _) = answered(&["check", "single-decree", "--seeds", "50"]);
+        assert_eq!((code, &report["seeds_run"]), (0, &60.into()), "{report}");
+        let last = json!({ "first": 11, "last": 60, "run": 50 });
+        assert_eq!(report["simulated"]["seeds"], last);
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn the_same_seeds_give_the_same_answer_on_any_number_of_threads() {
+        let (code, first) = run_seeds(&["--seeds", "1..40"]);
+        assert_eq!((code, &first["verdict"]), (0, &"valid".into()), "{first}");
+        assert_eq!(first["seeds"]["run"], 40);
+        assert!(first["seeds_per_second"].as_f64() > Some(0.0));
+        let (_, again) = run_seeds(&["--seed-count", "40", "--threads", "3"]);
+        assert_eq!(timeless(first), timeless(again));
     }
 }

@@ -307,50 +307,6 @@ fn events(operations: &str) -> Vec<(String, &'static str, String, String)> {
 }
 
 #[test]
-fn every_specification_judges_histories_of_either_format() {
-    let (_, listed, _) = json(&["list", "specs"]);
-    let items = listed["items"].as_array().expect("a list");
-    let names: Vec<&str> = items.iter().filter_map(|it| it["name"].as_str()).collect();
-    let judged_here: Vec<&str> = HISTORIES.iter().map(|it| it.0).collect();
-    assert_eq!(names[..judged_here.len()], judged_here);
-    let next = names.get(judged_here.len());
-    assert_eq!(
-        next,
-        Some(&"sequential"),
-        "a specification without a history"
-    );
-    for &(spec, begins, right, wrong) in HISTORIES {
-        let flags: &[&str] = match spec {
-            "semaphore" => &["--initial", "2"],
-            _ => &[],
-        };
-        for (last, verdict) in [(right, "valid"), (wrong, "invalid")] {
-            let all = format!("{begins}; {last}");
-            let mut lines =
-                format!(r#"{{"format":"tribunal-history","version":1,"workload":"{spec}"}}"#);
-            let mut edn = String::new();
-            for (index, (process, kind, f, value)) in events(&all).into_iter().enumerate() {
-                lines += &format!(
-                    "\n{{\"index\":{index},\"time\":{index},\"process\":{process},\
-                     \"type\":\"{kind}\",\"f\":\"{f}\",\"value\":{value}}}"
-                );
-                let value = value.replace("null", "nil");
-                edn += &format!("{{:process {process}, :type :{kind}, :f :{f}, :value {value}}}\n");
-            }
-            // The workload register does cas as well.
-            let found = if spec == "register" {
-                "cas-register"
-            } else {
-                spec
-            };
-            is("h.jsonl", &lines, flags, verdict, found, "jsonl");
-            let named = [&["--spec", spec], flags].concat();
-            is("h.edn", &edn, &named, verdict, spec, "edn");
-        }
-    }
-}
-
-#[test]
 fn an_engine_can_be_named() {
     let (_folder, path) = file("h.txt", "# queue\nenq 1 1 2\ndeq 1 3 4\ndeq -1 5 6\n");
     for (engine, verdict) in [
@@ -429,4 +385,55 @@ fn a_witness_names_the_object() {
         "{}",
         done.stdout
     );
+}
+
+mod sweeps {
+    use super::*;
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn every_specification_judges_histories_of_either_format() {
+        let (_, listed, _) = json(&["list", "specs"]);
+        let items = listed["items"].as_array().expect("a list");
+        let names: Vec<&str> = items.iter().filter_map(|it| it["name"].as_str()).collect();
+        let judged_here: Vec<&str> = HISTORIES.iter().map(|it| it.0).collect();
+        assert_eq!(names[..judged_here.len()], judged_here);
+        let next = names.get(judged_here.len());
+        assert_eq!(
+            next,
+            Some(&"sequential"),
+            "a specification without a history"
+        );
+        for &(spec, begins, right, wrong) in HISTORIES {
+            let flags: &[&str] = match spec {
+                "semaphore" => &["--initial", "2"],
+                _ => &[],
+            };
+            for (last, verdict) in [(right, "valid"), (wrong, "invalid")] {
+                let all = format!("{begins}; {last}");
+                let mut lines =
+                    format!(r#"{{"format":"tribunal-history","version":1,"workload":"{spec}"}}"#);
+                let mut edn = String::new();
+                for (index, (process, kind, f, value)) in events(&all).into_iter().enumerate() {
+                    lines += &format!(
+                        "\n{{\"index\":{index},\"time\":{index},\"process\":{process},\
+                     \"type\":\"{kind}\",\"f\":\"{f}\",\"value\":{value}}}"
+                    );
+                    let value = value.replace("null", "nil");
+                    edn += &format!(
+                        "{{:process {process}, :type :{kind}, :f :{f}, :value {value}}}\n"
+                    );
+                }
+                // The workload register does cas as well.
+                let found = if spec == "register" {
+                    "cas-register"
+                } else {
+                    spec
+                };
+                is("h.jsonl", &lines, flags, verdict, found, "jsonl");
+                let named = [&["--spec", spec], flags].concat();
+                is("h.edn", &edn, &named, verdict, spec, "edn");
+            }
+        }
+    }
 }

@@ -120,31 +120,6 @@ fn an_entry_that_counts_its_seeds_has_a_row_in_the_table_whatever_they_come_to()
 }
 
 #[test]
-fn a_run_that_failed_stays_if_there_was_no_time_to_make_it_smaller() {
-    let folder = tempfile::tempdir().unwrap();
-    let file = |name: &str| folder.path().join(name).to_string_lossy().into_owned();
-    let (path, out, junit) = (file("s.toml"), file("runs"), file("junit.xml"));
-    let command = "command = [\"run\", \"raft\", \"--time\", \"300s\", \"--stop-on-invalid\"]";
-    let bug =
-        "add = [\"--bug\", \"local-read-at-follower\"]\nexpected = \"invalid\"\nseeds = \"7\"";
-    let entry = format!("[[entry]]\nname = \"raft\"\n{command}\n");
-    let variants = format!("[[entry.with]]\nname = \"a\"\n{bug}\n[[entry.with]]\nname = \"b\"\n");
-    fs::write(&path, entry + &variants).unwrap();
-    let only = ["--only", "raft: a", "--shrink=1ms", "--junit", &junit];
-    let (code, said, stderr) = json(&[&["suite", &path, "--out", &out], &only[..]].concat());
-    assert_eq!(code, 0, "{stderr}");
-    assert!(stderr.contains("Shrinking raft: a (1 of 1"), "{stderr}");
-    assert_eq!(said["items"].as_array().unwrap().len(), 1);
-    let shrunk = &said["items"][0]["shrunk"];
-    let why = shrunk["reason"].as_str().unwrap();
-    assert!(why.starts_with("1ms is too short for a run"), "{why}");
-    let run = Path::new(shrunk["run"].as_str().unwrap());
-    assert!(run.join("campaign.toml").exists(), "{shrunk}");
-    let written = fs::read_to_string(&junit).unwrap();
-    assert!(written.contains("<system-out>not shrunk"), "{written}");
-}
-
-#[test]
 fn a_page_that_cannot_be_written_takes_no_summary() {
     let folder = tempfile::tempdir().unwrap();
     let (path, out) = (folder.path().join("found.toml"), folder.path().join("runs"));
@@ -245,4 +220,35 @@ fn a_campaign_that_cannot_be_meant_is_refused_before_anything_runs() {
         "{}",
         done.stderr
     );
+}
+
+mod sweeps {
+    use super::*;
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_run_that_failed_stays_if_there_was_no_time_to_make_it_smaller() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = |name: &str| folder.path().join(name).to_string_lossy().into_owned();
+        let (path, out, junit) = (file("s.toml"), file("runs"), file("junit.xml"));
+        let command = "command = [\"run\", \"raft\", \"--time\", \"300s\", \"--stop-on-invalid\"]";
+        let bug =
+            "add = [\"--bug\", \"local-read-at-follower\"]\nexpected = \"invalid\"\nseeds = \"7\"";
+        let entry = format!("[[entry]]\nname = \"raft\"\n{command}\n");
+        let variants =
+            format!("[[entry.with]]\nname = \"a\"\n{bug}\n[[entry.with]]\nname = \"b\"\n");
+        fs::write(&path, entry + &variants).unwrap();
+        let only = ["--only", "raft: a", "--shrink=1ms", "--junit", &junit];
+        let (code, said, stderr) = json(&[&["suite", &path, "--out", &out], &only[..]].concat());
+        assert_eq!(code, 0, "{stderr}");
+        assert!(stderr.contains("Shrinking raft: a (1 of 1"), "{stderr}");
+        assert_eq!(said["items"].as_array().unwrap().len(), 1);
+        let shrunk = &said["items"][0]["shrunk"];
+        let why = shrunk["reason"].as_str().unwrap();
+        assert!(why.starts_with("1ms is too short for a run"), "{why}");
+        let run = Path::new(shrunk["run"].as_str().unwrap());
+        assert!(run.join("campaign.toml").exists(), "{shrunk}");
+        let written = fs::read_to_string(&junit).unwrap();
+        assert!(written.contains("<system-out>not shrunk"), "{written}");
+    }
 }

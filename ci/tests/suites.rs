@@ -146,11 +146,11 @@ fn the_workflows_type_what_there_is() {
     assert!(action.contains(tribunal_nemesis::netns::ON_UBUNTU));
 }
 
-mod sweeps {
+mod long_sweeps {
     use super::*;
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a long sweep: run by .ci/run all"]
     fn every_suite_can_be_read() {
         let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("suites");
         let mut count = 0;

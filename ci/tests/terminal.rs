@@ -113,45 +113,6 @@ fn assert_valid_on_one_screen(run: &Done) {
 }
 
 #[test]
-fn a_system_of_ones_own_gets_one_screen_and_its_tables_on_request() {
-    let place = Workplace::with_system();
-    assert_valid_on_one_screen(&place.run_on_terminal("run mine --time 1s --faults none"));
-
-    let full = place.run("-v replay tribunal-runs/latest").stdout;
-    assert_contains(&full, &["p99 ms", " phase ", "\nprogram: ", "\nrun:     "]);
-}
-
-#[test]
-fn only_a_cluster_is_told_that_its_replicas_were_not_compared() {
-    let place = Workplace::with_system();
-    for (nodes, is_told) in [(1, false), (3, true)] {
-        let run =
-            place.run_on_terminal(&format!("run mine --time 1s --faults none --nodes {nodes}"));
-        assert_eq!(run.code, 0, "{}{}", run.stderr, run.stdout);
-        let note = "replicas were not compared";
-        assert_eq!(run.stdout.contains(note), is_told, "{}", run.stdout);
-    }
-}
-
-#[test]
-fn an_invalid_run_shows_its_evidence_and_how_to_shrink_it() {
-    let bug = "run raft --bug local-read-at-follower";
-    let run = Workplace::new().run(&format!(
-        "{bug} --time 60s --faults none --seed 7 --stop-on-invalid"
-    ));
-
-    assert_eq!(run.code, 1, "{}", run.stderr);
-    let parts = [
-        "\nlinearizability: invalid\n",
-        "\n  process ",
-        "\nverdict: invalid: ",
-        "\nnext:    tribunal shrink tribunal-runs/raft-0001-seed7\n",
-    ];
-    assert_contains(&run.stdout, &parts);
-    assert!(!run.stdout.contains("p99 ms"), "{}", run.stdout);
-}
-
-#[test]
 fn help_is_grouped_and_the_short_one_of_run_fits_on_a_screen() {
     let place = Workplace::new();
     let parts = [
@@ -226,18 +187,6 @@ fn a_misspelt_run_is_answered_with_the_nearest() {
     place.assert_refused("replay last", &["the latest run is `tribunal-runs/latest`"]);
 }
 
-#[test]
-fn a_perform_that_returns_no_pair_is_named_with_its_line() {
-    let place = Workplace::with_system();
-    place.edit("mine/driver.py", "return \"ok\", answer", "return answer");
-
-    let parts = [
-        "mine/driver.py\", line ",
-        "perform returned None for read; return a pair: (\"ok\", value)",
-    ];
-    place.assert_refused("run mine", &parts);
-}
-
 mod sweeps {
     use super::*;
 
@@ -245,5 +194,60 @@ mod sweeps {
     #[ignore = "a sweep: run by .ci/run"]
     fn the_first_run_of_the_manual_ends_with_one_screen() {
         assert_valid_on_one_screen(&Workplace::new().run_on_terminal("run raft --seed 1"));
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_perform_that_returns_no_pair_is_named_with_its_line() {
+        let place = Workplace::with_system();
+        place.edit("mine/driver.py", "return \"ok\", answer", "return answer");
+
+        let parts = [
+            "mine/driver.py\", line ",
+            "perform returned None for read; return a pair: (\"ok\", value)",
+        ];
+        place.assert_refused("run mine", &parts);
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_system_of_ones_own_gets_one_screen_and_its_tables_on_request() {
+        let place = Workplace::with_system();
+        assert_valid_on_one_screen(&place.run_on_terminal("run mine --time 1s --faults none"));
+
+        let full = place.run("-v replay tribunal-runs/latest").stdout;
+        assert_contains(&full, &["p99 ms", " phase ", "\nprogram: ", "\nrun:     "]);
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn an_invalid_run_shows_its_evidence_and_how_to_shrink_it() {
+        let bug = "run raft --bug local-read-at-follower";
+        let run = Workplace::new().run(&format!(
+            "{bug} --time 60s --faults none --seed 7 --stop-on-invalid"
+        ));
+
+        assert_eq!(run.code, 1, "{}", run.stderr);
+        let parts = [
+            "\nlinearizability: invalid\n",
+            "\n  process ",
+            "\nverdict: invalid: ",
+            "\nnext:    tribunal shrink tribunal-runs/raft-0001-seed7\n",
+        ];
+        assert_contains(&run.stdout, &parts);
+        assert!(!run.stdout.contains("p99 ms"), "{}", run.stdout);
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn only_a_cluster_is_told_that_its_replicas_were_not_compared() {
+        let place = Workplace::with_system();
+        for (nodes, is_told) in [(1, false), (3, true)] {
+            let run =
+                place.run_on_terminal(&format!("run mine --time 1s --faults none --nodes {nodes}"));
+            assert_eq!(run.code, 0, "{}{}", run.stderr, run.stdout);
+            let note = "replicas were not compared";
+            assert_eq!(run.stdout.contains(note), is_told, "{}", run.stdout);
+        }
     }
 }

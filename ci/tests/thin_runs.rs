@@ -90,53 +90,6 @@ fn assert_contains(value: &Value, expected: &str) {
 }
 
 #[test]
-fn a_log_is_read_to_its_end_through_short_polls() {
-    let system = ThinSystem::new();
-    let flags = "--workload log --faults none --keys 1";
-
-    let (code, report, stderr) = system.run(&format!("{flags} --time 1s"));
-    assert_eq!(code, 0, "{}: {stderr}", report["reason"]);
-    assert_eq!(report["program"]["version"], "thin 1.2");
-
-    let flags = format!("{flags} --set flaw=hole");
-    let (code, report, stderr) = json_until(&system.arguments(&flags), ("--time", 1), is_invalid);
-    assert_eq!(code, 1, "{}: {stderr}", report["reason"]);
-    assert_contains(&report["checks"][0], "is at offset 5");
-}
-
-#[test]
-fn writes_that_no_final_read_returns_make_a_run_unknown() {
-    let flags = "--workload list-append --level read-committed --txn-keys 1 --faults none";
-    let (code, report, stderr) =
-        ThinSystem::new().run(&format!("{flags} --time 1s --set flaw=forgets"));
-
-    assert_eq!(code, 2, "{stderr}");
-    assert_eq!(report["checks"][0]["verdict"], "valid");
-    assert_contains(&report["reason"], "no final read returned");
-}
-
-#[test]
-fn a_schedule_under_which_nothing_takes_effect_is_unknown_and_a_series_keeps_the_note() {
-    let system = ThinSystem::new();
-    let schedule =
-        system.schedule(r#"{"at":"200ms","for":"300ms","fault":"nap","targets":["n1"]}"#);
-    let (code, series, stderr) =
-        system.run(&format!("--time 1s --test-count 2 {schedule} {ONE_CLIENT}"));
-
-    assert_eq!(code, 2, "{stderr}");
-    assert_contains(
-        &series["reason"],
-        "no operation took effect under any fault",
-    );
-    assert_eq!(series["runs"][0]["faults"].as_array().unwrap().len(), 1);
-
-    let summary = fs::read_to_string(series["summary"].as_str().unwrap()).unwrap();
-    let note = "2 times, first with seed 1: no operation took effect while a fault was in place";
-    assert!(summary.contains(note), "{summary}");
-    assert!(summary.contains(", thin 1.2"), "{summary}");
-}
-
-#[test]
 fn a_load_goes_on_if_the_cluster_was_down_for_most_of_it() {
     let system = ThinSystem::new();
     let schedule = system.schedule(r#"{"at":"0s","for":"2s","fault":"nap","targets":"all"}"#);
@@ -148,17 +101,6 @@ fn a_load_goes_on_if_the_cluster_was_down_for_most_of_it() {
         report["phases"][1]["seconds"].as_f64() > Some(2.3),
         "{report}"
     );
-}
-
-#[test]
-fn a_scheduled_fault_that_has_to_wait_is_reported() {
-    let system = ThinSystem::new();
-    let pause = r#"{"at":"0s","for":"3s","fault":"pause","targets":["n1"]}"#;
-    let kill = r#"{"at":"300ms","after":{"ok":1},"for":"100ms","fault":"kill","targets":["n1"]}"#;
-    let schedule = system.schedule(&format!("{pause}, {kill}"));
-
-    let (_, report, _) = system.run(&format!("--time 4s {schedule}"));
-    assert_contains(&report["notes"], "fault 1 (kill) was ");
 }
 
 mod sweeps {
@@ -277,5 +219,70 @@ mod sweeps {
         assert_eq!(schedule.matches("nap").count(), 2, "{schedule}");
         let (code, again, stderr) = json(&["replay", run]);
         assert_eq!(code, 0, "{}: {stderr}", again["reason"]);
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_log_is_read_to_its_end_through_short_polls() {
+        let system = ThinSystem::new();
+        let flags = "--workload log --faults none --keys 1";
+
+        let (code, report, stderr) = system.run(&format!("{flags} --time 1s"));
+        assert_eq!(code, 0, "{}: {stderr}", report["reason"]);
+        assert_eq!(report["program"]["version"], "thin 1.2");
+
+        let flags = format!("{flags} --set flaw=hole");
+        let (code, report, stderr) =
+            json_until(&system.arguments(&flags), ("--time", 1), is_invalid);
+        assert_eq!(code, 1, "{}: {stderr}", report["reason"]);
+        assert_contains(&report["checks"][0], "is at offset 5");
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_schedule_under_which_nothing_takes_effect_is_unknown_and_a_series_keeps_the_note() {
+        let system = ThinSystem::new();
+        let schedule =
+            system.schedule(r#"{"at":"200ms","for":"300ms","fault":"nap","targets":["n1"]}"#);
+        let (code, series, stderr) =
+            system.run(&format!("--time 1s --test-count 2 {schedule} {ONE_CLIENT}"));
+
+        assert_eq!(code, 2, "{stderr}");
+        assert_contains(
+            &series["reason"],
+            "no operation took effect under any fault",
+        );
+        assert_eq!(series["runs"][0]["faults"].as_array().unwrap().len(), 1);
+
+        let summary = fs::read_to_string(series["summary"].as_str().unwrap()).unwrap();
+        let note =
+            "2 times, first with seed 1: no operation took effect while a fault was in place";
+        assert!(summary.contains(note), "{summary}");
+        assert!(summary.contains(", thin 1.2"), "{summary}");
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_scheduled_fault_that_has_to_wait_is_reported() {
+        let system = ThinSystem::new();
+        let pause = r#"{"at":"0s","for":"3s","fault":"pause","targets":["n1"]}"#;
+        let kill =
+            r#"{"at":"300ms","after":{"ok":1},"for":"100ms","fault":"kill","targets":["n1"]}"#;
+        let schedule = system.schedule(&format!("{pause}, {kill}"));
+
+        let (_, report, _) = system.run(&format!("--time 4s {schedule}"));
+        assert_contains(&report["notes"], "fault 1 (kill) was ");
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn writes_that_no_final_read_returns_make_a_run_unknown() {
+        let flags = "--workload list-append --level read-committed --txn-keys 1 --faults none";
+        let (code, report, stderr) =
+            ThinSystem::new().run(&format!("{flags} --time 1s --set flaw=forgets"));
+
+        assert_eq!(code, 2, "{stderr}");
+        assert_eq!(report["checks"][0]["verdict"], "valid");
+        assert_contains(&report["reason"], "no final read returned");
     }
 }

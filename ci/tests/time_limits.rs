@@ -73,17 +73,6 @@ impl Store {
 }
 
 #[test]
-fn a_long_load_is_cut_and_its_time_is_named() {
-    let store = Store::new();
-    let history = format!("{}/latest/history.jsonl", store.out);
-    let has_load = || fs::read_to_string(&history).is_ok_and(|it| it.lines().count() > 10);
-    let summary = store.soak(&["--time=1h", "--faults=none", "--keep-all"], has_load);
-
-    let needed = summary["cut_runs"][0]["seconds_needed"].as_f64().unwrap();
-    assert!((3600.0..4000.0).contains(&needed), "{summary}");
-}
-
-#[test]
 fn a_slow_preparation_is_cut_and_a_merge_knows_it() {
     let store = Store::new();
     store.edit(
@@ -141,5 +130,17 @@ mod sweeps {
             summary["cut_runs"][0]["seconds_needed"].as_f64() > Some(3600.0),
             "{summary}"
         );
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_long_load_is_cut_and_its_time_is_named() {
+        let store = Store::new();
+        let history = format!("{}/latest/history.jsonl", store.out);
+        let has_load = || fs::read_to_string(&history).is_ok_and(|it| it.lines().count() > 10);
+        let summary = store.soak(&["--time=1h", "--faults=none", "--keep-all"], has_load);
+
+        let needed = summary["cut_runs"][0]["seconds_needed"].as_f64().unwrap();
+        assert!((3600.0..4000.0).contains(&needed), "{summary}");
     }
 }

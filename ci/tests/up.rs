@@ -148,60 +148,6 @@ fn a_fault_stays_until_its_own_heal_and_the_run_records_it() {
 }
 
 #[test]
-fn a_wrong_order_is_refused_and_leaves_no_trace() {
-    let raft = UpSystem::raft("--net proxy --faults kill,pause,partition,loss,crash-at,client-cut");
-    raft.fault("fault pause n1");
-
-    for (words, expected) in [
-        ("fault kil n1", "kill"),
-        ("fault partition n1,n2,n3", "no node on the other side"),
-        ("fault cut n1", "did you mean client-cut?"),
-        ("fault client-cut n2 n3", "two ends only between services"),
-        ("heal n1", "expected the number of a fault"),
-        ("fault kill n9", "expected a node from n1 to n3"),
-        ("fault kill n2 n3", "to hit both, write n2,n3"),
-        ("fault kill n1", "fault 0, the pause of n1, is in the way"),
-        (
-            "fault kill n2 --strength 20%",
-            "expected no `strength` in a kill",
-        ),
-        ("fault partition n2 n2", "have a node in common"),
-        ("fault terminate n2", "start it again with terminate too"),
-        ("fault loss n2", "needs a switch"),
-        ("fault crash-at n2", "works only in a schedule"),
-        ("heal 1", "there is no fault 1"),
-        ("port n9", "there are n1, n2, n3"),
-        ("down --run elsewhere", "no system is up in elsewhere"),
-    ] {
-        let error = raft.refusal(words);
-        assert!(error.contains(expected), "{words}: {error}");
-    }
-    assert_eq!(raft.ask("fault").1["faults"].as_array().unwrap().len(), 1);
-}
-
-#[test]
-fn ctrl_c_and_a_closed_input_end_the_run_in_an_orderly_way() {
-    for is_signalled in [true, false] {
-        let mut raft = UpSystem::raft("");
-        raft.fault("fault pause n1");
-        let control = fs::metadata(raft.run().join("control")).unwrap();
-        assert_eq!(control.permissions().mode() & 0o777, 0o700);
-
-        if is_signalled {
-            kill(Pid::from_raw(raft.process.0.id() as i32), Signal::SIGINT).unwrap();
-        } else {
-            drop(raft.process.0.stdin.take());
-        }
-
-        let (_, report) = raft.await_end();
-        assert_eq!(report["faults"][0]["healed"], true, "{report}");
-        assert!(report["seconds_to_recover"].is_number(), "{report}");
-        assert_eq!(node_processes(raft.folder.path()), [0; 0]);
-        assert!(!raft.run().join("control").exists());
-    }
-}
-
-#[test]
 fn among_several_systems_a_command_does_not_guess() {
     let first = UpSystem::raft("");
     let out = first.folder.path().join("tribunal-runs");
@@ -348,5 +294,66 @@ mod needs_switch {
                 .unwrap()
                 .contains("no unsynced write was seen")
         );
+    }
+}
+
+mod sweeps {
+    use super::*;
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_wrong_order_is_refused_and_leaves_no_trace() {
+        let raft =
+            UpSystem::raft("--net proxy --faults kill,pause,partition,loss,crash-at,client-cut");
+        raft.fault("fault pause n1");
+
+        for (words, expected) in [
+            ("fault kil n1", "kill"),
+            ("fault partition n1,n2,n3", "no node on the other side"),
+            ("fault cut n1", "did you mean client-cut?"),
+            ("fault client-cut n2 n3", "two ends only between services"),
+            ("heal n1", "expected the number of a fault"),
+            ("fault kill n9", "expected a node from n1 to n3"),
+            ("fault kill n2 n3", "to hit both, write n2,n3"),
+            ("fault kill n1", "fault 0, the pause of n1, is in the way"),
+            (
+                "fault kill n2 --strength 20%",
+                "expected no `strength` in a kill",
+            ),
+            ("fault partition n2 n2", "have a node in common"),
+            ("fault terminate n2", "start it again with terminate too"),
+            ("fault loss n2", "needs a switch"),
+            ("fault crash-at n2", "works only in a schedule"),
+            ("heal 1", "there is no fault 1"),
+            ("port n9", "there are n1, n2, n3"),
+            ("down --run elsewhere", "no system is up in elsewhere"),
+        ] {
+            let error = raft.refusal(words);
+            assert!(error.contains(expected), "{words}: {error}");
+        }
+        assert_eq!(raft.ask("fault").1["faults"].as_array().unwrap().len(), 1);
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn ctrl_c_and_a_closed_input_end_the_run_in_an_orderly_way() {
+        for is_signalled in [true, false] {
+            let mut raft = UpSystem::raft("");
+            raft.fault("fault pause n1");
+            let control = fs::metadata(raft.run().join("control")).unwrap();
+            assert_eq!(control.permissions().mode() & 0o777, 0o700);
+
+            if is_signalled {
+                kill(Pid::from_raw(raft.process.0.id() as i32), Signal::SIGINT).unwrap();
+            } else {
+                drop(raft.process.0.stdin.take());
+            }
+
+            let (_, report) = raft.await_end();
+            assert_eq!(report["faults"][0]["healed"], true, "{report}");
+            assert!(report["seconds_to_recover"].is_number(), "{report}");
+            assert_eq!(node_processes(raft.folder.path()), [0; 0]);
+            assert!(!raft.run().join("control").exists());
+        }
     }
 }

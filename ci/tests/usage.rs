@@ -145,45 +145,6 @@ fn what_no_check_could_mean_is_refused() {
 }
 
 #[test]
-fn ctrl_c_ends_a_check_in_unknown_with_what_was_covered() {
-    // Far more than anybody would wait for.
-    let (code, answer) = interrupted(&["check", "raft", "--elections", "6", "--operations", "3"]);
-    assert_eq!(code, 2, "{answer}");
-    let reason = answer["reason"].as_str().unwrap_or_default();
-    assert!(reason.contains("interrupted"), "{answer}");
-    assert!(answer["states"]["unique"].as_u64() > Some(0), "{answer}");
-    assert_eq!(answer["properties"][0]["result"], "unknown");
-}
-
-#[test]
-fn a_check_goes_on_by_the_command_that_it_ends_with() {
-    let folder = tempfile::tempdir().unwrap();
-    let kept = folder.path().join("kept").to_string_lossy().into_owned();
-    let asked = "check raft --elections 1 --crashes 1 --checkpoint";
-    let asked: Vec<&str> = asked.split(' ').chain([&*kept]).collect();
-    let spill = folder.path().join("spill").to_string_lossy().into_owned();
-    let (code, cut, _) = json(&[&asked[..], &["--spill", &spill, "--timeout", "1ms"]].concat());
-    assert_eq!(code, 2, "{cut}");
-    refused(&asked, "already contains a search");
-    let command = cut["go_on"].as_str().expect("a command");
-    assert!(command.contains(&format!("--spill {spill}")), "{command}");
-    let words: Vec<&str> = command.split(' ').skip(1).collect();
-    let (code, whole, _) = json(&words);
-    assert_eq!(code, 0, "{whole}");
-    assert_eq!(whole["go_on"], Value::Null);
-    let (_, at_once, _) = json(&asked[..asked.len() - 2]);
-    assert_eq!(whole["states"], at_once["states"]);
-    refused(
-        &["check", "raft", "--resume", &kept],
-        "none of these searches",
-    );
-    refused(
-        &["check", "raft", "--engine", "stateright", "--spill", &spill],
-        "leave out --engine stateright",
-    );
-}
-
-#[test]
 fn a_file_that_cannot_be_read_is_named() {
     refused(
         &["verify", "/no/such/file", "--spec", "register"],
@@ -423,4 +384,50 @@ fn a_valid_check_fits_on_one_screen_and_its_tables_are_behind_verbose() {
     }
     assert!(!summary.contains("Election Safety"), "{summary}");
     assert!(full.contains("Election Safety"), "{full}");
+}
+
+mod sweeps {
+    use super::*;
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_check_goes_on_by_the_command_that_it_ends_with() {
+        let folder = tempfile::tempdir().unwrap();
+        let kept = folder.path().join("kept").to_string_lossy().into_owned();
+        let asked = "check raft --elections 1 --crashes 1 --checkpoint";
+        let asked: Vec<&str> = asked.split(' ').chain([&*kept]).collect();
+        let spill = folder.path().join("spill").to_string_lossy().into_owned();
+        let (code, cut, _) = json(&[&asked[..], &["--spill", &spill, "--timeout", "1ms"]].concat());
+        assert_eq!(code, 2, "{cut}");
+        refused(&asked, "already contains a search");
+        let command = cut["go_on"].as_str().expect("a command");
+        assert!(command.contains(&format!("--spill {spill}")), "{command}");
+        let words: Vec<&str> = command.split(' ').skip(1).collect();
+        let (code, whole, _) = json(&words);
+        assert_eq!(code, 0, "{whole}");
+        assert_eq!(whole["go_on"], Value::Null);
+        let (_, at_once, _) = json(&asked[..asked.len() - 2]);
+        assert_eq!(whole["states"], at_once["states"]);
+        refused(
+            &["check", "raft", "--resume", &kept],
+            "none of these searches",
+        );
+        refused(
+            &["check", "raft", "--engine", "stateright", "--spill", &spill],
+            "leave out --engine stateright",
+        );
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn ctrl_c_ends_a_check_in_unknown_with_what_was_covered() {
+        // Far more than anybody would wait for.
+        let (code, answer) =
+            interrupted(&["check", "raft", "--elections", "6", "--operations", "3"]);
+        assert_eq!(code, 2, "{answer}");
+        let reason = answer["reason"].as_str().unwrap_or_default();
+        assert!(reason.contains("interrupted"), "{answer}");
+        assert!(answer["states"]["unique"].as_u64() > Some(0), "{answer}");
+        assert_eq!(answer["properties"][0]["result"], "unknown");
+    }
 }

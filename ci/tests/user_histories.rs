@@ -47,11 +47,6 @@ fn bytes(case: &Case) -> Vec<u8> {
     packed.finish().unwrap()
 }
 
-#[test]
-fn histories_of_jepsen_and_maelstrom_get_the_right_verdict() {
-    assert_verdicts(include_str!("jepsen_histories.json"));
-}
-
 /// The verdicts of the command lines that a question offers.
 fn offered_verdicts(said: &str) -> BTreeSet<&str> {
     let words = said
@@ -102,5 +97,11 @@ mod sweeps {
     #[ignore = "a sweep: run by .ci/run"]
     fn every_kind_of_history_gets_the_right_verdict() {
         assert_verdicts(include_str!("user_histories.json"));
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn histories_of_jepsen_and_maelstrom_get_the_right_verdict() {
+        assert_verdicts(include_str!("jepsen_histories.json"));
     }
 }

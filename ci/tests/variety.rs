@@ -83,33 +83,6 @@ pub fn new_system(folder: &Path, flags: &[&str]) -> String {
 }
 
 #[test]
-fn a_large_value_is_checked_whole_and_only_sent_to_a_driver_that_takes_it() {
-    let store = Store::new();
-    let report = store.run("--set mistake=cuts-values", 1);
-    let reason = report["checks"][0].to_string();
-    assert!(reason.contains(" cut at 512"), "{reason}");
-
-    let history = fs::read_to_string(format!("{}/latest/history.jsonl", store.out)).unwrap();
-    assert!(history.lines().all(|line| line.len() < 300));
-
-    store.edit_manifest("large-values = true", "");
-    let report = store.run("--set mistake=cuts-values", 0);
-    assert_eq!(report["sizes"], "small");
-}
-
-#[test]
-fn a_watch_that_drops_events_is_refuted() {
-    let store = Store::new();
-    store.run("--workload watch", 0);
-
-    let report = store.run("--workload watch --set mistake=drops-erasures", 1);
-    let reason = report["checks"][0].to_string();
-    assert!(reason.contains("A missed event"), "{reason}");
-    let (code, verified, _) = json(&["verify", &format!("{}/latest/history.jsonl", store.out)]);
-    assert_eq!(code, 1, "{verified}");
-}
-
-#[test]
 fn maintenance_that_never_works_is_an_error() {
     let store = Store::new();
     // The command is repeated for as long as a restart may take.
@@ -223,5 +196,34 @@ mod sweeps {
         assert!(says.contains("the data folder was emptied"), "{says}");
         let prepared = fs::read_to_string(format!("{}/prepared", store.system)).unwrap();
         assert!(prepared.lines().count() >= 2);
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_large_value_is_checked_whole_and_only_sent_to_a_driver_that_takes_it() {
+        let store = Store::new();
+        let report = store.run("--set mistake=cuts-values", 1);
+        let reason = report["checks"][0].to_string();
+        assert!(reason.contains(" cut at 512"), "{reason}");
+
+        let history = fs::read_to_string(format!("{}/latest/history.jsonl", store.out)).unwrap();
+        assert!(history.lines().all(|line| line.len() < 300));
+
+        store.edit_manifest("large-values = true", "");
+        let report = store.run("--set mistake=cuts-values", 0);
+        assert_eq!(report["sizes"], "small");
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_watch_that_drops_events_is_refuted() {
+        let store = Store::new();
+        store.run("--workload watch", 0);
+
+        let report = store.run("--workload watch --set mistake=drops-erasures", 1);
+        let reason = report["checks"][0].to_string();
+        assert!(reason.contains("A missed event"), "{reason}");
+        let (code, verified, _) = json(&["verify", &format!("{}/latest/history.jsonl", store.out)]);
+        assert_eq!(code, 1, "{verified}");
     }
 }

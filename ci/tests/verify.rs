@@ -399,29 +399,6 @@ fn long_history(seen: u64) -> String {
     text
 }
 
-#[test]
-fn registers_are_judged_in_less_memory_than_their_events_take() {
-    let judge = |seen, flags: &[&str]| {
-        let (_folder, path) = file("long.jsonl", &long_history(seen));
-        let (code, mut report, _) = json(&[&["verify", &path], flags].concat());
-        (code, report["files"][0].take())
-    };
-    // With `--order`, the events are read whole.
-    let little = "--check-memory=2MB";
-    assert_eq!(judge(2_000, &[little, "--order=file"]).0, 2);
-    assert_eq!(judge(2_000, &[little]).0, 0);
-
-    let (_, whole) = judge(7, &["--order=file"]);
-    let (_, packed) = judge(7, &[]);
-    for field in ["verdict", "operations", "witness", "kind", "says"] {
-        assert_eq!(packed[field], whole[field], "{field}");
-    }
-
-    let (code, unnamed) = judge(7, &[little]);
-    assert_eq!((code, &unnamed["witness"]), (1, &whole["witness"]));
-    assert_ne!(unnamed["kind"], whole["kind"]);
-}
-
 /// A name that a shell and a terminal would obey.
 const NASTY: &str = "-a $(touch OWNED) it's\u{1b}[2J\u{202e}.jsonl";
 
@@ -822,7 +799,7 @@ mod sweeps {
     use nix::sys::signal::{Signal, kill};
     use nix::unistd::Pid;
 
-    use super::file;
+    use super::*;
     use crate::support::{object, said, start_telling};
 
     #[test]
@@ -862,6 +839,30 @@ mod sweeps {
         assert_eq!(child.wait().expect("it ends").code(), Some(2));
         let reason = object(&stdout)["files"][0]["reason"].to_string();
         assert!(reason.contains("it was interrupted"), "{reason}");
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn registers_are_judged_in_less_memory_than_their_events_take() {
+        let judge = |seen, flags: &[&str]| {
+            let (_folder, path) = file("long.jsonl", &long_history(seen));
+            let (code, mut report, _) = json(&[&["verify", &path], flags].concat());
+            (code, report["files"][0].take())
+        };
+        // With `--order`, the events are read whole.
+        let little = "--check-memory=2MB";
+        assert_eq!(judge(2_000, &[little, "--order=file"]).0, 2);
+        assert_eq!(judge(2_000, &[little]).0, 0);
+
+        let (_, whole) = judge(7, &["--order=file"]);
+        let (_, packed) = judge(7, &[]);
+        for field in ["verdict", "operations", "witness", "kind", "says"] {
+            assert_eq!(packed[field], whole[field], "{field}");
+        }
+
+        let (code, unnamed) = judge(7, &[little]);
+        assert_eq!((code, &unnamed["witness"]), (1, &whole["witness"]));
+        assert_ne!(unnamed["kind"], whole["kind"]);
     }
 }
 

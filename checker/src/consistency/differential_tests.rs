@@ -412,7 +412,7 @@ fn a_weaker_property_holds_where_a_stronger_one_does(part: usize) {
 }
 
 swept! {
-    a_weaker_property_holds_where_a_stronger_one_does: 1 in 8;
+    a_weaker_property_holds_where_a_stronger_one_does: 1 in 8 as sweeps;
     sequential_is_as_defined: 1 in 16;
     per_key_sequential_is_as_defined: 1 in 16;
     causal_is_as_defined: 1 in 16;
@@ -424,5 +424,5 @@ swept! {
     writes_follow_reads_is_as_defined: 1 in 16;
     regular_is_as_defined: 1 in 16;
     safe_is_as_defined: 1 in 16;
-    the_smallest_k_is_as_defined: 1 in 4;
+    the_smallest_k_is_as_defined: 1 in 4 as sweeps;
 }

@@ -442,16 +442,6 @@ mod tests {
     }
 
     #[test]
-    fn many_searches_look_at_the_limits_as_often_as_one() {
-        let limits = Limits {
-            memory: Some(1),
-            ..Limits::default()
-        };
-        // One for each k: none may try as much as a move.
-        assert_eq!(judged(&limits).1, 0);
-    }
-
-    #[test]
     fn what_says_nothing_is_no_bound() {
         let bounds = |at_least, at_most| Staleness {
             at_least: Some(at_least),
@@ -467,5 +457,20 @@ mod tests {
                 "the smallest k is 2"
             ]
         );
+    }
+
+    mod sweeps {
+        use super::*;
+
+        #[test]
+        #[ignore = "a sweep: run by .ci/run"]
+        fn many_searches_look_at_the_limits_as_often_as_one() {
+            let limits = Limits {
+                memory: Some(1),
+                ..Limits::default()
+            };
+            // One for each k: none may try as much as a move.
+            assert_eq!(judged(&limits).1, 0);
+        }
     }
 }

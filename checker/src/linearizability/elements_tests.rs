@@ -137,5 +137,5 @@ fn a_few_elements_are_enough_only_where_there_is_no_order(part: usize) {
 }
 
 swept! {
-    a_few_elements_are_enough_only_where_there_is_no_order: 1 in 10;
+    a_few_elements_are_enough_only_where_there_is_no_order: 1 in 10 as sweeps;
 }

@@ -602,31 +602,6 @@ fn a_limit_that_is_met_is_named_with_what_was_checked() {
 }
 
 #[test]
-fn a_wrong_key_is_not_stuck_behind_a_hard_one() {
-    let mut both = hard();
-    let wrong = [
-        (1_000, "invoke", "read", Value::Null),
-        (1_000, "ok", "read", 77.into()),
-    ];
-    let mut wrong = history(Header::new("register"), &wrong).events;
-    for (index, event) in (both.events.len() as u64..).zip(&mut wrong) {
-        event.index = index;
-    }
-    both.events.extend(wrong);
-    let mut options = options(Spec::CasRegister);
-    options.limits.time = Some(Duration::from_secs(20));
-    for threads in [1, 2] {
-        options.limits.threads = threads;
-        let verdict = check(&both, &options).expect("a history").verdict;
-        let Verdict::Invalid(witness) = verdict else {
-            panic!("{verdict:?}");
-        };
-        assert_eq!(witness.key, Some("x".into()));
-        assert!(witness.never_written);
-    }
-}
-
-#[test]
 fn a_refutation_that_does_not_hold_is_unknown() {
     let mut unsound = 0;
     for seed in 0..300 {
@@ -725,4 +700,34 @@ fn the_earliest_violation_is_told_first() {
         panic!("it is valid");
     };
     assert_eq!((first.key, first.prefix.last), (Some(0.into()), 5));
+}
+
+mod sweeps {
+    use super::*;
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_wrong_key_is_not_stuck_behind_a_hard_one() {
+        let mut both = hard();
+        let wrong = [
+            (1_000, "invoke", "read", Value::Null),
+            (1_000, "ok", "read", 77.into()),
+        ];
+        let mut wrong = history(Header::new("register"), &wrong).events;
+        for (index, event) in (both.events.len() as u64..).zip(&mut wrong) {
+            event.index = index;
+        }
+        both.events.extend(wrong);
+        let mut options = options(Spec::CasRegister);
+        options.limits.time = Some(Duration::from_secs(20));
+        for threads in [1, 2] {
+            options.limits.threads = threads;
+            let verdict = check(&both, &options).expect("a history").verdict;
+            let Verdict::Invalid(witness) = verdict else {
+                panic!("{verdict:?}");
+            };
+            assert_eq!(witness.key, Some("x".into()));
+            assert!(witness.never_written);
+        }
+    }
 }

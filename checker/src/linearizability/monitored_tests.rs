@@ -572,5 +572,5 @@ fn every_specification_agrees_with_brute_force(part: usize) {
 }
 
 swept! {
-    every_specification_agrees_with_brute_force: 1 in 12;
+    every_specification_agrees_with_brute_force: 1 in 12 as sweeps;
 }

@@ -36,23 +36,6 @@ mod tests {
     use crate::specification::laws::{assert_errors, check, is_valid};
 
     #[test]
-    fn a_multiset_keeps_the_laws() {
-        check::<Multiset>(
-            &["null", "[1,1,2]"],
-            &[
-                (0, "add", "1", "[null,1,true,false]"),
-                (0, "insert", "2", "[true]"),
-                (0, "remove", "1", "[null,1,true,false]"),
-                (0, "remove", "2", "[true,false]"),
-                (0, "contains", "1", "[true,false]"),
-                (0, "count", "1", "[0,1,2]"),
-                (0, "read", "null", "[null,[1],[2,1],[1,1]]"),
-                (0, "size", "null", "[0,1,2]"),
-            ],
-        );
-    }
-
-    #[test]
     fn an_element_is_there_as_often_as_it_was_added() {
         let added = "
             0 add 1 -> true
@@ -82,5 +65,27 @@ mod tests {
             remove 1 -> 0: expected true, false, null or 1, found 0
             count 1 -> null: expected how many there are, from 0, found null",
         );
+    }
+
+    mod sweeps {
+        use super::*;
+
+        #[test]
+        #[ignore = "a sweep: run by .ci/run"]
+        fn a_multiset_keeps_the_laws() {
+            check::<Multiset>(
+                &["null", "[1,1,2]"],
+                &[
+                    (0, "add", "1", "[null,1,true,false]"),
+                    (0, "insert", "2", "[true]"),
+                    (0, "remove", "1", "[null,1,true,false]"),
+                    (0, "remove", "2", "[true,false]"),
+                    (0, "contains", "1", "[true,false]"),
+                    (0, "count", "1", "[0,1,2]"),
+                    (0, "read", "null", "[null,[1],[2,1],[1,1]]"),
+                    (0, "size", "null", "[0,1,2]"),
+                ],
+            );
+        }
     }
 }

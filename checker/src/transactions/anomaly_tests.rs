@@ -433,7 +433,7 @@ fn what_cannot_be_judged_is_refused() {
 }
 
 swept! {
-    a_cycle_may_be_as_long_as_the_history: 1 in 20;
+    a_cycle_may_be_as_long_as_the_history: 1 in 20 as sweeps;
 }
 
 fn a_cycle_may_be_as_long_as_the_history(part: usize) {

@@ -421,5 +421,5 @@ fn no_level_holds_where_a_weaker_one_fails(part: u32) {
 
 swept! {
     no_level_holds_where_a_weaker_one_fails: 1 in 100;
-    levels_are_what_their_definitions_say: 1 in 60;
+    levels_are_what_their_definitions_say: 1 in 60 as sweeps;
 }

@@ -347,13 +347,13 @@ fn many_random_histories_are_wrong_and_most_of_those_are_found() {
     }
 }
 
-mod sweeps {
+mod long_sweeps {
     use super::*;
 
     /// Thousands of transactions of a store that gives them snapshots, and of one that does
     /// not look whether others wrote the same keys.
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a long sweep: run by .ci/run all"]
     fn stores_with_snapshots_are_told_from_those_that_lose_updates() {
         let (mut lost, mut skewed) = (0, 0);
         for object in [Object::Lists, Object::Registers] {
@@ -384,7 +384,7 @@ mod sweeps {
     /// Hundreds of transactions of each session, which seem to have run one session after the other:
     /// only what was read tells their order.
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a long sweep: run by .ci/run all"]
     fn an_order_is_found_that_no_time_tells() {
         let decided = |isolation, level: &str| {
             let script: Vec<u32> = (0..9000_u32)

@@ -455,53 +455,6 @@ mod tests {
         );
     }
 
-    #[test]
-    fn what_the_catalogue_says_shows_a_wrong_version_can_be_typed() {
-        let words = |command: &'static str, system: &'static str, bug: &Bug| {
-            let args = match command {
-                "check" => bug.check_args,
-                _ => bug.run_args,
-            };
-            let first = ["tribunal", command, system, "--bug", bug.name];
-            Cli::read(first.iter().chain(args)).unwrap_or_else(|error| panic!("{error}"))
-        };
-        let entries = tribunal_catalog::all();
-        let rows = || {
-            entries
-                .iter()
-                .flat_map(|system| system.model.bugs().iter().map(move |bug| (system, bug)))
-        };
-        let (mut checked, mut run) = (0, 0);
-        let is_built = |bug: &Bug| !bug.hosts.is_empty();
-        for (system, bug) in rows().filter(|(_, bug)| is_built(bug)) {
-            let CliCommand::Check(args) = words("check", system.model.name(), bug).command else {
-                panic!("not `check`")
-            };
-            if let Err(error) = args.options(system.model.as_ref()) {
-                panic!("{}: {error}", bug.name);
-            }
-            checked += 1;
-        }
-        let can_run = |bug: &Bug| bug.hosts.contains(&"run") || !bug.run_args.is_empty();
-        for (system, bug) in rows().filter(|(system, bug)| system.server.is_some() && can_run(bug))
-        {
-            let CliCommand::Run(args) = words("run", system.model.name(), bug).command else {
-                panic!("not `run`")
-            };
-            let drawn = args
-                .common
-                .campaign()
-                .and_then(|campaign| campaign.load_schedule());
-            if let Err(error) = drawn {
-                panic!("{}: {error:#}", bug.name);
-            }
-            run += 1;
-        }
-        assert!(
-            checked >= 12 && run >= 5,
-            "{checked} to check, {run} to run"
-        );
-    }
     /// The words of a line as a shell has them, up to a comment, a pipe or a file.
     fn typed(line: &str) -> Vec<String> {
         let (mut words, mut word, mut quote) = (Vec::new(), String::new(), None);
@@ -560,5 +513,60 @@ mod tests {
             }
         }
         assert!(count > 200, "{count}");
+    }
+
+    mod sweeps {
+        use super::*;
+
+        #[test]
+        #[ignore = "a sweep: run by .ci/run"]
+        fn what_the_catalogue_says_shows_a_wrong_version_can_be_typed() {
+            let words = |command: &'static str, system: &'static str, bug: &Bug| {
+                let args = match command {
+                    "check" => bug.check_args,
+                    _ => bug.run_args,
+                };
+                let first = ["tribunal", command, system, "--bug", bug.name];
+                Cli::read(first.iter().chain(args)).unwrap_or_else(|error| panic!("{error}"))
+            };
+            let entries = tribunal_catalog::all();
+            let rows = || {
+                entries
+                    .iter()
+                    .flat_map(|system| system.model.bugs().iter().map(move |bug| (system, bug)))
+            };
+            let (mut checked, mut run) = (0, 0);
+            let is_built = |bug: &Bug| !bug.hosts.is_empty();
+            for (system, bug) in rows().filter(|(_, bug)| is_built(bug)) {
+                let CliCommand::Check(args) = words("check", system.model.name(), bug).command
+                else {
+                    panic!("not `check`")
+                };
+                if let Err(error) = args.options(system.model.as_ref()) {
+                    panic!("{}: {error}", bug.name);
+                }
+                checked += 1;
+            }
+            let can_run = |bug: &Bug| bug.hosts.contains(&"run") || !bug.run_args.is_empty();
+            for (system, bug) in
+                rows().filter(|(system, bug)| system.server.is_some() && can_run(bug))
+            {
+                let CliCommand::Run(args) = words("run", system.model.name(), bug).command else {
+                    panic!("not `run`")
+                };
+                let drawn = args
+                    .common
+                    .campaign()
+                    .and_then(|campaign| campaign.load_schedule());
+                if let Err(error) = drawn {
+                    panic!("{}: {error:#}", bug.name);
+                }
+                run += 1;
+            }
+            assert!(
+                checked >= 12 && run >= 5,
+                "{checked} to check, {run} to run"
+            );
+        }
     }
 }

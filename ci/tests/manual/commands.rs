@@ -24,30 +24,35 @@ fn is_quick(words: &[&str], about: &str, files: &[&str]) -> bool {
     }
 }
 
-#[test]
-fn quick_commands_do_what_their_page_says() {
-    let mut count = 0;
-    for (page, text) in pages() {
-        let text = without_tables(&text);
-        let folder = tempfile::tempdir().expect("a folder");
-        let blocks = blocks(&text);
-        let files = write_shown_files(&blocks, folder.path());
-        let commands = blocks.iter().filter(|block| block.kind == "sh");
-        for line in commands.flat_map(|block| block.code.lines()) {
-            let Some(line) = line.strip_prefix("tribunal ") else {
-                continue;
-            };
-            let (typed, about) = line.split_once(" #").unwrap_or((line, ""));
-            let words: Vec<&str> = typed.split_whitespace().collect();
-            if !is_quick(&words, about, &files) {
-                continue;
+mod sweeps {
+    use super::*;
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn quick_commands_do_what_their_page_says() {
+        let mut count = 0;
+        for (page, text) in pages() {
+            let text = without_tables(&text);
+            let folder = tempfile::tempdir().expect("a folder");
+            let blocks = blocks(&text);
+            let files = write_shown_files(&blocks, folder.path());
+            let commands = blocks.iter().filter(|block| block.kind == "sh");
+            for line in commands.flat_map(|block| block.code.lines()) {
+                let Some(line) = line.strip_prefix("tribunal ") else {
+                    continue;
+                };
+                let (typed, about) = line.split_once(" #").unwrap_or((line, ""));
+                let words: Vec<&str> = typed.split_whitespace().collect();
+                if !is_quick(&words, about, &files) {
+                    continue;
+                }
+                let output = command(&words).current_dir(&folder).output();
+                let done = done(&output.expect("the binary runs"));
+                let says = format!("{}: {line}\n{}{}", page.display(), done.stdout, done.stderr);
+                assert_eq!(done.code, expected_code(about), "{says}");
+                count += 1;
             }
-            let output = command(&words).current_dir(&folder).output();
-            let done = done(&output.expect("the binary runs"));
-            let says = format!("{}: {line}\n{}{}", page.display(), done.stdout, done.stderr);
-            assert_eq!(done.code, expected_code(about), "{says}");
-            count += 1;
         }
+        assert!(count > 20, "{count}");
     }
-    assert!(count > 20, "{count}");
 }

@@ -54,37 +54,6 @@ async fn raft_serves_and_loses_nothing_when_its_leader_is_killed() {
 }
 
 #[tokio::test]
-async fn raft_keeps_every_acknowledged_write_when_all_nodes_are_killed_again_and_again() {
-    let mut cluster = Cluster::new("raft", 3);
-    cluster.arguments = vec!["--checkpoint-bytes", "2000"];
-    cluster.start_all();
-    let mut acknowledged = 0;
-    for _round in 0..5 {
-        let mut client = cluster.client(1, true);
-        for _ in 0..25 {
-            let next = acknowledged + 1;
-            surely(&mut *client, &write(next % 7, next)).await;
-            acknowledged = next;
-        }
-        cluster.numbers().for_each(|node| cluster.kill(node));
-        cluster.start_all();
-    }
-    let mut client = cluster.client(1, true);
-    for value in acknowledged - 6..=acknowledged {
-        assert_eq!(
-            surely(&mut *client, &read(value % 7)).await,
-            Value::Int(value)
-        );
-    }
-    let digests = cluster.digests().await;
-    assert_eq!(digests, [digests[0]; 3]);
-    assert!(
-        !cluster.data(1).join("journal-0000").exists(),
-        "checkpoints replaced the journal"
-    );
-}
-
-#[tokio::test]
 async fn a_client_fails_for_certain_where_nothing_was_sent() {
     let cluster = Cluster::new("raft", 3);
     let mut client = cluster.client(2, false);
@@ -364,42 +333,6 @@ async fn followers_are_bound_no_longer_by_a_leader_whose_clock_is_hours_ahead() 
 }
 
 #[tokio::test]
-async fn a_node_crashes_between_two_outputs_where_it_is_asked_to() {
-    for (after, of, answered) in [
-        ("persist", None, false),
-        ("answer", None, true),
-        ("send", None, false),
-        ("send", Some("append"), false),
-        ("persist", Some("append"), false),
-        ("persist-asked", Some("append"), false),
-    ] {
-        let mut cluster = Cluster::new("raft", 2);
-        cluster.start_all();
-        let leader = cluster.leader().await;
-        let mut client = cluster.client(leader, false);
-        surely(&mut *client, &write(1, 1)).await;
-        let kind = of.map_or(String::new(), |of| format!(r#""of": "{of}", "#));
-        let body = format!(r#"{{"type": "crash_at", "after": "{after}", {kind}"ordinal": 1}}"#);
-        let reply = cluster.ask(leader, &body).await;
-        assert_eq!(reply["type"], "crash_at_ok", "{after}");
-        let outcome = client.invoke(&write(1, 2)).await;
-        assert_eq!(
-            outcome == Completion::Ok(Value::Int(2)),
-            answered,
-            "{after}: {outcome:?}"
-        );
-        assert_eq!(cluster.exit_code(leader), Some(86), "{after}");
-        let said = cluster.said(leader);
-        let kind = of.map_or(String::new(), |of| format!(" of {of}"));
-        let mark = format!("n{leader} crashes after {after}{kind} 1, as it was asked");
-        assert!(said.contains(&mark), "{said}");
-        cluster.start(leader);
-        let found = surely(&mut *cluster.client(3 - leader, true), &read(1)).await;
-        assert!(!answered || found == Value::Int(2), "{after}: {found:?}");
-    }
-}
-
-#[tokio::test]
 async fn a_place_to_crash_is_refused_where_it_cannot_be_meant() {
     let mut cluster = Cluster::new("raft", 1);
     cluster.start(1);
@@ -439,5 +372,78 @@ async fn a_place_to_crash_is_refused_where_it_cannot_be_meant() {
     cluster.leader().await;
     for value in 0..5 {
         surely(&mut *cluster.client(1, false), &write(1, value)).await;
+    }
+}
+
+mod sweeps {
+    use super::*;
+
+    #[tokio::test]
+    #[ignore = "a sweep: run by .ci/run"]
+    async fn a_node_crashes_between_two_outputs_where_it_is_asked_to() {
+        for (after, of, answered) in [
+            ("persist", None, false),
+            ("answer", None, true),
+            ("send", None, false),
+            ("send", Some("append"), false),
+            ("persist", Some("append"), false),
+            ("persist-asked", Some("append"), false),
+        ] {
+            let mut cluster = Cluster::new("raft", 2);
+            cluster.start_all();
+            let leader = cluster.leader().await;
+            let mut client = cluster.client(leader, false);
+            surely(&mut *client, &write(1, 1)).await;
+            let kind = of.map_or(String::new(), |of| format!(r#""of": "{of}", "#));
+            let body = format!(r#"{{"type": "crash_at", "after": "{after}", {kind}"ordinal": 1}}"#);
+            let reply = cluster.ask(leader, &body).await;
+            assert_eq!(reply["type"], "crash_at_ok", "{after}");
+            let outcome = client.invoke(&write(1, 2)).await;
+            assert_eq!(
+                outcome == Completion::Ok(Value::Int(2)),
+                answered,
+                "{after}: {outcome:?}"
+            );
+            assert_eq!(cluster.exit_code(leader), Some(86), "{after}");
+            let said = cluster.said(leader);
+            let kind = of.map_or(String::new(), |of| format!(" of {of}"));
+            let mark = format!("n{leader} crashes after {after}{kind} 1, as it was asked");
+            assert!(said.contains(&mark), "{said}");
+            cluster.start(leader);
+            let found = surely(&mut *cluster.client(3 - leader, true), &read(1)).await;
+            assert!(!answered || found == Value::Int(2), "{after}: {found:?}");
+        }
+    }
+
+    #[tokio::test]
+    #[ignore = "a sweep: run by .ci/run"]
+    async fn raft_keeps_every_acknowledged_write_when_all_nodes_are_killed_again_and_again() {
+        let mut cluster = Cluster::new("raft", 3);
+        cluster.arguments = vec!["--checkpoint-bytes", "2000"];
+        cluster.start_all();
+        let mut acknowledged = 0;
+        for _round in 0..5 {
+            let mut client = cluster.client(1, true);
+            for _ in 0..25 {
+                let next = acknowledged + 1;
+                surely(&mut *client, &write(next % 7, next)).await;
+                acknowledged = next;
+            }
+            cluster.numbers().for_each(|node| cluster.kill(node));
+            cluster.start_all();
+        }
+        let mut client = cluster.client(1, true);
+        for value in acknowledged - 6..=acknowledged {
+            assert_eq!(
+                surely(&mut *client, &read(value % 7)).await,
+                Value::Int(value)
+            );
+        }
+        let digests = cluster.digests().await;
+        assert_eq!(digests, [digests[0]; 3]);
+        assert!(
+            !cluster.data(1).join("journal-0000").exists(),
+            "checkpoints replaced the journal"
+        );
     }
 }

@@ -95,57 +95,6 @@ fn changed(cluster: &mut Cluster, node: u8, change: Change) -> Violation {
 }
 
 #[tokio::test]
-async fn every_kind_of_false_line_is_noticed() {
-    let mut cluster = served(&[]).await;
-    assert_eq!(cluster.judge_traces(), None, "untouched");
-
-    let cases: [(u8, &str, Change); 6] = [
-        (1, "its outputs:", |lines| {
-            let step = place(lines, |line| matches!(line, TraceLine::Step(_)));
-            let TraceLine::Step(step) = &mut lines[step] else {
-                return;
-            };
-            step.outputs.0 ^= 1;
-        }),
-        (1, "its state:", |lines| {
-            let hashed =
-                |line: &TraceLine| matches!(line, TraceLine::Step(step) if step.state.is_some());
-            let step = place(lines, hashed);
-            let TraceLine::Step(step) = &mut lines[step] else {
-                return;
-            };
-            step.state.as_mut().unwrap().0 ^= 1;
-        }),
-        (3, "more persists", |lines| {
-            let handed = place(lines, |line| matches!(line, TraceLine::Handed(_)));
-            lines.remove(handed);
-        }),
-        (3, "persists that are not durable", |lines| {
-            let durable = place(lines, |line| matches!(line, TraceLine::Durable(_)));
-            lines.remove(durable);
-        }),
-        (2, "what it found", |lines| {
-            let restart = lines
-                .iter()
-                .rposition(|line| matches!(line, TraceLine::Start(_)));
-            let TraceLine::Start(start) = &mut lines[restart.unwrap()] else {
-                return;
-            };
-            start.found.0 ^= 1;
-        }),
-        (1, "is delivered once more than", |lines| {
-            // What leaves at the very end is missed by nobody.
-            let leaves = place(lines, |line| matches!(line, TraceLine::Leaves(_)));
-            lines.truncate(leaves);
-        }),
-    ];
-    for (node, what, change) in cases {
-        let violation = changed(&mut cluster, node, change);
-        assert!(violation.what.contains(what), "`{what}`: {violation}");
-    }
-}
-
-#[tokio::test]
 async fn a_line_cut_in_two_by_the_end_of_a_process_is_no_mistake_and_any_other_is() {
     let mut cluster = Cluster::new("raft", 1);
     cluster.start(1);
@@ -169,4 +118,59 @@ async fn a_line_cut_in_two_by_the_end_of_a_process_is_no_mistake_and_any_other_i
         "{error}"
     );
     fs::remove_file(&path).unwrap();
+}
+
+mod sweeps {
+    use super::*;
+
+    #[tokio::test]
+    #[ignore = "a sweep: run by .ci/run"]
+    async fn every_kind_of_false_line_is_noticed() {
+        let mut cluster = served(&[]).await;
+        assert_eq!(cluster.judge_traces(), None, "untouched");
+
+        let cases: [(u8, &str, Change); 6] = [
+            (1, "its outputs:", |lines| {
+                let step = place(lines, |line| matches!(line, TraceLine::Step(_)));
+                let TraceLine::Step(step) = &mut lines[step] else {
+                    return;
+                };
+                step.outputs.0 ^= 1;
+            }),
+            (1, "its state:", |lines| {
+                let hashed = |line: &TraceLine| matches!(line, TraceLine::Step(step) if step.state.is_some());
+                let step = place(lines, hashed);
+                let TraceLine::Step(step) = &mut lines[step] else {
+                    return;
+                };
+                step.state.as_mut().unwrap().0 ^= 1;
+            }),
+            (3, "more persists", |lines| {
+                let handed = place(lines, |line| matches!(line, TraceLine::Handed(_)));
+                lines.remove(handed);
+            }),
+            (3, "persists that are not durable", |lines| {
+                let durable = place(lines, |line| matches!(line, TraceLine::Durable(_)));
+                lines.remove(durable);
+            }),
+            (2, "what it found", |lines| {
+                let restart = lines
+                    .iter()
+                    .rposition(|line| matches!(line, TraceLine::Start(_)));
+                let TraceLine::Start(start) = &mut lines[restart.unwrap()] else {
+                    return;
+                };
+                start.found.0 ^= 1;
+            }),
+            (1, "is delivered once more than", |lines| {
+                // What leaves at the very end is missed by nobody.
+                let leaves = place(lines, |line| matches!(line, TraceLine::Leaves(_)));
+                lines.truncate(leaves);
+            }),
+        ];
+        for (node, what, change) in cases {
+            let violation = changed(&mut cluster, node, change);
+            assert!(violation.what.contains(what), "`{what}`: {violation}");
+        }
+    }
 }

@@ -73,31 +73,38 @@ fn run_with_answer(workload: &str, answer: &str) -> (Done, Done) {
 }
 
 #[test]
-fn a_number_of_any_kind_is_recorded_and_judged() {
-    let (run, again) = run_with_answer("tally", "[0.5, 2**70 + 1, float('nan')]");
-    let words = ["returned [0.5,1180591620717411303425,NaN]"];
-    assert_ends(&run, 1, &words);
-    assert_ends(&again, 1, &words);
-}
-
-#[test]
 fn an_answer_that_does_not_fit_a_built_in_workload_is_named() {
     let (run, _) = run_with_answer("counter", "2**64 - 1");
     assert_ends(&run, 254, &["18446744073709551615"]);
 }
 
-#[test]
-fn an_answer_that_cannot_be_read_makes_the_run_unknown() {
-    let (run, _) = run_with_answer("tally", "b'odd'");
-    assert_ends(&run, 2, &["an answer could not be read", "b'odd'"]);
-}
+mod sweeps {
+    use super::*;
 
-#[test]
-fn an_answer_that_the_driver_cannot_parse_makes_the_run_unknown() {
-    let (run, _) = run_with_answer("tally", "json.loads('odd')");
-    assert_ends(
-        &run,
-        2,
-        &["an answer could not be read", "'odd' is no JSON"],
-    );
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_number_of_any_kind_is_recorded_and_judged() {
+        let (run, again) = run_with_answer("tally", "[0.5, 2**70 + 1, float('nan')]");
+        let words = ["returned [0.5,1180591620717411303425,NaN]"];
+        assert_ends(&run, 1, &words);
+        assert_ends(&again, 1, &words);
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn an_answer_that_cannot_be_read_makes_the_run_unknown() {
+        let (run, _) = run_with_answer("tally", "b'odd'");
+        assert_ends(&run, 2, &["an answer could not be read", "b'odd'"]);
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn an_answer_that_the_driver_cannot_parse_makes_the_run_unknown() {
+        let (run, _) = run_with_answer("tally", "json.loads('odd')");
+        assert_ends(
+            &run,
+            2,
+            &["an answer could not be read", "'odd' is no JSON"],
+        );
+    }
 }

@@ -96,149 +96,6 @@ fn error_of(report: &Value) -> &str {
 }
 
 #[test]
-fn a_run_is_judged_again_only_on_request_and_by_the_model_that_it_kept() {
-    let rooms = Rooms::new();
-    fs::write(rooms.path("names.py"), "ROOMS = ['red', 'green']").unwrap();
-    rooms.edit(
-        "model.py",
-        "ROOMS = [\"red\", \"green\", \"blue\"]",
-        "from names import ROOMS",
-    );
-    let (code, report, stderr) = rooms.run_without_faults();
-    assert_eq!(code, 0, "{report} {stderr}");
-
-    // Both models would leave a mark if they were started.
-    let mark = format!("open({:?}, 'w')\nserve(Day", rooms.path("started"));
-    rooms.edit("runs/latest/workload/model.py", "serve(Day", &mark);
-    rooms.edit("model.py", "serve(Day", &mark);
-    let (code, report, _) = rooms.verify_latest(&[]);
-    assert!(
-        code == 254 && error_of(&report).contains("--trust"),
-        "{report}"
-    );
-    assert!(!fs::exists(rooms.path("started")).unwrap());
-
-    rooms.edit("model.py", "return False", "return None");
-    assert_eq!(
-        rooms.verify_latest(&["--model", &rooms.path("model.py")]).0,
-        1
-    );
-    fs::remove_file(rooms.path("names.py")).unwrap();
-    assert_eq!(rooms.verify_latest(&["--trust"]).0, 0);
-}
-
-#[test]
-fn a_run_keeps_what_a_wrapper_needs_and_says_what_is_missing() {
-    let rooms = Rooms::new();
-    fs::create_dir(rooms.path("../lib")).unwrap();
-    for (name, text) in [
-        ("wrapper.sh", "exec sh \"$(dirname \"$0\")/inner.sh\""),
-        (
-            "inner.sh",
-            "PYTHONPATH=../lib:$PYTHONPATH exec python3 model.py",
-        ),
-        (
-            "../lib/names.py",
-            "ROOMS = open('rooms.txt').read().split()",
-        ),
-        ("rooms.txt", "red green"),
-    ] {
-        fs::write(rooms.path(name), text).unwrap();
-    }
-    let table = "['sh', 'wrapper.sh']\nfiles = ['rooms.txt']";
-    rooms
-        .edit("system.toml", r#"["python3", "{here}/model.py"]"#, table)
-        .edit(
-            "model.py",
-            "serve(Day",
-            "from names import ROOMS\nserve(Day",
-        );
-    let (code, report, stderr) = rooms.command("run", &["--faults", "none", "--time", "500ms"]);
-    assert_ne!(code, 254, "{report} {stderr}");
-
-    // Nothing but the folder of the run is left.
-    let elsewhere = tempfile::tempdir().unwrap();
-    let run = elsewhere.path().join("run");
-    fs::rename(fs::canonicalize(rooms.path("runs/latest")).unwrap(), &run).unwrap();
-    drop(rooms);
-    let verify = || json(&["verify", run.to_str().unwrap(), "--trust"]);
-    let (code, report, _) = verify();
-    assert_eq!(code, 0, "{report}");
-
-    fs::remove_file(run.join("workload/rooms/rooms.txt")).unwrap();
-    let (code, report, _) = verify();
-    let error = error_of(&report);
-    assert!(code == 254 && error.contains("rooms.txt"), "{report}");
-    assert!(
-        error.contains("`files` under [workload.booking]"),
-        "{error}"
-    );
-}
-
-#[test]
-fn the_same_seed_draws_the_same_visits() {
-    let rooms = Rooms::new();
-    let rooms_by_guest = |seed: &str| {
-        let (system, out) = (rooms.path(""), rooms.path("runs"));
-        let flags = ["--nodes", "1", "--faults", "none", "--time", "500ms"];
-        json(&[&["run", &system, "--seed", seed, "--out", &out], &flags[..]].concat());
-
-        let events = rooms.events().into_iter();
-        let bookings = events.filter(|it| it["type"] == "invoke" && it["f"] == "book");
-        let pairs = bookings.map(|it| {
-            (
-                it["value"]["guest"].to_string(),
-                it["value"]["room"].clone(),
-            )
-        });
-        pairs.collect::<BTreeMap<_, _>>()
-    };
-
-    let [first, again, other] = ["1", "1", "2"].map(rooms_by_guest);
-    let differences = |run: &BTreeMap<String, Value>| {
-        let in_both = run
-            .iter()
-            .filter_map(|(guest, room)| Some((room, first.get(guest)?)));
-        in_both.filter(|(one, other)| one != other).count()
-    };
-    assert_eq!(differences(&again), 0);
-    assert!(differences(&other) > 0);
-}
-
-#[test]
-fn a_mistake_in_the_model_or_its_clients_ends_a_run_and_keeps_its_history() {
-    for (from, to, words) in [
-        (
-            "del self.guests[room]",
-            "del self.guests[guest]",
-            "model.py:31: `cancel(room=",
-        ),
-        (
-            "yield \"cancel\"",
-            "yield \"cancle\"",
-            "model.py:45: the client asks for `cancle`",
-        ),
-        (
-            "    def cancel(",
-            "    @__import__('tribunal_model').eventually\n    def cancel(self): pass\n    def _cancel(",
-            "the client asks for `cancel`, which the model marks `eventually`",
-        ),
-        (
-            "yield \"cancel\", booking",
-            "yield \"cancel\", bokking",
-            "model.py:45: NameError",
-        ),
-    ] {
-        let rooms = Rooms::new();
-        rooms.edit("model.py", from, to);
-        let (code, report, _) = rooms.command("run", &["--faults", "none", "--time", "1h"]);
-        let error = error_of(&report);
-        assert!(code == 254 && error.contains(words), "{report}");
-        assert!(error.contains("The history is kept") && !rooms.events().is_empty());
-    }
-}
-
-#[test]
 fn adapter_check_says_first_that_model_and_system_disagree() {
     let rooms = Rooms::new();
     rooms.edit(
@@ -264,26 +121,6 @@ from tribunal_model import operations
 if any(op.final and op.f == 'bookings' and op.outcome == 'ok' for op in operations(sys.argv[1])):
     print('The checker has seen a final read.')
     sys.exit(1)";
-
-#[test]
-fn a_checker_judges_clients_without_a_model() {
-    let rooms = Rooms::new();
-    fs::write(rooms.path("check.py"), COUNTS_FINAL_READS).unwrap();
-    let check = "check = [\"python3\", \"{here}/check.py\", \"{history}\"]\nclient =";
-    rooms.edit("system.toml", "model =", check);
-    rooms.edit(
-        "model.py",
-        "serve(Day, client)",
-        "serve(client=client, final_reads='bookings')",
-    );
-
-    let (code, report, stderr) = rooms.run_without_faults();
-    assert_eq!(code, 1, "{report} {stderr}");
-    let check = &report["checks"][0];
-    assert_eq!(check["checker"], "own-check");
-    assert_eq!(check["says"], "The checker has seen a final read.");
-    assert_eq!(rooms.verify_latest(&["--trust"]).0, 1);
-}
 
 #[test]
 fn a_checker_stands_next_to_a_built_in_workload() {
@@ -343,25 +180,6 @@ fn history_with_kill(guests_before: usize, guests_after: usize) -> String {
         text += &format!("{event}\n");
     }
     text
-}
-
-/// The proof on a busy key is not the smallest one, or too large to list. Either way, right answers
-/// come between the kill and the wrong one.
-#[test]
-fn a_kill_is_named_even_if_its_loss_shows_several_operations_later() {
-    let rooms = Rooms::new();
-    let (history, model) = (rooms.path("history.jsonl"), rooms.path("model.py"));
-    for (before, after) in [(0, 40), (100, 1)] {
-        fs::write(&history, history_with_kill(before, after)).unwrap();
-        let done = tribunal(&["verify", &history, "--model", &model]);
-
-        assert_eq!(done.code, 1, "{}{}", done.stdout, done.stderr);
-        assert!(
-            done.stdout.contains("n1 was killed in between."),
-            "{}",
-            done.stdout
-        );
-    }
 }
 
 mod sweeps {
@@ -542,6 +360,194 @@ mod sweeps {
             .edit("model.py", "@read", "@read(stale=True)");
         let (code, report, stderr) = rooms.command("crashes", &FEW_CRASHES);
         assert_eq!(code, 0, "{report} {stderr}");
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_checker_judges_clients_without_a_model() {
+        let rooms = Rooms::new();
+        fs::write(rooms.path("check.py"), COUNTS_FINAL_READS).unwrap();
+        let check = "check = [\"python3\", \"{here}/check.py\", \"{history}\"]\nclient =";
+        rooms.edit("system.toml", "model =", check);
+        rooms.edit(
+            "model.py",
+            "serve(Day, client)",
+            "serve(client=client, final_reads='bookings')",
+        );
+
+        let (code, report, stderr) = rooms.run_without_faults();
+        assert_eq!(code, 1, "{report} {stderr}");
+        let check = &report["checks"][0];
+        assert_eq!(check["checker"], "own-check");
+        assert_eq!(check["says"], "The checker has seen a final read.");
+        assert_eq!(rooms.verify_latest(&["--trust"]).0, 1);
+    }
+
+    /// The proof on a busy key is not the smallest one, or too large to list. Either way, right answers
+    /// come between the kill and the wrong one.
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_kill_is_named_even_if_its_loss_shows_several_operations_later() {
+        let rooms = Rooms::new();
+        let (history, model) = (rooms.path("history.jsonl"), rooms.path("model.py"));
+        for (before, after) in [(0, 40), (100, 1)] {
+            fs::write(&history, history_with_kill(before, after)).unwrap();
+            let done = tribunal(&["verify", &history, "--model", &model]);
+
+            assert_eq!(done.code, 1, "{}{}", done.stdout, done.stderr);
+            assert!(
+                done.stdout.contains("n1 was killed in between."),
+                "{}",
+                done.stdout
+            );
+        }
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_mistake_in_the_model_or_its_clients_ends_a_run_and_keeps_its_history() {
+        for (from, to, words) in [
+            (
+                "del self.guests[room]",
+                "del self.guests[guest]",
+                "model.py:31: `cancel(room=",
+            ),
+            (
+                "yield \"cancel\"",
+                "yield \"cancle\"",
+                "model.py:45: the client asks for `cancle`",
+            ),
+            (
+                "    def cancel(",
+                "    @__import__('tribunal_model').eventually\n    def cancel(self): pass\n    def _cancel(",
+                "the client asks for `cancel`, which the model marks `eventually`",
+            ),
+            (
+                "yield \"cancel\", booking",
+                "yield \"cancel\", bokking",
+                "model.py:45: NameError",
+            ),
+        ] {
+            let rooms = Rooms::new();
+            rooms.edit("model.py", from, to);
+            let (code, report, _) = rooms.command("run", &["--faults", "none", "--time", "1h"]);
+            let error = error_of(&report);
+            assert!(code == 254 && error.contains(words), "{report}");
+            assert!(error.contains("The history is kept") && !rooms.events().is_empty());
+        }
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_run_is_judged_again_only_on_request_and_by_the_model_that_it_kept() {
+        let rooms = Rooms::new();
+        fs::write(rooms.path("names.py"), "ROOMS = ['red', 'green']").unwrap();
+        rooms.edit(
+            "model.py",
+            "ROOMS = [\"red\", \"green\", \"blue\"]",
+            "from names import ROOMS",
+        );
+        let (code, report, stderr) = rooms.run_without_faults();
+        assert_eq!(code, 0, "{report} {stderr}");
+
+        // Both models would leave a mark if they were started.
+        let mark = format!("open({:?}, 'w')\nserve(Day", rooms.path("started"));
+        rooms.edit("runs/latest/workload/model.py", "serve(Day", &mark);
+        rooms.edit("model.py", "serve(Day", &mark);
+        let (code, report, _) = rooms.verify_latest(&[]);
+        assert!(
+            code == 254 && error_of(&report).contains("--trust"),
+            "{report}"
+        );
+        assert!(!fs::exists(rooms.path("started")).unwrap());
+
+        rooms.edit("model.py", "return False", "return None");
+        assert_eq!(
+            rooms.verify_latest(&["--model", &rooms.path("model.py")]).0,
+            1
+        );
+        fs::remove_file(rooms.path("names.py")).unwrap();
+        assert_eq!(rooms.verify_latest(&["--trust"]).0, 0);
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_run_keeps_what_a_wrapper_needs_and_says_what_is_missing() {
+        let rooms = Rooms::new();
+        fs::create_dir(rooms.path("../lib")).unwrap();
+        for (name, text) in [
+            ("wrapper.sh", "exec sh \"$(dirname \"$0\")/inner.sh\""),
+            (
+                "inner.sh",
+                "PYTHONPATH=../lib:$PYTHONPATH exec python3 model.py",
+            ),
+            (
+                "../lib/names.py",
+                "ROOMS = open('rooms.txt').read().split()",
+            ),
+            ("rooms.txt", "red green"),
+        ] {
+            fs::write(rooms.path(name), text).unwrap();
+        }
+        let table = "['sh', 'wrapper.sh']\nfiles = ['rooms.txt']";
+        rooms
+            .edit("system.toml", r#"["python3", "{here}/model.py"]"#, table)
+            .edit(
+                "model.py",
+                "serve(Day",
+                "from names import ROOMS\nserve(Day",
+            );
+        let (code, report, stderr) = rooms.command("run", &["--faults", "none", "--time", "500ms"]);
+        assert_ne!(code, 254, "{report} {stderr}");
+
+        // Nothing but the folder of the run is left.
+        let elsewhere = tempfile::tempdir().unwrap();
+        let run = elsewhere.path().join("run");
+        fs::rename(fs::canonicalize(rooms.path("runs/latest")).unwrap(), &run).unwrap();
+        drop(rooms);
+        let verify = || json(&["verify", run.to_str().unwrap(), "--trust"]);
+        let (code, report, _) = verify();
+        assert_eq!(code, 0, "{report}");
+
+        fs::remove_file(run.join("workload/rooms/rooms.txt")).unwrap();
+        let (code, report, _) = verify();
+        let error = error_of(&report);
+        assert!(code == 254 && error.contains("rooms.txt"), "{report}");
+        assert!(
+            error.contains("`files` under [workload.booking]"),
+            "{error}"
+        );
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn the_same_seed_draws_the_same_visits() {
+        let rooms = Rooms::new();
+        let rooms_by_guest = |seed: &str| {
+            let (system, out) = (rooms.path(""), rooms.path("runs"));
+            let flags = ["--nodes", "1", "--faults", "none", "--time", "500ms"];
+            json(&[&["run", &system, "--seed", seed, "--out", &out], &flags[..]].concat());
+
+            let events = rooms.events().into_iter();
+            let bookings = events.filter(|it| it["type"] == "invoke" && it["f"] == "book");
+            let pairs = bookings.map(|it| {
+                (
+                    it["value"]["guest"].to_string(),
+                    it["value"]["room"].clone(),
+                )
+            });
+            pairs.collect::<BTreeMap<_, _>>()
+        };
+
+        let [first, again, other] = ["1", "1", "2"].map(rooms_by_guest);
+        let differences = |run: &BTreeMap<String, Value>| {
+            let in_both = run
+                .iter()
+                .filter_map(|(guest, room)| Some((room, first.get(guest)?)));
+            in_both.filter(|(one, other)| one != other).count()
+        };
+        assert_eq!(differences(&again), 0);
+        assert!(differences(&other) > 0);
     }
 }
 

@@ -317,23 +317,6 @@ fn unknown_operations_point_to_a_model() {
     );
 }
 
-#[test]
-fn a_checker_gets_any_file_as_operations() {
-    let checker = "import sys
-for op in operations(sys.argv[1]):
-    if op.outcome == 'ok' and op.answer > op.value:
-        print(f'{op.f} of {op.key} got {op.answer}\\nit asked for {op.value}')
-        sys.exit(1)
-";
-    let verify = |granted: &str| {
-        let text = format!("client,op,key,value,result,start,end\n1,withdraw,k,5,{granted},1,2\n");
-        verify_file(checker, ("history.csv", &text), &["--check", "model.py"])
-    };
-    assert_ends(&verify("5"), 0, &[]);
-    assert_ends(&verify("6"), 1, &["withdraw of k got 6\nit asked for 5"]);
-    assert_ends(&verify("lots"), 254, &["line 4", "TypeError"]);
-}
-
 mod sweeps {
     use super::*;
 
@@ -350,5 +333,24 @@ mod sweeps {
     fn a_program_that_never_replies_is_ended() {
         let done = verify_file("", ("history.jsonl", ""), &["--model", "sleep 1000"]);
         assert_ends(&done, 254, &["was silent for 15s"]);
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_checker_gets_any_file_as_operations() {
+        let checker = "import sys
+for op in operations(sys.argv[1]):
+    if op.outcome == 'ok' and op.answer > op.value:
+        print(f'{op.f} of {op.key} got {op.answer}\\nit asked for {op.value}')
+        sys.exit(1)
+";
+        let verify = |granted: &str| {
+            let text =
+                format!("client,op,key,value,result,start,end\n1,withdraw,k,5,{granted},1,2\n");
+            verify_file(checker, ("history.csv", &text), &["--check", "model.py"])
+        };
+        assert_ends(&verify("5"), 0, &[]);
+        assert_ends(&verify("6"), 1, &["withdraw of k got 6\nit asked for 5"]);
+        assert_ends(&verify("lots"), 254, &["line 4", "TypeError"]);
     }
 }

@@ -83,38 +83,6 @@ fn executions_without_a_result_prove_nothing() {
 }
 
 #[test]
-fn a_test_that_fails_without_faults_is_an_error_of_the_set_up() {
-    let system = Scripted::new("", "");
-    let marker = system.path("sleeper");
-    system.write("sleeper", "#!/bin/sh\nwhile :; do sleep 1; done");
-    let hangs = format!("setsid {marker} & {marker}");
-
-    for (words, says) in [
-        (&["--", "no-such-test"][..], "`no-such-test` was not found"),
-        (
-            &["--", "sh", "no-such-test.sh"],
-            "there is no file no-such-test.sh",
-        ),
-        (&["--", "mkdir", "{run}/once"], "It passed before"),
-        (
-            &["--timeout=300ms", "--", "sh", "-c", &hangs],
-            "did not end within 300 ms",
-        ),
-        (&["--", "echo", "{n4}"], "needs at least --nodes 4"),
-        (&["--", "yes"], "printed more than 64 MiB"),
-        (&[], "add a [test] or a [client]"),
-    ] {
-        let (code, report) = system.run(&[KILL], words);
-        assert_eq!(code, 254, "{report}");
-        assert_says(&report["error"], &[says]);
-    }
-
-    let processes = fs::read_dir("/proc").unwrap().flatten();
-    let mut lines = processes.flat_map(|it| fs::read_to_string(it.path().join("cmdline")));
-    assert_eq!(lines.find(|line| line.contains(&marker)), None);
-}
-
-#[test]
 fn a_template_runs_in_the_order_of_its_prefixes() {
     let table = "[test]\nfolder = 'template'\nfinally = ['sh', '-c', 'echo audit >>{run}/tests/work/order; exit 1']";
     let system = Scripted::new("", table);
@@ -300,5 +268,38 @@ mod sweeps {
         assert_eq!(code, 1, "{report}");
         assert_eq!(check(&report, "linearizability")["verdict"], "valid");
         assert_says(&check(&report, "tests")["says"], &["`lost`"]);
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_test_that_fails_without_faults_is_an_error_of_the_set_up() {
+        let system = Scripted::new("", "");
+        let marker = system.path("sleeper");
+        system.write("sleeper", "#!/bin/sh\nwhile :; do sleep 1; done");
+        let hangs = format!("setsid {marker} & {marker}");
+
+        for (words, says) in [
+            (&["--", "no-such-test"][..], "`no-such-test` was not found"),
+            (
+                &["--", "sh", "no-such-test.sh"],
+                "there is no file no-such-test.sh",
+            ),
+            (&["--", "mkdir", "{run}/once"], "It passed before"),
+            (
+                &["--timeout=300ms", "--", "sh", "-c", &hangs],
+                "did not end within 300 ms",
+            ),
+            (&["--", "echo", "{n4}"], "needs at least --nodes 4"),
+            (&["--", "yes"], "printed more than 64 MiB"),
+            (&[], "add a [test] or a [client]"),
+        ] {
+            let (code, report) = system.run(&[KILL], words);
+            assert_eq!(code, 254, "{report}");
+            assert_says(&report["error"], &[says]);
+        }
+
+        let processes = fs::read_dir("/proc").unwrap().flatten();
+        let mut lines = processes.flat_map(|it| fs::read_to_string(it.path().join("cmdline")));
+        assert_eq!(lines.find(|line| line.contains(&marker)), None);
     }
 }

@@ -7,13 +7,6 @@ use tribunal_search::report::{PropertyResult, Verdict};
 use tribunal_search::{Bounds, CheckOptions, Granularity, Limit, ModelSystem};
 
 #[test]
-fn every_wrong_version_breaks_its_property() {
-    catalogue::every_wrong_version_breaks_its_property::<HeartbeatSystem>();
-    catalogue::every_wrong_version_breaks_its_property::<ObserverSystem>();
-    catalogue::every_wrong_version_breaks_its_property::<AccrualSystem>();
-}
-
-#[test]
 fn each_property_is_broken_by_a_wrong_version() {
     catalogue::each_property_is_broken_by_a_wrong_version::<HeartbeatSystem>(&[]);
     catalogue::each_property_is_broken_by_a_wrong_version::<ObserverSystem>(&[]);
@@ -24,22 +17,6 @@ fn shipped<S: ModelSystem>(limits: &[(Limit, u8)]) -> Bounds {
     let bounds = S::default_bounds();
     let limited = |bounds: Bounds, (limit, amount): &(Limit, u8)| bounds.with(*limit, *amount);
     limits.iter().fold(bounds, limited)
-}
-
-/// Of the accrual detector, for the sake of time. Nothing is on disk, so that it
-/// makes no difference when writes complete.
-#[test]
-fn the_shipped_bounds_but_for_ticks_have_this_many_states() {
-    let bounds = shipped::<AccrualSystem>(&[(Limit::Ticks, 9)]);
-    let report = checked::<AccrualSystem>(&CheckOptions {
-        granularity: Granularity::Atomic,
-        ..CheckOptions::new(bounds)
-    });
-    assert_eq!(report.verdict, Verdict::Valid, "{report:#?}");
-    assert_eq!(
-        (report.states_generated, report.states_unique),
-        (429_886, 135_401)
-    );
 }
 
 /// The names of what is broken; nothing where all holds.
@@ -90,17 +67,6 @@ fn an_adaptive_timeout_learns_bounds_that_it_was_not_told() {
     );
 }
 
-/// A node that restarts begins anew, and is noticed if it then stops.
-#[test]
-fn restarted_nodes_suspect_and_are_suspected() {
-    let crashing = |bounds: Bounds| bounds.with(Limit::Crashes, 1).with(Limit::Ticks, 16);
-    let atomic = Granularity::Atomic;
-    let heartbeat = crashing(pair::<HeartbeatSystem>(&[]));
-    assert_eq!(broken::<HeartbeatSystem>(heartbeat, atomic), [""; 0]);
-    let observer = crashing(pair::<ObserverSystem>(&[("subjects", 1)]));
-    assert_eq!(broken::<ObserverSystem>(observer, atomic), [""; 0]);
-}
-
 #[test]
 fn a_node_that_nobody_would_notice_is_refused() {
     let bounds = ObserverSystem::default_bounds();
@@ -112,13 +78,13 @@ fn a_node_that_nobody_would_notice_is_refused() {
     assert_eq!(ObserverSystem::refuses(&all), None);
 }
 
-mod sweeps {
+mod long_sweeps {
     use super::*;
 
     /// The timeout of the shipped bounds stands a delay of one unit, and none of
     /// two; a timeout that is longer by one does.
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a long sweep: run by .ci/run all"]
     fn a_delay_one_unit_beyond_what_the_timeout_stands_refutes_accuracy() {
         for (_, granularity) in catalogue::HOSTS {
             let heartbeat = |settings: &[(&str, u8)]| {
@@ -145,5 +111,46 @@ mod sweeps {
                 ["Strong Accuracy"]
             );
         }
+    }
+}
+
+mod sweeps {
+    use super::*;
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn every_wrong_version_breaks_its_property() {
+        catalogue::every_wrong_version_breaks_its_property::<HeartbeatSystem>();
+        catalogue::every_wrong_version_breaks_its_property::<ObserverSystem>();
+        catalogue::every_wrong_version_breaks_its_property::<AccrualSystem>();
+    }
+
+    /// A node that restarts begins anew, and is noticed if it then stops.
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn restarted_nodes_suspect_and_are_suspected() {
+        let crashing = |bounds: Bounds| bounds.with(Limit::Crashes, 1).with(Limit::Ticks, 16);
+        let atomic = Granularity::Atomic;
+        let heartbeat = crashing(pair::<HeartbeatSystem>(&[]));
+        assert_eq!(broken::<HeartbeatSystem>(heartbeat, atomic), [""; 0]);
+        let observer = crashing(pair::<ObserverSystem>(&[("subjects", 1)]));
+        assert_eq!(broken::<ObserverSystem>(observer, atomic), [""; 0]);
+    }
+
+    /// Of the accrual detector, for the sake of time. Nothing is on disk, so that it
+    /// makes no difference when writes complete.
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn the_shipped_bounds_but_for_ticks_have_this_many_states() {
+        let bounds = shipped::<AccrualSystem>(&[(Limit::Ticks, 9)]);
+        let report = checked::<AccrualSystem>(&CheckOptions {
+            granularity: Granularity::Atomic,
+            ..CheckOptions::new(bounds)
+        });
+        assert_eq!(report.verdict, Verdict::Valid, "{report:#?}");
+        assert_eq!(
+            (report.states_generated, report.states_unique),
+            (429_886, 135_401)
+        );
     }
 }

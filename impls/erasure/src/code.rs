@@ -89,7 +89,11 @@ mod tests {
 
     #[test]
     fn any_pieces_that_are_enough_give_the_text() {
-        for (data, parity) in [(1, 0), (1, 2), (2, 1), (3, 2), (4, 0), (5, 3)] {
+        join_every_subset(&[(1, 0), (1, 2), (2, 1), (4, 0)]);
+    }
+
+    fn join_every_subset(codes: &[(usize, usize)]) {
+        for &(data, parity) in codes {
             let code = Code { data, parity };
             for text in ["", "a", "what is written here is longer than any piece"] {
                 let pieces = code.split(text);
@@ -103,6 +107,16 @@ mod tests {
                     assert_eq!(code.join(&some), expected, "{code:?} {:?}", some.keys());
                 }
             }
+        }
+    }
+
+    mod sweeps {
+        use super::*;
+
+        #[test]
+        #[ignore = "a sweep: run by .ci/run"]
+        fn the_same_holds_for_wider_codes() {
+            join_every_subset(&[(3, 2), (5, 3)]);
         }
     }
 }

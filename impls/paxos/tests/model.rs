@@ -6,8 +6,8 @@ use tribunal_search::report::Verdict;
 use tribunal_search::{Bounds, CheckOptions, Granularity, Limit, ModelSystem};
 
 #[test]
-fn every_wrong_version_breaks_its_property() {
-    catalogue::every_wrong_version_breaks_its_property::<PaxosSystem>();
+fn the_first_wrong_versions_break_their_properties() {
+    catalogue::the_first_wrong_versions_break_their_properties::<PaxosSystem>();
 }
 
 #[test]
@@ -35,12 +35,12 @@ fn a_compaction_that_leaves_what_it_began_with_is_refused() {
     assert!(why.contains("less than compact-after"), "{why}");
 }
 
-mod sweeps {
+mod long_sweeps {
     use super::*;
 
     /// With one operation less than is shipped, for the sake of time.
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a long sweep: run by .ci/run all"]
     fn the_shipped_bounds_but_for_an_operation_have_this_many_states() {
         let bounds = PaxosSystem::default_bounds().with(Limit::Operations, 1);
         assert_eq!(
@@ -50,7 +50,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a long sweep: run by .ci/run all"]
     fn what_is_sent_before_it_is_durable_is_seen_only_where_persists_take_time() {
         catalogue::what_is_sent_too_early_is_seen_only_where_persists_take_time::<PaxosSystem>();
     }
@@ -58,7 +58,7 @@ mod sweeps {
     /// A read by a lease is right while no clock gets further ahead of another than
     /// the machine says that it stands, and wrong one unit beyond.
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a long sweep: run by .ci/run all"]
     fn leases_hold_within_the_declared_drift_and_break_one_unit_beyond() {
         let bounds = Bounds::of(3)
             .with(Limit::Elections, 1)
@@ -88,7 +88,7 @@ mod sweeps {
     /// What a node drops in the very step that applies it is never in its log
     /// when it is looked at.
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a long sweep: run by .ci/run all"]
     fn what_is_applied_and_compacted_at_once_is_judged_too() {
         let compacting = |limits: &[(Limit, u8)], settings: &[(&str, u8)]| {
             let bounds = PaxosSystem::default_bounds().with(Limit::Crashes, 0);
@@ -124,7 +124,7 @@ mod sweeps {
 
     /// What the right version says just as early is not to blame.
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a long sweep: run by .ci/run all"]
     fn only_what_is_said_too_early_is_pointed_at() {
         let hint = |name: &str| {
             let mut bugs = PaxosSystem::bugs().iter();
@@ -141,5 +141,15 @@ mod sweeps {
         let early = hint("accepted-before-persist").expect("a hint");
         assert!(early.contains("says `accepted in 1.n1"), "{early}");
         assert_eq!(hint("proposer-reuses-ballot-after-restart"), None);
+    }
+}
+
+mod sweeps {
+    use super::*;
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn every_wrong_version_breaks_its_property() {
+        catalogue::every_wrong_version_breaks_its_property::<PaxosSystem>();
     }
 }

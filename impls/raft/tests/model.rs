@@ -15,11 +15,6 @@ fn checked(options: &CheckOptions) -> Report {
     catalogue::checked::<RaftSystem>(options)
 }
 
-#[test]
-fn every_wrong_version_breaks_its_property() {
-    catalogue::every_wrong_version_breaks_its_property::<RaftSystem>();
-}
-
 /// Whether a wrong version breaks a property, within other bounds than the
 /// catalogue's.
 fn breaks(bug: &str, property: &str, options: CheckOptions) -> bool {
@@ -30,6 +25,11 @@ fn breaks(bug: &str, property: &str, options: CheckOptions) -> bool {
     });
     let mut properties = report.properties.iter();
     properties.any(|each| each.name == property && each.result == PropertyResult::Violated)
+}
+
+#[test]
+fn the_first_wrong_versions_break_their_properties() {
+    catalogue::the_first_wrong_versions_break_their_properties::<RaftSystem>();
 }
 
 #[test]
@@ -185,12 +185,12 @@ fn another_salt_gives_every_state_another_fingerprint() {
 }
 
 /// What takes too long for every day.
-mod sweeps {
+mod long_sweeps {
     use super::*;
 
     /// Compactions, membership changes with a spare node, and transfers.
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a long sweep: run by .ci/run all"]
     fn administration_has_this_many_states() {
         let elections = |amount| Bounds::of(3).with(Limit::Elections, amount);
         let with_a_spare = elections(2)
@@ -215,7 +215,7 @@ mod sweeps {
 
     /// Without the crashes that are shipped, for the sake of time.
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a long sweep: run by .ci/run all"]
     fn the_shipped_bounds_but_for_crashes_have_this_many_states() {
         let bounds = RaftSystem::default_bounds().with(Limit::Crashes, 0);
         assert_eq!(
@@ -225,7 +225,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a long sweep: run by .ci/run all"]
     fn the_count_depends_neither_on_order_nor_on_threads_nor_on_the_salt() {
         let bounds = Bounds::of(3)
             .with(Limit::Elections, 2)
@@ -250,7 +250,7 @@ mod sweeps {
 
     /// Reads, sessions, copies that arrive late.
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a long sweep: run by .ci/run all"]
     fn reads_retries_and_copies_have_this_many_states() {
         let bounds = Bounds::of(2)
             .with(Limit::Elections, 2)
@@ -267,8 +267,18 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a long sweep: run by .ci/run all"]
     fn what_is_sent_before_it_is_durable_is_seen_only_where_persists_take_time() {
         catalogue::what_is_sent_too_early_is_seen_only_where_persists_take_time::<RaftSystem>();
+    }
+}
+
+mod sweeps {
+    use super::*;
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn every_wrong_version_breaks_its_property() {
+        catalogue::every_wrong_version_breaks_its_property::<RaftSystem>();
     }
 }

@@ -129,11 +129,11 @@ fn stays(from: Option<&str>, limits: &[(Limit, u8)], wrong: &[&str]) {
 }
 
 /// What takes too long for every day.
-mod sweeps {
+mod long_sweeps {
     use super::*;
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a long sweep: run by .ci/run all"]
     fn two_nodes_reach_the_same() {
         let all = [
             (Limit::Elections, 2),
@@ -145,7 +145,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a long sweep: run by .ci/run all"]
     fn right_stays_right_and_wrong_stays_wrong() {
         let votes = [
             (Limit::Elections, 2),
@@ -181,7 +181,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a long sweep: run by .ci/run all"]
     fn three_nodes_reach_the_same() {
         let one_leader = [
             (Limit::Elections, 1),
@@ -197,7 +197,7 @@ mod sweeps {
     /// A persist that completes at once lets its messages leave at once, for which
     /// a full network has no room; so that reduction stays.
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a long sweep: run by .ci/run all"]
     fn three_nodes_reach_the_same_through_a_full_network() {
         let at_once = |(name, reductions)| {
             let reductions = Reductions {

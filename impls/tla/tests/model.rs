@@ -24,13 +24,6 @@ fn tcommit_has_as_many_states_as_are_published() {
 }
 
 #[test]
-fn two_phase_has_as_many_states_as_are_published() {
-    for (nodes, published) in [(3, 288), (5, 8_832), (6, 50_816), (7, 296_448)] {
-        assert_eq!(states("tla-two-phase", Bounds::of(nodes)), published);
-    }
-}
-
-#[test]
 fn states_that_differ_in_names_count_once_where_that_is_asked() {
     let settings = named("tla-two-phase").settings();
     let bounds = Bounds::of(5).with_setting(settings, "symmetry", 1);
@@ -119,12 +112,24 @@ fn what_these_models_do_not_have_is_refused() {
 }
 
 /// What takes too long for every day.
+mod long_sweeps {
+    use super::*;
+
+    #[test]
+    #[ignore = "a long sweep: run by .ci/run all"]
+    fn two_phase_of_eight_has_as_many_states_as_are_published() {
+        assert_eq!(states("tla-two-phase", Bounds::of(8)), 1_745_408);
+    }
+}
+
 mod sweeps {
     use super::*;
 
     #[test]
     #[ignore = "a sweep: run by .ci/run"]
-    fn two_phase_of_eight_has_as_many_states_as_are_published() {
-        assert_eq!(states("tla-two-phase", Bounds::of(8)), 1_745_408);
+    fn two_phase_has_as_many_states_as_are_published() {
+        for (nodes, published) in [(3, 288), (5, 8_832), (6, 50_816), (7, 296_448)] {
+            assert_eq!(states("tla-two-phase", Bounds::of(nodes)), published);
+        }
     }
 }

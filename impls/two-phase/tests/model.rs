@@ -7,8 +7,8 @@ use tribunal_search::{Bounds, CheckOptions, Granularity, Limit, ModelSystem};
 use tribunal_two_phase::model::TwoPhaseSystem;
 
 #[test]
-fn every_wrong_version_breaks_its_property() {
-    catalogue::every_wrong_version_breaks_its_property::<TwoPhaseSystem>();
+fn the_first_wrong_versions_break_their_properties() {
+    catalogue::the_first_wrong_versions_break_their_properties::<TwoPhaseSystem>();
 }
 
 #[test]
@@ -22,11 +22,6 @@ fn each_property_is_broken_by_a_wrong_version() {
     ]);
 }
 
-#[test]
-fn what_is_sent_before_it_is_durable_is_seen_only_where_persists_take_time() {
-    catalogue::what_is_sent_too_early_is_seen_only_where_persists_take_time::<TwoPhaseSystem>();
-}
-
 fn result(report: &Report, name: &str) -> PropertyResult {
     let mut properties = report.properties.iter();
     let found = properties.find(|each| each.name == name);
@@ -34,11 +29,11 @@ fn result(report: &Report, name: &str) -> PropertyResult {
 }
 
 /// What takes too long for every day.
-mod sweeps {
+mod long_sweeps {
     use super::*;
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a long sweep: run by .ci/run all"]
     fn two_phase_commit_blocks_when_a_coordinator_stops() {
         let asked = |halts| {
             checked::<TwoPhaseSystem>(&CheckOptions {
@@ -61,7 +56,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a long sweep: run by .ci/run all"]
     fn the_shipped_bounds_have_this_many_states() {
         let shipped = counts::<TwoPhaseSystem>(TwoPhaseSystem::default_bounds());
         assert_eq!(shipped, [(2_346_014, 501_676), (6_848_763, 1_471_680)]);
@@ -70,7 +65,7 @@ mod sweeps {
     /// Two transactions that write the same keys, that each read what the other
     /// writes, and one that reads what the other writes.
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a long sweep: run by .ci/run all"]
     fn transactions_that_meet_have_this_many_states() {
         let two = Bounds::of(3).with(Limit::Operations, 2);
         let skewed = with::<TwoPhaseSystem>(two, "skew", 1);
@@ -91,7 +86,7 @@ mod sweeps {
 
     /// Two transactions that each read what the other writes.
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a long sweep: run by .ci/run all"]
     fn transactions_that_skew_have_this_many_states() {
         let two = Bounds::of(3)
             .with(Limit::Operations, 2)
@@ -102,7 +97,7 @@ mod sweeps {
 
     /// One of the two transactions has three participants besides its coordinator.
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a long sweep: run by .ci/run all"]
     fn transactions_on_four_nodes_can_end() {
         let two = Bounds::of(4).with(Limit::Operations, 2);
         let report = checked::<TwoPhaseSystem>(&CheckOptions {
@@ -110,5 +105,21 @@ mod sweeps {
             ..CheckOptions::new(with::<TwoPhaseSystem>(two, "kinds", 2))
         });
         assert_eq!(report.verdict, Verdict::Valid);
+    }
+}
+
+mod sweeps {
+    use super::*;
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn every_wrong_version_breaks_its_property() {
+        catalogue::every_wrong_version_breaks_its_property::<TwoPhaseSystem>();
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn what_is_sent_before_it_is_durable_is_seen_only_where_persists_take_time() {
+        catalogue::what_is_sent_too_early_is_seen_only_where_persists_take_time::<TwoPhaseSystem>();
     }
 }

@@ -365,22 +365,17 @@ fn missed(is_asked: impl Fn(&str) -> bool) -> Vec<&'static str> {
         .collect()
 }
 
-#[test]
-fn walks_find_the_wrong_versions_of_two_phase_commit() {
-    assert_eq!(missed(|name| !NOT_FOUND.contains(&name)), [""; 0]);
-}
-
-mod sweeps {
+mod long_sweeps {
     use super::*;
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a long sweep: run by .ci/run all"]
     fn walks_miss_the_wrong_versions_that_they_are_known_to_miss() {
         assert_eq!(missed(|name| NOT_FOUND.contains(&name)), NOT_FOUND);
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a long sweep: run by .ci/run all"]
     fn a_walk_of_two_phase_commit_never_contradicts_itself() {
         for start in ["cluster 2", "cluster 3", "cluster 4 operations 3"] {
             let (mut committed, mut answered) = (0, 0);
@@ -405,5 +400,15 @@ mod sweeps {
                 "{start}: {answered} answered"
             );
         }
+    }
+}
+
+mod sweeps {
+    use super::*;
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn walks_find_the_wrong_versions_of_two_phase_commit() {
+        assert_eq!(missed(|name| !NOT_FOUND.contains(&name)), [""; 0]);
     }
 }

@@ -23,57 +23,12 @@ fn each_property_is_broken_by_a_wrong_version() {
     ]);
 }
 
-#[test]
-fn two_nodes_have_this_many_states_and_keep_what_they_promise() {
-    let bounds = Bounds::of(2)
-        .with(Limit::Elections, 1)
-        .with(Limit::Operations, 2)
-        .with(Limit::Crashes, 2);
-    let bounds = with::<ZabSystem>(bounds, "rounds", 3);
-    assert_eq!(
-        counts::<ZabSystem>(bounds),
-        [(164_187, 101_853), (292_185, 174_643)]
-    );
-}
-
-/// What the shipped bounds leave out: sessions that break, observers, epochs
-/// that end with their counter, elections and quorums as a server has them,
-/// local reads, compaction.
-#[test]
-fn what_the_shipped_bounds_leave_out_has_this_many_states() {
-    let bounds = |nodes| Bounds::of(nodes).with(Limit::Operations, 1);
-    let two = bounds(2).with(Limit::Elections, 1).with(Limit::Crashes, 1);
-    let as_a_server = with::<ZabSystem>(two.with(Limit::Timers, 2), "settle-late", 1);
-    let configurations = [
-        bounds(3).with(Limit::Breaks, 1),
-        with::<ZabSystem>(bounds(3), "observers", 1),
-        with::<ZabSystem>(
-            two.with(Limit::Operations, 2).with(Limit::Timers, 1),
-            "counter-max",
-            1,
-        ),
-        with::<ZabSystem>(as_a_server, "check-quorum", 1),
-        with::<ZabSystem>(two.with(Limit::Reads, 1), "local-reads", 1),
-        two.with(Limit::Retries, 1).with(Limit::Compactions, 1),
-    ];
-    let found = configurations.map(|bounds| counts::<ZabSystem>(bounds).map(|(_, unique)| unique));
-    let expected = [
-        [1_306, 1_978],
-        [4_710, 6_318],
-        [7_559, 10_949],
-        [16_543, 21_130],
-        [5_719, 7_103],
-        [12_555, 33_565],
-    ];
-    assert_eq!(found, expected);
-}
-
 /// What takes too long for every day.
-mod sweeps {
+mod long_sweeps {
     use super::*;
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a long sweep: run by .ci/run all"]
     fn a_cluster_from_its_first_state_has_this_many_states() {
         let bounds = Bounds::of(3)
             .with(Limit::Operations, 1)
@@ -91,8 +46,60 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a long sweep: run by .ci/run all"]
     fn what_is_sent_before_it_is_durable_is_seen_only_where_persists_take_time() {
         catalogue::what_is_sent_too_early_is_seen_only_where_persists_take_time::<ZabSystem>();
+    }
+}
+
+mod sweeps {
+    use super::*;
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn two_nodes_have_this_many_states_and_keep_what_they_promise() {
+        let bounds = Bounds::of(2)
+            .with(Limit::Elections, 1)
+            .with(Limit::Operations, 2)
+            .with(Limit::Crashes, 2);
+        let bounds = with::<ZabSystem>(bounds, "rounds", 3);
+        assert_eq!(
+            counts::<ZabSystem>(bounds),
+            [(164_187, 101_853), (292_185, 174_643)]
+        );
+    }
+
+    /// What the shipped bounds leave out: sessions that break, observers, epochs
+    /// that end with their counter, elections and quorums as a server has them,
+    /// local reads, compaction.
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn what_the_shipped_bounds_leave_out_has_this_many_states() {
+        let bounds = |nodes| Bounds::of(nodes).with(Limit::Operations, 1);
+        let two = bounds(2).with(Limit::Elections, 1).with(Limit::Crashes, 1);
+        let as_a_server = with::<ZabSystem>(two.with(Limit::Timers, 2), "settle-late", 1);
+        let configurations = [
+            bounds(3).with(Limit::Breaks, 1),
+            with::<ZabSystem>(bounds(3), "observers", 1),
+            with::<ZabSystem>(
+                two.with(Limit::Operations, 2).with(Limit::Timers, 1),
+                "counter-max",
+                1,
+            ),
+            with::<ZabSystem>(as_a_server, "check-quorum", 1),
+            with::<ZabSystem>(two.with(Limit::Reads, 1), "local-reads", 1),
+            two.with(Limit::Retries, 1).with(Limit::Compactions, 1),
+        ];
+        let found =
+            configurations.map(|bounds| counts::<ZabSystem>(bounds).map(|(_, unique)| unique));
+        let expected = [
+            [1_306, 1_978],
+            [4_710, 6_318],
+            [7_559, 10_949],
+            [16_543, 21_130],
+            [5_719, 7_103],
+            [12_555, 33_565],
+        ];
+        assert_eq!(found, expected);
     }
 }

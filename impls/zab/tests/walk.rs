@@ -185,28 +185,33 @@ const STARTS: [&str; 3] = [
     "cluster 5 observers 2 chunk 1 batch 2",
 ];
 
-#[test]
-fn a_walk_of_zab_never_contradicts_itself() {
-    for start in STARTS {
-        let (mut committed, mut established) = (0, 0);
-        for seed in 0..SEEDS {
-            let (outcome, commands) = walk(seed, start);
-            match outcome {
-                Ok(seen) => {
-                    committed += seen.order.len();
-                    established += seen.established;
+mod sweeps {
+    use super::*;
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_walk_of_zab_never_contradicts_itself() {
+        for start in STARTS {
+            let (mut committed, mut established) = (0, 0);
+            for seed in 0..SEEDS {
+                let (outcome, commands) = walk(seed, start);
+                match outcome {
+                    Ok(seen) => {
+                        committed += seen.order.len();
+                        established += seen.established;
+                    }
+                    Err(wrong) => panic!("seed {seed}: {wrong}\n{}", commands.join("\n")),
                 }
-                Err(wrong) => panic!("seed {seed}: {wrong}\n{}", commands.join("\n")),
             }
+            // A walk in which nothing happens shows nothing.
+            assert!(
+                established > SEEDS as usize,
+                "{start}: {established} established"
+            );
+            assert!(
+                committed > 2 * SEEDS as usize,
+                "{start}: {committed} committed"
+            );
         }
-        // A walk in which nothing happens shows nothing.
-        assert!(
-            established > SEEDS as usize,
-            "{start}: {established} established"
-        );
-        assert!(
-            committed > 2 * SEEDS as usize,
-            "{start}: {committed} committed"
-        );
     }
 }

@@ -105,81 +105,6 @@ fn the_same_inputs_give_the_same_bytes_and_they_can_be_read_back() {
 }
 
 #[test]
-fn every_fault_asked_for_occurs_and_is_healed_before_the_quiet_end() {
-    for (seed, options) in asked() {
-        let schedule =
-            draw(seed, &options).unwrap_or_else(|e| panic!("seed {seed}: {e}: {options:?}"));
-        assert_eq!(schedule.kinds(), options.faults, "seed {seed}");
-        let quiet_ms = (options.duration.as_millis() / 7).min(5_000);
-        assert!(
-            schedule.end().as_millis() <= options.duration.as_millis() - quiet_ms,
-            "seed {seed}"
-        );
-        // A node that was killed may be back at once.
-        let mut others = schedule.faults.iter().filter(|it| !it.lasts.is_zero());
-        let least = Duration::from_millis(LASTS_MS_MIN);
-        assert!(others.all(|fault| fault.lasts >= least), "seed {seed}");
-        let is_back_at_once = |it: &ScheduledFault| it.lasts.is_zero();
-        let kinds = schedule.faults.iter().filter(|it| is_back_at_once(it));
-        assert!(kinds.map(|it| it.fault).all(|kind| kind == FaultKind::Kill));
-    }
-}
-
-#[test]
-fn no_node_is_under_two_faults_at_once() {
-    for (seed, options) in asked() {
-        let schedule = draw(seed, &options).unwrap();
-        let processes: Vec<_> = schedule
-            .faults
-            .iter()
-            .filter(|f| f.fault != FaultKind::Partition)
-            .collect();
-        for (i, one) in processes.iter().enumerate() {
-            for other in processes[..i].iter().filter(|other| overlap(one, other)) {
-                for node in 1..=options.nodes as Node {
-                    assert!(
-                        !(hits(one, node) && hits(other, node)),
-                        "seed {seed}: {one:?} {other:?}"
-                    );
-                }
-            }
-        }
-    }
-}
-
-#[test]
-fn one_fault_of_each_kind_is_sure() {
-    for (seed, options) in asked() {
-        let is_by_role = |target: &Target| target.role().is_some();
-        let mut targets = options.targets.values();
-        if targets.any(|targets| targets.iter().all(is_by_role)) {
-            continue;
-        }
-        let schedule = draw(seed, &options).unwrap();
-        for kind in &options.faults {
-            let sure = schedule
-                .faults
-                .iter()
-                .filter(|fault| fault.fault == *kind)
-                .any(|fault| {
-                    let has_role =
-                        |fault: &ScheduledFault| matches!(fault.targets, Targets::Role(_));
-                    let by_role = |other: &&ScheduledFault| {
-                        other.fault != FaultKind::Partition && has_role(other)
-                    };
-                    let beside = schedule
-                        .faults
-                        .iter()
-                        .filter(by_role)
-                        .any(|o| overlap(fault, o));
-                    !has_role(fault) && (*kind == FaultKind::Partition || !beside)
-                });
-            assert!(sure, "seed {seed}: no sure {kind}: {}", schedule.to_json());
-        }
-    }
-}
-
-#[test]
 fn only_what_is_allowed_is_drawn() {
     for seed in 0..300 {
         let mut options = ScheduleOptions::new(NOT_ON_PACKETS, LEADER, 5, Duration::from_secs(30));
@@ -233,36 +158,6 @@ fn only_what_is_allowed_is_drawn() {
 }
 
 #[test]
-fn faults_on_links_never_hide_each_other() {
-    let faults = [FaultKind::DEFAULT, FaultKind::ON_PACKETS].concat();
-    for (nodes, seconds) in [(3, 20), (3, 60), (5, 20)] {
-        let duration = Duration::from_secs(seconds);
-        let mut options = ScheduleOptions::new(&faults, &[], nodes, duration);
-        let lossy = Strength::Percent(7);
-        options.strengths.insert(FaultKind::Loss, lossy);
-        for seed in 0..300 {
-            let schedule = draw(seed, &options).unwrap();
-            assert_eq!(schedule.kinds(), faults, "seed {seed}");
-            let on_links = schedule
-                .faults
-                .iter()
-                .filter(|fault| fault.fault.is_on_links());
-            let on_links: Vec<&ScheduledFault> = on_links.collect();
-            for (place, one) in on_links.iter().enumerate() {
-                let hidden = |other: &&ScheduledFault| overlap(one, other);
-                assert!(!on_links[..place].iter().any(hidden), "seed {seed}");
-                let fits = |strength: Strength| strength.fits(one.fault);
-                assert_eq!(
-                    one.strength.is_some_and(fits),
-                    one.fault != FaultKind::Partition
-                );
-                assert!(one.fault != FaultKind::Loss || one.strength == Some(lossy));
-            }
-        }
-    }
-}
-
-#[test]
 fn a_kind_of_fault_may_have_a_pace_of_its_own() {
     let mut options = ScheduleOptions::new(
         &[FaultKind::Kill, FaultKind::Partition],
@@ -284,27 +179,6 @@ fn a_kind_of_fault_may_have_a_pace_of_its_own() {
     let partitions = of(&paced, FaultKind::Partition);
     assert!((2..=6).contains(&partitions.len()), "{partitions:?}");
     assert!(partitions.iter().all(|lasts| lasts.as_secs() >= 5));
-}
-
-#[test]
-fn what_is_asked_of_the_cluster_is_drawn_beside_everything_else() {
-    let asking = [
-        FaultKind::Membership,
-        FaultKind::Transfer,
-        FaultKind::Compact,
-    ];
-    for seed in 0..300 {
-        let options = ScheduleOptions::new(NOT_ON_PACKETS, LEADER, 5, Duration::from_secs(12));
-        let with = draw(seed, &options).unwrap();
-        assert_eq!(with.kinds(), NOT_ON_PACKETS, "seed {seed}");
-        let read = Schedule::parse(Path::new("s.json"), &with.to_json(), 5).unwrap();
-        assert_eq!(read, with, "seed {seed}: what is drawn can be read back");
-        let usual = &FaultKind::ALL[..4];
-        let options = ScheduleOptions::new(usual, LEADER, 5, Duration::from_secs(12));
-        let mut others = with.faults;
-        others.retain(|fault| !asking.contains(&fault.fault));
-        assert_eq!(others, draw(seed, &options).unwrap().faults, "seed {seed}");
-    }
 }
 
 #[test]
@@ -351,45 +225,6 @@ fn every_node_is_hit_by_every_kind_of_fault() {
     };
     let all = [(3, 0), (5, 0), (3, 4), (5, 4)].map(|(nodes, recovery)| missed(nodes, recovery));
     assert!(all.iter().all(|missed| *missed <= 27), "{all:?} of 900");
-}
-
-#[test]
-fn of_roles_only_those_that_there_are_get_drawn() {
-    let all = |options: &ScheduleOptions| {
-        let mut seen = std::collections::BTreeSet::new();
-        for seed in 0..200 {
-            for fault in draw(seed, options).unwrap().faults {
-                if let Targets::Role(role) = fault.targets {
-                    assert_eq!(
-                        fault.shape.map(Shape::role),
-                        fault.shape.map(|_| Some(role))
-                    );
-                    let kind = fault.fault.name();
-                    seen.insert(format!("{kind} {role}"));
-                }
-            }
-        }
-        seen
-    };
-    for roles in ROLES {
-        let duration = Duration::from_secs(20);
-        let mut options = ScheduleOptions::new(NOT_ON_PACKETS, roles, 5, duration);
-        let mut expected = std::collections::BTreeSet::new();
-        for kind in NOT_ON_PACKETS {
-            let targets = kind.targets().iter().filter_map(|target| target.role());
-            let shapes = Shape::ALL.iter().filter_map(|shape| shape.role());
-            let possible: Vec<Role> = match kind {
-                FaultKind::Partition => shapes.collect(),
-                _ => targets.collect(),
-            };
-            let there_are = possible.iter().filter(|role| roles.contains(role));
-            expected.extend(there_are.map(|role| format!("{kind} {role}")));
-        }
-        assert_eq!(all(&options), expected, "{roles:?}");
-        // What is asked for by name is drawn as it was asked for.
-        options.targets = BTreeMap::from([(FaultKind::Kill, vec![Target::Prepared])]);
-        assert!(all(&options).contains("kill prepared"), "{roles:?}");
-    }
 }
 
 #[test]
@@ -512,49 +347,6 @@ fn faults_take_turns_where_a_cluster_recovers_slowly() {
     }
 }
 
-/// It is drawn when the cluster runs already.
-#[test]
-fn whatever_can_be_drawn_can_take_turns() {
-    for (seed, mut options) in asked().step_by(11) {
-        options.interval = None;
-        if seed % 5 == 0 {
-            options.faults = FaultKind::ALL.to_vec();
-        }
-        if draw(seed, &options).is_ok() {
-            options.recovery = Duration::from_secs(3 + seed % 30);
-            let drawn = draw(seed, &options);
-            let kinds = drawn.unwrap_or_else(|error| panic!("{options:?}: {error}"));
-            assert_eq!(kinds.kinds().len(), options.faults.len(), "{options:?}");
-        }
-    }
-}
-
-#[test]
-fn no_more_nodes_are_away_at_once_than_may_be() {
-    let kinds = &FaultKind::ALL[..5];
-    for seed in 0..300 {
-        let nodes = 3 + seed as usize % 5;
-        let most = 1 + seed as usize % 2;
-        let duration = Duration::from_secs(20 + seed % 20);
-        let mut options = ScheduleOptions::new(kinds, LEADER, nodes, duration);
-        options.budget.all = Some(most);
-        let drawn = draw(seed, &options).unwrap();
-        assert_eq!(drawn.kinds(), kinds, "seed {seed}");
-        let exceeded = options.budget.exceeded(&drawn.faults, nodes);
-        assert!(exceeded.is_empty(), "seed {seed}: {}", drawn.to_json());
-    }
-    let mut options = ScheduleOptions::new(kinds, &[], 5, Duration::from_secs(20));
-    options.budget.all = Some(1);
-    options
-        .targets
-        .insert(FaultKind::Kill, vec![Target::All, Target::Majority]);
-    let error = draw(1, &options).unwrap_err().to_string();
-    assert_eq!(
-        error,
-        "expected a kill of at most 1 node, found all, majority"
-    );
-}
-
 #[test]
 fn a_short_run_has_room_for_the_usual_faults() {
     for seed in 0..300 {
@@ -562,6 +354,226 @@ fn a_short_run_has_room_for_the_usual_faults() {
             let duration = Duration::from_secs(2);
             let options = ScheduleOptions::new(FaultKind::DEFAULT, LEADER, nodes, duration);
             assert_eq!(draw(seed, &options).unwrap().kinds(), FaultKind::DEFAULT);
+        }
+    }
+}
+
+mod sweeps {
+    use super::*;
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn every_fault_asked_for_occurs_and_is_healed_before_the_quiet_end() {
+        for (seed, options) in asked() {
+            let schedule =
+                draw(seed, &options).unwrap_or_else(|e| panic!("seed {seed}: {e}: {options:?}"));
+            assert_eq!(schedule.kinds(), options.faults, "seed {seed}");
+            let quiet_ms = (options.duration.as_millis() / 7).min(5_000);
+            assert!(
+                schedule.end().as_millis() <= options.duration.as_millis() - quiet_ms,
+                "seed {seed}"
+            );
+            // A node that was killed may be back at once.
+            let mut others = schedule.faults.iter().filter(|it| !it.lasts.is_zero());
+            let least = Duration::from_millis(LASTS_MS_MIN);
+            assert!(others.all(|fault| fault.lasts >= least), "seed {seed}");
+            let is_back_at_once = |it: &ScheduledFault| it.lasts.is_zero();
+            let kinds = schedule.faults.iter().filter(|it| is_back_at_once(it));
+            assert!(kinds.map(|it| it.fault).all(|kind| kind == FaultKind::Kill));
+        }
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn faults_on_links_never_hide_each_other() {
+        let faults = [FaultKind::DEFAULT, FaultKind::ON_PACKETS].concat();
+        for (nodes, seconds) in [(3, 20), (3, 60), (5, 20)] {
+            let duration = Duration::from_secs(seconds);
+            let mut options = ScheduleOptions::new(&faults, &[], nodes, duration);
+            let lossy = Strength::Percent(7);
+            options.strengths.insert(FaultKind::Loss, lossy);
+            for seed in 0..300 {
+                let schedule = draw(seed, &options).unwrap();
+                assert_eq!(schedule.kinds(), faults, "seed {seed}");
+                let on_links = schedule
+                    .faults
+                    .iter()
+                    .filter(|fault| fault.fault.is_on_links());
+                let on_links: Vec<&ScheduledFault> = on_links.collect();
+                for (place, one) in on_links.iter().enumerate() {
+                    let hidden = |other: &&ScheduledFault| overlap(one, other);
+                    assert!(!on_links[..place].iter().any(hidden), "seed {seed}");
+                    let fits = |strength: Strength| strength.fits(one.fault);
+                    assert_eq!(
+                        one.strength.is_some_and(fits),
+                        one.fault != FaultKind::Partition
+                    );
+                    assert!(one.fault != FaultKind::Loss || one.strength == Some(lossy));
+                }
+            }
+        }
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn no_more_nodes_are_away_at_once_than_may_be() {
+        let kinds = &FaultKind::ALL[..5];
+        for seed in 0..300 {
+            let nodes = 3 + seed as usize % 5;
+            let most = 1 + seed as usize % 2;
+            let duration = Duration::from_secs(20 + seed % 20);
+            let mut options = ScheduleOptions::new(kinds, LEADER, nodes, duration);
+            options.budget.all = Some(most);
+            let drawn = draw(seed, &options).unwrap();
+            assert_eq!(drawn.kinds(), kinds, "seed {seed}");
+            let exceeded = options.budget.exceeded(&drawn.faults, nodes);
+            assert!(exceeded.is_empty(), "seed {seed}: {}", drawn.to_json());
+        }
+        let mut options = ScheduleOptions::new(kinds, &[], 5, Duration::from_secs(20));
+        options.budget.all = Some(1);
+        options
+            .targets
+            .insert(FaultKind::Kill, vec![Target::All, Target::Majority]);
+        let error = draw(1, &options).unwrap_err().to_string();
+        assert_eq!(
+            error,
+            "expected a kill of at most 1 node, found all, majority"
+        );
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn no_node_is_under_two_faults_at_once() {
+        for (seed, options) in asked() {
+            let schedule = draw(seed, &options).unwrap();
+            let processes: Vec<_> = schedule
+                .faults
+                .iter()
+                .filter(|f| f.fault != FaultKind::Partition)
+                .collect();
+            for (i, one) in processes.iter().enumerate() {
+                for other in processes[..i].iter().filter(|other| overlap(one, other)) {
+                    for node in 1..=options.nodes as Node {
+                        assert!(
+                            !(hits(one, node) && hits(other, node)),
+                            "seed {seed}: {one:?} {other:?}"
+                        );
+                    }
+                }
+            }
+        }
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn of_roles_only_those_that_there_are_get_drawn() {
+        let all = |options: &ScheduleOptions| {
+            let mut seen = std::collections::BTreeSet::new();
+            for seed in 0..200 {
+                for fault in draw(seed, options).unwrap().faults {
+                    if let Targets::Role(role) = fault.targets {
+                        assert_eq!(
+                            fault.shape.map(Shape::role),
+                            fault.shape.map(|_| Some(role))
+                        );
+                        let kind = fault.fault.name();
+                        seen.insert(format!("{kind} {role}"));
+                    }
+                }
+            }
+            seen
+        };
+        for roles in ROLES {
+            let duration = Duration::from_secs(20);
+            let mut options = ScheduleOptions::new(NOT_ON_PACKETS, roles, 5, duration);
+            let mut expected = std::collections::BTreeSet::new();
+            for kind in NOT_ON_PACKETS {
+                let targets = kind.targets().iter().filter_map(|target| target.role());
+                let shapes = Shape::ALL.iter().filter_map(|shape| shape.role());
+                let possible: Vec<Role> = match kind {
+                    FaultKind::Partition => shapes.collect(),
+                    _ => targets.collect(),
+                };
+                let there_are = possible.iter().filter(|role| roles.contains(role));
+                expected.extend(there_are.map(|role| format!("{kind} {role}")));
+            }
+            assert_eq!(all(&options), expected, "{roles:?}");
+            // What is asked for by name is drawn as it was asked for.
+            options.targets = BTreeMap::from([(FaultKind::Kill, vec![Target::Prepared])]);
+            assert!(all(&options).contains("kill prepared"), "{roles:?}");
+        }
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn one_fault_of_each_kind_is_sure() {
+        for (seed, options) in asked() {
+            let is_by_role = |target: &Target| target.role().is_some();
+            let mut targets = options.targets.values();
+            if targets.any(|targets| targets.iter().all(is_by_role)) {
+                continue;
+            }
+            let schedule = draw(seed, &options).unwrap();
+            for kind in &options.faults {
+                let sure = schedule
+                    .faults
+                    .iter()
+                    .filter(|fault| fault.fault == *kind)
+                    .any(|fault| {
+                        let has_role =
+                            |fault: &ScheduledFault| matches!(fault.targets, Targets::Role(_));
+                        let by_role = |other: &&ScheduledFault| {
+                            other.fault != FaultKind::Partition && has_role(other)
+                        };
+                        let beside = schedule
+                            .faults
+                            .iter()
+                            .filter(by_role)
+                            .any(|o| overlap(fault, o));
+                        !has_role(fault) && (*kind == FaultKind::Partition || !beside)
+                    });
+                assert!(sure, "seed {seed}: no sure {kind}: {}", schedule.to_json());
+            }
+        }
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn what_is_asked_of_the_cluster_is_drawn_beside_everything_else() {
+        let asking = [
+            FaultKind::Membership,
+            FaultKind::Transfer,
+            FaultKind::Compact,
+        ];
+        for seed in 0..300 {
+            let options = ScheduleOptions::new(NOT_ON_PACKETS, LEADER, 5, Duration::from_secs(12));
+            let with = draw(seed, &options).unwrap();
+            assert_eq!(with.kinds(), NOT_ON_PACKETS, "seed {seed}");
+            let read = Schedule::parse(Path::new("s.json"), &with.to_json(), 5).unwrap();
+            assert_eq!(read, with, "seed {seed}: what is drawn can be read back");
+            let usual = &FaultKind::ALL[..4];
+            let options = ScheduleOptions::new(usual, LEADER, 5, Duration::from_secs(12));
+            let mut others = with.faults;
+            others.retain(|fault| !asking.contains(&fault.fault));
+            assert_eq!(others, draw(seed, &options).unwrap().faults, "seed {seed}");
+        }
+    }
+
+    /// It is drawn when the cluster runs already.
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn whatever_can_be_drawn_can_take_turns() {
+        for (seed, mut options) in asked().step_by(11) {
+            options.interval = None;
+            if seed % 5 == 0 {
+                options.faults = FaultKind::ALL.to_vec();
+            }
+            if draw(seed, &options).is_ok() {
+                options.recovery = Duration::from_secs(3 + seed % 30);
+                let drawn = draw(seed, &options);
+                let kinds = drawn.unwrap_or_else(|error| panic!("{options:?}: {error}"));
+                assert_eq!(kinds.kinds().len(), options.faults.len(), "{options:?}");
+            }
         }
     }
 }

@@ -314,20 +314,25 @@ mod tests {
     }
 
     #[test]
-    fn a_server_that_hangs_refuses_nothing() {
-        // The kernel accepts the connection, and nobody reads from it.
-        let server = TcpListener::bind("127.0.0.1:0").unwrap();
-        let node = server.local_addr().unwrap().to_string();
-
-        let done = client(Access::default(), &node)(&DriverOp::default());
-        let Err(OpError::Failed(why)) = done else {
-            panic!("{done:?}");
-        };
-        assert!(crate::Completion::Fail(why.clone()).is_timeout(), "{why}");
-    }
-
-    #[test]
     fn texts_stay_within_their_quotes() {
         assert_eq!(quoted(&"it's".into()), r#"'"it''s"'"#);
+    }
+
+    mod sweeps {
+        use super::*;
+
+        #[test]
+        #[ignore = "a sweep: run by .ci/run"]
+        fn a_server_that_hangs_refuses_nothing() {
+            // The kernel accepts the connection, and nobody reads from it.
+            let server = TcpListener::bind("127.0.0.1:0").unwrap();
+            let node = server.local_addr().unwrap().to_string();
+
+            let done = client(Access::default(), &node)(&DriverOp::default());
+            let Err(OpError::Failed(why)) = done else {
+                panic!("{done:?}");
+            };
+            assert!(crate::Completion::Fail(why.clone()).is_timeout(), "{why}");
+        }
     }
 }

@@ -196,12 +196,6 @@ fn a_growing_log_a_full_cache_and_one_change_of_leaders_are_valid() {
 }
 
 #[test]
-fn an_object_may_grow_and_keep_its_clients_waiting() {
-    let report = simulated(&*erased::<Model<Replicated<Stack>>>(), None, 1..=33);
-    assert_eq!(report.verdict, Verdict::Valid, "{:?}", violated(&report));
-}
-
-#[test]
 fn a_system_without_leaders_is_not_judged_for_them() {
     let report = simulated(&*named("two-phase"), None, 1..=1);
     assert_eq!(judged(&report), [IS_ANSWERED, STATE_IS_BOUNDED]);
@@ -254,11 +248,11 @@ fn a_leak_next_to_a_growing_log_is_named_by_its_field() {
     assert!(why.contains("`finished`"), "{why}");
 }
 
-mod sweeps {
+mod long_sweeps {
     use super::*;
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a long sweep: run by .ci/run all"]
     fn the_wrong_versions_for_seeds_break_their_properties() {
         let mut broken = Vec::new();
         for system in ["raft", "balancer"].map(named) {
@@ -269,5 +263,16 @@ mod sweeps {
             }
         }
         assert_eq!(broken, [LEADER_STAYS, IS_ANSWERED, STATE_IS_BOUNDED]);
+    }
+}
+
+mod sweeps {
+    use super::*;
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn an_object_may_grow_and_keep_its_clients_waiting() {
+        let report = simulated(&*erased::<Model<Replicated<Stack>>>(), None, 1..=33);
+        assert_eq!(report.verdict, Verdict::Valid, "{:?}", violated(&report));
     }
 }

@@ -98,16 +98,21 @@ fn hosts(bug: &Bug) -> impl Iterator<Item = Granularity> {
 /// Every wrong version breaks the property that its entry names, on the first
 /// of the hosts that it names.
 pub fn every_wrong_version_breaks_its_property<S: ModelSystem>() {
-    wrong_versions_break_their_properties::<S>(0..1);
+    wrong_versions_break_their_properties::<S>(S::bugs(), 0..1);
+}
+
+/// The same for a few of them, which is quick.
+pub fn the_first_wrong_versions_break_their_properties<S: ModelSystem>() {
+    wrong_versions_break_their_properties::<S>(&S::bugs()[..3], 0..1);
 }
 
 /// The same on the other hosts.
 pub fn every_wrong_version_breaks_its_property_elsewhere<S: ModelSystem>() {
-    wrong_versions_break_their_properties::<S>(1..HOSTS.len());
+    wrong_versions_break_their_properties::<S>(S::bugs(), 1..HOSTS.len());
 }
 
-fn wrong_versions_break_their_properties<S: ModelSystem>(places: Range<usize>) {
-    for bug in S::bugs() {
+fn wrong_versions_break_their_properties<S: ModelSystem>(bugs: &[Bug], places: Range<usize>) {
+    for bug in bugs {
         for granularity in hosts(bug).skip(places.start).take(places.len()) {
             let report = checked::<S>(&CheckOptions {
                 bug: Some(bug.name.to_owned()),

@@ -7,49 +7,11 @@ use tribunal_search::report::{PropertyResult, Verdict};
 use tribunal_search::{Bounds, CheckOptions, Granularity, Limit, ModelSystem};
 use tribunal_zab::model::ZabElectionSystem;
 
-#[test]
-fn wrong_versions_break_their_properties() {
-    catalogue::every_wrong_version_breaks_its_property::<RaftElectionSystem>();
-    catalogue::every_wrong_version_breaks_its_property::<ZabElectionSystem>();
-}
-
-#[test]
-fn what_is_sent_too_early_is_seen_only_where_persists_take_time() {
-    catalogue::what_is_sent_too_early_is_seen_only_where_persists_take_time::<RaftElectionSystem>();
-}
-
 /// Every property is broken by some wrong version.
 #[test]
 fn each_property_is_broken_by_a_wrong_version() {
     catalogue::each_property_is_broken_by_a_wrong_version::<RaftElectionSystem>(&[]);
     catalogue::each_property_is_broken_by_a_wrong_version::<ZabElectionSystem>(&[]);
-}
-
-/// Termination is asked of every state, with pre-votes, quorum checks, timers
-/// that have expired and sessions that have broken too.
-#[test]
-fn there_is_always_a_way_to_a_leader() {
-    let elections = |nodes, amount| Bounds::of(nodes).with(Limit::Elections, amount);
-    let asking_first = ["pre-vote", "check-quorum"].iter().fold(
-        elections(2, 3)
-            .with(Limit::Timers, 1)
-            .with(Limit::Crashes, 1),
-        |bounds, name| with::<RaftElectionSystem>(bounds, name, 1),
-    );
-    let states = [
-        always::<RaftElectionSystem>(asking_first),
-        always::<RaftElectionSystem>(with::<RaftElectionSystem>(elections(3, 2), "pre-vote", 1)),
-        always::<ZabElectionSystem>(
-            elections(2, 1)
-                .with(Limit::Timers, 1)
-                .with(Limit::Crashes, 2)
-                .with(Limit::Breaks, 1),
-        ),
-        // Who stopped first is not missed, and who is alone need not be told.
-        always::<RaftElectionSystem>(elections(3, 2).with(Limit::Halts, 1)),
-        always::<ZabElectionSystem>(elections(1, 1).with(Limit::Crashes, 1)),
-    ];
-    assert_eq!(states, [32_278, 94_944, 70_262, 25_117, 5]);
 }
 
 /// How many states there are, from each of which there is a way.
@@ -68,15 +30,65 @@ fn always<S: ModelSystem>(bounds: Bounds) -> u64 {
 }
 
 /// What takes too long for every day.
-mod sweeps {
+mod long_sweeps {
     use super::*;
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a long sweep: run by .ci/run all"]
     fn the_shipped_bounds_have_this_many_states() {
         let raft = counts::<RaftElectionSystem>(RaftElectionSystem::default_bounds());
         assert_eq!(raft, [(358_701, 123_225), (2_718_252, 690_057)]);
         let zab = counts::<ZabElectionSystem>(ZabElectionSystem::default_bounds());
         assert_eq!(zab, [(426_279, 124_098), (426_279, 124_098)]);
+    }
+}
+
+mod sweeps {
+    use super::*;
+
+    /// Termination is asked of every state, with pre-votes, quorum checks, timers
+    /// that have expired and sessions that have broken too.
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn there_is_always_a_way_to_a_leader() {
+        let elections = |nodes, amount| Bounds::of(nodes).with(Limit::Elections, amount);
+        let asking_first = ["pre-vote", "check-quorum"].iter().fold(
+            elections(2, 3)
+                .with(Limit::Timers, 1)
+                .with(Limit::Crashes, 1),
+            |bounds, name| with::<RaftElectionSystem>(bounds, name, 1),
+        );
+        let states = [
+            always::<RaftElectionSystem>(asking_first),
+            always::<RaftElectionSystem>(with::<RaftElectionSystem>(
+                elections(3, 2),
+                "pre-vote",
+                1,
+            )),
+            always::<ZabElectionSystem>(
+                elections(2, 1)
+                    .with(Limit::Timers, 1)
+                    .with(Limit::Crashes, 2)
+                    .with(Limit::Breaks, 1),
+            ),
+            // Who stopped first is not missed, and who is alone need not be told.
+            always::<RaftElectionSystem>(elections(3, 2).with(Limit::Halts, 1)),
+            always::<ZabElectionSystem>(elections(1, 1).with(Limit::Crashes, 1)),
+        ];
+        assert_eq!(states, [32_278, 94_944, 70_262, 25_117, 5]);
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn what_is_sent_too_early_is_seen_only_where_persists_take_time() {
+        catalogue::what_is_sent_too_early_is_seen_only_where_persists_take_time::<RaftElectionSystem>(
+        );
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn wrong_versions_break_their_properties() {
+        catalogue::every_wrong_version_breaks_its_property::<RaftElectionSystem>();
+        catalogue::every_wrong_version_breaks_its_property::<ZabElectionSystem>();
     }
 }

@@ -41,13 +41,6 @@ fn states<S: ModelSystem>(bounds: Bounds) -> [u64; 2] {
     })
 }
 
-#[test]
-fn the_right_versions_are_valid_and_have_so_many_states() {
-    assert_eq!(states::<Decree>(decree()), [40318, 40318]);
-    assert_eq!(states::<Commitment>(commitment()), [39070, 104844]);
-    assert_eq!(states::<Leased>(Leased::default_bounds()), [39593, 39593]);
-}
-
 /// A wrong gate is no difference where persists complete at once.
 fn only_the_staged_host_refutes<S: ModelSystem>(bounds: Bounds, property: &str, steps: usize) {
     let atomic = checked::<S>(&with(bounds, Granularity::Atomic, Some("hasty")));
@@ -62,16 +55,6 @@ fn only_the_staged_host_refutes<S: ModelSystem>(bounds: Bounds, property: &str, 
     let found = found.unwrap_or_else(|| panic!("{property} holds: {violated:#?}"));
     assert!(found.is_shortest);
     assert_eq!(found.path.len(), steps, "{:#?}", found.path);
-}
-
-#[test]
-fn a_promise_spoken_too_early_breaks_agreement() {
-    only_the_staged_host_refutes::<Decree>(decree(), "Agreement", 9);
-}
-
-#[test]
-fn a_decision_told_too_early_breaks_agreement() {
-    only_the_staged_host_refutes::<Commitment>(commitment(), "Agreement", 7);
 }
 
 #[test]
@@ -151,11 +134,11 @@ fn a_goal_is_owed_only_where_a_usual_search_comes_to_it() {
     assert_eq!(report.verdict, Verdict::Valid);
 }
 
-mod sweeps {
+mod long_sweeps {
     use super::*;
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a long sweep: run by .ci/run all"]
     fn the_order_of_the_search_and_the_number_of_threads_change_no_count() {
         let bounds = commitment();
         let usual = with(bounds, Granularity::Staged, None);
@@ -175,5 +158,29 @@ mod sweeps {
         let depth_first = counts(Order::DepthFirst, 1);
         assert_eq!(depth_first, counts(Order::DepthFirst, 2));
         assert_eq!(depth_first, counts(Order::BreadthFirst, 1));
+    }
+}
+
+mod sweeps {
+    use super::*;
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_decision_told_too_early_breaks_agreement() {
+        only_the_staged_host_refutes::<Commitment>(commitment(), "Agreement", 7);
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_promise_spoken_too_early_breaks_agreement() {
+        only_the_staged_host_refutes::<Decree>(decree(), "Agreement", 9);
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn the_right_versions_are_valid_and_have_so_many_states() {
+        assert_eq!(states::<Decree>(decree()), [40318, 40318]);
+        assert_eq!(states::<Commitment>(commitment()), [39070, 104844]);
+        assert_eq!(states::<Leased>(Leased::default_bounds()), [39593, 39593]);
     }
 }

@@ -63,12 +63,6 @@ pub fn both(system: &dyn System, bounds: Bounds) {
 }
 
 #[test]
-fn the_coordinator_is_the_same_in_both_forms() {
-    let bounds = Commitment::default_bounds();
-    both(&*erased::<Commitment>(), bounds.with(Limit::Breaks, 1));
-}
-
-#[test]
 fn raft_is_the_same_in_both_forms() {
     let elections = |nodes, amount| Bounds::of(nodes).with(Limit::Elections, amount);
     both(&*named("raft"), elections(3, 1).with(Limit::Crashes, 1));
@@ -114,18 +108,29 @@ fn a_violation_is_the_same_in_both_forms() {
     assert_eq!(plain, found(Engine::Compact, true));
 }
 
-mod sweeps {
+mod long_sweeps {
     use super::*;
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a long sweep: run by .ci/run all"]
     fn single_decree_is_the_same_in_both_forms() {
         both(&*erased::<Decree>(), Decree::default_bounds());
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a long sweep: run by .ci/run all"]
     fn the_lock_is_the_same_in_both_forms() {
         both(&*erased::<Leased>(), Leased::default_bounds());
+    }
+}
+
+mod sweeps {
+    use super::*;
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn the_coordinator_is_the_same_in_both_forms() {
+        let bounds = Commitment::default_bounds();
+        both(&*erased::<Commitment>(), bounds.with(Limit::Breaks, 1));
     }
 }

@@ -5,7 +5,7 @@
 //! | `catalogue` | what every shipped system is held to: its wrong versions, its counts |
 //! | `example_systems` | the example machines as systems of the model |
 //! | `explore` | what is reachable, found without the driver |
-//! | `sweeps` | what takes too long for every day: `cargo test -- --ignored sweeps::` |
+//! | `long_sweeps` | what takes too long for every day: `.ci/run long-sweeps` |
 //! | `raft`, `paxos`, `zab`, `two_phase`, `detectors`, `tla` | the shipped systems, each in its own folder |
 //! | `elections` | those of Raft and of Zab |
 //! | `after_faults`, `driver`, `examples`, `interning`, `checkpoints`, `recovery`, `reductions`, `simulate` | the model itself |
@@ -21,6 +21,7 @@ mod example_systems;
 mod examples;
 mod explore;
 mod interning;
+mod long_sweeps;
 #[path = "../../../../paxos/tests/model.rs"]
 mod paxos;
 #[path = "../../../../raft/tests/model.rs"]
@@ -30,7 +31,6 @@ mod raft_reductions;
 mod recovery;
 mod reductions;
 mod simulate;
-mod sweeps;
 #[path = "../../../../tla/tests/model.rs"]
 mod tla;
 #[path = "../../../../two-phase/tests/model.rs"]

@@ -340,25 +340,6 @@ fn reductions_change_no_verdict() {
 }
 
 #[test]
-fn sessions_lose_nothing_on_a_way_and_two_phase_commit_can_always_decide() {
-    let bounds = Commitment::default_bounds();
-    let bounds = bounds.with(Limit::Crashes, 1).with(Limit::Breaks, 1);
-    for granularity in [Granularity::Atomic, Granularity::Staged] {
-        let report = checked::<Commitment>(&CheckOptions {
-            granularity,
-            ..CheckOptions::new(bounds)
-        });
-        assert_eq!(report.verdict, Verdict::Valid, "{report:#?}");
-        let mut properties = report.properties.iter();
-        let termination = properties
-            .find(|each| each.name == "Termination")
-            .expect("asked");
-        assert!(termination.count < Some(report.states_unique));
-        assert!(termination.count > Some(100), "{:?}", termination.count);
-    }
-}
-
-#[test]
 fn the_order_of_the_search_changes_nothing() {
     let report = |order| {
         let report = checked::<Commitment>(&CheckOptions {
@@ -369,4 +350,28 @@ fn the_order_of_the_search_changes_nothing() {
         (report.verdict, report.states_unique, counts)
     };
     assert_eq!(report(Order::DepthFirst), report(Order::BreadthFirst));
+}
+
+mod sweeps {
+    use super::*;
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn sessions_lose_nothing_on_a_way_and_two_phase_commit_can_always_decide() {
+        let bounds = Commitment::default_bounds();
+        let bounds = bounds.with(Limit::Crashes, 1).with(Limit::Breaks, 1);
+        for granularity in [Granularity::Atomic, Granularity::Staged] {
+            let report = checked::<Commitment>(&CheckOptions {
+                granularity,
+                ..CheckOptions::new(bounds)
+            });
+            assert_eq!(report.verdict, Verdict::Valid, "{report:#?}");
+            let mut properties = report.properties.iter();
+            let termination = properties
+                .find(|each| each.name == "Termination")
+                .expect("asked");
+            assert!(termination.count < Some(report.states_unique));
+            assert!(termination.count > Some(100), "{:?}", termination.count);
+        }
+    }
 }

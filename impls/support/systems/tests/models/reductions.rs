@@ -85,12 +85,6 @@ fn of_the_coordinator() {
 }
 
 #[test]
-fn right_stays_right_and_wrong_stays_wrong() {
-    verdicts_stay::<Commitment>(commitment());
-    verdicts_stay::<Leased>(lock());
-}
-
-#[test]
 fn a_full_network_loses_messages() {
     let tight = decree().with(Limit::InFlight, 2);
     let settings = Settings {
@@ -114,12 +108,23 @@ fn a_full_network_loses_messages() {
     assert_eq!((most, lost), (2, true));
 }
 
+mod long_sweeps {
+    use super::*;
+
+    #[test]
+    #[ignore = "a long sweep: run by .ci/run all"]
+    fn of_the_lock() {
+        reductions_change_nothing_that_counts::<Leased>(lock());
+    }
+}
+
 mod sweeps {
     use super::*;
 
     #[test]
     #[ignore = "a sweep: run by .ci/run"]
-    fn of_the_lock() {
-        reductions_change_nothing_that_counts::<Leased>(lock());
+    fn right_stays_right_and_wrong_stays_wrong() {
+        verdicts_stay::<Commitment>(commitment());
+        verdicts_stay::<Leased>(lock());
     }
 }

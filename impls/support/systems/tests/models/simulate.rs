@@ -52,24 +52,6 @@ fn violated(report: &Report) -> &PropertyReport {
     violated.unwrap_or_else(|| panic!("nothing is violated: {report:#?}"))
 }
 
-#[test]
-fn the_same_seed_makes_the_same_run_to_the_byte() {
-    let told = |seed| trace::<RaftSystem>(None, seed).expect("a trace");
-    let mut lines = 0;
-    for seed in 1..=30 {
-        let first = told(seed);
-        assert_eq!(first, told(seed), "seed {seed}");
-        lines += first.len();
-    }
-    assert!(lines > 3_000, "{lines}");
-    assert_ne!(told(1), told(2));
-}
-
-#[test]
-fn the_result_does_not_depend_on_threads() {
-    does_not_depend_on_threads(&[None], 30);
-}
-
 fn does_not_depend_on_threads(bugs: &[Option<&str>], seeds: u64) {
     for bug in bugs.iter().copied() {
         let on = |threads| {
@@ -158,27 +140,6 @@ fn right_is_valid_and_hasty_is_not<S: ModelSystem>(property: &str) {
     assert_eq!(right.verdict, Verdict::Valid, "{right:#?}");
     let hasty = simulated::<S>(&options(Some("hasty"), 3_000));
     assert_eq!(violated(&hasty).name, property);
-}
-
-#[test]
-fn a_decision_told_too_early_breaks_agreement() {
-    right_is_valid_and_hasty_is_not::<Commitment>("Agreement");
-}
-
-#[test]
-fn sessions_break_and_clocks_advance() {
-    let kinds = |report: Report, kinds: &[ActionKind]| {
-        for kind in kinds {
-            assert!(report.counts.actions[*kind as usize] > 100, "{kind:?}");
-        }
-    };
-    let sessions = simulated::<Commitment>(&options(None, 300));
-    assert!(sessions.counts.faults[Fault::Break as usize].1 > 50);
-    kinds(sessions, &[ActionKind::Tell, ActionKind::Break]);
-    kinds(
-        simulated::<Leased>(&options(None, 300)),
-        &[ActionKind::Tick],
-    );
 }
 
 /// A node answers by itself, unless it crashed before and is the wrong
@@ -477,30 +438,30 @@ fn how_many_seeds_it_takes_to_find_each_wrong_version() {
 }
 
 /// What takes too long for every day.
-mod sweeps {
+mod long_sweeps {
     use super::*;
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a long sweep: run by .ci/run all"]
     fn every_wrong_version_is_found_with_a_path_that_is_shorter_than_what_was_drawn() {
         are_found(&FOUND);
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a long sweep: run by .ci/run all"]
     fn no_path_depends_on_threads() {
         let wrong = ["vote-not-persisted", "stale-vote-reply-counted"];
         does_not_depend_on_threads(&wrong.map(Some), 600);
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a long sweep: run by .ci/run all"]
     fn no_result_of_many_seeds_depends_on_threads() {
         does_not_depend_on_threads(&[None], 200);
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a long sweep: run by .ci/run all"]
     fn the_correct_raft_is_valid_whatever_happens_to_it() {
         let report = shipped("raft", &options(None, 400));
         assert_eq!(report.verdict, Verdict::Valid, "{report:#?}");
@@ -536,7 +497,7 @@ mod sweeps {
 
     /// Which goals there are depends on what a seed draws.
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a long sweep: run by .ci/run all"]
     fn each_goal_is_counted_under_its_own_name() {
         let report = shipped("paxos", &options(None, 60));
         let reached = |name: &str| {
@@ -561,14 +522,14 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a long sweep: run by .ci/run all"]
     fn every_action_is_one_that_the_model_offers() {
         let actions = audit::actions_are_offered::<RaftSystem>();
         assert!(actions > 5_000, "{actions}");
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a long sweep: run by .ci/run all"]
     fn steps_in_place_have_the_states_and_the_verdicts_of_a_search() {
         fn refuted<S: ModelSystem>() -> usize {
             let bugs = S::bugs().iter().map(|bug| Some(bug.name));
@@ -585,7 +546,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a long sweep: run by .ci/run all"]
     fn a_stale_read_in_a_long_seed_gets_a_short_path() {
         let bug = Some("local-read-at-follower");
         let report = shipped("raft", &only_seed(bug, LONG_SEED));
@@ -596,14 +557,14 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a long sweep: run by .ci/run all"]
     fn a_node_crashes_when_only_some_of_what_it_said_has_left() {
         let cut_short = audit::cut_short::<RaftSystem>();
         assert!(cut_short > 20, "{cut_short}");
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a long sweep: run by .ci/run all"]
     fn histories_are_judged_event_by_event_as_they_are_as_a_whole() {
         let [right, _] = audit::verdicts::<RaftSystem>(None);
         assert!(right > 10_000, "{right}");
@@ -619,7 +580,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a long sweep: run by .ci/run all"]
     fn a_lease_granted_too_early_gives_two_holders() {
         right_is_valid_and_hasty_is_not::<Leased>("Mutual Exclusion");
     }
@@ -627,7 +588,7 @@ mod sweeps {
     /// Its wrong version takes a crash in the moment of the only decision that a
     /// run makes: tens of thousands of seeds.
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a long sweep: run by .ci/run all"]
     fn a_single_decree_is_valid() {
         let report = simulated::<Decree>(&options(None, 1_000));
         assert_eq!(report.verdict, Verdict::Valid, "{report:#?}");
@@ -656,24 +617,72 @@ fn what_was_taken_leads_to_the_same_end_again() {
     audit::leads_to_the_same_end::<RaftSystem>();
 }
 
-#[test]
-fn only_chosen_faults_strike() {
-    let under = |faults: &[Fault]| {
-        let raft = named("raft");
-        let goes_on = &mut |_| ControlFlow::Continue(());
-        raft.simulate_under(Some(faults), &[], &options(None, 30), goes_on)
-    };
-    let struck = |faults: &[Fault]| {
-        let counts = under(faults).expect("a simulation").counts.faults;
-        let all = Fault::ALL.into_iter().zip(counts);
-        let struck = all.filter(|(_, (count, _))| *count > 0);
-        struck.map(|(fault, _)| fault).collect::<Vec<_>>()
-    };
-    assert_eq!(struck(&[Fault::Partition]), [Fault::Partition]);
-    assert_eq!(struck(&[]), []);
-    let refused = under(&[Fault::Break]).expect_err("raft has no sessions");
-    assert!(
-        refused.to_string().contains("kill, pause, partition"),
-        "{refused}"
-    );
+mod sweeps {
+    use super::*;
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_decision_told_too_early_breaks_agreement() {
+        right_is_valid_and_hasty_is_not::<Commitment>("Agreement");
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn only_chosen_faults_strike() {
+        let under = |faults: &[Fault]| {
+            let raft = named("raft");
+            let goes_on = &mut |_| ControlFlow::Continue(());
+            raft.simulate_under(Some(faults), &[], &options(None, 30), goes_on)
+        };
+        let struck = |faults: &[Fault]| {
+            let counts = under(faults).expect("a simulation").counts.faults;
+            let all = Fault::ALL.into_iter().zip(counts);
+            let struck = all.filter(|(_, (count, _))| *count > 0);
+            struck.map(|(fault, _)| fault).collect::<Vec<_>>()
+        };
+        assert_eq!(struck(&[Fault::Partition]), [Fault::Partition]);
+        assert_eq!(struck(&[]), []);
+        let refused = under(&[Fault::Break]).expect_err("raft has no sessions");
+        assert!(
+            refused.to_string().contains("kill, pause, partition"),
+            "{refused}"
+        );
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn sessions_break_and_clocks_advance() {
+        let kinds = |report: Report, kinds: &[ActionKind]| {
+            for kind in kinds {
+                assert!(report.counts.actions[*kind as usize] > 100, "{kind:?}");
+            }
+        };
+        let sessions = simulated::<Commitment>(&options(None, 300));
+        assert!(sessions.counts.faults[Fault::Break as usize].1 > 50);
+        kinds(sessions, &[ActionKind::Tell, ActionKind::Break]);
+        kinds(
+            simulated::<Leased>(&options(None, 300)),
+            &[ActionKind::Tick],
+        );
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn the_result_does_not_depend_on_threads() {
+        does_not_depend_on_threads(&[None], 30);
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn the_same_seed_makes_the_same_run_to_the_byte() {
+        let told = |seed| trace::<RaftSystem>(None, seed).expect("a trace");
+        let mut lines = 0;
+        for seed in 1..=30 {
+            let first = told(seed);
+            assert_eq!(first, told(seed), "seed {seed}");
+            lines += first.len();
+        }
+        assert!(lines > 3_000, "{lines}");
+        assert_ne!(told(1), told(2));
+    }
 }

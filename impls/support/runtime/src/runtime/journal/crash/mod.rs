@@ -64,42 +64,6 @@ fn a_snapshot_installed_in_the_place_of_entries() {
     ]);
 }
 
-#[test]
-fn checkpoints_and_what_follows_them() {
-    every_crash_keeps_the_word(&[
-        Step::Commit(vec![push([1, 2])]),
-        Step::Checkpoint,
-        Step::Commit(vec![push([3])]),
-        Step::Checkpoint,
-        Step::Commit(vec![push([4])]),
-    ]);
-}
-
-#[test]
-fn bytes_beside_the_journal() {
-    let beside = |byte, length| vec![Record::Beside(Bulk(vec![byte; length]))];
-    every_crash_keeps_the_word(&[
-        Step::Commit(vec![beside(1, 600), push([1])]),
-        Step::Restart,
-        Step::Commit(vec![beside(2, 3)]),
-        Step::Checkpoint,
-        Step::Commit(vec![push([3]), beside(4, 2)]),
-    ]);
-}
-
-#[test]
-fn restarts_between_everything() {
-    every_crash_keeps_the_word(&[
-        Step::Restart,
-        Step::Commit(vec![push([1, 2])]),
-        Step::Restart,
-        Step::Checkpoint,
-        Step::Restart,
-        Step::Commit(vec![push([3])]),
-        Step::Restart,
-    ]);
-}
-
 fn every_failure_keeps_the_word(script: &[Step]) {
     let looked = Explorer::of(None).failures(script);
     let looked = looked.unwrap_or_else(|broken| panic!("{}", broken.0));
@@ -156,4 +120,47 @@ fn a_torn_tail_that_is_kept_is_noticed() {
 fn an_incarnation_that_is_not_raised_is_noticed() {
     let why = refutation(Mutant::IncarnationNotRaised);
     assert!(why.contains("has spoken"), "{why}");
+}
+
+mod sweeps {
+    use super::*;
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn bytes_beside_the_journal() {
+        let beside = |byte, length| vec![Record::Beside(Bulk(vec![byte; length]))];
+        every_crash_keeps_the_word(&[
+            Step::Commit(vec![beside(1, 600), push([1])]),
+            Step::Restart,
+            Step::Commit(vec![beside(2, 3)]),
+            Step::Checkpoint,
+            Step::Commit(vec![push([3]), beside(4, 2)]),
+        ]);
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn checkpoints_and_what_follows_them() {
+        every_crash_keeps_the_word(&[
+            Step::Commit(vec![push([1, 2])]),
+            Step::Checkpoint,
+            Step::Commit(vec![push([3])]),
+            Step::Checkpoint,
+            Step::Commit(vec![push([4])]),
+        ]);
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn restarts_between_everything() {
+        every_crash_keeps_the_word(&[
+            Step::Restart,
+            Step::Commit(vec![push([1, 2])]),
+            Step::Restart,
+            Step::Checkpoint,
+            Step::Restart,
+            Step::Commit(vec![push([3])]),
+            Step::Restart,
+        ]);
+    }
 }

@@ -26,19 +26,19 @@ fn the_usual_searches_include_the_arguments_of_wrong_versions() {
 }
 
 #[test]
-#[ignore = "a sweep: run by .ci/run"]
+#[ignore = "a long sweep: run by .ci/run all"]
 fn the_correct_paxos_is_valid_with_the_arguments_of_wrong_versions() {
     catalogue::the_correct_machine_is_valid_with_the_same_arguments::<PaxosSystem>();
 }
 
 #[test]
-#[ignore = "a sweep: run by .ci/run"]
+#[ignore = "a long sweep: run by .ci/run all"]
 fn the_correct_zab_is_valid_with_the_arguments_of_wrong_versions() {
     catalogue::the_correct_machine_is_valid_with_the_same_arguments::<ZabSystem>();
 }
 
 #[test]
-#[ignore = "a sweep: run by .ci/run"]
+#[ignore = "a long sweep: run by .ci/run all"]
 fn the_correct_two_phase_commit_is_valid_with_the_arguments_of_wrong_versions() {
     catalogue::the_correct_machine_is_valid_with_the_same_arguments::<TwoPhaseSystem>();
 }
@@ -46,7 +46,7 @@ fn the_correct_two_phase_commit_is_valid_with_the_arguments_of_wrong_versions() 
 /// What the shipped bounds leave out: pipelined slots, reads, sessions, copies
 /// that arrive late, snapshots, quorums that are no majorities.
 #[test]
-#[ignore = "a sweep: run by .ci/run"]
+#[ignore = "a long sweep: run by .ci/run all"]
 fn windows_reads_snapshots_and_flexible_quorums_have_this_many_states() {
     let elections = |nodes, amount| Bounds::of(nodes).with(Limit::Elections, amount);
     let two_operations = elections(3, 2).with(Limit::Operations, 2);
@@ -84,7 +84,7 @@ fn windows_reads_snapshots_and_flexible_quorums_have_this_many_states() {
 }
 
 #[test]
-#[ignore = "a sweep: run by .ci/run"]
+#[ignore = "a long sweep: run by .ci/run all"]
 fn wrong_versions_break_their_properties_on_other_hosts_too() {
     catalogue::every_wrong_version_breaks_its_property_elsewhere::<RaftSystem>();
     catalogue::every_wrong_version_breaks_its_property_elsewhere::<PaxosSystem>();
@@ -99,7 +99,7 @@ fn wrong_versions_break_their_properties_on_other_hosts_too() {
 
 /// With crashes, retries and copies, as far as the plain form goes in a minute.
 #[test]
-#[ignore = "a sweep: run by .ci/run"]
+#[ignore = "a long sweep: run by .ci/run all"]
 fn what_crashes_is_the_same_in_both_forms() {
     let commitment = Commitment::default_bounds().with(Limit::Crashes, 1);
     interning::both(&*erased::<Commitment>(), commitment.with(Limit::Breaks, 1));

@@ -84,11 +84,11 @@ fn the_page_shows_what_the_crates_have() {
     }
 }
 
-mod sweeps {
+mod long_sweeps {
     use super::*;
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a long sweep: run by .ci/run all"]
     fn the_other_examples_are_right_and_their_wrong_versions_are_not() {
         for (system, bug) in [("chain", "read-anywhere"), ("primary-backup", "takes-over")] {
             let few = match system {
@@ -103,7 +103,7 @@ mod sweeps {
 
     /// Each is found without a word about bounds.
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a long sweep: run by .ci/run all"]
     fn what_only_happens_at_once_is_in_every_check() {
         let checked = |words: &str| {
             let words = format!("check forwards {words}");
@@ -118,7 +118,7 @@ mod sweeps {
 
     /// n1 waits for its clock, which may wait for that of n2. n2 has no timer.
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a long sweep: run by .ci/run all"]
     fn a_node_that_waits_for_a_clock_is_not_stuck() {
         let systems = [system::<lease::Lease>()];
         assert_eq!(
@@ -134,7 +134,7 @@ mod sweeps {
     }
 
     #[test]
-    #[ignore = "a sweep: run by .ci/run"]
+    #[ignore = "a long sweep: run by .ci/run all"]
     fn mistakes_are_named() {
         let systems = || [system::<mistakes::Ring>()];
         assert_eq!(tribunal::typed(systems(), "check ring --seeds 500"), 0);
