@@ -10,20 +10,10 @@ concurrency:
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 jobs:
   run:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 120
-    steps:
-      - uses: actions/checkout@v6
-        with:
-          persist-credentials: false
-      - uses: mamba-org/setup-micromamba@v2
-      - name: Install the Rust version of Cargo.toml
-        run: |
-          version=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
-          rustup toolchain install "$version" --profile minimal --component clippy,rustfmt
-          rustup default "$version"
-      - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
-      # As root, because it installs servers with apt-get.
-      - run: sudo --preserve-env env PATH="$PATH" HOME="$HOME" .ci/run
-        env:
-          IMAGE_BASE: debian:trixie-slim
+    strategy:
+      fail-fast: false
+      matrix:
+        step: [lints, tests, sweeps, campaigns, integrations]
+    uses: ./.github/workflows/step.yml
+    with:
+      step: ${{ matrix.step }}

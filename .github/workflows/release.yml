@@ -7,6 +7,10 @@ on:
 permissions:
   contents: read
 jobs:
+  all:
+    uses: ./.github/workflows/step.yml
+    with:
+      step: all
   build:
     strategy:
       matrix:
@@ -35,7 +39,7 @@ jobs:
           name: dist-${{ matrix.runner }}
           path: target/dist
   draft:
-    needs: build
+    needs: [all, build]
     if: github.ref_type == 'tag'
     runs-on: ubuntu-24.04
     permissions:

@@ -1,0 +1,89 @@
+# shellcheck shell=bash
+# Installs what the steps of .ci/run need. A step names what it has to skip without it.
+
+has() { command -v "$@" >/dev/null; }
+has_postgres() { compgen -G "/usr/lib/postgresql/*/bin/postgres" >/dev/null; }
+has_browser() { has chromium google-chrome chromium-browser; }
+has_docker() { docker version >/dev/null 2>&1; }
+has_static_busybox() { [ -x /bin/busybox ] && ! ldd /bin/busybox >/dev/null 2>&1; }
+has_languages() { [ -f target/languages/packages ]; }
+
+missing_servers() {
+    local program library
+    for program in etcd redis-server redis-sentinel patroni; do
+        has "$program" || echo "${program/%etcd/etcd-server}"
+    done
+    has_postgres || echo postgresql
+    [ -f /usr/share/java/zookeeper.jar ] || echo zookeeper
+    for library in kazoo etcd psycopg2 redis; do
+        /usr/bin/python3 -c "import $library" 2>/dev/null || echo "python3-$library"
+    done
+}
+
+missing_for() { # missing_for STEP: prints names of Debian's packages
+    local program
+    for program in python3 curl openssl; do
+        has "$program" || echo "$program"
+    done
+    python3 -c 'import ensurepip' 2>/dev/null || echo python3-venv
+
+    case $1 in
+    lints) has shellcheck || echo shellcheck ;;
+    campaigns) missing_servers ;;
+    integrations)
+        missing_servers
+        has_browser || echo chromium
+        if has_docker; then
+            has_static_busybox || echo busybox-static
+            has newuidmap || echo uidmap
+        fi
+        ;;
+    release)
+        missing_servers
+        if has_docker; then
+            has newuidmap || echo uidmap
+            has mmdebstrap || echo mmdebstrap
+        fi
+        ;;
+    esac
+}
+
+# Debian 12 has only version 1 of Compose.
+install_compose() {
+    local compose=$PWD/target/compose
+    if has_docker && ! docker compose version >/dev/null 2>&1 && has micromamba; then
+        [ -x "$compose/bin/docker-compose" ] || micromamba create --yes --quiet --prefix "$compose" \
+            --channel conda-forge docker-compose || echo "not installed: docker-compose" >&2
+        PATH=$PATH:$compose/bin
+    fi
+}
+
+install_languages() {
+    if .ci/languages install; then
+        PATH=$PWD/target/languages/for-tests:$PATH
+    fi
+}
+
+install_for() { # install_for STEP…
+    local name missing
+    mapfile -t missing < <(for name in "$@"; do missing_for "$name"; done | sort --unique)
+    if [ ${#missing[@]} -gt 0 ]; then
+        if ! { apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq "${missing[@]}"; }; then
+            echo "not installed: ${missing[*]}" >&2
+        fi
+    fi
+
+    for name in "$@"; do
+        case $name in
+        lints)
+            cargo fmt --version >/dev/null 2>&1 || rustup component add rustfmt
+            cargo clippy --version >/dev/null 2>&1 || rustup component add clippy
+            install_languages
+            ;;
+        integrations)
+            install_compose
+            install_languages
+            ;;
+        esac
+    done
+}

@@ -1,0 +1,143 @@
+# shellcheck shell=bash disable=SC2154  # .ci/run sets $runs, a temporary folder
+# The steps of .ci/run. Each also works alone. Only `long-sweeps` builds with another profile than `cargo test`.
+
+export PROPTEST_CASES=256
+tribunal=target/debug/tribunal
+
+suite() { # suite FILE ARGUMENTS…
+    "$tribunal" suite "ci/suites/$1.toml" --out "$runs" "${@:2}"
+}
+
+lacks() { # lacks NAME: whether `doctor` says that this machine lacks it
+    grep -q "^no *$1 " <<<"$("$tribunal" doctor)"
+}
+
+step_lints() {
+    # A target folder of its own, because cargo locks it.
+    export CARGO_TARGET_DIR=$PWD/target/lints
+    cargo fmt --all --check
+    .ci/python
+    .ci/repository
+    if has_languages; then
+        .ci/languages
+    else
+        echo "skipped: the linters for JavaScript and Go are not installed"
+    fi
+    if has shellcheck; then
+        shellcheck ci/tests/compose/*.sh ci/tests/compose/*/*.sh
+        shellcheck --external-sources ci/{action,archive,release} ci/image/*.sh \
+            .ci/{bare,repository,run,try-release} .ci/*.sh .ci/release/*
+    else
+        echo "skipped: shellcheck is not installed"
+    fi
+    cargo clippy --workspace --all-targets --test protocols -- -D warnings
+}
+
+# The README's command, on a machine that has nothing else.
+step_tests() {
+    .ci/bare cargo test --no-fail-fast
+}
+
+# The tests that are too slow for it.
+step_sweeps() {
+    cargo test --no-fail-fast -- --ignored sweeps:: --skip long_sweeps::
+    cargo test --test protocols
+    cargo test --doc
+}
+
+# A short real campaign of every system, and the published findings about those of others.
+step_campaigns() {
+    cargo build
+    suite smoke --tag campaigns --jobs 2
+    # What needs networks for its nodes says nothing where there can be none.
+    local code=0
+    suite third-party --tag findings --jobs 2 || code=$?
+    if [ $code = 2 ] && lacks switch; then
+        echo "skipped: the findings that need a switch"
+        return
+    fi
+    return $code
+}
+
+# The tests that need more than the README names, as far as this machine has it.
+step_integrations() {
+    cargo build --bins --examples
+    local modules=(needs_examples::)
+    if lacks switch; then
+        echo "skipped: the tests that need a switch"
+    else
+        modules+=(needs_switch::)
+    fi
+    if lacks switch || ! has etcd || ! has redis-server; then
+        echo "skipped: the tests that need etcd and Redis"
+    else
+        modules+=(needs_servers::)
+    fi
+    if lacks user || ! has_postgres; then
+        echo "skipped: the test that needs PostgreSQL"
+    else
+        modules+=(needs_postgres::)
+    fi
+    if lacks compose || ! has_static_busybox; then
+        echo "skipped: the Compose files, which need Docker; \`tribunal doctor\` says what is missing"
+    else
+        modules+=(needs_docker::)
+    fi
+    if has_languages; then
+        modules+=(needs_languages::)
+    else
+        echo "skipped: the tests that need Node.js and Go"
+    fi
+    if has_browser; then
+        modules+=(needs_browser::)
+    else
+        echo "skipped: the tests that need a browser"
+    fi
+    cargo test --no-fail-fast --package tribunal --test main -- --ignored "${modules[@]}"
+}
+
+# The README's command for an ordinary user who may create no user namespace, as on Ubuntu 24.04.
+step_unprivileged() {
+    if ! unshare --map-root-user true 2>/dev/null; then
+        echo "skipped: forbidding user namespaces, which this machine does already"
+        return
+    fi
+    # The limit holds within the outer namespace, and the inner one uses it up.
+    unshare --map-root-user sh -ec 'echo 1 >/proc/sys/user/max_user_namespaces
+        exec unshare --map-user 1000 --map-group 1000 cargo test --no-fail-fast'
+}
+
+# The program as its packages have it, compiled for macOS and Windows, and not run.
+step_packages() {
+    export CARGO_TARGET_DIR=$PWD/target/lints
+    local targets=(x86_64-apple-darwin x86_64-pc-windows-gnu)
+    local check=(cargo check --manifest-path "$runs/packages/Cargo.toml" -p tribunal)
+    .ci/unpack-packages "$runs/packages"
+
+    if rustup target add "${targets[@]}"; then
+        RUSTFLAGS="-D warnings" "${check[@]}" "${targets[@]/#/--target=}"
+    else
+        echo "skipped: the targets ${targets[*]} are not installed; checking for this machine" >&2
+        # Clippy has denied the warnings here. With the same flags, its libraries are used again.
+        "${check[@]}"
+    fi
+}
+
+# The wheel, the archive, the action and the image, with the program that the tests use.
+step_release() {
+    cargo build
+    ci/release --program "$tribunal" "$runs/dist"
+    .ci/try-release "$runs/dist"
+}
+
+# Millions of states and histories, with an optimised checker and optimised protocols.
+step_long_sweeps() {
+    local optimised=(cargo test --config .ci/optimised.toml --no-fail-fast)
+    "${optimised[@]}" --workspace --test '*' -- --ignored long_sweeps::
+    "${optimised[@]}" --package tribunal-checker --lib -- --ignored long_sweeps::
+
+    # The tests have built the program in the same way.
+    suite smoke --tag models --compare
+    # `ci/tests/suites.rs` ties the other counts of this baseline to those of the smoke suite.
+    suite regression --only "heartbeat: every state" --only "observer: every state" --compare
+}

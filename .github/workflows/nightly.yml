@@ -1,0 +1,12 @@
+name: nightly
+on:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
+permissions:
+  contents: read
+jobs:
+  all:
+    uses: ./.github/workflows/step.yml
+    with:
+      step: all

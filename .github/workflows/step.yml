@@ -1,0 +1,30 @@
+# Runs `.ci/run STEP`, for the other workflows.
+name: step
+on:
+  workflow_call:
+    inputs:
+      step:
+        type: string
+        required: true
+permissions:
+  contents: read
+jobs:
+  run:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+      - uses: mamba-org/setup-micromamba@v2
+      - name: Install the Rust version of Cargo.toml
+        run: |
+          version=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
+          rustup toolchain install "$version" --profile minimal --component clippy,rustfmt
+          rustup default "$version"
+      - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
+      # As root, because it installs servers with apt-get.
+      - run: sudo --preserve-env env PATH="$PATH" HOME="$HOME" .ci/run "$STEP"
+        env:
+          STEP: ${{ inputs.step }}
+          IMAGE_BASE: debian:trixie-slim
