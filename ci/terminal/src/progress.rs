@@ -27,6 +27,12 @@ pub struct ProgressLine {
     shown: bool,
 }
 
+impl Default for ProgressLine {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
 impl ProgressLine {
     /// Creates a line that appears only if the command takes a while.
     pub fn new() -> Self {
