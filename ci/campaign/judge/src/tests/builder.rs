@@ -52,7 +52,7 @@ pub const PHASES: [Phase; 8] = [
 ];
 pub const PHASE_TIME: Duration = Duration::from_secs(20);
 
-/// Each node gets each kind of operation this often. The gap is too short for an outage.
+/// The nodes take turns to get each kind of operation. The gap is too short for an outage.
 const REQUEST_INTERVAL_MS: usize = 50;
 
 /// An operation of the load.
@@ -234,11 +234,10 @@ impl RecordBuilder {
 
     fn count_load(&mut self) {
         let operations = Vec::from_iter(self.plan.load.operations());
-        for at_ms in (0..PHASE_TIME.as_millis() as u64).step_by(REQUEST_INTERVAL_MS) {
-            for node in 1..=self.plan.system.nodes {
-                for f in &operations {
-                    self.count_operation(f, node, Duration::from_millis(at_ms));
-                }
+        let times_ms = (0..PHASE_TIME.as_millis() as u64).step_by(REQUEST_INTERVAL_MS);
+        for (at_ms, node) in times_ms.zip((1..=self.plan.system.nodes).cycle()) {
+            for f in &operations {
+                self.count_operation(f, node, Duration::from_millis(at_ms));
             }
         }
 

@@ -91,7 +91,7 @@ fn every_kind_of_operation_must_take_effect_until_the_end() {
     let table = vec![
         (
             run().failing(|it| it.f == "read"),
-            "no read took effect (1,200 ended with `out of order`)",
+            "no read took effect (400 ended with `out of order`)",
         ),
         (
             run().failing(|it| it.f == "write" && it.second >= 1),
@@ -146,7 +146,7 @@ fn a_node_that_only_returns_errors_must_be_a_standby() {
             .missing(refusal_of(3))
     };
     let with_leader = "node.leader = { command = ['true'] }";
-    let words = "n3 answered 800 operations with an error and none with success (last: out of order); \
+    let words = "n3 answered 266 operations with an error and none with success (last: out of order); \
                  if it is a standby, set `standbys = true` under [node]";
     assert_all(
         "activity",

@@ -177,11 +177,7 @@ fn a_healed_cluster_must_serve() {
         ),
     ];
     assert_all("liveness", Invalid, table);
-    assert_all(
-        "availability",
-        Invalid,
-        vec![(unavailable(), "2280 of 2400")],
-    );
+    assert_all("availability", Invalid, vec![(unavailable(), "760 of 800")]);
     assert_all(
         "termination",
         Invalid,
