@@ -157,27 +157,6 @@ command = ["python3", "{{here}}/driver.py"]
     Hosted(system)
 }
 
-#[test]
-fn a_check_that_fails_stops_the_nodes_that_it_started() {
-    let folder = tempfile::tempdir().unwrap();
-    let Hosted(system) = &hosted(folder.path(), 200);
-    let text = fs::read_to_string(system.join("system.toml")).unwrap();
-    let address = text
-        .split('"')
-        .find(|word| word.starts_with("127."))
-        .unwrap();
-    edited(
-        system,
-        "\"{here}/host.sh\", \"resume\"",
-        "\"-c\", \"exit 3\"",
-    );
-    let check = tribunal(&["adapter", "check", system.to_str().unwrap()]);
-    assert_eq!(check.code, 254, "{}", check.stdout);
-    assert!(check.stderr.contains("exited with 3"), "{}", check.stderr);
-    let is_gone = || TcpStream::connect((address, 7000)).is_err();
-    assert!(until(Duration::from_secs(10), is_gone));
-}
-
 mod sweeps {
     use super::*;
 
@@ -429,6 +408,28 @@ mod sweeps {
         fs::copy(server, system.join("server.py")).unwrap();
         let fault = r#""for": "2s", "fault": "clock", "clock": "jump +1h", "targets": ["n2"]"#;
         is_refuted_under(folder.path(), &system, fault);
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_check_that_fails_stops_the_nodes_that_it_started() {
+        let folder = tempfile::tempdir().unwrap();
+        let Hosted(system) = &hosted(folder.path(), 200);
+        let text = fs::read_to_string(system.join("system.toml")).unwrap();
+        let address = text
+            .split('"')
+            .find(|word| word.starts_with("127."))
+            .unwrap();
+        edited(
+            system,
+            "\"{here}/host.sh\", \"resume\"",
+            "\"-c\", \"exit 3\"",
+        );
+        let check = tribunal(&["adapter", "check", system.to_str().unwrap()]);
+        assert_eq!(check.code, 254, "{}", check.stdout);
+        assert!(check.stderr.contains("exited with 3"), "{}", check.stderr);
+        let is_gone = || TcpStream::connect((address, 7000)).is_err();
+        assert!(until(Duration::from_secs(10), is_gone));
     }
 }
 

@@ -92,21 +92,6 @@ fn are_valid(ways: &[&str]) {
 }
 
 #[test]
-fn without_a_complete_recording_the_verdict_is_unknown() {
-    for (way, reason) in [
-        ("memory", "no node changed a file"),
-        ("unseen", "was not recorded"),
-        ("moved-in", "was not recorded"),
-    ] {
-        let (code, report) = verdict(way, &[]);
-        assert!(
-            code == 2 && report["reason"].as_str().unwrap().contains(reason),
-            "{report}"
-        );
-    }
-}
-
-#[test]
 fn a_write_after_its_answer_is_lost_in_a_kill() {
     let (code, report) = verdict("late", &["--kill"]);
     assert_eq!(
@@ -146,17 +131,6 @@ fn a_recovery_that_fails_with_nothing_lost_is_blamed_and_no_write() {
     assert!(
         case["model"] == "kill" && case["calls"] == serde_json::json!([]),
         "{case}"
-    );
-}
-
-#[test]
-fn a_loss_that_comes_only_after_the_second_kill_is_told_as_such() {
-    let (code, report) = log_verdict("forgets-at-start", ONE_ROUND);
-
-    let case = &report["cases"][0];
-    assert!(
-        code == 1 && case["is_after_second_kill"] == true && case["model"] == "kill",
-        "{report}"
     );
 }
 
@@ -503,5 +477,33 @@ mod sweeps {
         assert_eq!(code, 0, "{report}");
         let (code, report) = verdict("map-unsynced", &[]);
         assert_eq!(code, 1, "{report}");
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn without_a_complete_recording_the_verdict_is_unknown() {
+        for (way, reason) in [
+            ("memory", "no node changed a file"),
+            ("unseen", "was not recorded"),
+            ("moved-in", "was not recorded"),
+        ] {
+            let (code, report) = verdict(way, &[]);
+            assert!(
+                code == 2 && report["reason"].as_str().unwrap().contains(reason),
+                "{report}"
+            );
+        }
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_loss_that_comes_only_after_the_second_kill_is_told_as_such() {
+        let (code, report) = log_verdict("forgets-at-start", ONE_ROUND);
+
+        let case = &report["cases"][0];
+        assert!(
+            code == 1 && case["is_after_second_kill"] == true && case["model"] == "kill",
+            "{report}"
+        );
     }
 }

@@ -89,20 +89,6 @@ fn assert_contains(value: &Value, expected: &str) {
     assert!(value.to_string().contains(expected), "{value}");
 }
 
-#[test]
-fn a_load_goes_on_if_the_cluster_was_down_for_most_of_it() {
-    let system = ThinSystem::new();
-    let schedule = system.schedule(r#"{"at":"0s","for":"2s","fault":"nap","targets":"all"}"#);
-    let (code, report, stderr) = system.run(&format!("--time 2s {schedule} --set flaw=dozes"));
-
-    assert_eq!(code, 0, "{}: {stderr}", report["reason"]);
-    assert_eq!(report["phases"][1]["phase"], "load");
-    assert!(
-        report["phases"][1]["seconds"].as_f64() > Some(2.3),
-        "{report}"
-    );
-}
-
 mod sweeps {
     use std::os::unix::process::CommandExt;
     use std::process::Stdio;
@@ -284,5 +270,20 @@ mod sweeps {
         assert_eq!(code, 2, "{stderr}");
         assert_eq!(report["checks"][0]["verdict"], "valid");
         assert_contains(&report["reason"], "no final read returned");
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_load_goes_on_if_the_cluster_was_down_for_most_of_it() {
+        let system = ThinSystem::new();
+        let schedule = system.schedule(r#"{"at":"0s","for":"2s","fault":"nap","targets":"all"}"#);
+        let (code, report, stderr) = system.run(&format!("--time 2s {schedule} --set flaw=dozes"));
+
+        assert_eq!(code, 0, "{}: {stderr}", report["reason"]);
+        assert_eq!(report["phases"][1]["phase"], "load");
+        assert!(
+            report["phases"][1]["seconds"].as_f64() > Some(2.3),
+            "{report}"
+        );
     }
 }

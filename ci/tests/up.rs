@@ -147,23 +147,6 @@ fn a_fault_stays_until_its_own_heal_and_the_run_records_it() {
     assert!(raft.refusal("heal").contains("is over"));
 }
 
-#[test]
-fn among_several_systems_a_command_does_not_guess() {
-    let first = UpSystem::raft("");
-    let out = first.folder.path().join("tribunal-runs");
-    let mut second = UpSystem::raft(&format!("--out {}", out.display()));
-    assert!(
-        first
-            .refusal("fault pause n1")
-            .contains("several systems are up")
-    );
-
-    // The second one is still the latest run.
-    first.ask(&format!("down --run {}", second.run().display()));
-    second.await_end();
-    assert_eq!(first.fault("fault pause n1")["in_place"], true);
-}
-
 mod needs_languages {
     use super::*;
 
@@ -355,5 +338,23 @@ mod sweeps {
             assert_eq!(node_processes(raft.folder.path()), [0; 0]);
             assert!(!raft.run().join("control").exists());
         }
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn among_several_systems_a_command_does_not_guess() {
+        let first = UpSystem::raft("");
+        let out = first.folder.path().join("tribunal-runs");
+        let mut second = UpSystem::raft(&format!("--out {}", out.display()));
+        assert!(
+            first
+                .refusal("fault pause n1")
+                .contains("several systems are up")
+        );
+
+        // The second one is still the latest run.
+        first.ask(&format!("down --run {}", second.run().display()));
+        second.await_end();
+        assert_eq!(first.fault("fault pause n1")["in_place"], true);
     }
 }

@@ -704,37 +704,6 @@ async fn syncs_fail_or_take_long_for_a_while() {
 }
 
 #[cfg(target_os = "linux")]
-#[tokio::test]
-async fn files_on_a_full_disk_grow_no_longer_and_all_others_do() {
-    let run = run_with(SYNCS, false).await;
-    let length = |name: &str| {
-        let about = std::fs::metadata(run.cluster.folder.path().join(name));
-        about.map_or(0, |about| about.len())
-    };
-    // The node has to write before its disk is full.
-    wait_until(|| length("disk-n2/log") > 0 && length("synced-n2") > 0).await;
-    let fault = r#"{"fault":"full-disk","targets":["n2"]}"#;
-    let says = struck(&run, fault, async || {
-        let before = ["disk-n2/log", "synced-n2"].map(length);
-        wait_until(|| length("synced-n2") > before[1]).await;
-        assert_eq!(length("disk-n2/log"), before[0]);
-    });
-    let says = says.await.evidence.says;
-    assert!(says.contains(" of n2 failed"), "{says}");
-    let run = run_with(SYNCS, false).await;
-    let fault = r#"{"fault":"disk-error","error":"eio-once","call":"write","targets":["n2"]}"#;
-    let says = struck(&run, fault, async || {}).await.evidence.says;
-    assert!(says.contains("1 write of n2 failed"), "{says}");
-    let run = run_with(SYNCS, false).await;
-    let fault = r#"{"after":{"write":5},"fault":"power-loss","targets":["n2"]}"#;
-    let says = struck(&run, fault, async || {}).await.evidence.says;
-    assert!(
-        says.contains("n2 was about to write; n2: log lost "),
-        "{says}"
-    );
-}
-
-#[cfg(target_os = "linux")]
 fn read_in(run: &Run, name: &str) -> String {
     std::fs::read_to_string(run.cluster.folder.path().join(name)).unwrap_or_default()
 }
@@ -1062,35 +1031,6 @@ async fn a_node_in_a_storm_is_killed_more_than_once_and_comes_back() {
         panic!("{report:?}");
     };
     assert!(kills > 1 && run.all_run(), "{report:?}");
-}
-
-/// Two nodes want a processor all the time, and one gets it.
-#[cfg(target_os = "linux")]
-#[tokio::test]
-async fn a_starved_node_has_little_of_a_processor() {
-    let run = run_with(
-        "[ $0 != n3 ] || exec sleep 1000; while :; do :; done",
-        false,
-    )
-    .await;
-    let processes = run.cluster.processes();
-    let starve = r#"{"fault":"starve","strength":"10%","targets":["n1"]}"#;
-    let mut used = [Duration::ZERO; 2];
-    // On a busy machine, it takes longer until there is enough processor time to compare.
-    let report = struck(&run, starve, async || {
-        let before = [1, 2].map(|node| processes.cpu_time(node).unwrap());
-        wait_until(|| {
-            used = [1, 2].map(|node| processes.cpu_time(node).unwrap() - before[node as usize - 1]);
-            used[1] >= Duration::from_millis(500)
-        })
-        .await;
-    });
-    let report = report.await;
-    assert!(
-        2 * used[0] < used[1] && run.all_run(),
-        "{used:?} {report:?}"
-    );
-    assert!(report.evidence.facts.contains_key("n1_cpu_ms"));
 }
 
 /// Says each time whether it could open a file.
@@ -1509,4 +1449,71 @@ async fn a_node_that_died_of_itself_is_not_killed_again() {
         run.nemesis.heal_all().await.complete(),
         "a crash is no fault of the nemesis"
     );
+}
+
+mod sweeps {
+    use super::*;
+
+    /// Two nodes want a processor all the time, and one gets it.
+    #[cfg(target_os = "linux")]
+    #[tokio::test]
+    #[ignore = "a sweep: run by .ci/run"]
+    async fn a_starved_node_has_little_of_a_processor() {
+        let run = run_with(
+            "[ $0 != n3 ] || exec sleep 1000; while :; do :; done",
+            false,
+        )
+        .await;
+        let processes = run.cluster.processes();
+        let starve = r#"{"fault":"starve","strength":"10%","targets":["n1"]}"#;
+        let mut used = [Duration::ZERO; 2];
+        // On a busy machine, it takes longer until there is enough processor time to compare.
+        let report = struck(&run, starve, async || {
+            let before = [1, 2].map(|node| processes.cpu_time(node).unwrap());
+            wait_until(|| {
+                used = [1, 2]
+                    .map(|node| processes.cpu_time(node).unwrap() - before[node as usize - 1]);
+                used[1] >= Duration::from_millis(500)
+            })
+            .await;
+        });
+        let report = report.await;
+        assert!(
+            2 * used[0] < used[1] && run.all_run(),
+            "{used:?} {report:?}"
+        );
+        assert!(report.evidence.facts.contains_key("n1_cpu_ms"));
+    }
+
+    #[cfg(target_os = "linux")]
+    #[tokio::test]
+    #[ignore = "a sweep: run by .ci/run"]
+    async fn files_on_a_full_disk_grow_no_longer_and_all_others_do() {
+        let run = run_with(SYNCS, false).await;
+        let length = |name: &str| {
+            let about = std::fs::metadata(run.cluster.folder.path().join(name));
+            about.map_or(0, |about| about.len())
+        };
+        // The node has to write before its disk is full.
+        wait_until(|| length("disk-n2/log") > 0 && length("synced-n2") > 0).await;
+        let fault = r#"{"fault":"full-disk","targets":["n2"]}"#;
+        let says = struck(&run, fault, async || {
+            let before = ["disk-n2/log", "synced-n2"].map(length);
+            wait_until(|| length("synced-n2") > before[1]).await;
+            assert_eq!(length("disk-n2/log"), before[0]);
+        });
+        let says = says.await.evidence.says;
+        assert!(says.contains(" of n2 failed"), "{says}");
+        let run = run_with(SYNCS, false).await;
+        let fault = r#"{"fault":"disk-error","error":"eio-once","call":"write","targets":["n2"]}"#;
+        let says = struck(&run, fault, async || {}).await.evidence.says;
+        assert!(says.contains("1 write of n2 failed"), "{says}");
+        let run = run_with(SYNCS, false).await;
+        let fault = r#"{"after":{"write":5},"fault":"power-loss","targets":["n2"]}"#;
+        let says = struck(&run, fault, async || {}).await.evidence.says;
+        assert!(
+            says.contains("n2 was about to write; n2: log lost "),
+            "{says}"
+        );
+    }
 }

@@ -108,5 +108,5 @@ fn evidence_agrees_with_brute_force(part: usize) {
 }
 
 swept! {
-    evidence_agrees_with_brute_force: 1 in 10;
+    evidence_agrees_with_brute_force: 1 in 10 as sweeps;
 }

@@ -315,7 +315,7 @@ fn with_few_values(mut history: History) -> History {
 }
 
 swept! {
-    verdicts_on_lists_agree_with_brute_force: 1 in 20;
+    verdicts_on_lists_agree_with_brute_force: 1 in 20 as sweeps;
     no_alarm_on_registers_is_false: 1 in 40;
     searches_on_registers_agree_with_brute_force: 1 in 40;
 }

@@ -65,23 +65,6 @@ async fn a_client_fails_for_certain_where_nothing_was_sent() {
 }
 
 #[tokio::test]
-async fn a_client_does_not_know_what_became_of_a_write_that_a_paused_leader_swallowed() {
-    let mut cluster = Cluster::new("raft", 1);
-    cluster.start(1);
-    cluster.leader().await;
-    let mut client = cluster.client(1, false);
-    surely(&mut *client, &write(1, 5)).await;
-    cluster.pause(1);
-    let lost = write(1, 6);
-    let (written, read_back) = tokio::join!(client.invoke(&lost), async {
-        cluster.client(1, false).invoke(&read(1)).await
-    },);
-    assert!(matches!(written, Completion::Info(_)), "{written:?}");
-    assert!(matches!(read_back, Completion::Fail(_)), "{read_back:?}");
-    cluster.signal(1, Signal::SIGCONT);
-}
-
-#[tokio::test]
 async fn sigterm_and_the_end_of_stdin_end_a_node_cleanly() {
     let mut cluster = Cluster::new("raft", 2);
     cluster.start_all();
@@ -445,5 +428,23 @@ mod sweeps {
             !cluster.data(1).join("journal-0000").exists(),
             "checkpoints replaced the journal"
         );
+    }
+
+    #[tokio::test]
+    #[ignore = "a sweep: run by .ci/run"]
+    async fn a_client_does_not_know_what_became_of_a_write_that_a_paused_leader_swallowed() {
+        let mut cluster = Cluster::new("raft", 1);
+        cluster.start(1);
+        cluster.leader().await;
+        let mut client = cluster.client(1, false);
+        surely(&mut *client, &write(1, 5)).await;
+        cluster.pause(1);
+        let lost = write(1, 6);
+        let (written, read_back) = tokio::join!(client.invoke(&lost), async {
+            cluster.client(1, false).invoke(&read(1)).await
+        },);
+        assert!(matches!(written, Completion::Info(_)), "{written:?}");
+        assert!(matches!(read_back, Completion::Fail(_)), "{read_back:?}");
+        cluster.signal(1, Signal::SIGCONT);
     }
 }

@@ -95,27 +95,6 @@ fn error_of(report: &Value) -> &str {
     report["error"].as_str().unwrap_or_default()
 }
 
-#[test]
-fn adapter_check_says_first_that_model_and_system_disagree() {
-    let rooms = Rooms::new();
-    rooms.edit(
-        "model.py",
-        "return self.guests\n",
-        "return list(self.guests.values())[:0]\n",
-    );
-    let (code, report, _) = rooms.adapter_check();
-    let error = error_of(&report);
-    assert!(
-        code == 254 && error.starts_with("the model and the system disagree"),
-        "{report}"
-    );
-    assert!(error.contains("`bookings()` returned {"), "{error}");
-
-    // The error refers to the folder of its run, which therefore stays.
-    let history = PathBuf::from(error.rsplit(' ').next().unwrap());
-    fs::remove_dir_all(history.ancestors().nth(2).unwrap()).unwrap();
-}
-
 const COUNTS_FINAL_READS: &str = "import sys
 from tribunal_model import operations
 if any(op.final and op.f == 'bookings' and op.outcome == 'ok' for op in operations(sys.argv[1])):
@@ -548,6 +527,28 @@ mod sweeps {
         };
         assert_eq!(differences(&again), 0);
         assert!(differences(&other) > 0);
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn adapter_check_says_first_that_model_and_system_disagree() {
+        let rooms = Rooms::new();
+        rooms.edit(
+            "model.py",
+            "return self.guests\n",
+            "return list(self.guests.values())[:0]\n",
+        );
+        let (code, report, _) = rooms.adapter_check();
+        let error = error_of(&report);
+        assert!(
+            code == 254 && error.starts_with("the model and the system disagree"),
+            "{report}"
+        );
+        assert!(error.contains("`bookings()` returned {"), "{error}");
+
+        // The error refers to the folder of its run, which therefore stays.
+        let history = PathBuf::from(error.rsplit(' ').next().unwrap());
+        fs::remove_dir_all(history.ancestors().nth(2).unwrap()).unwrap();
     }
 }
 

@@ -154,36 +154,6 @@ serve(Model)";
 }
 
 #[test]
-fn chosen_answers_work_with_unknown_outcomes() {
-    let queue = "
-class Model:
-    def __init__(self): self.waiting = {}
-    def submit(self, job):
-        id = answered('id')
-        require(id not in self.waiting)
-        self.waiting[id] = job
-        return {'id': id}
-    def take(self):
-        if not self.waiting: return None
-        id = choose(self.waiting)
-        return [id, self.waiting.pop(id)]
-";
-    let history = |last: Value| {
-        json!([
-            ["submit", "a", { "id": "x-7" }], ["submit", "b"], ["submit", "c", { "id": "x-3" }],
-            ["take", null], ["take", null, ["x-9", "b"]], ["take", null, last], ["take", null, null],
-        ])
-    };
-    assert_ends(&verify(queue, history(json!(["x-7", "a"]))), 0, &[]);
-    assert_ends(&verify(queue, history(json!(["x-3", "c"]))), 0, &[]);
-    assert_ends(
-        &verify(queue, history(json!(["x-9", "b"]))),
-        1,
-        &["`take()` returned"],
-    );
-}
-
-#[test]
 fn a_state_may_have_any_usual_type_and_keeps_its_shared_objects() {
     let model = "
 import collections, dataclasses, decimal, enum
@@ -244,45 +214,6 @@ class Model:
 ";
     let history = json!([["put", "a", null], ["count", null, 1]]);
     assert_ends(&verify(model, history), 254, &["model.py"]);
-}
-
-#[test]
-fn a_mistake_in_a_model_has_its_line_and_is_no_verdict() {
-    let model = "import random
-class Model:
-    def __init__(self): self.jobs = {'a': 1, 'b': 2}
-    def raises(self):
-        return self.jobs['c']
-    def draws(self): return random.getrandbits(40)
-    def first(self): return next(iter(self.jobs))
-    def encodes(self): return b'a'
-    def exits(self): raise SystemExit(7)
-    @read
-    def peeks(self): self.jobs.clear()
-";
-    for (f, words) in [
-        (
-            "raises",
-            [
-                "model.py:6: `raises()` failed: KeyError: 'c'",
-                "jobs={'a': 1, 'b': 2}",
-            ],
-        ),
-        (
-            "draws",
-            ["model.py:7: `draws()`", "differently the second time"],
-        ),
-        ("first", ["model.py:8: `first()`", "OrderedDict"]),
-        ("encodes", ["model.py:9: `encodes()`", "cannot hold b'a'"]),
-        ("exits", ["model.py:10: `exits()`", "exit status 7"]),
-        (
-            "peeks",
-            ["model.py:11: `peeks()`", "changed the state to jobs={}"],
-        ),
-        ("absent", ["history.jsonl:1:1", "found \"absent\""]),
-    ] {
-        assert_ends(&verify(model, json!([[f, null, "wrong"]])), 254, &words);
-    }
 }
 
 #[test]
@@ -352,5 +283,76 @@ for op in operations(sys.argv[1]):
         assert_ends(&verify("5"), 0, &[]);
         assert_ends(&verify("6"), 1, &["withdraw of k got 6\nit asked for 5"]);
         assert_ends(&verify("lots"), 254, &["line 4", "TypeError"]);
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_mistake_in_a_model_has_its_line_and_is_no_verdict() {
+        let model = "import random
+class Model:
+    def __init__(self): self.jobs = {'a': 1, 'b': 2}
+    def raises(self):
+        return self.jobs['c']
+    def draws(self): return random.getrandbits(40)
+    def first(self): return next(iter(self.jobs))
+    def encodes(self): return b'a'
+    def exits(self): raise SystemExit(7)
+    @read
+    def peeks(self): self.jobs.clear()
+";
+        for (f, words) in [
+            (
+                "raises",
+                [
+                    "model.py:6: `raises()` failed: KeyError: 'c'",
+                    "jobs={'a': 1, 'b': 2}",
+                ],
+            ),
+            (
+                "draws",
+                ["model.py:7: `draws()`", "differently the second time"],
+            ),
+            ("first", ["model.py:8: `first()`", "OrderedDict"]),
+            ("encodes", ["model.py:9: `encodes()`", "cannot hold b'a'"]),
+            ("exits", ["model.py:10: `exits()`", "exit status 7"]),
+            (
+                "peeks",
+                ["model.py:11: `peeks()`", "changed the state to jobs={}"],
+            ),
+            ("absent", ["history.jsonl:1:1", "found \"absent\""]),
+        ] {
+            assert_ends(&verify(model, json!([[f, null, "wrong"]])), 254, &words);
+        }
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn chosen_answers_work_with_unknown_outcomes() {
+        let queue = "
+class Model:
+    def __init__(self): self.waiting = {}
+    def submit(self, job):
+        id = answered('id')
+        require(id not in self.waiting)
+        self.waiting[id] = job
+        return {'id': id}
+    def take(self):
+        if not self.waiting: return None
+        id = choose(self.waiting)
+        return [id, self.waiting.pop(id)]
+";
+        let history = |last: Value| {
+            json!([
+                ["submit", "a", { "id": "x-7" }], ["submit", "b"], ["submit", "c", { "id": "x-3" }],
+                ["take", null], ["take", null, ["x-9", "b"]], ["take", null, last], ["take", null, null],
+            ])
+        };
+        assert_ends(&verify(queue, history(json!(["x-7", "a"]))), 0, &[]);
+        assert_ends(&verify(queue, history(json!(["x-3", "c"]))), 0, &[]);
+        assert_ends(
+            &verify(queue, history(json!(["x-9", "b"]))),
+            1,
+            &["`take()` returned"],
+        );
     }
 }

@@ -13,50 +13,6 @@ class Model:
 serve(Model)";
 
 #[test]
-fn fractions_and_large_numbers_are_numbers_in_every_format() {
-    let header = r#"{"format":"tribunal-history","version":1,"workload":"own:sum"}"#;
-    let event = r#""time":0,"process":0,"f":"add""#;
-    let edn = ":process 0 :f :add :value";
-    let files = [
-        (
-            "history.json",
-            r#"{"client":0,"op":"add","value":AMOUNTS,"result":SUM,"start":1.5,"end":2.5}"#.into(),
-        ),
-        (
-            "history.csv",
-            "client;op;value;result;start;end\n0;add;AMOUNTS;SUM;1.5;2.5".into(),
-        ),
-        (
-            "history.edn",
-            format!("{{:type :invoke {edn} AMOUNTS}}\n{{:type :ok {edn} SUM}}"),
-        ),
-        (
-            "history.txt",
-            "0 :invoke :add AMOUNTS\n0 :ok :add SUM".into(),
-        ),
-        (
-            "history.jsonl",
-            format!(
-                "{header}\n{{\"index\":0,{event},\"type\":\"invoke\",\"value\":AMOUNTS}}\n\
-                 {{\"index\":1,{event},\"type\":\"ok\",\"value\":SUM}}"
-            ),
-        ),
-    ];
-    let sums = [
-        ("[0.5,2.5e-1,0]", "0.750", 0),
-        ("[36893488147419103232,1,0]", "36893488147419103233", 0),
-        ("[36893488147419103232,1,0]", "36893488147419103232", 1),
-    ];
-
-    for (name, text) in &files {
-        for (amounts, sum, code) in sums {
-            let text = text.replace("AMOUNTS", amounts).replace("SUM", sum) + "\n";
-            assert_ends(&verify_file(SUM, (name, &text), &MODEL), code, &[]);
-        }
-    }
-}
-
-#[test]
 fn nan_is_an_answer_unless_a_data_frame_has_it_for_empty_cells() {
     let model = "class Model:\n    def take(self): return None\nserve(Model)";
     let verify = |more: &str| {
@@ -99,20 +55,6 @@ class Model:
         ["stamp", null, 1.26]
     ]);
     assert_ends(&verify(model, history), 0, &[]);
-}
-
-#[test]
-fn a_word_for_an_outcome_is_an_answer() {
-    let model = "class Model:\n    def finish(self): return 'done'\nserve(Model)";
-    for word in ["pending", "timeout", "error"] {
-        let text = format!("client,op,result,start,end\n1,finish,done,1,2\n1,finish,{word},3,4\n");
-        let flag = format!("--outcome {word}=info");
-        let verify = |flags: &[&str]| verify_file(model, ("history.csv", &text), flags);
-        assert_ends(&verify(&MODEL), 1, &[&flag]);
-
-        let flags: Vec<&str> = MODEL.into_iter().chain(flag.split(' ')).collect();
-        assert_ends(&verify(&flags), 0, &[]);
-    }
 }
 
 /// Each part is changed in a step of its own, so a change that is not seen is lost.
@@ -228,5 +170,71 @@ class Model:
         ("remembers", "`last` of the class"),
     ] {
         assert_ends(&verify(model, json!([[f, null, null]])), 254, &[name]);
+    }
+}
+
+mod sweeps {
+    use super::*;
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn fractions_and_large_numbers_are_numbers_in_every_format() {
+        let header = r#"{"format":"tribunal-history","version":1,"workload":"own:sum"}"#;
+        let event = r#""time":0,"process":0,"f":"add""#;
+        let edn = ":process 0 :f :add :value";
+        let files = [
+            (
+                "history.json",
+                r#"{"client":0,"op":"add","value":AMOUNTS,"result":SUM,"start":1.5,"end":2.5}"#
+                    .into(),
+            ),
+            (
+                "history.csv",
+                "client;op;value;result;start;end\n0;add;AMOUNTS;SUM;1.5;2.5".into(),
+            ),
+            (
+                "history.edn",
+                format!("{{:type :invoke {edn} AMOUNTS}}\n{{:type :ok {edn} SUM}}"),
+            ),
+            (
+                "history.txt",
+                "0 :invoke :add AMOUNTS\n0 :ok :add SUM".into(),
+            ),
+            (
+                "history.jsonl",
+                format!(
+                    "{header}\n{{\"index\":0,{event},\"type\":\"invoke\",\"value\":AMOUNTS}}\n\
+                 {{\"index\":1,{event},\"type\":\"ok\",\"value\":SUM}}"
+                ),
+            ),
+        ];
+        let sums = [
+            ("[0.5,2.5e-1,0]", "0.750", 0),
+            ("[36893488147419103232,1,0]", "36893488147419103233", 0),
+            ("[36893488147419103232,1,0]", "36893488147419103232", 1),
+        ];
+
+        for (name, text) in &files {
+            for (amounts, sum, code) in sums {
+                let text = text.replace("AMOUNTS", amounts).replace("SUM", sum) + "\n";
+                assert_ends(&verify_file(SUM, (name, &text), &MODEL), code, &[]);
+            }
+        }
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_word_for_an_outcome_is_an_answer() {
+        let model = "class Model:\n    def finish(self): return 'done'\nserve(Model)";
+        for word in ["pending", "timeout", "error"] {
+            let text =
+                format!("client,op,result,start,end\n1,finish,done,1,2\n1,finish,{word},3,4\n");
+            let flag = format!("--outcome {word}=info");
+            let verify = |flags: &[&str]| verify_file(model, ("history.csv", &text), flags);
+            assert_ends(&verify(&MODEL), 1, &[&flag]);
+
+            let flags: Vec<&str> = MODEL.into_iter().chain(flag.split(' ')).collect();
+            assert_ends(&verify(&flags), 0, &[]);
+        }
     }
 }

@@ -138,31 +138,36 @@ fn a_log_that_is_truncated_is_unknown_unless_its_node_was_restarted() {
     assert_says(&report["reason"], &["a log of n1 was truncated"]);
 }
 
-#[test]
-fn only_a_soak_needs_every_sometimes() {
-    let system = Scripted::new("", "[test]\nfinally = ['sh', '{here}/test.sh']");
-    let unmet = assertion("sometimes", "a log is compacted", false);
-    system.write(
-        "test.sh",
-        &format!("echo '{unmet}' >$ANTITHESIS_OUTPUT_DIR/sdk.jsonl"),
-    );
+mod sweeps {
+    use super::*;
 
-    let (code, report) = system.run(&[], &[]);
-    assert_eq!(
-        (code, &report["assertions"][0]["result"]),
-        (0, &"not met".into()),
-        "{report}"
-    );
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn only_a_soak_needs_every_sometimes() {
+        let system = Scripted::new("", "[test]\nfinally = ['sh', '{here}/test.sh']");
+        let unmet = assertion("sometimes", "a log is compacted", false);
+        system.write(
+            "test.sh",
+            &format!("echo '{unmet}' >$ANTITHESIS_OUTPUT_DIR/sdk.jsonl"),
+        );
 
-    // A busy machine needs longer for a whole run.
-    let limits = ["--for=3s", "--for=12s", "--for=48s"];
-    let mut soaks = limits
-        .iter()
-        .map(|limit| system.command("soak", "1s", &[], &[limit]));
-    let (code, report) = soaks.find(|(_, it)| it["verdicts"]["valid"] != 0).unwrap();
-    assert_eq!(code, 2, "{report}");
-    assert_eq!(
-        report["reason"],
-        "no run met the sometimes `a log is compacted`"
-    );
+        let (code, report) = system.run(&[], &[]);
+        assert_eq!(
+            (code, &report["assertions"][0]["result"]),
+            (0, &"not met".into()),
+            "{report}"
+        );
+
+        // A busy machine needs longer for a whole run.
+        let limits = ["--for=3s", "--for=12s", "--for=48s"];
+        let mut soaks = limits
+            .iter()
+            .map(|limit| system.command("soak", "1s", &[], &[limit]));
+        let (code, report) = soaks.find(|(_, it)| it["verdicts"]["valid"] != 0).unwrap();
+        assert_eq!(code, 2, "{report}");
+        assert_eq!(
+            report["reason"],
+            "no run met the sometimes `a log is compacted`"
+        );
+    }
 }

@@ -139,25 +139,6 @@ fn pre_votes_and_quorum_checks_have_this_many_states() {
     assert_eq!(counts, [87_897, 16_579]);
 }
 
-/// Logs that nodes compact by themselves, and that begin where the snapshot
-/// ends or an entry before it.
-#[test]
-fn logs_that_begin_before_their_snapshots_end_have_this_many_states() {
-    let bounds = Bounds::of(3)
-        .with(Limit::Elections, 2)
-        .with(Limit::Operations, 1);
-    let bounds = with::<RaftSystem>(bounds, "compact-after", 2);
-    let counts = [0, 1].map(|keep| {
-        let report = checked(&CheckOptions {
-            granularity: Granularity::Atomic,
-            ..CheckOptions::new(with::<RaftSystem>(bounds, "keep", keep))
-        });
-        assert_eq!(report.verdict, Verdict::Valid, "{keep}");
-        report.states_unique
-    });
-    assert_eq!(counts, [46_972, 48_210]);
-}
-
 #[test]
 fn another_salt_gives_every_state_another_fingerprint() {
     let bounds = Bounds::of(3).with(Limit::Elections, 1);
@@ -280,5 +261,25 @@ mod sweeps {
     #[ignore = "a sweep: run by .ci/run"]
     fn every_wrong_version_breaks_its_property() {
         catalogue::every_wrong_version_breaks_its_property::<RaftSystem>();
+    }
+
+    /// Logs that nodes compact by themselves, and that begin where the snapshot
+    /// ends or an entry before it.
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn logs_that_begin_before_their_snapshots_end_have_this_many_states() {
+        let bounds = Bounds::of(3)
+            .with(Limit::Elections, 2)
+            .with(Limit::Operations, 1);
+        let bounds = with::<RaftSystem>(bounds, "compact-after", 2);
+        let counts = [0, 1].map(|keep| {
+            let report = checked(&CheckOptions {
+                granularity: Granularity::Atomic,
+                ..CheckOptions::new(with::<RaftSystem>(bounds, "keep", keep))
+            });
+            assert_eq!(report.verdict, Verdict::Valid, "{keep}");
+            report.states_unique
+        });
+        assert_eq!(counts, [46_972, 48_210]);
     }
 }

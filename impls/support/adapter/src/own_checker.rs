@@ -219,38 +219,6 @@ mod tests {
     }
 
     #[test]
-    fn a_checker_of_which_a_part_fails_has_no_verdict() {
-        let thread = "import threading; t = threading.Thread(target=fail); t.start(); t.join()";
-        let pool = "from concurrent.futures import ThreadPoolExecutor as Pool";
-        for script in [
-            thread.to_owned(),
-            format!("sys.stderr = sys.stdout; {thread}"),
-            format!("fail = lambda: sys.exit('typo'); {thread}"),
-            format!("{pool}; kept = Pool().submit(fail)"),
-            format!("{pool}; Pool().submit(fail)"),
-            "from multiprocessing.pool import ThreadPool; p = ThreadPool(1); p.apply_async(fail); \
-             p.close(); p.join()"
-                .to_owned(),
-            "async def typo(): pass\ntypo()".to_owned(),
-            "class C: __del__ = fail\nC()".to_owned(),
-            "import atexit; atexit.register(fail)".to_owned(),
-            "import multiprocessing as m; p = m.get_context('fork').Process(target=fail); \
-             p.start(); p.join(); print('more\\n' * 20000, file=sys.stderr)"
-                .to_owned(),
-        ] {
-            let answer = answer(&format!("def fail(*_): typo\n{script}"));
-            assert!(
-                matches!(&answer, Err(why) if why.contains("typo")),
-                "{script}: {answer:?}"
-            );
-        }
-
-        let handled =
-            format!("{pool}; print(Pool().submit(int, 'x').exception(), file=sys.stderr)");
-        assert_eq!(answer(&handled), Ok(CheckerAnswer::Valid(String::new())));
-    }
-
-    #[test]
     fn a_checker_may_stop_at_the_first_of_several_violations() {
         let script = "from concurrent.futures import ThreadPoolExecutor
 def check(key): raise ValueError('stale')
@@ -268,5 +236,42 @@ print(tasks[0].exception()); sys.exit(1)";
         };
         let answer = run(&command, Path::new("."), &|time| time > POLL_INTERVAL);
         assert_eq!(answer, Ok(CheckerAnswer::Stopped));
+    }
+
+    mod sweeps {
+        use super::*;
+
+        #[test]
+        #[ignore = "a sweep: run by .ci/run"]
+        fn a_checker_of_which_a_part_fails_has_no_verdict() {
+            let thread = "import threading; t = threading.Thread(target=fail); t.start(); t.join()";
+            let pool = "from concurrent.futures import ThreadPoolExecutor as Pool";
+            for script in [
+            thread.to_owned(),
+            format!("sys.stderr = sys.stdout; {thread}"),
+            format!("fail = lambda: sys.exit('typo'); {thread}"),
+            format!("{pool}; kept = Pool().submit(fail)"),
+            format!("{pool}; Pool().submit(fail)"),
+            "from multiprocessing.pool import ThreadPool; p = ThreadPool(1); p.apply_async(fail); \
+                 p.close(); p.join()"
+                .to_owned(),
+            "async def typo(): pass\ntypo()".to_owned(),
+            "class C: __del__ = fail\nC()".to_owned(),
+            "import atexit; atexit.register(fail)".to_owned(),
+            "import multiprocessing as m; p = m.get_context('fork').Process(target=fail); \
+                 p.start(); p.join(); print('more\\n' * 20000, file=sys.stderr)"
+                .to_owned(),
+        ] {
+            let answer = answer(&format!("def fail(*_): typo\n{script}"));
+            assert!(
+                matches!(&answer, Err(why) if why.contains("typo")),
+                "{script}: {answer:?}"
+            );
+        }
+
+            let handled =
+                format!("{pool}; print(Pool().submit(int, 'x').exception(), file=sys.stderr)");
+            assert_eq!(answer(&handled), Ok(CheckerAnswer::Valid(String::new())));
+        }
     }
 }

@@ -103,7 +103,7 @@ pub fn every_wrong_version_breaks_its_property<S: ModelSystem>() {
 
 /// The same for a few of them, which is quick.
 pub fn the_first_wrong_versions_break_their_properties<S: ModelSystem>() {
-    wrong_versions_break_their_properties::<S>(&S::bugs()[..3], 0..1);
+    wrong_versions_break_their_properties::<S>(&S::bugs()[..2], 0..1);
 }
 
 /// The same on the other hosts.

@@ -63,15 +63,6 @@ fn a_lease_granted_too_early_gives_two_holders() {
 }
 
 #[test]
-fn one_unit_of_drift_beyond_what_the_lock_stands_gives_two_holders() {
-    let mut bounds = Leased::default_bounds();
-    bounds.drift = Some(2);
-    let report = checked::<Leased>(&with(bounds, Granularity::Atomic, None));
-    let violated: Vec<_> = report.violated().map(|property| property.name).collect();
-    assert_eq!(violated, ["Mutual Exclusion"]);
-}
-
-#[test]
 fn a_prefix_is_part_of_the_path() {
     let mut options = with(decree(), Granularity::Staged, Some("hasty"));
     options.from = Some("one-promise".into());
@@ -182,5 +173,15 @@ mod sweeps {
         assert_eq!(states::<Decree>(decree()), [40318, 40318]);
         assert_eq!(states::<Commitment>(commitment()), [39070, 104844]);
         assert_eq!(states::<Leased>(Leased::default_bounds()), [39593, 39593]);
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn one_unit_of_drift_beyond_what_the_lock_stands_gives_two_holders() {
+        let mut bounds = Leased::default_bounds();
+        bounds.drift = Some(2);
+        let report = checked::<Leased>(&with(bounds, Granularity::Atomic, None));
+        let violated: Vec<_> = report.violated().map(|property| property.name).collect();
+        assert_eq!(violated, ["Mutual Exclusion"]);
     }
 }

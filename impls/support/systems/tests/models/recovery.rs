@@ -311,18 +311,6 @@ fn a_state_without_a_way_has_a_shortest_path() {
 }
 
 #[test]
-fn a_way_that_was_not_followed_to_its_end_is_unknown() {
-    let mut options = options(Some("gossips"));
-    options.bounds = options.bounds.with(Limit::Crashes, 0);
-    let report = checked::<News>(&options);
-    let Verdict::Unknown(why) = &report.verdict else {
-        panic!("{report:#?}");
-    };
-    assert!(why.contains("could not be decided"), "{why}");
-    assert_eq!(everybody_knows(&report).result, PropertyResult::Unknown);
-}
-
-#[test]
 fn reductions_change_no_verdict() {
     for granularity in [Granularity::Atomic, Granularity::Staged] {
         let stays = |bug, verdict| {
@@ -373,5 +361,18 @@ mod sweeps {
             assert!(termination.count < Some(report.states_unique));
             assert!(termination.count > Some(100), "{:?}", termination.count);
         }
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_way_that_was_not_followed_to_its_end_is_unknown() {
+        let mut options = options(Some("gossips"));
+        options.bounds = options.bounds.with(Limit::Crashes, 0);
+        let report = checked::<News>(&options);
+        let Verdict::Unknown(why) = &report.verdict else {
+            panic!("{report:#?}");
+        };
+        assert!(why.contains("could not be decided"), "{why}");
+        assert_eq!(everybody_knows(&report).result, PropertyResult::Unknown);
     }
 }

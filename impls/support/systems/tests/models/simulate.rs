@@ -600,23 +600,6 @@ fn seeds_in_a_row_have_every_pair_of_features_for_certain() {
     assert_eq!(audit::pairs_of_features::<RaftSystem>(), 55);
 }
 
-#[test]
-fn a_long_seed_answers_more_than_a_hundred_operations() {
-    for name in ["raft", "paxos", "zab"] {
-        let report = shipped(name, &only_seed(None, LONG_SEED));
-        assert_eq!(report.verdict, Verdict::Valid, "{name}");
-        let counts = report.counts;
-        assert!(counts.operations[0] > 100, "{name}: {counts:?}");
-        assert_eq!(counts.goals["a long history is judged"].runs, 1, "{name}");
-        assert_eq!(counts.goals["a snapshot is made"].runs, 1, "{name}");
-    }
-}
-
-#[test]
-fn what_was_taken_leads_to_the_same_end_again() {
-    audit::leads_to_the_same_end::<RaftSystem>();
-}
-
 mod sweeps {
     use super::*;
 
@@ -684,5 +667,24 @@ mod sweeps {
         }
         assert!(lines > 3_000, "{lines}");
         assert_ne!(told(1), told(2));
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_long_seed_answers_more_than_a_hundred_operations() {
+        for name in ["raft", "paxos", "zab"] {
+            let report = shipped(name, &only_seed(None, LONG_SEED));
+            assert_eq!(report.verdict, Verdict::Valid, "{name}");
+            let counts = report.counts;
+            assert!(counts.operations[0] > 100, "{name}: {counts:?}");
+            assert_eq!(counts.goals["a long history is judged"].runs, 1, "{name}");
+            assert_eq!(counts.goals["a snapshot is made"].runs, 1, "{name}");
+        }
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn what_was_taken_leads_to_the_same_end_again() {
+        audit::leads_to_the_same_end::<RaftSystem>();
     }
 }
