@@ -81,3 +81,19 @@ fn a_step_either_has_processes_or_judges() {
     );
     assert_absent(&["campaign/cluster", "campaign/conduct"], &["RunReport"]);
 }
+
+/// The standard macro escapes nothing, and panics at a closed pipe.
+#[test]
+fn a_crate_that_prints_uses_the_terminals_macro() {
+    for (file, code) in code_in(".") {
+        let source = file.ancestors().find(|folder| folder.ends_with("src"));
+        if let Some(source) = source
+            && code.contains("eprintln!")
+            && !source.ends_with("terminal/src")
+        {
+            let root = fs::read_to_string(source.join("lib.rs")).unwrap();
+            let has_macro = root.contains("#[macro_use]\nextern crate tribunal_terminal;");
+            assert!(has_macro, "{}", file.display());
+        }
+    }
+}
