@@ -30,7 +30,9 @@ step_lints() {
     else
         echo "skipped: shellcheck is not installed"
     fi
-    cargo clippy --workspace --all-targets --test protocols -- -D warnings
+    cargo clippy --workspace --all-targets -- -D warnings
+    # `--all-targets` leaves out a test program that `cargo test` does not build.
+    cargo clippy --workspace --test protocols -- -D warnings
 }
 
 # The README's command, on a machine that has nothing else.
@@ -40,9 +42,11 @@ step_tests() {
 
 # The tests that are too slow for it.
 step_sweeps() {
-    cargo test --no-fail-fast -- --ignored sweeps:: --skip long_sweeps::
-    cargo test --test protocols
-    cargo test --doc
+    local code=0
+    cargo test --no-fail-fast -- --ignored sweeps:: --skip long_sweeps:: || code=$?
+    cargo test --test protocols -- --include-ignored --skip long_sweeps:: || code=$?
+    cargo test --doc || code=$?
+    return $code
 }
 
 # A short real campaign of every system, and the published findings about those of others.
@@ -103,7 +107,7 @@ step_unprivileged() {
         return
     fi
     # The limit holds within the outer namespace, and the inner one uses it up.
-    unshare --map-root-user sh -ec 'echo 1 >/proc/sys/user/max_user_namespaces
+    .ci/bare unshare --map-root-user sh -ec 'echo 1 >/proc/sys/user/max_user_namespaces
         exec unshare --map-user 1000 --map-group 1000 cargo test --no-fail-fast'
 }
 
