@@ -82,6 +82,19 @@ fn a_step_either_has_processes_or_judges() {
     assert_absent(&["campaign/cluster", "campaign/conduct"], &["RunReport"]);
 }
 
+/// The compiler would accept these dependencies, because they close no circle.
+#[test]
+fn the_judge_and_the_running_cluster_know_nothing_of_each_other() {
+    assert_absent(
+        &["campaign/judge"],
+        &["tribunal_cluster", "tribunal_conduct"],
+    );
+    assert_absent(
+        &["campaign/cluster", "campaign/conduct"],
+        &["tribunal_judge", "tribunal_checker"],
+    );
+}
+
 /// The standard macro escapes nothing, and panics at a closed pipe.
 #[test]
 fn a_crate_that_prints_uses_the_terminals_macro() {

@@ -91,7 +91,7 @@ fn recorded_states(suite: &str) -> BTreeMap<String, u64> {
     states
 }
 
-/// `.ci/run` holds the baseline of the smoke suite against the models. The regression suite takes
+/// `.ci/run all` holds the baseline of the smoke suite against the models. The regression suite takes
 /// too long for that, so its baseline is held against the other one.
 #[test]
 fn the_regression_baseline_is_as_new_as_that_of_the_smoke_suite() {
@@ -146,11 +146,11 @@ fn the_workflows_type_what_there_is() {
     assert!(action.contains(tribunal_nemesis::netns::ON_UBUNTU));
 }
 
-mod long_sweeps {
+mod sweeps {
     use super::*;
 
     #[test]
-    #[ignore = "a long sweep: run by .ci/run all"]
+    #[ignore = "a sweep: run by .ci/run"]
     fn every_suite_can_be_read() {
         let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("suites");
         let mut count = 0;

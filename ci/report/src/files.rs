@@ -1,4 +1,4 @@
-//! The names of the files in the folder of a run. `campaign::folder` describes the folder.
+//! The names of the files in the folder of a run. `tribunal_plan::folder` describes the folder.
 
 /// The default folder for all runs.
 pub const OUT: &str = "tribunal-runs";

@@ -84,6 +84,28 @@ fn the_page_shows_what_the_crates_have() {
     }
 }
 
+#[test]
+fn mistakes_are_named() {
+    let systems = || [system::<mistakes::Ring>()];
+    assert_eq!(tribunal::typed(systems(), "check ring --seeds 500"), 0);
+    for (bug, code) in [
+        ("unordered", 254),
+        ("endless", 254),
+        ("forgotten", 1),
+        ("hasty", 1),
+        ("untested", 1),
+        ("stranger", 1),
+        ("unheeded", 0),
+    ] {
+        let words = format!("check ring --bug {bug} --seeds 500 --timeout 20s");
+        assert_eq!(tribunal::typed(systems(), &words), code, "{bug}");
+    }
+    assert_eq!(
+        tribunal::typed(systems(), "simulate ring --bug stranger"),
+        1
+    );
+}
+
 mod long_sweeps {
     use super::*;
 
@@ -131,28 +153,5 @@ mod long_sweeps {
         let bounds = "--nodes 2 --operations 1 --reads 1 --ticks 14 --timers 2";
         let words = format!("check lease --profile reads {bounds}");
         assert_eq!(tribunal::typed(systems, &words), 0);
-    }
-
-    #[test]
-    #[ignore = "a long sweep: run by .ci/run all"]
-    fn mistakes_are_named() {
-        let systems = || [system::<mistakes::Ring>()];
-        assert_eq!(tribunal::typed(systems(), "check ring --seeds 500"), 0);
-        for (bug, code) in [
-            ("unordered", 254),
-            ("endless", 254),
-            ("forgotten", 1),
-            ("hasty", 1),
-            ("untested", 1),
-            ("stranger", 1),
-            ("unheeded", 0),
-        ] {
-            let words = format!("check ring --bug {bug} --seeds 500 --timeout 20s");
-            assert_eq!(tribunal::typed(systems(), &words), code, "{bug}");
-        }
-        assert_eq!(
-            tribunal::typed(systems(), "simulate ring --bug stranger"),
-            1
-        );
     }
 }

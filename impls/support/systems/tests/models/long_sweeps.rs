@@ -13,7 +13,7 @@ use crate::models::catalogue::{self, checked, named, with};
 use crate::models::example_systems::Commitment;
 use crate::models::interning;
 
-/// `.ci/run` runs all usual searches of these systems on the staged host, in its step `models`. That
+/// `.ci/run long-sweeps` runs all usual searches of these systems on the staged host. That
 /// shows that the correct machine is valid wherever a wrong version is refuted.
 #[test]
 fn the_usual_searches_include_the_arguments_of_wrong_versions() {
