@@ -2,10 +2,7 @@
 
 use std::time::Duration;
 
-use tribunal_terminal::units::Time;
-
 use super::UserOptions;
-use super::refusals::require_positive;
 
 /// Outlasts several elections and a restart, also on a busy machine.
 const USUAL: Duration = Duration::from_secs(30);
@@ -15,10 +12,8 @@ const USUAL: Duration = Duration::from_secs(30);
 pub struct Deadlines(Duration);
 
 impl Deadlines {
-    pub fn resolve(options: &UserOptions) -> anyhow::Result<Deadlines> {
-        let time = options.deadline.unwrap_or(Time(USUAL));
-        require_positive("`deadline`", time)?;
-        Ok(Deadlines(time.0))
+    pub fn resolve(options: &UserOptions) -> Deadlines {
+        Deadlines(options.deadline.map_or(USUAL, |time| time.0))
     }
 
     /// How long nodes without a fault may take to serve, to answer a final read, or to catch up.
@@ -73,8 +68,15 @@ mod tests {
             ];
             assert_eq!(times.map(|time| time.as_millis()), expected_ms);
         }
+    }
 
-        let error = resolved(json!({ "system": "raft", "deadline": "0s" })).unwrap_err();
-        assert!(error.contains("`deadline`"), "{error}");
+    #[test]
+    fn a_deadline_of_zero_is_refused_with_its_place() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, "system = 'raft'\ndeadline = '0s'").unwrap();
+        let error = crate::UserOptions::read(file.path())
+            .unwrap_err()
+            .to_string();
+        assert!(error.contains(":2:12: expected `deadline`"), "{error}");
     }
 }

@@ -130,7 +130,7 @@ impl Plan {
             load,
             faults,
             time,
-            deadlines: Deadlines::resolve(options)?,
+            deadlines: Deadlines::resolve(options),
             checks,
             series: SeriesState::Alone,
         })

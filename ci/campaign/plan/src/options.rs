@@ -236,6 +236,13 @@ impl UserOptions {
     fn check_ranges(&self, table: &DeTable<'_>, flags: &Command) -> Result<(), TomlError> {
         let fields = serde_json::to_value(self).unwrap_or_default();
         for (name, value) in table {
+            if name.get_ref() == "deadline" && self.deadline == Some(Time::default()) {
+                return Err(TomlError {
+                    what: "expected `deadline` to be more than 0, such as \"30s\"".to_owned(),
+                    at: Some(value.span().start),
+                });
+            }
+
             let number = match (fields.get(&**name.get_ref()), value.get_ref().as_float()) {
                 (Some(Json::Number(number)), _) => number.to_string(),
                 (Some(Json::Array(list)), _) if list.first().is_some_and(Json::is_number) => {
