@@ -267,8 +267,9 @@ mod needs_switch {
                 .len(),
             1
         );
-        assert_eq!(stack.send("store", "read a -"), "1");
-        assert_eq!(stack.send("store", "read of-greeting -"), "1");
+        // Neither the restart nor the end of the start has synced anything.
+        assert_eq!(stack.send("store", "read a -"), "0");
+        assert_eq!(stack.send("store", "read of-greeting -"), "0");
 
         let again = stack.fault("fault power-loss store --for 0s");
         assert!(

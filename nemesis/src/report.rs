@@ -25,6 +25,12 @@ tribunal_histories::named_enum! {
     }
 }
 
+/// The name of the fact that the harness has failed halfway through a change to the files of a node.
+pub const SPOILT_DISK: &str = "spoilt_disk";
+
+/// The name of the fact that says, for each such disk, why a power loss has not tested all of it.
+pub const UNTESTED_DISKS: &str = "untested_disks";
+
 /// The fact that names the nodes that ended right after the last write was acknowledged.
 pub const AFTER_ACKNOWLEDGED: &str = "after_acknowledged_write";
 

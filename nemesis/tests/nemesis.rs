@@ -718,19 +718,17 @@ async fn a_power_loss_spares_a_file_that_was_written_with_o_sync_under_another_n
             n=$((n + 1))
             echo $n | dd of=disk-$0/new oflag=sync status=none
             mv disk-$0/new disk-$0/meta
+            sync disk-$0
             echo $n >> disk-$0/log
             sync disk-$0/log
         done"#;
     let run = run_with(script, false).await;
     wait_until(|| !read_in(&run, "disk-n2/log").is_empty()).await;
 
-    let fault = r#"{"fault":"power-loss","sync":3,"targets":["n2"]}"#;
+    let fault = r#"{"fault":"power-loss","sync":3,"file":"log","targets":["n2"]}"#;
     let says = struck(&run, fault, async || {}).await.evidence.says;
 
-    assert!(
-        says.contains("n2 opened meta with O_SYNC, so it lost nothing; n2: log lost "),
-        "{says}"
-    );
+    assert!(says.contains("n2: log lost "), "{says}");
     let synced = read_in(&run, "disk-n2/log").lines().count();
     assert_eq!(read_in(&run, "disk-n2/meta"), format!("{}\n", synced + 1));
 }
@@ -758,22 +756,39 @@ async fn run_appending(before: &str, after: &str) -> Run {
 
 #[cfg(target_os = "linux")]
 #[tokio::test]
-async fn a_file_with_o_sync_and_a_plain_descriptor_is_reported_as_untested() {
+async fn a_file_with_o_sync_loses_what_a_plain_descriptor_wrote() {
     let run = run_appending(
         r#"os.open("log", os.O_RDWR | os.O_DSYNC)"#,
         r#"os.fsync(os.open(".", 0))"#,
     )
     .await;
 
-    let fault = r#"{"at":"0s","for":"1h","fault":"power-loss","sync":3,"targets":["n2"]}"#;
-    let running = run.start(fault, Duration::from_secs(7200));
-    run.wait_for_report(0, |report| report.reason.is_some())
-        .await;
-    let report = run.heal(running).await.remove(0);
+    let fault = r#"{"fault":"power-loss","sync":3,"targets":["n2"]}"#;
+    let says = struck(&run, fault, async || {}).await.evidence.says;
+    assert!(says.contains("n2: log lost "), "{says}");
+}
 
-    assert!(!report.effective);
-    let reason = report.reason.unwrap_or_default();
-    assert!(reason.contains("both with and without O_SYNC"), "{reason}");
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn a_mapped_file_loses_its_writes_or_is_reported_as_untested() {
+    let files = r#"[open(name, "wb").write(b"o" * size) for name, size in [("small", 1), ("large", 17 << 20)]]"#;
+    let maps = r#"maps = [mmap.mmap(os.open(name, os.O_RDWR), 0) for name in ["small", "large"]]"#;
+    let before = format!("{files}; {maps}; maps[0].flush(); maps[0][0] = maps[1][0] = 110");
+    let run = run_appending(
+        &before,
+        r#"os.fsync(log); open("../idle-" + os.getcwd()[-2:], "w").write("x"); time.sleep(1000)"#,
+    )
+    .await;
+    wait_until(|| !read_in(&run, "idle-n2").is_empty()).await;
+
+    let fault = r#"{"fault":"power-loss","sync":0,"targets":["n2"]}"#;
+    let reason = struck(&run, fault, async || {}).await.reason.unwrap();
+    assert!(
+        reason.contains("only partly tested: large has more"),
+        "{reason}"
+    );
+    assert_eq!(read_in(&run, "disk-n2/small"), "o");
+    assert!(read_in(&run, "disk-n2/large").starts_with("no"));
 }
 
 #[cfg(target_os = "linux")]
@@ -787,7 +802,6 @@ async fn a_sync_of_another_file_or_file_system_saves_nothing() {
     )
     .await;
 
-    // The file is named, so that the power loss does not read all files anew at the sync before.
     let fault = r#"{"fault":"power-loss","sync":20,"file":"other","targets":["n2"]}"#;
     let report = struck(&run, fault, async || {}).await;
 
@@ -827,13 +841,7 @@ async fn a_power_loss_during_a_disk_error_takes_the_data_of_the_failed_syncs() {
         "{reports:?}"
     );
     assert!(run.all_run());
-    // One line may have been written before the disk error began.
-    let (left, synced) = (read_in(&run, "disk-n2/log"), read_in(&run, "synced-n2"));
-    assert!(left.starts_with(&synced), "{left:?} {synced:?}");
-    assert!(
-        left.lines().count() <= synced.lines().count() + 1,
-        "{left:?} {synced:?}"
-    );
+    assert_eq!(read_in(&run, "disk-n2/log"), read_in(&run, "synced-n2"));
 }
 
 #[cfg(target_os = "linux")]

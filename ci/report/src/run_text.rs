@@ -251,7 +251,10 @@ fn fault_table(report: &RunReport) -> String {
             to_text(fault.clock),
             to_text(fault.error),
             fault.call.map(|call| format!("of {call}s")),
-            fault.sync.map(|sync| format!("at sync {sync}")),
+            fault
+                .sync
+                .filter(|sync| *sync > 0)
+                .map(|sync| format!("at sync {sync}")),
             fault.after.and_then(moment_cell),
             fault.file.as_ref().map(|file| format!("of {file}")),
         ];

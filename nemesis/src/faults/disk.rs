@@ -94,13 +94,13 @@ pub(super) const POWER_LOSS: FaultDef = FaultDef {
         ends: ExitEffect::Always,
         nodes_were: "without power",
         about: summary!(
-            "nodes die at a sync, and lose all data written since the previous one",
+            "nodes die at a sync, and lose data and names that they had not synced",
             "for nodes on Linux"
         ),
         install: "SIGKILL to all targets when one of them is about to begin its n-th sync from now \
-            on, or after half of the fault's time. Everything written to their data folders since \
-            the previous sync, or since the fault began, is taken back; sometimes a first part of \
-            it remains.",
+            on, or after half of the fault's time. All that they have not synced in their data \
+            folders is taken back, or a part of it. On a switch, they close no connection and answer \
+            no packet.",
         evidence: "the wait status of each process, and how much each file lost",
         heal: "as for kill",
         ..BASE.info
@@ -113,7 +113,7 @@ pub(super) const POWER_LOSS: FaultDef = FaultDef {
 pub(crate) struct PowerLossOptions {
     /// The kind of call at which the power fails.
     pub call: DiskCall,
-    /// The number of that call, from 1, counted from the start of the fault.
+    /// The number of that call, from 1, counted from the start of the fault. With 0, it fails at once.
     pub ordinal: u64,
 }
 
@@ -122,9 +122,6 @@ impl KindOptions for PowerLossOptions {
 
     fn read(written: &mut ScheduledFault, _nodes: usize) -> Result<Self, String> {
         let ordinal = written.sync.unwrap_or(1);
-        if ordinal == 0 {
-            return Err("expected a `sync` of 1 or more, found 0".to_owned());
-        }
 
         // A power loss at a call needs no other sync.
         if written.waits_for_call().is_none() {

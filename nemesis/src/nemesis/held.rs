@@ -69,6 +69,10 @@ impl Nemesis {
         };
         fault.at = Duration::ZERO;
         fault.lasts = ENDLESS;
+        if fault.fault == FaultKind::PowerLoss {
+            // The caller may have to cause the next sync, and waits for the fault first.
+            fault.sync = Some(0);
+        }
         let task = self.fault_task(id, fault, now, latest);
 
         let guard = OverGuard(held.clone());
@@ -131,11 +135,6 @@ impl Drop for OverGuard {
 
 fn current() -> Option<HeldFault> {
     CURRENT.try_with(HeldFault::clone).ok()
-}
-
-/// Whether this task carries out a held fault.
-pub(crate) fn is_held() -> bool {
-    current().is_some()
 }
 
 pub(super) fn is_released() -> bool {

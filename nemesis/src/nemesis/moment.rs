@@ -93,13 +93,7 @@ impl NemesisCore {
             Some((call, _)) => AwaitedCalls::OnData(call_filter(fault.plan, call)),
             None => AwaitedCalls::OnNames(action, fault.plan.file.clone()),
         };
-        let may_fail = fault.kind == FaultKind::PowerLoss;
-        let hold = move || {
-            let hold = |disk: &Arc<FaultyDisk>| disk.hold(calls.clone(), count, may_fail);
-            disks.iter().map(hold).collect()
-        };
-        let held = tokio::task::spawn_blocking(hold).await;
-        let mut held: Vec<HeldCall> = held.map_err(|error| error.to_string())?;
+        let mut held = Vec::from_iter(disks.iter().map(|disk| disk.hold(calls.clone(), count)));
 
         let (place, ()) = tokio::select! {
             reached = first(held.iter().map(HeldCall::reached)) => reached,

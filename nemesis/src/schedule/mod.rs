@@ -304,12 +304,23 @@ impl Schedule {
         };
         let calls = self.faults.iter().filter_map(of_fault).max();
 
-        // Only the writes show which data a failed sync has dropped, for a power loss to take.
-        let kinds = self.kinds();
-        if kinds.contains(&FaultKind::DiskError) && kinds.contains(&FaultKind::PowerLoss) {
+        // Only the writes show which data a power loss can take.
+        if self.may_cut_power(node) {
             return calls.max(Some(DiskCall::Write));
         }
         calls
+    }
+
+    /// Whether the power of this node, or of any, may fail.
+    pub fn may_cut_power(&self, node: Option<Node>) -> bool {
+        let mut losses = self
+            .faults
+            .iter()
+            .filter(|it| it.fault == FaultKind::PowerLoss);
+        losses.any(|fault| match (&fault.targets, node) {
+            (Targets::Nodes(named), Some(node)) => named.contains(&node),
+            _ => true,
+        })
     }
 
     /// The kinds of faults, each once.

@@ -223,6 +223,17 @@ impl LiveCluster {
         statuses
     }
 
+    /// Lets all that the nodes have written so far count as synced.
+    pub fn assume_sync(&self) {
+        for disk in self
+            .nodes()
+            .into_iter()
+            .filter_map(|node| self.host.disk(node))
+        {
+            disk.assume_sync();
+        }
+    }
+
     /// The calls of the nodes on their files, if they were counted.
     pub fn counted_calls(&self) -> Vec<NodeCalls> {
         let origin = self.run.recorder.started();

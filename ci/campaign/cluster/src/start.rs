@@ -237,9 +237,18 @@ impl ClusterStart<'_> {
             return Some(FaultyDisk::new(node.data.clone(), DiskCall::Write));
         }
 
+        // The start may show that the faults need another pace, and then they get other targets.
+        let faults = &self.plan.faults;
+        let may_be_drawn = faults.is_drawn() && faults.kinds.0.contains(&FaultKind::PowerLoss);
+        let may_lose_power = may_be_drawn || self.schedule.may_cut_power(Some(node.node));
+
         let counted = self.plan.series.counted_calls(node.node);
-        let calls = self.schedule.asks_of(node.node).max(counted)?;
-        let disk = FaultyDisk::new(node.data.clone(), calls);
+        let calls = self.schedule.asks_of(node.node).max(counted);
+        let disk = if may_lose_power {
+            FaultyDisk::new(node.data.clone(), calls.unwrap_or_default())
+        } else {
+            FaultyDisk::new(node.data.clone(), calls?).without_account()
+        };
 
         let mut awaited = self.schedule.awaited_actions();
         if counted.is_some() || awaited.any(FileAction::changes_names) {

@@ -218,6 +218,9 @@ impl<'a> Conductor<'a> {
         match readiness::await_service(&mut self.running).await? {
             FirstService::Serves => {
                 self.running.live.run.outputs.note_serving();
+                if self.plan.system.info.containers.is_some() {
+                    self.running.live.assume_sync();
+                }
                 return Ok(true);
             }
             FirstService::Silent(why) => self.course.never_served = Some(why),

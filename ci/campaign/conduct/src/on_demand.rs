@@ -25,7 +25,7 @@ use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tribunal_cluster::workers::Workers;
-use tribunal_nemesis::{BoxFuture, Cluster};
+use tribunal_nemesis::BoxFuture;
 use tribunal_plan::types::List;
 use tribunal_report::phase::Phase;
 use tribunal_terminal::interrupt::Interrupt;
@@ -91,13 +91,6 @@ impl Conductor<'_> {
     async fn begin_session(&mut self) -> SessionTasks {
         let live = Arc::clone(&self.running.live);
         self.leaders = leaders::spawn_poller(&live).await;
-
-        // Entry points seldom sync the settings that they write, so the start counts as safe.
-        for node in live.nodes() {
-            if let Some(disk) = live.host.disk(node) {
-                disk.follow_writes();
-            }
-        }
 
         live.run.enter_phase(Phase::Load);
         self.in_doubt = in_doubt::spawn_poller(&live);

@@ -1,11 +1,13 @@
 //! The notes next to the verdict of a run: things that a reader must know to trust it.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::thread;
 
 use tribunal_checker::model::Access;
 use tribunal_histories::Value;
 use tribunal_nemesis::report::LATE;
+use tribunal_nemesis::report::UNTESTED_DISKS;
 use tribunal_nemesis::{FaultReport, node_name};
 use tribunal_plan::CONCURRENCY_MAX;
 use tribunal_plan::Plan;
@@ -41,6 +43,7 @@ pub fn collect(
         notes.extend(record.course.faults.iter().filter_map(late_fault_note));
     }
     notes.extend(unused_operations(plan.load.workload, &record.clients.meter));
+    notes.extend(untested_disks(&record.course.faults));
     notes.extend(own_tests::notes(record));
     notes.extend(containers::notes(record));
     if !plan.faults.is_on_demand {
@@ -62,6 +65,13 @@ pub fn collect(
     let without_effect = ineffective_faults(&record.course.faults).into_iter();
     notes.extend(without_effect.map(NoteText::finding).map(RunNote::InParts));
     notes
+}
+
+/// A power loss without any effect has a note of its own.
+fn untested_disks(faults: &[FaultReport]) -> BTreeSet<String> {
+    let effective = faults.iter().filter(|fault| fault.effective);
+    let partial = effective.filter(|fault| fault.evidence.facts.contains_key(UNTESTED_DISKS));
+    partial.filter_map(|fault| fault.reason.clone()).collect()
 }
 
 /// Names the phases after the load that did not take place.

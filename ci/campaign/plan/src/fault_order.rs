@@ -81,6 +81,8 @@ impl FaultOrder {
             file: self.file.clone(),
             damage: self.damage,
             main_process: self.is_main_only,
+            // A replay must not wait for a sync either.
+            sync: (kind == FaultKind::PowerLoss).then_some(0),
             ..ScheduledFault::new(kind, Duration::ZERO, Duration::ZERO, Targets::All)
         };
         self.aim(&mut fault, plan)?;

@@ -52,6 +52,11 @@ async fn damage_files(
     how: Damage,
 ) -> Option<DamagedFile> {
     let is_down = matches!(it.processes().state(node), ProcessState::Exited { .. });
+    // A later power loss must not take the damage back.
+    if let Some(disk) = it.processes().disk(node) {
+        disk.assume_sync();
+    }
+
     let seed = it.seed();
     let damaged = tokio::task::spawn_blocking(move || {
         if !is_down {

@@ -1,46 +1,56 @@
 //! Intercepted calls and their files.
 
 use std::fs::{self, File, Metadata};
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
+use std::time::SystemTime;
 
 use glob::Pattern;
 
 use super::container::{ContainerView, is_layered, outside_path};
-use super::synced::DeviceInode;
 use super::tally::kind_of;
 use crate::vocabulary::{DiskCall, FILE_KIND_PREFIX, FileAction};
 
+/// The unit that a disk writes completely or not at all.
+pub(super) const PAGE: u64 = 4096;
+
+pub(super) const EMPTY: [u8; PAGE as usize] = [0; PAGE as usize];
+
+/// How often a file is read again if it changes in the meantime.
+pub(super) const READS_MAX: usize = 20;
+
+/// The identity of a file, which survives a rename.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct FileId {
+    device: u64,
+    pub inode: u64,
+    /// A new file often gets the inode of a deleted one.
+    pub created: Option<SystemTime>,
+}
+
+impl FileId {
+    pub fn of(about: &Metadata) -> FileId {
+        FileId {
+            device: about.dev(),
+            inode: about.ino(),
+            created: about.created().ok(),
+        }
+    }
+}
+
+/// A call, as far as faults choose by it.
 #[derive(Clone, Copy, Debug)]
-#[cfg_attr(not(target_os = "linux"), allow(dead_code))]
 pub(crate) enum FileCall {
     /// A sync of one file, or of unknown files.
     Sync(Option<OpenFile>),
     Write(WriteCall),
     Read(OpenFile),
-    /// This file is about to be cut off at this length.
-    Truncate(DeviceInode, u64),
-    /// No call: from now on the process can sync without being intercepted.
-    Unseen(&'static str),
     /// One that neither syncs nor writes.
     Other,
 }
 
-/// A call that no fault affects, but that a power loss must know of.
-#[derive(Debug)]
-#[cfg_attr(not(target_os = "linux"), allow(dead_code))]
-pub(crate) enum FileEvent {
-    /// A process is about to open this file with `O_SYNC` or `O_DSYNC`.
-    OpenThrough { process: u32, path: PathBuf },
-    /// A single write to this file has such a flag.
-    WriteThrough(OpenFile),
-    /// A file is about to get another name.
-    Rename,
-}
-
 /// A call that is about to create, rename or delete something.
 #[derive(Debug)]
-#[cfg_attr(not(target_os = "linux"), allow(dead_code))]
 pub(crate) struct NameChange {
     pub action: FileAction,
     /// The name that comes or goes. Of a rename, it is the new one.
@@ -68,10 +78,6 @@ pub(crate) struct WriteCall {
     pub at: Option<u64>,
     /// The number of bytes, or a lower bound.
     pub length: u64,
-    /// The address of the data in the process, if it is contiguous.
-    pub bytes: Option<u64>,
-    /// Whether it changes the range that its offset and length give, and no other.
-    pub is_exact: bool,
 }
 
 /// The calls that a fault affects, on files in the node's data folder.
@@ -145,8 +151,6 @@ impl OpenFile {
     /// Whether a part of this range has no room on the disk yet.
     #[cfg(target_os = "linux")]
     fn has_hole(self, about: &Metadata, from: u64, to: u64) -> bool {
-        use std::os::unix::fs::MetadataExt;
-
         use nix::unistd::{Whence, lseek};
 
         // What `fallocate` has reserved counts as a hole too, and has its room.
@@ -197,15 +201,6 @@ impl WriteCall {
 }
 
 impl CallFilter {
-    /// The least number of syncs before the one that matters, given the number of matching calls.
-    pub(super) fn syncs_left(&self, left: u64) -> u64 {
-        if self.are_any_syncs() {
-            left
-        } else {
-            left.max(1)
-        }
-    }
-
     fn are_any_syncs(&self) -> bool {
         *self == CallFilter::default()
     }
@@ -288,15 +283,12 @@ mod tests {
             number: file.as_raw_fd(),
         };
         let needs_room = |at, length| {
-            let (at, bytes) = (Some(at), None);
-            let write = WriteCall {
+            WriteCall {
                 open,
-                at,
+                at: Some(at),
                 length,
-                bytes,
-                is_exact: true,
-            };
-            write.needs_room()
+            }
+            .needs_room()
         };
         assert!(!needs_room(0, 8192));
         assert!(needs_room(65_536, 100));

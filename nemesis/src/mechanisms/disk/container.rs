@@ -118,23 +118,6 @@ pub(super) fn outside_path(process: u32, path: PathBuf) -> PathBuf {
     }
 }
 
-/// Whether an overlay has copied this file up from an image. The kernel syncs such a copy.
-#[cfg(target_os = "linux")]
-pub(super) fn is_copied_up(path: &Path) -> bool {
-    let Ok(name) = std::ffi::CString::new(path.as_os_str().as_bytes()) else {
-        return false;
-    };
-    let origin = c"user.overlay.origin";
-    // SAFETY: both names end with a zero, and nothing is written to an empty buffer.
-    let size = unsafe { libc::getxattr(name.as_ptr(), origin.as_ptr(), std::ptr::null_mut(), 0) };
-    is_layered(path) && size >= 0
-}
-
-#[cfg(not(target_os = "linux"))]
-pub(super) fn is_copied_up(_: &Path) -> bool {
-    false
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

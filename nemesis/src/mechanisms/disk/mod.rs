@@ -2,17 +2,15 @@
 //!
 //! Every process of the node stops before each sync and asks the harness (`seccomp`). If a fault
 //! needs it, it also stops before each write. So a call can fail, be delayed, or be the moment of a
-//! power loss: then the node is killed, and its files lose everything written since the last sync
-//! (`synced`).
+//! power loss. The calls that pass are recorded, and `crash` knows the disks that they can leave.
 //!
 //! ```text
-//!   node ── fsync? ──> Disk ── by its rule ──> go on │ fail │ later │ never
-//!                        │
-//!                        '── what files hold then is safe
+//!   node ── fsync? ──> FaultyDisk ── by its rule ──> go on │ fail │ later │ never
+//!                                                      '──> CallRecorder
 //! ```
-//!
-//! Files keep their names, and some keep unsynced data. So a node finds a possible result of a
-//! power loss, but not every possible one.
+
+// Only Linux intercepts calls.
+#![cfg_attr(not(target_os = "linux"), allow(dead_code))]
 
 use std::collections::BTreeMap;
 use std::io;
@@ -20,7 +18,7 @@ use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, LazyLock};
 use std::thread;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use parking_lot::{Condvar, Mutex, MutexGuard};
 use tokio::sync::watch;
@@ -28,30 +26,20 @@ use tokio::sync::watch;
 mod calls;
 pub mod container;
 pub mod crash;
-mod failed_syncs;
 mod mappings;
-mod pages;
 pub(crate) mod retry;
 #[cfg_attr(not(target_os = "linux"), path = "unsupported.rs")]
 mod seccomp;
-mod synced;
 mod tally;
-mod torn;
-mod write_through;
 
 pub(crate) use calls::AwaitedCalls;
 pub use calls::CallFilter;
-use calls::{FileCall, NameChange, OpenFile, WriteCall};
-use crash::CallRecorder;
-use failed_syncs::FailedSyncs;
-use pages::PAGE;
+use calls::{FileCall, NameChange};
+pub use crash::LostData;
+use crash::{CallRecorder, DiskLoss, REFUSED, Recording};
 pub(crate) use seccomp::SeccompFilter;
-pub use synced::LostData;
-use synced::{DeviceInode, SyncedData};
 pub use tally::CallCount;
 use tally::CallTally;
-use torn::TornWrite;
-use write_through::{WriteThroughFiles, WrittenThrough};
 
 use crate::rng::FaultRng;
 use crate::vocabulary::{DiskCall, FileAction};
@@ -80,7 +68,6 @@ pub(crate) enum CallReply {
     Continue,
     Fail(i32),
     /// The call returns this value without reaching the kernel.
-    #[cfg_attr(not(target_os = "linux"), allow(dead_code))]
     Return(i64),
     /// No reply: the caller waits until it is killed.
     Hang,
@@ -92,7 +79,6 @@ pub(crate) enum CallReply {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum CallPhase {
     /// The call has just arrived.
-    #[cfg_attr(not(target_os = "linux"), allow(dead_code))]
     First,
     /// The call has its own thread, which waits for the fault that holds it back.
     Held,
@@ -111,7 +97,7 @@ pub struct FaultyDisk {
     changed: Condvar,
     /// Whether a process has reached the call that must never begin.
     reached: watch::Sender<bool>,
-    /// If given, calls are recorded, and no rule applies to them.
+    /// If given, the calls that pass are recorded.
     recorded: Option<RecordedNode>,
 }
 
@@ -135,9 +121,19 @@ const HELD_MAX: Duration = Duration::from_secs(1);
 /// The additional time for a signal that is on its way, which can take long on a busy machine.
 const SIGNAL_MAX: Duration = Duration::from_secs(10);
 
-/// Followed writes take this much memory at most before those of deleted files are freed. Listing the
-/// files takes far less time than writing so much.
-const CLEAN_UP_AFTER: u64 = 32 << 20;
+/// How long a sync takes before a crash. An answer that does not wait for it reaches its client
+/// meanwhile.
+pub(crate) const SYNC_TIME: Duration = Duration::from_millis(10);
+
+/// The node's use of io_uring and Linux AIO, whose writes and syncs cannot be intercepted.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum AsyncIo {
+    #[default]
+    NotAskedFor,
+    Refused,
+    /// The node did not start without it.
+    Allowed,
+}
 
 #[derive(Debug, Default)]
 struct DiskState {
@@ -150,24 +146,13 @@ struct DiskState {
     error: Option<CallError>,
     /// The number of calls that have failed with it.
     failed: u64,
-    failed_syncs: FailedSyncs,
-    /// Whether `failed_syncs` follows every write, so that the power can fail at any time.
-    is_following_writes: bool,
-    /// What it has followed since it last looked for deleted files.
-    followed_bytes: u64,
-    write_through: WriteThroughFiles,
-    /// The synced content of its files, if a power loss needs it.
-    synced: SyncedData,
-    torn: Option<TornWrite>,
-    unseen: Option<&'static str>,
+    async_io: AsyncIo,
     /// Calls to hold back, by the number of the fault that waits for them.
     awaited: BTreeMap<u64, AwaitedCall>,
     last_hold: u64,
     is_held: bool,
     /// Whether the node of the held call is about to be killed or stopped.
     is_signal_due: bool,
-    /// The synced content before the next held call, where the power may fail.
-    synced_before: SyncedData,
 }
 
 #[derive(Debug)]
@@ -190,9 +175,10 @@ impl RefUnwindSafe for FaultyDisk {}
 impl UnwindSafe for FaultyDisk {}
 
 impl FaultyDisk {
-    /// The disk of a node with this data folder. If it `intercepts` writes, it also intercepts
-    /// syncs, and a busy node becomes slower.
+    /// The disk of a node with this data folder. Faults can affect the calls that it `intercepts`, and
+    /// the rarer kinds. It keeps an account of what is synced, so a busy node becomes slower.
     pub fn new(data: PathBuf, intercepts: DiskCall) -> FaultyDisk {
+        let recorder = Arc::new(CallRecorder::for_account(data.clone()));
         FaultyDisk {
             data,
             intercepts,
@@ -200,7 +186,15 @@ impl FaultyDisk {
             state: Mutex::default(),
             changed: Condvar::new(),
             reached: watch::Sender::new(false),
+            recorded: Some(RecordedNode { recorder, node: 0 }),
+        }
+    }
+
+    /// Keeps no account, so the node is quicker and its power cannot fail.
+    pub fn without_account(self) -> FaultyDisk {
+        FaultyDisk {
             recorded: None,
+            ..self
         }
     }
 
@@ -227,51 +221,36 @@ impl FaultyDisk {
         }
     }
 
-    /// Its recorder, if it has one.
+    /// The recorder that it was given, if any.
     pub fn recorder(&self) -> Option<Arc<CallRecorder>> {
-        Some(Arc::clone(&self.recorded.as_ref()?.recorder))
+        let recorder = &self.recorded.as_ref()?.recorder;
+        self.account().is_none().then(|| Arc::clone(recorder))
+    }
+
+    fn account(&self) -> Option<MutexGuard<'_, Recording>> {
+        let recording = self.recorded.as_ref()?.recorder.lock();
+        recording.is_account().then_some(recording)
     }
 
     /// Answers the node's calls until all its processes have ended.
     pub(crate) fn serve(self: &Arc<Self>) -> io::Result<SeccompFilter> {
-        let (filter, server) = match self.recorded {
-            Some(_) => SeccompFilter::for_recorder()?,
-            None if self.tally.is_some() => SeccompFilter::with_names(self.intercepts)?,
-            None => SeccompFilter::new(self.intercepts)?,
-        };
-        // A recovery reads the dropped data from the cache, and cannot know that the disk lacks it.
-        // Few stores survive that, so a node that restarts is not held to it.
-        self.lock().failed_syncs = FailedSyncs::default();
+        if let Some(mut account) = self.account() {
+            account.note_restart();
+        }
 
+        let (filter, server) = SeccompFilter::new(self)?;
         let disk = Arc::clone(self);
-        let serve = move || match &disk.recorded {
-            Some(RecordedNode { recorder, node }) => server.record(recorder, *node),
-            None => server.serve(
-                &disk.data,
-                &|call, phase| disk.answer(call, phase),
-                &|event| disk.lock().write_through.observe(event),
-                &|change| disk.is_awaited(&change),
-            ),
-        };
         let thread = thread::Builder::new().name("answer-calls".to_owned());
-        thread.spawn(serve)?;
+        thread.spawn(move || server.serve(&disk))?;
         Ok(filter)
     }
 
-    /// Applies a rule to the node's calls from now on. The present content of its files counts as
-    /// safe.
+    /// Applies a rule to the node's calls from now on.
     pub fn set(&self, rule: DiskRule, calls: CallFilter) {
-        // Calls must wait here: one that completes after the files were read would not count.
         let mut state = self.lock();
 
         // The held call now follows this rule.
-        let is_at_call = std::mem::take(&mut state.is_held);
-        let synced = match rule {
-            DiskRule::Never(0) if is_at_call => state.synced_before.clone(),
-            DiskRule::Never(0) => SyncedData::all(&self.data),
-            DiskRule::Never(_) => SyncedData::lengths(&self.data),
-            _ => SyncedData::default(),
-        };
+        state.is_held = false;
 
         match rule {
             DiskRule::Fail { error, once } => {
@@ -288,20 +267,30 @@ impl FaultyDisk {
 
         state.rule = rule;
         state.calls = calls;
-        state.synced = synced;
         state.matched = 0;
         state.affected = 0;
-        state.torn = None;
 
         self.reached.send_replace(false);
         self.changed.notify_all();
     }
 
-    /// Keeps what every write replaces, until the next sync of its file. The present content of the
-    /// files counts as safe. A power loss then needs no rule, and takes back all unsynced writes. The
-    /// disk must intercept writes.
+    /// Lets all that the node has written so far count as synced.
+    pub fn assume_sync(&self) {
+        if let Some(recorded) = &self.recorded {
+            recorded.recorder.assume_sync();
+        }
+    }
+
+    /// Somebody else changes the files of the dead node. What it finds at its start counts as synced.
+    pub fn expect_other_files(&self) {
+        if let Some(mut account) = self.account() {
+            account.close_account();
+        }
+    }
+
+    #[doc(hidden)] // former name
     pub fn follow_writes(&self) {
-        self.lock().is_following_writes = true;
+        self.assume_sync();
     }
 
     /// Lets all calls work normally again.
@@ -324,19 +313,36 @@ impl FaultyDisk {
         self.lock().error = None;
     }
 
-    /// Looks at the descriptors of the node, before a power loss kills it.
-    pub(crate) fn find_plain_writers(&self) {
-        self.lock().write_through.find_plain_writers();
-    }
-
-    /// The files that were written with `O_SYNC` or `O_DSYNC` since this time.
-    pub(crate) fn written_through_since(&self, time: SystemTime) -> WrittenThrough {
-        self.lock().write_through.written_since(&self.data, time)
-    }
-
     /// Returns why the harness cannot tell which data is synced, or `None` if it can.
     pub fn unseen(&self) -> Option<&'static str> {
-        self.lock().unseen
+        let is_allowed = self.lock().async_io == AsyncIo::Allowed;
+        is_allowed.then_some("it needs io_uring or Linux AIO, whose writes cannot be followed")
+    }
+
+    /// A sentence for the user, if the node was refused a call that it may need.
+    pub fn refusal(&self) -> Option<&'static str> {
+        (self.lock().async_io == AsyncIo::Refused).then_some(REFUSED)
+    }
+
+    /// Allows such calls from now on. Returns whether that changes anything for the node.
+    pub fn withdraw_refusal(&self) -> bool {
+        let is_withdrawn = self.refusal().is_some();
+        if is_withdrawn {
+            self.lock().async_io = AsyncIo::Allowed;
+        }
+        is_withdrawn
+    }
+
+    /// Decides on a request for io_uring or Linux AIO. Most programs use plain calls if it fails.
+    fn answer_async_setup(&self, is_optional: bool) -> CallReply {
+        if let Some(recorder) = self.recorder() {
+            recorder.lock().note_refusal();
+        } else if self.unseen().is_some() || self.recorded.is_none() && !is_optional {
+            return CallReply::Continue;
+        } else if !is_optional {
+            self.lock().async_io = AsyncIo::Refused;
+        }
+        CallReply::Fail(libc::ENOSYS)
     }
 
     /// Waits until a process has reached the call that must not begin.
@@ -345,21 +351,9 @@ impl FaultyDisk {
         let _ = reached.wait_for(|reached| *reached).await;
     }
 
-    /// Holds back the `count`-th of these calls from now on. If the power `may_fail` there, this
-    /// reads files, which may take a moment.
-    pub(crate) fn hold(
-        self: &Arc<Self>,
-        calls: AwaitedCalls,
-        count: u64,
-        may_fail: bool,
-    ) -> HeldCall {
+    /// Holds back the `count`-th of these calls from now on.
+    pub(crate) fn hold(self: &Arc<Self>, calls: AwaitedCalls, count: u64) -> HeldCall {
         let mut state = self.lock();
-        if count == 1 && may_fail {
-            state.synced_before = SyncedData::all(&self.data);
-        } else if state.awaited.is_empty() {
-            state.synced_before = SyncedData::lengths(&self.data);
-        }
-
         state.last_hold += 1;
         let number = state.last_hold;
         let (sender, reached) = watch::channel(false);
@@ -387,52 +381,23 @@ impl FaultyDisk {
         self.changed.notify_all();
     }
 
-    /// Removes unsynced data from a dead node's files, in some only partly, and ends the fault.
-    pub(crate) fn drop_unsynced(&self, rng: &mut FaultRng) -> io::Result<Vec<LostData>> {
-        let mut state = self.lock();
-        let mut synced = std::mem::take(&mut state.synced);
-        let torn = state.torn.take();
-        let mut failed_syncs = std::mem::take(&mut state.failed_syncs);
-        if state.is_following_writes {
-            // Only the writes that were seen are taken back.
-            synced = SyncedData::lengths(&self.data);
-            failed_syncs.lose_all_unsynced();
-        }
-        synced.write_through = state.write_through.all().clone();
-        drop(state);
-        self.heal();
-
-        let lost = self.change_files(&synced, failed_syncs, torn, rng);
-
-        // Another power loss may be waiting for its call. What is left now is on the disk.
-        let mut state = self.lock();
-        if !state.awaited.is_empty() {
-            state.synced_before = SyncedData::all(&self.data);
-        }
-        lost
+    /// Leaves the files of a dead node as a power failure can.
+    pub(crate) fn lose_power(&self, rng: &mut FaultRng) -> io::Result<DiskLoss> {
+        let why = match (self.unseen(), self.account()) {
+            (None, Some(mut account)) => return account.lose_power(rng),
+            (Some(why), _) => why,
+            (None, None) => "its writes were not recorded",
+        };
+        Ok(DiskLoss {
+            untested: Some(why.to_owned()),
+            ..DiskLoss::default()
+        })
     }
 
-    fn change_files(
-        &self,
-        synced: &SyncedData,
-        mut failed_syncs: FailedSyncs,
-        torn: Option<TornWrite>,
-        rng: &mut FaultRng,
-    ) -> io::Result<Vec<LostData>> {
-        let mut lost = synced.drop_unsynced(&self.data, rng)?;
-        for file in &synced.write_through {
-            failed_syncs.forget(file);
-        }
-        for dropped in failed_syncs.drop_cache(&self.data)? {
-            match lost.iter_mut().find(|other| other.file == dropped.file) {
-                Some(other) => other.bytes += dropped.bytes,
-                None => lost.push(dropped),
-            }
-        }
-        if let Some(torn) = torn {
-            lost.extend(torn.write_prefix(&self.data, rng)?);
-        }
-        Ok(lost)
+    /// Whether any fault or count depends on the kind of a call, which takes time to find out.
+    fn is_choosing_calls(&self) -> bool {
+        let state = self.lock();
+        self.tally.is_some() || state.rule != DiskRule::Done || !state.awaited.is_empty()
     }
 
     /// Counts a change of names, and returns whether a fault holds it back.
@@ -467,18 +432,6 @@ impl FaultyDisk {
         }
 
         let mut state = self.lock();
-        match call {
-            FileCall::Unseen(why) => {
-                state.unseen = Some(why);
-                return CallReply::Continue;
-            }
-            FileCall::Truncate(file, length) => {
-                state.before_truncate(file, length);
-                return CallReply::Continue;
-            }
-            _ => {}
-        }
-
         match phase {
             CallPhase::First => {
                 let is_included = |calls: &AwaitedCalls| {
@@ -519,31 +472,21 @@ impl FaultyDisk {
         let is_matched = state.rule != DiskRule::Done && state.calls.matches(call, &self.data);
         state.matched += u64::from(is_matched);
         if is_matched && matches!(state.rule, DiskRule::Never(after) if state.matched > after) {
-            return self.stop_at(state, call);
+            // The power fails at this call.
+            state.affected += 1;
+            self.reached.send_replace(true);
+            return CallReply::Hang;
         }
         if let Some(error) = state.fail(call, &self.data) {
             return CallReply::Fail(error);
         }
 
-        state.before_success(call, is_matched, &self.data);
         if is_matched && let DiskRule::Late(by) = state.rule {
             state.affected += 1;
             let is_late = |state: &mut DiskState| state.rule == DiskRule::Late(by);
             self.changed.wait_while_for(&mut state, is_late, by);
         }
         CallReply::Continue
-    }
-
-    /// The power fails at this call.
-    fn stop_at(&self, mut state: MutexGuard<'_, DiskState>, call: FileCall) -> CallReply {
-        state.affected += 1;
-        if let FileCall::Write(write) = call
-            && state.torn.is_none()
-        {
-            state.torn = TornWrite::capture(write);
-        }
-        self.reached.send_replace(true);
-        CallReply::Hang
     }
 
     fn lock(&self) -> MutexGuard<'_, DiskState> {
@@ -565,73 +508,7 @@ impl DiskState {
         }
         self.failed += 1;
         self.affected += 1;
-        if let FileCall::Sync(Some(open)) = call {
-            self.failed_syncs.fail_sync(open);
-        }
         Some(number)
-    }
-
-    /// Notes what a call is about to change on the disk. `is_matched` says whether the rule counts it.
-    fn before_success(&mut self, call: FileCall, is_matched: bool, data: &Path) {
-        match call {
-            FileCall::Write(write) if self.is_following_writes => self.follow_write(write, data),
-            FileCall::Write(write) => {
-                let may_fail = self.may_fail_sync(write.open, data);
-                self.failed_syncs.before_write(write, may_fail);
-            }
-            FileCall::Sync(open) => self.before_sync(open, is_matched, data),
-            _ => {}
-        }
-    }
-
-    fn follow_write(&mut self, write: WriteCall, data: &Path) {
-        if !write.open.path().is_some_and(|path| path.starts_with(data)) {
-            return;
-        }
-        self.failed_syncs.before_followed_write(write);
-
-        self.followed_bytes += write.length.clamp(PAGE, CLEAN_UP_AFTER);
-        if self.followed_bytes >= CLEAN_UP_AFTER {
-            self.followed_bytes = 0;
-            self.failed_syncs.forget_deleted(data);
-        }
-    }
-
-    /// Whether the next sync of this file may fail.
-    fn may_fail_sync(&self, open: OpenFile, data: &Path) -> bool {
-        let sync = FileCall::Sync(Some(open));
-        // A fault that waits for a sync may be the error of that sync.
-        let awaited = self.awaited.values().filter_map(|it| it.calls.on_data());
-        let mut failing = self.error.iter().map(|error| &error.calls).chain(awaited);
-        failing.any(|calls| calls.matches(sync, data))
-            && open.path().is_some_and(|path| path.starts_with(data))
-    }
-
-    fn before_sync(&mut self, open: Option<OpenFile>, is_matched: bool, data: &Path) {
-        self.failed_syncs.before_sync(open);
-
-        if let Some(left) = self.awaited.values().map(AwaitedCall::syncs_left).min() {
-            self.synced_before.before_sync(data, open, left);
-        }
-
-        if let DiskRule::Never(after) = self.rule {
-            let left = if is_matched {
-                self.calls.syncs_left(after - self.matched)
-            } else {
-                1
-            };
-            self.synced.before_sync(data, open, left);
-        }
-    }
-
-    fn before_truncate(&mut self, file: DeviceInode, length: u64) {
-        self.failed_syncs.before_truncate(file, length);
-        if matches!(self.rule, DiskRule::Never(_)) {
-            self.synced.before_truncate(file, length);
-        }
-        if !self.awaited.is_empty() {
-            self.synced_before.before_truncate(file, length);
-        }
     }
 
     /// Counts a call for every waiting fault, and returns whether one of them waited for it.
@@ -651,16 +528,6 @@ impl DiskState {
     }
 }
 
-impl AwaitedCall {
-    /// The least number of syncs before it. While it is held, others continue.
-    fn syncs_left(&self) -> u64 {
-        match (self.calls.on_data(), self.left.checked_sub(1)) {
-            (Some(calls), Some(left)) => calls.syncs_left(left),
-            _ => 1,
-        }
-    }
-}
-
 impl HeldCall {
     pub(crate) async fn reached(&self) {
         let mut reached = self.reached.clone();
@@ -675,9 +542,6 @@ impl Drop for HeldCall {
         let has_other_hold = state.awaited.values().any(|it| it.left == 0);
         if awaited.is_some_and(|it| it.left == 0) && !has_other_hold {
             state.is_held = false;
-        }
-        if state.awaited.is_empty() {
-            state.synced_before = SyncedData::default();
         }
         self.disk.changed.notify_all();
     }

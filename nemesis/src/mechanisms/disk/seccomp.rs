@@ -10,6 +10,7 @@
 //! and include sockets, so it stops them only if a fault needs it.
 
 mod decode;
+mod dispatch;
 mod filter;
 mod probe;
 mod recorded;
@@ -20,20 +21,15 @@ use std::io;
 use std::mem::{size_of, size_of_val, zeroed};
 use std::os::fd::{AsFd, AsRawFd, FromRawFd, OwnedFd};
 use std::os::unix::net::UnixStream;
-use std::path::Path;
-use std::sync::mpsc;
-use std::thread;
 
 use nix::errno::Errno;
 use nix::libc::{self, c_int, c_void, sock_filter};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::prctl;
 
-use self::filter::{NAMES, READS, RENAMES, SYNCS, WRITES, WatchedCall, build_filter};
+use self::filter::{READS, SYNCS, WRITES, WatchedCall, build_filter, calls_on_names};
 pub(super) use self::probe::probe;
-use self::system_call::SystemCall;
-use super::calls::{FileCall, FileEvent, NameChange};
-use super::{CallPhase, CallReply};
+use super::{CallReply, FaultyDisk};
 use crate::vocabulary::DiskCall;
 
 /// The child's side of the interception.
@@ -51,13 +47,23 @@ pub(crate) struct SeccompServer(UnixStream);
 struct NotifyFd(OwnedFd);
 
 impl SeccompFilter {
-    pub fn new(intercepts: DiskCall) -> io::Result<(SeccompFilter, SeccompServer)> {
-        SeccompFilter::watching(calls_up_to(intercepts))
-    }
-
-    /// Also intercepts the calls that create and delete files.
-    pub fn with_names(intercepts: DiskCall) -> io::Result<(SeccompFilter, SeccompServer)> {
-        SeccompFilter::watching([NAMES, &calls_up_to(intercepts)].concat())
+    /// Intercepts the calls that this disk needs.
+    pub fn new(disk: &FaultyDisk) -> io::Result<(SeccompFilter, SeccompServer)> {
+        let is_recorded = disk.recorded.is_some();
+        let mut calls = SYNCS.to_vec();
+        if is_recorded || disk.intercepts >= DiskCall::Write {
+            calls.extend(WRITES);
+        }
+        if disk.intercepts == DiskCall::Read {
+            calls.extend(READS);
+        }
+        if is_recorded || disk.tally.is_some() {
+            calls.extend(calls_on_names());
+        }
+        if is_recorded {
+            calls.extend(recorded::further_calls());
+        }
+        SeccompFilter::watching(calls)
     }
 
     fn watching(calls: Vec<WatchedCall>) -> io::Result<(SeccompFilter, SeccompServer)> {
@@ -118,31 +124,7 @@ impl SeccompFilter {
     }
 }
 
-/// Intercepted writes come first, because their flags no longer matter then.
-fn calls_up_to(intercepts: DiskCall) -> Vec<WatchedCall> {
-    match intercepts {
-        DiskCall::Sync => [SYNCS, RENAMES].concat(),
-        DiskCall::Write => [WRITES, SYNCS, RENAMES].concat(),
-        DiskCall::Read => [READS, WRITES, SYNCS, RENAMES].concat(),
-    }
-}
-
 impl SeccompServer {
-    /// Answers until no process is left that could ask, or returns at once if none ever could.
-    /// `data` is the node's data folder. `is_awaited` says whether a change of names must wait for a
-    /// fault.
-    pub fn serve(
-        self,
-        data: &Path,
-        answer: &(dyn Fn(FileCall, CallPhase) -> CallReply + Sync),
-        observe: &dyn Fn(FileEvent),
-        is_awaited: &dyn Fn(NameChange) -> bool,
-    ) {
-        if let Ok(listener) = self.listener() {
-            listener.serve(data, answer, observe, is_awaited);
-        }
-    }
-
     fn listener(&self) -> io::Result<NotifyFd> {
         with_fd_message(|message| {
             // SAFETY: as above; the kernel reports the received length.
@@ -181,63 +163,9 @@ fn with_fd_message<T>(then: impl FnOnce(&mut libc::msghdr) -> Result<T, Errno>) 
 }
 
 impl NotifyFd {
-    /// Syncs get their own thread: files may be read before their answers, and writes must not wait
-    /// for that. A call that is delayed waits in a thread of its own.
-    fn serve(
-        &self,
-        data: &Path,
-        answer: &(dyn Fn(FileCall, CallPhase) -> CallReply + Sync),
-        observe: &dyn Fn(FileEvent),
-        is_awaited: &dyn Fn(NameChange) -> bool,
-    ) {
-        let (syncs, queued_syncs) = mpsc::channel::<(libc::seccomp_notif, FileCall)>();
-        thread::scope(|threads| {
-            let take = move |notice, call| match answer(call, CallPhase::First) {
-                CallReply::Wait(phase) => {
-                    threads.spawn(move || self.respond(&notice, answer(call, phase)));
-                }
-                reply => self.respond(&notice, reply),
-            };
-            threads.spawn(move || {
-                for (notice, call) in queued_syncs {
-                    take(notice, call);
-                }
-            });
-
-            self.for_each_notice(|notice| {
-                let call = SystemCall::of(&notice);
-                if call.opens_optional_ring() {
-                    return self.respond(&notice, CallReply::Fail(libc::ENOSYS));
-                }
-
-                let is_event = call.decode_event().map(observe).is_some();
-                if call.decode_name_change().is_some_and(is_awaited) {
-                    let hold =
-                        move || self.respond(&notice, answer(FileCall::Other, CallPhase::Held));
-                    threads.spawn(hold);
-                    return;
-                }
-                if is_event {
-                    return self.respond(&notice, CallReply::Continue);
-                }
-
-                match call.decode(data) {
-                    FileCall::Other => self.respond(&notice, CallReply::Continue),
-                    call @ (FileCall::Write(_) | FileCall::Read(_) | FileCall::Truncate(..)) => {
-                        take(notice, call)
-                    }
-                    // The receiver lives as long as the sender.
-                    call => drop(syncs.send((notice, call))),
-                }
-            });
-
-            // Ends the thread for syncs.
-            drop(syncs);
-        });
-    }
-
     /// Returns when no process with the filter is left.
     fn for_each_notice(&self, mut then: impl FnMut(libc::seccomp_notif)) {
+        self.share_processor();
         loop {
             let mut asked = [PollFd::new(self.0.as_fd(), PollFlags::POLLIN)];
             let polled = poll(&mut asked, PollTimeout::NONE);
@@ -253,6 +181,16 @@ impl NotifyFd {
         }
     }
 
+    /// Lets the caller and this thread take turns on one processor, which saves two wake-ups a call.
+    /// Linux before 6.6 refuses that.
+    fn share_processor(&self) {
+        // `SECCOMP_USER_NOTIF_FD_SYNC_WAKE_UP` in linux/seccomp.h.
+        const SYNC_WAKE_UP: u64 = 1;
+        let number = libc::SECCOMP_IOCTL_NOTIF_SET_FLAGS;
+        // SAFETY: the argument is a number.
+        unsafe { libc::ioctl(self.0.as_raw_fd(), number, SYNC_WAKE_UP) };
+    }
+
     fn receive(&self) -> Option<libc::seccomp_notif> {
         // SAFETY: the kernel expects zeros and overwrites them with a notice.
         unsafe {
@@ -263,12 +201,13 @@ impl NotifyFd {
         }
     }
 
-    fn respond(&self, notice: &libc::seccomp_notif, answer: CallReply) {
+    /// Returns whether the caller has got an answer.
+    fn respond(&self, notice: &libc::seccomp_notif, answer: CallReply) -> bool {
         let (val, error, flags) = match answer {
             CallReply::Continue => (0, 0, libc::SECCOMP_USER_NOTIF_FLAG_CONTINUE as u32),
             CallReply::Fail(error) => (0, -error, 0),
             CallReply::Return(value) => (value, 0, 0),
-            CallReply::Hang | CallReply::Wait(_) => return,
+            CallReply::Hang | CallReply::Wait(_) => return false,
         };
         let mut response = libc::seccomp_notif_resp {
             id: notice.id,
@@ -284,7 +223,7 @@ impl NotifyFd {
             // SAFETY: the kernel reads a response.
             let sent = unsafe { libc::ioctl(self.0.as_raw_fd(), number, &mut response) };
             if Errno::result(sent) != Err(Errno::EINTR) {
-                return;
+                return sent == 0;
             }
         }
     }

@@ -2,9 +2,9 @@
 
 use std::io;
 
-use super::calls::{FileCall, FileEvent, NameChange};
-use super::{CallPhase, CallReply};
-use crate::vocabulary::DiskCall;
+use super::FaultyDisk;
+
+const NEEDS_LINUX: &str = "that needs Linux";
 
 #[derive(Debug)]
 pub(crate) enum SeccompFilter {}
@@ -13,16 +13,8 @@ pub(crate) enum SeccompFilter {}
 pub(crate) enum SeccompServer {}
 
 impl SeccompFilter {
-    pub fn new(_: DiskCall) -> io::Result<(SeccompFilter, SeccompServer)> {
-        Err(io::Error::other("that needs Linux"))
-    }
-
-    pub fn with_names(intercepts: DiskCall) -> io::Result<(SeccompFilter, SeccompServer)> {
-        SeccompFilter::new(intercepts)
-    }
-
-    pub fn for_recorder() -> io::Result<(SeccompFilter, SeccompServer)> {
-        SeccompFilter::new(DiskCall::Write)
+    pub fn new(_: &FaultyDisk) -> io::Result<(SeccompFilter, SeccompServer)> {
+        Err(io::Error::other(NEEDS_LINUX))
     }
 
     pub fn install(&self) -> io::Result<()> {
@@ -31,21 +23,11 @@ impl SeccompFilter {
 }
 
 impl SeccompServer {
-    pub fn record(self, _: &super::crash::CallRecorder, _: usize) {
-        match self {}
-    }
-
-    pub fn serve(
-        self,
-        _: &std::path::Path,
-        _: &(dyn Fn(FileCall, CallPhase) -> CallReply + Sync),
-        _: &dyn Fn(FileEvent),
-        _: &dyn Fn(NameChange) -> bool,
-    ) {
+    pub fn serve(self, _: &FaultyDisk) {
         match self {}
     }
 }
 
 pub(super) fn probe() -> io::Result<()> {
-    SeccompFilter::new(DiskCall::Sync).map(drop)
+    Err(io::Error::other(NEEDS_LINUX))
 }

@@ -52,8 +52,13 @@ fn read_sized(fill: impl Fn(*mut u8, usize) -> isize) -> Option<Vec<u8>> {
     Some(bytes)
 }
 
+/// Gives a file these attributes, and no others.
 #[cfg(target_os = "linux")]
 pub fn write(file: &File, attributes: &Attributes) -> io::Result<()> {
+    for name in read(file).keys() {
+        // SAFETY: the name outlives the call.
+        nix::errno::Errno::result(unsafe { libc::fremovexattr(file.as_raw_fd(), name.as_ptr()) })?;
+    }
     for (name, value) in attributes {
         let (name, start) = (name.as_ptr(), value.as_ptr().cast());
         // SAFETY: the name and the value outlive the call.

@@ -15,7 +15,7 @@
 //!
 //! So `ext4` leaves nothing, `a` or `ab`. With `zeros`, a size can also arrive without its page.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ffi::OsStr;
 use std::ops::Range;
 
@@ -23,7 +23,7 @@ use serde::{Deserialize, Serialize};
 
 use super::image::{Change, InodeId, NameChange};
 use super::recording::{Recording, Step};
-use crate::disk::pages::PAGE;
+use crate::disk::calls::PAGE;
 
 /// What a crash can lose. Each model allows all disks of the earlier ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -144,29 +144,42 @@ fn find_needs(recording: &Recording, model: DiskModel) -> Vec<Vec<usize>> {
 /// For each step, the first sync that covers it or a step that needs it.
 fn find_safe_points(steps: &[Step], needs: &[Vec<usize>], model: DiskModel) -> Vec<Option<usize>> {
     let mut safe_after = vec![None; steps.len()];
-    let mut unsynced = Vec::<usize>::new();
+    // Data waits under its file, so that a file without syncs does not slow down those of others.
+    let mut unsynced = BTreeMap::<Option<InodeId>, Vec<usize>>::new();
     for (index, step) in steps.iter().enumerate() {
         let Change::Sync { bytes, began } = &step.change else {
-            if model == DiskModel::Kill {
-                safe_after[index] = Some(index);
-            } else {
-                unsynced.push(index);
+            match step.change {
+                _ if model == DiskModel::Kill => safe_after[index] = Some(index),
+                Change::Page(..) | Change::Grow(_) => {
+                    unsynced.entry(step.inode).or_default().push(index)
+                }
+                _ => unsynced.entry(None).or_default().push(index),
             }
             continue;
         };
-        safe_after[index] = Some(index);
 
-        // A step needs only earlier ones, so one pass from the latest back reaches them all.
-        for &earlier in unsynced.iter().rev() {
-            let is_covered = earlier < *began && covers(step, bytes, &steps[earlier], model);
-            let is_needed = safe_after[earlier].is_some();
-            if is_covered || is_needed {
-                for &safe in needs[earlier].iter().chain([&earlier]) {
-                    safe_after[safe].get_or_insert(index);
-                }
+        let groups = match step.inode {
+            Some(_) => vec![None, step.inode],
+            None => unsynced.keys().copied().collect(),
+        };
+        let is_covered =
+            |earlier: &mut usize| *earlier < *began && covers(step, bytes, &steps[*earlier], model);
+        let mut safe = vec![index];
+        for group in groups {
+            safe.extend(
+                unsynced
+                    .entry(group)
+                    .or_default()
+                    .extract_if(.., is_covered),
+            );
+        }
+
+        while let Some(earlier) = safe.pop() {
+            if safe_after[earlier].is_none() {
+                safe_after[earlier] = Some(index);
+                safe.extend(&needs[earlier]);
             }
         }
-        unsynced.retain(|earlier| safe_after[*earlier].is_none());
     }
     safe_after
 }
@@ -190,17 +203,17 @@ fn covers(sync: &Step, bytes: &Range<u64>, earlier: &Step, model: DiskModel) -> 
 /// For each step that writes a page, the latest truncation that cut into that page or below it. The
 /// old data there is gone before the new data arrives. No page waits for a file to grow.
 fn truncations_before(recording: &Recording) -> HashMap<usize, usize> {
-    let mut sizes = Vec::from_iter(recording.first.inodes.iter().map(|inode| inode.size));
+    let mut sizes = BTreeMap::new();
     let mut cuts = HashMap::<InodeId, Vec<(usize, u64)>>::new();
     let mut found = HashMap::new();
     for (index, step) in recording.steps.iter().enumerate() {
         let Some(id) = step.inode else { continue };
         match &step.change {
             Change::Grow(size) | Change::Resize(size) => {
-                if *size < sizes[id] {
+                let before = sizes.insert(id, *size);
+                if *size < before.unwrap_or(recording.first.inodes[id].size) {
                     cuts.entry(id).or_default().push((index, *size));
                 }
-                sizes[id] = *size;
             }
             Change::Page(bytes, _) => {
                 let page_end = (bytes.start / PAGE + 1) * PAGE;
@@ -224,6 +237,11 @@ impl Dependencies {
             needs,
             safe_after,
         }
+    }
+
+    /// Whether a step is safe at the end of the recording.
+    pub fn is_safe(&self, step: usize) -> bool {
+        self.safe_after[step].is_some()
     }
 
     /// The changes of a node that are not safe before a call.

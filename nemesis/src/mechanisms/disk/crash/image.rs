@@ -5,29 +5,30 @@ use std::ffi::{CString, OsString};
 use std::fs::{self, File, Permissions};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash, Hasher};
 use std::io;
-use std::ops::Range;
+use std::ops::{Index, IndexMut, Range};
 use std::os::unix::fs::{FileExt, FileTypeExt, MetadataExt, PermissionsExt, lchown, symlink};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use nix::errno::Errno;
 use nix::sys::stat::{Mode, SFlag, mknod};
 use nix::unistd::{Whence, lseek};
 
 use super::attributes::{self, Attributes};
-use crate::disk::pages::{EMPTY, PAGE};
+use crate::disk::calls::{EMPTY, FileId, PAGE};
 
-/// The position of a file or folder in [`DiskImage::inodes`].
+/// The number of a file or folder in [`DiskImage::inodes`].
 pub type InodeId = usize;
 
 /// The user and the group of a file.
 pub type Owner = (u32, u32);
 
 /// The content of a page, and its hash.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug)]
 pub struct Page {
     pub bytes: Arc<[u8]>,
-    hash: u64,
+    /// Only a comparison of disks needs it. Copies of the page share the work.
+    hash: Arc<OnceLock<u64>>,
 }
 
 /// A change that reaches the disk completely or not at all.
@@ -71,18 +72,68 @@ pub struct Inode {
 /// The data folders of all nodes.
 #[derive(Clone, Debug, Default)]
 pub struct DiskImage {
-    pub(super) inodes: Vec<Inode>,
+    pub(super) inodes: InodeTable,
     /// The data folder of each node.
     pub(super) roots: Vec<InodeId>,
+    /// Whether files are added without their pages, which then stay only in the real files.
+    pub(super) is_outline: bool,
+    /// The imported files that had several names.
+    linked: BTreeMap<FileId, InodeId>,
+}
+
+/// Files and folders by their numbers, which are never used twice.
+#[derive(Clone, Debug, Default)]
+pub struct InodeTable {
+    pub by_id: BTreeMap<InodeId, Inode>,
+    next_id: InodeId,
+}
+
+impl InodeTable {
+    pub fn add(&mut self, inode: Inode) -> InodeId {
+        self.by_id.insert(self.next_id, inode);
+        self.next_id += 1;
+        self.next_id - 1
+    }
+
+    /// Copies those that were added only to the other table. Returns whether one of them has data.
+    pub fn copy_new(&mut self, other: &InodeTable) -> bool {
+        let mut has_data = false;
+        for (_, inode) in other.by_id.range(self.next_id..) {
+            has_data |= inode.size > 0;
+            self.add(inode.clone());
+        }
+        has_data
+    }
+}
+
+impl Index<InodeId> for InodeTable {
+    type Output = Inode;
+
+    fn index(&self, id: InodeId) -> &Inode {
+        &self.by_id[&id]
+    }
+}
+
+impl IndexMut<InodeId> for InodeTable {
+    fn index_mut(&mut self, id: InodeId) -> &mut Inode {
+        self.by_id
+            .get_mut(&id)
+            .expect("a file is kept while anything refers to it")
+    }
 }
 
 impl Page {
     pub fn new(bytes: &[u8]) -> Page {
-        let hash = BuildHasherDefault::<DefaultHasher>::new().hash_one(bytes);
         Page {
             bytes: bytes.into(),
-            hash,
+            hash: Arc::default(),
         }
+    }
+
+    fn hash(&self) -> u64 {
+        *self
+            .hash
+            .get_or_init(|| BuildHasherDefault::<DefaultHasher>::new().hash_one(&self.bytes))
     }
 }
 
@@ -113,7 +164,7 @@ impl Inode {
         file.set_permissions(Permissions::from_mode(self.mode & 0o7777))
     }
 
-    fn is_folder(&self) -> bool {
+    pub fn is_folder(&self) -> bool {
         self.mode & 0o170_000 == 0o040_000
     }
 
@@ -137,7 +188,7 @@ impl Inode {
         let mut hasher = DefaultHasher::new();
         (self.size, &self.target, &self.attributes, tail).hash(&mut hasher);
         for (number, page) in self.pages.range(..last) {
-            (number, page.hash).hash(&mut hasher);
+            (number, page.hash()).hash(&mut hasher);
         }
         hasher.finish()
     }
@@ -155,23 +206,24 @@ pub(super) fn is_kept_at(path: &Path) -> bool {
     kind.is_ok_and(|it| it.is_file() || it.is_dir() || it.is_symlink()) || is_whiteout_at(path)
 }
 
-/// The pages of a file that hold more than zeros. Holes cost no time.
-pub fn read_pages(file: &File) -> io::Result<BTreeMap<u64, Vec<u8>>> {
+/// The pages of a file that have these numbers and hold more than zeros. Holes cost no time.
+pub fn read_pages(file: &File, numbers: Range<u64>) -> io::Result<BTreeMap<u64, Vec<u8>>> {
     let mut pages = BTreeMap::new();
-    let mut next = 0;
-    loop {
+    let mut next = numbers.start;
+    while next < numbers.end {
         let number = match lseek(file, (next * PAGE) as i64, Whence::SeekData) {
-            Err(Errno::ENXIO) => return Ok(pages),
+            Err(Errno::ENXIO) => break,
             offset => offset? as u64 / PAGE,
         };
 
         let mut page = EMPTY;
         file.read_at(&mut page, number * PAGE)?;
-        if page != EMPTY {
+        if page != EMPTY && number < numbers.end {
             pages.insert(number, page.to_vec());
         }
         next = number + 1;
     }
+    Ok(pages)
 }
 
 impl DiskImage {
@@ -188,6 +240,11 @@ impl DiskImage {
     /// Adds a file, or a folder with its content, without a name.
     pub(super) fn import(&mut self, path: &Path) -> io::Result<InodeId> {
         let about = fs::symlink_metadata(path)?;
+        let known = self.linked.get(&FileId::of(&about));
+        if let Some(id) = known.filter(|id| self.inodes.by_id.contains_key(id)) {
+            return Ok(*id);
+        }
+
         let mut inode = Inode {
             mode: about.mode(),
             owner: Some((about.uid(), about.gid())),
@@ -198,8 +255,10 @@ impl DiskImage {
             inode.attributes = attributes::read(&File::open(path)?);
         }
 
-        if about.is_file() {
-            let pages = read_pages(&File::open(path)?)?.into_iter();
+        if about.is_file() && self.is_outline {
+            inode.size = about.len();
+        } else if about.is_file() {
+            let pages = read_pages(&File::open(path)?, 0..u64::MAX)?.into_iter();
             inode.pages = pages.map(|(at, bytes)| (at, Page::new(&bytes))).collect();
             inode.size = about.len();
         } else if about.is_dir() {
@@ -211,8 +270,11 @@ impl DiskImage {
             }
         }
 
-        self.inodes.push(inode);
-        Ok(self.inodes.len() - 1)
+        let id = self.inodes.add(inode);
+        if about.is_file() && about.nlink() > 1 {
+            self.linked.insert(FileId::of(&about), id);
+        }
+        Ok(id)
     }
 
     /// Replaces the content of the data folder of each node.
@@ -221,8 +283,17 @@ impl DiskImage {
             fs::remove_dir_all(folder)?;
         }
 
-        let mut written = BTreeMap::new();
-        for (path, id) in self.list(folders) {
+        self.create(self.list(folders), BTreeMap::new())
+    }
+
+    /// Creates these paths, each folder before its content. `written` has the files that exist under
+    /// some name already.
+    pub(super) fn create(
+        &self,
+        paths: Vec<(PathBuf, InodeId)>,
+        mut written: BTreeMap<InodeId, PathBuf>,
+    ) -> io::Result<()> {
+        for (path, id) in paths {
             let inode = &self.inodes[id];
             // A file with several names is written under the first one.
             let first = written.entry(id).or_insert(path.clone());

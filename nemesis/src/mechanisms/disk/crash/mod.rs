@@ -4,6 +4,9 @@
 //!   calls ── CallRecorder ──> Recording ── CrashPlan ──> CrashState ──> DiskImage ──> folders
 //! ```
 //!
+//! `crashes` tries many such disks. A power loss in a run draws one, from a recording that keeps only
+//! what is not safe yet: an *account* (`recording/account.rs`).
+//!
 //! `docs/crashes.md` gives the reasons for the rules.
 
 // Only Linux records calls.
@@ -31,5 +34,6 @@ pub use image::{DiskImage, Owner};
 pub use machine::PrivateMachine;
 pub use plan::{CrashPlan, CrashState};
 pub use recorder::CallRecorder;
-pub use recording::{RecordedCall, Recording};
+pub(crate) use recording::{DiskLoss, REFUSED};
+pub use recording::{LostData, RecordedCall, Recording};
 pub use summary::UnsyncedFile;

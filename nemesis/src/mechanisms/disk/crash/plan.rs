@@ -22,7 +22,7 @@ use std::ops::Range;
 use super::dependencies::{Dependencies, DiskModel};
 use super::image::{Change, DiskImage, Page};
 use super::recording::{Recording, Step};
-use crate::disk::pages::PAGE;
+use crate::disk::calls::PAGE;
 use crate::rng::{FaultRng, stream};
 
 /// All combinations are tried for up to this many unsynced changes, which makes 1,024 disks.
@@ -164,6 +164,23 @@ impl Selection {
         lost.map(|(_, step)| step).collect()
     }
 
+    /// Like [`Selection::lost`], as far as a model allows.
+    fn lost_under(
+        self,
+        rules: &Dependencies,
+        steps: &[Step],
+        unsynced: &BTreeSet<usize>,
+        rng: &mut FaultRng,
+    ) -> BTreeSet<usize> {
+        let mut lost = self.lost(steps, unsynced, rng);
+        // Otherwise the one kept change would be lost with those that it needs.
+        if matches!(self, Selection::SingledOut(_, Variation::OnlyKept)) {
+            rules.keep_needed(unsynced, &mut lost);
+        }
+        rules.lose_dependents(unsynced, &mut lost);
+        lost
+    }
+
     /// The write that it tears, under a model that allows that.
     fn torn(self, steps: &[Step]) -> Option<usize> {
         match self {
@@ -175,6 +192,23 @@ impl Selection {
             _ => None,
         }
     }
+}
+
+/// Draws one of the losses that a [`CrashPlan`] tries. The loss of everything finds most bugs, so it
+/// gets half of the draws, and those that would lose nothing.
+pub(super) fn draw_loss(
+    rules: &Dependencies,
+    steps: &[Step],
+    unsynced: &BTreeSet<usize>,
+    rng: &mut FaultRng,
+) -> BTreeSet<usize> {
+    let number = rng.below((unsynced.len() * VARIATIONS.len() + 1) as u64) as usize;
+    let selection = Selection::nth(number, steps, unsynced).unwrap_or(Selection::All);
+    let lost = selection.lost_under(rules, steps, unsynced, rng);
+    if lost.is_empty() || rng.below(2) == 0 {
+        return unsynced.clone();
+    }
+    lost
 }
 
 /// The calls before which a crash is tried, the unusual ones first.
@@ -296,12 +330,7 @@ impl CrashPlan<'_> {
             let selection = Selection::nth(point.selections, steps, &unsynced)?;
             point.selections += 1;
 
-            let mut lost = selection.lost(steps, &unsynced, &mut self.rng);
-            // Otherwise the one kept change would be lost with those that it needs.
-            if matches!(selection, Selection::SingledOut(_, Variation::OnlyKept)) {
-                rules.keep_needed(&unsynced, &mut lost);
-            }
-            rules.lose_dependents(&unsynced, &mut lost);
+            let lost = selection.lost_under(rules, steps, &unsynced, &mut self.rng);
             let torn = match rules.model {
                 DiskModel::Posix => selection.torn(steps),
                 _ => None,

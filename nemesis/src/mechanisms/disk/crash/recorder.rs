@@ -13,8 +13,7 @@ use parking_lot::{Mutex, MutexGuard};
 
 use super::image::DiskImage;
 use super::recording::{REFUSED, Recording, RecordingStage};
-use crate::disk::calls::OpenFile;
-use crate::disk::pages::READS_MAX;
+use crate::disk::calls::{OpenFile, READS_MAX};
 
 /// The time between two comparisons of the real files with the recording. All of them together
 /// wait two seconds for a busy machine.
@@ -44,6 +43,14 @@ impl CallRecorder {
         Ok(recorder)
     }
 
+    /// Keeps an account of one data folder, from the first call of its node.
+    pub(crate) fn for_account(folder: PathBuf) -> CallRecorder {
+        CallRecorder {
+            recording: Mutex::new(Recording::new_account(folder)),
+            device: None,
+        }
+    }
+
     /// Begins another recording. The present content of the folders counts as synced.
     pub fn begin(&self, folders: Vec<PathBuf>) -> io::Result<()> {
         let first = DiskImage::read(&folders)?;
@@ -69,6 +76,9 @@ impl CallRecorder {
     /// the node's first start. They count as synced.
     pub fn adopt_folder(&self, node: usize) -> io::Result<()> {
         let mut recording = self.lock();
+        if recording.is_idle() {
+            return Ok(());
+        }
         let folder = recording.folders[node].clone();
         let Some(root) = recording.import(&folder) else {
             let why = format!("cannot read {}", folder.display());
@@ -96,6 +106,8 @@ impl CallRecorder {
     /// Lets all changes so far count as synced, as if each node had called `sync`.
     pub fn assume_sync(&self) {
         let mut recording = self.lock();
+        recording.compare_watched();
+        recording.unexplained_file = None;
         for node in 0..recording.folders.len() {
             let began = recording.begin_call(node, "sync what the first start wrote".to_owned());
             recording.sync(None, 0..u64::MAX, began);
@@ -131,14 +143,8 @@ impl CallRecorder {
     pub fn finish(&self) -> Recording {
         let mut recording = self.lock();
 
-        // Changes of permissions and owners are not recorded. Files get their last ones, and owners
-        // lose no permission.
         for (path, id) in recording.latest.list(&recording.folders) {
-            let inode = &mut recording.first.inodes[id];
-            if let Ok(about) = fs::symlink_metadata(path) {
-                inode.mode = about.mode() | (inode.mode & 0o700);
-                inode.owner = Some((about.uid(), about.gid()));
-            }
+            recording.copy_permissions(id, &path);
         }
         recording.watched.clear();
 

@@ -10,8 +10,11 @@
 //!   sync log                       a sync of the five steps above
 //! ```
 
+mod account;
 mod layers;
+mod power_failure;
 mod watched;
+mod write_back;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::CString;
@@ -21,13 +24,14 @@ use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use self::account::Account;
+pub(crate) use self::power_failure::DiskLoss;
+pub use self::power_failure::LostData;
 use self::watched::WatchedFile;
 use super::image::{Change, DiskImage, Inode, InodeId, NameChange, Owner, Page};
-use crate::disk::calls::OpenFile;
-use crate::disk::pages::PAGE;
-use crate::disk::synced::FileId;
+use crate::disk::calls::{FileId, OpenFile, PAGE};
 
-pub(super) const REFUSED: &str =
+pub(crate) const REFUSED: &str =
     "Tribunal refused io_uring or Linux AIO with ENOSYS, because it cannot record their writes";
 
 /// A node that makes no call for this long may be answering a client.
@@ -61,6 +65,8 @@ pub struct Recording {
     /// The folders after all steps so far.
     pub(super) latest: DiskImage,
     pub(super) watched: BTreeMap<InodeId, WatchedFile>,
+    /// Set if it keeps only what is not safe yet.
+    pub(super) account: Option<Account>,
     /// The number of recordings that its recorder has ended before.
     pub(crate) generation: u64,
 }
@@ -73,6 +79,8 @@ pub(super) enum RecordingStage {
     /// The nodes are starting. No client waits for an answer, so calls need no delay.
     Starting,
     Serving,
+    /// The node of an account runs at its own pace.
+    Following,
 }
 
 /// A call of a node, or changes that were found in a mapped file.
@@ -123,7 +131,7 @@ impl Recording {
     /// The recorded file or folder that a path names now.
     pub(crate) fn find(&self, node: usize, path: &Path) -> Option<InodeId> {
         let relative = self.name_of(node, path)?;
-        let mut id = self.latest.roots[node];
+        let mut id = *self.latest.roots.get(node)?;
         for name in relative {
             id = *self.latest.inodes[id].entries.get(name)?;
         }
@@ -132,10 +140,16 @@ impl Recording {
 
     /// The recorded file behind a descriptor. Adds a file of the data folder that has no name yet.
     pub(crate) fn find_open(&mut self, node: usize, file: OpenFile) -> Option<InodeId> {
+        if self.is_idle() {
+            return None;
+        }
         let path = file.path()?;
-        self.adopt_copies(node, &path);
-        if let Some(id) = self.find(node, &path) {
-            return Some(id);
+        let named = self.find(node, &path).or_else(|| {
+            self.adopt_copies(node, &path);
+            self.find(node, &path)
+        });
+        if named.is_some() {
+            return named;
         }
         let about = file.metadata()?;
         let identity = FileId::of(&about);
@@ -160,7 +174,7 @@ impl Recording {
         let same_inode = self
             .met
             .iter()
-            .filter(|(identity, _)| identity.inode.number == inode);
+            .filter(|(identity, _)| identity.inode == inode);
         let newest = same_inode.max_by_key(|(identity, _)| identity.created);
         self.find(node, path).or(newest.map(|(_, id)| *id))
     }
@@ -175,7 +189,7 @@ impl Recording {
 
     /// Files of the start are exempt: they count as synced.
     fn note_unexplained(&mut self, path: &Path, call: String) {
-        if self.is_serving() && self.unexplained_file.is_none() {
+        if (self.is_serving() || self.is_account()) && self.unexplained_file.is_none() {
             self.unexplained_file = Some(path.to_owned());
             self.unexplained_call = Some(call);
         }
@@ -225,7 +239,10 @@ impl Recording {
     /// Records the changes of watched files, and returns the time for a call that begins now.
     pub(crate) fn catch_up(&mut self) -> Range<Instant> {
         let began = Instant::now();
-        self.compare_watched();
+        // An account has no crash points between its calls, and compares a file only when it must.
+        if !self.is_account() {
+            self.compare_watched();
+        }
         began..Instant::now()
     }
 
@@ -282,10 +299,11 @@ impl Recording {
     /// Records a write within one page. Its data and the new size can be lost separately.
     fn add_page(&mut self, id: InodeId, offset: u64, bytes: &[u8]) {
         let end = offset + bytes.len() as u64;
+        let was_dropped = self.redirty(id, offset / PAGE);
         let inode = &self.latest.inodes[id];
         let page = inode.overwritten(offset, bytes);
 
-        if page != inode.page(offset / PAGE) {
+        if was_dropped || page != inode.page(offset / PAGE) {
             self.add_step(Some(id), Change::Page(offset..end, Page::new(&page)));
         }
         if end > self.size(id) {
@@ -299,15 +317,26 @@ impl Recording {
             let _ = watched.file.set_len(size);
         }
         self.add_step(Some(id), Change::Resize(size));
+
+        // The kernel writes the page at the cut again.
+        if self.redirty(id, size / PAGE) {
+            let page = Page::new(self.latest.inodes[id].page(size / PAGE));
+            self.add_step(Some(id), Change::Page(size..size + 1, page));
+        }
     }
 
     pub(crate) fn set_attribute(&mut self, id: InodeId, name: CString, value: Option<Vec<u8>>) {
         self.add_step(Some(id), Change::Attribute(name, value));
     }
 
-    /// The number of changes so far, which a sync that begins now will cover.
-    pub(crate) fn begin_sync(&mut self) -> usize {
-        self.compare_watched();
+    /// The number of changes so far, which a sync of these files will cover if it begins now.
+    pub(crate) fn begin_sync(&mut self, files: impl IntoIterator<Item = Option<InodeId>>) -> usize {
+        for file in files {
+            match file {
+                Some(id) if self.is_account() => self.compare_before_sync(id),
+                _ => self.compare_watched(),
+            }
+        }
         self.steps.len()
     }
 
@@ -322,23 +351,28 @@ impl Recording {
             mode,
             ..Inode::default()
         };
-        self.first.inodes.push(inode.clone());
-        self.latest.inodes.push(inode);
-        self.latest.inodes.len() - 1
+        self.first.inodes.add(inode.clone());
+        self.latest.inodes.add(inode)
     }
 
     pub(crate) fn set_owner(&mut self, id: InodeId, owner: Option<Owner>) {
         self.first.inodes[id].owner = owner;
     }
 
+    /// Changes of permissions and owners are not recorded. So a file gets those that it has now at
+    /// this path, and its owner loses no permission.
+    pub(super) fn copy_permissions(&mut self, id: InodeId, path: &Path) {
+        let inode = &mut self.first.inodes[id];
+        if let Ok(about) = fs::symlink_metadata(path) {
+            inode.mode = about.mode() | (inode.mode & 0o700);
+            inode.owner = Some((about.uid(), about.gid()));
+        }
+    }
+
     /// Adds what has appeared at this path, without a name. During the start, it counts as synced.
     pub(crate) fn import(&mut self, path: &Path) -> Option<InodeId> {
         let id = self.latest.import(path);
-        let new = &self.latest.inodes[self.first.inodes.len()..];
-        let has_data = new.iter().any(|inode| inode.size > 0);
-        self.first.inodes.extend_from_slice(new);
-
-        if has_data {
+        if self.first.inodes.copy_new(&self.latest.inodes) {
             let call = self.calls.last().map(|call| call.text.clone());
             self.note_unexplained(path, call.unwrap_or_default());
         }

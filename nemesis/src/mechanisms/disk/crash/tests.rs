@@ -6,7 +6,7 @@ use std::fs;
 use expect_test::expect;
 
 use super::{CallRecorder, CrashPlan, DiskModel};
-use crate::disk::pages::PAGE;
+use crate::disk::calls::PAGE;
 
 /// Lists the disks at the end of a script, each with the first model that allows it. A letter
 /// stands for a page, `0` for a page of zeros, and `?` for a torn one. The file `old` holds `xx`.

@@ -1,48 +1,18 @@
-//! Translates system calls for a disk with faults.
+//! Sorts system calls into the kinds that a fault can affect or wait for. Only `recorded` knows what
+//! they do to a disk.
 
-use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use nix::libc;
 
-use super::filter::{OPENS, READS, SYNCS_AT_ONCE};
+use super::filter::READS;
 use super::syncs::{self, SyncScope};
-use super::system_call::{CWD, PARTS_MAX, SystemCall, proc_field};
-use crate::disk::calls::{FileCall, FileEvent, NameChange, OpenFile, WriteCall, read_memory};
+use super::system_call::{PARTS_MAX, SystemCall};
+use crate::disk::calls::{FileCall, NameChange, WriteCall, read_memory};
 use crate::disk::mappings::read_maps;
-use crate::disk::synced::DeviceInode;
 use crate::vocabulary::FileAction;
 
-const IO_URING: &str = "it may write through io_uring, whose syncs cannot be intercepted; \
-    `tribunal crashes` makes most programs do without it";
-const BY_FLAG: &str = "it syncs at every write to a file that the harness cannot identify";
-
 impl SystemCall {
-    /// `None` if the call is no such event, or if its file cannot be identified.
-    pub(super) fn decode_event(self) -> Option<FileEvent> {
-        match self.number {
-            libc::SYS_renameat | libc::SYS_renameat2 | libc::SYS_linkat => Some(FileEvent::Rename),
-            libc::SYS_pwritev2 if self.arguments[5] as i32 & SYNCS_AT_ONCE != 0 => {
-                Some(FileEvent::WriteThrough(self.file(0)))
-            }
-            libc::SYS_openat | libc::SYS_openat2 => {
-                let flags = self.open_flags()?;
-                if flags & libc::O_DSYNC == 0 || flags & libc::O_TMPFILE == libc::O_TMPFILE {
-                    return None;
-                }
-
-                // Without its folder, the call fails, and the path never names a file.
-                let path = self.resolved_path(0).unwrap_or_default();
-                // The thread may end before its process does.
-                let process = proc_field(self.process, "status", "Tgid:");
-                let process = process.and_then(|id| id.parse().ok());
-                let process = process.unwrap_or(self.process);
-                Some(FileEvent::OpenThrough { process, path })
-            }
-            _ => None,
-        }
-    }
-
     /// `None` if the call changes no name, like an open of a file that exists.
     pub(super) fn decode_name_change(self) -> Option<NameChange> {
         let (action, folder_argument) = match self.number {
@@ -89,16 +59,10 @@ impl SystemCall {
             return self.decode_sync(scope, data);
         }
 
-        let open = self.target();
-        match self.number {
-            libc::SYS_io_uring_setup => FileCall::Unseen(IO_URING),
-            libc::SYS_io_submit => self.decode_aio().unwrap_or(FileCall::Sync(None)),
-            libc::SYS_ftruncate => truncation(open.proc_link(), self.arguments[1]),
-            libc::SYS_truncate => truncation(self.path_in(CWD, 0), self.arguments[1]),
-            libc::SYS_openat | libc::SYS_openat2 => self.decode_open(),
-            number if READS.iter().any(|read| read.0 == number) => FileCall::Read(open),
-            _ => self.decode_write().map_or(FileCall::Other, FileCall::Write),
+        if READS.iter().any(|read| read.0 == self.number) {
+            return FileCall::Read(self.target());
         }
+        self.decode_write().map_or(FileCall::Other, FileCall::Write)
     }
 
     fn decode_sync(self, scope: SyncScope, data: &Path) -> FileCall {
@@ -113,15 +77,6 @@ impl SystemCall {
         }
     }
 
-    /// An open with `O_DSYNC` only gets here if [`Self::decode_event`] could not identify its file.
-    fn decode_open(self) -> FileCall {
-        match self.open_flags().map(|flags| flags & OPENS) {
-            Some(0) => FileCall::Other,
-            Some(libc::O_TRUNC) => truncation(self.path_in(self.arguments[0], 1), 0),
-            _ => FileCall::Unseen(BY_FLAG),
-        }
-    }
-
     /// `None` if the call is no write.
     fn decode_write(self) -> Option<WriteCall> {
         let arguments = self.arguments;
@@ -129,8 +84,6 @@ impl SystemCall {
             open: self.target(),
             at: None,
             length: 0,
-            bytes: None,
-            is_exact: false,
         };
 
         match self.number {
@@ -138,9 +91,7 @@ impl SystemCall {
                 if self.number == libc::SYS_pwrite64 {
                     write.at = Some(arguments[3]);
                 }
-                write.bytes = Some(arguments[1]);
                 write.length = arguments[2];
-                write.is_exact = true;
             }
             libc::SYS_writev | libc::SYS_pwritev | libc::SYS_pwritev2 => {
                 // The offset -1 stands for the position of the descriptor.
@@ -148,8 +99,6 @@ impl SystemCall {
                     write.at = Some(arguments[3]);
                 }
                 write.length = self.vector_length().unwrap_or(1);
-                // A flag such as `RWF_APPEND` can move the write.
-                write.is_exact = self.number != libc::SYS_pwritev2 || arguments[5] == 0;
             }
             libc::SYS_sendfile => write.length = arguments[3],
             libc::SYS_copy_file_range | libc::SYS_splice => write.length = arguments[4],
@@ -162,43 +111,6 @@ impl SystemCall {
             _ => return None,
         }
         Some(write)
-    }
-
-    /// The sync among operations that are submitted together (`struct iocb` in `linux/aio_abi.h`).
-    /// `None` if they cannot be read.
-    fn decode_aio(self) -> Option<FileCall> {
-        const FSYNC: u16 = 2;
-        const FDSYNC: u16 = 3;
-        let process = self.process;
-        let [_, count, list, ..] = self.arguments;
-
-        let mut found = FileCall::Other;
-        for place in 0..count {
-            let operation = read_memory(process, self.read_word(list + 8 * place)?, 24)?;
-            let field = |at: usize| Some(i32::from_ne_bytes(*operation[at..].first_chunk()?));
-            let flags = field(12)?;
-            let code = field(16)? as u16;
-            let number = field(20)?;
-
-            let open = OpenFile { process, number };
-            found = match (code, found) {
-                (FSYNC | FDSYNC, FileCall::Other) => FileCall::Sync(Some(open)),
-                (FSYNC | FDSYNC, _) => FileCall::Sync(None),
-                _ if flags & SYNCS_AT_ONCE != 0 => return Some(FileCall::Unseen(BY_FLAG)),
-                (_, found) => found,
-            };
-        }
-        Some(found)
-    }
-}
-
-/// The call that cuts off this file, if it is longer.
-fn truncation(path: PathBuf, length: u64) -> FileCall {
-    match fs::metadata(path) {
-        Ok(about) if about.is_file() && about.len() > length => {
-            FileCall::Truncate(DeviceInode::of(&about), length)
-        }
-        _ => FileCall::Other,
     }
 }
 

@@ -12,6 +12,8 @@
 
 use nix::libc::{self, c_int, c_long, sock_filter};
 
+use super::system_call::{LEGACY, ON_NAMES};
+
 /// The kernel's name for this architecture: system call numbers depend on it.
 #[cfg(target_arch = "x86_64")]
 const OWN_ARCH: u32 = 0xc000_003e;
@@ -33,24 +35,14 @@ pub(super) enum Uses {
     WithValue(u32, u32),
 }
 
-/// The flags with which an `open` matters. `O_SYNC` includes `O_DSYNC`.
-pub(super) const OPENS: c_int = libc::O_DSYNC | libc::O_TRUNC;
-
-/// Calls that sync, and those that cut off a file.
+/// Calls that sync, and those after which a process could sync without a call.
 pub(super) const SYNCS: &[WatchedCall] = &[
     WatchedCall(libc::SYS_fsync, Uses::All),
     WatchedCall(libc::SYS_fdatasync, Uses::All),
     WatchedCall(libc::SYS_sync, Uses::All),
     WatchedCall(libc::SYS_syncfs, Uses::All),
     WatchedCall(libc::SYS_msync, Uses::WithBits(2, libc::MS_SYNC)),
-    WatchedCall(libc::SYS_openat, Uses::WithBits(2, OPENS)),
-    #[cfg(target_arch = "x86_64")]
-    WatchedCall(libc::SYS_open, Uses::WithBits(1, OPENS)),
-    WatchedCall(libc::SYS_ftruncate, Uses::All),
-    WatchedCall(libc::SYS_truncate, Uses::All),
-    WatchedCall(libc::SYS_openat2, Uses::All),
-    WatchedCall(libc::SYS_io_submit, Uses::All),
-    WatchedCall(libc::SYS_pwritev2, Uses::WithBits(5, SYNCS_AT_ONCE)),
+    WatchedCall(libc::SYS_io_setup, Uses::All),
     WatchedCall(libc::SYS_io_uring_setup, Uses::All),
 ];
 
@@ -74,34 +66,21 @@ pub(super) const READS: &[WatchedCall] = &[
     WatchedCall(libc::SYS_preadv2, Uses::All),
 ];
 
-/// Calls that give a file another name.
-pub(super) const RENAMES: &[WatchedCall] = &[
-    WatchedCall(libc::SYS_renameat, Uses::All),
-    WatchedCall(libc::SYS_renameat2, Uses::All),
-    WatchedCall(libc::SYS_linkat, Uses::All),
-    #[cfg(target_arch = "x86_64")]
-    WatchedCall(libc::SYS_rename, Uses::All),
-    #[cfg(target_arch = "x86_64")]
-    WatchedCall(libc::SYS_link, Uses::All),
-];
+/// Calls that create, empty, rename and delete files and folders.
+pub(super) fn calls_on_names() -> Vec<WatchedCall> {
+    const OPENS: c_int = libc::O_CREAT | libc::O_TRUNC;
+    let mut calls = vec![
+        WatchedCall(libc::SYS_openat, Uses::WithBits(2, OPENS)),
+        #[cfg(target_arch = "x86_64")]
+        WatchedCall(libc::SYS_open, Uses::WithBits(1, OPENS)),
+        WatchedCall(libc::SYS_openat2, Uses::All),
+    ];
 
-/// Calls that create and delete files and folders. They must come before [`SYNCS`], whose opens they
-/// include.
-pub(super) const NAMES: &[WatchedCall] = &[
-    WatchedCall(libc::SYS_openat, Uses::WithBits(2, OPENS | libc::O_CREAT)),
-    WatchedCall(libc::SYS_mkdirat, Uses::All),
-    WatchedCall(libc::SYS_unlinkat, Uses::All),
-    #[cfg(target_arch = "x86_64")]
-    WatchedCall(libc::SYS_open, Uses::WithBits(1, OPENS | libc::O_CREAT)),
-    #[cfg(target_arch = "x86_64")]
-    WatchedCall(libc::SYS_creat, Uses::All),
-    #[cfg(target_arch = "x86_64")]
-    WatchedCall(libc::SYS_mkdir, Uses::All),
-    #[cfg(target_arch = "x86_64")]
-    WatchedCall(libc::SYS_unlink, Uses::All),
-    #[cfg(target_arch = "x86_64")]
-    WatchedCall(libc::SYS_rmdir, Uses::All),
-];
+    let others = LEGACY.iter().map(|legacy| legacy.0);
+    let others = others.chain(ON_NAMES.map(|on_names| on_names.0));
+    calls.extend(others.map(|number| WatchedCall(number, Uses::All)));
+    calls
+}
 
 // Offsets in `seccomp_data`.
 const NUMBER: u32 = 0;

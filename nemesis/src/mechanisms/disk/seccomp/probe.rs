@@ -2,7 +2,6 @@
 
 use std::io;
 use std::os::unix::process::CommandExt;
-use std::path::Path;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::mpsc;
 use std::thread;
@@ -11,8 +10,8 @@ use std::time::{Duration, Instant};
 use nix::libc;
 
 use super::SeccompFilter;
+use super::filter::SYNCS;
 use crate::disk::CallReply;
-use crate::vocabulary::DiskCall;
 
 /// Longer than any sync of a folder takes, and than the kernel needs to tell of an end.
 const PROBE_MAX: Duration = Duration::from_secs(10);
@@ -26,7 +25,7 @@ pub(crate) fn probe() -> io::Result<()> {
 
 /// Runs `sync`, and checks that it gets this reply.
 fn probe_reply(reply: CallReply) -> io::Result<()> {
-    let (filter, server) = SeccompFilter::new(DiskCall::Sync)?;
+    let (filter, server) = SeccompFilter::watching(SYNCS.to_vec())?;
     let mut sync = Command::new("sync");
     sync.arg("/").stdout(Stdio::null()).stderr(Stdio::null());
     // SAFETY: a few system calls without allocation.
@@ -35,15 +34,12 @@ fn probe_reply(reply: CallReply) -> io::Result<()> {
     let (asked, was_asked) = mpsc::channel();
     let (over, is_over) = mpsc::channel();
     thread::spawn(move || {
-        server.serve(
-            Path::new("/"),
-            &|_, _| {
+        if let Ok(listener) = server.listener() {
+            listener.for_each_notice(|notice| {
                 let _ = asked.send(());
-                reply
-            },
-            &drop,
-            &|_| false,
-        );
+                listener.respond(&notice, reply);
+            });
+        }
         let _ = over.send(());
     });
 

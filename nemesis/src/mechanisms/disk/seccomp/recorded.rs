@@ -2,7 +2,7 @@
 //!
 //! A notice comes before its call, and nothing reports the result. So the harness performs writes
 //! and calls on names itself, and passes the kernel's answer on. It assumes that the other calls
-//! succeed, and [`CallRecorder::end_phase`] checks that.
+//! succeed, and compares the files with the recording before it builds a disk.
 
 mod attributes;
 mod caller;
@@ -25,16 +25,12 @@ use nix::libc::*;
 use parking_lot::MutexGuard;
 
 use self::writes::GrowingFile;
-use super::filter::{SYNCS, SYNCS_AT_ONCE, Uses, WRITES, WatchedCall};
+use super::filter::{SYNCS_AT_ONCE, Uses, WatchedCall};
 use super::syncs::SyncScope;
-use super::system_call::{CWD, LEGACY, ON_NAMES, PARTS_MAX, SystemCall, proc_field};
-use super::{SeccompFilter, SeccompServer};
-use crate::disk::CallReply;
+use super::system_call::{CWD, ON_NAMES, PARTS_MAX, SystemCall, proc_field};
 use crate::disk::calls::{OpenFile, read_memory};
 use crate::disk::crash::{CallRecorder, InodeId, Recording, is_whiteout_at};
-
-/// How long a sync takes. An answer that does not wait for it reaches its client meanwhile.
-const SYNC_TIME: Duration = Duration::from_millis(10);
+use crate::disk::{CallReply, SYNC_TIME};
 
 /// The reply to a call that the harness has performed, or that nobody needs: a sync.
 const DONE: CallReply = CallReply::Return(0);
@@ -43,13 +39,11 @@ const NO_SYNC: &str = "sync_file_range does not count as a sync, as its manual p
 
 const WAITS: c_int = SYNC_FILE_RANGE_WAIT_AFTER as c_int;
 
-/// The calls that matter besides writes and syncs. They come first in the filter.
+/// The calls that matter besides writes, syncs, and those on names and attributes.
 const RECORDED: &[WatchedCall] = &[
-    WatchedCall(SYS_openat, Uses::WithBits(2, O_CREAT | O_TRUNC)),
-    #[cfg(target_arch = "x86_64")]
-    WatchedCall(SYS_open, Uses::WithBits(1, O_CREAT | O_TRUNC)),
+    WatchedCall(SYS_ftruncate, Uses::All),
+    WatchedCall(SYS_truncate, Uses::All),
     WatchedCall(SYS_mmap, Uses::WithBits(3, MAP_SHARED)),
-    WatchedCall(SYS_io_setup, Uses::All),
     WatchedCall(SYS_sync_file_range, Uses::WithBits(3, WAITS)),
     WatchedCall(SYS_ioctl, Uses::WithValue(1, FICLONE as u32)),
     WatchedCall(SYS_ioctl, Uses::WithValue(1, FICLONERANGE as u32)),
@@ -58,67 +52,17 @@ const RECORDED: &[WatchedCall] = &[
 const SYNCED_MAPPING: i32 = MAP_SHARED_VALIDATE | MAP_SYNC;
 
 /// A call of a node. Other calls wait for the recording until this is dropped.
-struct NodeCall<'a> {
+pub(super) struct NodeCall<'a> {
     call: SystemCall,
     node: usize,
     recording: MutexGuard<'a, Recording>,
     growing: Option<GrowingFile>,
 }
 
-impl SeccompFilter {
-    pub fn for_recorder() -> io::Result<(SeccompFilter, SeccompServer)> {
-        let others = LEGACY.iter().map(|legacy| legacy.0);
-        let others = others.chain(ON_NAMES.map(|on_names| on_names.0));
-        let others = others.chain(attributes::CALLS);
-        let others = Vec::from_iter(others.map(|number| WatchedCall(number, Uses::All)));
-        SeccompFilter::watching([RECORDED, &others, WRITES, SYNCS].concat())
-    }
-}
-
-impl SeccompServer {
-    /// Records the calls of a node until all its processes have ended.
-    pub fn record(self, recorder: &CallRecorder, node: usize) {
-        let Ok(listener) = &self.listener() else {
-            return;
-        };
-        thread::scope(|threads| {
-            listener.for_each_notice(|notice| {
-                let mut current = NodeCall {
-                    call: SystemCall::of(&notice),
-                    node,
-                    recording: recorder.lock(),
-                    growing: None,
-                };
-                current.recording.end_copies_of(notice.pid);
-
-                let Some(scope) = current.call.sync_scope() else {
-                    listener.respond(&notice, current.record().unwrap_or(CallReply::Continue));
-                    if let Some(file) = &current.growing {
-                        file.await_size();
-                    }
-                    return;
-                };
-
-                let reply = reply_to_sync(&scope, recorder);
-                let Some(sync) = current.begin_sync(scope) else {
-                    return listener.respond(&notice, reply);
-                };
-                threads.spawn(move || {
-                    sync.finish(recorder, node);
-                    listener.respond(&notice, reply);
-                });
-            });
-        });
-    }
-}
-
-/// The kernel answers each sync that it might refuse. The others would only cost time.
-fn reply_to_sync(scope: &SyncScope, recorder: &CallRecorder) -> CallReply {
-    match scope {
-        SyncScope::File(file) if recorder.is_on_data_device(*file) => DONE,
-        SyncScope::FileSystem(_) | SyncScope::Everything => DONE,
-        _ => CallReply::Continue,
-    }
+/// The calls that only a recorder needs.
+pub(super) fn further_calls() -> Vec<WatchedCall> {
+    let on_attributes = attributes::CALLS.map(|number| WatchedCall(number, Uses::All));
+    [RECORDED, &on_attributes].concat()
 }
 
 /// The reply to a call that the harness has performed with this result.
@@ -132,6 +76,26 @@ fn reply_with(result: nix::Result<c_long>) -> CallReply {
 // The names are those of `libc`.
 #[allow(non_upper_case_globals)]
 impl NodeCall<'_> {
+    pub fn new(call: SystemCall, node: usize, recorder: &CallRecorder) -> NodeCall<'_> {
+        let mut recording = recorder.lock();
+        recording.open_account();
+        recording.end_copies_of(call.process);
+        NodeCall {
+            call,
+            node,
+            recording,
+            growing: None,
+        }
+    }
+
+    /// Does the work for which the caller need not wait.
+    pub fn end(mut self) {
+        if let Some(file) = &self.growing {
+            file.await_size();
+        }
+        self.recording.limit_memory();
+    }
+
     /// The path as the report shows it.
     fn name(&self, path: &Path) -> String {
         match self.recording.name_of(self.node, path).unwrap_or(path) {
@@ -150,13 +114,9 @@ impl NodeCall<'_> {
     }
 
     /// Records any call but a sync. Without a reply, the call continues.
-    fn record(&mut self) -> Option<CallReply> {
+    pub fn record(&mut self) -> Option<CallReply> {
         let call = self.call;
         let file = call.file(0);
-        if [SYS_io_uring_setup, SYS_io_setup].contains(&call.number) {
-            self.recording.note_refusal();
-            return Some(CallReply::Fail(ENOSYS));
-        }
         if self.recording.is_idle() {
             return None;
         }
@@ -172,6 +132,7 @@ impl NodeCall<'_> {
                 self.copy_up(CWD, 0);
                 let path = call.path_in(CWD, 0).canonicalize().ok()?;
                 let id = self.recording.find(self.node, &path)?;
+                self.recording.save_from(id, &path, call.arguments[1]);
                 self.resize(id, &path, call.arguments[1]);
             }
             SYS_ftruncate => self.resize_open(call.arguments[1])?,
@@ -206,6 +167,9 @@ impl NodeCall<'_> {
         let name = self.name(&target.path()?);
         self.recording
             .watch(self.node, id, name, &target.proc_link())?;
+        if self.call.number == SYS_mmap {
+            self.recording.note_mapping(id, self.call.whole_process());
+        }
         Some(id)
     }
 
@@ -215,6 +179,7 @@ impl NodeCall<'_> {
         // The kernel refuses both.
         let (flags, _) = file.flags_and_position()?;
         if flags & O_ACCMODE != O_RDONLY && size as i64 >= 0 {
+            self.recording.save_from(id, &file.proc_link(), size);
             self.resize(id, &file.path()?, size);
         }
         Some(())
@@ -231,6 +196,7 @@ impl NodeCall<'_> {
         let path = self.call.followed_path(0)?;
         self.copy_up(self.call.arguments[0], 1);
         let name = self.recording.name_of(self.node, &path)?.display();
+        self.recording.adopt_copies(self.node, &path);
 
         let is_deleted = is_whiteout_at(&path);
         let is_free = is_deleted || !path.exists() && path.parent().is_some_and(Path::exists);
@@ -247,6 +213,7 @@ impl NodeCall<'_> {
                 self.recording.set_names(self.node, &[(&path, Some(id))]);
             }
             Some(id) if flags & (O_TRUNC | O_EXCL) == O_TRUNC && self.recording.size(id) > 0 => {
+                self.recording.save_from(id, &path, 0);
                 self.begin(format!("truncate {name}"));
                 self.recording.resize(id, 0);
             }
@@ -257,6 +224,11 @@ impl NodeCall<'_> {
 }
 
 impl SystemCall {
+    /// The process to which the calling thread belongs.
+    fn whole_process(self) -> Option<u32> {
+        proc_field(self.process, "status", "Tgid:")?.parse().ok()
+    }
+
     fn umask(self) -> Option<u32> {
         u32::from_str_radix(&proc_field(self.process, "status", "Umask:")?, 8).ok()
     }

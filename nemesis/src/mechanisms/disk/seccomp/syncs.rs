@@ -10,9 +10,9 @@ use nix::unistd::{SysconfVar, gettid, sysconf};
 
 use super::system_call::{SystemCall, proc_field};
 use crate::disk::calls::OpenFile;
+use crate::disk::calls::PAGE;
 use crate::disk::container::is_layered;
 use crate::disk::mappings::{FileMapping, read_smaps};
-use crate::disk::pages::PAGE;
 
 /// The files that a call asks to sync.
 pub(super) enum SyncScope {

@@ -2,6 +2,7 @@
 
 use std::ffi::OsStr;
 use std::fs::{self, File};
+use std::io::Read;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
@@ -84,6 +85,12 @@ impl SystemCall {
             libc::SYS_mmap => self.file(4),
             _ => self.file(0),
         }
+    }
+
+    /// Most intercepted calls of a server are of this kind, and concern no disk.
+    pub fn writes_to_socket_or_pipe(self) -> bool {
+        [libc::SYS_write, libc::SYS_writev].contains(&self.number)
+            && fs::read_link(self.file(0).proc_link()).is_ok_and(|name| name.is_relative())
     }
 
     pub fn open_flags(self) -> Option<i32> {
@@ -191,7 +198,10 @@ impl SystemCall {
 
 /// The line of a file in `/proc/PID` that begins with this name, without the name.
 pub(super) fn proc_field(process: u32, file: &str, name: &str) -> Option<String> {
-    let text = fs::read_to_string(format!("/proc/{process}/{file}")).ok()?;
+    // Such a file has no size, and would be read in many small pieces.
+    let mut text = String::with_capacity(4096);
+    let mut file = File::open(format!("/proc/{process}/{file}")).ok()?;
+    file.read_to_string(&mut text).ok()?;
     let value = text.lines().find_map(|line| line.strip_prefix(name))?;
     Some(value.trim().to_owned())
 }

@@ -1,7 +1,7 @@
 //! Adds the files that an overlay has copied from an image into a data folder.
 //!
 //! No call creates such a copy. A program cannot tell it from the original, so the recording has it
-//! from its beginning.
+//! from its beginning. An account does the same with every file that comes from outside its node.
 
 use std::fs;
 use std::path::Path;
@@ -14,9 +14,12 @@ use crate::disk::crash::image::{InodeId, is_kept_at};
 impl Recording {
     /// Adds a path in a layer, and the folders above it, as far as they exist and are unknown.
     pub(crate) fn adopt_copies(&mut self, node: usize, path: &Path) {
-        let Some(name) = self.name_of(node, path).filter(|name| is_layered(name)) else {
+        let Some(name) = self.name_of(node, path) else {
             return;
         };
+        if !self.is_account() && !is_layered(name) {
+            return;
+        }
 
         let mut place = self.folders[node].clone();
         let mut folder = Some(self.latest.roots[node]);
@@ -29,7 +32,10 @@ impl Recording {
     /// Adds all that is unknown in the layers of all nodes, such as the copies of a `chown`.
     pub(crate) fn adopt_all_copies(&mut self) {
         for node in 0..self.folders.len() {
-            let mut left = vec![self.folders[node].join(LAYERS)];
+            let mut left = vec![self.folders[node].clone()];
+            if !self.is_account() {
+                left[0].push(LAYERS);
+            }
             while let Some(path) = left.pop() {
                 self.adopt_copies(node, &path);
                 if !path.is_symlink() {
@@ -49,9 +55,13 @@ impl Recording {
             return None;
         }
 
+        // Whoever has put it there may have synced it, so no earlier step may take its name back.
+        if self.is_account() && self.find_renamed_files().contains(&folder) {
+            self.sync_files([folder]);
+        }
+
         let imported = self.latest.import(path);
-        let new = &self.latest.inodes[self.first.inodes.len()..];
-        self.first.inodes.extend_from_slice(new);
+        self.first.inodes.copy_new(&self.latest.inodes);
 
         let id = imported.ok()?;
         for image in [&mut self.first, &mut self.latest] {

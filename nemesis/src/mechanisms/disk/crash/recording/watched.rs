@@ -1,9 +1,10 @@
 //! Finds the changes whose data no call shows: writes to mapped memory, and copies by the kernel.
 //!
 //! Such a file is compared with the recording before every call of any node. Each page that differs
-//! becomes a call of its own, whose moment is unknown, so no crash is planned there.
+//! becomes a call of its own, whose moment is unknown, so no crash is planned there. An account
+//! compares it only before a call on the same file, and at a power failure.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::mem::replace;
 use std::os::unix::fs::MetadataExt;
@@ -11,15 +12,21 @@ use std::path::Path;
 use std::time::Instant;
 
 use super::Recording;
+use super::account::is_small;
+use crate::disk::calls::{EMPTY, PAGE, READS_MAX};
 use crate::disk::crash::image::{InodeId, read_pages};
-use crate::disk::pages::{EMPTY, PAGE, READS_MAX};
+use crate::disk::mappings::read_maps;
 
 /// A file that changes without a call that shows the data.
 #[derive(Debug)]
 pub(crate) struct WatchedFile {
     node: usize,
-    name: String,
+    pub(super) name: String,
     pub(super) file: File,
+    /// The processes that have mapped it. Without any, it changes only during a copy.
+    mapped_by: BTreeSet<u32>,
+    /// False if it is too large for an account.
+    pub(super) is_followed: bool,
     /// A file without a name can get one only if it never had one (`O_TMPFILE`).
     had_name: bool,
     /// The threads that are copying into it with `O_DSYNC`, and since when.
@@ -33,6 +40,14 @@ struct ChangedPage {
     bytes: Vec<u8>,
 }
 
+impl WatchedFile {
+    pub(super) fn is_deleted(&mut self) -> bool {
+        let has_name = self.file.metadata().is_ok_and(|about| about.nlink() > 0);
+        self.had_name |= has_name;
+        self.had_name && !has_name
+    }
+}
+
 impl Recording {
     /// Compares a file with the recording before every call from now on. `path` leads to it now.
     pub(crate) fn watch(
@@ -42,19 +57,93 @@ impl Recording {
         name: String,
         path: &Path,
     ) -> Option<()> {
-        let file = File::options().read(true).write(true).open(path).ok()?;
-        self.watched.entry(id).or_insert(WatchedFile {
-            node,
-            name,
-            file,
-            had_name: false,
-            synced_copies: BTreeMap::new(),
-        });
+        if self.watched.contains_key(&id) {
+            return Some(());
+        }
+
+        // During a run, a node may want to execute a program that it has copied.
+        let file = File::options()
+            .read(true)
+            .write(!self.is_account())
+            .open(path)
+            .ok()?;
+        let is_followed = !self.is_account() || is_small(&file, 0);
+        if is_followed {
+            self.refresh(id, path);
+            self.save(id, path, 0..u64::MAX);
+        }
+
+        self.watched.insert(
+            id,
+            WatchedFile {
+                is_followed,
+                mapped_by: BTreeSet::new(),
+                had_name: file.metadata().ok()?.nlink() > 0,
+                node,
+                name,
+                file,
+
+                synced_copies: BTreeMap::new(),
+            },
+        );
         Some(())
+    }
+
+    pub(crate) fn note_mapping(&mut self, id: InodeId, process: Option<u32>) {
+        self.watched
+            .entry(id)
+            .and_modify(|it| it.mapped_by.extend(process));
+    }
+
+    /// Records the changes of one file, if it is watched.
+    pub(super) fn compare(&mut self, id: InodeId) {
+        if let Some(mut watched) = self.watched.remove(&id) {
+            self.record_changes(id, &mut watched);
+            self.watched.insert(id, watched);
+        }
+    }
+
+    /// The same, and ends the watch of a file that only copies have changed.
+    pub(super) fn compare_before_sync(&mut self, id: InodeId) {
+        self.compare(id);
+        if self
+            .watched
+            .get(&id)
+            .is_some_and(|it| it.mapped_by.is_empty())
+        {
+            self.unwatch(id);
+        }
+    }
+
+    /// Ends the watch of the files that no process has mapped any more. Those in the newer half may
+    /// still wait for their mapping or their copy.
+    pub(super) fn unwatch_unused(&mut self) {
+        let mut maps = BTreeMap::new();
+        let mut unused = Vec::new();
+        for (id, watched) in self.watched.iter().take(self.watched.len() / 2) {
+            // An overlay may show another inode in a mapping.
+            let inode = watched.file.metadata().map_or(0, |about| about.ino());
+            let has_mapping = |process: &u32| {
+                let mut all = maps
+                    .entry(*process)
+                    .or_insert_with(|| read_maps(*process))
+                    .iter();
+                all.any(|it| it.inode == inode || it.path.ends_with(&watched.name))
+            };
+            if !watched.mapped_by.iter().any(has_mapping) {
+                unused.push(*id);
+            }
+        }
+
+        for id in unused {
+            self.compare(id);
+            self.unwatch(id);
+        }
     }
 
     /// Counts the changes of a watched file as synced, until this thread makes its next call.
     pub(crate) fn begin_synced_copy(&mut self, id: InodeId, thread: u32) {
+        self.compare(id);
         let time = self.catch_up();
         if let Some(watched) = self.watched.get_mut(&id) {
             watched.synced_copies.insert(thread, time.start);
@@ -79,16 +168,18 @@ impl Recording {
         let mut all = std::mem::take(&mut self.watched);
         all.retain(|id, watched| {
             self.record_changes(*id, watched);
-
-            let has_name = watched.file.metadata().is_ok_and(|about| about.nlink() > 0);
-            watched.had_name |= has_name;
-            has_name || !watched.had_name
+            !watched.is_deleted()
         });
         self.watched = all;
     }
 
-    fn record_changes(&mut self, id: InodeId, watched: &WatchedFile) {
-        let WatchedFile { node, name, .. } = watched;
+    fn record_changes(&mut self, id: InodeId, watched: &mut WatchedFile) {
+        watched.is_followed &= !self.is_account() || is_small(&watched.file, 0);
+        if !watched.is_followed {
+            return;
+        }
+
+        let WatchedFile { node, name, .. } = &*watched;
         let pages = self.settled_changes(id, &watched.file);
         for ChangedPage { offset, bytes } in &pages {
             let length = bytes.len();
@@ -125,7 +216,7 @@ impl Recording {
     /// The pages of a file that differ from the recording, in their order.
     fn changed_pages(&self, id: InodeId, file: &File) -> Vec<ChangedPage> {
         let recorded = &self.latest.inodes[id];
-        let mut pages = read_pages(file).unwrap_or_default();
+        let mut pages = read_pages(file, 0..u64::MAX).unwrap_or_default();
         let size = file.metadata().map_or(0, |about| about.len());
 
         // The last page of a file that has grown carries the new size, even if it is all zeros.

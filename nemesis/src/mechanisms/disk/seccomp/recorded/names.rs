@@ -18,6 +18,9 @@ impl NodeCall<'_> {
         if names.is_empty() {
             return None;
         }
+        if self.call.number != SYS_mkdirat && self.recording.close_if_moved(&paths) {
+            return None;
+        }
         let text = format!("{verb} {}", names.join(" to "));
 
         for folder in folders {
@@ -28,12 +31,24 @@ impl NodeCall<'_> {
 
         let mut before = Vec::new();
         for path in &paths {
+            self.recording.adopt_copies(self.node, path);
             self.recording.check_is_known(self.node, path, &text);
             let id = self.recording.meet(self.node, path);
             before.push(id.filter(|_| !is_whiteout_at(path)));
         }
         if self.call.follows_link_source() {
             before[0] = self.find_link_source(&paths[0]);
+        }
+
+        if matches!(verb, "rename" | "delete") {
+            // A file that only gets another name in the data folder keeps its content there.
+            let gone = paths
+                .iter()
+                .zip(&before)
+                .rfind(|(path, _)| self.recording.name_of(self.node, path).is_some());
+            if let Some((path, Some(id))) = gone {
+                self.recording.save_from(*id, path, 0);
+            }
         }
 
         let result = self.call.perform(folders, &paths)?;

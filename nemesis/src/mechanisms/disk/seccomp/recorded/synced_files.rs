@@ -19,26 +19,25 @@ struct SyncedRange {
 }
 
 /// A sync that has begun.
-pub(super) struct PendingSync {
+pub struct PendingSync {
     ranges: Vec<SyncedRange>,
     /// The number of changes before it.
     began: usize,
     /// Tells its recording from later ones.
     generation: u64,
-    takes_time: bool,
 }
 
 impl PendingSync {
     /// Lets the time of the sync pass, and records it.
-    pub fn finish(self, recorder: &CallRecorder, node: usize) {
-        if self.takes_time {
-            thread::sleep(SYNC_TIME);
-        }
-
+    pub fn finish_later(self, recorder: &CallRecorder, node: usize) {
+        thread::sleep(SYNC_TIME);
         let mut recording = recorder.lock();
-        if recording.generation != self.generation {
-            return;
+        if recording.generation == self.generation {
+            self.finish(&mut recording, node);
         }
+    }
+
+    fn finish(self, recording: &mut Recording, node: usize) {
         for range in self.ranges {
             recording.begin_call(node, format!("sync {}", range.name));
             recording.sync(range.inode, range.bytes, self.began);
@@ -47,8 +46,35 @@ impl PendingSync {
 }
 
 impl NodeCall<'_> {
+    /// The kernel answers each sync that it might refuse, and those of a run, whose timing matters.
+    /// The others would only cost time.
+    pub fn reply_to_sync(&self, scope: &SyncScope, recorder: &CallRecorder) -> CallReply {
+        match scope {
+            _ if self.recording.is_account() => CallReply::Continue,
+            SyncScope::File(file) if recorder.is_on_data_device(*file) => DONE,
+            SyncScope::FileSystem(_) | SyncScope::Everything => DONE,
+            _ => CallReply::Continue,
+        }
+    }
+
+    /// Records a sync, or returns it if it must take some time first.
+    pub fn record_sync(&mut self, scope: SyncScope) -> Option<PendingSync> {
+        let sync = self.begin_sync(scope)?;
+        if self.recording.is_serving() {
+            return Some(sync);
+        }
+        sync.finish(&mut self.recording, self.node);
+        None
+    }
+
+    pub fn record_failed_sync(&mut self, scope: &SyncScope) {
+        if let (SyncScope::File(_), Some(id)) = (scope, self.find_open()) {
+            self.recording.drop_dirty_pages(id);
+        }
+    }
+
     /// `None` if there is nothing to record.
-    pub(super) fn begin_sync(&mut self, scope: SyncScope) -> Option<PendingSync> {
+    fn begin_sync(&mut self, scope: SyncScope) -> Option<PendingSync> {
         if self.recording.is_idle() {
             return None;
         }
@@ -72,10 +98,9 @@ impl NodeCall<'_> {
         };
 
         Some(PendingSync {
+            began: self.recording.begin_sync(ranges.iter().map(|it| it.inode)),
             ranges,
-            began: self.recording.begin_sync(),
             generation: self.recording.generation,
-            takes_time: self.recording.is_serving(),
         })
     }
 
@@ -113,6 +138,7 @@ impl NodeCall<'_> {
         // `mprotect` may have made it writable since it was mapped.
         if range.is_writable && self.recording.find(self.node, path) == Some(id) {
             self.recording.watch(self.node, id, name.clone(), path);
+            self.recording.note_mapping(id, self.call.whole_process());
         }
         Some(SyncedRange {
             inode: Some(id),

@@ -1,7 +1,7 @@
 //! Performs and records writes.
 
 use super::*;
-use crate::disk::pages::PAGE;
+use crate::disk::calls::{EMPTY, PAGE};
 
 /// After this time, a write that has not arrived has probably failed.
 const WRITE_MAX: Duration = Duration::from_secs(1);
@@ -32,7 +32,7 @@ impl WritePart {
         let bytes = read_memory(process, address, length)?;
         let mut buffer: Vec<u8> = Vec::with_capacity(bytes.len() + PAGE as usize);
         let start = (address.wrapping_sub(buffer.as_ptr() as u64) % PAGE) as usize;
-        buffer.resize(start, 0);
+        buffer.extend_from_slice(&EMPTY[..start]);
         buffer.extend(bytes);
         Some(WritePart { buffer, start })
     }
@@ -44,13 +44,15 @@ impl WritePart {
 
 #[allow(non_upper_case_globals)]
 impl NodeWrite {
-    /// `None` if the kernel will refuse its arguments.
+    /// `None` if the call shows no data, or the kernel will refuse its arguments.
     fn read(call: SystemCall) -> Option<NodeWrite> {
         let [_, address, count, offset, _, flags] = call.arguments;
         let mut parts = Vec::new();
         if matches!(call.number, SYS_write | SYS_pwrite64) {
             parts.push(WritePart::read(call.process, address, count)?);
-        } else if count <= PARTS_MAX {
+        } else if matches!(call.number, SYS_writev | SYS_pwritev | SYS_pwritev2)
+            && count <= PARTS_MAX
+        {
             for entry in (0..count).map(|index| address.wrapping_add(16 * index)) {
                 let (start, length) = (call.read_word(entry)?, call.read_word(entry + 8)?);
                 parts.push(WritePart::read(call.process, start, length)?);
@@ -80,6 +82,18 @@ impl NodeWrite {
         by_default || self.flags & RWF_APPEND != 0
     }
 
+    /// The place at which it begins, given the state of its descriptor and the size of its file.
+    fn start(&self, open_flags: c_int, position: u64, size: u64) -> u64 {
+        if self.appends(open_flags) {
+            return size;
+        }
+        self.offset.map_or(position, |offset| offset as u64)
+    }
+
+    fn bytes(&self) -> Vec<u8> {
+        Vec::from_iter(self.parts.iter().map(WritePart::bytes)).concat()
+    }
+
     fn perform(&self, file: &File) -> nix::Result<c_long> {
         let parts = self.parts.iter().map(|part| io::IoSlice::new(part.bytes()));
         let parts: Vec<_> = parts.collect();
@@ -105,14 +119,13 @@ impl NodeCall<'_> {
         }
 
         let time = self.recording.catch_up();
-        let size_before = self.recording.size(id);
         let (open_flags, position) = file.flags_and_position()?;
-        let offset = if write.appends(open_flags) {
-            size_before
-        } else {
-            write.offset.map_or(position, |offset| offset as u64)
-        };
-        let mut bytes = Vec::from_iter(write.parts.iter().map(WritePart::bytes)).concat();
+        self.recording.refresh(id, &file.proc_link());
+        let size_before = self.recording.size(id);
+        let offset = write.start(open_flags, position, size_before);
+        let mut bytes = write.bytes();
+        self.recording
+            .save(id, &file.proc_link(), offset..offset + bytes.len() as u64);
 
         // The limit would not apply to the harness, so the node makes such a write itself.
         let room = self.call.file_size_limit().saturating_sub(offset);
@@ -138,7 +151,7 @@ impl NodeCall<'_> {
         }
 
         if open_flags & O_DSYNC != 0 || write.flags & SYNCS_AT_ONCE != 0 {
-            let began = self.recording.begin_sync();
+            let began = self.recording.begin_sync([Some(id)]);
             self.begin(format!("sync that write to {name}"));
             self.recording.sync(Some(id), offset..offset + size, began);
         }
@@ -150,6 +163,16 @@ impl NodeCall<'_> {
             });
         }
         result.map(reply_with)
+    }
+
+    /// The power fails during this call. If it is a write, its beginning may reach the disk.
+    pub fn record_torn_write(&mut self) -> Option<()> {
+        let write = NodeWrite::read(self.call)?;
+        let id = self.find_open()?;
+        let (open_flags, position) = self.call.file(0).flags_and_position()?;
+        let offset = write.start(open_flags, position, self.recording.size(id));
+        self.recording.tear_write(id, offset, write.bytes());
+        Some(())
     }
 
     /// Lets the kernel copy into a file. A later comparison finds the data.
@@ -167,7 +190,7 @@ impl SystemCall {
     /// A duplicate of the descriptor in the first argument, which shares its flags and position.
     /// Some containers forbid `pidfd_getfd`.
     fn borrow_descriptor(self) -> Option<File> {
-        let process: c_long = proc_field(self.process, "status", "Tgid:")?.parse().ok()?;
+        let process = c_long::from(self.whole_process()?);
         let own = |number: c_long| {
             let number = Errno::result(number).ok()? as c_int;
             // SAFETY: the descriptor is new and has no other owner.

@@ -1,0 +1,230 @@
+//! Turns the files of a dead node into one of the disks that its account allows.
+
+mod in_place;
+#[cfg(all(test, target_os = "linux"))]
+mod tests;
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io;
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
+
+use super::Recording;
+use super::account::{READ_MAX, TornWrite};
+use crate::disk::calls::{EMPTY, PAGE};
+use crate::disk::crash::dependencies::{Dependencies, DiskModel};
+use crate::disk::crash::image::{DiskImage, InodeId};
+use crate::disk::crash::plan::{CrashState, draw_loss};
+use crate::rng::FaultRng;
+
+/// The data that a file lost.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LostData {
+    /// Its name in the node's data folder.
+    pub file: PathBuf,
+    /// The number of lost bytes.
+    pub bytes: u64,
+    /// The length of the file before.
+    pub of: u64,
+}
+
+/// The effect of a power failure on one data folder.
+#[derive(Debug, Default)]
+pub(crate) struct DiskLoss {
+    pub data: Vec<LostData>,
+    /// The names that are gone, and those that have an earlier file again.
+    pub gone: Vec<PathBuf>,
+    pub back: Vec<PathBuf>,
+    /// Why some of the data could not be lost.
+    pub untested: Option<String>,
+    /// Whether the node has ever changed the folder.
+    pub has_changes: bool,
+}
+
+impl Recording {
+    /// Changes the real files, and closes the account: all that is left is on the disk.
+    pub(crate) fn lose_power(&mut self, rng: &mut FaultRng) -> io::Result<DiskLoss> {
+        self.open_account();
+        let mut loss = DiskLoss {
+            untested: self.compare_with_files(),
+            ..DiskLoss::default()
+        };
+        if let Some(path) = self.unexplained_file.take() {
+            let name = self.name_of(0, &path).unwrap_or(&path).display();
+            loss.untested = Some(format!("{name} changed in a way that was not recorded"));
+        }
+
+        let mut result = Ok(());
+        if !self.is_idle() {
+            let crash = self.draw_crash(rng);
+            let disk = self.disk_after(&crash);
+            self.describe_loss(&disk, &mut loss);
+            result = self.put_in_place(&disk);
+        } else if self.folders[0].exists() {
+            loss.untested = Some("its data folder cannot be read".to_owned());
+        }
+
+        loss.has_changes = self.has_changes();
+        self.close_account();
+        result.map(|()| loss)
+    }
+
+    /// Learns what no call of the dead node has shown. Returns why a file was not followed, if one was
+    /// not.
+    pub(super) fn compare_with_files(&mut self) -> Option<String> {
+        if self.is_idle() {
+            return None;
+        }
+
+        self.compare_watched();
+        let unfollowed = self.watched.values().find(|it| !it.is_followed).map(|it| {
+            let (name, limit) = (&it.name, READ_MAX >> 20);
+            format!("{name} has more than {limit} MiB, and is mapped or copied by the kernel")
+        });
+        for id in Vec::from_iter(self.watched.keys().copied()) {
+            self.unwatch(id);
+        }
+        self.write_back();
+        self.adopt_all_copies();
+
+        // Another program may have filled a file that the node has only created.
+        for id in self.find_renamed_files() {
+            self.account().saved.entry(id).or_default();
+        }
+
+        // A step that is taken back must have been the last change of its file.
+        for (path, id) in self.latest.list(&self.folders).into_iter().rev() {
+            self.copy_permissions(id, &path);
+            if path.symlink_metadata().is_err() {
+                self.forget_missing(id, &path);
+            } else if !self.has_content_of(id, &path).unwrap_or(false) {
+                self.account().dropped.retain(|(file, _)| *file != id);
+                self.sync_files([id]);
+                self.unexplained_file = Some(path);
+            }
+        }
+        unfollowed
+    }
+
+    /// A kill has come before the creation of this file, or another program has deleted it.
+    fn forget_missing(&mut self, id: InodeId, path: &Path) {
+        self.begin_call(0, String::new());
+        self.set_names(0, &[(path, None)]);
+        if self.size(id) > 0 {
+            self.sync_files([id]);
+        }
+    }
+
+    fn has_content_of(&mut self, id: InodeId, path: &Path) -> io::Result<bool> {
+        let Some(saved) = self.account().saved.get(&id).cloned() else {
+            return Ok(true);
+        };
+        if !path.symlink_metadata()?.is_file() {
+            return Ok(true);
+        }
+
+        let (file, inode) = (File::open(path)?, &self.latest.inodes[id]);
+        for number in saved {
+            let mut page = EMPTY;
+            file.read_at(&mut page, number * PAGE)?;
+            if page != inode.page(number) {
+                return Ok(false);
+            }
+        }
+        Ok(file.metadata()?.len() == inode.size)
+    }
+
+    /// Only disks of the model `ext4` are drawn, because a store may refuse those with zeros.
+    fn draw_crash(&mut self, rng: &mut FaultRng) -> CrashState {
+        let torn_start = self.steps.len();
+        let torn_rest = self.add_torn_write(rng).unwrap_or(torn_start);
+        self.add_phase_end(0);
+        let call = self.calls.len() - 1;
+
+        let rules = Dependencies::new(self, DiskModel::Ext4);
+        let unsynced = rules.unsynced(self, call);
+        let mut lost = unsynced.clone();
+        // Otherwise a new size could arrive without its dropped page.
+        if self.account().dropped.is_empty() {
+            lost = draw_loss(&rules, &self.steps, &unsynced, rng);
+        }
+
+        lost.retain(|step| *step < torn_start);
+        lost.extend(torn_rest..self.steps.len());
+        rules.lose_dependents(&unsynced, &mut lost);
+        CrashState {
+            call,
+            model: rules.model,
+            unsynced,
+            lost,
+            torn: None,
+        }
+    }
+
+    /// Records the torn write as two. Returns the first step of the second, which never arrives.
+    fn add_torn_write(&mut self, rng: &mut FaultRng) -> Option<usize> {
+        let TornWrite { id, offset, bytes } = self.account().torn.take()?;
+        let (path, _) = self
+            .latest
+            .list(&self.folders)
+            .into_iter()
+            .find(|(_, file)| *file == id)?;
+        let length = bytes.len() as u64;
+        if length < 2 {
+            return None;
+        }
+        self.refresh(id, &path);
+        self.save(id, &path, offset..offset + length);
+
+        let cut = rng.between(1, length - 1);
+        self.begin_call(0, String::new());
+        self.add_pages(id, offset, &bytes[..cut as usize]);
+        let rest = self.steps.len();
+        self.add_pages(id, offset + cut, &bytes[cut as usize..]);
+        Some(rest)
+    }
+
+    fn describe_loss(&mut self, disk: &DiskImage, loss: &mut DiskLoss) {
+        let before = BTreeMap::from_iter(self.latest.list(&[PathBuf::new()]));
+        let after = BTreeMap::from_iter(disk.list(&[PathBuf::new()]));
+        let back = after
+            .iter()
+            .filter(|(name, id)| before.get(*name) != Some(id));
+        loss.back.extend(back.map(|(name, _)| name.clone()));
+
+        for (name, id) in before {
+            if !after.contains_key(&name) {
+                loss.gone.push(name);
+            } else if after[&name] == id
+                && let bytes @ 1.. = self.count_lost_bytes(id, disk)
+            {
+                let of = self.size(id).max(disk.inodes[id].size);
+                loss.data.push(LostData {
+                    file: name,
+                    bytes,
+                    of,
+                });
+            }
+        }
+    }
+
+    fn count_lost_bytes(&mut self, id: InodeId, disk: &DiskImage) -> u64 {
+        let saved = self.account().saved.get(&id).cloned().unwrap_or_default();
+        let (before, after) = (&self.latest.inodes[id], &disk.inodes[id]);
+
+        let mut lost = before.size.abs_diff(after.size);
+        for number in saved
+            .into_iter()
+            .filter(|it| before.page(*it) != after.page(*it))
+        {
+            let shared = before.size.min(after.size).saturating_sub(number * PAGE);
+            let pairs = before.page(number).iter().zip(after.page(number));
+            lost += pairs
+                .take(shared as usize)
+                .filter(|(one, other)| one != other)
+                .count() as u64;
+        }
+        lost
+    }
+}

@@ -1,0 +1,184 @@
+//! Keeps an account small: moves safe steps to its disk, and frees what no other step needs.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::mem::take;
+
+use super::Recording;
+use crate::disk::calls::PAGE;
+use crate::disk::crash::dependencies::{Dependencies, DiskModel};
+use crate::disk::crash::image::{Change, InodeId};
+
+/// The most steps and saved pages, which take 64 MiB at most. Beyond that, the files with most of them
+/// reach the disk without a sync, as they do when the kernel's cache is full.
+pub(super) const HELD_MAX: usize = 16_384;
+
+/// Each watched file takes a descriptor and up to 16 MiB, so unused ones are looked for early.
+const WATCHED_BATCH: usize = 4;
+
+/// A write-back visits all that is held. So it waits until that has doubled, and grown by this much.
+const BATCH: usize = 128;
+
+impl Recording {
+    /// Must follow each call.
+    pub(crate) fn limit_memory(&mut self) {
+        let Some(account) = &mut self.account else {
+            return;
+        };
+        let unsaved = take(&mut account.unsaved);
+        let is_due =
+            self.steps.len() >= 2 * account.steps_left + BATCH || self.calls.len() >= HELD_MAX;
+        let is_full = self.steps.len() + account.pages_held > HELD_MAX;
+
+        if is_due || is_full || !unsaved.is_empty() {
+            self.sync_files(unsaved);
+        }
+        if is_full && self.steps.len() + self.account().pages_held > HELD_MAX / 2 {
+            self.sync_files(self.find_busiest_files());
+        }
+        if self.watched.len() >= self.account().watched_left + WATCHED_BATCH {
+            self.unwatch_unused();
+            self.account().watched_left = self.watched.len();
+        }
+        if self.first.inodes.by_id.len() >= 2 * self.account().files_left + BATCH {
+            self.forget_deleted_files();
+        }
+    }
+
+    /// Lets these files reach the disk, with all that any sync takes along.
+    pub(super) fn sync_files(&mut self, files: impl IntoIterator<Item = InodeId>) {
+        for id in files {
+            let began = self.begin_call(0, String::new());
+            self.sync(Some(id), 0..u64::MAX, began);
+        }
+        self.write_back();
+    }
+
+    /// The fewest files that have half of all steps.
+    fn find_busiest_files(&self) -> Vec<InodeId> {
+        let mut counts = BTreeMap::<InodeId, usize>::new();
+        for id in self.steps.iter().filter_map(|step| step.inode) {
+            *counts.entry(id).or_default() += 1;
+        }
+        let mut files = Vec::from_iter(counts);
+        files.sort_by_key(|(_, count)| *count);
+
+        let mut busiest = Vec::new();
+        let mut steps = 0;
+        while 2 * steps < self.steps.len()
+            && let Some((id, count)) = files.pop()
+        {
+            busiest.push(id);
+            steps += count;
+        }
+        busiest
+    }
+
+    /// Moves the safe steps to the disk.
+    pub(super) fn write_back(&mut self) {
+        self.account().has_changes = self.has_changes();
+        let are_safe = self.find_safe_steps();
+        for (step, is_safe) in take(&mut self.steps).into_iter().zip(are_safe) {
+            if !is_safe {
+                self.steps.push(step);
+            } else if let Some(id) = step.inode {
+                self.first.apply(id, &step.change);
+            }
+        }
+        self.calls.clear();
+        self.account().steps_left = self.steps.len();
+        self.free_pages();
+    }
+
+    fn find_safe_steps(&self) -> Vec<bool> {
+        let rules = Dependencies::new(self, DiskModel::Ext4);
+        let mut are_safe = Vec::from_iter((0..self.steps.len()).map(|step| rules.is_safe(step)));
+
+        // A write must not come back after the truncation that has cut it off, so both go together.
+        let mut first_cut_pages = BTreeMap::new();
+        for (step, is_safe) in self.steps.iter().zip(&mut are_safe).rev() {
+            let first_cut = first_cut_pages.entry(step.inode).or_insert(u64::MAX);
+            match &step.change {
+                Change::Resize(size) if *is_safe => *first_cut = (size / PAGE).min(*first_cut),
+                Change::Page(bytes, _) => *is_safe |= bytes.start / PAGE >= *first_cut,
+                _ => {}
+            }
+        }
+        are_safe
+    }
+
+    /// The files that a step names, or whose name it takes away.
+    pub(super) fn find_renamed_files(&self) -> BTreeSet<InodeId> {
+        let mut files = BTreeSet::new();
+        for step in &self.steps {
+            if let Change::Names(changes) = &step.change {
+                for change in changes {
+                    files.insert(change.folder);
+                    files.extend(change.meaning);
+                    files.extend(self.first.inodes[change.folder].entries.get(&change.name));
+                }
+            }
+        }
+        files
+    }
+
+    /// Frees the pages that are equal on all possible disks.
+    fn free_pages(&mut self) {
+        // A deleted file changes no disk any more.
+        self.watched.retain(|_, watched| !watched.is_deleted());
+
+        let followed = self.watched.iter().filter(|(_, it)| it.is_followed);
+        let followed = BTreeSet::from_iter(followed.map(|(id, _)| *id));
+        let mut whole = self.find_renamed_files();
+        whole.extend(&followed);
+        let mut pages = self.account().dropped.clone();
+        for step in &self.steps {
+            match (step.inode, &step.change) {
+                (Some(id), Change::Page(bytes, _)) => pages.insert((id, bytes.start / PAGE)),
+                (Some(id), Change::Grow(size)) => pages.insert((id, (size - 1) / PAGE)),
+                (Some(id), _) => whole.insert(id),
+                (None, _) => continue,
+            };
+        }
+
+        let mut saved = take(&mut self.account().saved);
+        for (id, numbers) in saved.iter_mut().filter(|(id, _)| !whole.contains(id)) {
+            numbers.retain(|number| pages.contains(&(*id, *number)));
+            for image in [&mut self.first, &mut self.latest] {
+                image.inodes[*id]
+                    .pages
+                    .retain(|number, _| numbers.contains(number));
+            }
+        }
+        saved.retain(|id, numbers| whole.contains(id) || !numbers.is_empty());
+
+        // No write-back would free watched or dropped pages, so they must not call for one.
+        let unwatched = saved.iter().filter(|(id, _)| !followed.contains(id));
+        let count: usize = unwatched.map(|(_, numbers)| numbers.len()).sum();
+        let account = self.account();
+        account.pages_held = count.saturating_sub(account.dropped.len());
+        account.saved = saved;
+    }
+
+    /// Forgets the files that are on no possible disk.
+    fn forget_deleted_files(&mut self) {
+        let mut waiting = Vec::from_iter(self.find_renamed_files());
+        waiting.extend(self.steps.iter().filter_map(|step| step.inode));
+        waiting.extend(self.first.roots.iter().chain(self.watched.keys()));
+
+        let mut kept = BTreeSet::new();
+        while let Some(id) = waiting.pop() {
+            if kept.insert(id) {
+                waiting.extend(self.first.inodes[id].entries.values());
+                waiting.extend(self.latest.inodes[id].entries.values());
+            }
+        }
+
+        self.first.inodes.by_id.retain(|id, _| kept.contains(id));
+        self.latest.inodes.by_id.retain(|id, _| kept.contains(id));
+        self.met.retain(|_, id| kept.contains(id));
+        let account = self.account();
+        account.saved.retain(|id, _| kept.contains(id));
+        account.dropped.retain(|(id, _)| kept.contains(id));
+        account.files_left = kept.len();
+    }
+}

@@ -1,0 +1,132 @@
+//! The way of each intercepted call: faults decide on it, and the recorder gets what they let pass.
+
+use std::collections::BTreeMap;
+use std::thread::{self, Scope};
+
+use nix::libc::{self, seccomp_notif};
+use parking_lot::Mutex;
+
+use super::recorded::NodeCall;
+use super::system_call::SystemCall;
+use super::{NotifyFd, SeccompServer};
+use crate::disk::calls::FileCall;
+use crate::disk::{CallPhase, CallReply, FaultyDisk};
+
+struct Dispatcher<'a> {
+    listener: NotifyFd,
+    disk: &'a FaultyDisk,
+    /// The calls that the harness has performed, and whose thread has missed the reply. Before Linux
+    /// 5.19, a signal ends the wait, and the thread repeats its call. It must not happen twice.
+    missed_replies: Mutex<BTreeMap<u32, (SystemCall, CallReply)>>,
+}
+
+impl SeccompServer {
+    /// Answers until no process is left that could ask, or returns at once if none ever could.
+    pub fn serve(self, disk: &FaultyDisk) {
+        let Ok(listener) = self.listener() else {
+            return;
+        };
+        let dispatcher = Dispatcher {
+            listener,
+            disk,
+            missed_replies: Mutex::default(),
+        };
+        thread::scope(|threads| {
+            dispatcher
+                .listener
+                .for_each_notice(|notice| dispatcher.take(notice, threads));
+        });
+    }
+}
+
+impl Dispatcher<'_> {
+    /// A call that must wait gets a thread of its own.
+    fn take<'s>(&'s self, notice: seccomp_notif, threads: &'s Scope<'s, '_>) {
+        let (call, disk) = (SystemCall::of(&notice), self.disk);
+        if let Some(reply) = self.take_missed_reply(call) {
+            return self.reply(&notice, reply);
+        }
+        if [libc::SYS_io_uring_setup, libc::SYS_io_setup].contains(&call.number) {
+            return self.reply(&notice, disk.answer_async_setup(call.opens_optional_ring()));
+        }
+        if !disk.is_choosing_calls() {
+            return self.finish(notice, CallReply::Continue, threads);
+        }
+
+        let kind = call.decode(&disk.data);
+        let decision = match (call.decode_name_change(), kind) {
+            (Some(change), _) if disk.is_awaited(&change) => CallReply::Wait(CallPhase::Held),
+            (_, FileCall::Other) => CallReply::Continue,
+            _ => disk.answer(kind, CallPhase::First),
+        };
+        if let CallReply::Wait(phase) = decision {
+            threads.spawn(move || self.finish(notice, disk.answer(kind, phase), threads));
+        } else {
+            self.finish(notice, decision, threads);
+        }
+    }
+
+    /// Records what the faults have decided, and answers the call.
+    fn finish<'s>(
+        &'s self,
+        notice: seccomp_notif,
+        decision: CallReply,
+        threads: &'s Scope<'s, '_>,
+    ) {
+        let Some(recorded) = &self.disk.recorded else {
+            return self.reply(&notice, decision);
+        };
+        let (call, recorder) = (SystemCall::of(&notice), &*recorded.recorder);
+        if call.writes_to_socket_or_pipe() {
+            return self.reply(&notice, decision);
+        }
+
+        let mut current = NodeCall::new(call, recorded.node, recorder);
+        let reply = match (decision, call.sync_scope()) {
+            (CallReply::Continue, None) => current.record().unwrap_or(decision),
+            (CallReply::Continue, Some(scope)) => {
+                let reply = current.reply_to_sync(&scope, recorder);
+                if let Some(slow) = current.record_sync(scope) {
+                    threads.spawn(move || {
+                        slow.finish_later(recorder, recorded.node);
+                        self.reply(&notice, reply);
+                    });
+                    return;
+                }
+                reply
+            }
+            (CallReply::Fail(_), Some(scope)) => {
+                current.record_failed_sync(&scope);
+                decision
+            }
+            (CallReply::Hang, None) => {
+                current.record_torn_write();
+                decision
+            }
+            _ => decision,
+        };
+        self.reply(&notice, reply);
+        current.end();
+    }
+
+    fn reply(&self, notice: &seccomp_notif, reply: CallReply) {
+        let is_received = self.listener.respond(notice, reply);
+        if !is_received && matches!(reply, CallReply::Return(_)) {
+            let missed = (SystemCall::of(notice), reply);
+            self.missed_replies.lock().insert(notice.pid, missed);
+        }
+    }
+
+    /// The signal's handler may write to a pipe before the call is repeated.
+    fn take_missed_reply(&self, call: SystemCall) -> Option<CallReply> {
+        let mut missed = self.missed_replies.lock();
+        if !missed.contains_key(&call.process) || call.writes_to_socket_or_pipe() {
+            return None;
+        }
+        let (earlier, reply) = missed.remove(&call.process)?;
+        // Registers that a call does not use may differ.
+        let is_repeated =
+            earlier.number == call.number && earlier.arguments[..3] == call.arguments[..3];
+        is_repeated.then_some(reply)
+    }
+}
