@@ -144,6 +144,10 @@ pub trait Network: Send + Sync {
     /// Heals every fault on every link.
     fn heal_all(&self);
 
+    /// A node without power sends and receives nothing, and forgets its connections. Only a network
+    /// that sees packets can do that.
+    fn set_power(&self, _node: Node, _is_on: bool) {}
+
     /// Begins or ends a fault on the packets of a link. Returns an error if the network does not
     /// see packets.
     fn treat(&self, link: Link, _: FaultKind, _level: Option<Strength>) -> Result<(), LinkError> {

@@ -1,4 +1,4 @@
-//! Kills nodes at a sync, and takes back what they had not synced.
+//! Silences and kills nodes at a sync, and takes back what they had not synced.
 //!
 //! ```text
 //!   watch the syncs ──> the n-th begins ── kill ── take what was not synced ── restart
@@ -13,7 +13,7 @@ use crate::disk::{DiskRule, FaultyDisk, SYNC_TIME};
 use crate::faults::PowerLossOptions;
 use crate::inject::{NodeDisks, call_filter};
 use crate::process::ProcessState;
-use crate::report::UNTESTED_DISKS;
+use crate::report::{SPOILT_DISK, UNTESTED_DISKS};
 use crate::rng::{FaultRng, stream};
 use crate::schedule::TriggerEvent;
 
@@ -32,6 +32,7 @@ pub(super) async fn inject(
         moment = Some(await_call(it, &disks, options).await);
     }
 
+    set_power(it, &nodes, false);
     // A disk error may have ended some of them.
     let alive = Vec::from_iter(nodes.iter().copied().filter(|node| !is_down(it, *node)));
     it.kill(&alive).await;
@@ -51,7 +52,16 @@ pub(super) async fn inject(
         is_effective |= report_loss(it, &node_name(node), loss);
     }
     it.took_effect(is_effective);
-    Ok(it.restart_later(&nodes).await)
+
+    it.await_heal().await;
+    set_power(it, &nodes, true);
+    Ok(it.restart(&nodes).await)
+}
+
+fn set_power(it: &Injection<'_>, nodes: &[Node], is_on: bool) {
+    for node in nodes {
+        it.cluster().network().set_power(*node, is_on);
+    }
 }
 
 /// Waits for the call at which the power fails, and returns that moment in words.
@@ -84,7 +94,7 @@ fn is_down(it: &Injection<'_>, node: Node) -> bool {
     matches!(it.processes().state(node), ProcessState::Exited { .. })
 }
 
-async fn lose_power(it: &Injection<'_>, node: Node, disk: Arc<FaultyDisk>) -> DiskLoss {
+async fn lose_power(it: &mut Injection<'_>, node: Node, disk: Arc<FaultyDisk>) -> DiskLoss {
     let untested = |why| DiskLoss {
         untested: Some(why),
         ..DiskLoss::default()
@@ -96,7 +106,10 @@ async fn lose_power(it: &Injection<'_>, node: Node, disk: Arc<FaultyDisk>) -> Di
     let mut rng = FaultRng(stream(it.seed() ^ u64::from(node), "power-loss"));
     let loss = tokio::task::spawn_blocking(move || disk.lose_power(&mut rng)).await;
     let loss = loss.map_err(std::io::Error::from).flatten();
-    loss.unwrap_or_else(|error| untested(format!("its files could not be changed: {error}")))
+    loss.unwrap_or_else(|error| {
+        it.fact(SPOILT_DISK, node_name(node).as_str());
+        untested(format!("its files could not be changed: {error}"))
+    })
 }
 
 /// Returns whether the disk was tested. A node that had synced everything has passed that test.

@@ -15,6 +15,7 @@ use rand_chacha::rand_core::SeedableRng;
 
 use super::device::{HEADER, Port};
 use super::packet;
+use super::power::PowerStates;
 use super::rules::{LinkRules, PacketFate};
 use super::{HARNESS, PROBE_PORT};
 use crate::mechanisms::ObservedCalls;
@@ -33,6 +34,7 @@ const CLIENT_TIMES_MAX: usize = 100_000;
 pub(super) struct SwitchFabric {
     ports: BTreeMap<Node, Port>,
     state: Mutex<FabricState>,
+    power: Mutex<PowerStates>,
     /// The nodes that have a second address, by that address.
     second_addresses: RwLock<BTreeMap<Ipv4Addr, Node>>,
 }
@@ -98,6 +100,7 @@ impl SwitchFabric {
         SwitchFabric {
             ports,
             state: Mutex::new(state),
+            power: Mutex::default(),
             second_addresses: RwLock::default(),
         }
     }
@@ -116,12 +119,20 @@ impl SwitchFabric {
         Ok(done)
     }
 
+    pub fn set_power(&self, node: Node, is_on: bool) {
+        let resets = self.power.lock().set(node, is_on);
+        resets.iter().for_each(|reset| self.write(node, reset));
+    }
+
     pub fn heal_all(&self) {
         for (link, rules) in &mut self.lock().links {
             rules.heal();
             self.flush_held(link.to, rules);
         }
-        self.ports.keys().for_each(|node| self.pass_segments(*node));
+        for node in self.ports.keys() {
+            self.set_power(*node, true);
+            self.pass_segments(*node);
+        }
     }
 
     /// Forwards packets until the other end of `stopped` is closed.
@@ -176,8 +187,14 @@ impl SwitchFabric {
 
     fn send(&self, link: Link, packet: &mut [u8], queue: &mut DelayQueue) {
         let Link { from, to } = link;
+        if !self.power.lock().may_send(link, packet) && !is_probe(packet) {
+            let resets = self.power.lock().take_due_resets(from);
+            resets.iter().for_each(|reset| self.write(from, reset));
+            return;
+        }
+
         let mut state = self.lock();
-        if state.separated.contains(&link) && packet::datagram(packet, PROBE_PORT).is_none() {
+        if state.separated.contains(&link) && !is_probe(packet) {
             return;
         }
         if from == HARNESS && packet::is_from_program(packet) {
@@ -259,6 +276,9 @@ impl SwitchFabric {
     }
 
     fn write(&self, to: Node, packet: &[u8]) {
+        if self.power.lock().is_off(to) && !is_probe(packet) {
+            return;
+        }
         if let Some(port) = self.ports.get(&to) {
             port.write(packet);
         }
@@ -274,4 +294,9 @@ impl SwitchFabric {
     pub fn lock(&self) -> MutexGuard<'_, FabricState> {
         self.state.lock()
     }
+}
+
+/// Probes test the cuts of a link, so nothing else stops them.
+fn is_probe(packet: &[u8]) -> bool {
+    packet::datagram(packet, PROBE_PORT).is_some()
 }

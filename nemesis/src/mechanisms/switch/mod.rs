@@ -23,6 +23,7 @@
 //! | [`device`] | network devices |
 //! | `forward` | the thread, and the state of the links |
 //! | `rules` | decides what happens to the packets of a link |
+//! | `power` | silences a node without power |
 //! | `packet` | reads and writes packets |
 //!
 //! The harness must run in its own namespaces: see [`netns`](crate::netns).
@@ -53,6 +54,7 @@ use crate::vocabulary::{Cut, FaultKind, Node, Strength};
 pub mod device;
 mod forward;
 mod packet;
+mod power;
 mod rules;
 
 use device::{Kind, Port};
@@ -237,6 +239,10 @@ impl Network for Switch {
 
     fn heal_all(&self) {
         self.fabric.heal_all();
+    }
+
+    fn set_power(&self, node: Node, is_on: bool) {
+        self.fabric.set_power(node, is_on);
     }
 
     fn treat(&self, link: Link, how: FaultKind, level: Option<Strength>) -> Result<(), LinkError> {

@@ -103,6 +103,15 @@ impl TcpSegment {
         packet.len() > self.payload
     }
 
+    /// Whether it opens or accepts a connection.
+    pub fn is_handshake(self, packet: &[u8]) -> bool {
+        self.flags(packet) & SYN != 0
+    }
+
+    pub fn is_reset(self, packet: &[u8]) -> bool {
+        self.flags(packet) & RST != 0
+    }
+
     /// Whether it is the second step of the handshake.
     pub fn accepts_connection(self, packet: &[u8]) -> bool {
         self.flags(packet) & (SYN | ACK) == SYN | ACK

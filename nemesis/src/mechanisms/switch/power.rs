@@ -1,0 +1,97 @@
+//! Makes a node without power silent, although its network namespace lives on.
+//!
+//! The kernel closes the connections of a killed process, and a dead machine closes none. So the switch
+//! answers what such connections send with a reset, which their peers never see. A peer learns of the
+//! loss only when it sends something after the restart, and the node's kernel resets it (RFC 9293,
+//! §3.5.1).
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::packet::{PortPair, TcpSegment};
+use crate::mechanisms::links::Link;
+use crate::vocabulary::Node;
+
+/// The nodes whose power has ever failed.
+#[derive(Default)]
+pub struct PowerStates(BTreeMap<Node, PowerState>);
+
+#[derive(Default)]
+struct PowerState {
+    is_on: bool,
+    /// Those since the power came back, by their peers. An older one may wait minutes for its next
+    /// retransmission, and must still be silent then.
+    connections: BTreeSet<(Node, PortPair)>,
+    /// The answers to the packets of older connections.
+    resets: BTreeMap<(Node, PortPair), Vec<u8>>,
+}
+
+impl PowerStates {
+    /// Returns the resets that the node must get now.
+    pub fn set(&mut self, node: Node, is_on: bool) -> Vec<Vec<u8>> {
+        if !is_on {
+            self.0.insert(node, PowerState::default());
+        } else if let Some(state) = self.0.get_mut(&node) {
+            state.is_on = true;
+        }
+        self.take_due_resets(node)
+    }
+
+    /// They wait for the power, because the old process must not see one in its last moment.
+    pub fn take_due_resets(&mut self, node: Node) -> Vec<Vec<u8>> {
+        let state = self.0.get_mut(&node).filter(|state| state.is_on);
+        let resets = state.map(|state| std::mem::take(&mut state.resets));
+        resets.unwrap_or_default().into_values().collect()
+    }
+
+    pub fn is_off(&self, node: Node) -> bool {
+        self.0.get(&node).is_some_and(|state| !state.is_on)
+    }
+
+    /// Whether a real machine could have sent this packet.
+    pub fn may_send(&mut self, link: Link, packet: &[u8]) -> bool {
+        let Some(state) = self.0.get_mut(&link.from) else {
+            return true;
+        };
+        let Some(tcp) = TcpSegment::parse(packet) else {
+            return state.is_on;
+        };
+
+        let connection = (link.to, tcp.connection(packet));
+        if state.is_on && tcp.is_handshake(packet) {
+            state.connections.insert(connection);
+        }
+        if state.connections.contains(&connection) {
+            return true;
+        }
+
+        state
+            .resets
+            .extend(tcp.reset(packet).map(|reset| (connection, reset)));
+        state.is_on && tcp.is_reset(packet)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::packet::tests::segment;
+    use super::*;
+
+    #[test]
+    fn after_a_power_failure_only_resets_and_new_connections_are_heard() {
+        let [fin, reset, syn] = [1, 4, 2].map(|flags| segment(flags, 5, b""));
+        let heard = |power: &mut PowerStates| {
+            [&fin, &reset, &syn, &fin].map(|packet| power.may_send(Link { from: 1, to: 2 }, packet))
+        };
+
+        let mut power = PowerStates::default();
+        power.set(1, true);
+        assert_eq!(heard(&mut power), [true; 4]);
+        for _ in 0..2 {
+            power.set(1, false);
+            assert_eq!(heard(&mut power), [false; 4]);
+            assert!(power.take_due_resets(1).is_empty());
+            assert_eq!(power.set(1, true).len(), 1);
+            assert_eq!(heard(&mut power), [false, true, true, true]);
+        }
+    }
+}
