@@ -1,11 +1,14 @@
 //! The ways in which a checker of a run can end without a valid verdict.
 
 use std::fmt;
+use std::ops::{Range, RangeInclusive};
+use std::time::Duration;
 
 use serde::{Serialize, Serializer};
 use tribunal_nemesis::FaultKind;
 
 use super::anomaly::Anomaly;
+use super::phase::Phase;
 
 /// A violation, or a reason for an unknown verdict.
 #[derive(Clone, Debug)]
@@ -13,6 +16,19 @@ pub struct Failure {
     pub kind: FailureKind,
     /// The sentence for the user, with the details of this run.
     pub text: String,
+}
+
+/// The time in which a run waited in vain. Every violation states it, because one that rests on a
+/// deadline proves nothing if the machine withheld that time.
+#[derive(Clone, Debug, Default)]
+pub enum Waited {
+    /// More time would have changed nothing, as with a wrong answer.
+    #[default]
+    Never,
+    During(Phase),
+    Through(RangeInclusive<Phase>),
+    /// Between these times of the history.
+    Between(Range<Duration>),
 }
 
 /// The part of a failure that is the same in every run that fails in this way. It has no nodes,

@@ -11,7 +11,7 @@ use tribunal_terminal::output::joined;
 use super::assertions::AssertionReport;
 use super::circumstances::Circumstances;
 use super::counts::{Availability, ByOperation, OpCounts};
-use super::failure::{Failure, FailureKind};
+use super::failure::{Failure, FailureKind, Waited};
 use super::hosts::Hosts;
 use super::moments::NodeActivity;
 use super::note::NoteText;
@@ -232,6 +232,8 @@ pub struct Check {
     /// The way in which it failed, if the checker has several.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub kind: Option<FailureKind>,
+    #[serde(skip)]
+    pub waited: Waited,
     /// Why the verdict is unknown.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
@@ -325,8 +327,10 @@ impl Check {
         about: impl Into<String>,
         witness: Value,
         shown: String,
+        waited: Waited,
     ) -> Check {
         Check {
+            waited,
             verdict: Conclusion::Invalid,
             witness: Some(witness),
             shown: Some(shown),
@@ -374,7 +378,7 @@ mod tests {
                 FailureKind::NoAnswer.because("no node could tell"),
             )
         };
-        let invalid = Check::invalid("crash", "", Value::Null, String::new());
+        let invalid = Check::invalid("crash", "", Value::Null, String::new(), Waited::Never);
         assert_eq!(
             overall_verdict(&[unknown(), invalid, unknown()]),
             (Conclusion::Invalid, None)

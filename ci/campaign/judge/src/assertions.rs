@@ -12,7 +12,7 @@ use tribunal_record::RunRecord;
 use tribunal_record::fault_times::fault_before;
 use tribunal_record::findings::{AssertionFailure, LogGap};
 use tribunal_report::assertions::{AssertionReport, AssertionResult};
-use tribunal_report::failure::{Failure, FailureKind};
+use tribunal_report::failure::{Failure, FailureKind, Waited};
 use tribunal_report::run::{ASSERTIONS, Check, LOG};
 use tribunal_terminal::units::plural;
 
@@ -169,7 +169,7 @@ fn violation(
         "lines": lines,
     });
     let says = kind.because(format!("{text} {fault}{versions}"));
-    Check::invalid(checker, about, witness, lines.join("\n")).saying(says)
+    Check::invalid(checker, about, witness, lines.join("\n"), Waited::Never).saying(says)
 }
 
 /// Says which line was logged or which assertion failed, at this time of the history.

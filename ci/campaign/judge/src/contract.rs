@@ -48,13 +48,23 @@ pub fn excuse_violations(checks: &mut [Check], system: &str, unpromised: &[Fault
 
 #[cfg(test)]
 mod tests {
+    use tribunal_report::failure::Waited;
+
     use super::*;
 
     use serde_json::json;
 
     #[test]
     fn beyond_its_contract_no_system_is_refuted_and_the_evidence_stays() {
-        let refuted = || Check::invalid("crash", "n1 ended", json!(1), "no disk".to_owned());
+        let refuted = || {
+            Check::invalid(
+                "crash",
+                "n1 ended",
+                json!(1),
+                "no disk".to_owned(),
+                Waited::Never,
+            )
+        };
         let mut checks = [refuted(), Check::valid("digest", "equal")];
         excuse_violations(&mut checks, "mykv", &[]);
         assert_eq!(checks[0].verdict, Conclusion::Invalid);

@@ -28,7 +28,8 @@ use tribunal_histories::History;
 use tribunal_nemesis::{FaultReport, Outcome, node_name, parse_node};
 use tribunal_plan::checks::{detection_limit, settle_time};
 use tribunal_plan::folder::RunFolder;
-use tribunal_report::failure::FailureKind;
+use tribunal_report::failure::{FailureKind, Waited};
+use tribunal_report::phase::Phase;
 use tribunal_report::run::Check;
 use tribunal_runtime::adapter::DetectionBound;
 use tribunal_terminal::units::HumanTime;
@@ -132,7 +133,8 @@ fn judge(facts: &DetectionRun<'_>, answers: &Replies) -> Check {
 
     let about = facts.about(&stats, answers);
     let mut check = if let Some(Violation { witness, shown }) = violation {
-        Check::invalid(NAME, about, witness, shown)
+        let waited = Waited::Through(Phase::Load..=Phase::FinalReads);
+        Check::invalid(NAME, about, witness, shown, waited)
     } else if let Some(why) = facts.why_unknown(&stats, answers) {
         Check::unknown(NAME, about, FailureKind::NothingToCheck.because(why))
     } else {

@@ -9,7 +9,7 @@ use tribunal_histories::{Event, History, HistoryError, Kind};
 use tribunal_plan::Plan;
 use tribunal_plan::folder::RunFolder;
 use tribunal_report::diagnosis;
-use tribunal_report::failure::FailureKind;
+use tribunal_report::failure::{FailureKind, Waited};
 use tribunal_report::run::Check;
 use tribunal_terminal::exit::usage;
 use tribunal_terminal::output::shell_path;
@@ -61,7 +61,7 @@ pub async fn check(
         return Ok((check, None));
     };
 
-    let mut check = Check::invalid(name, about, witness, shown);
+    let mut check = Check::invalid(name, about, witness, shown, Waited::Never);
     check.broken_keys.clone_from(&judged.broken);
     if let Some(mut mistake) = diagnosis::find_anomaly(&history, &judged, ClientNames::NONE) {
         // The node that answered is named only if more than its answer points to it.

@@ -9,7 +9,8 @@ use tribunal_plan::system::SystemPlan;
 use tribunal_record::RunRecord;
 use tribunal_record::course::{Course, MinorityLoss, MissedReads, NoRecovery};
 use tribunal_report::counts::OpCounts;
-use tribunal_report::failure::FailureKind;
+use tribunal_report::failure::{FailureKind, Waited};
+use tribunal_report::phase::Phase;
 use tribunal_report::run::{Check, LIVENESS};
 use tribunal_terminal::units::{HumanTime, plural};
 
@@ -69,7 +70,8 @@ fn check_recovery(course: &Course, system: &SystemPlan, edges: &NodeEdges) -> Op
 
     let says = format!("{who} {about}{healed}.{}", edges.explain(nodes));
     let says = FailureKind::NoRecovery.because(says);
-    let outage = Check::invalid(LIVENESS, about, witness, why.clone()).saying(says);
+    let waited = Waited::During(Phase::Recovery);
+    let outage = Check::invalid(LIVENESS, about, witness, why.clone(), waited).saying(says);
     Some(excuse_outage(outage, course.is_healed()))
 }
 
@@ -84,7 +86,8 @@ fn check_minority(survivors: &MinorityLoss, is_healed: bool) -> Option<Check> {
     let shown = format!("{about}: {missing} for {}", HumanTime(survivors.time));
     let says = FailureKind::MinorityOutage.because(format!("{}.", FailureKind::MinorityOutage));
     let witness = json!({ "away": survivors.last, "why": survivors.missing });
-    let outage = Check::invalid(LIVENESS, about, witness, shown).saying(says);
+    let waited = Waited::During(Phase::MinorityDown);
+    let outage = Check::invalid(LIVENESS, about, witness, shown, waited).saying(says);
     Some(excuse_outage(outage, is_healed))
 }
 
@@ -121,7 +124,8 @@ fn check_final_reads(unanswered: &[MissedReads], nodes: usize, edges: &NodeEdges
     if !suspects.is_empty() {
         witness["edges"] = json!(suspects);
     }
-    let outage = Check::invalid(LIVENESS, about, witness, why);
+    let waited = Waited::During(Phase::FinalReads);
+    let outage = Check::invalid(LIVENESS, about, witness, why, waited);
     Some(outage.saying(says))
 }
 
@@ -147,8 +151,14 @@ pub fn check_availability(wanted: f64, counts: OpCounts) -> Check {
         return Check::valid("availability", about);
     }
 
+    let has_timeouts = counts.info > 0;
+    let waited = if has_timeouts {
+        Waited::During(Phase::Load)
+    } else {
+        Waited::Never
+    };
     let says = FailureKind::LowAvailability.because(format!("Only {about}."));
-    Check::invalid("availability", about, json!(counts), String::new()).saying(says)
+    Check::invalid("availability", about, json!(counts), String::new(), waited).saying(says)
 }
 
 #[cfg(test)]

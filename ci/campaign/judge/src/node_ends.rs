@@ -13,7 +13,7 @@ use tribunal_plan::folder::RunFolder;
 use tribunal_plan::system::SystemPlan;
 use tribunal_record::RunRecord;
 use tribunal_record::fault_times::fault_before;
-use tribunal_report::failure::FailureKind;
+use tribunal_report::failure::{FailureKind, Waited};
 use tribunal_report::run::Check;
 use tribunal_terminal::units::times;
 
@@ -100,7 +100,7 @@ fn panic_result(node: Node, log: &Path, lines: &[String]) -> Check {
     let about = format!("{node} panicked");
     let witness = json!({ "node": node, "exit": null, "log": log, "lines": lines });
     let says = FailureKind::NodePanicked.because(format!("{about}."));
-    Check::invalid("crash", about, witness, log_tail(log, lines)).saying(says)
+    Check::invalid("crash", about, witness, log_tail(log, lines), Waited::Never).saying(says)
 }
 
 fn crash_result(event: &ExitEvent, count: usize) -> Check {
@@ -116,7 +116,7 @@ fn crash_result(event: &ExitEvent, count: usize) -> Check {
     let (exit, log) = (exit.to_string(), &event.log);
     let witness = json!({ "node": node, "exit": exit, "log": log, "lines": lines });
     let says = format!("{node} {exit}.");
-    Check::invalid("crash", about, witness, shown)
+    Check::invalid("crash", about, witness, shown, Waited::Never)
         .saying(FailureKind::NodeEnded(exit).because(says))
 }
 

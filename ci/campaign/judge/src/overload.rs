@@ -7,16 +7,14 @@ use std::ops::Range;
 use std::time::Instant;
 
 use tribunal_record::RunRecord;
+use tribunal_record::course::Course;
 use tribunal_record::digests::Digests;
-use tribunal_record::executions::{TestEnd, TestOutcome};
 use tribunal_record::machine::Shortage;
 use tribunal_report::anomaly::Anomaly;
-use tribunal_report::failure::FailureKind;
+use tribunal_report::failure::{FailureKind, Waited};
 use tribunal_report::phase::Phase;
-use tribunal_report::run::{Check, DIGEST, TESTS};
+use tribunal_report::run::Check;
 use tribunal_terminal::exit::Conclusion;
-
-use super::{detection, termination};
 
 const REMEDY: &str = "repeat the run when the machine has less to do";
 
@@ -65,40 +63,27 @@ fn excuse(check: &mut Check, shortage: Shortage) {
 
 /// The time in which the run waited in vain. `None` if the violation does not rest on a deadline.
 fn time_waited(check: &Check, record: &RunRecord) -> Option<Range<Instant>> {
-    let has_disagreed = matches!(record.course.digests, Digests::Disagree(_));
-    let is_behind = matches!(
-        record.course.digests,
-        Digests::Behind(_) | Digests::StatesDiffer(_)
-    );
-    let has_timeouts = record.clients.meter.all.info > 0;
-
-    let phase = match (check.checker, &check.kind) {
-        (TESTS, _) => return time_of_hanging_test(record),
-        (detection::NAME, _) => return record.timeline.time_of(Phase::Load..=Phase::FinalReads),
-        (termination::NAME, _) | (_, Some(FailureKind::NoRecovery)) => Phase::Recovery,
-        (_, Some(FailureKind::MinorityOutage)) => Phase::MinorityDown,
-        (_, Some(FailureKind::SilentNode)) => Phase::FinalReads,
-        (_, Some(FailureKind::LowAvailability)) if has_timeouts => Phase::Load,
-        (DIGEST, _) if is_behind => Phase::Digests,
-        // More time would not have taken back a value that nobody wrote.
-        (_, Some(FailureKind::Anomaly(Anomaly::UnexpectedValue))) => return None,
-        // The final reads of copies that were still behind are in the history, too.
-        (DIGEST, _) | (_, Some(FailureKind::Anomaly(_))) if has_disagreed => Phase::Agreement,
-        // Stale and eventual reads had `limits.settle` to become right.
-        (_, Some(FailureKind::Anomaly(_))) if record.course.has_stale_reads => Phase::FinalReads,
-        _ => return None,
-    };
-    record.timeline.time_of(phase..=phase)
+    let timeline = &record.timeline;
+    match &check.waited {
+        Waited::Never => None,
+        Waited::During(phase) => timeline.time_of(*phase..=*phase),
+        Waited::Through(phases) => timeline.time_of(phases.clone()),
+        Waited::Between(times) => Some(timeline.origin + times.start..timeline.origin + times.end),
+    }
 }
 
-/// The time of the first failed execution, if no test has failed in another way than by hanging.
-fn time_of_hanging_test(record: &RunRecord) -> Option<Range<Instant>> {
-    let executions = record.tests.iter().flat_map(|tests| &tests.executions);
-    let mut failed = executions.filter(|it| it.outcome() == TestOutcome::Failed);
-    if failed.clone().any(|it| it.end != TestEnd::TimedOut) {
-        return None;
-    }
-
-    let (first, started) = (failed.next()?, record.timeline.origin);
-    Some(started + first.began..started + first.ended)
+/// A history does not show that its final reads had a deadline to become right. The course does.
+pub fn note_wait_for_reads(check: &mut Check, course: &Course) {
+    let Some(FailureKind::Anomaly(anomaly)) = &check.kind else {
+        return;
+    };
+    check.waited = match course.digests {
+        // More time would not have taken back a value that nobody wrote.
+        _ if *anomaly == Anomaly::UnexpectedValue => Waited::Never,
+        // The final reads of copies that were still behind are in the history, too.
+        Digests::Disagree(_) => Waited::During(Phase::Agreement),
+        // Stale and eventual reads had `limits.settle` to become right.
+        _ if course.has_stale_reads => Waited::During(Phase::FinalReads),
+        _ => Waited::Never,
+    };
 }

@@ -8,7 +8,7 @@ use serde_json::json;
 use tribunal_adapter::own_checker::CheckerAnswer;
 use tribunal_checker::interrupt;
 use tribunal_histories::History;
-use tribunal_report::failure::FailureKind;
+use tribunal_report::failure::{FailureKind, Waited};
 use tribunal_report::run::{Check, OWN_CHECK};
 use tribunal_terminal::units::HumanTime;
 use tribunal_workload::own::OwnPrograms;
@@ -64,7 +64,13 @@ fn to_check(answer: CheckerAnswer, limit: Duration) -> Check {
         CheckerAnswer::Invalid(text) => {
             let says = first_line(&text, "The checker exited with 1, and gave no explanation.");
             let witness = json!({ "explanation": text });
-            let check = Check::invalid(OWN_CHECK, &says, witness, further_lines(&text));
+            let check = Check::invalid(
+                OWN_CHECK,
+                &says,
+                witness,
+                further_lines(&text),
+                Waited::Never,
+            );
             check.saying(FailureKind::OwnCheck.because(says))
         }
     }

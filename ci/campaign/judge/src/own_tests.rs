@@ -11,7 +11,7 @@ use tribunal_record::contact::Contact;
 use tribunal_record::executions::{Execution, TestEnd, TestOutcome, TestStage};
 use tribunal_record::fault_times::faults_during;
 use tribunal_record::test_record::TestRecord;
-use tribunal_report::failure::{Failure, FailureKind};
+use tribunal_report::failure::{Failure, FailureKind, Waited};
 use tribunal_report::run::{Check, TESTS, TestCounts};
 use tribunal_terminal::output::joined;
 use tribunal_terminal::units::plural;
@@ -173,6 +173,20 @@ fn why_no_contact(tests: &TestRecord, record: &RunRecord) -> Option<Failure> {
     ))
 }
 
+/// The time of the first failed execution, if no test has failed in another way than by hanging.
+fn time_of_hang(tests: &TestRecord) -> Waited {
+    let mut failed = tests
+        .executions
+        .iter()
+        .filter(|it| it.outcome() == TestOutcome::Failed);
+    if failed.clone().any(|it| it.end != TestEnd::TimedOut) {
+        return Waited::Never;
+    }
+    failed.next().map_or(Waited::Never, |first| {
+        Waited::Between(first.began..first.ended)
+    })
+}
+
 fn violation(about: String, failed: &Execution, tests: &TestRecord, record: &RunRecord) -> Check {
     let met = faults_during(&record.course.faults, failed.began, failed.ended);
     let faults = match met.len() {
@@ -223,7 +237,7 @@ fn violation(about: String, failed: &Execution, tests: &TestRecord, record: &Run
         "lines": lines,
     });
     let says = FailureKind::TestFailed(way_of_failing(failed)).because(says);
-    Check::invalid(TESTS, about, witness, lines.join("\n")).saying(says)
+    Check::invalid(TESTS, about, witness, lines.join("\n"), time_of_hang(tests)).saying(says)
 }
 
 /// The part of a failure that is the same in other runs: its last line, without the numbers.

@@ -8,7 +8,8 @@ use std::time::Duration;
 use serde_json::json;
 use tribunal_record::course::Course;
 use tribunal_record::digests::{Digests, Replica, ReplicaLag, StateDifference};
-use tribunal_report::failure::FailureKind;
+use tribunal_report::failure::{FailureKind, Waited};
+use tribunal_report::phase::Phase;
 use tribunal_report::run::{Check, DIGEST};
 use tribunal_terminal::output::shell_path;
 use tribunal_terminal::units::HumanTime;
@@ -23,13 +24,25 @@ pub fn check(course: &Course) -> Option<Check> {
             Check::valid(DIGEST, about)
         }
         Digests::Agree(nodes) => Check::valid(DIGEST, format!("{nodes} nodes hold the same")),
-        Digests::Disagree(why) => Check::invalid(DIGEST, why, json!({ "why": why }), why.clone()),
+        Digests::Disagree(why) => Check::invalid(
+            DIGEST,
+            why,
+            json!({ "why": why }),
+            why.clone(),
+            Waited::During(Phase::Agreement),
+        ),
         Digests::Different(one, other) => {
             let shown = format!(
                 "replicas differ at position {}: {} has digest {:016x}, and {} has {:016x}",
                 one.applied, one.node, one.digest, other.node, other.digest
             );
-            Check::invalid(DIGEST, shown.clone(), json!([one, other]), shown)
+            Check::invalid(
+                DIGEST,
+                shown.clone(),
+                json!([one, other]),
+                shown,
+                Waited::Never,
+            )
         }
         Digests::Behind(lag) => check_lag(lag, course),
         Digests::Apart(replicas, silent) => undecided(describe_apart(replicas, *silent)),
@@ -60,7 +73,13 @@ fn check_difference(difference: &StateDifference) -> Check {
     let [odd, usual] = files.each_ref().map(|file| shell_path(file));
     lines.push(format!("all differences: diff {odd} {usual}"));
 
-    Check::invalid(DIGEST, about, json!(difference), lines.join("\n"))
+    Check::invalid(
+        DIGEST,
+        about,
+        json!(difference),
+        lines.join("\n"),
+        Waited::During(Phase::Digests),
+    )
 }
 
 fn check_lag(lag: &ReplicaLag, course: &Course) -> Check {
@@ -75,7 +94,13 @@ fn check_lag(lag: &ReplicaLag, course: &Course) -> Check {
     if !course.is_well() {
         return undecided(shown);
     }
-    Check::invalid(DIGEST, shown.clone(), json!(lag), shown)
+    Check::invalid(
+        DIGEST,
+        shown.clone(),
+        json!(lag),
+        shown,
+        Waited::During(Phase::Digests),
+    )
 }
 
 fn describe_apart(replicas: &[Replica], silent: usize) -> String {

@@ -9,7 +9,8 @@ use std::time::Duration;
 use serde_json::json;
 use tribunal_record::course::Course;
 use tribunal_record::in_doubt::{BlockedSpan, BlockedTxns, InDoubt, OpenTxns, Termination};
-use tribunal_report::failure::FailureKind;
+use tribunal_report::failure::{FailureKind, Waited};
+use tribunal_report::phase::Phase;
 use tribunal_report::run::{Check, CheckTable};
 use tribunal_terminal::output::joined;
 use tribunal_terminal::units::HumanTime;
@@ -73,7 +74,13 @@ fn check_open(waited: Duration, open: &OpenTxns, about: String) -> Check {
     let shown = format!("{when}, these transactions were still open:\n") + &lines.join("\n");
     let mut witness = json!(open);
     witness["waited_ms"] = json!(waited.as_millis() as u64);
-    Check::invalid(NAME, "some decisions did not arrive", witness, shown)
+    Check::invalid(
+        NAME,
+        "some decisions did not arrive",
+        witness,
+        shown,
+        Waited::During(Phase::Recovery),
+    )
 }
 
 fn describe_blocked(blocked: &BlockedTxns) -> String {

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use serde_json::json;
 use tribunal_checker::interrupt as checkers;
 use tribunal_report::anomaly::Anomaly;
-use tribunal_report::failure::FailureKind;
+use tribunal_report::failure::{FailureKind, Waited};
 use tribunal_report::run::{Check, LINEARIZABILITY};
 use tribunal_terminal::exit::Conclusion;
 use tribunal_terminal::interrupt::Interrupt;
@@ -70,7 +70,13 @@ fn refute_undecided(checks: &mut [Check], key: Option<&str>, event: u64) {
     for check in checks {
         if check.checker == LINEARIZABILITY && check.verdict == Conclusion::Unknown {
             let witness = json!({ "explanation": says, "prefix": { "last": event } });
-            let refuted = Check::invalid(LINEARIZABILITY, &check.about, witness, String::new());
+            let refuted = Check::invalid(
+                LINEARIZABILITY,
+                &check.about,
+                witness,
+                String::new(),
+                Waited::Never,
+            );
             *check = refuted.saying(FailureKind::Anomaly(Anomaly::NoOrder(None)).because(&says));
         }
     }

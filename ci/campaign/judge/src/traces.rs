@@ -10,7 +10,7 @@ use tribunal_machine::NodeId;
 use tribunal_nemesis::FaultReport;
 use tribunal_plan::folder::{RunFolder, trace_of};
 use tribunal_plan::system::SystemPlan;
-use tribunal_report::failure::FailureKind;
+use tribunal_report::failure::{FailureKind, Waited};
 use tribunal_report::run::Check;
 use tribunal_runtime::systems::BuiltIn;
 use tribunal_runtime::trace::{TraceError, TraceVerdict};
@@ -65,13 +65,19 @@ fn to_check(judged: &TraceVerdict, about: String, faults: &[FaultReport]) -> Che
             "{node} found other data beside its journal than it had written, and no fault had \
              damaged it"
         );
-        return Check::invalid("trace", about, json!({ "explanation": shown }), shown);
+        return Check::invalid(
+            "trace",
+            about,
+            json!({ "explanation": shown }),
+            shown,
+            Waited::Never,
+        );
     }
 
     if let Some(violation) = &judged.violation {
         let shown = format!("the machine and its runtime disagree: {violation}");
         let witness = json!({ "explanation": shown, "violation": violation });
-        return Check::invalid("trace", about, witness, shown);
+        return Check::invalid("trace", about, witness, shown, Waited::Never);
     }
 
     match verdict(judged) {

@@ -3,7 +3,7 @@
 use serde_json::json;
 use tribunal_nemesis::Outcome;
 use tribunal_record::course::Course;
-use tribunal_report::failure::{Failure, FailureKind};
+use tribunal_report::failure::{Failure, FailureKind, Waited};
 use tribunal_report::run::{Check, TESTS};
 use tribunal_terminal::units::plural;
 
@@ -25,7 +25,7 @@ pub fn check_tests(course: &Course) -> Option<Check> {
     let fault = describe_fault_before(&course.faults, orders.time.end);
     let says = format!("A test failed: {}. {fault}", headline.trim_end_matches('.'));
     let says = FailureKind::TestFailed(headline.to_owned()).because(says);
-    Some(Check::invalid(TESTS, about, witness, shown).saying(says))
+    Some(Check::invalid(TESTS, about, witness, shown, Waited::Never).saying(says))
 }
 
 /// The user has placed each fault on purpose, so no other fault makes up for one without effect.

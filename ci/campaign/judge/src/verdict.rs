@@ -1,5 +1,6 @@
 //! Runs every checker that applies to a run.
 
+use tribunal_nemesis::report::SPOILT_DISK;
 use tribunal_plan::Plan;
 use tribunal_plan::folder::RunFolder;
 use tribunal_record::RunRecord;
@@ -38,6 +39,12 @@ pub async fn judge_run(
     live: Option<&LiveResult>,
     folder: &RunFolder,
 ) -> anyhow::Result<Judgement> {
+    // No real machine would have had these files, so no violation could count.
+    let mut faults = record.course.faults.iter();
+    if let Some(fault) = faults.find(|it| it.evidence.facts.contains_key(SPOILT_DISK)) {
+        anyhow::bail!("{}", fault.reason.as_deref().unwrap_or_default());
+    }
+
     let checked = check_history(plan, record, folder).await;
     let Checked {
         mut checks,
@@ -47,6 +54,9 @@ pub async fn judge_run(
         live.require_no_panic(&history::kept_history(folder))?;
         time_limit::keep_live_violation(live, &mut checks);
         live::cross_check(live, &mut checks);
+    }
+    for check in &mut checks {
+        overload::note_wait_for_reads(check, &record.course);
     }
     checks.extend(check_record(plan, record, folder).await?);
 

@@ -4,7 +4,7 @@ use serde_json::Value;
 use tribunal_record::digests::Digests;
 use tribunal_record::executions::{TestEnd, TestStage};
 use tribunal_report::anomaly::Anomaly;
-use tribunal_report::failure::FailureKind;
+use tribunal_report::failure::{FailureKind, Waited};
 use tribunal_report::phase::Phase;
 use tribunal_report::run::Check;
 use tribunal_terminal::exit::Conclusion::{Invalid, Unknown};
@@ -15,7 +15,7 @@ use super::verdict::{
     compared, diverged, down_without_minority, lagging, stuck, unavailable, undecided,
     with_different_states,
 };
-use crate::overload::excuse_missed;
+use crate::overload::{excuse_missed, note_wait_for_reads};
 
 /// The phases in which a stall turns this violation of a run into an unknown verdict.
 fn phases_excusing(violation: &Check, mut run: RecordBuilder) -> Vec<Phase> {
@@ -66,7 +66,8 @@ fn each_deadline_has_its_phase() {
     let hanging = || run_with_tests(&[(TestStage::Load, TestEnd::TimedOut)]);
     assert_eq!(excusing_phases(hanging), [Phase::Load]);
 
-    let unsuspected = Check::invalid("detection", "", Value::Null, String::new());
+    let waited = Waited::Through(Phase::Load..=Phase::FinalReads);
+    let unsuspected = Check::invalid("detection", "", Value::Null, String::new(), waited);
     assert_eq!(phases_excusing(&unsuspected, run()), PHASES[..6]);
 }
 
@@ -90,8 +91,9 @@ fn a_read_that_only_lags_is_excused_but_no_value_that_nobody_wrote() {
         (Anomaly::UnexpectedValue, stale(), &[]),
         (Anomaly::UnexpectedValue, disagreeing(), &[]),
     ] {
-        let violation = Check::invalid("set", "", Value::Null, String::new());
-        let violation = violation.saying(FailureKind::Anomaly(anomaly).because(""));
+        let violation = Check::invalid("set", "", Value::Null, String::new(), Waited::Never);
+        let mut violation = violation.saying(FailureKind::Anomaly(anomaly).because(""));
+        note_wait_for_reads(&mut violation, &run.record.course);
         assert_eq!(phases_excusing(&violation, run), expected, "{violation:?}");
     }
 }
