@@ -88,7 +88,7 @@ pub fn read_plan(run: &Path, command: &str) -> anyhow::Result<Plan> {
              test again, or repeat only the faults: {program} run --campaign {file} -- COMMAND"
         );
     }
-    Plan::read_recorded(&file)
+    Plan::read_recorded(&file).inspect(|plan| plan.system.declare_names())
 }
 
 /// Runs a future to completion. The box saves compile time: tokio's ways to run a future are

@@ -14,6 +14,7 @@ use tribunal_terminal::exit::usage;
 /// Returns the plan with the network that its run will have. If that needs a network namespace, runs
 /// this program again inside one, and exits with its result.
 pub fn enter_namespace(mut plan: Plan, leave_running: bool) -> anyhow::Result<Plan> {
+    plan.system.declare_names();
     plan.system.net = choose_net(&plan, leave_running)?;
 
     let system = &plan.system;

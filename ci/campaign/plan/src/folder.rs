@@ -103,7 +103,8 @@ impl RunFolder {
 
     pub fn save_plan(&self, plan: &Plan, schedule: &Schedule) -> anyhow::Result<()> {
         write(&self.absolute.join(CAMPAIGN), &plan.to_toml()?)?;
-        write(&self.absolute.join(SCHEDULE), &schedule.to_json())
+        let faults = node_names::with_names(plan.system.names(), || schedule.to_json());
+        write(&self.absolute.join(SCHEDULE), &faults)
     }
 
     /// Writes `verdict.json`. Even with a full disk, the verdict still counts, so an error only

@@ -51,6 +51,7 @@ pub mod types;
 mod variety;
 
 use tribunal_adapter::System;
+use tribunal_adapter::node_names::with_names;
 use tribunal_adapter::service::Placement;
 use tribunal_adapter::template::Template;
 use tribunal_catalog::lookup;
@@ -106,9 +107,13 @@ impl Plan {
     }
 
     pub fn resolve(options: &UserOptions) -> anyhow::Result<Plan> {
+        let system = SystemPlan::resolve(options)?;
+        with_names(system.names(), || Plan::for_system(system, options))
+    }
+
+    fn for_system(system: SystemPlan, options: &UserOptions) -> anyhow::Result<Plan> {
         // All defaults depend on these.
         let seed = options.seed.unwrap_or_else(seed::random_seed);
-        let system = SystemPlan::resolve(options)?;
         let workload = load::choose_workload(options, &system.info)?;
         let requested = LoadTime::requested(options, workload)?;
 

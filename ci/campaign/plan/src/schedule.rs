@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
+use tribunal_adapter::node_names::with_names;
 use tribunal_nemesis::schedule::{
     FaultWindow, Schedule, ScheduleError, ScheduleOptions, ScheduledFault, Targets,
 };
@@ -22,6 +23,10 @@ use super::time::LoadTime;
 impl Plan {
     /// The faults of the run.
     pub fn load_schedule(&self) -> anyhow::Result<Schedule> {
+        with_names(self.system.names(), || self.read_or_draw_schedule())
+    }
+
+    fn read_or_draw_schedule(&self) -> anyhow::Result<Schedule> {
         if let Some(path) = &self.faults.schedule_file {
             return self.read_schedule(path);
         }

@@ -1,5 +1,6 @@
 //! The part of a plan that says which system runs, and with which nodes.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use tribunal_adapter::did_you_mean::did_you_mean;
@@ -60,7 +61,6 @@ impl SystemPlan {
         }
 
         let (info, nodes) = choose_nodes(options.nodes.as_ref(), info)?;
-        node_names::declare(info.manifest().and_then(|it| it.says.stack()).cloned());
 
         let source = match info.file() {
             Some(file) => file.to_string_lossy().into_owned(),
@@ -90,6 +90,16 @@ impl SystemPlan {
 
     pub fn name(&self) -> &str {
         &self.info.name
+    }
+
+    /// The services after which its nodes are named, unless these are `n1`, `n2` and so on.
+    pub fn names(&self) -> Option<Arc<Stack>> {
+        self.info.manifest()?.says.stack().cloned()
+    }
+
+    /// Gives its names to the nodes of this whole process, which is about to run or to show it.
+    pub fn declare_names(&self) {
+        node_names::declare(self.names());
     }
 
     /// The number of nodes that get clients. They are the first ones.

@@ -1,5 +1,7 @@
 use std::time::Duration;
 
+mod schedules;
+
 use serde_json::{Value, json};
 use tribunal_nemesis::{FaultKind, Role};
 use tribunal_report::files::{CAMPAIGN, SCHEDULE};

@@ -172,6 +172,7 @@ pub fn resolve(options: UserOptions) -> anyhow::Result<Plan> {
         _ => with_nodes(None)?,
     };
 
+    plan.system.declare_names();
     fd_limit::raise(&plan.system, &plan.load)?;
     check_support(&plan)?;
     Ok(plan)

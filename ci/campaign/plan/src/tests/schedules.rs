@@ -1,6 +1,4 @@
 //! Every schedule obeys its rules, whatever the system, its contract and the options are.
-//!
-//! A plan names the nodes for its whole process, so this program has only one test.
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,12 +9,14 @@ use proptest::prelude::*;
 use proptest::sample::{select, subsequence};
 use proptest::test_runner::TestRunner;
 use serde_json::{Value, json};
+use tribunal_adapter::node_names::{node_name, with_names};
 use tribunal_nemesis::FaultKind;
 use tribunal_nemesis::schedule::{Schedule, Targets};
-use tribunal_plan::folder::RunFolder;
-use tribunal_plan::{Plan, UserOptions};
 use tribunal_report::files::CAMPAIGN;
 use tribunal_terminal::exit::is_usage;
+
+use crate::folder::RunFolder;
+use crate::{Plan, UserOptions};
 
 const KINDS: &[&str] = &[
     "kill",
@@ -222,8 +222,11 @@ fn every_schedule_is_within_the_contract_has_no_overlap_and_is_read_back() {
         };
         drawn.set(drawn.get() + u32::from(!schedule.faults.is_empty()));
 
-        assert!(plan.system.is_promised(&schedule), "{}", schedule.to_json());
-        assert_eq!(schedule.find_overlap(plan.system.nodes), None);
+        assert_eq!(node_name(1), "n1");
+        with_names(plan.system.names(), || {
+            assert!(plan.system.is_promised(&schedule), "{}", schedule.to_json());
+            assert_eq!(schedule.find_overlap(plan.system.nodes), None);
+        });
         if let SystemShape::Cluster(service) = &system {
             assert_few_are_stopped(service, plan.faults.draw.max_faulty, &schedule);
         }
