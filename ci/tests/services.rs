@@ -282,7 +282,10 @@ mod needs_switch {
         let worker = r#"["python3", "{here}/services.py", "worker"]"#;
         let failing = "[\"sh\", \"-c\", \"echo no module; exit 1\"]\nlimits.start = \"2s\"";
         let error = Stack::new(&MANIFEST.replace(worker, failing)).refusal("");
-        assert!(error.contains("worker was not ready within"), "{error}");
+        assert!(
+            error.contains("nodes/worker/log") && error.ends_with("no module"),
+            "{error}"
+        );
 
         let error = Stack::new(&MANIFEST.replace("\"greet\"", "\"grete\"")).refusal("");
         assert!(error.contains("`greeting` exited with code 1"), "{error}");

@@ -133,7 +133,7 @@ async fn run_steps(plan: &Plan, folder: &RunFolder, report: &mut OnStep<'_>) -> 
     };
     if let Some(ExitEvent { node, exit, .. }) = ended {
         let mut why = format!("{} {exit}", node_name(node));
-        if plan.system.info.stack().is_some() {
+        if plan.system.info.is_composed() {
             why += "; if it may end while another service is away, give it `restarts`";
         }
         return Err(usage(cluster.with_log_tail(node, &why)));
@@ -188,7 +188,7 @@ async fn check_faults(
         report("maintenance", StepResult::without_note(about))?;
     }
 
-    if plan.system.info.stack().is_some() {
+    if plan.system.info.is_composed() {
         services::check_each(plan, cluster, FaultKind::Kill, report).await?;
     } else if plan.system.info.has_command_for(FaultKind::Kill) {
         let about = check_restart(cluster, nodes).await?;
@@ -240,7 +240,7 @@ async fn check_driver(
         report("checker", result)?;
     }
 
-    if plan.system.info.stack().is_some() {
+    if plan.system.info.is_composed() {
         return services::check_each(plan, cluster, FaultKind::Pause, report).await;
     }
     let paused = if plan.system.info.has_command_for(FaultKind::Pause) {

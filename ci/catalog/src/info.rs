@@ -410,6 +410,12 @@ impl SystemInfo {
         self.only_service.is_none().then_some(stack)
     }
 
+    /// Whether a node may depend on another service, or is run as Docker would. One service alone is
+    /// a plain cluster, however its manifest spells it.
+    pub fn is_composed(&self) -> bool {
+        self.containers.is_some() || self.services().count() > 1
+    }
+
     /// One of its services as a system of its own, with its contract and its capabilities.
     pub fn of_service(&self, service: &StackService) -> SystemInfo {
         let mut alone = SystemInfo {

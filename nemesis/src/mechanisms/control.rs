@@ -3,6 +3,7 @@
 //! implement them for local nodes.
 
 use std::future::ready;
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -53,6 +54,11 @@ pub trait Processes: Send + Sync {
     /// The CPU time that its processes have used so far, if that is known.
     fn cpu_time(&self, _node: Node) -> Option<Duration> {
         None
+    }
+
+    /// The addresses at which its processes accept TCP connections, as far as they are known.
+    fn listeners(&self, _node: Node) -> Vec<SocketAddr> {
+        Vec::new()
     }
 
     /// Prevents its processes from opening more files, and returns how many they have open. Or

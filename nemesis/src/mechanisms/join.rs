@@ -5,7 +5,7 @@ use std::task::Poll;
 
 use crate::mechanisms::BoxFuture;
 
-pub(crate) fn join_all<'a, T: Send + 'a>(
+pub fn join_all<'a, T: Send + 'a>(
     futures: impl IntoIterator<Item = impl Future<Output = T> + Send + 'a>,
 ) -> BoxFuture<'a, Vec<T>> {
     let boxed = |future| -> BoxFuture<'a, T> { Box::pin(future) };
@@ -32,7 +32,7 @@ async fn join<T>(mut open: Vec<BoxFuture<'_, T>>) -> Vec<T> {
 }
 
 /// Waits for the first future, and returns its index and result. Without futures, waits forever.
-pub(crate) fn first<'a, T: Send + 'a>(
+pub fn first<'a, T: Send + 'a>(
     futures: impl IntoIterator<Item = impl Future<Output = T> + Send + 'a>,
 ) -> BoxFuture<'a, (usize, T)> {
     let boxed = |future| -> BoxFuture<'a, T> { Box::pin(future) };

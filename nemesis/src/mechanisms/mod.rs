@@ -23,7 +23,8 @@ pub mod hangup;
 #[cfg_attr(not(target_os = "linux"), path = "host_names/unsupported.rs")]
 pub mod host_names;
 #[cfg(unix)]
-pub(crate) mod join;
+#[doc(hidden)] // for the program
+pub mod join;
 #[cfg(unix)]
 pub mod links;
 #[cfg(unix)]

@@ -58,23 +58,9 @@ pub async fn prepare_node(system: &dyn System, plan: &NodePlan) -> Result<(), St
     Ok(())
 }
 
-/// Runs the commands that make a cluster of ready nodes.
-pub async fn set_up_cluster(system: &dyn System, plans: &[NodePlan]) -> Result<(), String> {
-    run_setup(system, &plans[0], system.setup_commands(plans)).await
-}
-
-/// The same for one of several services, whose first node this is.
+/// Runs the commands that make a cluster of the ready nodes of a service, whose first node this is.
 pub async fn set_up_service(system: &dyn System, plan: &NodePlan) -> Result<(), String> {
-    let done = run_setup(system, plan, system.service_setup_commands(plan)).await;
-    done.map_err(|why| format!("{}: {why}", node_name(plan.node)))
-}
-
-async fn run_setup(
-    system: &dyn System,
-    plan: &NodePlan,
-    lines: Vec<CommandLine>,
-) -> Result<(), String> {
-    for line in lines {
+    for line in system.service_setup_commands(plan) {
         let command = OperatorCommand {
             name: "setup".to_owned(),
             line,

@@ -3,10 +3,11 @@
 //!
 //! | module | holds |
 //! |---|---|
-//! | [`start`], [`stack_start`], [`running`], [`readiness`] | a cluster from its start to its stop |
+//! | [`start`], [`running`] | a cluster with all that its nodes need |
+//! | [`lifecycle`] | starts, probes, restarts and stops them |
 //! | [`purpose`], [`net_choice`], [`net`], [`fd_limit`] | what it needs of this machine |
 //! | [`containers`], [`port_forward`] | the disks of containers, and ports that lead to nodes |
-//! | [`live`], [`lifetimes`], [`restarts`], [`restart_policy`] | its nodes, as the nemesis and the conductor control them |
+//! | [`live`] | its nodes, as the nemesis and the conductor control them |
 //! | [`commands`], [`maintenance`] | the commands of nodes and of an operator |
 //! | [`run_state`], [`workers`], [`probes`] | its clients: recorded operations, and others |
 //! | [`client_gate`], [`quiet_period`], [`damage_reads`], [`padded_client`] | what they do around faults, and with large values |
@@ -28,7 +29,7 @@ mod containers;
 pub mod cpu;
 mod damage_reads;
 pub mod fd_limit;
-mod lifetimes;
+pub mod lifecycle;
 pub mod live;
 mod maintenance;
 mod net;
@@ -40,12 +41,8 @@ pub mod probes;
 pub mod progress;
 pub mod purpose;
 mod quiet_period;
-pub mod readiness;
-mod restart_policy;
-mod restarts;
 pub mod run_state;
 pub mod running;
-mod stack_start;
 pub mod start;
 pub mod tested_program;
 pub mod workers;
@@ -55,6 +52,8 @@ use std::sync::Arc;
 use tribunal_adapter::System;
 use tribunal_plan::Plan;
 use tribunal_runtime::systems::Tuning;
+
+pub use self::lifecycle::readiness;
 
 /// Prepares the system's adapter, and starts the programs of its workload.
 pub fn open_adapter(plan: &Plan) -> anyhow::Result<Arc<dyn System>> {

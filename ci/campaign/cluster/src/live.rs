@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tribunal_adapter::log_tail::log_tail;
 use tribunal_adapter::service::Service;
 use tribunal_nemesis::cluster::{Dependency, QuietPeriod};
-use tribunal_nemesis::process::{NodeHost, ProcessState};
+use tribunal_nemesis::process::NodeHost;
 use tribunal_nemesis::{
     Administration, BoxFuture, Cluster, CrashPlace, DamageTargets, Edge, FaultCommand, Leader,
     LogPattern, MemberChanges, Network, Node, Processes, Transactions, VersionChanges, node_name,
@@ -30,11 +30,10 @@ use tribunal_runtime::adapter::{
 };
 
 use super::damage_reads::DamageReads;
-use super::lifetimes::Lifetimes;
+use super::lifecycle::Lifecycle;
 use super::maintenance::Maintenance;
 use super::outputs::awaited_line::await_line;
 use super::outputs::rotation::LogFollower;
-use super::restart_policy::RestartPolicy;
 use super::run_state::RunState;
 use super::{commands, quiet_period};
 
@@ -44,27 +43,19 @@ const LEADER_GRACE: Duration = Duration::from_millis(500);
 /// The time limit for questions about short-lived states, such as an open transaction.
 const ROLE_TIMEOUT: Duration = Duration::from_millis(50);
 
-/// A node that has given up may need this long to end: PostgreSQL waits 5 s for its children. Only a
-/// client's request would show that sooner, since a line in its log still says that it is ready.
-const LATE_EXIT: Duration = Duration::from_secs(15);
-
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 pub struct LiveCluster {
     pub run: Arc<RunState>,
-    pub host: Box<dyn NodeHost>,
+    pub host: Arc<dyn NodeHost>,
     pub links: Box<dyn Network>,
     pub maintenance: Maintenance,
     pub damage_reads: DamageReads,
-    /// The nodes that are started again when they end by themselves.
-    pub restart_policies: BTreeMap<Node, RestartPolicy>,
     /// The nodes among which a plain `leader` is looked for: those of one service.
     electorate: Vec<Node>,
     /// What each node needs at its start, unless it is restarted anyway.
     dependencies: BTreeMap<Node, Vec<Dependency>>,
-    lifetimes: Lifetimes,
-    /// When nodes that no client can ask were healed of a fault that may end them.
-    survivors: Mutex<BTreeMap<Node, Instant>>,
+    pub(crate) lifecycle: Lifecycle,
     /// The command that installs a third-party system.
     pub needs: Option<String>,
     version_spans: Mutex<Vec<VersionSpan>>,
@@ -86,18 +77,15 @@ impl LiveCluster {
     pub fn new(
         plan: &Plan,
         run: RunState,
-        host: Box<dyn NodeHost>,
+        host: Arc<dyn NodeHost>,
         links: Box<dyn Network>,
-        lifetimes: Lifetimes,
+        lifecycle: Lifecycle,
     ) -> LiveCluster {
         let run = Arc::new(run);
         let service = plan.system.info.client_service();
-        let policy_of = |node| Some((node, RestartPolicy::of(&plan.system.info, node)?));
         LiveCluster {
-            restart_policies: (1..=plan.system.nodes).filter_map(policy_of).collect(),
             dependencies: find_dependencies(&plan.system),
-            lifetimes,
-            survivors: Mutex::default(),
+            lifecycle,
             electorate: find_electorate(&plan.system),
             maintenance: Maintenance::new(plan, &run),
             damage_reads: DamageReads::new(),
@@ -172,24 +160,6 @@ impl LiveCluster {
         }
     }
 
-    fn is_running(&self, node: Node) -> bool {
-        matches!(self.host.state(node), ProcessState::Running { .. })
-    }
-
-    fn check_alive(&self, node: Node) -> Result<(), String> {
-        self.lifetimes.check(node, self.host.state(node))
-    }
-
-    async fn status(&self, plan: &NodePlan) -> Result<NodeStatus, String> {
-        self.check_alive(plan.node)?;
-
-        let limit = self.run.system.patience().status;
-        match timeout(limit, self.run.system.status(plan)).await {
-            Ok(status) => status.map_err(|error| error.to_string()),
-            Err(_) => Err(format!("no answer within {limit:?}")),
-        }
-    }
-
     /// Like [`Self::statuses`], with a time limit. With `until_leader`, does not wait long for the others
     /// once a node has reported that it leads.
     async fn statuses_within(
@@ -223,17 +193,6 @@ impl LiveCluster {
         statuses
     }
 
-    /// Lets all that the nodes have written so far count as synced.
-    pub fn assume_sync(&self) {
-        for disk in self
-            .nodes()
-            .into_iter()
-            .filter_map(|node| self.host.disk(node))
-        {
-            disk.assume_sync();
-        }
-    }
-
     /// The calls of the nodes on their files, if they were counted.
     pub fn counted_calls(&self) -> Vec<NodeCalls> {
         let origin = self.run.recorder.started();
@@ -258,7 +217,10 @@ impl LiveCluster {
     /// An error message with the last lines of the node's log.
     pub fn with_log_tail(&self, node: Node, why: &str) -> String {
         const LINES: usize = 3;
-        let last = log_tail(self.host.last_lines(node), LINES);
+        self.with_lines(node, why, &log_tail(self.last_lines(node), LINES))
+    }
+
+    pub(crate) fn with_lines(&self, node: Node, why: &str, last: &[String]) -> String {
         let log = self.plan(node).map(|plan| plan.data.with_file_name("log"));
         let log = log.unwrap_or_default();
         let log = log.display();
@@ -279,12 +241,6 @@ impl LiveCluster {
         answer.map_err(|error| error.to_string())
     }
 
-    /// Whether an exit may still be the effect of a healed fault. That holds for one exit only.
-    pub fn excuse_late_exit(&self, node: Node) -> bool {
-        let healed = self.survivors.lock().remove(&node);
-        healed.is_some_and(|at| at.elapsed() < LATE_EXIT)
-    }
-
     fn can_ask_as_client(&self, node: Node) -> bool {
         !self.run.entry.has_only_tests() && self.run.has_clients(node)
     }
@@ -301,10 +257,7 @@ fn find_electorate(system: &SystemPlan) -> Vec<Node> {
 
 fn find_dependencies(system: &SystemPlan) -> BTreeMap<Node, Vec<Dependency>> {
     let mut dependencies = BTreeMap::new();
-    let Some(stack) = system.info.stack() else {
-        return dependencies;
-    };
-
+    let stack = &system.services();
     let services = system.services_alone();
     for (service, alone) in &services {
         let names = edges::needed_at_start(stack, service, &alone.info);
@@ -344,14 +297,13 @@ impl Cluster for LiveCluster {
     }
 
     fn note_survivor(&self, node: Node) {
-        if self.run.system.stack().is_some() && !self.can_ask_as_client(node) {
-            self.survivors.lock().insert(node, Instant::now());
+        if !self.can_ask_as_client(node) {
+            self.restarts().allow_late_exit(node);
         }
     }
 
     fn is_kept_alive(&self, node: Node) -> bool {
-        let policy = self.restart_policies.get(&node);
-        policy.is_some_and(|it| it.is_endless)
+        self.restarts().keeps_alive(node)
     }
 
     fn transactions(&self) -> BoxFuture<'_, BTreeMap<Node, Transactions>> {

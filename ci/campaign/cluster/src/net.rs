@@ -193,8 +193,7 @@ impl<'a> NodeLayout<'a> {
     }
 
     fn nodes(&self) -> Vec<Node> {
-        let stack = self.system.info.stack();
-        let count = stack.map_or(self.system.nodes, |it| it.count_through(Duty::Once));
+        let count = self.system.services().count_through(Duty::Once);
         (1..=count).collect()
     }
 

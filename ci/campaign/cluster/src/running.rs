@@ -12,21 +12,16 @@ use tribunal_report::phase::Phase;
 use tribunal_terminal::interrupt::Interrupt;
 
 use super::live::LiveCluster;
-use super::restarts::Restarts;
-
-/// How long a node may take to stop before it is killed.
-pub const STOP_GRACE: Duration = Duration::from_secs(5);
 
 /// The nodes, with everything that must live as long. Dropping it ends all processes and links.
 pub struct RunningCluster {
     pub live: Arc<LiveCluster>,
     /// The processes that end without being asked to, and are not restarted.
     pub exits: mpsc::UnboundedReceiver<ExitEvent>,
-    pub restarts: Restarts,
     /// The beginning of the start, and the processor time that had been used before.
     pub began: Instant,
     pub cpu_before: [f64; 2],
-    /// How long each of several services took to become ready.
+    /// How long each service took to become ready.
     pub start_times: BTreeMap<String, Duration>,
     /// Reserves the addresses of the nodes, and has the disks of containers.
     pub(super) _leases: Box<dyn Any + Send + Sync>,
@@ -35,7 +30,7 @@ pub struct RunningCluster {
 impl RunningCluster {
     pub async fn stop(&self) {
         self.live.run.enter_phase(Phase::Stop);
-        for (node, end) in self.live.host.stop_all(STOP_GRACE).await {
+        for (node, end) in self.live.stop_all().await {
             if let Err(error) = end {
                 tracing::warn!(%error, node, "a node could not be stopped");
             }

@@ -1,13 +1,12 @@
-//! Starts a cluster: its network, the preparation of its nodes, and their processes.
+//! Sets up a cluster: its network, and the files, clock and disk of each node.
 
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use anyhow::Context;
 use tokio::sync::mpsc;
-use tribunal_adapter::stack::Stack;
 use tribunal_adapter::{NodePlan, System};
 use tribunal_nemesis::clock::FakeClock;
 use tribunal_nemesis::disk::FaultyDisk;
@@ -22,15 +21,13 @@ use tribunal_plan::folder::RunFolder;
 use tribunal_terminal::exit::usage;
 use tribunal_terminal::interrupt::Interrupt;
 
-use super::lifetimes::Lifetimes;
+use super::lifecycle::{Lifecycle, LocalProcesses, restarts};
 use super::live::LiveCluster;
 use super::net::{self, NodeLayout, RunNetwork};
 use super::outputs::OutputWatch;
 use super::purpose::Purpose;
-use super::restarts::Restarts;
 use super::run_state::RunState;
 use super::running::RunningCluster;
-use super::stack_start::StackStart;
 use super::{commands, cpu};
 use crate::progress::RunProgress;
 
@@ -44,16 +41,15 @@ pub struct ClusterStart<'a> {
     pub progress: &'a Arc<RunProgress>,
 }
 
-struct StartedNodes {
-    host: Box<dyn NodeHost>,
+struct NodeControl {
+    host: Arc<dyn NodeHost>,
     /// The processes that end by themselves.
     exits: mpsc::UnboundedReceiver<ExitEvent>,
-    /// How long each of several services took to become ready.
-    times: BTreeMap<String, Duration>,
+    local: Option<LocalProcesses>,
 }
 
 impl ClusterStart<'_> {
-    /// Starts the nodes, and does not wait until they serve.
+    /// Leaves the start of the nodes to [`await_service`](crate::readiness::await_service).
     pub async fn run(
         &self,
         system: Arc<dyn System>,
@@ -68,102 +64,61 @@ impl ClusterStart<'_> {
         let outputs = OutputWatch::start(&plan.system.info, self.purpose, &*system, &network.plans);
         let outputs = outputs.context("watch the output of the nodes")?;
 
-        let lifetimes = Lifetimes::new(&plan.system.info);
-        let starting = async {
-            match plan.system.info.stack() {
-                Some(stack) => {
-                    self.start_services(stack, &*system, &network, &lifetimes)
-                        .await
-                }
-                None => self.start_nodes(&system, &network).await,
-            }
-        };
-        let started = tokio::select! {
+        let control = tokio::select! {
             biased;
-            started = starting => started?,
+            control = self.take_control(&system, &network) => control?,
             () = interrupt.wait() => return Err(interrupt.to_error("before the nodes were started")),
         };
 
         // What has run once is no node of the run any more.
         let plans = network.plans[..plan.system.nodes.into()].into();
         let run = RunState::new(system, plans, outputs, plan, folder, self.progress, began)?;
+        let lifecycle = Lifecycle::new(&plan.system, network.plans, control.local);
         let live = Arc::new(LiveCluster::new(
             plan,
             run,
-            started.host,
+            control.host,
             network.links,
-            lifetimes,
+            lifecycle,
         ));
-        let restarts = Restarts::default();
-        let exits = restarts.supervise(&live, started.exits);
 
         Ok(RunningCluster {
+            exits: restarts::supervise(&live, control.exits),
             live,
-            exits,
-            restarts,
             began,
-            start_times: started.times,
+            start_times: BTreeMap::new(),
             cpu_before,
             _leases: Box::new((network.leases, network.containers)),
         })
     }
 
-    /// Prepares all nodes, and starts them together.
-    async fn start_nodes(
+    async fn take_control(
         &self,
         system: &Arc<dyn System>,
         network: &RunNetwork,
-    ) -> anyhow::Result<StartedNodes> {
-        let prepared = prepare(&**system, &network.plans, self.folder).await;
-        prepared.map_err(|why| self.refusal(&why))?;
-        if system.is_elsewhere() {
-            return connect_to_remote(system, network).await;
-        }
-
-        let (supervisor, exits) = Supervisor::new()?;
-        for (node, (command, setup)) in self.describe_processes(&**system, network)? {
-            supervisor.start_at(node, command, setup).await?;
-        }
-        Ok(StartedNodes {
-            host: Box::new(supervisor),
-            exits,
-            times: BTreeMap::new(),
-        })
-    }
-
-    /// Prepares and starts each service in its turn, and waits until all are ready.
-    async fn start_services(
-        &self,
-        stack: &Stack,
-        system: &dyn System,
-        network: &RunNetwork,
-        lifetimes: &Lifetimes,
-    ) -> anyhow::Result<StartedNodes> {
+    ) -> anyhow::Result<NodeControl> {
         let prepared = system.prepare(&network.plans, self.folder.absolute()).await;
         prepared.map_err(|why| self.refusal(&why))?;
 
-        let (supervisor, mut exits) = Supervisor::new()?;
-        let start = StackStart {
-            stack,
-            info: &self.plan.system.info,
-            system,
-            plans: &network.plans,
-            processes: self.describe_processes(system, network)?,
-            supervisor: &supervisor,
-            lifetimes,
-            progress: self.progress,
-        };
-        let times = start
-            .run(&mut exits)
-            .await
-            .map_err(|why| self.refusal(&why))?;
+        if system.is_elsewhere() {
+            let started = RemoteNodes::start(Arc::clone(system), Arc::clone(&network.plans));
+            return Ok(NodeControl {
+                host: Arc::new(started.await.map_err(|why| usage(why.to_string()))?),
+                // Nobody sees the end of a process on another machine, so the channel is closed.
+                exits: mpsc::unbounded_channel().1,
+                local: None,
+            });
+        }
 
-        let clients = system.start_clients().await;
-        clients.map_err(|why| self.refusal(&why))?;
-        Ok(StartedNodes {
-            host: Box::new(supervisor),
+        let (supervisor, exits) = Supervisor::new()?;
+        let local = LocalProcesses {
+            supervisor: Arc::new(supervisor),
+            by_node: self.describe_processes(&**system, network)?,
+        };
+        Ok(NodeControl {
+            host: local.supervisor.clone(),
             exits,
-            times,
+            local: Some(local),
         })
     }
 
@@ -284,31 +239,4 @@ impl ClusterStart<'_> {
         let has_scope = |kind: &FaultKind| kind.info().strikes == scope;
         faults.is_on_demand && faults.kinds.0.iter().any(has_scope) && scope.lacking(&[]).is_none()
     }
-}
-
-/// Writes the files of the nodes, runs their `prepare`, and starts the driver.
-async fn prepare(
-    system: &dyn System,
-    plans: &[NodePlan],
-    folder: &RunFolder,
-) -> Result<(), String> {
-    system.prepare(plans, folder.absolute()).await?;
-    for plan in plans {
-        commands::prepare_node(system, plan).await?;
-    }
-    system.start_clients().await
-}
-
-/// Nobody sees the end of a process on another machine, so the channel is closed.
-async fn connect_to_remote(
-    system: &Arc<dyn System>,
-    network: &RunNetwork,
-) -> anyhow::Result<StartedNodes> {
-    let started = RemoteNodes::start(Arc::clone(system), Arc::clone(&network.plans));
-    let host = started.await.map_err(|why| usage(why.to_string()))?;
-    Ok(StartedNodes {
-        host: Box::new(host),
-        exits: mpsc::unbounded_channel().1,
-        times: BTreeMap::new(),
-    })
 }

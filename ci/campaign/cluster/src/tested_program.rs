@@ -30,8 +30,8 @@ pub async fn find(described: &SystemInfo, system: &dyn System, plan: &NodePlan) 
         (None, None) => Ok(concat!("tribunal ", env!("CARGO_PKG_VERSION")).to_owned()),
         (None, Some(file)) if file.is_file() => {
             let service = system.stack().and_then(|stack| stack.service_of(plan.node));
-            let table = service.map_or("node".to_owned(), |it| format!("service.{}", it.name));
-            Err(format!("no `version` under [{table}]"))
+            let table = service.map_or("[node]".to_owned(), |it| it.table_name());
+            Err(format!("no `version` under {table}"))
         }
         (None, Some(_)) => Err("it cannot be asked".to_owned()),
     };

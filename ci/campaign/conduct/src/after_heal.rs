@@ -84,7 +84,7 @@ impl Conductor<'_> {
     async fn await_steady_nodes(&self, began: Instant, limit: Duration) -> Result<(), NoRecovery> {
         let cluster = &*self.running.live;
         loop {
-            let failures = self.running.restarts.recent_failures(cluster);
+            let failures = cluster.restarts().recent_failures();
             let Some(first) = failures.first() else {
                 return Ok(());
             };

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 use tribunal_adapter::NodePlan;
-use tribunal_adapter::stack::Stack;
 use tribunal_cluster::workers::{LoadPace, Workers};
 use tribunal_containers::layout::finished_at;
 use tribunal_nemesis::Node;
@@ -58,7 +57,7 @@ impl Conductor<'_> {
             None => fs::read_dir(&plan.data).is_ok_and(|mut entries| entries.next().is_some()),
         };
         let plans = run.plans.iter().filter(has_files);
-        let services = plans.filter_map(|plan| run.system.stack()?.service_of(plan.node));
+        let services = plans.filter_map(|plan| self.running.live.stack().service_of(plan.node));
         services.map(|service| service.name.clone()).collect()
     }
 
@@ -77,13 +76,7 @@ impl Conductor<'_> {
 
     fn finished_services(&self) -> BTreeSet<String> {
         let jobs = self.finished_jobs();
-        let services = self
-            .plan
-            .system
-            .info
-            .stack()
-            .into_iter()
-            .flat_map(Stack::lasting_services);
+        let services = self.running.live.stack().lasting_services();
         let finished =
             services.filter(|service| service.nodes().all(|node| jobs.contains_key(&node)));
         finished.map(|service| service.name.clone()).collect()

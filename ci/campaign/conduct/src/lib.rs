@@ -195,7 +195,7 @@ impl<'a> Conductor<'a> {
             versions: live.version_spans(),
             maintenance: live.maintenance.counts(),
             file_calls: live.counted_calls(),
-            restarts: self.running.restarts.events(),
+            restarts: live.restarts().events(),
             troubles: run.system.troubles(),
             finished_jobs,
         };
@@ -218,9 +218,6 @@ impl<'a> Conductor<'a> {
         match readiness::await_service(&mut self.running).await? {
             FirstService::Serves => {
                 self.running.live.run.outputs.note_serving();
-                if self.plan.system.info.containers.is_some() {
-                    self.running.live.assume_sync();
-                }
                 return Ok(true);
             }
             FirstService::Silent(why) => self.course.never_served = Some(why),

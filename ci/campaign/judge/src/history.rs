@@ -66,7 +66,7 @@ pub async fn check(
     if let Some(mut mistake) = diagnosis::find_anomaly(&history, &judged, ClientNames::NONE) {
         // The node that answered is named only if more than its answer points to it.
         let role = role(&history, &judged);
-        let has_one_service = plan.system.info.stack().is_none();
+        let has_one_service = !plan.system.info.is_composed();
         if role.is_some() || has_one_service && diagnosis::is_answer_from_replica(&judged) {
             let sentence = diagnosis::name_answering_node(&history, &judged);
             mistake.text.extend(sentence);

@@ -78,7 +78,7 @@ fn untested_disks(faults: &[FaultReport]) -> BTreeSet<String> {
 fn notes_on_the_end(plan: &Plan, course: &Course) -> Vec<String> {
     let mut notes = Vec::new();
     let has_replicas = plan.system.nodes > 1
-        && plan.system.info.stack().is_none()
+        && !plan.system.info.is_composed()
         && !plan.load.workload.has_only_tests();
     if course.interrupted {
         notes.push(format!(

@@ -92,6 +92,12 @@ impl SystemPlan {
         &self.info.name
     }
 
+    /// Its services. A manifest with `[node]` and a built-in system have one.
+    pub fn services(&self) -> Stack {
+        let named = self.info.stack().cloned();
+        named.unwrap_or_else(|| Stack::of_nodes(self.name(), self.nodes))
+    }
+
     /// The services after which its nodes are named, unless these are `n1`, `n2` and so on.
     pub fn names(&self) -> Option<Arc<Stack>> {
         self.info.manifest()?.says.stack().cloned()
@@ -104,8 +110,7 @@ impl SystemPlan {
 
     /// The number of nodes that get clients. They are the first ones.
     pub fn client_nodes(&self) -> u8 {
-        let stack = self.info.stack();
-        stack.map_or(self.nodes, |it| it.count_through(Duty::Clients))
+        self.services().count_through(Duty::Clients)
     }
 
     /// The `--nodes` that leaves no number open.

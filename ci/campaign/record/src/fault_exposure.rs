@@ -44,7 +44,7 @@ impl FaultExposure {
     pub fn new(system: &SystemPlan) -> FaultExposure {
         let client_nodes = (1..=system.client_nodes()).map(node_name);
         FaultExposure {
-            client_nodes: system.info.stack().map(|_| client_nodes.collect()),
+            client_nodes: system.info.is_composed().then(|| client_nodes.collect()),
             ..FaultExposure::default()
         }
     }

@@ -107,7 +107,7 @@ fn can_serve_under(system: &SystemPlan, fault: &FaultReport) -> bool {
 fn leaves_majority(system: &SystemPlan, fault: &FaultReport) -> bool {
     // Among several services, any single node may be one that all others need.
     let hit = nodes_hit(fault);
-    if system.info.stack().is_some() && (hit.is_empty() || !system.serves_without(&hit)) {
+    if system.info.is_composed() && (hit.is_empty() || !system.serves_without(&hit)) {
         return false;
     }
 

@@ -76,7 +76,7 @@ impl LoadUptime {
         let causes = OutageCauses::new(plan, meter, faults);
         for outage in meter.outages_in(load) {
             // A stack serves nothing while its only database is away, and that is as it should be.
-            if plan.system.info.stack().is_some() && causes.unexplained_part(&outage).is_none() {
+            if plan.system.info.is_composed() && causes.unexplained_part(&outage).is_none() {
                 continue;
             }
             uptime.add_outage(&outage, &causes);

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 use tribunal_adapter::{Completion, Invocation};
+use tribunal_cluster::lifecycle::STOP_GRACE;
 use tribunal_cluster::live::LiveCluster;
 use tribunal_cluster::run_state::RunState;
-use tribunal_cluster::running::STOP_GRACE;
 use tribunal_histories::Value;
 use tribunal_nemesis::process::ProcessError;
 use tribunal_nemesis::{Cluster, Edge, FaultKind, Node, node_name};
@@ -179,7 +179,7 @@ pub async fn try_fault(
 
 pub async fn check_stop(cluster: &LiveCluster) -> anyhow::Result<StepResult> {
     let began = Instant::now();
-    let ends = cluster.host.stop_all(STOP_GRACE).await;
+    let ends = cluster.stop_all().await;
     if ends.is_empty() {
         let about = "nothing to stop: the nodes keep running as before";
         return Ok(StepResult::without_note(about));

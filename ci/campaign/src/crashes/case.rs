@@ -220,12 +220,12 @@ impl CrashCase {
             is_before_any_write || model == DiskModel::Zeros && asked != DiskModel::Posix;
         let (last_recording, last) = scenario.last(recording);
         let node = last_recording.calls[last.call].node;
-        let stack = run.plan.system.info.stack();
-        let service = stack.and_then(|stack| stack.service_of(node_at(node)));
+        let stack = run.plan.system.services();
+        let service = stack.service_of(node_at(node)).and_then(|it| it.own_name());
         CrashCase {
             crash,
             node,
-            service: service.map(|it| it.name.clone()),
+            service: service.map(str::to_owned),
             model,
             phase,
             changes,
@@ -374,7 +374,7 @@ fn describe_crash(
     let next_call = recording.next_real_call(crash.call);
     let mut moment = describe_moment(recording, next_call, run.model);
 
-    let are_all_killed = run.plan.system.info.stack().is_some() && crash.model == DiskModel::Kill;
+    let are_all_killed = run.plan.system.info.is_composed() && crash.model == DiskModel::Kill;
     if (are_all_killed || next_call != crash.call) && !recording.is_phase_end(next_call) {
         moment += &format!(" at {}", name_at(next_call));
     }

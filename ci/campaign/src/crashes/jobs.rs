@@ -197,8 +197,9 @@ impl Jobs<'_, '_> {
         let start =
             TrialCluster::start(plan, folder, run.model, Some(machine), interrupt, progress);
         let mut cluster = start.await?;
-        // The first disk replaces what this start would create, so nothing waits for it.
+        // The first disk replaces what this start would create, so nothing records it.
         cluster.recorder.finish();
+        cluster.await_service().await?;
         cluster.requests = self.requests.clone();
 
         let intact = run.intact();

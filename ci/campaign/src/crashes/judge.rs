@@ -8,7 +8,7 @@ use tribunal_judge::time_limit::are_checkers_stopped;
 use tribunal_judge::{history, own_check};
 use tribunal_plan::Plan;
 use tribunal_report::diagnosis;
-use tribunal_report::failure::FailureKind;
+use tribunal_report::failure::Failure;
 use tribunal_terminal::exit::Conclusion;
 use tribunal_workload::Judge;
 
@@ -88,7 +88,7 @@ impl CrashReport {
     /// The violation, if the nodes did not serve and neither the harness nor the machine is to blame.
     fn judge_failure(&mut self, restart: &Restart) -> Option<Violation> {
         let StartFailure {
-            why,
+            failure: Failure { kind, text: why },
             is_early_timeout,
             shortage,
         } = restart.failure.as_ref()?;
@@ -114,7 +114,7 @@ impl CrashReport {
             says.insert_str(0, "One restart later: ");
         }
         Some(Violation {
-            kind: Some(FailureKind::NoRecovery),
+            kind: Some(kind.clone()),
             says,
             is_after_second_kill,
             is_early_timeout: *is_early_timeout,

@@ -40,10 +40,6 @@ impl TrialCluster {
     ) -> anyhow::Result<Option<RecordedRun>> {
         let wanted = options.writes;
         let first_start = began.elapsed();
-        // An entry point does what `prepare` does for a process, and few sync the settings that they write.
-        if self.plan.system.info.containers.is_some() {
-            self.recorder.assume_sync();
-        }
         self.recorder.end_start();
         let Some(writes) = self.run_workload(wanted).await? else {
             report.set_untried(self.untried_in_recording(wanted, first_start, began.elapsed()));

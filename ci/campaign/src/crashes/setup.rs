@@ -65,9 +65,7 @@ impl CrashSetup {
 
         // The threads of the runtime inherit the machine, so it comes first.
         let machine = enter_machine(self.rights, &folder, &mut report);
-        if let Some(machine) = &machine
-            && plan.system.info.stack().is_some()
-        {
+        if let Some(machine) = &machine {
             // Without it, the search only leaves more garbage behind.
             let _ = machine.isolate_shared_memory(folder.absolute());
         }

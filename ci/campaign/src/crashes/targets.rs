@@ -50,9 +50,8 @@ pub fn check_names(system: &SystemPlan, names: &[String]) -> anyhow::Result<()> 
 
 /// Lets each service lose power at the syncs of the others too. A kill has every call as a point.
 pub fn add_crash_points(system: &SystemPlan, model: DiskModel, recording: &mut Recording) {
-    if let Some(stack) = system.info.stack()
-        && model != DiskModel::Kill
-    {
+    if model != DiskModel::Kill {
+        let stack = system.services();
         let services = (1..=system.nodes).map(|node| stack.service_of(node));
         recording.add_points_at_foreign_syncs(&Vec::from_iter(services));
     }

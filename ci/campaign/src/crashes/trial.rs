@@ -1,7 +1,6 @@
 //! Restarts the nodes on one disk, and reads every key.
 
 mod catch_up;
-mod services;
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -10,13 +9,16 @@ use std::sync::mpsc::Receiver;
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
+use parking_lot::Mutex;
 use tokio::time::{sleep, timeout};
 use tribunal_adapter::log_tail::{cause_in, log_tail};
 use tribunal_adapter::{Completion, Invocation};
+use tribunal_cluster::lifecycle::order;
+use tribunal_cluster::live::LiveCluster;
 use tribunal_cluster::progress::RunProgress;
 use tribunal_cluster::purpose::Purpose;
 use tribunal_cluster::run_state::RunState;
-use tribunal_cluster::running::{RunningCluster, STOP_GRACE};
+use tribunal_cluster::running::RunningCluster;
 use tribunal_cluster::start::ClusterStart;
 use tribunal_cluster::{open_adapter, readiness};
 use tribunal_conduct::machine::MachineWatch;
@@ -24,12 +26,13 @@ use tribunal_histories::{Event, Header, History, Value};
 use tribunal_nemesis::disk::crash::{
     CallRecorder, DiskImage, DiskModel, PrivateMachine, Recording,
 };
-use tribunal_nemesis::process::ProcessState;
+use tribunal_nemesis::process::ExitEvent;
 use tribunal_nemesis::schedule::Schedule;
 use tribunal_nemesis::{Cluster, Node, node_name};
 use tribunal_plan::Plan;
 use tribunal_plan::folder::{RunFolder, node_folder};
 use tribunal_record::machine::Shortage;
+use tribunal_report::failure::{Failure, FailureKind};
 use tribunal_terminal::exit::{first_lines, usage};
 use tribunal_terminal::interrupt::Interrupt;
 use tribunal_terminal::output::joined;
@@ -37,9 +40,6 @@ use tribunal_terminal::units::HumanTime;
 use tribunal_workload::ReadProgress;
 
 use self::catch_up::CatchUpTime;
-
-/// How often a node with `restarts = "on-failure"` is started again on one disk.
-const RESTARTS_MAX: u32 = 3;
 
 /// The search waits this long for a restart, or [`WAIT_FACTOR`] times as long as the slowest so far.
 pub const WAIT_MIN: Duration = Duration::from_secs(3);
@@ -61,30 +61,19 @@ type StartResult = Result<Vec<Event>, StartFailure>;
 
 /// The reason why the nodes did not serve after a start.
 pub struct StartFailure {
-    pub why: String,
+    pub failure: Failure,
     /// Whether the search stopped waiting before the system's own limit.
     pub is_early_timeout: bool,
     /// Set if that limit passed while the machine withheld time.
     pub shortage: Option<Shortage>,
 }
 
-impl StartFailure {
-    fn of_exit(why: String) -> StartFailure {
-        StartFailure {
-            why,
-            is_early_timeout: false,
-            shortage: None,
-        }
-    }
-}
-
-/// The state of the wait for the nodes after one start.
-struct StartAttempt {
-    began: Instant,
-    /// The nodes that have been started.
-    nodes: Vec<Node>,
-    /// How often a node without a service is still started again if it exits.
-    restarts_left: u32,
+/// What keeps a cluster from serving so far.
+#[derive(Default)]
+pub struct Obstacle {
+    /// The node that is not ready. `None` once all are.
+    node: Option<Node>,
+    text: String,
 }
 
 /// The consequence of a completion for its request.
@@ -175,7 +164,7 @@ pub fn with_refusal(error: anyhow::Error, recorder: &CallRecorder) -> anyhow::Er
 }
 
 impl TrialCluster {
-    /// Starts the nodes on empty disks.
+    /// Sets up the nodes with empty disks.
     pub async fn start(
         plan: Plan,
         folder: RunFolder,
@@ -200,8 +189,7 @@ impl TrialCluster {
         // The recorder keeps writing, to a file without a name.
         fs::remove_file(folder.history())?;
 
-        let disk = running.live.host.disk(1);
-        let recorder = disk.and_then(|disk| disk.recorder());
+        let recorder = running.live.recorder();
         Ok(TrialCluster {
             recorder: recorder.context("the nodes have no recorder")?,
             machine,
@@ -218,7 +206,7 @@ impl TrialCluster {
         })
     }
 
-    /// Waits until the nodes serve for the first time.
+    /// Starts the nodes, and waits until they serve for the first time.
     pub async fn await_service(&mut self) -> anyhow::Result<()> {
         let service = tokio::select! {
             service = readiness::await_service(&mut self.running) => service,
@@ -239,8 +227,7 @@ impl TrialCluster {
     }
 
     pub async fn stop(&self) {
-        self.end_supervision();
-        self.running.live.host.stop_all(STOP_GRACE).await;
+        self.running.live.stop_all().await;
     }
 
     pub fn draw_requests(&mut self) {
@@ -264,11 +251,7 @@ impl TrialCluster {
     }
 
     pub async fn kill(&self) {
-        self.end_supervision();
-        for node in 1..=self.plan.system.nodes {
-            // It may be dead already.
-            let _ = self.running.live.host.kill(node).await;
-        }
+        self.running.live.kill_all().await;
     }
 
     /// The processor time of the nodes since their last start.
@@ -375,11 +358,8 @@ impl TrialCluster {
         let nodes = live.nodes();
         for node in &nodes {
             File::create(self.folder.node(*node).join("log"))?;
-            // Services take their turns within the time limit.
-            if self.plan.system.info.stack().is_none() {
-                live.host.restart_in_doubt(*node).await?;
-            }
         }
+        self.running.take_exits();
         self.events.try_iter().for_each(drop);
 
         let (whole_limit, began) = (self.restart_limit(), Instant::now());
@@ -393,25 +373,44 @@ impl TrialCluster {
             Some(MachineWatch::start())
         };
 
-        let (mut waiting, mut interrupt) = (String::new(), self.interrupt.clone());
+        let obstacle = Mutex::new(Obstacle {
+            node: Some(nodes[crashed]),
+            text: "no probe is answered".to_owned(),
+        });
+        let on_wait = |node, why: &str| {
+            let text = format!("{} does not start: {why}", node_name(node));
+            *obstacle.lock() = Obstacle {
+                node: Some(node),
+                text,
+            };
+        };
         let serving = async {
-            if let Some(failure) = self.start_services(&mut waiting).await? {
-                return Ok(Err(failure));
-            }
-            self.send_requests(requests, crashed, &mut waiting).await
+            order::start_again(&live, &on_wait).await?;
+            obstacle.lock().node = None;
+            send_requests(&live.run, requests, crashed, &obstacle).await
         };
         let served = tokio::select! {
             served = timeout(limit, serving) => served,
-            () = interrupt.wait() => return Ok(None),
+            Some(event) = self.running.exits.recv() => {
+                let what = match obstacle.lock().node {
+                    Some(_) => "does not start",
+                    None => "starts, and fails at a request",
+                };
+                return Ok(Some(Err(describe_exit(&live, &event, what))));
+            }
+            () = self.interrupt.wait() => return Ok(None),
         };
 
         let waited = began..Instant::now();
         let result = match served {
-            Ok(result) => result?,
+            Ok(sent) => sent.map(|()| Ok(self.events.try_iter().collect()))?,
             Err(_) => {
-                let cause = self.find_cause_of_silence(nodes[crashed]).await;
+                let Obstacle { node, text } = obstacle.into_inner();
+                let node = node.unwrap_or(nodes[crashed]);
+                let (name, cause) = (node_name(node), last_words(&live, node));
+                let why = format!("Within {}, {text}\n  {name}: {cause}", HumanTime(limit));
                 Err(StartFailure {
-                    why: format!("Within {}, {waiting}\n  {cause}", HumanTime(limit)),
+                    failure: FailureKind::NoRecovery.because(why),
                     is_early_timeout,
                     shortage: machine.and_then(|watch| watch.finish().shortage(&waited)),
                 })
@@ -424,117 +423,70 @@ impl TrialCluster {
     }
 
     pub fn restart_limit(&self) -> Duration {
-        let system = &*self.running.live.run.system;
-        match self.plan.system.info.stack() {
-            Some(stack) => services::restart_limit(stack, system),
-            None => system.patience().restart,
-        }
+        order::restart_limit(&self.running.live)
     }
+}
 
-    fn last_words(&self, node: Node) -> String {
-        let lines = self.running.live.host.last_lines(node);
-        cause_in(&lines).unwrap_or_else(|| joined(log_tail(lines, 2), "\n  "))
+fn last_words(live: &LiveCluster, node: Node) -> String {
+    let lines = live.last_lines(node);
+    cause_in(&lines).unwrap_or_else(|| joined(log_tail(lines, 2), "\n  "))
+}
+
+/// The failure of a node that has ended for good. `what` says how far it has come.
+fn describe_exit(live: &LiveCluster, event: &ExitEvent, what: &str) -> StartFailure {
+    let (name, exit, cause) = (
+        node_name(event.node),
+        event.exit,
+        last_words(live, event.node),
+    );
+    StartFailure {
+        failure: FailureKind::NodeEnded(exit.to_string())
+            .because(format!("{name} {what}: it {exit}:\n  {cause}")),
+        is_early_timeout: false,
+        shortage: None,
     }
+}
 
-    fn begin_attempt(&self, nodes: Vec<Node>) -> StartAttempt {
-        let run = &self.running.live.run;
-        let restarts = run.system.stack().is_none() && run.system.manners(&run.plans[0]).restarts;
-        StartAttempt {
-            began: Instant::now(),
-            nodes,
-            restarts_left: RESTARTS_MAX * u32::from(restarts),
-        }
-    }
+/// Repeats each request until a node answers it.
+async fn send_requests(
+    run: &RunState,
+    requests: Vec<Request>,
+    mut index: usize,
+    obstacle: &Mutex<Obstacle>,
+) -> anyhow::Result<()> {
+    let began = Instant::now();
+    let (mut process, mut client) = run.client(index);
+    for (place, (f, key, value)) in requests.into_iter().enumerate() {
+        let mut request = Invocation { f, key, value };
+        obstacle.lock().text = format!("no `{}` is answered", request.f);
+        loop {
+            let done = run.perform(process, client.as_mut(), &request).await?;
+            if let Some(why) = run.system.unreadable_answer() {
+                refuse!("{why}");
+            }
 
-    /// Waits a little. Returns how a node has ended, if one has and no restart is left for it.
-    async fn find_exit(&self, attempt: &mut StartAttempt, what: &str) -> Option<StartFailure> {
-        sleep((attempt.began.elapsed() / 20).min(Duration::from_millis(100))).await;
-
-        let live = &self.running.live;
-        for &node in &attempt.nodes {
-            if let ProcessState::Exited { exit, .. } = live.host.state(node) {
-                let may_restart = match live.restart_policies.get(&node) {
-                    Some(policy) if policy.is_endless => policy.covers(exit),
-                    _ => attempt.restarts_left > 0,
-                };
-                if !may_restart || live.host.restart_in_doubt(node).await.is_err() {
-                    let (name, cause) = (node_name(node), self.last_words(node));
-                    let why = format!("{name} {what}: it {exit}:\n  {cause}");
-                    return Some(StartFailure::of_exit(why));
+            // The write may take effect, so it cannot be repeated.
+            let is_open = place == 0 && matches!(done, Completion::Info(_));
+            let why = match RequestProgress::after(run, &request, done, place == 0) {
+                RequestProgress::Done => break,
+                RequestProgress::Repeat => continue,
+                RequestProgress::Continue(rest) => {
+                    request = rest;
+                    continue;
                 }
-                attempt.restarts_left = attempt.restarts_left.saturating_sub(1);
+                RequestProgress::Failed(why) => why,
+            };
+
+            obstacle.lock().text = format!("no `{}` succeeds: {}", request.f, first_lines(&why, 1));
+            sleep(order::poll_interval(began.elapsed())).await;
+
+            // Go on at the next node.
+            index += 1;
+            (process, client) = run.client(index);
+            if is_open {
+                break;
             }
         }
-        None
     }
-
-    /// Waits until each node is ready, or one has ended for good.
-    async fn await_readiness(
-        &self,
-        attempt: &mut StartAttempt,
-        waiting: &mut String,
-    ) -> Result<(), StartFailure> {
-        let live = &self.running.live;
-        for node in live.nodes() {
-            while let Err(why) = live.ready(node).await {
-                *waiting = format!("{} does not start: {why}", node_name(node));
-                if let Some(failure) = self.find_exit(attempt, "does not start").await {
-                    return Err(failure);
-                }
-            }
-        }
-        Ok(())
-    }
-
-    /// Repeats each request until a node answers it. `waiting` says what is missing so far.
-    pub async fn send_requests(
-        &self,
-        requests: Vec<Request>,
-        mut index: usize,
-        waiting: &mut String,
-    ) -> anyhow::Result<StartResult> {
-        let run = &self.running.live.run;
-        let mut attempt = self.begin_attempt(self.running.live.nodes());
-        if let Err(failure) = self.await_readiness(&mut attempt, waiting).await {
-            return Ok(Err(failure));
-        }
-
-        let (mut process, mut client) = run.client(index);
-        for (place, (f, key, value)) in requests.into_iter().enumerate() {
-            let mut request = Invocation { f, key, value };
-            *waiting = format!("no `{}` is answered", request.f);
-            loop {
-                let done = run.perform(process, client.as_mut(), &request).await?;
-                if let Some(why) = run.system.unreadable_answer() {
-                    refuse!("{why}");
-                }
-
-                // The write may take effect, so it cannot be repeated.
-                let is_open = place == 0 && matches!(done, Completion::Info(_));
-                let why = match RequestProgress::after(run, &request, done, place == 0) {
-                    RequestProgress::Done => break,
-                    RequestProgress::Repeat => continue,
-                    RequestProgress::Continue(rest) => {
-                        request = rest;
-                        continue;
-                    }
-                    RequestProgress::Failed(why) => why,
-                };
-
-                *waiting = format!("no `{}` succeeds: {}", request.f, first_lines(&why, 1));
-                let what = "starts, and fails at a request";
-                if let Some(failure) = self.find_exit(&mut attempt, what).await {
-                    return Ok(Err(failure));
-                }
-
-                // Go on at the next node.
-                index += 1;
-                (process, client) = run.client(index);
-                if is_open {
-                    break;
-                }
-            }
-        }
-        Ok(Ok(self.events.try_iter().collect()))
-    }
+    Ok(())
 }

@@ -32,6 +32,8 @@ pub struct StackService {
     /// Its number of nodes; at least one.
     pub count: u8,
     first: NodeNumber,
+    /// Whether its nodes are `n1`, `n2` and so on.
+    is_numbered: bool,
 }
 
 /// What a service does in a run. The nodes are numbered in this order.
@@ -54,7 +56,19 @@ impl StackService {
             depends_on: Vec::new(),
             count,
             first: 1,
+            is_numbered: false,
         }
+    }
+
+    /// Its name, unless it stands for the `[node]` of a manifest or for a built-in system.
+    pub fn own_name(&self) -> Option<&str> {
+        (!self.is_numbered).then_some(&self.name)
+    }
+
+    /// The header of the table with its keys, for messages.
+    pub fn table_name(&self) -> String {
+        self.own_name()
+            .map_or("[node]".to_owned(), |name| format!("[service.{name}]"))
     }
 
     /// Its nodes.
@@ -74,6 +88,9 @@ impl StackService {
 
     /// The names of its nodes. An only node has the name of the service.
     pub fn node_names(&self) -> Vec<String> {
+        if self.is_numbered {
+            return self.nodes().map(|node| format!("n{node}")).collect();
+        }
         if self.count == 1 {
             return vec![self.name.clone()];
         }
@@ -107,6 +124,17 @@ impl Stack {
         let stack = Stack { services };
         stack.check_names()?;
         Ok(stack)
+    }
+
+    /// The stack of a system that names no service: it has one, with the system's name.
+    pub fn of_nodes(name: &str, count: u8) -> Stack {
+        let only = StackService {
+            is_numbered: true,
+            ..StackService::new(name, Duty::Clients, count)
+        };
+        Stack {
+            services: vec![only],
+        }
     }
 
     /// A service `app-1` would be mistaken for the first node of `app`.

@@ -52,11 +52,7 @@ async fn damage_files(
     how: Damage,
 ) -> Option<DamagedFile> {
     let is_down = matches!(it.processes().state(node), ProcessState::Exited { .. });
-    // A later power loss must not take the damage back.
-    if let Some(disk) = it.processes().disk(node) {
-        disk.assume_sync();
-    }
-
+    expect_other_files(it, node);
     let seed = it.seed();
     let damaged = tokio::task::spawn_blocking(move || {
         if !is_down {
@@ -79,6 +75,13 @@ async fn damage_files(
             it.because(format!("{name}: {why}"));
             None
         }
+    }
+}
+
+/// A later power loss must take back neither the damage nor the repair.
+fn expect_other_files(it: &Injection<'_>, node: Node) {
+    if let Some(disk) = it.processes().disk(node) {
+        disk.expect_other_files();
     }
 }
 
@@ -123,6 +126,7 @@ async fn restart_damaged(
     if !matches!(it.processes().state(node), ProcessState::Exited { .. }) {
         return Err(why);
     }
+    expect_other_files(it, node);
     let repaired = damaged.repair();
     repaired.map_err(|error| format!("it refused its damaged file ({why}), and {error}"))?;
     let name = node_name(node);
@@ -138,7 +142,11 @@ async fn try_restart(core: &NemesisCore, node: Node) -> Result<RestartInfo, Stri
     let processes = core.cluster.processes();
     let begin = Instant::now();
     let pid = core.timed(processes.restart_in_doubt(node)).await?;
-    core.await_ready(node).await?;
+    // No policy restarts a node that was expected to end.
+    tokio::select! {
+        ready = core.await_ready(node) => ready?,
+        exit = processes.ended(node) => return Err(format!("{exit} after its restart")),
+    }
     let ready_after = begin.elapsed();
     if let Some(exit) = within(WATCH_TIME, processes.ended(node)).await {
         return Err(format!("{exit} soon after its restart"));

@@ -10,6 +10,7 @@
 //! | `child` | one process: its wait status, and signals that cannot hit another process |
 //! | `wait` | reads a wait status |
 //! | `inspect` | finds all processes and threads of a node, and sends them signals |
+//! | `listeners` | the addresses at which they listen |
 //! | `mark` | an environment variable that identifies the processes of a node |
 //! | `guardian` | kills all remaining processes if the harness is killed |
 //!
@@ -45,6 +46,8 @@ use crate::vocabulary::{Node, node_name};
 mod child;
 mod guardian;
 mod inspect;
+#[cfg(target_os = "linux")]
+mod listeners;
 mod mark;
 mod remote;
 mod runner;

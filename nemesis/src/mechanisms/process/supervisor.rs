@@ -272,6 +272,12 @@ impl Processes for Supervisor {
         self.child(node).ok()?.tree.cpu_time()
     }
 
+    #[cfg(target_os = "linux")]
+    fn listeners(&self, node: Node) -> Vec<std::net::SocketAddr> {
+        let processes = self.child(node).map(|child| child.tree.pids());
+        super::listeners::of(&processes.unwrap_or_default())
+    }
+
     fn limit_files(&self, node: Node, is_limited: bool) -> ProcessFuture<'_, usize> {
         Box::pin(async move {
             let tree = Arc::clone(&self.living(node)?.tree);

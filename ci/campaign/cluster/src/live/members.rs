@@ -65,6 +65,9 @@ impl MemberChanges for LiveCluster {
         Box::pin(async move {
             let plan = self.plan(node)?;
             self.member_commands()?.reset(plan)?;
+            if let Some(disk) = self.host.disk(node) {
+                disk.expect_other_files();
+            }
             self.update_command(plan)?;
             let prepared = commands::prepare_node(&*self.run.system, plan).await;
             prepared.map_err(in_one_line)

@@ -63,10 +63,13 @@ impl Session {
     }
 
     pub fn outline(&self) -> SystemOutline {
-        let stack = self.plan.system.info.stack();
+        let stack = self.plan.system.services();
         let outline_of = |node: &NodePlan| NodeOutline {
             name: node_name(node.node),
-            service: stack.and_then(|it| Some(it.service_of(node.node)?.name.clone())),
+            service: stack
+                .service_of(node.node)
+                .and_then(|it| it.own_name())
+                .map(str::to_owned),
             port: self.client_port(node),
             log: node.data.with_file_name("log"),
         };

@@ -8,8 +8,9 @@ use tokio::time::{sleep, timeout};
 use tribunal_conduct::machine::MachineWatch;
 use tribunal_conduct::settling::poll_interval;
 use tribunal_histories::{Event, History, Value};
+use tribunal_report::failure::FailureKind;
 
-use super::{Request, StartFailure, TrialCluster, WRITES};
+use super::{Request, StartFailure, TrialCluster, WRITES, describe_exit, send_requests};
 use crate::crashes::histories::history_across;
 
 /// How long a cluster waits for such reads.
@@ -66,8 +67,10 @@ impl TrialCluster {
             machine.get_or_insert_with(MachineWatch::start);
             sleep(poll_interval(waited).min(limit - waited)).await;
             waited = began.elapsed();
-            if let Some(failure) = self.find_ended_service().await {
-                return Ok(Some(failure));
+            // No request would notice the end of a worker.
+            if let Ok(event) = self.running.exits.try_recv() {
+                let what = "starts, and then ends";
+                return Ok(Some(describe_exit(&self.running.live, &event, what)));
             }
             match self.read_again(&keys, node).await? {
                 Some(events) => answers.extend(events),
@@ -87,10 +90,10 @@ impl TrialCluster {
         let reads = reads.filter(|(_, key, _)| keys.contains(key));
         let reads: Vec<Request> = reads.cloned().collect();
 
-        let mut waiting = String::new();
-        let sending = self.send_requests(reads, node, &mut waiting);
+        let obstacle = Default::default();
+        let sending = send_requests(&self.running.live.run, reads, node, &obstacle);
         match timeout(self.restart_limit(), sending).await {
-            Ok(served) => Ok(served?.ok()),
+            Ok(sent) => sent.map(|()| Some(self.events.try_iter().collect())),
             Err(_) => Ok(None),
         }
     }
@@ -100,7 +103,7 @@ impl TrialCluster {
 fn excuse_wait(watch: MachineWatch, began: Instant) -> Option<StartFailure> {
     let shortage = watch.finish().shortage(&(began..Instant::now()))?;
     Some(StartFailure {
-        why: "A read was not right within `limits.settle`".to_owned(),
+        failure: FailureKind::NoRecovery.because("A read was not right within `limits.settle`"),
         is_early_timeout: false,
         shortage: Some(shortage),
     })

@@ -112,6 +112,10 @@ impl ProcessTree {
         census
     }
 
+    pub fn pids(&self) -> Vec<u32> {
+        self.living().iter().map(|process| process.pid).collect()
+    }
+
     pub fn has_container(&self) -> bool {
         self.living().iter().any(|it| is_contained(it.pid))
     }

@@ -1,4 +1,4 @@
-//! Decides whether a node of a service is alive, whatever its probe says.
+//! Decides whether a node is alive, whatever its probe says.
 //!
 //! A probe may ask nothing of the process: a line stays in the log, and a worker has no probe at
 //! all. Such a worker counts as ready only when it has outlived its start.
@@ -18,7 +18,6 @@ use tribunal_nemesis::process::ProcessState;
 const START_TIME: Duration = Duration::from_secs(1);
 
 pub struct Lifetimes {
-    has_services: bool,
     without_probe: BTreeSet<Node>,
     /// The latest process of each of these, and when it was first seen.
     seen: Mutex<BTreeMap<Node, (u32, Instant)>>,
@@ -31,7 +30,6 @@ impl Lifetimes {
             .filter_map(Service::in_stack)
             .flat_map(|it| it.nodes());
         Lifetimes {
-            has_services: info.stack().is_some(),
             without_probe: nodes.collect(),
             seen: Mutex::default(),
         }
@@ -44,9 +42,10 @@ impl Lifetimes {
     /// Returns why a node in this state is not ready, if the state alone shows that.
     pub fn check(&self, node: Node, state: ProcessState) -> Result<(), String> {
         let pid = match state {
-            ProcessState::Exited { exit, .. } if self.has_services => {
+            ProcessState::Exited { exit, .. } => {
                 return Err(format!("it {exit}"));
             }
+            ProcessState::Absent => return Err("it has not been started".to_owned()),
             ProcessState::Running { pid } if !self.has_probe(node) => pid,
             _ => return Ok(()),
         };

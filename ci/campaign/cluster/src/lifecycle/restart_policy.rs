@@ -11,7 +11,7 @@ use tribunal_nemesis::process::Exit;
 pub const SERIES_TIME: Duration = Duration::from_secs(10);
 
 /// systemd's `StartLimitBurst`: a node that fails more often in a series stays down.
-const SERIES_MAX: usize = 5;
+pub const SERIES_MAX: usize = 5;
 
 /// systemd's `RestartSec`, and Docker's first delay.
 const DELAY: Duration = Duration::from_millis(100);
@@ -32,7 +32,7 @@ impl RestartPolicy {
         let service = info.manifest()?.says.service_of(node);
         Some(RestartPolicy {
             after: service.program()?.restarts?,
-            is_endless: service.name.is_some(),
+            is_endless: info.is_composed(),
         })
     }
 

@@ -1,20 +1,22 @@
 //! Waits until a cluster serves, and says why it does not.
 
+use std::path::Path;
 use std::time::Duration;
 
 use anyhow::bail;
 use tokio::time::{Instant, sleep};
+use tribunal_adapter::log_tail::log_tail;
 use tribunal_nemesis::process::{Exit, ExitEvent};
 use tribunal_nemesis::{Cluster, Node, node_name};
 use tribunal_runtime::runtime::EXIT_REFUSED;
 use tribunal_terminal::exit::usage;
 
-use super::live::LiveCluster;
-use super::running::RunningCluster;
-use super::{commands, probes};
-
-/// The user learns what the run waits for after this time.
-const WAIT_NOTICE: Duration = Duration::from_secs(4);
+use super::order;
+use super::restarts::has_failed_to_launch;
+use super::start_watch::{LOG_LINES, StartFailure, StartWatch, WAIT_NOTICE};
+use crate::live::LiveCluster;
+use crate::probes;
+use crate::running::RunningCluster;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -44,7 +46,8 @@ impl FirstService {
     }
 }
 
-/// Waits until every node is ready, one operation succeeds, and the keys have their initial values.
+/// Starts the nodes. Waits until each is ready, one operation succeeds, and the keys have their
+/// initial values.
 pub async fn await_service(running: &mut RunningCluster) -> anyhow::Result<FirstService> {
     let cluster = &*running.live;
     let system = &cluster.run.system;
@@ -53,48 +56,57 @@ pub async fn await_service(running: &mut RunningCluster) -> anyhow::Result<First
         refuse!("{why}");
     }
 
-    let service = tokio::select! {
-        service = set_up(cluster) => service?,
-        () = report_long_wait(cluster) => unreachable!("it never ends"),
-        Some(event) = running.exits.recv() => return explain_exit(cluster, event),
+    let watch = StartWatch::new(cluster);
+    let starting = async {
+        running.start_times = order::start_first(cluster, &watch).await?;
+        system.start_clients().await?;
+        Ok(tokio::select! {
+            served = await_first_operations(cluster, &watch) => served,
+            () = report_long_wait(cluster) => unreachable!("it never ends"),
+        })
     };
-    if let (FirstService::Silent(_), Some(why)) = (&service, system.gives_up()) {
+    let started = tokio::select! {
+        biased;
+        Some(event) = running.exits.recv() => return explain_exit(cluster, event),
+        started = starting => started,
+        () = watch.keep_sampling() => unreachable!("it never ends"),
+    };
+
+    let why = match started {
+        Ok(Ok(())) => {
+            cluster.end_first_start();
+            return Ok(FirstService::Serves);
+        }
+        Ok(Err(why)) => why,
+        // Among several services, others have never been started, so there is no run to judge.
+        Err(StartFailure::Late(why)) if !cluster.lifecycle.info.is_composed() => why,
+        Err(StartFailure::Late(why) | StartFailure::Broken(why)) => {
+            refuse!("{}: {why}", system.name())
+        }
+    };
+    if let Some(why) = system.gives_up() {
         refuse!("{}: {why}", system.name());
     }
-    Ok(service)
+    Ok(FirstService::Silent(why))
 }
 
-async fn set_up(cluster: &LiveCluster) -> anyhow::Result<FirstService> {
-    let run = &*cluster.run;
-    let system = &*run.system;
-    let limit = system.patience().start;
-    let mut deadline = Instant::now() + limit;
+async fn await_first_operations(
+    cluster: &LiveCluster,
+    watch: &StartWatch<'_>,
+) -> Result<(), String> {
+    let limit = cluster.run.system.patience().start;
+    let deadline = Instant::now() + limit;
 
-    let mut ready = await_nodes(cluster, deadline).await;
-    if ready.is_ok() {
-        // These commands have a time limit of their own.
-        let began = Instant::now();
-        let done = commands::set_up_cluster(system, &run.plans).await;
-        done.map_err(|why| usage(format!("{}: {why}", system.name())))?;
-        deadline += began.elapsed();
-        ready = probes::await_answer(run, deadline).await;
-    }
-
-    if let Err(last) = ready {
+    // A node that was ready may have been restarted since.
+    if let Err(last) = await_all_ready(cluster, deadline).await {
         let why = why_not_ready(cluster, Some(&last)).await;
-        let more = match system.described_in() {
-            Some(_) => " (`start` under [limits] gives it more time)",
-            None => "",
-        };
-        return Ok(FirstService::Silent(format!(
-            "the cluster served nothing within {limit:?} of its start{more}: {why}"
-        )));
+        let service = cluster.stack().service_of(1).expect("a system has a node");
+        let advice = watch.advise(service, &cluster.nodes());
+        return Err(format!(
+            "the cluster served nothing within {limit:?} of its start{advice}: {why}"
+        ));
     }
-
-    match probes::set_up(run, deadline).await {
-        Ok(()) => Ok(FirstService::Serves),
-        Err(why) => Ok(FirstService::Silent(why)),
-    }
+    probes::set_up(&cluster.run, deadline).await
 }
 
 /// Prints once what a slow start waits for. Never ends.
@@ -116,14 +128,16 @@ async fn report_long_wait(cluster: &LiveCluster) {
 fn explain_exit(cluster: &LiveCluster, event: ExitEvent) -> anyhow::Result<FirstService> {
     let (node, exit) = (node_name(event.node), event.exit);
     if let Some(file) = cluster.run.system.described_in() {
-        // A system that is part of this program has no file to see, but may lack a package.
-        let see = match &cluster.needs {
-            _ if file.is_file() => format!("; see {}", file.display()),
-            Some(command) => format!("; it needs `{command}`"),
-            None => String::new(),
+        let why = if has_failed_to_launch(cluster, &event) {
+            format!("{node} cannot start")
+        } else {
+            format!(
+                "{node} {exit} before the cluster served{}",
+                advise_on_exit(cluster, &event, file)
+            )
         };
-        let why = format!("{node} {exit} before the cluster served{see}");
-        return Err(usage(cluster.with_log_tail(event.node, &why)));
+        let lines = log_tail(cluster.last_lines(event.node), LOG_LINES);
+        return Err(usage(cluster.with_lines(event.node, &why, &lines)));
     }
 
     // The harness gave a built-in node its options.
@@ -135,6 +149,28 @@ fn explain_exit(cluster: &LiveCluster, event: ExitEvent) -> anyhow::Result<First
         );
     }
     Ok(FirstService::Crashed(event))
+}
+
+/// A further clause for a node of this manifest that has ended during the start.
+fn advise_on_exit(cluster: &LiveCluster, event: &ExitEvent, manifest: &Path) -> String {
+    if !cluster.lifecycle.info.is_composed() {
+        // A system that is part of this program has no file to see, but may lack a package.
+        return match &cluster.needs {
+            _ if manifest.is_file() => format!("; see {}", manifest.display()),
+            Some(command) => format!("; it needs `{command}`"),
+            None => String::new(),
+        };
+    }
+
+    let remedy = if cluster.lifecycle.is_container(event.node) {
+        "if it needs another service, let it wait with `depends_on` and `condition: \
+         service_healthy`, or give it `restart: on-failure`"
+    } else if event.exit == Exit::Code(0) {
+        "if it is meant to end, set `once = true`"
+    } else {
+        "if it needs another service, name that in `depends-on`"
+    };
+    format!("; {remedy}")
 }
 
 /// Waits until every node is ready, and then until the cluster answers a client.
@@ -192,7 +228,7 @@ pub async fn why_not_ready(cluster: &LiveCluster, last_error: Option<&str>) -> S
     }
 
     let Some(last_error) = last_error else {
-        return "every node is ready, and `setup` has not ended".to_owned();
+        return "every node is ready, and the keys are not set up yet".to_owned();
     };
     let why = format!("every node is ready, and an operation failed: {last_error}");
     if system.is_elsewhere() {

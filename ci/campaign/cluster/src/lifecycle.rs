@@ -1,0 +1,160 @@
+//! Starts, probes, restarts and stops nodes, for every command and every kind of system.
+//!
+//! | module | holds |
+//! |---|---|
+//! | [`order`] | starts the services side by side, each after those on which it depends |
+//! | [`readiness`] | waits until the whole cluster serves |
+//! | `start_watch` | finds out why a first start does not end |
+//! | [`restarts`], `restart_policy` | deal with nodes that end by themselves |
+//! | `lifetimes` | whether a node without a probe is ready |
+
+mod lifetimes;
+pub mod order;
+pub mod readiness;
+mod restart_policy;
+pub mod restarts;
+mod start_watch;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::timeout;
+use tribunal_adapter::stack::Stack;
+use tribunal_adapter::{NodePlan, NodeStatus};
+use tribunal_catalog::SystemInfo;
+use tribunal_nemesis::disk::crash::CallRecorder;
+use tribunal_nemesis::process::{
+    Exit, NodeCommand, NodeSetup, ProcessError, ProcessState, Supervisor,
+};
+use tribunal_nemesis::{Cluster, Node};
+use tribunal_plan::system::SystemPlan;
+
+use self::lifetimes::Lifetimes;
+use self::restarts::Restarts;
+use crate::live::LiveCluster;
+
+/// How long a node may take to stop before it is killed.
+pub const STOP_GRACE: Duration = Duration::from_secs(5);
+
+pub struct Lifecycle {
+    info: SystemInfo,
+    stack: Stack,
+    /// All nodes, including those that run once.
+    plans: Arc<[NodePlan]>,
+    /// `None` if the nodes run elsewhere, where commands have started them.
+    local: Option<LocalProcesses>,
+    lifetimes: Lifetimes,
+    restarts: Restarts,
+}
+
+pub struct LocalProcesses {
+    pub supervisor: Arc<Supervisor>,
+    pub by_node: BTreeMap<Node, (NodeCommand, NodeSetup)>,
+}
+
+impl Lifecycle {
+    pub fn new(
+        system: &SystemPlan,
+        plans: Arc<[NodePlan]>,
+        local: Option<LocalProcesses>,
+    ) -> Lifecycle {
+        Lifecycle {
+            info: system.info.clone(),
+            stack: system.services(),
+            plans,
+            local,
+            lifetimes: Lifetimes::new(&system.info),
+            restarts: Restarts::new(system),
+        }
+    }
+
+    fn plan(&self, node: Node) -> &NodePlan {
+        &self.plans[usize::from(node) - 1]
+    }
+
+    fn is_container(&self, node: Node) -> bool {
+        let service = self.stack.service_of(node).and_then(|it| it.own_name());
+        self.info.container_of(service).is_some()
+    }
+}
+
+impl LiveCluster {
+    pub fn stack(&self) -> &Stack {
+        &self.lifecycle.stack
+    }
+
+    pub fn restarts(&self) -> &Restarts {
+        &self.lifecycle.restarts
+    }
+
+    /// The recorder of all nodes, if the cluster is for `crashes`.
+    pub fn recorder(&self) -> Option<Arc<CallRecorder>> {
+        let (_, setup) = &self.lifecycle.local.as_ref()?.by_node[&1];
+        setup.disk.as_ref()?.recorder()
+    }
+
+    pub(crate) fn is_running(&self, node: Node) -> bool {
+        matches!(self.host.state(node), ProcessState::Running { .. })
+    }
+
+    pub(crate) fn check_alive(&self, node: Node) -> Result<(), String> {
+        self.lifecycle.lifetimes.check(node, self.host.state(node))
+    }
+
+    pub(crate) async fn status(&self, plan: &NodePlan) -> Result<NodeStatus, String> {
+        self.check_alive(plan.node)?;
+
+        let limit = self.run.system.patience_with(plan.node).status;
+        match timeout(limit, self.run.system.status(plan)).await {
+            Ok(status) => status.map_err(|error| error.to_string()),
+            Err(_) => Err(format!("no answer within {limit:?}")),
+        }
+    }
+
+    /// The last output of a node. In a crash loop, only the process before the present one has any.
+    pub fn last_lines(&self, node: Node) -> Vec<String> {
+        let lines = self.host.last_lines(node);
+        match self.restarts().failures_of(node).pop() {
+            Some(failure) if lines.is_empty() => failure.last_lines,
+            _ => lines,
+        }
+    }
+
+    /// Shuts down all nodes, and returns how each has ended.
+    pub async fn stop_all(&self) -> Vec<(Node, Result<Exit, ProcessError>)> {
+        self.restarts().suspend().await;
+        let ends = self.host.stop_all(STOP_GRACE).await;
+        self.restarts().catch_up().await;
+        ends
+    }
+
+    /// Kills all nodes. They stay down until [`order::start_again`].
+    pub async fn kill_all(&self) {
+        self.restarts().suspend().await;
+        for node in self.nodes() {
+            // It may be dead already.
+            let _ = self.host.kill(node).await;
+        }
+        self.restarts().catch_up().await;
+    }
+
+    /// Notes that the cluster serves for the first time.
+    fn end_first_start(&self) {
+        self.restarts().end_first_start();
+
+        // An entry point does what `prepare` does for a process, and few sync the settings that they write.
+        if self.lifecycle.info.containers.is_some() {
+            if let Some(recorder) = self.recorder() {
+                return recorder.assume_sync();
+            }
+            for disk in self
+                .nodes()
+                .into_iter()
+                .filter_map(|node| self.host.disk(node))
+            {
+                disk.assume_sync();
+            }
+        }
+    }
+}

@@ -1,0 +1,285 @@
+//! Starts the services of a system side by side, each as soon as those on which it depends are ready.
+//!
+//! Only the first start runs `prepare`, `setup` and the services with `once`. Their work is on the
+//! disks after that.
+
+use std::collections::BTreeMap;
+use std::future::pending;
+use std::time::Duration;
+
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep, timeout};
+use tribunal_adapter::stack::{Duty, StackService};
+use tribunal_containers::stack::Condition;
+use tribunal_nemesis::mechanisms::join::{first, join_all};
+use tribunal_nemesis::{Cluster, Node};
+use tribunal_terminal::units::HumanTime;
+
+use super::restarts::start_dead;
+use super::start_watch::{StartFailure, StartWatch, WAIT_NOTICE};
+use crate::commands;
+use crate::live::LiveCluster;
+
+/// With `service_started`, a container waits this long for another one to be ready. Docker does not
+/// wait, and is so slow that many files work all the same. But the other one may need this one first,
+/// as the members of a cluster do.
+const HEAD_START: Duration = Duration::from_secs(3);
+
+/// Receives a node that is not ready, and the reason.
+pub type OnWait<'a> = &'a (dyn Fn(Node, &str) + Sync);
+
+#[derive(Clone, Copy)]
+enum Occasion<'a> {
+    First(&'a StartWatch<'a>),
+    Again(OnWait<'a>),
+}
+
+struct StackStart<'a> {
+    cluster: &'a LiveCluster,
+    occasion: Occasion<'a>,
+    /// The services whose processes run. Those that are ready have the time that they took.
+    started: watch::Sender<BTreeMap<String, Option<Duration>>>,
+}
+
+/// Returns how long each service took to become ready.
+pub(super) async fn start_first(
+    cluster: &LiveCluster,
+    watch: &StartWatch<'_>,
+) -> Result<BTreeMap<String, Duration>, StartFailure> {
+    start_all(cluster, Occasion::First(watch)).await
+}
+
+/// Starts dead nodes on the files that they have, and waits until all are ready, however long that
+/// takes. An error is a failure of the harness.
+pub async fn start_again(cluster: &LiveCluster, on_wait: OnWait<'_>) -> anyhow::Result<()> {
+    match start_all(cluster, Occasion::Again(on_wait)).await {
+        Ok(_) => Ok(()),
+        Err(StartFailure::Broken(why) | StartFailure::Late(why)) => Err(anyhow::Error::msg(why)),
+    }
+}
+
+/// The time for all services to restart: the sum of their limits along the longest way.
+pub fn restart_limit(cluster: &LiveCluster) -> Duration {
+    let services = cluster.stack().lasting_services();
+    services
+        .map(|service| limit_until_ready(cluster, service))
+        .max()
+        .unwrap_or_default()
+}
+
+fn limit_until_ready(cluster: &LiveCluster, service: &StackService) -> Duration {
+    let needed = service
+        .depends_on
+        .iter()
+        .filter_map(|name| cluster.stack().service(name));
+    let waiting = needed
+        .map(|it| limit_until_ready(cluster, it))
+        .max()
+        .unwrap_or_default();
+    if service.duty == Duty::Once {
+        return waiting;
+    }
+    waiting
+        + cluster
+            .run
+            .system
+            .patience_with(*service.nodes().start())
+            .restart
+}
+
+/// The pause before the next question, after a wait of this length. It adds 5 % to that at most.
+pub fn poll_interval(waited: Duration) -> Duration {
+    (waited / 20).min(Duration::from_millis(100))
+}
+
+async fn start_all(
+    cluster: &LiveCluster,
+    occasion: Occasion<'_>,
+) -> Result<BTreeMap<String, Duration>, StartFailure> {
+    cluster.restarts().begin().await;
+    let start = &StackStart {
+        cluster,
+        occasion,
+        started: watch::Sender::default(),
+    };
+
+    let services = cluster.stack().services();
+    let failures = services.iter().map(|service| async move {
+        match start.start_service(service).await {
+            Ok(()) => pending().await,
+            Err(failure) => failure,
+        }
+    });
+    let times = services
+        .iter()
+        .map(|it| async move { (it.name.clone(), start.await_ready(&it.name).await) });
+
+    tokio::select! {
+        (_, failure) = first(failures) => Err(failure),
+        times = join_all(times) => Ok(times.into_iter().collect()),
+    }
+}
+
+impl StackStart<'_> {
+    async fn start_service(&self, service: &StackService) -> Result<(), StartFailure> {
+        join_all(
+            service
+                .depends_on
+                .iter()
+                .map(|needed| self.await_dependency(service, needed)),
+        )
+        .await;
+
+        let took = match (service.duty, self.occasion) {
+            (Duty::Once, Occasion::Again(_)) => Duration::ZERO,
+            (Duty::Once, Occasion::First(watch)) => {
+                watch.while_busy(self.run_once(service)).await?
+            }
+            (_, Occasion::Again(_)) => {
+                for node in service.nodes() {
+                    start_dead(self.cluster, node)
+                        .await
+                        .map_err(describe_error)?;
+                }
+                self.await_nodes(service).await?
+            }
+            (_, Occasion::First(watch)) => {
+                watch.while_busy(self.launch(service)).await?;
+                let began = Instant::now();
+                let took = self.await_nodes(service).await?;
+                watch.while_busy(self.set_up(service, began)).await?;
+                took
+            }
+        };
+        self.publish(service, Some(took));
+        Ok(())
+    }
+
+    fn publish(&self, service: &StackService, took: Option<Duration>) {
+        self.started.send_modify(|all| {
+            all.insert(service.name.clone(), took);
+        });
+    }
+
+    async fn await_ready(&self, name: &str) -> Duration {
+        let mut started = self.started.subscribe();
+        let all = started
+            .wait_for(|all| matches!(all.get(name), Some(Some(_))))
+            .await;
+        all.expect("the sender lives")[name].unwrap_or_default()
+    }
+
+    async fn await_dependency(&self, service: &StackService, needed: &str) {
+        let container = self.cluster.lifecycle.info.container_of(service.own_name());
+        if container.and_then(|it| it.depends_on.get(needed)) == Some(&Condition::Started) {
+            let _ = self
+                .started
+                .subscribe()
+                .wait_for(|all| all.contains_key(needed))
+                .await;
+            let _ = timeout(HEAD_START, self.await_ready(needed)).await;
+        } else {
+            self.await_ready(needed).await;
+        }
+    }
+
+    /// Prepares the nodes of a service, and starts their first processes.
+    async fn launch(&self, service: &StackService) -> Result<(), String> {
+        let LiveCluster { lifecycle, run, .. } = self.cluster;
+        let Some(local) = &lifecycle.local else {
+            return Ok(());
+        };
+
+        for node in service.nodes() {
+            commands::prepare_node(&*run.system, lifecycle.plan(node)).await?;
+            // The recording has begun before the node was prepared.
+            if let Some(recorder) = self.cluster.recorder() {
+                recorder
+                    .adopt_folder(usize::from(node) - 1)
+                    .map_err(describe_error)?;
+            }
+        }
+        for node in service.nodes() {
+            let (command, setup) = local.by_node[&node].clone();
+            local
+                .supervisor
+                .start_at(node, command, setup)
+                .await
+                .map_err(describe_error)?;
+        }
+        Ok(())
+    }
+
+    /// Returns how long a probe has seen the service not to be ready.
+    async fn await_nodes(&self, service: &StackService) -> Result<Duration, StartFailure> {
+        self.publish(service, None);
+        let began = Instant::now();
+        let mut took = Duration::ZERO;
+        loop {
+            let asked = began.elapsed();
+            let answers = join_all(service.nodes().map(|node| self.cluster.ready(node))).await;
+            let mut answers = service.nodes().zip(answers);
+            let Some((node, Err(why))) = answers.find(|(_, answer)| answer.is_err()) else {
+                return Ok(took);
+            };
+
+            if self.cluster.lifecycle.lifetimes.has_probe(node) {
+                took = asked;
+            }
+            match self.occasion {
+                Occasion::First(watch) => watch.check(service, node, &why, asked).await?,
+                Occasion::Again(on_wait) => on_wait(node, &why),
+            }
+            sleep(poll_interval(asked)).await;
+        }
+    }
+
+    async fn set_up(&self, service: &StackService, began: Instant) -> Result<(), String> {
+        let LiveCluster { lifecycle, run, .. } = self.cluster;
+        let first = lifecycle
+            .plan(*service.nodes().start())
+            .seen_by_clients(&lifecycle.plans);
+        let done = commands::set_up_service(&*run.system, &first).await;
+        let Some(name) = service.own_name() else {
+            return done;
+        };
+        done.map_err(|why| format!("{name}: {why}"))?;
+
+        let took = HumanTime(began.elapsed());
+        run.progress.print_line(&match service.count {
+            1 => format!("{name} is ready after {took}"),
+            count => format!("{name} is ready after {took}, with {count} nodes"),
+        });
+        Ok(())
+    }
+
+    /// Returns how long it ran.
+    async fn run_once(&self, service: &StackService) -> Result<Duration, String> {
+        let LiveCluster { lifecycle, run, .. } = self.cluster;
+        let (node, name) = (*service.nodes().start(), &service.name);
+        commands::prepare_node(&*run.system, lifecycle.plan(node)).await?;
+
+        let began = Instant::now();
+        let local = lifecycle.local.as_ref().expect("jobs run on this machine");
+        let (command, setup) = local.by_node[&node].clone();
+        let announce = async {
+            sleep(WAIT_NOTICE).await;
+            run.progress
+                .print_line(&format!("still waiting: {name} has not ended"));
+            pending().await
+        };
+        tokio::select! {
+            ended = commands::run_once(&*run.system, node, command, setup) => ended?,
+            () = announce => {}
+        }
+
+        let took = began.elapsed();
+        run.progress
+            .print_line(&format!("{name} has run, in {}", HumanTime(took)));
+        Ok(took)
+    }
+}
+
+fn describe_error(error: impl Into<anyhow::Error>) -> String {
+    format!("{:#}", error.into())
+}

@@ -1,0 +1,300 @@
+//! Restarts nodes that end by themselves, as systemd does: for systems whose `system.toml` has
+//! `restarts`. Galera, for one, ends a node on purpose that cannot follow the others.
+//!
+//! A node that ends soon after a disk error is restarted too, as it would have been at the heal.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Weak};
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
+use tokio::time::sleep;
+use tribunal_containers::START_FAILURE;
+use tribunal_nemesis::Node;
+use tribunal_nemesis::process::{Exit, ExitEvent, ProcessError};
+use tribunal_plan::system::SystemPlan;
+
+use super::restart_policy::{RestartPolicy, SERIES_MAX, SERIES_TIME};
+use crate::live::LiveCluster;
+
+/// A node that has given up may need this long to end: PostgreSQL waits 5 s for its children. Only a
+/// client's request would show that sooner, since a line in its log still says that it is ready.
+const LATE_EXIT: Duration = Duration::from_secs(15);
+
+#[derive(Default)]
+pub struct Restarts {
+    policies: BTreeMap<Node, RestartPolicy>,
+    state: Mutex<RestartState>,
+    /// Only ends after this time lead to a restart, and none without it. A restart holds the lock.
+    active_since: Arc<tokio::sync::Mutex<Option<Instant>>>,
+    /// A question to the task that takes the ends, and its answer when it has none left.
+    is_asked: Arc<Notify>,
+    is_idle: Arc<Notify>,
+}
+
+#[derive(Default)]
+struct RestartState {
+    /// The ends after which a node was restarted.
+    events: Vec<ExitEvent>,
+    /// Those of the first start, once it is over.
+    early_events: Vec<ExitEvent>,
+    given_up: BTreeSet<Node>,
+    /// When nodes that no client can ask were healed of a fault that may end them.
+    survivors: BTreeMap<Node, Instant>,
+    has_served: bool,
+}
+
+/// Restarts the nodes of a cluster. Returns the ends after which a node stays down.
+pub fn supervise(
+    cluster: &Arc<LiveCluster>,
+    mut exits: UnboundedReceiver<ExitEvent>,
+) -> UnboundedReceiver<ExitEvent> {
+    let (final_ends, receiver) = unbounded_channel();
+    let is_asked = Arc::clone(&cluster.restarts().is_asked);
+    let is_idle = Arc::clone(&cluster.restarts().is_idle);
+    let cluster = Arc::downgrade(cluster);
+
+    tokio::spawn(async move {
+        loop {
+            tokio::select! {
+                biased;
+                Some(event) = exits.recv() => take_end(event, &cluster, &final_ends),
+                () = is_asked.notified() => is_idle.notify_waiters(),
+                () = final_ends.closed() => return,
+            }
+        }
+    });
+    receiver
+}
+
+fn take_end(
+    event: ExitEvent,
+    cluster: &Weak<LiveCluster>,
+    final_ends: &UnboundedSender<ExitEvent>,
+) {
+    // Nodes end with their cluster.
+    let Some(live) = cluster.upgrade() else {
+        return;
+    };
+    let Some(delay) = find_delay(&live, &event) else {
+        return live.restarts().give_up(event, final_ends);
+    };
+    live.restarts().state.lock().events.push(event.clone());
+
+    // One node's pause must not hold up the others.
+    let (cluster, final_ends) = (cluster.clone(), final_ends.clone());
+    tokio::spawn(async move {
+        sleep(delay).await;
+        if let Some(live) = cluster.upgrade()
+            && !restart(&live, &event).await
+        {
+            live.restarts().give_up(event, &final_ends);
+        }
+    });
+}
+
+/// The pause before a node is restarted after this end. `None` if it stays down.
+fn find_delay(cluster: &LiveCluster, event: &ExitEvent) -> Option<Duration> {
+    let restarts = cluster.restarts();
+    let delay = restarts.delay_for(event);
+    if restarts.state.lock().has_served {
+        return delay;
+    }
+    if has_failed_to_launch(cluster, event) {
+        return None;
+    }
+
+    // If plain restarts do not help, it may need the io_uring that its disk has refused.
+    let is_stuck = delay.is_none() || restarts.failures_of(event.node).len() >= SERIES_MAX;
+    if is_stuck
+        && cluster
+            .host
+            .disk(event.node)
+            .is_some_and(|disk| disk.withdraw_refusal())
+    {
+        return Some(Duration::ZERO);
+    }
+    delay
+}
+
+/// Starts a dead node. That goes on if the caller gives up, so that no process is left unknown.
+pub(super) async fn start_dead(cluster: &LiveCluster, node: Node) -> anyhow::Result<()> {
+    let turn = Arc::clone(&cluster.restarts().active_since)
+        .lock_owned()
+        .await;
+    let host = Arc::clone(&cluster.host);
+    let starting = tokio::spawn(async move {
+        let _turn = turn;
+        host.restart(node).await.map(drop)
+    });
+    Ok(starting.await??)
+}
+
+/// Whether the program of a container has never run.
+pub(super) fn has_failed_to_launch(cluster: &LiveCluster, event: &ExitEvent) -> bool {
+    cluster.lifecycle.is_container(event.node) && event.exit == Exit::Code(START_FAILURE.into())
+}
+
+/// Returns whether the end of the node is dealt with.
+async fn restart(cluster: &LiveCluster, event: &ExitEvent) -> bool {
+    let active_since = cluster.restarts().active_since.lock().await;
+    if active_since.is_none_or(|since| event.at < since) {
+        return true;
+    }
+
+    loop {
+        match cluster.host.restart(event.node).await {
+            // The event of an end comes a moment before the new state.
+            Err(ProcessError::Running { pid, .. }) if pid == event.pid => {
+                tokio::task::yield_now().await
+            }
+            // The heal of a fault may have come first.
+            Ok(_) | Err(ProcessError::Running { .. }) => return true,
+            Err(_) => return false,
+        }
+    }
+}
+
+impl Restarts {
+    pub(super) fn new(system: &SystemPlan) -> Restarts {
+        let policy_of = |node| Some((node, RestartPolicy::of(&system.info, node)?));
+        Restarts {
+            policies: (1..=system.nodes).filter_map(policy_of).collect(),
+            ..Restarts::default()
+        }
+    }
+
+    /// Forgets all ends so far, because all nodes are about to start.
+    pub(super) async fn begin(&self) {
+        *self.active_since.lock().await = Some(Instant::now());
+        let mut state = self.state.lock();
+        state.events.clear();
+        state.given_up.clear();
+    }
+
+    /// No node is restarted after this has returned.
+    pub(super) async fn suspend(&self) {
+        *self.active_since.lock().await = None;
+    }
+
+    /// Waits until all ends so far have been decided on.
+    pub(super) async fn catch_up(&self) {
+        let is_idle = self.is_idle.notified();
+        self.is_asked.notify_one();
+        is_idle.await;
+    }
+
+    /// The ends so far may only have waited for other nodes, so they begin no series.
+    pub(super) fn end_first_start(&self) {
+        let mut state = self.state.lock();
+        state.has_served = true;
+        state.early_events = std::mem::take(&mut state.events);
+    }
+
+    /// The next exit of a node may still be the effect of a fault that was healed just now.
+    pub(crate) fn allow_late_exit(&self, node: Node) {
+        self.state.lock().survivors.insert(node, Instant::now());
+    }
+
+    /// Whether a node that has ended by itself comes back.
+    pub(crate) fn keeps_alive(&self, node: Node) -> bool {
+        self.policies.contains_key(&node) && !self.state.lock().given_up.contains(&node)
+    }
+
+    fn give_up(&self, event: ExitEvent, final_ends: &UnboundedSender<ExitEvent>) {
+        self.state.lock().given_up.insert(event.node);
+        // Without a receiver, the run is over.
+        let _ = final_ends.send(event);
+    }
+
+    fn delay_for(&self, event: &ExitEvent) -> Option<Duration> {
+        let mut state = self.state.lock();
+        let healed = state.survivors.remove(&event.node);
+        if healed.is_some_and(|at| at.elapsed() < LATE_EXIT) {
+            return Some(Duration::ZERO);
+        }
+
+        let mut policy = *self
+            .policies
+            .get(&event.node)
+            .filter(|it| it.covers(event.exit))?;
+        // At the first start, a node may fail until its peers are there. `start_watch` ends that.
+        policy.is_endless |= !state.has_served && self.policies.len() > 1;
+
+        let lately = state.events.iter().filter(|it| {
+            it.node == event.node && event.at.saturating_duration_since(it.at) < SERIES_TIME
+        });
+        policy.delay_after(lately.count())
+    }
+
+    /// The failures after which a node was restarted.
+    pub(super) fn failures_of(&self, node: Node) -> Vec<ExitEvent> {
+        let state = self.state.lock();
+        let own = state.events.iter().filter(|it| it.node == node);
+        own.filter(|it| it.exit != Exit::Code(0)).cloned().collect()
+    }
+
+    /// The last failure of each node that has failed just now, and may be about to fail again. The
+    /// pause before a restart and a start fit into that time.
+    pub fn recent_failures(&self) -> Vec<ExitEvent> {
+        const RECENT: Duration = Duration::from_secs(3);
+        let last = self
+            .policies
+            .keys()
+            .filter_map(|node| self.failures_of(*node).pop());
+        last.filter(|event| event.at.elapsed() < RECENT).collect()
+    }
+
+    pub fn events(&self) -> Vec<ExitEvent> {
+        let state = self.state.lock();
+        [&state.early_events[..], &state.events].concat()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tribunal_adapter::manifest_schema::Restarts::OnFailure;
+    use tribunal_nemesis::process::ExitRequest;
+
+    use super::*;
+
+    #[test]
+    fn a_node_that_fails_again_and_again_stays_down_unless_it_may_wait_for_others() {
+        let begin = Instant::now();
+        let end = |node, after| ExitEvent {
+            node,
+            pid: 1,
+            exit: Exit::Signal(6),
+            asked: ExitRequest::Nothing,
+            last_lines: Vec::new(),
+            log: "log".into(),
+            at: begin + Duration::from_secs(after),
+        };
+
+        for (is_endless, has_served, stays_down) in [
+            (false, true, true),
+            (true, true, false),
+            (false, false, false),
+        ] {
+            let policy = RestartPolicy {
+                after: OnFailure,
+                is_endless,
+            };
+            let restarts = Restarts {
+                policies: [(2, policy), (3, policy)].into(),
+                ..Restarts::default()
+            };
+            restarts.state.lock().has_served = has_served;
+            for after in 0..5 {
+                assert!(restarts.delay_for(&end(2, after)).is_some());
+                restarts.state.lock().events.push(end(2, after));
+            }
+
+            let ends = [end(2, 5), end(2, 15), end(3, 5), end(1, 5)];
+            let are_final = ends.map(|end| restarts.delay_for(&end).is_none());
+            assert_eq!(are_final, [stays_down, false, false, true]);
+        }
+    }
+}

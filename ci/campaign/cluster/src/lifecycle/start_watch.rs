@@ -1,0 +1,294 @@
+//! Finds out why a first start does not end, and whether more time would help.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::time::{Instant, sleep};
+use tribunal_adapter::log_tail::log_tail;
+use tribunal_adapter::stack::StackService;
+use tribunal_nemesis::{Cluster, Node, node_name};
+use tribunal_terminal::output::joined;
+use tribunal_terminal::units::{HumanTime, times};
+
+use crate::live::LiveCluster;
+
+/// The user learns what the start waits for after this time.
+pub const WAIT_NOTICE: Duration = Duration::from_secs(4);
+
+/// A start with a known obstacle is given up when no node has made progress for this long. Scripts
+/// often sleep for five seconds while they wait for a server.
+const STANDSTILL_MAX: Duration = Duration::from_secs(10);
+
+const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The processor time in a sample that shows work. Timers and probes take less.
+const WORK_MIN: Duration = Duration::from_millis(100);
+
+/// One failure may have come only because another service was not there yet.
+const LOOP_FAILURES_MIN: usize = 2;
+
+pub const LOG_LINES: usize = 8;
+
+/// The reason for the user why a service has not started.
+pub enum StartFailure {
+    /// Its description or its program needs a correction.
+    Broken(String),
+    /// Its time is up, and the cause is not known.
+    Late(String),
+}
+
+impl From<String> for StartFailure {
+    fn from(why: String) -> StartFailure {
+        StartFailure::Broken(why)
+    }
+}
+
+pub struct StartWatch<'a> {
+    cluster: &'a LiveCluster,
+    nodes: Mutex<BTreeMap<Node, NodeActivity>>,
+    /// The number of jobs and commands that are running, and the end of the last one.
+    busy: AtomicUsize,
+    last_busy: Mutex<Instant>,
+    announced: Mutex<BTreeSet<String>>,
+}
+
+/// A node makes progress while it computes, or logs something new.
+#[derive(Default)]
+struct NodeActivity {
+    cpu_time: Duration,
+    /// Without their digits, so that a repeated complaint is nothing new.
+    lines: BTreeSet<String>,
+    last_progress: Option<Instant>,
+    listeners: Vec<SocketAddr>,
+}
+
+impl NodeActivity {
+    fn update(&mut self, cpu_time: Option<Duration>, lines: &[String]) {
+        // Nobody knows that a node on another machine is idle.
+        let mut has_progressed = cpu_time.is_none_or(|now| now >= self.cpu_time + WORK_MIN);
+        self.cpu_time = cpu_time.unwrap_or_default();
+        for line in lines {
+            has_progressed |= self.lines.insert(line.replace(char::is_numeric, ""));
+        }
+        if has_progressed {
+            self.last_progress = Some(Instant::now());
+        }
+    }
+
+    fn has_progressed_within(&self, time: Duration) -> bool {
+        self.last_progress.is_some_and(|at| at.elapsed() < time)
+    }
+}
+
+impl<'a> StartWatch<'a> {
+    pub fn new(cluster: &'a LiveCluster) -> StartWatch<'a> {
+        StartWatch {
+            cluster,
+            nodes: Mutex::default(),
+            busy: AtomicUsize::new(0),
+            last_busy: Mutex::new(Instant::now()),
+            announced: Mutex::default(),
+        }
+    }
+
+    /// Never ends.
+    pub async fn keep_sampling(&self) {
+        loop {
+            sleep(SAMPLE_INTERVAL).await;
+            self.cluster
+                .nodes()
+                .into_iter()
+                .for_each(|node| self.sample(node));
+        }
+    }
+
+    fn sample(&self, node: Node) {
+        let host = &self.cluster.host;
+        if self.cluster.is_running(node) {
+            let mut nodes = self.nodes.lock();
+            let activity = nodes.entry(node).or_default();
+            activity.update(host.cpu_time(node), &host.last_lines(node));
+            activity.listeners = host.listeners(node);
+        }
+    }
+
+    /// Does work for which any node may be waiting.
+    pub async fn while_busy<T>(&self, work: impl Future<Output = T>) -> T {
+        self.busy.fetch_add(1, Ordering::Relaxed);
+        let result = work.await;
+        self.busy.fetch_sub(1, Ordering::Relaxed);
+        *self.last_busy.lock() = Instant::now();
+        result
+    }
+
+    /// Fails if the wait for a node must end, whose probe has said `why` after the time `waited`.
+    pub async fn check(
+        &self,
+        service: &StackService,
+        node: Node,
+        why: &str,
+        waited: Duration,
+    ) -> Result<(), StartFailure> {
+        let (cluster, name) = (self.cluster, node_name(node));
+        let limit = cluster.run.system.patience_with(node).start;
+        if waited < WAIT_NOTICE.min(limit) {
+            return Ok(());
+        }
+        if waited >= limit {
+            self.sample(node);
+        }
+
+        let obstacle = self
+            .find_crash_loop(node)
+            .or_else(|| self.find_wrong_address(node));
+        if let Some(obstacle) = &obstacle
+            && (waited >= limit || self.is_at_standstill(node))
+        {
+            return Err(StartFailure::Broken(obstacle.clone()));
+        }
+
+        if obstacle.is_none() {
+            // This node still has its time, and a failing one may only be waiting for it.
+            *self.last_busy.lock() = Instant::now();
+        }
+
+        let why = format!("{why}{}", self.describe_surroundings(node));
+        if waited >= limit {
+            cluster.host.fetch_log(node).await;
+            let (limit, advice) = (HumanTime(limit), self.advise(service, &[node]));
+            let why = format!("{name} was not ready within {limit} of its start{advice}: {why}");
+            let lines = log_tail(cluster.last_lines(node), LOG_LINES);
+            return Err(StartFailure::Late(cluster.with_lines(node, &why, &lines)));
+        }
+
+        if self.announced.lock().insert(service.name.clone()) {
+            let why = obstacle.unwrap_or_else(|| {
+                cluster.with_log_tail(node, &format!("{name} is not ready: {why}"))
+            });
+            cluster
+                .run
+                .progress
+                .print_line(&format!("still waiting: {why}"));
+        }
+        Ok(())
+    }
+
+    /// Says whether these nodes need more time, with a space before it.
+    pub fn advise(&self, service: &StackService, nodes: &[Node]) -> String {
+        if self.cluster.run.system.described_in().is_none() {
+            return String::new();
+        }
+
+        let activities = self.nodes.lock();
+        let mut own = nodes.iter().filter_map(|node| activities.get(node));
+        if !own.any(|it| it.has_progressed_within(WAIT_NOTICE)) {
+            return " (`limits.start`), and shows no progress".to_owned();
+        }
+        let table = service
+            .own_name()
+            .map_or(String::new(), |name| format!("service.{name}."));
+        format!(" (`start` under [{table}limits] gives it more time)")
+    }
+
+    /// Whether nothing goes on that could still help this node.
+    fn is_at_standstill(&self, node: Node) -> bool {
+        // The entry point of an image may keep a first server to itself while its scripts run.
+        if self.cluster.lifecycle.is_container(node) && self.find_crash_loop(node).is_none() {
+            return false;
+        }
+
+        let nodes = self.nodes.lock();
+        let mut active = nodes
+            .iter()
+            .filter(|(_, it)| it.has_progressed_within(STANDSTILL_MAX));
+        self.busy.load(Ordering::Relaxed) == 0
+            && self.last_busy.lock().elapsed() >= STANDSTILL_MAX
+            && active.all(|(node, _)| self.find_crash_loop(*node).is_some())
+    }
+
+    fn find_crash_loop(&self, node: Node) -> Option<String> {
+        let failures = self.cluster.restarts().failures_of(node);
+        let [before, last] = failures.last_chunk::<LOOP_FAILURES_MIN>()?;
+        // A process that outlives those before it has got further. Their pauses double.
+        if last.at.elapsed() > 2 * (last.at - before.at) + SAMPLE_INTERVAL {
+            return None;
+        }
+
+        let (name, count) = (node_name(node), times(failures.len() as u64));
+        let why = format!(
+            "{name} has failed {count} during the start: it {}",
+            last.exit
+        );
+        Some(
+            self.cluster
+                .with_lines(node, &why, &log_tail(last.last_lines.clone(), LOG_LINES)),
+        )
+    }
+
+    /// Reports a node that has opened one of its ports only at another address than its own.
+    fn find_wrong_address(&self, node: Node) -> Option<String> {
+        let own = self.cluster.lifecycle.plan(node).client_listen.ip();
+        let ports = self.cluster.run.system.ports_of(node);
+        let mut listeners = self.nodes.lock().get(&node)?.listeners.clone();
+        listeners.retain(|it| ports.contains(&it.port()));
+        if listeners
+            .iter()
+            .any(|it| it.ip() == own || it.ip().is_unspecified())
+        {
+            return None;
+        }
+
+        let (name, wrong) = (node_name(node), listeners.first()?);
+        let remedy = if self.cluster.lifecycle.is_container(node) {
+            "0.0.0.0"
+        } else {
+            "{address}"
+        };
+        let why = format!(
+            "{name} listens on {wrong}, but its address is {own}; let it listen on {remedy}"
+        );
+        Some(self.cluster.with_log_tail(node, &why))
+    }
+
+    /// Further clauses that may explain why a node is not ready.
+    fn describe_surroundings(&self, node: Node) -> String {
+        let mut clauses = String::new();
+        if let Some(activity) = self.nodes.lock().get(&node)
+            && !activity.listeners.is_empty()
+        {
+            clauses += &format!("; it listens on {}", joined(&activity.listeners, ", "));
+        }
+        if let Some(refusal) = self.cluster.host.disk(node).and_then(|disk| disk.refusal()) {
+            clauses += &format!("; {refusal}");
+        }
+        clauses
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn work_and_new_lines_are_progress_and_a_repeated_complaint_is_not() {
+        let mut activity = NodeActivity::default();
+        for (cpu_ms, line, expected) in [
+            (10, "try 1 failed", true),
+            (20, "try 2 failed", false),
+            (500, "try 3 failed", true),
+            (510, "try 4 failed", false),
+            (520, "loading", true),
+        ] {
+            sleep(SAMPLE_INTERVAL).await;
+            activity.update(Some(Duration::from_millis(cpu_ms)), &[line.to_owned()]);
+            assert_eq!(
+                activity.has_progressed_within(SAMPLE_INTERVAL),
+                expected,
+                "{line}"
+            );
+        }
+    }
+}
