@@ -15,6 +15,7 @@ mod findings;
 mod jepsen_store;
 mod languages;
 mod layers;
+mod lifecycle;
 mod maelstrom;
 mod manual;
 mod merge;

@@ -26,7 +26,7 @@ pub struct UpSystem {
 
 impl UpSystem {
     /// `words` are separated by spaces, and run in `folder`.
-    fn start_in(folder: TempDir, words: &str) -> UpSystem {
+    pub fn start_in(folder: TempDir, words: &str) -> UpSystem {
         let mut command = support::command(&["up", "--until-eof", "--format", "json"]);
         command.args(words.split(' ')).current_dir(&folder);
         command.stdin(Stdio::piped()).stdout(Stdio::piped());
@@ -49,7 +49,7 @@ impl UpSystem {
     }
 
     /// Runs a command in the same folder, so that it needs no `--run`.
-    fn ask(&self, words: &str) -> (i32, Value) {
+    pub fn ask(&self, words: &str) -> (i32, Value) {
         let mut command = support::command(&["--format", "json"]);
         command.args(words.split(' ')).current_dir(&self.folder);
         let done = support::done(&command.output().unwrap());
@@ -70,7 +70,7 @@ impl UpSystem {
     }
 
     /// Sends a line to a node. The answer is empty if the connection breaks.
-    fn send(&self, node: &str, line: &str) -> String {
+    pub fn send(&self, node: &str, line: &str) -> String {
         let (_, port) = self.ask(&format!("port {node}"));
         let port = port["port"].as_u64().unwrap() as u16;
         let mut stream = TcpStream::connect(("127.0.0.1", port)).unwrap();
