@@ -30,7 +30,7 @@ use tribunal_terminal::exit::usage;
 use tribunal_terminal::interrupt::Interrupt;
 use tribunal_terminal::units::{HumanTime, plural};
 
-use self::faults::{check_damage, check_pauses, check_restart, check_stop, try_fault};
+use self::faults::{check_damage, check_stop, try_fault};
 use self::operations::{check_answers, check_operations, try_own_check};
 use super::block_on;
 
@@ -188,14 +188,7 @@ async fn check_faults(
         report("maintenance", StepResult::without_note(about))?;
     }
 
-    if plan.system.info.is_composed() {
-        services::check_each(plan, cluster, FaultKind::Kill, report).await?;
-    } else if plan.system.info.has_command_for(FaultKind::Kill) {
-        let about = check_restart(cluster, nodes).await?;
-        report("kill", StepResult::without_note(about))?;
-    } else {
-        report("kill", StepResult::not_tried())?;
-    }
+    services::check_each(plan, cluster, FaultKind::Kill, report).await?;
 
     let files = cluster.run.system.damageable();
     if !files.is_empty() {
@@ -240,15 +233,7 @@ async fn check_driver(
         report("checker", result)?;
     }
 
-    if plan.system.info.is_composed() {
-        return services::check_each(plan, cluster, FaultKind::Pause, report).await;
-    }
-    let paused = if plan.system.info.has_command_for(FaultKind::Pause) {
-        check_pauses(cluster, plan.system.nodes).await?
-    } else {
-        StepResult::not_tried()
-    };
-    report("pause", paused)
+    services::check_each(plan, cluster, FaultKind::Pause, report).await
 }
 
 /// Names the operations that only the description or only the workload knows.

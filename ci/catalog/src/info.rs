@@ -418,6 +418,10 @@ impl SystemInfo {
 
     /// One of its services as a system of its own, with its contract and its capabilities.
     pub fn of_service(&self, service: &StackService) -> SystemInfo {
+        if service.own_name().is_none() {
+            return self.clone();
+        }
+
         let mut alone = SystemInfo {
             name: service.name.clone(),
             nodes: service.count,

@@ -54,6 +54,10 @@ impl ScheduledFault {
     /// This fault as one service sees it, whose nodes then count from 1. `None` if it leaves the
     /// service alone. A fault on an edge is one on the end that answers.
     pub fn within(&self, service: &StackService) -> Option<ScheduledFault> {
+        if service.own_name().is_none() {
+            return Some(self.clone());
+        }
+
         let own = |nodes: &[Node]| {
             let positions = nodes.iter().filter_map(|node| service.position_of(*node));
             let positions: Vec<Node> = positions.collect();

@@ -66,7 +66,10 @@ fn restart_advice(
     node: Node,
     at: Duration,
 ) -> Option<String> {
-    let service = system.info.stack()?.service_of(node)?;
+    let stack = system.services();
+    let service = stack
+        .service_of(node)
+        .filter(|_| system.info.is_composed())?;
     let alone = system.info.of_service(service);
     let has_restarts = alone.programs().any(|it| it.restarts.is_some());
     let fault = fault_before(&record.course.faults, at).filter(|_| !has_restarts)?;

@@ -80,7 +80,7 @@ impl SystemPlan {
         faults: &[FaultKind],
         draw: &FaultOptions,
     ) -> anyhow::Result<()> {
-        for (service, alone) in self.services_alone() {
+        for (service, alone) in &self.services_alone() {
             let budget = alone.fault_budget();
             let is_named = |it: &&TargetArg| matches!(&it.value, TargetChoice::Named(name, _) if *name == service.name);
             for target in List::items(&draw.targets).iter().filter(is_named) {
@@ -101,14 +101,17 @@ impl SystemPlan {
 
     /// Like [`Self::check_contract`], for a schedule from a file.
     pub fn check_contract_scheduled(&self, path: &Path, schedule: &Schedule) -> anyhow::Result<()> {
-        for (service, alone) in self.services_alone() {
+        for (service, alone) in &self.services_alone() {
             let own = Schedule {
                 faults: Vec::from_iter(schedule.faults.iter().filter_map(|it| it.within(service))),
                 ..Schedule::default()
             };
-            alone.check_contract_scheduled(path, &own)?;
+            alone.check_own_contract(path, &own)?;
         }
+        self.check_own_contract(path, schedule)
+    }
 
+    fn check_own_contract(&self, path: &Path, schedule: &Schedule) -> anyhow::Result<()> {
         let path = path.display();
         let budget = self.fault_budget();
         if let Some(index) = budget.exceeded(&schedule.faults, self.nodes.into()).first() {
@@ -148,7 +151,7 @@ impl SystemPlan {
     pub fn unpromised_faults(&self, schedule: &Schedule) -> Vec<usize> {
         let budget = self.fault_budget();
         let mut indices = budget.exceeded(&schedule.faults, self.nodes.into());
-        for (service, alone) in self.services_alone() {
+        for (service, alone) in &self.services_alone() {
             let numbered = schedule.faults.iter().enumerate();
             let (positions, own): (Vec<usize>, Vec<ScheduledFault>) = numbered
                 .filter_map(|(index, fault)| Some((index, fault.within(service)?)))
@@ -156,6 +159,8 @@ impl SystemPlan {
             let exceeded = alone.fault_budget().exceeded(&own, service.count.into());
             indices.extend(exceeded.into_iter().map(|index| positions[index]));
         }
+        indices.sort_unstable();
+        indices.dedup();
 
         let last = schedule.last.as_ref().filter(|last| !self.must_serve(last));
         indices.extend(last.map(|_| schedule.faults.len()));
@@ -168,23 +173,21 @@ impl SystemPlan {
         let is_within =
             |system: &SystemPlan, hit: usize| hit <= system.fault_budget().of(last.fault);
         let mut services = self.services_alone().into_iter();
-        services.all(|(service, alone)| is_within(&alone, nodes_within(service, away).len()))
+        services.all(|(service, alone)| is_within(&alone, nodes_within(&service, away).len()))
             && is_within(self, away.len())
             && self.serves_without(away)
     }
 
     /// Whether the other nodes promise to serve while these are gone.
     pub fn serves_without(&self, away: &[Node]) -> bool {
-        if self.info.stack().is_none() {
-            return self.info.serves_without(self.nodes, away);
-        }
-
         // That a store can do without a node helps only if the programs that use it turn to another.
         // Whoever promises nothing of the services with clients has not promised that either.
         self.services_alone().into_iter().all(|(service, alone)| {
             let has_promise = alone.info.contract.serves_without != Extent::None;
-            alone.serves_without(&nodes_within(service, away))
-                && (has_promise || service.duty != Duty::Clients)
+            alone
+                .info
+                .serves_without(alone.nodes, &nodes_within(&service, away))
+                && (has_promise || service.duty != Duty::Clients || !self.info.is_composed())
         })
     }
 

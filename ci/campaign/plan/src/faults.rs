@@ -247,16 +247,8 @@ impl FaultPlan {
         }
     }
 
-    /// Draws the nodes that stay broken at the end, if the system must serve without them.
-    pub fn draw_last_fault(&self, system: &SystemPlan, seed: u64) -> Option<LastFault> {
-        // Chosen settings may change how many nodes the system needs.
-        if system.has_unforeseen_settings() {
-            return None;
-        }
-        if system.info.stack().is_some() {
-            return self.draw_last_fault_of_service(system, seed);
-        }
-
+    /// The last fault within one service.
+    fn draw_last_fault_within(&self, system: &SystemPlan, seed: u64) -> Option<LastFault> {
         // A restart may take longer than the rest of the run.
         let mut kinds = self.kinds.0.clone();
         kinds.retain(|kind| !kind.ends_processes() || system.info.is_built_in());
@@ -272,11 +264,16 @@ impl FaultPlan {
         drawn.find(|last| system.must_serve(last))
     }
 
-    /// Draws the last fault within one of the services that must serve without some nodes.
-    fn draw_last_fault_of_service(&self, system: &SystemPlan, seed: u64) -> Option<LastFault> {
+    /// Draws the nodes that stay broken at the end, in a service that must serve without them.
+    pub fn draw_last_fault(&self, system: &SystemPlan, seed: u64) -> Option<LastFault> {
+        // Chosen settings may change how many nodes the system needs.
+        if system.has_unforeseen_settings() {
+            return None;
+        }
+
         let mut candidates = Vec::new();
         for (service, alone) in system.services_alone() {
-            candidates.extend(self.draw_last_fault(&alone, seed).map(|within| {
+            candidates.extend(self.draw_last_fault_within(&alone, seed).map(|within| {
                 let nodes = within.nodes().iter().filter_map(|it| service.node_at(*it));
                 LastFault {
                     fault: within.fault,

@@ -82,7 +82,7 @@ impl Plan {
         }
 
         KnownRoles::of(&self.system.info).check_schedule(path, schedule)?;
-        for (service, alone) in self.system.services_alone() {
+        for (service, alone) in &self.system.services_alone() {
             let is_on_leader =
                 |it: &&ScheduledFault| it.targets == Targets::LeaderOf(service.name.clone());
             let on_leader = schedule.faults.iter().filter(is_on_leader);
@@ -114,14 +114,17 @@ impl Plan {
 
     /// The leader among the peers of a node, if they report one.
     pub fn leader_of(&self, node: Node) -> Option<Targets> {
-        let has_leader = |info| KnownRoles::of(info).roles.contains(&Role::Leader);
-        if self.system.info.stack().is_none() {
-            return has_leader(&self.system.info).then_some(Targets::Role(Role::Leader));
-        }
-
         let services = self.system.services_alone();
         let (service, alone) = services.iter().find(|(it, _)| it.nodes().contains(&node))?;
-        has_leader(&alone.info).then(|| Targets::LeaderOf(service.name.clone()))
+        let leader = service
+            .own_name()
+            .map_or(Targets::Role(Role::Leader), |name| {
+                Targets::LeaderOf(name.to_owned())
+            });
+        KnownRoles::of(&alone.info)
+            .roles
+            .contains(&Role::Leader)
+            .then_some(leader)
     }
 
     /// The deadlines for faults that wait for a leader. Requested kinds may outlast the load's time.

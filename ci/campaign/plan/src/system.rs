@@ -120,18 +120,17 @@ impl SystemPlan {
     }
 
     /// Each service that runs all the time, with the plan for a system of that service alone.
-    pub fn services_alone(&self) -> Vec<(&StackService, SystemPlan)> {
-        let services = self
-            .info
-            .stack()
-            .into_iter()
-            .flat_map(Stack::lasting_services);
+    pub fn services_alone(&self) -> Vec<(StackService, SystemPlan)> {
+        let stack = self.services();
         let alone = |service: &StackService| SystemPlan {
             info: self.info.of_service(service),
             nodes: service.count,
             ..self.clone()
         };
-        services.map(|service| (service, alone(service))).collect()
+        stack
+            .lasting_services()
+            .map(|service| (service.clone(), alone(service)))
+            .collect()
     }
 
     /// The settings of the nodes, without their seed.

@@ -18,12 +18,16 @@ use super::{POLL_INTERVAL, StepResult};
 /// A client that waits longer than this was blocked by another client's request to a paused node.
 const BLOCKED_AFTER: Duration = Duration::from_millis(800);
 
-/// Pauses the last node. While the leader is paused, all clients may wait, so a note is dropped if
-/// the pause of another node does not repeat it.
-pub async fn check_pauses(cluster: &LiveCluster, nodes: u8) -> anyhow::Result<StepResult> {
-    let first = check_pause(cluster, nodes).await?;
+/// Pauses the last of so many nodes. While the leader is paused, all clients may wait, so a note is
+/// dropped if the pause of another node does not repeat it.
+pub async fn check_pauses(
+    cluster: &LiveCluster,
+    last: Node,
+    nodes: u8,
+) -> anyhow::Result<StepResult> {
+    let first = check_pause(cluster, last).await?;
     if first.note.is_some() && nodes > 2 {
-        let second = check_pause(cluster, nodes - 1).await?;
+        let second = check_pause(cluster, last - 1).await?;
         if second.note.is_none() {
             return Ok(second);
         }
@@ -32,7 +36,7 @@ pub async fn check_pauses(cluster: &LiveCluster, nodes: u8) -> anyhow::Result<St
 }
 
 /// Pauses a node. Only clients of that node should have to wait.
-pub async fn check_pause(cluster: &LiveCluster, paused: Node) -> anyhow::Result<StepResult> {
+async fn check_pause(cluster: &LiveCluster, paused: Node) -> anyhow::Result<StepResult> {
     let (processes, run) = (cluster.processes(), &cluster.run);
     processes.pause(paused).await.map_err(to_usage)?;
 

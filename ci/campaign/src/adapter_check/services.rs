@@ -1,4 +1,4 @@
-//! The steps for a system of several services: each is shown, paused and killed.
+//! The steps for each service: it is shown, paused and killed.
 //!
 //! The system may serve nothing while a service is away. It must only serve again afterwards.
 
@@ -12,7 +12,7 @@ use tribunal_plan::Plan;
 use tribunal_terminal::exit::usage;
 use tribunal_terminal::units::{HumanTime, plural};
 
-use super::faults::{check_pause, check_restart, describe, send_probe, to_usage};
+use super::faults::{check_pauses, check_restart, describe, send_probe, to_usage};
 use super::{OnStep, POLL_INTERVAL, StepResult, find_closed_port};
 
 /// Reports a step for each service. The start has already printed how long each one took.
@@ -58,9 +58,14 @@ pub async fn check_each(
             continue;
         }
 
+        if !alone.info.has_command_for(fault) {
+            report(fault.name(), StepResult::not_tried())?;
+            continue;
+        }
+
         let node = *service.nodes().end();
         let mut result = match (fault, service.duty) {
-            (FaultKind::Pause, Duty::Clients) => check_pause(cluster, node).await?,
+            (FaultKind::Pause, Duty::Clients) => check_pauses(cluster, node, service.count).await?,
             (FaultKind::Pause, _) => pause_backend(cluster, node).await?,
             (_, Duty::Clients) => StepResult::without_note(check_restart(cluster, node).await?),
             _ => restart_backend(cluster, node).await?,

@@ -112,6 +112,7 @@ impl CrashReport {
     fn read_contracts(&mut self, system: &SystemPlan, model: DiskModel) {
         if system.info.stack().is_none() {
             self.beyond_contract = find_excluded_fault(system, model).map(|it| it.to_string());
+            return;
         }
 
         for (service, alone) in system.services_alone() {
