@@ -1,7 +1,6 @@
 # shellcheck shell=bash disable=SC2154  # .ci/run sets $runs, a temporary folder
 # The steps of .ci/run. Each also works alone. Only `long-sweeps` builds with another profile than `cargo test`.
 
-export PROPTEST_CASES=256
 tribunal=target/debug/tribunal
 
 suite() { # suite FILE ARGUMENTS…
@@ -101,13 +100,14 @@ step_integrations() {
 }
 
 # The README's command for an ordinary user who may create no user namespace, as on Ubuntu 24.04.
+# Its property tests also try eight times as many cases.
 step_unprivileged() {
     if ! unshare --map-root-user true 2>/dev/null; then
         echo "skipped: forbidding user namespaces, which this machine does already"
         return
     fi
     # The limit holds within the outer namespace, and the inner one uses it up.
-    .ci/bare unshare --map-root-user sh -ec 'echo 1 >/proc/sys/user/max_user_namespaces
+    PROPTEST_CASES=256 .ci/bare unshare --map-root-user sh -ec 'echo 1 >/proc/sys/user/max_user_namespaces
         exec unshare --map-user 1000 --map-group 1000 cargo test --no-fail-fast'
 }
 

@@ -162,30 +162,6 @@ mod sweeps {
 
     #[test]
     #[ignore = "a sweep: run by .ci/run"]
-    fn counters_locks_ids_and_logs_are_refuted_where_nodes_know_nothing_of_each_other() {
-        let folder = tempfile::tempdir().unwrap();
-        let system = sample(folder.path());
-        let server = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/examples/objects.py");
-        fs::copy(server, system.join("server.py")).unwrap();
-        let operations =
-            r#"["increment", "read", "acquire", "release", "generate", "send", "poll"]"#;
-        edited(&system, r#"["read", "write", "cas"]"#, operations);
-        let run = |workload: &str, expected: i32| {
-            let [system, out] = [&*system, folder.path()].map(|path| path.to_str().unwrap());
-            let flags = ["--workload", workload, "--faults", "none", "--seed", "1"];
-            let arguments = [&["run", system, "--out", out], &flags[..]].concat();
-            let is_enough = |said: &Value| expected == 0 || is_invalid(said);
-            let (code, said, stderr) = json_until(&arguments, ("--time", 1), is_enough);
-            assert_eq!(code, expected, "{workload}: {stderr}{said}");
-        };
-        let all = ["lock", "log", "counter", "unique-ids"];
-        all[..2].iter().for_each(|workload| run(workload, 0));
-        edited(&system, "\"{node}\"", "\"n1\"");
-        all.iter().for_each(|workload| run(workload, 1));
-    }
-
-    #[test]
-    #[ignore = "a sweep: run by .ci/run"]
     fn nodes_that_run_elsewhere_are_struck_by_commands() {
         let folder = tempfile::tempdir().unwrap();
         let Hosted(system) = &hosted(folder.path(), 100);
@@ -518,5 +494,33 @@ mod needs_postgres {
         let program = &said["program"];
         assert!(program["path"].as_str().unwrap().ends_with("/postgres"));
         assert!(program["version"].to_string().contains("(PostgreSQL) "));
+    }
+}
+
+mod long_sweeps {
+    use super::*;
+
+    #[test]
+    #[ignore = "a long sweep: run by .ci/run all"]
+    fn counters_locks_ids_and_logs_are_refuted_where_nodes_know_nothing_of_each_other() {
+        let folder = tempfile::tempdir().unwrap();
+        let system = sample(folder.path());
+        let server = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/examples/objects.py");
+        fs::copy(server, system.join("server.py")).unwrap();
+        let operations =
+            r#"["increment", "read", "acquire", "release", "generate", "send", "poll"]"#;
+        edited(&system, r#"["read", "write", "cas"]"#, operations);
+        let run = |workload: &str, expected: i32| {
+            let [system, out] = [&*system, folder.path()].map(|path| path.to_str().unwrap());
+            let flags = ["--workload", workload, "--faults", "none", "--seed", "1"];
+            let arguments = [&["run", system, "--out", out], &flags[..]].concat();
+            let is_enough = |said: &Value| expected == 0 || is_invalid(said);
+            let (code, said, stderr) = json_until(&arguments, ("--time", 1), is_enough);
+            assert_eq!(code, expected, "{workload}: {stderr}{said}");
+        };
+        let all = ["lock", "log", "counter", "unique-ids"];
+        all[..2].iter().for_each(|workload| run(workload, 0));
+        edited(&system, "\"{node}\"", "\"n1\"");
+        all.iter().for_each(|workload| run(workload, 1));
     }
 }

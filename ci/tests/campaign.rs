@@ -115,15 +115,6 @@ fn tells_apart(workload: &str, bug: &str, checker: &str) {
 mod sweeps {
     use super::*;
 
-    #[test]
-    #[ignore = "a sweep: run by .ci/run"]
-    fn every_workload_of_transactions_tells_a_right_version_from_a_wrong_one() {
-        // Reads without locks; in the other test writes have none from the vote on.
-        let bug = "read-locks-let-go-at-execution";
-        tells_apart("write-skew", bug, "isolation");
-        tells_apart("bank", bug, "bank");
-    }
-
     /// The transaction that a `crash-at` blocked for the longest time.
     fn blocked_by_crash(report: &Value) -> Option<&Value> {
         let checks = report["checks"].as_array()?;
@@ -469,4 +460,17 @@ fn a_run_in_which_too_little_happened_is_unknown() {
     let (code, report, stderr) = run(&more);
     assert_eq!(code, 2, "{stderr}");
     assert!(report["reason"].as_str().unwrap().contains("took effect"));
+}
+
+mod long_sweeps {
+    use super::*;
+
+    #[test]
+    #[ignore = "a long sweep: run by .ci/run all"]
+    fn every_workload_of_transactions_tells_a_right_version_from_a_wrong_one() {
+        // Reads without locks; in the other test writes have none from the vote on.
+        let bug = "read-locks-let-go-at-execution";
+        tells_apart("write-skew", bug, "isolation");
+        tells_apart("bank", bug, "bank");
+    }
 }

@@ -222,34 +222,6 @@ mod sweeps {
 
     #[test]
     #[ignore = "a sweep: run by .ci/run"]
-    fn a_new_file_without_a_sync_of_its_folder_is_lost_only_under_posix() {
-        let folder = tempfile::tempdir().unwrap();
-        let (code, report) = crashes(folder.path(), None, &[]);
-        assert_eq!(code, 0, "{report}");
-        let (code, report) = crashes(folder.path(), None, &["--disk", "posix"]);
-        assert_eq!(
-            (code, &report["cases"][0]["model"]),
-            (1, &"posix".into()),
-            "{report}"
-        );
-    }
-
-    #[test]
-    #[ignore = "a sweep: run by .ci/run"]
-    fn a_log_is_read_to_its_end_although_polls_are_bounded() {
-        for (way, expected) in [("plain", 0), ("hides-second", 1), ("ends-early", 1)] {
-            let folder = tempfile::tempdir().unwrap();
-            let mut words = set_up(folder.path(), Some((LOG_STORE, way)));
-            // Enough messages for a log to have a middle.
-            set_writes(&mut words, 14);
-
-            let (code, report) = run(&words, &[&["--workload", "log"], ONE_ROUND].concat());
-            assert_eq!(code, expected, "{way}: {report}");
-        }
-    }
-
-    #[test]
-    #[ignore = "a sweep: run by .ci/run"]
     fn a_sync_that_linux_refuses_or_ignores_makes_nothing_safe() {
         for way in [
             "msync-unaligned",
@@ -505,5 +477,37 @@ mod sweeps {
             code == 1 && case["is_after_second_kill"] == true && case["model"] == "kill",
             "{report}"
         );
+    }
+}
+
+mod long_sweeps {
+    use super::*;
+
+    #[test]
+    #[ignore = "a long sweep: run by .ci/run all"]
+    fn a_new_file_without_a_sync_of_its_folder_is_lost_only_under_posix() {
+        let folder = tempfile::tempdir().unwrap();
+        let (code, report) = crashes(folder.path(), None, &[]);
+        assert_eq!(code, 0, "{report}");
+        let (code, report) = crashes(folder.path(), None, &["--disk", "posix"]);
+        assert_eq!(
+            (code, &report["cases"][0]["model"]),
+            (1, &"posix".into()),
+            "{report}"
+        );
+    }
+
+    #[test]
+    #[ignore = "a long sweep: run by .ci/run all"]
+    fn a_log_is_read_to_its_end_although_polls_are_bounded() {
+        for (way, expected) in [("plain", 0), ("hides-second", 1), ("ends-early", 1)] {
+            let folder = tempfile::tempdir().unwrap();
+            let mut words = set_up(folder.path(), Some((LOG_STORE, way)));
+            // Enough messages for a log to have a middle.
+            set_writes(&mut words, 14);
+
+            let (code, report) = run(&words, &[&["--workload", "log"], ONE_ROUND].concat());
+            assert_eq!(code, expected, "{way}: {report}");
+        }
     }
 }
