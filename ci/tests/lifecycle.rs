@@ -114,6 +114,30 @@ mod needs_switch {
         }
     }
 
+    #[test]
+    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run"]
+    fn more_time_for_a_restart_is_advised_only_if_the_node_makes_progress() {
+        for (flaw, advice) in [
+            (
+                "recovers-forever",
+                "(`restart` under [limits] gives it more time)",
+            ),
+            (
+                "hangs-in-recovery",
+                "(`limits.restart`), and shows no progress",
+            ),
+        ] {
+            let folder = store("node", flaw);
+            let manifest = folder.path().join("system.toml");
+            let text = fs::read_to_string(&manifest).unwrap();
+            fs::write(manifest, text + "\n[limits]\nrestart = '10s'").unwrap();
+
+            let (code, report) = run_in(&folder, "adapter check system.toml --nodes 1");
+            assert_eq!(code, 254, "{report}");
+            assert_says(&report, advice);
+        }
+    }
+
     #[track_caller]
     fn assert_says(report: &Value, words: &str) {
         assert!(report.to_string().contains(words), "{report}");

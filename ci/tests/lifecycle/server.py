@@ -6,6 +6,7 @@ import os
 import socketserver
 import sys
 import threading
+import time
 
 IO_URING_SETUP = 425
 ENOSYS = 38
@@ -20,6 +21,10 @@ if flaw == "needs-io-uring":
         sys.exit("no io_uring")
 
 if os.path.exists("lock"):
+    while flaw in ("recovers-forever", "hangs-in-recovery"):
+        if flaw == "recovers-forever":
+            print("replayed", os.urandom(16).hex(), flush=True)
+        time.sleep(0.2)
     if flaw != "stays-locked":
         os.remove("lock")
     sys.exit("found the lock of an earlier start")

@@ -16,7 +16,11 @@ use tribunal_terminal::units::HumanTime;
 const LINES_SHOWN: usize = 5;
 const LINE_LENGTH_MAX: usize = 300;
 
-const START_HINT: &str = " (`start` under [limits] gives it more time)";
+/// A program that has shown no progress for this long is not just between two steps.
+pub(crate) const PROGRESS_WINDOW: Duration = Duration::from_secs(4);
+
+/// Says what to do about a command with this log, whose time is up. It has a space before it.
+type Advise = fn(&Path) -> String;
 
 /// The command that starts a node now. With `is_watched`, it gets a folder for its assertions.
 pub fn node_command(
@@ -81,7 +85,7 @@ pub async fn run_once(
     setup: NodeSetup,
 ) -> Result<(), String> {
     let (name, limit) = (node_name(node), system.patience_with(node).start);
-    run_to_success(&name, command, setup, limit, START_HINT).await
+    run_to_success(&name, command, setup, limit, advise_at_start).await
 }
 
 /// The folder of the manifest, or that of the run for a system that comes with this program.
@@ -109,15 +113,15 @@ pub struct OperatorCommand {
 impl OperatorCommand {
     async fn run_at_start(self, system: &dyn System, node: Node) -> Result<(), String> {
         let limit = system.patience_with(node).start;
-        self.run_with_hint(limit, START_HINT).await
+        self.run_with_advice(limit, advise_at_start).await
     }
 
     /// Returns how it has failed, with the end of its output.
     pub async fn run(self, limit: Duration) -> Result<(), String> {
-        self.run_with_hint(limit, "").await
+        self.run_with_advice(limit, |_| String::new()).await
     }
 
-    async fn run_with_hint(self, limit: Duration, hint: &str) -> Result<(), String> {
+    async fn run_with_advice(self, limit: Duration, advise: Advise) -> Result<(), String> {
         let command = NodeCommand {
             program: self.line.program,
             arguments: self.line.arguments,
@@ -129,17 +133,27 @@ impl OperatorCommand {
             user: self.user,
             ..NodeSetup::default()
         };
-        run_to_success(&self.name, command, setup, limit, hint).await
+        run_to_success(&self.name, command, setup, limit, advise).await
     }
 }
 
-/// Returns how a command has failed, with the end of its output. `hint` follows a timeout.
+/// More time is advice only for a command that is still printing.
+fn advise_at_start(log: &Path) -> String {
+    let file = log.metadata().ok().filter(|file| file.len() > 0);
+    let silence = file.and_then(|file| file.modified().ok()?.elapsed().ok());
+    if silence.is_some_and(|time| time < PROGRESS_WINDOW) {
+        return " (`start` under [limits] gives it more time)".to_owned();
+    }
+    " (`limits.start`), and prints no progress".to_owned()
+}
+
+/// Returns how a command has failed, with the end of its output.
 async fn run_to_success(
     name: &str,
     command: NodeCommand,
     setup: NodeSetup,
     limit: Duration,
-    hint: &str,
+    advise: Advise,
 ) -> Result<(), String> {
     let (log, program) = (command.log.clone(), command.program.clone());
     let from = log.metadata().map_or(0, |file| file.len());
@@ -150,7 +164,9 @@ async fn run_to_success(
     let how = match running.await {
         Ok(CommandEnd::Exited(Exit::Code(0))) => return Ok(()),
         Ok(CommandEnd::Exited(exit)) => exit.to_string(),
-        Ok(CommandEnd::Stopped) => format!("did not end within {}{hint}", HumanTime(limit)),
+        Ok(CommandEnd::Stopped) => {
+            format!("did not end within {}{}", HumanTime(limit), advise(&log))
+        }
         Ok(CommandEnd::Flooded) => format!("printed more than {} MiB", OUTPUT_BYTES_MAX >> 20),
         Err(error) => format!("cannot be run: {}: {error}", program.display()),
     };
@@ -166,4 +182,25 @@ async fn run_to_success(
             .map(|line| format!("\n  {line:.LINE_LENGTH_MAX$}")),
     );
     Err(text)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Write;
+    use std::time::SystemTime;
+
+    use super::*;
+
+    #[test]
+    fn more_time_is_advised_only_for_a_command_that_is_still_printing() {
+        let mut log = tempfile::NamedTempFile::new().unwrap();
+        assert!(advise_at_start(log.path()).contains("no progress"));
+
+        writeln!(log, "migrated 3 of 9 tables").unwrap();
+        assert!(advise_at_start(log.path()).contains("more time"));
+
+        let earlier = SystemTime::now() - 2 * PROGRESS_WINDOW;
+        log.as_file().set_modified(earlier).unwrap();
+        assert!(advise_at_start(log.path()).contains("no progress"));
+    }
 }

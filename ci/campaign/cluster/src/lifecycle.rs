@@ -3,8 +3,8 @@
 //! | module | holds |
 //! |---|---|
 //! | [`order`] | starts the services side by side, each after those on which it depends |
-//! | [`readiness`] | waits until the whole cluster serves |
-//! | `start_watch` | finds out why a first start does not end |
+//! | [`readiness`] | waits until the whole cluster serves, at first and after a fault |
+//! | `start_watch` | finds out why a start does not end |
 //! | [`restarts`], `restart_policy` | deal with nodes that end by themselves |
 //! | `lifetimes` | whether a node without a probe is ready |
 

@@ -6,6 +6,7 @@ use tokio::time::{Instant, sleep};
 use tribunal_adapter::{Completion, Invocation};
 use tribunal_cluster::lifecycle::STOP_GRACE;
 use tribunal_cluster::live::LiveCluster;
+use tribunal_cluster::readiness::await_recovery;
 use tribunal_cluster::run_state::RunState;
 use tribunal_histories::Value;
 use tribunal_nemesis::process::ProcessError;
@@ -13,7 +14,7 @@ use tribunal_nemesis::{Cluster, Edge, FaultKind, Node, node_name};
 use tribunal_terminal::exit::usage;
 use tribunal_terminal::units::HumanTime;
 
-use super::{POLL_INTERVAL, StepResult};
+use super::StepResult;
 
 /// A client that waits longer than this was blocked by another client's request to a paused node.
 const BLOCKED_AFTER: Duration = Duration::from_millis(800);
@@ -94,44 +95,37 @@ pub async fn check_restart(cluster: &LiveCluster, node: Node) -> anyhow::Result<
     }
 
     processes.restart(node).await.map_err(to_usage)?;
-    let recovery = await_recovery(cluster, node).await?;
+    let began = Instant::now();
+    let ask = async |_| describe_recovery(cluster, node, began).await;
+    let recovery = await_recovery(cluster, "it was killed and restarted", ask).await?;
     Ok(format!("{killed}; {recovery}"))
 }
 
-/// Waits until a restarted node serves or is a standby, and says how long that took.
-async fn await_recovery(cluster: &LiveCluster, node: Node) -> anyhow::Result<String> {
-    let (run, began) = (&cluster.run, Instant::now());
-    loop {
-        let answered = match cluster.ready(node).await {
-            Ok(()) if run.entry.has_only_tests() => Completion::Ok(Value::Null),
-            Ok(()) => send_probe(run, node).await,
-            Err(why) => Completion::Fail(why),
-        };
-        let time = HumanTime(began.elapsed());
-        if run.entry.is_answer(&answered) {
-            return Ok(format!("it served again {time} after its restart"));
-        }
-
-        let is_refusal = matches!(answered, Completion::Fail(_)) && !answered.is_timeout();
-        if run.has_standbys && is_refusal && cluster.ready(node).await.is_ok() {
-            return Ok(format!(
-                "it was a standby {time} after its restart: a request {}",
-                describe(&answered)
-            ));
-        }
-
-        let limit = run.system.patience().restart;
-        if began.elapsed() > limit {
-            let why = format!(
-                "{} does not serve again within {limit:?} after it was killed and restarted \
-                 (`restart` under [limits] gives it more time): a request {}",
-                node_name(node),
-                describe(&answered)
-            );
-            return Err(usage(cluster.with_log_tail(node, &why)));
-        }
-        sleep(POLL_INTERVAL).await;
+/// Says how long a restarted node took to serve or to be a standby, if it has come so far.
+async fn describe_recovery(
+    cluster: &LiveCluster,
+    node: Node,
+    began: Instant,
+) -> Result<String, (Node, String)> {
+    let run = &cluster.run;
+    let answered = match cluster.ready(node).await {
+        Ok(()) if run.entry.has_only_tests() => Completion::Ok(Value::Null),
+        Ok(()) => send_probe(run, node).await,
+        Err(why) => Completion::Fail(why),
+    };
+    let time = HumanTime(began.elapsed());
+    if run.entry.is_answer(&answered) {
+        return Ok(format!("it served again {time} after its restart"));
     }
+
+    let outcome = format!("a request {}", describe(&answered));
+    let is_refusal = matches!(answered, Completion::Fail(_)) && !answered.is_timeout();
+    if run.has_standbys && is_refusal && cluster.ready(node).await.is_ok() {
+        return Ok(format!(
+            "it was a standby {time} after its restart: {outcome}"
+        ));
+    }
+    Err((node, outcome))
 }
 
 /// Lists the nodes with files that the fault `damage` could hit.
@@ -167,17 +161,8 @@ pub async fn try_fault(
         }
     }
 
-    let began = Instant::now();
-    let limit = cluster.run.system.patience().restart;
-    while let Err(why) = cluster.answers(node).await {
-        if began.elapsed() > limit {
-            refuse!(
-                "[fault.{name}]: `heal` succeeded, but {} still does not answer after {limit:?}: {why}",
-                node_name(node)
-            );
-        }
-        sleep(POLL_INTERVAL).await;
-    }
+    let ask = async |_| cluster.answers(node).await.map_err(|why| (node, why));
+    await_recovery(cluster, &format!("the `heal` of [fault.{name}]"), ask).await?;
     Ok(format!("{name} installed and healed"))
 }
 

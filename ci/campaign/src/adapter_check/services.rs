@@ -2,18 +2,17 @@
 //!
 //! The system may serve nothing while a service is away. It must only serve again afterwards.
 
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 use tribunal_adapter::stack::Duty;
 use tribunal_cluster::live::LiveCluster;
 use tribunal_cluster::run_state::RunState;
 use tribunal_cluster::{readiness, tested_program};
 use tribunal_nemesis::{Cluster, FaultKind, Node, node_name};
 use tribunal_plan::Plan;
-use tribunal_terminal::exit::usage;
 use tribunal_terminal::units::{HumanTime, plural};
 
 use super::faults::{check_pauses, check_restart, describe, send_probe, to_usage};
-use super::{OnStep, POLL_INTERVAL, StepResult, find_closed_port};
+use super::{OnStep, StepResult, find_closed_port};
 
 /// Reports a step for each service. The start has already printed how long each one took.
 pub async fn report_starts(
@@ -78,7 +77,9 @@ pub async fn check_each(
         }
 
         let began = Instant::now();
-        await_all_services(cluster, fault, node).await?;
+        let ask = async |deadline| ask_all_nodes(cluster, deadline).await;
+        readiness::await_recovery(cluster, &format!("a {fault} of {}", node_name(node)), ask)
+            .await?;
         if service.duty != Duty::Clients {
             let took = HumanTime(began.elapsed());
             result.about += &format!("; all services were back {took} later");
@@ -127,39 +128,14 @@ async fn describe_absence(cluster: &LiveCluster, node: Node, how: &str) -> Strin
     format!("{about}: a request at {} {outcome}", node_name(asked))
 }
 
-/// Waits until every node is ready, and those with clients answer, after a fault at `node`.
-async fn await_all_services(
-    cluster: &LiveCluster,
-    fault: FaultKind,
-    node: Node,
-) -> anyhow::Result<()> {
-    let limit = cluster.run.system.patience().restart;
-    let deadline = Instant::now() + limit;
-
-    while let Some((failing, why)) = find_failing_node(cluster, deadline).await {
-        if Instant::now() >= deadline {
-            let why = format!(
-                "{} does not serve again within {limit:?} after a {fault} of {} (`restart` under \
-                 [limits] gives it more time): {why}",
-                node_name(failing),
-                node_name(node)
-            );
-            return Err(usage(cluster.with_log_tail(failing, &why)));
-        }
-        sleep(POLL_INTERVAL).await;
-    }
-    Ok(())
-}
-
-async fn find_failing_node(cluster: &LiveCluster, deadline: Instant) -> Option<(Node, String)> {
+/// Checks that every node is ready, and that those with clients answer.
+async fn ask_all_nodes(cluster: &LiveCluster, deadline: Instant) -> Result<(), (Node, String)> {
     // Nodes without clients come first, because the others need them.
     for node in cluster.nodes().into_iter().rev() {
-        if let Err(why) = cluster.answers(node).await {
-            return Some((node, why));
-        }
+        cluster.answers(node).await.map_err(|why| (node, why))?;
     }
 
     // A refusal counts as an answer above, so some node must also perform an operation.
     let served = readiness::await_all_ready(cluster, deadline).await;
-    served.err().map(|why| (1, why))
+    served.map_err(|why| (1, why))
 }

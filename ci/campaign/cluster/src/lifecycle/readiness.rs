@@ -100,8 +100,7 @@ async fn await_first_operations(
     // A node that was ready may have been restarted since.
     if let Err(last) = await_all_ready(cluster, deadline).await {
         let why = why_not_ready(cluster, Some(&last)).await;
-        let service = cluster.stack().service_of(1).expect("a system has a node");
-        let advice = watch.advise(service, &cluster.nodes());
+        let advice = watch.advise("start", &cluster.nodes());
         return Err(format!(
             "the cluster served nothing within {limit:?} of its start{advice}: {why}"
         ));
@@ -171,6 +170,39 @@ fn advise_on_exit(cluster: &LiveCluster, event: &ExitEvent, manifest: &Path) -> 
         "if it needs another service, name that in `depends-on`"
     };
     format!("; {remedy}")
+}
+
+/// Repeats `ask` until it succeeds, for at most `limits.restart`. It receives that deadline, and
+/// returns the node that fails, with the reason. The error for the user names the `fault`.
+pub async fn await_recovery<T>(
+    cluster: &LiveCluster,
+    fault: &str,
+    ask: impl AsyncFn(Instant) -> Result<T, (Node, String)>,
+) -> anyhow::Result<T> {
+    let limit = cluster.run.system.patience().restart;
+    let deadline = Instant::now() + limit;
+    let asking = async {
+        loop {
+            let answer = ask(deadline).await;
+            if answer.is_ok() || Instant::now() >= deadline {
+                return answer;
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+    };
+
+    let watch = StartWatch::new(cluster);
+    let answer = tokio::select! {
+        answer = asking => answer,
+        () = watch.keep_sampling() => unreachable!("it never ends"),
+    };
+
+    answer.map_err(|(node, why)| {
+        let (name, advice) = (node_name(node), watch.advise("restart", &[node]));
+        let why =
+            format!("{name} does not serve again within {limit:?} after {fault}{advice}: {why}");
+        usage(cluster.with_log_tail(node, &why))
+    })
 }
 
 /// Waits until every node is ready, and then until the cluster answers a client.

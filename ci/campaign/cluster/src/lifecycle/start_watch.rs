@@ -1,4 +1,4 @@
-//! Finds out why a first start does not end, and whether more time would help.
+//! Finds out why a start does not end, and whether more time would help.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -13,6 +13,7 @@ use tribunal_nemesis::{Cluster, Node, node_name};
 use tribunal_terminal::output::joined;
 use tribunal_terminal::units::{HumanTime, times};
 
+use crate::commands::PROGRESS_WINDOW;
 use crate::live::LiveCluster;
 
 /// The user learns what the start waits for after this time.
@@ -158,7 +159,7 @@ impl<'a> StartWatch<'a> {
         let why = format!("{why}{}", self.describe_surroundings(node));
         if waited >= limit {
             cluster.host.fetch_log(node).await;
-            let (limit, advice) = (HumanTime(limit), self.advise(service, &[node]));
+            let (limit, advice) = (HumanTime(limit), self.advise("start", &[node]));
             let why = format!("{name} was not ready within {limit} of its start{advice}: {why}");
             let lines = log_tail(cluster.last_lines(node), LOG_LINES);
             return Err(StartFailure::Late(cluster.with_lines(node, &why, &lines)));
@@ -176,21 +177,22 @@ impl<'a> StartWatch<'a> {
         Ok(())
     }
 
-    /// Says whether these nodes need more time, with a space before it.
-    pub fn advise(&self, service: &StackService, nodes: &[Node]) -> String {
+    /// Says whether these nodes need more time than the limit with this key, with a space before it.
+    pub fn advise(&self, key: &str, nodes: &[Node]) -> String {
         if self.cluster.run.system.described_in().is_none() {
             return String::new();
         }
 
         let activities = self.nodes.lock();
         let mut own = nodes.iter().filter_map(|node| activities.get(node));
-        if !own.any(|it| it.has_progressed_within(WAIT_NOTICE)) {
-            return " (`limits.start`), and shows no progress".to_owned();
+        if !own.any(|it| it.has_progressed_within(PROGRESS_WINDOW)) {
+            return format!(" (`limits.{key}`), and shows no progress");
         }
-        let table = service
-            .own_name()
-            .map_or(String::new(), |name| format!("service.{name}."));
-        format!(" (`start` under [{table}limits] gives it more time)")
+
+        let service = self.cluster.stack().service_of(nodes[0]);
+        let name = service.and_then(StackService::own_name);
+        let table = name.map_or(String::new(), |name| format!("service.{name}."));
+        format!(" (`{key}` under [{table}limits] gives it more time)")
     }
 
     /// Whether nothing goes on that could still help this node.
