@@ -109,6 +109,11 @@ pub trait Cluster: Send + Sync {
         let _ = node;
     }
 
+    /// Cuts or restores the power of a node. Without power, it is silent, and nothing else restarts it.
+    fn set_power(&self, node: Node, is_on: bool) -> BoxFuture<'_, ()> {
+        Box::pin(async move { self.network().set_power(node, is_on) })
+    }
+
     /// Whether the node is started again however often it ends by itself.
     fn is_kept_alive(&self, node: Node) -> bool {
         let _ = node;

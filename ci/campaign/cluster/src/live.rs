@@ -302,6 +302,13 @@ impl Cluster for LiveCluster {
         }
     }
 
+    fn set_power(&self, node: Node, is_on: bool) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            self.links.set_power(node, is_on);
+            self.restarts().set_power(node, is_on).await;
+        })
+    }
+
     fn is_kept_alive(&self, node: Node) -> bool {
         self.restarts().keeps_alive(node)
     }

@@ -32,7 +32,7 @@ pub(super) async fn inject(
         moment = Some(await_call(it, &disks, options).await);
     }
 
-    set_power(it, &nodes, false);
+    set_power(it, &nodes, false).await;
     // A disk error may have ended some of them.
     let alive = Vec::from_iter(nodes.iter().copied().filter(|node| !is_down(it, *node)));
     it.kill(&alive).await;
@@ -54,13 +54,13 @@ pub(super) async fn inject(
     it.took_effect(is_effective);
 
     it.await_heal().await;
-    set_power(it, &nodes, true);
+    set_power(it, &nodes, true).await;
     Ok(it.restart(&nodes).await)
 }
 
-fn set_power(it: &Injection<'_>, nodes: &[Node], is_on: bool) {
+async fn set_power(it: &Injection<'_>, nodes: &[Node], is_on: bool) {
     for node in nodes {
-        it.cluster().network().set_power(*node, is_on);
+        it.cluster().set_power(*node, is_on).await;
     }
 }
 

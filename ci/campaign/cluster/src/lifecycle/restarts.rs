@@ -27,11 +27,27 @@ const LATE_EXIT: Duration = Duration::from_secs(15);
 pub struct Restarts {
     policies: BTreeMap<Node, RestartPolicy>,
     state: Mutex<RestartState>,
-    /// Only ends after this time lead to a restart, and none without it. A restart holds the lock.
-    active_since: Arc<tokio::sync::Mutex<Option<Instant>>>,
+    /// A restart holds this lock, so none is under way after a change.
+    permit: Arc<tokio::sync::Mutex<RestartPermit>>,
     /// A question to the task that takes the ends, and its answer when it has none left.
-    is_asked: Arc<Notify>,
-    is_idle: Arc<Notify>,
+    idle_request: Arc<Notify>,
+    idle_reply: Arc<Notify>,
+}
+
+/// The ends that may lead to a restart now.
+#[derive(Default)]
+struct RestartPermit {
+    /// Only ends after this time do, and none without it.
+    since: Option<Instant>,
+    /// A power loss rewrites the files of these nodes, and restarts them itself.
+    without_power: BTreeSet<Node>,
+}
+
+impl RestartPermit {
+    fn covers(&self, event: &ExitEvent) -> bool {
+        self.since.is_some_and(|since| event.at >= since)
+            && !self.without_power.contains(&event.node)
+    }
 }
 
 #[derive(Default)]
@@ -52,8 +68,8 @@ pub fn supervise(
     mut exits: UnboundedReceiver<ExitEvent>,
 ) -> UnboundedReceiver<ExitEvent> {
     let (final_ends, receiver) = unbounded_channel();
-    let is_asked = Arc::clone(&cluster.restarts().is_asked);
-    let is_idle = Arc::clone(&cluster.restarts().is_idle);
+    let idle_request = Arc::clone(&cluster.restarts().idle_request);
+    let idle_reply = Arc::clone(&cluster.restarts().idle_reply);
     let cluster = Arc::downgrade(cluster);
 
     tokio::spawn(async move {
@@ -61,7 +77,7 @@ pub fn supervise(
             tokio::select! {
                 biased;
                 Some(event) = exits.recv() => take_end(event, &cluster, &final_ends),
-                () = is_asked.notified() => is_idle.notify_waiters(),
+                () = idle_request.notified() => idle_reply.notify_waiters(),
                 () = final_ends.closed() => return,
             }
         }
@@ -121,9 +137,7 @@ fn find_delay(cluster: &LiveCluster, event: &ExitEvent) -> Option<Duration> {
 
 /// Starts a dead node. That goes on if the caller gives up, so that no process is left unknown.
 pub(super) async fn start_dead(cluster: &LiveCluster, node: Node) -> anyhow::Result<()> {
-    let turn = Arc::clone(&cluster.restarts().active_since)
-        .lock_owned()
-        .await;
+    let turn = Arc::clone(&cluster.restarts().permit).lock_owned().await;
     let host = Arc::clone(&cluster.host);
     let starting = tokio::spawn(async move {
         let _turn = turn;
@@ -139,8 +153,8 @@ pub(super) fn has_failed_to_launch(cluster: &LiveCluster, event: &ExitEvent) -> 
 
 /// Returns whether the end of the node is dealt with.
 async fn restart(cluster: &LiveCluster, event: &ExitEvent) -> bool {
-    let active_since = cluster.restarts().active_since.lock().await;
-    if active_since.is_none_or(|since| event.at < since) {
+    let permit = cluster.restarts().permit.lock().await;
+    if !permit.covers(event) {
         return true;
     }
 
@@ -168,7 +182,7 @@ impl Restarts {
 
     /// Forgets all ends so far, because all nodes are about to start.
     pub(super) async fn begin(&self) {
-        *self.active_since.lock().await = Some(Instant::now());
+        self.permit.lock().await.since = Some(Instant::now());
         let mut state = self.state.lock();
         state.events.clear();
         state.given_up.clear();
@@ -176,14 +190,23 @@ impl Restarts {
 
     /// No node is restarted after this has returned.
     pub(super) async fn suspend(&self) {
-        *self.active_since.lock().await = None;
+        self.permit.lock().await.since = None;
+    }
+
+    pub(crate) async fn set_power(&self, node: Node, is_on: bool) {
+        let without_power = &mut self.permit.lock().await.without_power;
+        if is_on {
+            without_power.remove(&node);
+        } else {
+            without_power.insert(node);
+        }
     }
 
     /// Waits until all ends so far have been decided on.
     pub(super) async fn catch_up(&self) {
-        let is_idle = self.is_idle.notified();
-        self.is_asked.notify_one();
-        is_idle.await;
+        let idle_reply = self.idle_reply.notified();
+        self.idle_request.notify_one();
+        idle_reply.await;
     }
 
     /// The ends so far may only have waited for other nodes, so they begin no series.
@@ -260,18 +283,35 @@ mod tests {
 
     use super::*;
 
-    #[test]
-    fn a_node_that_fails_again_and_again_stays_down_unless_it_may_wait_for_others() {
-        let begin = Instant::now();
-        let end = |node, after| ExitEvent {
+    fn end_at(node: Node, at: Instant) -> ExitEvent {
+        ExitEvent {
             node,
             pid: 1,
             exit: Exit::Signal(6),
             asked: ExitRequest::Nothing,
             last_lines: Vec::new(),
             log: "log".into(),
-            at: begin + Duration::from_secs(after),
-        };
+            at,
+        }
+    }
+
+    #[tokio::test]
+    async fn a_node_without_power_is_not_restarted() {
+        let restarts = Restarts::default();
+        restarts.begin().await;
+        let ends = [1, 2].map(|node| end_at(node, Instant::now()));
+
+        for (is_on, expected) in [(false, [false, true]), (true, [true, true])] {
+            restarts.set_power(1, is_on).await;
+            let permit = restarts.permit.lock().await;
+            assert_eq!(ends.each_ref().map(|end| permit.covers(end)), expected);
+        }
+    }
+
+    #[test]
+    fn a_node_that_fails_again_and_again_stays_down_unless_it_may_wait_for_others() {
+        let begin = Instant::now();
+        let end = |node, after| end_at(node, begin + Duration::from_secs(after));
 
         for (is_endless, has_served, stays_down) in [
             (false, true, true),
