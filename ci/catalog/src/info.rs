@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anyhow::Context;
-use tribunal_adapter::manifest_schema::{ComposeKeys, FaultTable, NodeCounts, Program};
+use tribunal_adapter::manifest_schema::{ComposeKeys, FaultTable, NodeCounts, Program, Restarts};
 use tribunal_adapter::service::{Placement, Service};
 use tribunal_adapter::settings::Settings;
 use tribunal_adapter::stack::{Duty, Stack, StackService};
@@ -494,6 +494,11 @@ impl SystemInfo {
             return self.services().next();
         }
         Some(self.manifest()?.says.client_service())
+    }
+
+    /// The ends after which its manifest wants a node to be restarted.
+    pub fn restarts_of(&self, node: u8) -> Option<Restarts> {
+        self.manifest()?.says.service_of(node).program()?.restarts
     }
 
     /// The programs of its local services.

@@ -6,6 +6,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use serde_json::json;
+use tribunal_adapter::readiness::START_MARKER;
 use tribunal_nemesis::nemesis::PUT_BACK;
 use tribunal_nemesis::process::ExitEvent;
 use tribunal_nemesis::{ExitEffect, FaultReport, Node, Outcome, node_name};
@@ -36,9 +37,9 @@ pub fn check(system: &SystemPlan, record: &RunRecord, folder: &RunFolder) -> Che
         return check;
     }
 
-    for node in (1..=system.nodes).filter(|node| !may_panic(*node, record)) {
+    for node in (1..=system.nodes).filter(|node| !may_panic(*node, system, record)) {
         let log = folder.node(node).join("log");
-        if let Some(lines) = find_panic(&log) {
+        if let Some(lines) = find_panic(&log, count_excused_starts(node, record)) {
             return panic_result(node, &log, &lines);
         }
     }
@@ -88,14 +89,23 @@ fn restart_advice(
 }
 
 /// A node may panic over damaged files, over calls that failed, and if it expects to be restarted.
-fn may_panic(node: Node, record: &RunRecord) -> bool {
+fn may_panic(node: Node, system: &SystemPlan, record: &RunRecord) -> bool {
     let name = node_name(node);
     let excuses = |fault: &FaultReport| {
         let may_end =
             fault.fault.info().ends == ExitEffect::Maybe && fault.outcome != Outcome::Skipped;
         fault.targets.contains(&name) && (may_end || fault.evidence.facts.contains_key(PUT_BACK))
     };
-    record.course.faults.iter().any(excuses) || record.nodes.was_restarted(node)
+    let has_restarts = system.info.restarts_of(node).is_some();
+    record.course.faults.iter().any(excuses) || has_restarts && record.nodes.was_restarted(node)
+}
+
+/// The first starts in the log of a node that may not panic: the one that has failed because the
+/// harness denied it io_uring, unless it has printed nothing.
+fn count_excused_starts(node: Node, record: &RunRecord) -> usize {
+    let ends = record.nodes.restarts.iter();
+    ends.filter(|end| end.node == node && !end.last_lines.is_empty())
+        .count()
 }
 
 fn panic_result(node: Node, log: &Path, lines: &[String]) -> Check {
@@ -114,7 +124,7 @@ fn crash_result(event: &ExitEvent, count: usize) -> Check {
     };
 
     // With backtraces, the last lines do not show the reason.
-    let lines = find_panic(&event.log).unwrap_or_else(|| event.last_lines.clone());
+    let lines = find_panic(&event.log, 0).unwrap_or_else(|| event.last_lines.clone());
     let shown = log_tail(&event.log, &lines);
     let (exit, log) = (exit.to_string(), &event.log);
     let witness = json!({ "node": node, "exit": exit, "log": log, "lines": lines });
@@ -128,10 +138,15 @@ fn log_tail(log: &Path, lines: &[String]) -> String {
     format!("the end of {}:{}", log.display(), lines.collect::<String>())
 }
 
-fn find_panic(log: &Path) -> Option<Vec<String>> {
+/// The first panic in a log, after so many starts of its node.
+fn find_panic(log: &Path, skipped_starts: usize) -> Option<Vec<String>> {
     // A missing log shows elsewhere.
     let lines = BufReader::new(File::open(log).ok()?).lines();
-    let lines = lines.map_while(Result::ok);
+    let mut lines = lines.map_while(Result::ok);
+    for _ in 0..skipped_starts {
+        lines.find(|line| line.ends_with(START_MARKER))?;
+    }
+
     let found = lines.skip_while(|line| !line.contains(PANIC));
     let found: Vec<String> = found.take(PANIC_LINES).collect();
     (!found.is_empty()).then_some(found)
@@ -166,9 +181,9 @@ mod tests {
             "fine\nthread 'main' panicked at x.rs:1:\nboom\n",
         )
         .unwrap();
-        assert_eq!(find_panic(file.path()).unwrap().len(), 2);
+        assert_eq!(find_panic(file.path(), 0).unwrap().len(), 2);
         std::fs::write(file.path(), "fine\n").unwrap();
-        assert_eq!(find_panic(file.path()), None);
+        assert_eq!(find_panic(file.path(), 0), None);
     }
 
     #[test]

@@ -29,9 +29,8 @@ pub struct RestartPolicy {
 impl RestartPolicy {
     /// `None` if every end of the node is a crash.
     pub fn of(info: &SystemInfo, node: Node) -> Option<RestartPolicy> {
-        let service = info.manifest()?.says.service_of(node);
         Some(RestartPolicy {
-            after: service.program()?.restarts?,
+            after: info.restarts_of(node)?,
             is_endless: info.is_composed(),
         })
     }

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use tribunal_adapter::antithesis::{AssertionEvent, AssertionKind, AssertionOutcome};
+use tribunal_adapter::readiness::START_MARKER;
 use tribunal_nemesis::Outcome;
 use tribunal_nemesis::process::{Exit, ExitEvent, ExitRequest};
 use tribunal_plan::testing::planned;
@@ -231,19 +232,18 @@ fn replicas_must_become_equal() {
     assert_valid(vec![(compared(Digests::Agree(3)), "they agree")]);
 }
 
+const PANIC: &str = "thread 'io' panicked at wal.rs:7";
+
+fn with_log_of_n2(run: RecordBuilder, log: &str) -> RecordBuilder {
+    fs::create_dir_all(run.folder.node(2)).unwrap();
+    fs::write(run.folder.node(2).join("log"), log).unwrap();
+    run
+}
+
 #[test]
 fn a_node_must_not_end_or_panic_by_itself() {
     let ended = |exit| run().course(|it| it.exits.push(exit_of_n2(exit)));
-    let panicked = || {
-        run().with(|it| {
-            fs::create_dir_all(it.folder.node(2)).unwrap();
-            fs::write(
-                it.folder.node(2).join("log"),
-                "thread 'io' panicked at wal.rs:7",
-            )
-            .unwrap();
-        })
-    };
+    let panicked = || with_log_of_n2(run(), PANIC);
     let table = vec![
         (ended(Exit::Code(3)), "n2 exited with code 3"),
         (ended(Exit::Signal(6)), "SIGABRT"),
@@ -264,19 +264,39 @@ fn a_node_must_not_end_or_panic_by_itself() {
         });
     });
     let witness = exited.judge().checks.into_iter().find_map(|it| it.witness);
-    assert_eq!(
-        witness.unwrap()["lines"][0],
-        "thread 'io' panicked at wal.rs:7"
-    );
+    assert_eq!(witness.unwrap()["lines"][0], PANIC);
 
     let restart = exit_of_n2(Exit::Code(101));
     assert_valid(vec![
         (panicked().fault("disk-error", 5..7), "its disk failed"),
         (
-            panicked().with(|it| it.record.nodes.restarts.push(restart)),
+            with_log_of_n2(run_of("node.restarts = 'on-failure'"), PANIC)
+                .with(|it| it.record.nodes.restarts.push(restart)),
             "it expects to be restarted",
         ),
     ]);
+}
+
+#[test]
+fn a_restart_for_io_uring_excuses_only_the_panic_before_it() {
+    let restarted = |first_output: &[&str], second_output: &str| {
+        let end = ExitEvent {
+            last_lines: first_output.iter().map(|line| line.to_string()).collect(),
+            ..exit_of_n2(Exit::Code(101))
+        };
+        let mut log = second_output.to_owned();
+        if !first_output.is_empty() {
+            log = format!("{}\n{START_MARKER}\n{log}", first_output.join("\n"));
+        }
+        with_log_of_n2(run(), &log).with(|it| it.record.nodes.restarts.push(end))
+    };
+
+    let table = vec![
+        (restarted(&["no io_uring"], PANIC), "n2 panicked"),
+        (restarted(&[], PANIC), "n2 panicked"),
+    ];
+    assert_all("crash", Invalid, table);
+    assert_valid(vec![(restarted(&[PANIC], "serving"), "it needs io_uring")]);
 }
 
 #[test]
