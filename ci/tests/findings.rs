@@ -1,5 +1,5 @@
 //! What a campaign must find beside a history that fits no order: a node that
-//! ends unasked, and replicas that differ.
+//! ends or panics unasked, and replicas that differ.
 //!
 //! None of the wrong versions does these in every run. So these tests spoil a
 //! node from outside: they kill it, or rewrite its data while a fault keeps it down.
@@ -19,14 +19,25 @@ use tribunal_runtime::runtime::{CHECKPOINT_BYTES, Identity, Journal};
 use crate::support::{history_with_lines, node_processes, object, start, until};
 use crate::up::UpSystem;
 
-/// Changes a write in the log of n2, which is down. Returns false if none has reached it.
-fn spoil_write_of_n2(raft: &UpSystem) -> bool {
+/// Starts a cluster whose journals a test can open.
+fn raft_with_writes() -> UpSystem {
+    // The name of the cluster has the id of the harness, which a switch would change.
+    let raft = UpSystem::raft("--net proxy");
+    history_with_lines(raft.run().parent().unwrap(), 200).expect("a history");
+    raft
+}
+
+fn journal_of_n2(raft: &UpSystem) -> Journal<Raft> {
     let run = raft.run();
     let name = run.file_name().expect("a name").to_string_lossy();
     let identity = Identity::new::<Raft>(&format!("{name}-{}", raft.process.0.id()), NodeId(2));
     let journal = Journal::<Raft>::open(&run.join("nodes/2/data"), &identity, CHECKPOINT_BYTES);
-    let mut journal = journal.expect("n2 is down, and its data is here");
+    journal.expect("n2 is down, and its data is here")
+}
 
+/// Changes a write in the log of n2, which is down. Returns false if none has reached it.
+fn spoil_write_of_n2(raft: &UpSystem) -> bool {
+    let mut journal = journal_of_n2(raft);
     let mut entries = journal.durable().log.entries().to_vec();
     let write = entries
         .iter_mut()
@@ -57,9 +68,7 @@ fn check<'a>(report: &'a Value, checker: &str) -> &'a Value {
 
 #[test]
 fn replicas_that_differ_at_one_position_are_invalid() {
-    // The name of the cluster has the id of the harness, which a switch would change.
-    let mut raft = UpSystem::raft("--net proxy");
-    history_with_lines(raft.run().parent().unwrap(), 200).expect("a history");
+    let mut raft = raft_with_writes();
     assert!(until(Duration::from_secs(120), || {
         raft.fault("fault kill n2");
         let is_spoilt = spoil_write_of_n2(&raft);
@@ -125,4 +134,38 @@ fn with_a_node_signalled(signal: Signal) -> (Option<i32>, Value) {
     let output = harness.wait_with_output().expect("the harness ends");
     let report = object(&String::from_utf8_lossy(&output.stdout));
     (output.status.code(), report)
+}
+
+mod sweeps {
+    use super::*;
+
+    #[test]
+    #[ignore = "needs the overflow checks of a debug build: run by .ci/run"]
+    fn a_node_that_panics_is_invalid() {
+        let mut raft = raft_with_writes();
+        raft.fault("fault kill n2");
+        let last_vote = Record::Vote {
+            term: u64::MAX,
+            vote: None,
+        };
+        let appended = journal_of_n2(&raft).append(&[vec![last_vote]]);
+        appended.expect("the disk is fine");
+
+        // The next election overflows the term, perhaps before the heal is confirmed.
+        raft.ask("heal");
+        let log = raft.run().join("nodes/2/log");
+        let has_panicked = || {
+            std::fs::read_to_string(&log)
+                .unwrap()
+                .contains("panicked at")
+        };
+        assert!(until(Duration::from_secs(120), has_panicked));
+
+        drop(raft.process.0.stdin.take());
+        let (code, report) = raft.await_end();
+        assert_eq!(code, 1, "{report}");
+        let crash = check(&report, "crash");
+        let lines = crash["witness"]["lines"].to_string();
+        assert!(lines.contains("panicked at"), "{crash}");
+    }
 }
