@@ -103,10 +103,6 @@ impl RunningLoad<'_> {
 
     /// Repeats faults on edges, one at a time and each for longer, until every kind has taken effect.
     async fn add_edge_faults(&mut self) -> anyhow::Result<()> {
-        if self.plan.system.info.stack().is_none() {
-            return Ok(());
-        }
-
         for (turn, lasts) in ADDED_FAULTS.into_iter().enumerate() {
             if untested::edge_faults_without_effect(&self.nemesis.reports()).is_empty() {
                 break;

@@ -34,7 +34,7 @@ pub fn describe(fault: &FaultReport) -> String {
 /// Describes the node that gave the unexplained answer: whether it led, and its version.
 pub fn describe_node(
     nodes: &NodeRecord,
-    stack: Option<&Stack>,
+    stack: &Stack,
     history: &History,
     judged: &CheckerReport,
 ) -> Option<String> {
@@ -44,12 +44,10 @@ pub fn describe_node(
     let (node, at) = (answer.node.as_deref()?, Duration::from_nanos(answer.time));
 
     // The leader of another service says nothing about this node.
+    let mut services = stack.lasting_services().map(StackService::node_names);
+    let peers = services.find(|names| names.iter().any(|name| name == node))?;
     let mut leaders = nodes.leaders.clone();
-    if let Some(stack) = stack {
-        let mut services = stack.lasting_services().map(StackService::node_names);
-        let peers = services.find(|names| names.iter().any(|name| name == node))?;
-        leaders.retain(|leader| peers.contains(&leader.node));
-    }
+    leaders.retain(|leader| peers.contains(&leader.node));
 
     let role = describe_role(&leaders, node, at.as_millis() as u64);
     let version = version_at(&nodes.versions, node, at);

@@ -3,7 +3,6 @@
 
 use std::collections::BTreeSet;
 
-use tribunal_adapter::stack::Stack;
 use tribunal_histories::Value;
 use tribunal_nemesis::FaultOption;
 use tribunal_nemesis::report::AFTER_ACKNOWLEDGED;
@@ -26,8 +25,8 @@ pub fn find_gaps(
         return Vec::new();
     }
 
-    if let Some(stack) = plan.system.info.stack() {
-        return gaps_in_stack(stack, plan, faults, edges, finished_jobs);
+    if plan.system.info.is_composed() {
+        return gaps_in_stack(plan, faults, edges, finished_jobs);
     }
 
     let is_on_nodes = |kind: &&FaultKind| {
@@ -43,12 +42,12 @@ pub fn find_gaps(
 
 /// The services and the edges that no fault has hit. An edge may have appeared only under faults.
 fn gaps_in_stack(
-    stack: &Stack,
     plan: &Plan,
     faults: &[FaultReport],
     edges: &[EdgeReport],
     finished_jobs: &[Node],
 ) -> Vec<CoverageGap> {
+    let stack = plan.system.services();
     let effective = faults.iter().filter(|it| it.effective);
     let targets: BTreeSet<&String> = effective.flat_map(|it| &it.targets).collect();
     let service_of = |name: &str| {

@@ -81,7 +81,7 @@ async fn check_history(
     plan.load.check_own_programs()?;
     let (mut checks, refutation) = match plan.checks.judge {
         Judge::History(checker) => {
-            let stack = plan.system.info.stack();
+            let stack = &plan.system.services();
             let role =
                 |history: &_, judged: &_| describe_node(&record.nodes, stack, history, judged);
             let (check, refutation) = history::check(checker, plan, folder, role).await?;

@@ -215,10 +215,11 @@ fn check_role(targets: &Targets, plan: &Plan) -> anyhow::Result<()> {
 
 /// Refuses a change to the clock of a service whose program does not see it.
 fn check_clocks(fault: &ScheduledFault, plan: &Plan) -> anyhow::Result<()> {
-    let (FaultKind::Clock, Some(stack)) = (fault.fault, plan.system.info.stack()) else {
+    if fault.fault != FaultKind::Clock {
         return Ok(());
-    };
+    }
 
+    let stack = plan.system.services();
     for (name, why) in &plan.faults.without_clock {
         let service = stack.service(name);
         if service.is_some_and(|service| fault.within(service).is_some()) {

@@ -190,11 +190,8 @@ impl Plan {
 
     /// The edges between services that the start has shown.
     pub fn observed_edges(&self) -> Vec<ServiceEdge> {
-        let (Some(stack), Some(observed)) = (self.system.info.stack(), &self.faults.observed)
-        else {
-            return Vec::new();
-        };
-        let edges = observed.edges(stack).into_iter();
+        let stack = self.system.services();
+        let edges = self.faults.observed.iter().flat_map(|it| it.edges(&stack));
         edges
             .map(|it| ServiceEdge::new(&it.caller.name, &it.callee.name))
             .collect()

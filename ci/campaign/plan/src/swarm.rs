@@ -324,8 +324,7 @@ impl Swarm {
         drawn.extend(in_turn(&others, first + turn));
 
         let weigh = |kind: &FaultKind| {
-            let is_between_services =
-                kind.is_on_clients() && self.usual.system.info.stack().is_some();
+            let is_between_services = kind.is_on_clients() && self.usual.system.info.is_composed();
             if MAIN_KINDS.contains(kind) || is_between_services {
                 MAIN_WEIGHT
             } else {

@@ -17,7 +17,7 @@ use super::histories::history_across;
 use super::recorded_run::RecordedRun;
 use super::report::CrashReport;
 use super::scenario::Scenario;
-use super::trial::{Restart, StartFailure};
+use super::trial::{Restart, RestartFailure};
 
 /// The checker. Weaker levels would allow a read to miss an acknowledged write.
 fn checker(plan: &Plan) -> Option<Checker> {
@@ -87,7 +87,7 @@ impl CrashReport {
 
     /// The violation, if the nodes did not serve and neither the harness nor the machine is to blame.
     fn judge_failure(&mut self, restart: &Restart) -> Option<Violation> {
-        let StartFailure {
+        let RestartFailure {
             failure: Failure { kind, text: why },
             is_early_timeout,
             shortage,

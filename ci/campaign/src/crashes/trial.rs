@@ -57,10 +57,10 @@ const WRITES: usize = 2;
 pub type Request = (String, Value, Value);
 
 /// What clients saw after one start, or why the nodes did not serve.
-type StartResult = Result<Vec<Event>, StartFailure>;
+type StartResult = Result<Vec<Event>, RestartFailure>;
 
 /// The reason why the nodes did not serve after a start.
-pub struct StartFailure {
+pub struct RestartFailure {
     pub failure: Failure,
     /// Whether the search stopped waiting before the system's own limit.
     pub is_early_timeout: bool,
@@ -145,7 +145,7 @@ pub struct Restart {
     /// What clients saw after each start in which the nodes served.
     pub answers: Vec<Vec<Event>>,
     /// Why the nodes did not serve in the last start.
-    pub failure: Option<StartFailure>,
+    pub failure: Option<RestartFailure>,
     /// The sentence about calls that the harness has refused, if it has.
     pub refusal: Option<&'static str>,
 }
@@ -409,7 +409,7 @@ impl TrialCluster {
                 let node = node.unwrap_or(nodes[crashed]);
                 let (name, cause) = (node_name(node), last_words(&live, node));
                 let why = format!("Within {}, {text}\n  {name}: {cause}", HumanTime(limit));
-                Err(StartFailure {
+                Err(RestartFailure {
                     failure: FailureKind::NoRecovery.because(why),
                     is_early_timeout,
                     shortage: machine.and_then(|watch| watch.finish().shortage(&waited)),
@@ -433,13 +433,13 @@ fn last_words(live: &LiveCluster, node: Node) -> String {
 }
 
 /// The failure of a node that has ended for good. `what` says how far it has come.
-fn describe_exit(live: &LiveCluster, event: &ExitEvent, what: &str) -> StartFailure {
+fn describe_exit(live: &LiveCluster, event: &ExitEvent, what: &str) -> RestartFailure {
     let (name, exit, cause) = (
         node_name(event.node),
         event.exit,
         last_words(live, event.node),
     );
-    StartFailure {
+    RestartFailure {
         failure: FailureKind::NodeEnded(exit.to_string())
             .because(format!("{name} {what}: it {exit}:\n  {cause}")),
         is_early_timeout: false,

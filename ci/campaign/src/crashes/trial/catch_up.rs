@@ -10,7 +10,7 @@ use tribunal_conduct::settling::poll_interval;
 use tribunal_histories::{Event, History, Value};
 use tribunal_report::failure::FailureKind;
 
-use super::{Request, StartFailure, TrialCluster, WRITES, describe_exit, send_requests};
+use super::{Request, RestartFailure, TrialCluster, WRITES, describe_exit, send_requests};
 use crate::crashes::histories::history_across;
 
 /// How long a cluster waits for such reads.
@@ -42,7 +42,7 @@ impl TrialCluster {
         earlier: &[Event],
         answers: &mut Vec<Event>,
         node: usize,
-    ) -> anyhow::Result<Option<StartFailure>> {
+    ) -> anyhow::Result<Option<RestartFailure>> {
         let workload = self.plan.load.workload;
         let Some(model) = workload.own.and_then(|own| own.model_with_lagging_reads()) else {
             return Ok(None);
@@ -100,9 +100,9 @@ impl TrialCluster {
 }
 
 /// The failure of a wait in vain, if the machine has withheld time since it `began`.
-fn excuse_wait(watch: MachineWatch, began: Instant) -> Option<StartFailure> {
+fn excuse_wait(watch: MachineWatch, began: Instant) -> Option<RestartFailure> {
     let shortage = watch.finish().shortage(&(began..Instant::now()))?;
-    Some(StartFailure {
+    Some(RestartFailure {
         failure: FailureKind::NoRecovery.because("A read was not right within `limits.settle`"),
         is_early_timeout: false,
         shortage: Some(shortage),
