@@ -93,7 +93,16 @@ fn are_valid(ways: &[&str]) {
 
 #[test]
 fn a_write_after_its_answer_is_lost_in_a_kill() {
-    let (code, report) = verdict("late", &["--kill"]);
+    let folder = tempfile::tempdir().unwrap();
+    let mut words = set_up(folder.path(), Some((SNAPSHOT_STORE, "late")));
+    let flags = ["--kill", "--workload-only"];
+    let (mut code, mut report) = run(&words, &flags);
+
+    // A write is held back for 5 ms. On a busy machine, many answers need longer to reach the history.
+    if code == 0 {
+        set_writes(&mut words, 40);
+        (code, report) = run(&words, &flags);
+    }
     assert_eq!(
         (code, &report["cases"][0]["model"]),
         (1, &"kill".into()),
