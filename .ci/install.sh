@@ -54,8 +54,17 @@ install_compose() {
     if has_docker && ! docker compose version >/dev/null 2>&1 && has micromamba; then
         [ -x "$compose/bin/docker-compose" ] || micromamba create --yes --quiet --prefix "$compose" \
             --channel conda-forge docker-compose || echo "not installed: docker-compose" >&2
-        PATH=$PATH:$compose/bin
+        # Behind version 1, it would be found only after that has started, which takes seconds.
+        PATH=$compose/bin:$PATH
     fi
+}
+
+# Servers and drivers start thousands of times. A version manager's wrapper, and the hooks of installed
+# packages, make each start several times slower.
+install_plain_python() {
+    local plain=$PWD/target/plain-python
+    [ -x "$plain/bin/python3" ] || python3 -m venv --without-pip "$plain"
+    PATH=$plain/bin:$PATH
 }
 
 install_languages() {
@@ -80,7 +89,9 @@ install_for() { # install_for STEP…
             cargo clippy --version >/dev/null 2>&1 || rustup component add clippy
             install_languages
             ;;
+        campaigns) install_plain_python ;;
         integrations)
+            install_plain_python
             install_compose
             install_languages
             ;;

@@ -42,7 +42,7 @@ step_tests() {
 # The tests that are too slow for it.
 step_sweeps() {
     local code=0
-    cargo test --no-fail-fast -- --ignored sweeps:: --skip long_sweeps:: || code=$?
+    .ci/bare cargo test --no-fail-fast -- --ignored sweeps:: --skip long_sweeps:: || code=$?
     cargo test --test protocols -- --include-ignored --skip long_sweeps:: || code=$?
     cargo test --doc || code=$?
     return $code
