@@ -32,6 +32,8 @@ pub(crate) struct Account {
     pub(super) dropped: BTreeSet<(InodeId, u64)>,
     /// The files whose former content could not be saved, so that the present call cannot be lost.
     pub(super) unsaved: Vec<InodeId>,
+    /// The name of a file that was too large to follow, and so has lost nothing.
+    pub(super) unfollowed: Option<String>,
     pub(super) torn: Option<TornWrite>,
     /// Whether the node has ever changed its data folder.
     pub(super) has_changes: bool,
@@ -220,7 +222,10 @@ impl Recording {
 
     /// Ends the watch of a file. One that was too large to follow counts as synced.
     pub(super) fn unwatch(&mut self, id: InodeId) {
-        if self.watched.remove(&id).is_some_and(|it| !it.is_followed) {
+        if let Some(watched) = self.watched.remove(&id)
+            && !watched.is_followed
+        {
+            self.account().unfollowed = Some(watched.name);
             self.sync_files([id]);
         }
     }

@@ -46,10 +46,15 @@ impl Recording {
     /// Changes the real files, and closes the account: all that is left is on the disk.
     pub(crate) fn lose_power(&mut self, rng: &mut FaultRng) -> io::Result<DiskLoss> {
         self.open_account();
-        let mut loss = DiskLoss {
-            untested: self.compare_with_files(),
-            ..DiskLoss::default()
-        };
+        self.compare_with_files();
+
+        let mut loss = DiskLoss::default();
+        if let Some(name) = &self.account().unfollowed {
+            let limit = READ_MAX >> 20;
+            loss.untested = Some(format!(
+                "{name} has more than {limit} MiB, and is mapped or copied by the kernel"
+            ));
+        }
         if let Some(path) = self.unexplained_file.take() {
             let name = self.name_of(0, &path).unwrap_or(&path).display();
             loss.untested = Some(format!("{name} changed in a way that was not recorded"));
@@ -70,18 +75,13 @@ impl Recording {
         result.map(|()| loss)
     }
 
-    /// Learns what no call of the dead node has shown. Returns why a file was not followed, if one was
-    /// not.
-    pub(super) fn compare_with_files(&mut self) -> Option<String> {
+    /// Learns what no call of the dead node has shown.
+    pub(super) fn compare_with_files(&mut self) {
         if self.is_idle() {
-            return None;
+            return;
         }
 
         self.compare_watched();
-        let unfollowed = self.watched.values().find(|it| !it.is_followed).map(|it| {
-            let (name, limit) = (&it.name, READ_MAX >> 20);
-            format!("{name} has more than {limit} MiB, and is mapped or copied by the kernel")
-        });
         for id in Vec::from_iter(self.watched.keys().copied()) {
             self.unwatch(id);
         }
@@ -104,7 +104,6 @@ impl Recording {
                 self.unexplained_file = Some(path);
             }
         }
-        unfollowed
     }
 
     /// A kill has come before the creation of this file, or another program has deleted it.

@@ -15,7 +15,7 @@ use super::Recording;
 use super::account::is_small;
 use crate::disk::calls::{EMPTY, PAGE, READS_MAX};
 use crate::disk::crash::image::{InodeId, read_pages};
-use crate::disk::mappings::read_maps;
+use crate::disk::mappings::{FileMapping, read_maps};
 
 /// A file that changes without a call that shows the data.
 #[derive(Debug)]
@@ -25,6 +25,8 @@ pub(crate) struct WatchedFile {
     pub(super) file: File,
     /// The processes that have mapped it. Without any, it changes only during a copy.
     mapped_by: BTreeSet<u32>,
+    /// When a call last asked to map it or to copy into it.
+    last_call: Instant,
     /// False if it is too large for an account.
     pub(super) is_followed: bool,
     /// A file without a name can get one only if it never had one (`O_TMPFILE`).
@@ -57,7 +59,8 @@ impl Recording {
         name: String,
         path: &Path,
     ) -> Option<()> {
-        if self.watched.contains_key(&id) {
+        if let Some(watched) = self.watched.get_mut(&id) {
+            watched.last_call = Instant::now();
             return Some(());
         }
 
@@ -78,6 +81,7 @@ impl Recording {
             WatchedFile {
                 is_followed,
                 mapped_by: BTreeSet::new(),
+                last_call: Instant::now(),
                 had_name: file.metadata().ok()?.nlink() > 0,
                 node,
                 name,
@@ -111,24 +115,28 @@ impl Recording {
             .get(&id)
             .is_some_and(|it| it.mapped_by.is_empty())
         {
-            self.unwatch(id);
+            self.watched.remove(&id);
         }
     }
 
     /// Ends the watch of the files that no process has mapped any more. Those in the newer half may
     /// still wait for their mapping or their copy.
     pub(super) fn unwatch_unused(&mut self) {
+        let mut older = Vec::from_iter(&self.watched);
+        older.sort_by_key(|(_, watched)| watched.last_call);
+        older.truncate(older.len() / 2);
+
         let mut maps = BTreeMap::new();
         let mut unused = Vec::new();
-        for (id, watched) in self.watched.iter().take(self.watched.len() / 2) {
+        for (id, watched) in older {
             // An overlay may show another inode in a mapping.
             let inode = watched.file.metadata().map_or(0, |about| about.ino());
             let has_mapping = |process: &u32| {
-                let mut all = maps
-                    .entry(*process)
-                    .or_insert_with(|| read_maps(*process))
-                    .iter();
-                all.any(|it| it.inode == inode || it.path.ends_with(&watched.name))
+                let all = maps.entry(*process).or_insert_with(|| read_maps(*process));
+                let is_this =
+                    |it: &FileMapping| it.inode == inode || it.path.ends_with(&watched.name);
+                // A process that has ended may have left its mappings to a child, as a daemon does.
+                all.is_empty() || all.iter().any(is_this)
             };
             if !watched.mapped_by.iter().any(has_mapping) {
                 unused.push(*id);

@@ -230,6 +230,39 @@ fn a_file_that_another_program_has_changed_stays_and_is_reported() {
     assert_eq!(store.files(), "a=llll");
 }
 
+/// Announces a copy into a file, or else its mapping by a process.
+fn watch(store: &mut Store, name: &str, mapped_by: Option<u32>) -> InodeId {
+    let path = store.data.join(name);
+    let id = store.account.find(0, &path).unwrap();
+    store.account.watch(0, id, name.to_owned(), &path).unwrap();
+    store.account.note_mapping(id, mapped_by);
+    store.account.limit_memory();
+    id
+}
+
+#[test]
+fn a_file_stays_watched_while_its_mapping_may_be_on_its_way_or_inherited() {
+    let mut store = Store::after("create b, create c, create d");
+    // This process has mapped nothing yet, and no process has the highest id.
+    let (living, ended) = (std::process::id(), i32::MAX as u32);
+    let ids = [("d", living), ("c", ended), ("b", living), ("a", living)]
+        .map(|(name, process)| watch(&mut store, name, Some(process)));
+
+    let are_watched = ids.map(|id| store.account.watched.contains_key(&id));
+    assert_eq!(are_watched, [false, true, true, true]);
+}
+
+#[test]
+fn a_copy_that_was_too_large_to_follow_is_reported_after_a_restart() {
+    let mut store = Store::after("sync a");
+    watch(&mut store, "a", None);
+    fs::write(store.data.join("a"), vec![b'k'; READ_MAX as usize + 1]).unwrap();
+    store.run("restart .");
+
+    let why = store.lose_power(1).untested.unwrap();
+    assert!(why.starts_with("a has more than 16 MiB"), "{why}");
+}
+
 #[test]
 fn memory_does_not_grow_with_synced_or_deleted_data() {
     let mut store = Store::after("sync a");
