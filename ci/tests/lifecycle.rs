@@ -47,6 +47,13 @@ mod needs_switch {
         ))
     }
 
+    fn edit_manifest(folder: &TempDir, from: &str, to: &str) {
+        let manifest = folder.path().join("system.toml");
+        let text = fs::read_to_string(&manifest).unwrap();
+        assert!(text.contains(from), "{text}");
+        fs::write(manifest, text.replace(from, to)).unwrap();
+    }
+
     fn run_in(folder: &TempDir, words: &str) -> (i32, Value) {
         let mut command = command(&["--format", "json"]);
         command
@@ -128,9 +135,7 @@ mod needs_switch {
             ),
         ] {
             let folder = store("node", flaw);
-            let manifest = folder.path().join("system.toml");
-            let text = fs::read_to_string(&manifest).unwrap();
-            fs::write(manifest, text + "\n[limits]\nrestart = '10s'").unwrap();
+            edit_manifest(&folder, "[client]", "limits.restart = '10s'\n[client]");
 
             let (code, report) = run_in(&folder, "adapter check system.toml --nodes 1");
             assert_eq!(code, 254, "{report}");
@@ -153,6 +158,26 @@ mod needs_switch {
             &report["reason"],
             "the disk of n1 was not tested: it needs io_uring",
         );
+    }
+
+    #[test]
+    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run"]
+    fn a_node_that_needs_io_uring_only_to_recover_is_not_accused() {
+        let folder = store("node", "recovers-with-io-uring");
+        edit_manifest(&folder, "restarts = 'on-failure'", "");
+
+        let (code, report) = run_in(&folder, &format!("{RUN} --nodes 1"));
+        assert_eq!(code, 0, "{report}");
+        assert_says(&report["notes"], "n1 was restarted once");
+    }
+
+    #[test]
+    #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run"]
+    fn a_crash_loop_is_blamed_and_not_the_node_that_waits_for_it() {
+        let folder = store("node", "waits-for-n2");
+        let (code, report) = run_in(&folder, "run system.toml --nodes 2");
+        assert_eq!(code, 254, "{report}");
+        assert_says(&report, "n2 has no licence");
     }
 
     #[test]

@@ -14,13 +14,19 @@ ENOSYS = 38
 address, data, flaw = sys.argv[1:]
 os.chdir(data)
 
-if flaw == "needs-io-uring":
+if flaw == "needs-io-uring" or flaw == "recovers-with-io-uring" and os.path.exists("journal"):
     ctypes.CDLL(None, use_errno=True).syscall(IO_URING_SETUP, 0, 0)
-    # The kernel itself may lack it, so the seventh start takes any answer.
-    if ctypes.get_errno() == ENOSYS and open("../log").read().count("no io_uring") < 6:
+    # The kernel itself may lack it, so the start after the last refused one takes any answer.
+    refused_starts = 6 if flaw == "needs-io-uring" else 1
+    if ctypes.get_errno() == ENOSYS and open("../log").read().count("no io_uring") < refused_starts:
         sys.exit("no io_uring")
 
-if os.path.exists("lock"):
+if flaw == "waits-for-n2":
+    if address.endswith(".2"):
+        sys.exit("n2 has no licence")
+    threading.Event().wait()
+
+if os.path.exists("lock") and flaw != "recovers-with-io-uring":
     while flaw in ("recovers-forever", "hangs-in-recovery"):
         if flaw == "recovers-forever":
             print("replayed", os.urandom(16).hex(), flush=True)

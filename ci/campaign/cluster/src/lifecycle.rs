@@ -141,7 +141,13 @@ impl LiveCluster {
 
     /// Notes that the cluster serves for the first time.
     fn end_first_start(&self) {
-        self.restarts().end_first_start();
+        let is_refused = |node: &Node| {
+            self.host
+                .disk(*node)
+                .is_some_and(|it| it.refusal().is_some())
+        };
+        let refused = self.nodes().into_iter().filter(is_refused);
+        self.restarts().end_first_start(refused.collect());
 
         // An entry point does what `prepare` does for a process, and few sync the settings that they write.
         if self.lifecycle.info.containers.is_some() {

@@ -310,7 +310,9 @@ impl Cluster for LiveCluster {
     }
 
     fn is_kept_alive(&self, node: Node) -> bool {
-        self.restarts().keeps_alive(node)
+        let disk = self.host.disk(node);
+        let wants_async_io = disk.is_some_and(|it| it.refusal().or(it.unseen()).is_some());
+        self.restarts().keeps_alive(node, wants_async_io)
     }
 
     fn transactions(&self) -> BoxFuture<'_, BTreeMap<Node, Transactions>> {

@@ -196,6 +196,7 @@ impl<'a> Conductor<'a> {
             maintenance: live.maintenance.counts(),
             file_calls: live.counted_calls(),
             restarts: live.restarts().events(),
+            async_io_grants: live.restarts().async_io_grants(),
             troubles: run.system.troubles(),
             finished_jobs,
         };

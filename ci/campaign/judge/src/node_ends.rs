@@ -1,12 +1,11 @@
 //! Checks that no node has crashed or panicked by itself.
 
 use std::fs::File;
-use std::io::{BufRead, BufReader};
+use std::io::{BufRead, BufReader, Seek, SeekFrom};
 use std::path::Path;
 use std::time::Duration;
 
 use serde_json::json;
-use tribunal_adapter::readiness::START_MARKER;
 use tribunal_nemesis::nemesis::PUT_BACK;
 use tribunal_nemesis::process::ExitEvent;
 use tribunal_nemesis::{ExitEffect, FaultReport, Node, Outcome, node_name};
@@ -29,7 +28,11 @@ pub fn check(system: &SystemPlan, record: &RunRecord, folder: &RunFolder) -> Che
     let exits = &record.course.exits;
     let mut by_itself = exits.iter().filter(|event| !event.exit.from_outside());
     if let Some(event) = by_itself.next() {
-        let mut check = crash_result(event, 1 + by_itself.count());
+        let mut check = crash_result(
+            event,
+            1 + by_itself.count(),
+            excused_bytes(event.node, record),
+        );
         let at = event.at.saturating_duration_since(record.timeline.origin);
         let versions = describe_versions(&record.nodes.versions, at);
         let advice = restart_advice(system, record, event.node, at).unwrap_or_default();
@@ -39,7 +42,7 @@ pub fn check(system: &SystemPlan, record: &RunRecord, folder: &RunFolder) -> Che
 
     for node in (1..=system.nodes).filter(|node| !may_panic(*node, system, record)) {
         let log = folder.node(node).join("log");
-        if let Some(lines) = find_panic(&log, count_excused_starts(node, record)) {
+        if let Some(lines) = find_panic(&log, excused_bytes(node, record)) {
             return panic_result(node, &log, &lines);
         }
     }
@@ -71,8 +74,7 @@ fn restart_advice(
     let service = stack
         .service_of(node)
         .filter(|_| system.info.is_composed())?;
-    let alone = system.info.of_service(service);
-    let has_restarts = alone.programs().any(|it| it.restarts.is_some());
+    let has_restarts = system.info.restarts_of(node).is_some();
     let fault = fault_before(&record.course.faults, at).filter(|_| !has_restarts)?;
 
     let (fault, name) = (describe(fault), &service.name);
@@ -100,12 +102,14 @@ fn may_panic(node: Node, system: &SystemPlan, record: &RunRecord) -> bool {
     record.course.faults.iter().any(excuses) || has_restarts && record.nodes.was_restarted(node)
 }
 
-/// The first starts in the log of a node that may not panic: the one that has failed because the
-/// harness denied it io_uring, unless it has printed nothing.
-fn count_excused_starts(node: Node, record: &RunRecord) -> usize {
-    let ends = record.nodes.restarts.iter();
-    ends.filter(|end| end.node == node && !end.last_lines.is_empty())
-        .count()
+/// The bytes at the start of a log in which a node may have panicked because it was refused io_uring.
+fn excused_bytes(node: Node, record: &RunRecord) -> u64 {
+    record
+        .nodes
+        .async_io_grants
+        .get(&node)
+        .copied()
+        .unwrap_or(0)
 }
 
 fn panic_result(node: Node, log: &Path, lines: &[String]) -> Check {
@@ -116,7 +120,7 @@ fn panic_result(node: Node, log: &Path, lines: &[String]) -> Check {
     Check::invalid("crash", about, witness, log_tail(log, lines), Waited::Never).saying(says)
 }
 
-fn crash_result(event: &ExitEvent, count: usize) -> Check {
+fn crash_result(event: &ExitEvent, count: usize, log_from: u64) -> Check {
     let (node, exit) = (node_name(event.node), event.exit);
     let about = match count {
         1 => format!("{node} {exit} unexpectedly"),
@@ -124,7 +128,7 @@ fn crash_result(event: &ExitEvent, count: usize) -> Check {
     };
 
     // With backtraces, the last lines do not show the reason.
-    let lines = find_panic(&event.log, 0).unwrap_or_else(|| event.last_lines.clone());
+    let lines = find_panic(&event.log, log_from).unwrap_or_else(|| event.last_lines.clone());
     let shown = log_tail(&event.log, &lines);
     let (exit, log) = (exit.to_string(), &event.log);
     let witness = json!({ "node": node, "exit": exit, "log": log, "lines": lines });
@@ -138,15 +142,13 @@ fn log_tail(log: &Path, lines: &[String]) -> String {
     format!("the end of {}:{}", log.display(), lines.collect::<String>())
 }
 
-/// The first panic in a log, after so many starts of its node.
-fn find_panic(log: &Path, skipped_starts: usize) -> Option<Vec<String>> {
+/// The first panic in a log, from this byte on.
+fn find_panic(log: &Path, from: u64) -> Option<Vec<String>> {
     // A missing log shows elsewhere.
-    let lines = BufReader::new(File::open(log).ok()?).lines();
-    let mut lines = lines.map_while(Result::ok);
-    for _ in 0..skipped_starts {
-        lines.find(|line| line.ends_with(START_MARKER))?;
-    }
+    let mut file = File::open(log).ok()?;
+    file.seek(SeekFrom::Start(from)).ok()?;
 
+    let lines = BufReader::new(file).lines().map_while(Result::ok);
     let found = lines.skip_while(|line| !line.contains(PANIC));
     let found: Vec<String> = found.take(PANIC_LINES).collect();
     (!found.is_empty()).then_some(found)
@@ -199,6 +201,7 @@ mod tests {
                 at: Instant::now(),
             },
             1,
+            0,
         );
         assert_eq!(check.says.as_deref(), Some("n2 exited with code 3."));
         let shown = "the end of nodes/2/log:\n  no disk\n    at x.py:1";

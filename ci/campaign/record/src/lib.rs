@@ -98,6 +98,8 @@ pub struct NodeRecord {
     pub file_calls: Vec<NodeCalls>,
     /// The ends after which a node was restarted.
     pub restarts: Vec<ExitEvent>,
+    /// The nodes that failed without io_uring and got it, each with the length of its log at that time.
+    pub async_io_grants: BTreeMap<Node, u64>,
     /// The problems of the adapter, such as a driver that had to be restarted.
     pub troubles: Vec<String>,
     /// The containers that have exited with 0 before they ever served, each with that time of the run.

@@ -218,17 +218,19 @@ impl StackStart<'_> {
         loop {
             let asked = began.elapsed();
             let answers = join_all(service.nodes().map(|node| self.cluster.ready(node))).await;
-            let mut answers = service.nodes().zip(answers);
-            let Some((node, Err(why))) = answers.find(|(_, answer)| answer.is_err()) else {
+            let answers = service.nodes().zip(answers);
+            let unready =
+                Vec::from_iter(answers.filter_map(|(node, answer)| Some((node, answer.err()?))));
+            let Some((first, why)) = unready.first() else {
                 return Ok(took);
             };
 
-            if self.cluster.lifecycle.lifetimes.has_probe(node) {
+            if self.cluster.lifecycle.lifetimes.has_probe(*first) {
                 took = asked;
             }
             match self.occasion {
-                Occasion::First(watch) => watch.check(service, node, &why, asked).await?,
-                Occasion::Again(on_wait) => on_wait(node, &why),
+                Occasion::First(watch) => watch.check(service, &unready, asked).await?,
+                Occasion::Again(on_wait) => on_wait(*first, why),
             }
             sleep(poll_interval(asked)).await;
         }

@@ -11,7 +11,7 @@ use tribunal_nemesis::process::Exit;
 pub const SERIES_TIME: Duration = Duration::from_secs(10);
 
 /// systemd's `StartLimitBurst`: a node that fails more often in a series stays down.
-pub const SERIES_MAX: usize = 5;
+const SERIES_MAX: usize = 5;
 
 /// systemd's `RestartSec`, and Docker's first delay.
 const DELAY: Duration = Duration::from_millis(100);

@@ -1,7 +1,8 @@
 //! Restarts nodes that end by themselves, as systemd does: for systems whose `system.toml` has
 //! `restarts`. Galera, for one, ends a node on purpose that cannot follow the others.
 //!
-//! A node that ends soon after a disk error is restarted too, as it would have been at the heal.
+//! A node that ends soon after a disk error is restarted too, as it would have been at the heal. So is
+//! one that may have failed because the harness refused it io_uring.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
@@ -16,7 +17,7 @@ use tribunal_nemesis::Node;
 use tribunal_nemesis::process::{Exit, ExitEvent, ProcessError};
 use tribunal_plan::system::SystemPlan;
 
-use super::restart_policy::{RestartPolicy, SERIES_MAX, SERIES_TIME};
+use super::restart_policy::{RestartPolicy, SERIES_TIME};
 use crate::live::LiveCluster;
 
 /// A node that has given up may need this long to end: PostgreSQL waits 5 s for its children. Only a
@@ -60,6 +61,10 @@ struct RestartState {
     /// When nodes that no client can ask were healed of a fault that may end them.
     survivors: BTreeMap<Node, Instant>,
     has_served: bool,
+    /// The nodes that were refused io_uring in the first start, and have shown that they need none.
+    served_without_async_io: BTreeSet<Node>,
+    /// The nodes that got it after all, each with the length of its log at that time.
+    async_io_grants: BTreeMap<Node, u64>,
 }
 
 /// Restarts the nodes of a cluster. Returns the ends after which a node stays down.
@@ -115,24 +120,29 @@ fn take_end(
 fn find_delay(cluster: &LiveCluster, event: &ExitEvent) -> Option<Duration> {
     let restarts = cluster.restarts();
     let delay = restarts.delay_for(event);
-    if restarts.state.lock().has_served {
-        return delay;
-    }
-    if has_failed_to_launch(cluster, event) {
+    if !restarts.state.lock().has_served && has_failed_to_launch(cluster, event) {
         return None;
     }
-
-    // If plain restarts do not help, it may need the io_uring that its disk has refused.
-    let is_stuck = delay.is_none() || restarts.failures_of(event.node).len() >= SERIES_MAX;
-    if is_stuck
-        && cluster
-            .host
-            .disk(event.node)
-            .is_some_and(|disk| disk.withdraw_refusal())
-    {
+    if delay.is_none() && grant_async_io(cluster, event.node) {
         return Some(Duration::ZERO);
     }
     delay
+}
+
+/// Gives a failing node the io_uring that its disk has refused. Returns whether that may help.
+pub(super) fn grant_async_io(cluster: &LiveCluster, node: Node) -> bool {
+    let mut state = cluster.restarts().state.lock();
+    let disk = cluster.host.disk(node);
+    if state.served_without_async_io.contains(&node)
+        || !disk.is_some_and(|it| it.withdraw_refusal())
+    {
+        return false;
+    }
+
+    let log = cluster.lifecycle.plan(node).data.with_file_name("log");
+    let length = log.metadata().map_or(0, |file| file.len());
+    state.async_io_grants.insert(node, length);
+    true
 }
 
 /// Starts a dead node. That goes on if the caller gives up, so that no process is left unknown.
@@ -210,9 +220,10 @@ impl Restarts {
     }
 
     /// The ends so far may only have waited for other nodes, so they begin no series.
-    pub(super) fn end_first_start(&self) {
+    pub(super) fn end_first_start(&self, without_async_io: BTreeSet<Node>) {
         let mut state = self.state.lock();
         state.has_served = true;
+        state.served_without_async_io = without_async_io;
         state.early_events = std::mem::take(&mut state.events);
     }
 
@@ -221,9 +232,15 @@ impl Restarts {
         self.state.lock().survivors.insert(node, Instant::now());
     }
 
-    /// Whether a node that has ended by itself comes back.
-    pub(crate) fn keeps_alive(&self, node: Node) -> bool {
-        self.policies.contains_key(&node) && !self.state.lock().given_up.contains(&node)
+    /// Whether a node that has ended by itself may come back.
+    pub(crate) fn keeps_alive(&self, node: Node, wants_async_io: bool) -> bool {
+        let state = self.state.lock();
+        let may_get_async_io = wants_async_io && !state.served_without_async_io.contains(&node);
+        (self.policies.contains_key(&node) || may_get_async_io) && !state.given_up.contains(&node)
+    }
+
+    pub fn async_io_grants(&self) -> BTreeMap<Node, u64> {
+        self.state.lock().async_io_grants.clone()
     }
 
     fn give_up(&self, event: ExitEvent, final_ends: &UnboundedSender<ExitEvent>) {

@@ -13,6 +13,7 @@ use tribunal_nemesis::{Cluster, Node, node_name};
 use tribunal_terminal::output::joined;
 use tribunal_terminal::units::{HumanTime, times};
 
+use super::restarts::grant_async_io;
 use crate::commands::PROGRESS_WINDOW;
 use crate::live::LiveCluster;
 
@@ -125,26 +126,35 @@ impl<'a> StartWatch<'a> {
         result
     }
 
-    /// Fails if the wait for a node must end, whose probe has said `why` after the time `waited`.
+    /// Fails if the wait for a service must end. `unready` has its nodes whose probes have failed after
+    /// the time `waited`, each with the reason.
     pub async fn check(
         &self,
         service: &StackService,
-        node: Node,
-        why: &str,
+        unready: &[(Node, String)],
         waited: Duration,
     ) -> Result<(), StartFailure> {
-        let (cluster, name) = (self.cluster, node_name(node));
-        let limit = cluster.run.system.patience_with(node).start;
+        let cluster = self.cluster;
+        let limit = cluster.run.system.patience_with(unready[0].0).start;
         if waited < WAIT_NOTICE.min(limit) {
             return Ok(());
         }
         if waited >= limit {
-            self.sample(node);
+            unready.iter().for_each(|(node, _)| self.sample(*node));
         }
 
-        let obstacle = self
-            .find_crash_loop(node)
-            .or_else(|| self.find_wrong_address(node));
+        // The others may only be waiting for a node with a known obstacle.
+        let has_obstacle = |(node, _): &&(Node, String)| self.find_obstacle(*node).is_some();
+        let &(node, ref why) = unready.iter().find(has_obstacle).unwrap_or(&unready[0]);
+        let (name, obstacle) = (node_name(node), self.find_obstacle(node));
+
+        // Half of the time is left for a start with io_uring.
+        let is_stuck = waited >= limit / 2 || self.is_at_standstill(node);
+        if is_stuck && self.find_crash_loop(node).is_some() && grant_async_io(cluster, node) {
+            *self.last_busy.lock() = Instant::now();
+            return Ok(());
+        }
+
         if let Some(obstacle) = &obstacle
             && (waited >= limit || self.is_at_standstill(node))
         {
@@ -209,6 +219,11 @@ impl<'a> StartWatch<'a> {
         self.busy.load(Ordering::Relaxed) == 0
             && self.last_busy.lock().elapsed() >= STANDSTILL_MAX
             && active.all(|(node, _)| self.find_crash_loop(*node).is_some())
+    }
+
+    fn find_obstacle(&self, node: Node) -> Option<String> {
+        self.find_crash_loop(node)
+            .or_else(|| self.find_wrong_address(node))
     }
 
     fn find_crash_loop(&self, node: Node) -> Option<String> {

@@ -5,7 +5,6 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use tribunal_adapter::antithesis::{AssertionEvent, AssertionKind, AssertionOutcome};
-use tribunal_adapter::readiness::START_MARKER;
 use tribunal_nemesis::Outcome;
 use tribunal_nemesis::process::{Exit, ExitEvent, ExitRequest};
 use tribunal_plan::testing::planned;
@@ -279,24 +278,20 @@ fn a_node_must_not_end_or_panic_by_itself() {
 
 #[test]
 fn a_restart_for_io_uring_excuses_only_the_panic_before_it() {
-    let restarted = |first_output: &[&str], second_output: &str| {
-        let end = ExitEvent {
-            last_lines: first_output.iter().map(|line| line.to_string()).collect(),
-            ..exit_of_n2(Exit::Code(101))
-        };
-        let mut log = second_output.to_owned();
-        if !first_output.is_empty() {
-            log = format!("{}\n{START_MARKER}\n{log}", first_output.join("\n"));
-        }
-        with_log_of_n2(run(), &log).with(|it| it.record.nodes.restarts.push(end))
+    let restarted = |before: &str, after: &str| {
+        with_log_of_n2(run(), &format!("{before}\n{after}")).with(|it| {
+            let nodes = &mut it.record.nodes;
+            nodes.restarts.push(exit_of_n2(Exit::Code(101)));
+            nodes.async_io_grants.insert(2, before.len() as u64);
+        })
     };
 
-    let table = vec![
-        (restarted(&["no io_uring"], PANIC), "n2 panicked"),
-        (restarted(&[], PANIC), "n2 panicked"),
-    ];
-    assert_all("crash", Invalid, table);
-    assert_valid(vec![(restarted(&[PANIC], "serving"), "it needs io_uring")]);
+    assert_all(
+        "crash",
+        Invalid,
+        vec![(restarted("no io_uring", PANIC), "n2 panicked")],
+    );
+    assert_valid(vec![(restarted(PANIC, "serving"), "it needs io_uring")]);
 }
 
 #[test]
