@@ -69,7 +69,7 @@ pub async fn set_up_service(system: &dyn System, plan: &NodePlan) -> Result<(), 
             name: "setup".to_owned(),
             line,
             directory: manifest_folder(system, plan),
-            log: plan.run_folder().join("setup.log"),
+            log: plan.data.with_file_name("setup.log"),
             user: None,
         };
         command.run_at_start(system, plan.node).await?;
