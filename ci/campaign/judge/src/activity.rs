@@ -95,7 +95,9 @@ fn why_incomplete(plan: &Plan, record: &RunRecord) -> Vec<Failure> {
     if let (Some(_), Some(why)) = (&course.unanswered, &record.clients.unread_writes) {
         reasons.push(FailureKind::UnreadWrites.because(why));
     }
-    if !course.stopped {
+    // A node that has never come back explains a thin run, and other flags would not help.
+    let is_down_for_good = !course.healing.unhealed.is_empty() && course.stuck.is_some();
+    if !course.stopped && !is_down_for_good {
         reasons.extend(thin::find_reasons(plan, record));
     }
     reasons
@@ -124,7 +126,15 @@ fn why_unsettled(course: &Course, nodes: u8) -> Option<Failure> {
         return Some(FailureKind::NeverServed.because(why));
     }
     if course.recovered.is_none() && !course.stopped {
-        let why = "the cluster did not serve again in time after the heal";
+        let mut why = "the cluster did not serve again in time after the heal".to_owned();
+        // Otherwise the check of liveness shows the log.
+        if let Some(stuck) = course
+            .stuck
+            .as_ref()
+            .filter(|_| !course.healing.unhealed.is_empty())
+        {
+            why += &format!(": {}", stuck.why);
+        }
         return Some(FailureKind::NoRecovery.because(why));
     }
 

@@ -29,7 +29,7 @@ fn check_course(course: &Course, system: &SystemPlan, edges: &NodeEdges) -> Opti
     let reads = course.unanswered.as_ref().filter(|_| is_well);
     let found = [
         check_recovery(course, system, edges),
-        survivors.and_then(|it| check_minority(it, course.is_healed())),
+        survivors.and_then(|it| check_minority(it, course)),
         reads.and_then(|missed| check_final_reads(missed, nodes.into(), edges)),
     ];
     let found = found.into_iter().flatten();
@@ -72,11 +72,11 @@ fn check_recovery(course: &Course, system: &SystemPlan, edges: &NodeEdges) -> Op
     let says = FailureKind::NoRecovery.because(says);
     let waited = Waited::During(Phase::Recovery);
     let outage = Check::invalid(LIVENESS, about, witness, why.clone(), waited).saying(says);
-    Some(excuse_outage(outage, course.is_healed()))
+    Some(excuse_outage(outage, course))
 }
 
 /// Checks that the other nodes serve while a few stay broken. `None` if they did.
-fn check_minority(survivors: &MinorityLoss, is_healed: bool) -> Option<Check> {
+fn check_minority(survivors: &MinorityLoss, course: &Course) -> Option<Check> {
     if survivors.missing.is_empty() {
         return None;
     }
@@ -88,7 +88,7 @@ fn check_minority(survivors: &MinorityLoss, is_healed: bool) -> Option<Check> {
     let witness = json!({ "away": survivors.last, "why": survivors.missing });
     let waited = Waited::During(Phase::MinorityDown);
     let outage = Check::invalid(LIVENESS, about, witness, shown, waited).saying(says);
-    Some(excuse_outage(outage, is_healed))
+    Some(excuse_outage(outage, course))
 }
 
 /// Checks that every node that ever served clients does so after the heal. Others may be standbys.
@@ -135,12 +135,16 @@ pub fn does_any_serve(unanswered: &[MissedReads], nodes: usize) -> bool {
 }
 
 /// Excuses an outage if something is still broken.
-fn excuse_outage(outage: Check, is_healed: bool) -> Check {
-    if is_healed {
+fn excuse_outage(outage: Check, course: &Course) -> Check {
+    if course.is_healed() {
         return outage;
     }
-    let excuse = FailureKind::NotHealed.because("a node crashed, or a fault was not healed");
-    Check::unknown(LIVENESS, outage.about, excuse)
+    let why = if course.exits.is_empty() {
+        "a fault was not healed"
+    } else {
+        "a node crashed"
+    };
+    Check::unknown(LIVENESS, outage.about, FailureKind::NotHealed.because(why))
 }
 
 /// Checks that at least this share of the operations succeeded.
@@ -173,7 +177,7 @@ mod tests {
     fn whoever_is_left_must_serve_unless_a_fault_remains() {
         let seconds = Duration::from_secs;
         let last = r#"{"fault":"pause","targets":["n1","n4"]}"#;
-        let judged = |serve: bool, is_healed| {
+        let judged = |serve: bool, is_healed: bool| {
             let missing = if serve {
                 vec![]
             } else {
@@ -185,7 +189,11 @@ mod tests {
                 time: seconds(30),
                 missing,
             };
-            let check = check_minority(&survivors, is_healed)?;
+            let mut course = Course::default();
+            if !is_healed {
+                course.healing.unhealed.push("n2".to_owned());
+            }
+            let check = check_minority(&survivors, &course)?;
             Some((check.verdict, check.about))
         };
         let about = "3 of 5 nodes after n1 and n4 were paused".to_owned();

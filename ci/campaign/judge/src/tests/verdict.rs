@@ -210,6 +210,18 @@ fn a_cluster_that_was_not_healed_is_not_blamed() {
 }
 
 #[test]
+fn a_node_that_never_comes_back_is_shown_without_advice_on_the_pace() {
+    let run = unhealed(stuck())
+        .fault("pause", 1..20)
+        .failing(|it| it.second >= 2);
+    let last_words = run.record.course.stuck.as_ref().unwrap().why.clone();
+
+    let reason = run.judge().reason.unwrap();
+    assert!(reason.contains(&last_words), "{reason}");
+    assert!(!reason.contains("more time between faults"), "{reason}");
+}
+
+#[test]
 fn replicas_must_become_equal() {
     let table = vec![
         (diverged(), "replicas differ at position 40"),
