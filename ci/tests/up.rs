@@ -180,7 +180,7 @@ mod needs_languages {
         let lost = journal.fault("fault power-loss n1 --for 0s");
         assert_eq!(
             lost["evidence"]["facts"]["n1_lost"],
-            json!(["journal lost 5 of 5 bytes"])
+            json!(["journal is gone"])
         );
     }
 }
@@ -271,9 +271,9 @@ mod needs_switch {
         assert_eq!(stack.send("store", "read a -"), "0");
         assert_eq!(stack.send("store", "read of-greeting -"), "0");
 
-        let again = stack.fault("fault power-loss store --for 0s");
+        let without_files = stack.fault("fault power-loss app-1 --for 0s");
         assert!(
-            again["says"]
+            without_files["says"]
                 .as_str()
                 .unwrap()
                 .contains("no unsynced write was seen")

@@ -8,7 +8,7 @@
 use std::sync::Arc;
 
 use super::*;
-use crate::disk::crash::DiskLoss;
+use crate::disk::crash::{DiskLoss, LossExtent};
 use crate::disk::{DiskRule, FaultyDisk, SYNC_TIME};
 use crate::faults::PowerLossOptions;
 use crate::inject::{NodeDisks, call_filter};
@@ -40,10 +40,16 @@ pub(super) async fn inject(
         it.say(moment);
     }
 
+    // A user's test cuts the power at once, and must see the same loss each time.
+    let extent = if options.ordinal == 0 {
+        LossExtent::All
+    } else {
+        LossExtent::Drawn
+    };
     let mut is_effective = false;
     for (node, disk) in disks {
         disk.heal();
-        let mut loss = lose_power(it, node, disk).await;
+        let mut loss = lose_power(it, node, disk, extent).await;
         // A fault that waits for a call is meant for a store, which may have its files elsewhere.
         if options.ordinal > 0 && !loss.has_changes {
             loss.untested
@@ -94,7 +100,12 @@ fn is_down(it: &Injection<'_>, node: Node) -> bool {
     matches!(it.processes().state(node), ProcessState::Exited { .. })
 }
 
-async fn lose_power(it: &mut Injection<'_>, node: Node, disk: Arc<FaultyDisk>) -> DiskLoss {
+async fn lose_power(
+    it: &mut Injection<'_>,
+    node: Node,
+    disk: Arc<FaultyDisk>,
+    extent: LossExtent,
+) -> DiskLoss {
     let untested = |why| DiskLoss {
         untested: Some(why),
         ..DiskLoss::default()
@@ -104,7 +115,7 @@ async fn lose_power(it: &mut Injection<'_>, node: Node, disk: Arc<FaultyDisk>) -
     }
 
     let mut rng = FaultRng(stream(it.seed() ^ u64::from(node), "power-loss"));
-    let loss = tokio::task::spawn_blocking(move || disk.lose_power(&mut rng)).await;
+    let loss = tokio::task::spawn_blocking(move || disk.lose_power(extent, &mut rng)).await;
     let loss = loss.map_err(std::io::Error::from).flatten();
     loss.unwrap_or_else(|error| {
         it.fact(SPOILT_DISK, node_name(node).as_str());

@@ -36,7 +36,7 @@ pub(crate) use calls::AwaitedCalls;
 pub use calls::CallFilter;
 use calls::{FileCall, NameChange};
 pub use crash::LostData;
-use crash::{CallRecorder, DiskLoss, REFUSED, Recording};
+use crash::{CallRecorder, DiskLoss, LossExtent, REFUSED, Recording};
 pub(crate) use seccomp::SeccompFilter;
 pub use tally::CallCount;
 use tally::CallTally;
@@ -382,9 +382,13 @@ impl FaultyDisk {
     }
 
     /// Leaves the files of a dead node as a power failure can.
-    pub(crate) fn lose_power(&self, rng: &mut FaultRng) -> io::Result<DiskLoss> {
+    pub(crate) fn lose_power(
+        &self,
+        extent: LossExtent,
+        rng: &mut FaultRng,
+    ) -> io::Result<DiskLoss> {
         let why = match (self.unseen(), self.account()) {
-            (None, Some(mut account)) => return account.lose_power(rng),
+            (None, Some(mut account)) => return account.lose_power(extent, rng),
             (Some(why), _) => why,
             (None, None) => "its writes were not recorded",
         };

@@ -34,6 +34,6 @@ pub use image::{DiskImage, Owner};
 pub use machine::PrivateMachine;
 pub use plan::{CrashPlan, CrashState};
 pub use recorder::CallRecorder;
-pub(crate) use recording::{DiskLoss, REFUSED};
+pub(crate) use recording::{DiskLoss, LossExtent, REFUSED};
 pub use recording::{LostData, RecordedCall, Recording};
 pub use summary::UnsyncedFile;

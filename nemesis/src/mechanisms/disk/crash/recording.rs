@@ -25,8 +25,8 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use self::account::Account;
-pub(crate) use self::power_failure::DiskLoss;
 pub use self::power_failure::LostData;
+pub(crate) use self::power_failure::{DiskLoss, LossExtent};
 use self::watched::WatchedFile;
 use super::image::{Change, DiskImage, Inode, InodeId, NameChange, Owner, Page};
 use crate::disk::calls::{FileId, OpenFile, PAGE};

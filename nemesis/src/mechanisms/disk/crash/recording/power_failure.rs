@@ -29,6 +29,13 @@ pub struct LostData {
     pub of: u64,
 }
 
+/// The part of the unsynced changes that a power failure takes back.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum LossExtent {
+    All,
+    Drawn,
+}
+
 /// The effect of a power failure on one data folder.
 #[derive(Debug, Default)]
 pub(crate) struct DiskLoss {
@@ -44,7 +51,11 @@ pub(crate) struct DiskLoss {
 
 impl Recording {
     /// Changes the real files, and closes the account: all that is left is on the disk.
-    pub(crate) fn lose_power(&mut self, rng: &mut FaultRng) -> io::Result<DiskLoss> {
+    pub(crate) fn lose_power(
+        &mut self,
+        extent: LossExtent,
+        rng: &mut FaultRng,
+    ) -> io::Result<DiskLoss> {
         self.open_account();
         self.compare_with_files();
 
@@ -62,7 +73,7 @@ impl Recording {
 
         let mut result = Ok(());
         if !self.is_idle() {
-            let crash = self.draw_crash(rng);
+            let crash = self.draw_crash(extent, rng);
             let disk = self.disk_after(&crash);
             self.describe_loss(&disk, &mut loss);
             result = self.put_in_place(&disk);
@@ -135,7 +146,7 @@ impl Recording {
     }
 
     /// Only disks of the model `ext4` are drawn, because a store may refuse those with zeros.
-    fn draw_crash(&mut self, rng: &mut FaultRng) -> CrashState {
+    fn draw_crash(&mut self, extent: LossExtent, rng: &mut FaultRng) -> CrashState {
         let torn_start = self.steps.len();
         let torn_rest = self.add_torn_write(rng).unwrap_or(torn_start);
         self.add_phase_end(0);
@@ -145,7 +156,7 @@ impl Recording {
         let unsynced = rules.unsynced(self, call);
         let mut lost = unsynced.clone();
         // Otherwise a new size could arrive without its dropped page.
-        if self.account().dropped.is_empty() {
+        if extent == LossExtent::Drawn && self.account().dropped.is_empty() {
             lost = draw_loss(&rules, &self.steps, &unsynced, rng);
         }
 

@@ -86,7 +86,7 @@ impl Store {
 
     fn lose_power(&mut self, seed: u64) -> DiskLoss {
         self.account
-            .lose_power(&mut FaultRng(stream(seed, "test")))
+            .lose_power(LossExtent::Drawn, &mut FaultRng(stream(seed, "test")))
             .unwrap()
     }
 }
@@ -193,6 +193,18 @@ fn only_a_sync_of_its_own_file_makes_data_safe() {
         "a=xxyy b=k"
     );
     assert_eq!(disks("delete a"), "a=xxyy");
+}
+
+#[test]
+fn a_whole_loss_leaves_the_same_disk_with_every_seed() {
+    let script = "write a 0 kk, write a 2 ll";
+    assert_eq!(disks(script), "a=kkyy | a=xxll | a=xxyy");
+
+    for seed in 0..24 {
+        let (mut store, mut rng) = (Store::after(script), FaultRng(stream(seed, "test")));
+        store.account.lose_power(LossExtent::All, &mut rng).unwrap();
+        assert_eq!(store.files(), "a=xxyy");
+    }
 }
 
 #[test]
