@@ -49,7 +49,7 @@ def test_a_failure_has_its_evidence_and_its_page(project):
 
     [run] = runs(project)
     page = (run / "report.html").as_uri()
-    result.stdout.fnmatch_lines(["fault 0 (healed): *notes lost 4 of 4 bytes*", f"*::test_durable: {page}"])
+    result.stdout.fnmatch_lines(["fault 0 (healed): *store: notes is gone*", f"*::test_durable: {page}"])
     assert page in (project.path / "junit.xml").read_text()
     assert "test_durable" in (run / "report.html").read_text()
     assert json.loads((run / "verdict.json").read_text())["verdict"] == "invalid"
