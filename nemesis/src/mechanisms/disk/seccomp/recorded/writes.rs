@@ -136,6 +136,9 @@ impl NodeCall<'_> {
             let written = write.perform(&borrowed);
             bytes.truncate(written.unwrap_or(0) as usize);
             result = Some(written);
+        } else {
+            // A node that has just been killed has no descriptors, and writes nothing.
+            file.flags_and_position()?;
         }
         if bytes.is_empty() {
             return result.map(reply_with);
