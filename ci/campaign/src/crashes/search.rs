@@ -20,6 +20,7 @@ use super::recorded_run::RecordedRun;
 use super::recoveries::{Recoveries, RecoveryJob};
 use super::report::{CrashReport, ServiceCoverage};
 use super::scenario::Scenario;
+use super::status::print_above;
 use super::trial::{Restart, TrialDisk, WAIT_FACTOR, WAIT_MIN};
 use super::untried::Untried;
 
@@ -254,6 +255,17 @@ impl<'a> Search<'a> {
         }
 
         if let Some(case) = case {
+            let is_first = self
+                .report
+                .cases
+                .iter()
+                .all(|it| !it.is_counted || it.violation.is_early_timeout);
+            if is_first && case.is_counted && !case.violation.is_early_timeout {
+                print_above(&format!(
+                    "violation, yet to be confirmed: {}",
+                    case.violation.says
+                ));
+            }
             self.report.add(case);
         }
     }

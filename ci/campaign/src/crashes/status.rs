@@ -1,13 +1,23 @@
 //! A progress line that keeps moving while the nodes keep the search waiting.
 
+use std::io::{self, IsTerminal};
 use std::sync::mpsc::{self, RecvTimeoutError, Sender};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-use tribunal_terminal::progress::ProgressLine;
+use tribunal_terminal::progress::{ProgressLine, redraw};
 
 /// Shorter than the period of any progress line.
 const TICK: Duration = Duration::from_millis(100);
+
+/// Prints a line that stays. The progress line returns below it.
+pub fn print_above(line: &str) {
+    if io::stderr().is_terminal() {
+        // The search does not depend on the display.
+        let _ = redraw("");
+    }
+    eprintln!("{line}");
+}
 
 /// Shows the time and the latest text until it is dropped.
 pub struct StatusLine(Option<(Sender<String>, JoinHandle<()>)>);
