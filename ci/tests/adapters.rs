@@ -322,7 +322,7 @@ mod sweeps {
                 "field",
                 "ports =",
                 "port =",
-                "system.toml:10:1: unknown field `port`",
+                "system.toml:13:1: unknown field `port`",
             ),
             (
                 "program",

@@ -136,7 +136,7 @@ mod needs_switch {
     #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run"]
     fn services_have_their_names_and_every_edge_gets_faults() {
         let stack = Stack::new(MANIFEST);
-        let (done, report) = stack.run("--nodes app=3 --faults kill,lost-answers --time 10s");
+        let (done, report) = stack.run("--nodes app=3 --faults kill,lost-answers");
         assert_eq!(done.code, 0, "{}{}", done.stdout, done.stderr);
 
         assert_eq!(
@@ -225,10 +225,11 @@ mod needs_switch {
 
         let faults = report["faults"].as_array().unwrap();
         let schedule = stack.read("schedule.json");
-        assert!(
-            faults.len() > 3 && schedule.contains(r#""8s""#),
-            "{schedule}"
-        );
+        let held_ns =
+            |it: &Value| it["healed_ns"].as_u64().unwrap() - it["began_ns"].as_u64().unwrap();
+        let long = faults.iter().filter(|it| held_ns(it) >= 8_000_000_000);
+        assert_eq!(long.count(), 2, "{schedule}");
+        assert_eq!(schedule.matches("client-cut").count(), faults.len());
         let notes = report["notes"].to_string();
         let expected = "app never connected to worker; the edges were app->store";
         assert!(notes.contains(expected), "{notes}");

@@ -109,6 +109,19 @@ pub trait Cluster: Send + Sync {
         let _ = node;
     }
 
+    /// Learns that a fault has just ended some nodes.
+    fn note_crash(&self) {}
+
+    /// Lets clients work as fast as they can until the result is dropped, if the run allows that.
+    fn hurry_clients(&self) -> Option<Box<dyn Any + Send>> {
+        None
+    }
+
+    /// Writes a key that no later write touches, if there are clients. Ends with that operation.
+    fn write_marker(&self) -> Option<BoxFuture<'static, ()>> {
+        None
+    }
+
     /// Cuts or restores the power of a node. Without power, it is silent, and nothing else restarts it.
     fn set_power(&self, node: Node, is_on: bool) -> BoxFuture<'_, ()> {
         Box::pin(async move { self.network().set_power(node, is_on) })

@@ -1,6 +1,7 @@
 //! The outcome of a fault, with its evidence.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use tribunal_histories::Value;
@@ -168,6 +169,12 @@ impl FaultReport {
                 ..Times::default()
             },
         }
+    }
+
+    /// The time from its beginning to that of its heal.
+    pub fn time_until_heal(&self) -> Option<Duration> {
+        let lasted_ns = self.times.heal_began_ns?.checked_sub(self.times.began_ns);
+        lasted_ns.map(Duration::from_nanos)
     }
 
     /// The moment at which it came, in words, if it was aimed at one.

@@ -6,6 +6,9 @@
 //!   long outage ┘   what led to them └─────────────<── new moments ──┘
 //! ```
 //!
+//! Before all that, a soak makes the run of `tribunal run`, and repeats it while it reaches scenarios
+//! that were missing.
+//!
 //! Mallory (Meng et al., CCS 2023) and CrashFuzz (Gao et al., ICSE 2023) steer faults by feedback from
 //! an instrumented program. Here the feedback is the calls on files and the lines of logs.
 //!
@@ -32,6 +35,7 @@ mod ranking;
 mod schedules;
 mod sightings;
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -40,6 +44,7 @@ use rand_chacha::ChaCha8Rng;
 use tribunal_nemesis::schedule::Schedule;
 use tribunal_nemesis::{FaultKind, FaultScope, parse_node};
 use tribunal_plan::Plan;
+use tribunal_plan::scenarios::OnlyRandom;
 use tribunal_plan::series::FileWatch;
 use tribunal_plan::swarm::{DrawnPlan, Swarm};
 use tribunal_report::coverage::{Choice, DrawnOption};
@@ -47,6 +52,7 @@ use tribunal_report::moment_memory::MomentMemory;
 use tribunal_report::moment_summary::MomentSummary;
 use tribunal_report::moments::{LoadChoice, MomentLead};
 use tribunal_report::run::RunReport;
+use tribunal_report::scenarios::{ScenarioReport, ScenarioResult};
 use tribunal_report::summary::system_label;
 use tribunal_terminal::exit::Conclusion;
 use tribunal_workload::Judge;
@@ -83,6 +89,9 @@ const ROUND: [Turn; 10] = [
 /// If the best attack only repeats pairs, it gets one of this many turns, and blind runs get the others.
 const REPETITION_PERIOD: usize = 3;
 
+/// One of this many blind runs has scripts. The others have more time for random faults.
+const SCRIPT_PERIOD: usize = 3;
+
 /// A single start may fail for any reason.
 const FAILED_STARTS_MAX: u32 = 3;
 
@@ -107,6 +116,9 @@ pub struct Steering {
     file: PathBuf,
     /// The time of earlier soaks.
     seconds_before: f64,
+    /// The scenarios that the plain runs have reached; `None` once these runs are over.
+    opening: Option<BTreeSet<String>>,
+    /// The number of runs after these.
     runs: usize,
     blind_runs: usize,
     explorations: usize,
@@ -186,6 +198,11 @@ impl Steering {
                 Some(_) => Interception::Impossible,
                 None => Interception::Untried,
             },
+            opening: if usual.faults.has_scripts() {
+                Some(BTreeSet::new())
+            } else {
+                None
+            },
             swarm,
             memory,
             file,
@@ -211,6 +228,10 @@ impl Steering {
     }
 
     pub fn choose(&mut self, seed: u64) -> ChosenRun {
+        if self.opening.is_some() {
+            return ChosenRun::blind(self.swarm.plain(seed));
+        }
+
         let steered = match self.next_turn() {
             Turn::Blind => None,
             Turn::Explore => self.explore(seed).or_else(|| self.aim(seed)),
@@ -235,6 +256,13 @@ impl Steering {
     fn draw_blind(&mut self, seed: u64) -> ChosenRun {
         let mut drawn = self.swarm.draw(seed, self.among_shards(self.blind_runs));
         self.blind_runs += 1;
+        if !self.blind_runs.is_multiple_of(SCRIPT_PERIOD) {
+            drawn
+                .plan
+                .faults
+                .only_random
+                .get_or_insert(OnlyRandom::Soak);
+        }
         drawn.plan.time = drawn.plan.time.at_least(self.overhead.least_load());
 
         // The first run shows that the nodes start at all.
@@ -354,6 +382,21 @@ impl Steering {
         )
     }
 
+    /// Ends the plain runs when no scenario is missing, or when the last run has added none.
+    fn advance_opening(&mut self, scenarios: &[ScenarioReport]) {
+        let Some(reached) = &mut self.opening else {
+            return;
+        };
+        let with = |result| scenarios.iter().filter(move |it| it.result == result);
+
+        let before = reached.len();
+        reached.extend(with(ScenarioResult::Reached).map(|it| it.name.clone()));
+        let is_complete = with(ScenarioResult::NotReached).all(|it| reached.contains(&it.name));
+        if is_complete || reached.len() == before {
+            self.opening = None;
+        }
+    }
+
     /// Learns from a run whose folder is still there, `passed` after the soak began.
     pub fn learn(
         &mut self,
@@ -361,6 +404,8 @@ impl Steering {
         report: &RunReport,
         passed: Duration,
     ) -> anyhow::Result<()> {
+        self.advance_opening(&report.scenarios);
+
         // Other runs wait for time limits.
         if report.verdict == Conclusion::Valid {
             self.overhead.add(&report.phases);
@@ -418,10 +463,14 @@ mod tests {
 
     use super::*;
 
+    /// After its plain runs.
     fn steering_of_raft(out: &Path) -> Steering {
         let options: UserOptions = serde_json::from_value(json!({ "system": "raft" })).unwrap();
         let usual = Plan::resolve(&options).unwrap();
-        Steering::new(Swarm::new(options, usual).unwrap(), out, (1, 1)).unwrap()
+        let mut steering = Steering::new(Swarm::new(options, usual).unwrap(), out, (1, 1)).unwrap();
+        assert!(steering.choose(1).plan.faults.has_scripts());
+        steering.advance_opening(&[]);
+        steering
     }
 
     #[test]

@@ -496,6 +496,14 @@ impl SystemInfo {
         Some(self.manifest()?.says.client_service())
     }
 
+    /// Whether a `stands` of its manifest names this kind of fault, for at least one node.
+    pub fn names_promise(&self, kind: FaultKind) -> bool {
+        let mut extents = self
+            .services()
+            .filter_map(|it| it.contract.stands.get(kind.name()));
+        extents.any(|extent| *extent != tribunal_adapter::Extent::None)
+    }
+
     /// The ends after which its manifest wants a node to be restarted.
     pub fn restarts_of(&self, node: u8) -> Option<Restarts> {
         self.manifest()?.says.service_of(node).program()?.restarts

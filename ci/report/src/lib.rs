@@ -3,7 +3,7 @@
 //! | module | holds |
 //! |---|---|
 //! | [`run`], [`run_screen`], [`run_text`] | the report of a run: as data, on one screen, and with all tables |
-//! | [`counts`], [`note`], [`outages`], [`phase`], [`tested_program`], [`assertions`], [`stack`] | its parts |
+//! | [`counts`], [`note`], [`outages`], [`phase`], [`scenarios`], [`tested_program`], [`assertions`], [`stack`] | its parts |
 //! | [`failure`], [`anomaly`] | the kinds of failure, by which results are grouped |
 //! | [`diagnosis`], `wrong_answer` | the anomaly in a refuted history, and a sentence about it |
 //! | [`circumstances`] | the faults and the log lines around a violation |
@@ -46,6 +46,7 @@ pub mod run_screen;
 pub mod run_text;
 pub mod saved;
 pub mod saved_path;
+pub mod scenarios;
 pub mod shard;
 pub mod stack;
 pub mod summary;

@@ -16,6 +16,7 @@ use super::hosts::Hosts;
 use super::moments::NodeActivity;
 use super::note::NoteText;
 use super::phase::Phase;
+use super::scenarios::ScenarioReport;
 use super::stack::{EdgeReport, ServiceReport};
 use super::tested_program::TestedProgram;
 
@@ -56,6 +57,8 @@ pub struct RunReport {
     pub seed: u64,
     pub operations: OpCounts,
     pub faults: Vec<FaultReport>,
+    /// Empty without faults, or with a schedule from a file.
+    pub scenarios: Vec<ScenarioReport>,
     /// Sorted by epoch, if the nodes report who leads.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub leaders: Vec<Leadership>,

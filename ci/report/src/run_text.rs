@@ -9,6 +9,7 @@ use tabled::settings::object::Columns;
 use tribunal_histories::Value;
 use tribunal_nemesis::schedule::TriggerEvent;
 use tribunal_nemesis::{Cut, Outcome};
+use tribunal_terminal::exit::Conclusion;
 use tribunal_terminal::output::{self, Detail, Screen, joined};
 use tribunal_terminal::units::HumanTime;
 
@@ -16,6 +17,7 @@ use super::circumstances::Room;
 use super::counts::{Latencies, OUTAGE, OpCounts};
 use super::note::NoteText;
 use super::run::{CheckTable, RunNote, RunReport};
+use super::scenarios;
 
 /// The width of the fault table without the column for evidence.
 const BEFORE_EVIDENCE: usize = 86;
@@ -140,12 +142,24 @@ pub fn verdict_with_reason(report: &RunReport) -> String {
     let says = report.checks.iter().find_map(|check| check.says.as_ref());
     match report.reason.as_ref().or(says) {
         Some(reason) => format!("{}: {}", report.verdict, report.hosts.label_in(reason)),
-        None => report.verdict.to_string(),
+        None => match scenarios::describe_unreached(&report.scenarios) {
+            Some(unreached) if report.verdict == Conclusion::Valid => {
+                format!("{}; {unreached}", report.verdict)
+            }
+            _ => report.verdict.to_string(),
+        },
     }
 }
 
 pub fn warnings(report: &RunReport) -> Vec<Warning> {
     let mut warnings = Vec::new();
+    if !report.scenarios.is_empty() {
+        warnings.push(Warning {
+            label: "reached: ",
+            text: NoteText::Whole(scenarios::summarize(&report.scenarios)),
+            is_about_coverage: true,
+        });
+    }
     if !report.untested.is_empty() {
         warnings.push(Warning {
             label: "untested: ",

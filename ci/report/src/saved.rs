@@ -23,6 +23,7 @@ use super::hosts::Hosts;
 use super::phase::Phase;
 use super::run::{Leadership, MaintenanceSpan};
 use super::saved_path::SavedProperty;
+use super::scenarios::ScenarioReport;
 use super::stack::ServiceReport;
 use super::tested_program::TestedImage;
 use super::witness::WitnessFields;
@@ -62,6 +63,8 @@ pub struct SavedReport {
     pub services: Vec<ServiceReport>,
     #[serde(deserialize_with = "or_default")]
     pub workload: String,
+    #[serde(deserialize_with = "or_default")]
+    pub scenarios: Vec<ScenarioReport>,
     pub began_unix_ms: Option<u64>,
     /// Empty if no command can repeat the run.
     #[serde(deserialize_with = "or_default")]

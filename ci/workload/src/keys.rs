@@ -137,6 +137,10 @@ impl KeyPool {
         self.in_use[slot] = ActiveKey { key, operations: 0 };
     }
 
+    pub fn in_use(&self) -> impl Iterator<Item = i64> {
+        self.in_use.iter().map(|it| it.key)
+    }
+
     /// Every key that had an operation.
     pub fn used(&self) -> impl Iterator<Item = i64> {
         let is_new = |key: &i64| {

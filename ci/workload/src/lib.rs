@@ -139,6 +139,9 @@ pub trait Workload: Send {
         let _ = (worker, invocation, completion);
     }
 
+    /// Learns that a node has crashed, and may have lost the latest writes.
+    fn note_crash(&mut self) {}
+
     /// Learns that the workers from this number on have ended for good.
     fn dismiss_workers(&mut self, first: usize) {
         let _ = first;

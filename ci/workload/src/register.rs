@@ -6,7 +6,7 @@
 //! the workers only read: writers that wait behind a fault must not starve the reads that would
 //! show a stale node.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
@@ -30,6 +30,8 @@ pub struct RegisterWorkload {
     empty: Value,
     keys: KeyPool,
     recent: BTreeMap<i64, VecDeque<Value>>,
+    /// The keys that nobody has read since a crash. A write would hide what it has lost.
+    unread: BTreeSet<i64>,
     worker_streams: Vec<ChaCha8Rng>,
     next_value: i64,
 }
@@ -42,6 +44,7 @@ impl RegisterWorkload {
             empty: Value::from(params.unsupported.contains(&CAS_FROM_NIL).then_some(0)),
             keys: KeyPool::new(&params),
             recent: BTreeMap::new(),
+            unread: BTreeSet::new(),
             worker_streams: params.worker_streams(),
             next_value: DOMAIN,
         }
@@ -80,6 +83,9 @@ impl Workload for RegisterWorkload {
             return read(self.keys.draw_to_read(stream));
         }
         let key = self.keys.draw(stream);
+        if self.unread.contains(&key) {
+            return read(key);
+        }
         let (f, value) = if draw % 2 == 0 || !self.has_cas {
             ("write", self.new_value(worker, key))
         } else {
@@ -95,11 +101,19 @@ impl Workload for RegisterWorkload {
         else {
             return;
         };
+        if invocation.f == "read" {
+            self.unread.remove(key);
+        }
+
         let seen = self.recent.entry(*key).or_default();
         if seen.front() != Some(&value) {
             seen.push_front(value);
             seen.truncate(REMEMBERED);
         }
+    }
+
+    fn note_crash(&mut self) {
+        self.unread = self.keys.in_use().collect();
     }
 
     fn write_to_fresh_key(&mut self) -> Option<[Invocation; 2]> {
@@ -220,5 +234,21 @@ mod tests {
         });
         let reads = (0..1_000).filter(|_| register.next(1).f == "read").count();
         assert!((50..150).contains(&reads), "{reads}");
+    }
+
+    #[test]
+    fn after_a_crash_a_key_is_read_before_it_is_written_again() {
+        let params = LoadParams {
+            keys: 1,
+            operations_per_key: 1000,
+            ..crate::tests::test_params(1)
+        };
+        let mut workload = RegisterWorkload::new(params);
+        workload.note_crash();
+        workload.observe(0, &read(1), &Completion::Info("no response".to_owned()));
+        assert!((0..50).all(|_| workload.next(0) == read(1)));
+
+        workload.observe(0, &read(1), &Completion::Ok(Value::Null));
+        assert!((0..50).any(|_| workload.next(0).f == "write"));
     }
 }

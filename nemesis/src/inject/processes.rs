@@ -192,6 +192,8 @@ impl Injection<'_> {
         self.core.lock().killed.extend(nodes);
         let tries = nodes.iter().map(|node| self.core.timed(end(*node)));
         let results = join_all(tries).await.into_iter();
+        self.cluster().note_crash();
+
         let results = results.map(|result| result.map(|it| (it.pid, it.exit.to_string())));
         self.report_signals(fact, nodes.iter().copied().zip(results).collect())
     }

@@ -50,6 +50,18 @@ impl Nemesis {
     /// Begins a fault now, and heals it when it is released, whatever its `at` and `lasts` say. `id`
     /// must not be that of an earlier fault.
     pub fn hold(&self, mut fault: ScheduledFault, id: u64) -> HeldFault {
+        fault.at = Duration::ZERO;
+        fault.lasts = ENDLESS;
+        if fault.fault == FaultKind::PowerLoss {
+            // The caller may have to cause the next sync, and waits for the fault first.
+            fault.sync = Some(0);
+        }
+        self.begin(fault, id, TARGET_TIMEOUT)
+    }
+
+    /// Like [`Nemesis::hold`], but the fault also ends after its own length. It waits for its event and
+    /// its targets for at most `wait`.
+    pub fn begin(&self, fault: ScheduledFault, id: u64, wait: Duration) -> HeldFault {
         let is_node_by_node = fault.targets.is_rolling() || fault.fault == FaultKind::Upgrade;
         let steps = if is_node_by_node {
             self.core.cluster.nodes().len() as u32
@@ -64,16 +76,12 @@ impl Nemesis {
 
         let now = Instant::now();
         let latest = LatestStart {
-            usual: now + TARGET_TIMEOUT,
-            if_only: now + TARGET_TIMEOUT,
+            usual: now + wait,
+            if_only: now + wait,
         };
-        fault.at = Duration::ZERO;
-        fault.lasts = ENDLESS;
-        if fault.fault == FaultKind::PowerLoss {
-            // The caller may have to cause the next sync, and waits for the fault first.
-            fault.sync = Some(0);
-        }
-        let task = self.fault_task(id, fault, now, latest);
+        // Its `at` seeds what it draws, so it stays as a replay will have it.
+        let origin = now.checked_sub(fault.at).unwrap_or(now);
+        let task = self.fault_task(id, fault, origin, latest);
 
         let guard = OverGuard(held.clone());
         tokio::spawn(CURRENT.scope(held.clone(), async move {

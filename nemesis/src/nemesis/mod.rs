@@ -245,14 +245,9 @@ impl Nemesis {
 
     /// Carries out one more fault now, whatever its `at` says, and returns when every fault is over.
     /// `id` must not be that of an earlier fault.
-    pub fn run_added(&self, mut fault: ScheduledFault, id: u64) -> BoxFuture<'_, ()> {
-        let now = Instant::now();
-        let latest = LatestStart {
-            usual: now + fault.lasts,
-            if_only: now + fault.lasts,
-        };
-        fault.at = Duration::ZERO;
-        tokio::spawn(self.fault_task(id, fault, now, latest));
+    pub fn run_added(&self, fault: ScheduledFault, id: u64) -> BoxFuture<'_, ()> {
+        let wait = fault.lasts;
+        self.begin(fault, id, wait);
         self.await_idle()
     }
 
@@ -322,6 +317,16 @@ impl Nemesis {
         self.core.lock().reports.values().cloned().collect()
     }
 
+    /// The report of the fault with this id, once it has begun.
+    pub fn report(&self, id: u64) -> Option<FaultReport> {
+        self.core.lock().reports.get(&id).cloned()
+    }
+
+    /// Sets the seed for what faults draw while they are carried out. A schedule brings its own.
+    pub fn set_seed(&self, seed: u64) {
+        self.core.lock().seed = seed;
+    }
+
     /// The faults that are in place now.
     pub fn open(&self) -> Vec<FaultReport> {
         let state = self.core.lock();
@@ -362,6 +367,8 @@ impl NemesisCore {
         let mut last_call = latest.usual;
 
         if let Some(event) = plan.after {
+            // A snapshot, for example, comes only after many writes.
+            let _hurry = self.cluster.hurry_clients();
             self.await_event(it, event, last_call).await?;
             due = Instant::now();
         }

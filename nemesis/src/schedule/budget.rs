@@ -49,6 +49,10 @@ impl Budget {
         let all: Vec<&ScheduledFault> = faults.iter().collect();
         let exceeds = |place: &usize| {
             let fault = all[*place];
+            // A long run has thousands of faults, and most have no limit.
+            if self.of(fault.fault) >= nodes {
+                return !self.admits(fault, &[fault], nodes);
+            }
             let mut moments = overlaps(fault, &all, Duration::ZERO).into_iter();
             !moments.all(|now| self.admits(fault, &now, nodes))
         };

@@ -84,7 +84,6 @@ fn draw_with(seed: u64, options: &ScheduleOptions, may_roll: bool) -> Result<Sch
 
     let mut faults: Vec<ScheduledFault> = placed.faults.into_iter().map(|(f, _)| f).collect();
     faults.sort_by_key(|fault| (fault.at, fault.fault));
-    make_first_kills_quiet(&mut faults, options.nodes);
     Ok(Schedule {
         seed,
         faults,
@@ -117,27 +116,6 @@ fn draw_slots(seed: u64, options: &ScheduleOptions, kinds: &mut [KindDraw]) -> V
         (!slot.sure, slot.node.is_none(), at, slot.kind)
     });
     slots
-}
-
-/// Every node is killed once when the last write is known, even if there is no time for a rolling
-/// kill.
-fn make_first_kills_quiet(faults: &mut [ScheduledFault], nodes: usize) {
-    let can_be_quiet = |fault: &&mut ScheduledFault| fault.fault.has_option(FaultOption::Quiet);
-    let is_rolling = |fault: &ScheduledFault| fault.quiet && fault.targets == Targets::Rolling;
-    if faults.iter().any(is_rolling) {
-        return;
-    }
-    let mut known: BTreeSet<Node> = BTreeSet::new();
-    for fault in faults.iter_mut().filter(can_be_quiet) {
-        let before = known.len();
-        match &fault.targets {
-            Targets::Nodes(hit) => known.extend(hit),
-            Targets::All => known.extend(1..=nodes as Node),
-            Targets::Rolling | Targets::Role(_) => {}
-            Targets::LeaderOf(_) | Targets::RollingOf(_) | Targets::Edge(_) => {}
-        }
-        fault.quiet |= known.len() > before;
-    }
 }
 
 #[derive(Clone, Copy)]

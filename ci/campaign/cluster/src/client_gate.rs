@@ -1,4 +1,4 @@
-//! Holds clients back, and tells when none of them has an open operation.
+//! Holds clients back or hurries them, and tells when none of them has an open operation.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,6 +14,7 @@ pub struct ClientGate(watch::Sender<GateState>);
 struct GateState {
     open_operations: usize,
     pauses: usize,
+    bursts: usize,
 }
 
 /// An open operation. It counts until this is dropped.
@@ -22,7 +23,19 @@ pub struct OperationGuard(Arc<ClientGate>);
 /// No client begins an operation until this is dropped.
 pub struct PauseGuard(Arc<ClientGate>);
 
+/// Clients ignore their rate until this is dropped.
+pub struct BurstGuard(Arc<ClientGate>);
+
 impl ClientGate {
+    pub fn begin_burst(self: &Arc<Self>) -> BurstGuard {
+        self.0.send_modify(|state| state.bursts += 1);
+        BurstGuard(Arc::clone(self))
+    }
+
+    pub fn is_in_burst(&self) -> bool {
+        self.0.borrow().bursts > 0
+    }
+
     /// Waits until a client may begin an operation.
     pub async fn enter(self: &Arc<Self>) -> OperationGuard {
         let mut state = self.0.subscribe();
@@ -54,6 +67,12 @@ impl ClientGate {
 impl Drop for OperationGuard {
     fn drop(&mut self) {
         self.0.0.send_modify(|state| state.open_operations -= 1);
+    }
+}
+
+impl Drop for BurstGuard {
+    fn drop(&mut self) {
+        self.0.0.send_modify(|state| state.bursts -= 1);
     }
 }
 

@@ -3,6 +3,7 @@
 mod members;
 mod versions;
 
+use std::any::Any;
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
@@ -58,6 +59,7 @@ pub struct LiveCluster {
     pub(crate) lifecycle: Lifecycle,
     /// The command that installs a third-party system.
     pub needs: Option<String>,
+    has_bursts: bool,
     version_spans: Mutex<Vec<VersionSpan>>,
 }
 
@@ -92,6 +94,7 @@ impl LiveCluster {
             needs: service
                 .map(|it| it.needs.to_owned())
                 .filter(|it| !it.is_empty()),
+            has_bursts: plan.faults.has_bursts,
             version_spans: Mutex::new(versions::first_spans(&run)),
             run,
             host,
@@ -300,6 +303,21 @@ impl Cluster for LiveCluster {
         if !self.can_ask_as_client(node) {
             self.restarts().allow_late_exit(node);
         }
+    }
+
+    fn note_crash(&self) {
+        self.run.workload().note_crash();
+    }
+
+    fn hurry_clients(&self) -> Option<Box<dyn Any + Send>> {
+        if !self.has_bursts {
+            return None;
+        }
+        Some(Box::new(self.run.gate.begin_burst()))
+    }
+
+    fn write_marker(&self) -> Option<BoxFuture<'static, ()>> {
+        Some(Box::pin(quiet_period::write_marker(Arc::clone(&self.run))))
     }
 
     fn set_power(&self, node: Node, is_on: bool) -> BoxFuture<'_, ()> {

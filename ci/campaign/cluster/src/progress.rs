@@ -63,6 +63,11 @@ impl RunProgress {
         }
     }
 
+    /// Shows the name of a scenario in place of that of the load.
+    pub fn set_scenario(&self, name: &str) {
+        name.clone_into(&mut self.state().phase);
+    }
+
     pub fn set_total(&self, parts: usize) {
         self.state().done = Some((0, parts));
     }

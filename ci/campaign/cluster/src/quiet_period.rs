@@ -41,6 +41,14 @@ pub async fn begin(run: &Arc<RunState>, nodes: &[Node]) -> QuietPeriod {
     }
 }
 
+/// Writes a fresh key while the other clients go on. The final reads include it.
+pub async fn write_marker(run: Arc<RunState>) {
+    let indices: Vec<usize> = (0..run.client_plans().len()).collect();
+    let mut open = JoinSet::new();
+    write_fresh_key(&run, &indices, &mut open).await;
+    open.join_all().await;
+}
+
 /// Returns the read of the first write that is acknowledged in time. Others stay open.
 async fn write_fresh_key(
     run: &Arc<RunState>,

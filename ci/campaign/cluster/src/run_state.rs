@@ -1,5 +1,6 @@
 //! The shared state of a run, and how its clients perform and record operations.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -7,10 +8,12 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use parking_lot::{Mutex, MutexGuard};
+use tokio::sync::watch;
 use tribunal_histories::{Header, Kind, Recorder, Value, recorder};
 use tribunal_nemesis::{Edge, Node, Notice, node_name};
 use tribunal_plan::Plan;
 use tribunal_plan::folder::RunFolder;
+use tribunal_plan::scenarios::{Goal, Observations};
 use tribunal_record::ClientRecord;
 use tribunal_record::fault_exposure::FaultExposure;
 use tribunal_record::meter::{LoadMeter, NO_FAULT, OpSample};
@@ -52,6 +55,8 @@ pub struct RunState {
     meter: Mutex<LoadMeter>,
     timeline: Mutex<Timeline>,
     exposure: Mutex<FaultExposure>,
+    observations: watch::Sender<Observations>,
+    unsettled_keys: Mutex<BTreeSet<Value>>,
     next_process: AtomicU64,
 }
 
@@ -109,6 +114,8 @@ impl RunState {
             unread_writes: Mutex::new(UnreadWrites::for_judge(plan.checks.judge)),
             meter: Mutex::default(),
             exposure: Mutex::new(FaultExposure::new(&plan.system)),
+            observations: watch::Sender::default(),
+            unsettled_keys: Mutex::default(),
             next_process: AtomicU64::new(0),
         })
     }
@@ -230,6 +237,13 @@ impl RunState {
                 .invoke(process, recorded, key, value, Some(&node))
         };
 
+        let is_write = self.entry.is_write(invocation);
+        self.observations
+            .send_modify(|seen| seen.on_invocation(asked_node, is_write));
+        if is_own && is_write {
+            self.unsettled_keys().insert(invocation.key.clone());
+        }
+
         Ok(OpenOperation {
             invocation,
             recorded: invoked.map_err(history_error)?,
@@ -278,8 +292,8 @@ impl RunState {
         let at = self.recorder.started().elapsed();
         self.exposure()
             .record_operation(&met_faults, completion, at);
+        let invoked_at = began.duration_since(self.recorder.started());
         if kind == Kind::Ok {
-            let invoked_at = began.duration_since(self.recorder.started());
             if !self.entry.has_own_operations() {
                 self.unread_writes()
                     .add_acknowledged(invocation, invoked_at..at);
@@ -289,6 +303,12 @@ impl RunState {
 
         let phase = self.timeline().phase();
         let is_answer = self.entry.is_answer(completion);
+        let is_write = self.entry.is_write(invocation);
+        let acknowledged_by = if is_answer { Some(answered_by) } else { None };
+        self.observations.send_modify(|seen| {
+            seen.on_completion(asked_node, is_write, invoked_at, acknowledged_by)
+        });
+
         self.meter()
             .record_at_node(asked_node, completion, is_answer);
         self.meter().record(&OpSample {
@@ -302,6 +322,26 @@ impl RunState {
             completion,
         });
         Ok(())
+    }
+
+    /// Waits until the operations from now on reach a goal. Returns whether they did within the limit.
+    pub async fn await_goal(&self, goal: Goal, away: &[Node], limit: Duration) -> bool {
+        let now = self.recorder.started().elapsed();
+        self.observations.send_modify(|seen| seen.restart(now));
+
+        let mut observations = self.observations.subscribe();
+        let reached = observations.wait_for(|seen| seen.has_reached(goal, away));
+        tokio::time::timeout(limit, reached).await.is_ok()
+    }
+
+    /// The number of writes since the last wait for a goal began.
+    pub fn sent_writes(&self) -> u64 {
+        self.observations.borrow().sent_writes()
+    }
+
+    /// The keys of the user's model that have changed since their eventual reads were last right.
+    pub fn unsettled_keys(&self) -> MutexGuard<'_, BTreeSet<Value>> {
+        self.unsettled_keys.lock()
     }
 
     /// Records an event of the nemesis, and tracks active faults.

@@ -192,9 +192,16 @@ impl ClusterStart<'_> {
             return Some(FaultyDisk::new(node.data.clone(), DiskCall::Write));
         }
 
-        // The start may show that the faults need another pace, and then they get other targets.
+        // Scenarios choose their targets during the run.
         let faults = &self.plan.faults;
-        let may_be_drawn = faults.is_drawn() && faults.kinds.0.contains(&FaultKind::PowerLoss);
+        let may_be_drawn = faults.is_drawn()
+            && self
+                .plan
+                .kinds_for(node.node)
+                .contains(&FaultKind::PowerLoss);
+        if may_be_drawn && faults.has_scripts() {
+            return Some(FaultyDisk::new(node.data.clone(), DiskCall::Write).with_moments());
+        }
         let may_lose_power = may_be_drawn || self.schedule.may_cut_power(Some(node.node));
 
         let counted = self.plan.series.counted_calls(node.node);
@@ -219,11 +226,11 @@ impl ClusterStart<'_> {
             return Ok(FakeClock::new(directory).ok().map(Arc::new));
         }
 
-        if self
-            .schedule
+        if !self
+            .plan
             .faults
-            .iter()
-            .all(|fault| fault.clock.is_none())
+            .requested_kinds(self.schedule)
+            .contains(&FaultKind::Clock)
         {
             return Ok(None);
         }

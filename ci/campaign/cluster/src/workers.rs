@@ -125,10 +125,16 @@ async fn run_worker(
     let mut background = JoinSet::new();
     let mut free = None;
     loop {
+        let now = Instant::now();
+        let due = if run.gate.is_in_burst() {
+            now
+        } else {
+            pace.next(now)
+        };
         tokio::select! {
             biased;
             _ = stop.wait_for(|stop| *stop) => break,
-            () = sleep_until(pace.next(Instant::now())) => {}
+            () = sleep_until(due) => {}
         }
         let operation = tokio::select! {
             biased;

@@ -7,7 +7,7 @@ use tokio::time::{Instant, sleep};
 use tribunal_cluster::readiness;
 use tribunal_nemesis::node_name;
 use tribunal_plan::checks::settle_time;
-use tribunal_record::course::NoRecovery;
+use tribunal_record::course::{NoRecovery, Symptom};
 use tribunal_record::digests::Digests;
 use tribunal_report::phase::Phase;
 
@@ -57,7 +57,13 @@ impl Conductor<'_> {
     async fn await_recovery(&mut self) {
         let cluster = &*self.running.live;
         let began = Instant::now();
-        let limit = self.limit_of_at_least(cluster.run.system.patience().restart);
+        let needed = cluster
+            .run
+            .system
+            .patience()
+            .restart
+            .max(self.plan.recovery_limit());
+        let limit = self.rest_of(self.limit_of_at_least(needed), &Symptom::NoService);
         match readiness::await_all_ready(cluster, began + limit).await {
             Ok(()) => {
                 let time = began.elapsed();
@@ -67,7 +73,7 @@ impl Conductor<'_> {
                 }
             }
             Err(last) => {
-                let time = began.elapsed();
+                let time = began.elapsed() + self.course.time_waited_with(&Symptom::NoService);
                 let why = readiness::why_not_ready(cluster, Some(&last)).await;
                 let nodes = readiness::find_failing_nodes(cluster).await;
                 self.course.stuck = Some(NoRecovery { time, why, nodes });
@@ -109,18 +115,21 @@ impl Conductor<'_> {
         let detects = run.system.detects(self.plan.system.nodes);
         let settles = detects.map_or(Duration::ZERO, |it| settle_time(it.within));
 
-        let silence = self.limit_of_at_least(Duration::ZERO);
+        let mut silence = self.limit_of_at_least(Duration::ZERO);
+        if let Some(breakdown) = &self.course.breakdown
+            && (self.course.stuck.is_some() || matches!(breakdown.symptom, Symptom::SilentNode(_)))
+        {
+            silence = self.rest_of(silence, &breakdown.symptom);
+        }
         let mut unanswered = final_reads::read_everything(run, silence, settles).await?;
         let settling = Settling {
             run,
             live_check: self.live_check,
-            limit: self.plan.load.settle,
+            limit: self.rest_of(self.plan.load.settle, &Symptom::StalledWork),
             silence,
             is_well: self.course.is_well(),
         };
-        let is_right = settling.await_right(&mut unanswered).await?;
-
-        self.course.has_stale_reads = !is_right;
+        self.course.settlement = settling.await_right(&mut unanswered).await?;
         self.course.unanswered = Some(unanswered);
         Ok(())
     }
@@ -132,6 +141,14 @@ impl Conductor<'_> {
             return self.plan.deadlines.after_crash();
         }
         self.limit_of_at_least(5 * self.plan.system.blocked_after())
+    }
+
+    /// What is left of a limit if the check after a scenario has already waited for the same thing.
+    fn rest_of(&self, limit: Duration, symptom: &Symptom) -> Duration {
+        let least = limit.min(self.plan.deadlines.after_crash());
+        limit
+            .saturating_sub(self.course.time_waited_with(symptom))
+            .max(least)
     }
 
     /// The deadline for a system that is known to need this time.

@@ -12,7 +12,6 @@ use tribunal_containers::layout::finished_at;
 use tribunal_nemesis::Node;
 use tribunal_plan::edges::ObservedStart;
 use tribunal_terminal::output::joined;
-use tribunal_terminal::units::plural;
 
 use super::Conductor;
 
@@ -21,16 +20,14 @@ use super::Conductor;
 const WARM_UP: Duration = Duration::from_secs(1);
 
 impl Conductor<'_> {
-    /// Does nothing for a system without services, or a schedule from a file.
-    pub(super) async fn adapt_to_edges(&mut self) -> anyhow::Result<()> {
+    /// Does nothing for a schedule from a file.
+    pub(super) async fn adapt_to_start(&mut self) -> anyhow::Result<()> {
         let (faults, load) = (&self.plan.faults, &self.plan.load);
-        if self.plan.system.info.stack().is_none()
-            || !faults.is_drawn()
-            || faults.kinds.0.is_empty()
-        {
+        if !faults.is_drawn() || faults.kinds.0.is_empty() {
             return Ok(());
         }
-        if load.pressure.0.is_zero() && !load.workload.has_only_tests() {
+        let has_services = self.plan.system.info.stack().is_some();
+        if has_services && load.pressure.0.is_zero() && !load.workload.has_only_tests() {
             self.warm_up().await?;
         }
 
@@ -44,8 +41,13 @@ impl Conductor<'_> {
         self.schedule = self.plan.load_schedule()?;
         self.folder.save_plan(&self.plan, &self.schedule)?;
 
-        let progress = &self.running.live.run.progress;
-        progress.print_line(&self.describe_edges());
+        if has_services {
+            self.running
+                .live
+                .run
+                .progress
+                .print_line(&self.describe_edges());
+        }
         Ok(())
     }
 
@@ -99,13 +101,10 @@ impl Conductor<'_> {
 
     fn describe_edges(&self) -> String {
         let edges = self.plan.observed_edges();
-        let seen = if edges.is_empty() {
-            "no service connects to another".to_owned()
-        } else {
-            format!("edges: {}", joined(edges, ", "))
-        };
-        let faults = plural(self.schedule.faults.len() as u64, "fault");
-        format!("{seen}; {faults} in {}", self.plan.time.length)
+        if edges.is_empty() {
+            return "no service connects to another".to_owned();
+        }
+        format!("edges: {}", joined(edges, ", "))
     }
 }
 

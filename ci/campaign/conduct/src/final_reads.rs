@@ -88,7 +88,7 @@ pub async fn read_at_answering_nodes(
 }
 
 /// Performs these reads at the nodes with these positions.
-async fn read_through(
+pub async fn read_through(
     run: &Arc<RunState>,
     reads: &[Invocation],
     nodes: &[usize],

@@ -1,7 +1,7 @@
 //! The third step of a campaign: conducts a run on a cluster, and returns its record.
 //!
 //! ```text
-//!   start ── pressure ── load ── heal ── last fault ── quiet ── final reads ── digests ── stop
+//!   start ── pressure ── load ── heal ─ minority down ─ quiet ── final reads ── digests ── stop
 //!                         │                                                                ▲
 //!                         └── Ctrl-C, a violation or a flood: heal, then straight to ──────┘
 //! ```
@@ -11,10 +11,10 @@
 //!
 //! | module | holds |
 //! |---|---|
-//! | [`pressure`], [`edges`], [`load`], [`overtime`], [`minority_loss`] | the phases until everything is healed |
+//! | [`pressure`], [`edges`], [`load`], [`scenarios`], [`overtime`], [`minority_loss`] | the phases until everything is healed |
 //! | [`on_demand`] | in their place, for `tribunal up`: faults that the user asks for |
 //! | [`after_heal`], [`convergence`], [`final_reads`], [`settling`], [`digests`], [`printed_states`] | the phases after that |
-//! | [`own_tests`], [`suite_pace`] | the user's tests, in all phases |
+//! | [`own_tests`] | the user's tests, in all phases |
 //! | [`leaders`], [`in_doubt`], [`flood`], [`machine`] | what is watched meanwhile |
 
 #![allow(missing_docs, reason = "only the program uses this crate")]
@@ -39,13 +39,12 @@ mod overtime;
 pub mod own_tests;
 mod pressure;
 mod printed_states;
+mod scenarios;
 pub mod settling;
-mod suite_pace;
 #[cfg(test)]
 mod testing;
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use tokio::task::JoinSet;
 use tokio::time::sleep;
@@ -65,14 +64,13 @@ use tribunal_record::live_check::LiveCheck;
 use tribunal_record::{NodeRecord, RunRecord};
 use tribunal_report::run::Leadership;
 use tribunal_terminal::interrupt::Interrupt;
-use tribunal_terminal::units::{HumanTime, Time};
 
 use self::machine::MachineWatch;
 use self::own_tests::OwnTests;
 
 /// A run that is under way.
 pub struct Conductor<'a> {
-    /// A slow start may change the pace, and a thin load may add faults.
+    /// The start adds what it has shown to the plan, and the load its faults to the schedule.
     plan: Plan,
     schedule: Schedule,
     folder: &'a RunFolder,
@@ -126,7 +124,11 @@ impl<'a> Conductor<'a> {
             () = interrupt.wait() => false,
         };
         if serves {
-            self.adapt_to_start()?;
+            // A cluster may need far longer to serve than its nodes need to be ready.
+            if !self.plan.system.info.is_composed() {
+                let start = self.running.began.elapsed();
+                self.running.start_times = [(self.plan.system.name().to_owned(), start)].into();
+            }
             tokio::select! {
                 tried = self.try_without_faults() => tried?,
                 () = interrupt.wait() => {}
@@ -227,21 +229,6 @@ impl<'a> Conductor<'a> {
         Ok(false)
     }
 
-    /// Draws the schedule again if the start has shown that the system needs a slower pace.
-    fn adapt_to_start(&mut self) -> anyhow::Result<()> {
-        let start = self.running.began.elapsed();
-        let Some(paced) = self.plan.paced_for(start) else {
-            return Ok(());
-        };
-
-        self.plan = paced;
-        self.schedule = self.plan.load_schedule()?;
-        self.folder.save_plan(&self.plan, &self.schedule)?;
-        let progress = &self.running.live.run.progress;
-        progress.print_line(&pace_notice(&self.plan, start));
-        Ok(())
-    }
-
     /// Runs the user's tests and the commands for maintenance once. What fails now says nothing about
     /// faults.
     async fn try_without_faults(&mut self) -> anyhow::Result<()> {
@@ -254,23 +241,6 @@ impl<'a> Conductor<'a> {
     fn collect_exits(&mut self) {
         self.course.exits.extend(self.running.take_exits());
     }
-}
-
-fn pace_notice(plan: &Plan, start: Duration) -> String {
-    let why = match plan.system.nodes {
-        1 => "there is only one node".to_owned(),
-        _ => format!("the cluster took {} to start", HumanTime(start)),
-    };
-
-    let (length, enough) = (plan.time.length, plan.schedule_options().time_for_turns());
-    let time = if length.0 < enough {
-        format!("with --time {}, each kind gets its turn", Time(enough))
-    } else {
-        format!("the load lasts {length} (--time changes that)")
-    };
-
-    let recovery = plan.faults.draw.recovery.unwrap_or_default();
-    format!("{why}, so faults come one at a time, with {recovery} to recover; {time}")
 }
 
 /// Updates the progress line until the returned set is dropped.

@@ -10,14 +10,17 @@ use tribunal_adapter::{System, command};
 use tribunal_cluster::live::LiveCluster;
 use tribunal_cluster::workers::{LoadPace, Workers, join_all};
 use tribunal_nemesis::nemesis::Limits;
-use tribunal_nemesis::{BoxFuture, Cluster, Nemesis, Notice};
+use tribunal_nemesis::{Cluster, Nemesis, Notice};
 use tribunal_report::phase::Phase;
 use tribunal_terminal::exit::is_usage;
 use tribunal_terminal::interrupt::Interrupt;
 use tribunal_workload::ObjectKind;
 
 use super::overtime::RunningLoad;
-use super::{Conductor, flood, in_doubt, leaders, minority_loss, pressure, suite_pace};
+use super::scenarios::ScenarioRun;
+use super::scenarios::journal::FaultJournal;
+use super::scenarios::tally::ScenarioTally;
+use super::{Conductor, flood, in_doubt, leaders, minority_loss, pressure};
 
 const PACE_STREAM: u64 = 0x7061_6365;
 
@@ -27,8 +30,6 @@ struct LoadTasks {
     /// The user's tests.
     drivers: JoinSet<anyhow::Result<()>>,
     nemesis: Nemesis,
-    /// Carries out the schedule at the pace of a test suite, if it must. See [`suite_pace::carry_out`].
-    pace: JoinSet<bool>,
     /// The errors from recording the notices of the nemesis.
     errors: mpsc::UnboundedReceiver<anyhow::Error>,
 }
@@ -43,7 +44,7 @@ impl Conductor<'_> {
             () = interrupt.wait() => {}
         }
         tokio::select! {
-            adapted = self.adapt_to_edges() => adapted?,
+            adapted = self.adapt_to_start() => adapted?,
             () = interrupt.wait() => {}
         }
 
@@ -51,16 +52,18 @@ impl Conductor<'_> {
         self.in_doubt = in_doubt::spawn_poller(&live);
         let mut tasks = self.spawn_tasks();
         self.nemesis = Some(tasks.nemesis.clone());
-        self.await_load_end(&mut tasks, interrupt).await?;
+        let (journal, tally) = self.await_load_end(&mut tasks, interrupt).await?;
 
         live.run.enter_phase(Phase::Heal);
         self.heal(&mut tasks, interrupt).await?;
-        self.run_last_fault(&tasks.nemesis, interrupt).await?;
+        self.schedule = journal.finish(&tasks.nemesis, self.folder)?;
+        self.run_minority_down(&tasks.nemesis, interrupt).await?;
 
         if let Ok(error) = tasks.errors.try_recv() {
             return Err(error);
         }
         self.course.faults = tasks.nemesis.reports();
+        self.course.scenarios = tally.into_reports(&self.plan, &self.course);
         Ok(())
     }
 
@@ -93,33 +96,13 @@ impl Conductor<'_> {
             None => JoinSet::new(),
         };
         let (nemesis, errors) = create_nemesis(&self.running.live);
+        nemesis.set_seed(self.schedule.seed);
         LoadTasks {
             workers,
             drivers,
-            pace: self.spawn_schedule(&nemesis),
             nemesis,
             errors,
         }
-    }
-
-    /// The set is empty unless the faults wait for a test suite.
-    fn spawn_schedule(&self, nemesis: &Nemesis) -> JoinSet<bool> {
-        let (nemesis, schedule, window) = (
-            nemesis.clone(),
-            self.schedule.clone(),
-            self.plan.fault_window(),
-        );
-        let mut pace = JoinSet::new();
-
-        if let Some(tests) = self.tests.clone().filter(|it| it.shows_recovery_only()) {
-            let carry_out =
-                async move { suite_pace::carry_out(&nemesis, &schedule, window, &tests).await };
-            pace.spawn(Box::pin(carry_out) as BoxFuture<'static, bool>);
-        } else {
-            let carry_out = async move { nemesis.run_within(&schedule, window).await };
-            tokio::spawn(Box::pin(carry_out) as BoxFuture<'static, ()>);
-        }
-        pace
     }
 
     /// Waits until the load has tested enough, or something ends it early.
@@ -127,30 +110,34 @@ impl Conductor<'_> {
         &mut self,
         tasks: &mut LoadTasks,
         interrupt: &mut Interrupt,
-    ) -> anyhow::Result<()> {
+    ) -> anyhow::Result<(FaultJournal, ScenarioTally)> {
         let live = &*self.running.live;
         let (run, exits, course) = (&live.run, &self.running.exits, &mut self.course);
-        let stops_on_invalid = self.plan.checks.stop_on_invalid;
         let flood = flood::await_flood(&self.plan.system, self.folder);
-        let mut load = RunningLoad {
-            plan: &mut self.plan,
-            schedule: &mut self.schedule,
+        let load = RunningLoad {
+            plan: &self.plan,
             folder: self.folder,
-            run,
+            live,
+            live_check: self.live_check,
             nemesis: &tasks.nemesis,
             tests: self.tests.as_deref(),
             exits,
             began: Instant::now(),
         };
 
+        let journal = FaultJournal::new(&self.plan, self.schedule.clone(), load.began);
+        let mut scenarios = ScenarioRun::new(load, journal);
+
         tokio::select! {
-            uptime = load.await_end(&mut tasks.pace) => course.uptime = Some(uptime?),
+            done = Box::pin(scenarios.run()) => {
+                done?;
+                course.uptime = Some(load.uptime());
+            }
             () = live.maintenance.run_during_load() => unreachable!("it never ends"),
 
             // The run ends early.
             flood = flood => course.flood = Some(flood),
-            () = self.live_check.await_violation(), if stops_on_invalid => course.stopped = true,
-            () = run.await_failed_test(), if stops_on_invalid => course.stopped = true,
+            () = await_violation(load) => course.stopped = true,
             () = run.await_own_failure() => course.stopped = true,
             () = interrupt.wait() => course.interrupted = true,
             Err(error) = join_all(&mut tasks.drivers) => {
@@ -170,7 +157,8 @@ impl Conductor<'_> {
         if course.interrupted {
             course.uptime = Some(load.uptime());
         }
-        Ok(())
+        course.breakdown = scenarios.breakdown;
+        Ok((scenarios.journal, scenarios.tally))
     }
 
     /// Heals all faults. Open operations and tests may need that to come to their end.
@@ -180,7 +168,6 @@ impl Conductor<'_> {
         interrupt: &mut Interrupt,
     ) -> anyhow::Result<()> {
         self.running.live.maintenance.stop();
-        tasks.pace.abort_all();
         tasks.workers.stop();
         if let Some(tests) = &self.tests {
             tests.end_load();
@@ -223,7 +210,7 @@ impl Conductor<'_> {
     }
 
     /// Breaks a few nodes again, if the schedule says so and the cluster is whole.
-    async fn run_last_fault(
+    async fn run_minority_down(
         &mut self,
         nemesis: &Nemesis,
         interrupt: &mut Interrupt,
@@ -231,7 +218,7 @@ impl Conductor<'_> {
         let Some(last) = &self.schedule.last else {
             return Ok(());
         };
-        if self.course.has_ended_early() || !self.course.is_healed() {
+        if !self.course.can_take_more_faults() {
             return Ok(());
         }
 
@@ -241,6 +228,21 @@ impl Conductor<'_> {
         let outlived = minority_loss::run(&self.plan, run, nemesis, (last, id), interrupt);
         (self.course.survivors, self.course.healing) = outlived.await?;
         Ok(())
+    }
+}
+
+/// Shows the first violation when it is seen. Returns only if the run is to stop there.
+async fn await_violation(load: RunningLoad<'_>) {
+    let what = tokio::select! {
+        place = load.live_check.await_violation() => format!("no order explains the history {place}"),
+        () = load.run().await_failed_test() => "a test or an assertion has failed".to_owned(),
+    };
+
+    let progress = &load.run().progress;
+    progress.print_line(&format!("violation: {what}"));
+    if !load.plan.checks.stop_on_invalid {
+        progress.print_line("the run goes on; Ctrl-C shows the counterexample now");
+        std::future::pending().await
     }
 }
 

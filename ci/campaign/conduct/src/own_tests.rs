@@ -77,7 +77,7 @@ impl OwnTests {
             run: Arc::clone(run),
             seed: plan.seed,
             interval: Duration::from_secs_f64(interval),
-            recovery_limit: plan.deadlines.service(),
+            recovery_limit: plan.recovery_limit(),
             turn: RwLock::default(),
             needs_host_names: plan.needs_host_names(),
             has_containers: plan.system.info.containers.is_some(),
@@ -275,11 +275,29 @@ impl OwnTests {
         self.plan().shows_recovery_only
     }
 
-    /// The time of the last execution without faults. Whole seconds keep runs with one seed similar.
+    /// Whether only a pass of the test shows that the system works again.
+    pub fn must_pass_between_faults(&self) -> bool {
+        self.shows_recovery_only()
+            || self.run.entry.has_only_tests() && self.plan().has_role(Command)
+    }
+
+    /// Whether a command is a part of its node, and not a client on the network.
+    pub fn runs_in_container(&self) -> bool {
+        self.plan()
+            .commands
+            .iter()
+            .any(TestCommand::is_in_container)
+    }
+
+    pub fn interval(&self) -> Duration {
+        self.interval
+    }
+
+    /// The time of the last execution without faults.
     pub fn suite_time(&self) -> Duration {
         let executions = self.executor.executions();
         let last = executions.iter().rfind(|it| it.stage == TestStage::Trial);
-        Duration::from_secs(last.map_or(0, |it| (it.ended - it.began).as_secs()))
+        last.map_or(Duration::ZERO, |it| it.ended - it.began)
     }
 
     /// Waits until an execution passes that begins from now on. Returns false if none does in time.
@@ -290,10 +308,10 @@ impl OwnTests {
             if ends.iter().any(|(_, end)| *end == TestEnd::Passed) {
                 return true;
             }
-            if ends
-                .iter()
-                .any(|(began, _)| *began >= healed + self.recovery_limit)
-            {
+            // A failure that counts has decided the verdict.
+            if ends.iter().any(|(began, end)| {
+                *end == TestEnd::Failed || *began >= healed + self.recovery_limit
+            }) {
                 self.after_heal.lock().has_stopped_faults = true;
                 return false;
             }
@@ -347,9 +365,7 @@ impl OwnTests {
             self.run_destructive(command, cluster).await?;
         }
 
-        // A command in a container is a part of its node.
-        let is_in_container = plan.commands.iter().any(TestCommand::is_in_container);
-        if self.run.entry.has_only_tests() && !is_in_container {
+        if self.run.entry.has_only_tests() && !self.runs_in_container() {
             self.after_heal.lock().contact = Some(Arc::new(self.contact_evidence(cluster)));
         }
         Ok(())

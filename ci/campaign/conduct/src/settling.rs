@@ -6,21 +6,28 @@
 //! ```
 //!
 //! Only an eventual read that is sent after the limit is final, and only final ones are judged. So
-//! the history alone decides, wherever the run ends.
+//! the history alone decides, wherever the run ends. The limit begins again whenever a key becomes
+//! right: a backlog that still shrinks is not a loss.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until};
 use tribunal_cluster::run_state::RunState;
-use tribunal_record::course::MissedReads;
+use tribunal_record::course::{MissedReads, Settlement};
 use tribunal_record::live_check::LiveCheck;
 
-use super::final_reads::read_at_answering_nodes;
+use super::final_reads::{read_at_answering_nodes, read_through};
 
 /// Most reads are right within moments. One that stays wrong must not fill the history.
 const POLL_INTERVAL_MIN: Duration = Duration::from_millis(50);
 const POLL_INTERVAL_MAX: Duration = Duration::from_secs(2);
+
+/// A backlog that still shrinks gets so many times the limit. The verdict is then unknown.
+const BACKLOG_FACTOR: u32 = 4;
+
+/// A worker that is stuck may still finish what it had begun.
+const PROGRESS_AFTER: Duration = Duration::from_secs(1);
 
 pub struct Settling<'a> {
     pub run: &'a Arc<RunState>,
@@ -39,9 +46,8 @@ pub fn poll_interval(waited: Duration) -> Duration {
 }
 
 impl Settling<'_> {
-    /// Returns whether the reads became right in time. Nodes that have `missed` reads are left out,
-    /// and others may join them.
-    pub async fn await_right(&self, missed: &mut Vec<MissedReads>) -> anyhow::Result<bool> {
+    /// Nodes that have `missed` reads are left out, and others may join them.
+    pub async fn await_right(&self, missed: &mut Vec<MissedReads>) -> anyhow::Result<Settlement> {
         let (run, silence) = (self.run, self.silence);
         let mut reads = Vec::new();
         if self.is_well {
@@ -51,7 +57,7 @@ impl Settling<'_> {
         reads.extend(run.workload().final_reads());
 
         let began = Instant::now();
-        let deadline = began + self.limit;
+        let mut deadline = began + self.limit;
         let mut lagging = self.live_check.lagging_keys(None).await?;
         while !lagging.is_empty() {
             sleep_until(deadline.min(Instant::now() + poll_interval(began.elapsed()))).await;
@@ -61,12 +67,119 @@ impl Settling<'_> {
             if Instant::now() >= deadline {
                 run.end_settle_time();
                 read_at_answering_nodes(run, &reads, silence, missed).await?;
-                return Ok(false);
+                return Ok(Settlement::Stalled);
             }
 
             read_at_answering_nodes(run, &reads, silence, missed).await?;
+            let before = lagging.len();
             lagging = self.live_check.lagging_keys(Some(lagging)).await?;
+
+            if (1..before).contains(&lagging.len()) {
+                if began.elapsed() >= BACKLOG_FACTOR * self.limit {
+                    return Ok(Settlement::Shrinking {
+                        keys: lagging.len(),
+                        time: began.elapsed(),
+                    });
+                }
+                deadline = Instant::now() + self.limit;
+            }
         }
-        Ok(true)
+        Ok(Settlement::Right)
+    }
+
+    /// Stops the clients during the load, until the eventual reads at these nodes are right or the
+    /// backlog shrinks. Returns false if neither happens within the limit.
+    pub async fn await_progress(&self, nodes: &[usize]) -> anyhow::Result<bool> {
+        let run = self.run;
+        if run.workload().eventual_reads().is_empty() {
+            return Ok(true);
+        }
+
+        let _pause = run.gate.close(run.options.timeout).await;
+        let mut reads = run.workload().eventual_reads();
+        let mut lagging = std::mem::take(&mut *run.unsettled_keys());
+        let began = Instant::now();
+        let mut last_look = Duration::ZERO;
+
+        let has_progress = loop {
+            let (look, before) = (began.elapsed(), lagging.len());
+            reads.retain(|read| lagging.contains(&read.key));
+            read_through(run, &reads, nodes, self.silence, Duration::ZERO).await?;
+            lagging = self.live_check.lagging_keys(Some(lagging)).await?;
+
+            let has_shrunk = lagging.len() < before;
+            if lagging.is_empty() || has_shrunk && last_look >= PROGRESS_AFTER {
+                break true;
+            }
+            if look >= self.limit && !has_shrunk {
+                break false;
+            }
+            last_look = look;
+            sleep(poll_interval(look)).await;
+        };
+
+        run.unsettled_keys().extend(lagging);
+        Ok(has_progress)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use tribunal_adapter::{BoxFuture, Completion};
+    use tribunal_histories::{Header, Recorder, Value};
+
+    use super::*;
+    use crate::testing::fake_run;
+
+    /// Every ten seconds, one more of its keys becomes right, unless it is lost.
+    struct Backlog {
+        began: Instant,
+        keys: i64,
+        lost: i64,
+    }
+
+    impl LiveCheck for Backlog {
+        fn follow(&self, _: &Header, _: &Recorder) {}
+
+        fn await_violation(&self) -> BoxFuture<'_, String> {
+            Box::pin(std::future::pending())
+        }
+
+        fn lagging_keys(
+            &self,
+            _: Option<BTreeSet<Value>>,
+        ) -> BoxFuture<'_, anyhow::Result<BTreeSet<Value>>> {
+            let done = self.began.elapsed().as_secs() as i64 / 10;
+            let left = 0..self.lost.max(self.keys - done);
+            Box::pin(async { Ok(left.map(Value::Int).collect()) })
+        }
+    }
+
+    async fn settle(keys: i64, lost: i64) -> Settlement {
+        let (run, _folder) = fake_run(|_, _| Completion::Ok(Value::Null));
+        let settling = Settling {
+            run: &Arc::new(run),
+            live_check: &Backlog {
+                began: Instant::now(),
+                keys,
+                lost,
+            },
+            limit: Duration::from_secs(30),
+            silence: Duration::from_secs(30),
+            is_well: true,
+        };
+        settling.await_right(&mut Vec::new()).await.unwrap()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_backlog_that_still_shrinks_is_no_loss() {
+        assert_eq!(settle(8, 0).await, Settlement::Right);
+        assert_eq!(settle(8, 1).await, Settlement::Stalled);
+        assert!(matches!(
+            settle(100, 0).await,
+            Settlement::Shrinking { keys: 88, .. }
+        ));
     }
 }

@@ -4,12 +4,13 @@ use tribunal_nemesis::{FaultKind, FaultReport, node_name};
 use tribunal_plan::Plan;
 use tribunal_plan::load::LoadPlan;
 use tribunal_plan::types::List;
-use tribunal_record::course::{Course, MissedReads};
+use tribunal_record::course::{Course, MissedReads, Settlement};
 use tribunal_record::meter::LoadMeter;
 use tribunal_record::{RunRecord, untested};
 use tribunal_report::failure::{Failure, FailureKind};
 use tribunal_report::run::Check;
 use tribunal_terminal::output::joined;
+use tribunal_terminal::units::{HumanTime, plural};
 
 use super::liveness::does_any_serve;
 use super::{outages, thin, user_orders};
@@ -38,6 +39,10 @@ pub fn check(plan: &Plan, record: &RunRecord) -> Check {
         .faults
         .needed_kinds(&plan.system.info, &record.schedule);
     needed.retain(|kind| !has_missed_all_moments(*kind, faults));
+    if plan.faults.is_default && effective > 0 {
+        // The report of the scenarios names what has had no turn.
+        needed.retain(|kind| faults.iter().any(|fault| fault.fault == *kind));
+    }
     let has_all = plan.faults.has_all_kinds;
     if plan.faults.is_on_demand {
         missing.extend(user_orders::faults_without_effect(course));
@@ -90,6 +95,19 @@ fn why_incomplete(plan: &Plan, record: &RunRecord) -> Vec<Failure> {
     let mut reasons = Vec::new();
     for fault in &course.healing.unhealed {
         reasons.push(FailureKind::NotHealed.because(format!("not healed: {fault}")));
+    }
+    if let Some(breakdown) = &course.breakdown {
+        reasons.push(FailureKind::NoRecovery.because(format!(
+            "{}, so no more faults followed",
+            breakdown.describe()
+        )));
+    }
+    if let Settlement::Shrinking { keys, time } = course.settlement {
+        let (keys, time) = (plural(keys as u64, "key"), HumanTime(time));
+        reasons.push(FailureKind::Backlog.because(format!(
+            "a backlog was still shrinking after {time}, with {keys} left: try a lower --rate, or a \
+             longer `limits.settle`"
+        )));
     }
     reasons.extend(why_unsettled(course, plan.system.client_nodes()));
     if let (Some(_), Some(why)) = (&course.unanswered, &record.clients.unread_writes) {

@@ -75,12 +75,6 @@ fn notes_on_recovery(tests: &TestRecord) -> Vec<String> {
          --no-result 75"
             .to_owned(),
     ];
-    if tests.after_heal.has_stopped_faults {
-        notes.push(
-            "the later faults were left out, because the test did not pass again after a heal"
-                .to_owned(),
-        );
-    }
 
     let kinds = group_excused(&tests.executions);
     for (first, count) in kinds.iter().take(KINDS_LISTED) {

@@ -1,11 +1,7 @@
-//! What a run was asked for and did not reach: nodes that a fault never hit, and kills without a
-//! write that the node could have lost.
+//! What a run was asked for and did not reach: nodes that a fault never hit.
 
 use std::collections::BTreeSet;
 
-use tribunal_histories::Value;
-use tribunal_nemesis::FaultOption;
-use tribunal_nemesis::report::AFTER_ACKNOWLEDGED;
 use tribunal_nemesis::{FaultKind, FaultReport, Node, ServiceEdge, node_name};
 use tribunal_plan::Plan;
 use tribunal_report::run::CoverageGap;
@@ -34,9 +30,7 @@ pub fn find_gaps(
             || FaultKind::ON_NODES.contains(kind)
     };
     let kinds = plan.faults.kinds.0.iter().filter(is_on_nodes);
-    let mut workload = plan.load.make_workload(&plan.system, plan.seed);
-    let has_last_write = workload.write_to_fresh_key().is_some();
-    let gaps = kinds.flat_map(|kind| gaps_of(*kind, plan.system.nodes, faults, has_last_write));
+    let gaps = kinds.filter_map(|kind| gap_of(*kind, plan.system.nodes, faults));
     gaps.collect()
 }
 
@@ -94,35 +88,21 @@ fn gaps_in_stack(
     gaps
 }
 
-/// `has_last_write`: whether the workload has a write for the time right before a kill.
-fn gaps_of(
-    kind: FaultKind,
-    nodes: u8,
-    faults: &[FaultReport],
-    has_last_write: bool,
-) -> Vec<CoverageGap> {
+fn gap_of(kind: FaultKind, nodes: u8, faults: &[FaultReport]) -> Option<CoverageGap> {
     let mine = faults.iter().filter(|it| it.fault == kind && it.effective);
     let mine: Vec<&FaultReport> = mine.collect();
     if mine.is_empty() {
         // The verdict is unknown then, and says why.
-        return Vec::new();
+        return None;
     }
 
     let all: BTreeSet<String> = (1..=nodes).map(node_name).collect();
     let hit = BTreeSet::from_iter(mine.iter().flat_map(|it| affected_nodes(it, &all)));
     let missed: Vec<String> = all.difference(&hit).cloned().collect();
-    let needs_write = has_last_write && kind.has_option(FaultOption::Quiet);
-    let lacks_write = |node: &String| needs_write && !mine.iter().any(|it| follows_write(it, node));
-    let in_doubt: Vec<String> = hit.into_iter().filter(lacks_write).collect();
-
-    let mut gaps = Vec::new();
-    if !missed.is_empty() {
-        gaps.push(never_hit(kind, missed));
+    if missed.is_empty() {
+        return None;
     }
-    if !in_doubt.is_empty() {
-        gaps.push(never_after_write(kind, in_doubt));
-    }
-    gaps
+    Some(never_hit(kind, missed))
 }
 
 fn never_hit(fault: FaultKind, nodes: Vec<String>) -> CoverageGap {
@@ -132,16 +112,6 @@ fn never_hit(fault: FaultKind, nodes: Vec<String>) -> CoverageGap {
         Some(state) => format!("{names} {was} never {state}"),
         None => format!("no {fault} hit {names}"),
     };
-    CoverageGap {
-        fault,
-        nodes,
-        about,
-    }
-}
-
-fn never_after_write(fault: FaultKind, nodes: Vec<String>) -> CoverageGap {
-    let names = joined(&nodes, ", ");
-    let about = format!("no acknowledged write preceded a {fault} of {names}");
     CoverageGap {
         fault,
         nodes,
@@ -164,11 +134,6 @@ fn affected_nodes(fault: &FaultReport, all: &BTreeSet<String>) -> Vec<String> {
     }
 }
 
-fn follows_write(fault: &FaultReport, node: &str) -> bool {
-    let nodes = fault.evidence.facts.get(AFTER_ACKNOWLEDGED);
-    matches!(nodes, Some(Value::List(nodes)) if nodes.contains(&node.into()))
-}
-
 #[cfg(test)]
 mod tests {
     use serde_json::json;
@@ -177,27 +142,26 @@ mod tests {
 
     #[test]
     fn nodes_that_no_fault_hit_are_named() {
-        let report = |fault: &str, targets: &[&str], facts: serde_json::Value| -> FaultReport {
+        let report = |fault: &str, targets: &[&str]| -> FaultReport {
             let shape = (fault == "partition").then_some("majority-minority");
             let report = json!({
                 "id": 0, "fault": fault, "shape": shape, "targets": targets, "began_ns": 0,
                 "outcome": "installed", "effective": true, "healed": true,
-                "evidence": {"says": "", "facts": facts},
+                "evidence": {"says": "", "facts": {}},
             });
             serde_json::from_value(report).unwrap()
         };
         let faults = [
-            report("kill", &["n1"], json!({"after_acknowledged_write": ["n1"]})),
-            report("kill", &["n2"], json!({})),
-            report("partition", &["n1", "n2"], json!({})),
-            report("pause", &["n1", "n2", "n3"], json!({})),
+            report("kill", &["n1"]),
+            report("kill", &["n2"]),
+            report("partition", &["n1", "n2"]),
+            report("pause", &["n1", "n2", "n3"]),
         ];
         let about = |kind| {
-            let untested = gaps_of(kind, 3, &faults, true).into_iter();
+            let untested = gap_of(kind, 3, &faults).into_iter();
             untested.map(|it| it.about).collect::<Vec<_>>()
         };
-        let no_write = "no acknowledged write preceded a kill of n2";
-        assert_eq!(about(FaultKind::Kill), ["n3 was never killed", no_write]);
+        assert_eq!(about(FaultKind::Kill), ["n3 was never killed"]);
         assert_eq!(about(FaultKind::Partition), ["n1, n2 were never cut off"]);
         assert!(about(FaultKind::Pause).is_empty());
         assert!(about(FaultKind::Clock).is_empty());

@@ -65,6 +65,15 @@ pub struct LiveViolation {
     pub event: u64,
 }
 
+impl LiveViolation {
+    fn place(&self) -> String {
+        match &self.key {
+            Some(key) => format!("on key {key} at event {}", self.event),
+            None => format!("at event {}", self.event),
+        }
+    }
+}
+
 impl LiveResult {
     /// Keeps the earliest violation. The checker may find them in another order.
     fn add_violation(&mut self, violation: LiveViolation) {
@@ -155,7 +164,7 @@ impl LiveCheck for LiveChecker {
         }
     }
 
-    fn await_violation(&self) -> BoxFuture<'_, ()> {
+    fn await_violation(&self) -> BoxFuture<'_, String> {
         Box::pin(async {
             // The sender lives as long as this checker.
             let _ = self
@@ -163,6 +172,12 @@ impl LiveCheck for LiveChecker {
                 .subscribe()
                 .wait_for(|violated| *violated)
                 .await;
+            let result = self.result.lock();
+            result
+                .violation
+                .as_ref()
+                .map(LiveViolation::place)
+                .unwrap_or_default()
         })
     }
 
@@ -185,13 +200,18 @@ impl LiveCheck for LiveChecker {
     }
 }
 
-/// Marks all eventual reads as final, so that they are judged as if their time were up.
+/// Marks the eventual reads since the last change as final, so that they are judged as if their time
+/// were up. Earlier ones belong to the check after some scenario.
 fn mark_eventual_reads(history: &mut History, model: &ModelSpec) {
-    for place in 0..history.events.len() {
+    for place in (0..history.events.len()).rev() {
         let event = &history.events[place];
-        let access = model.operation(&event.f).map(|it| it.access);
-        if event.kind == Kind::Invoke && access == Some(Access::Eventually) {
-            history.mark_final(place);
+        if event.kind != Kind::Invoke {
+            continue;
+        }
+        match model.operation(&event.f).map(|it| it.access) {
+            Some(Access::Eventually) => history.mark_final(place),
+            Some(access) if !access.is_read() => return,
+            _ => {}
         }
     }
 }
@@ -199,14 +219,10 @@ fn mark_eventual_reads(history: &mut History, model: &ModelSpec) {
 /// Turns a valid verdict into an unknown one if the live checker found a violation. One of the
 /// two checkers must be wrong.
 pub fn cross_check(live: &LiveResult, checks: &mut [Check]) {
-    let Some(LiveViolation { key, event }) = &live.violation else {
+    let Some(place) = live.violation.as_ref().map(LiveViolation::place) else {
         return;
     };
 
-    let place = match key {
-        Some(key) => format!("on key {key} at event {event}"),
-        None => format!("at event {event}"),
-    };
     for check in checks.iter_mut() {
         if check.checker == LINEARIZABILITY && check.verdict == Conclusion::Valid {
             let why = format!(

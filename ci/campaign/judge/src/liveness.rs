@@ -7,7 +7,7 @@ use serde_json::json;
 use tribunal_nemesis::node_name;
 use tribunal_plan::system::SystemPlan;
 use tribunal_record::RunRecord;
-use tribunal_record::course::{Course, MinorityLoss, MissedReads, NoRecovery};
+use tribunal_record::course::{Course, MinorityLoss, MissedReads, NoRecovery, Symptom};
 use tribunal_report::counts::OpCounts;
 use tribunal_report::failure::{FailureKind, Waited};
 use tribunal_report::phase::Phase;
@@ -31,6 +31,7 @@ fn check_course(course: &Course, system: &SystemPlan, edges: &NodeEdges) -> Opti
         check_recovery(course, system, edges),
         survivors.and_then(|it| check_minority(it, course)),
         reads.and_then(|missed| check_final_reads(missed, nodes.into(), edges)),
+        check_breakdown(course),
     ];
     let found = found.into_iter().flatten();
     found.max_by_key(|check| check.verdict)
@@ -127,6 +128,27 @@ fn check_final_reads(unanswered: &[MissedReads], nodes: usize, edges: &NodeEdges
     let waited = Waited::During(Phase::FinalReads);
     let outage = Check::invalid(LIVENESS, about, witness, why, waited);
     Some(outage.saying(says))
+}
+
+/// A node that serves no read after a scenario is no standby: every node served before the faults.
+fn check_breakdown(course: &Course) -> Option<Check> {
+    let breakdown = course.breakdown.as_ref()?;
+    let Symptom::SilentNode(node) = &breakdown.symptom else {
+        return None;
+    };
+
+    let mut missed = course.unanswered.iter().flatten();
+    let reads = missed.find(|it| node_name(it.node) == *node);
+    let why = reads.and_then(|it| it.why.clone()).unwrap_or_default();
+
+    let about = breakdown.describe();
+    let says = FailureKind::SilentNode.because(format!(
+        "{about}, while others did and every fault was healed."
+    ));
+    let witness = json!({ "node": node, "why": why });
+    let waited = Waited::Between(breakdown.time.clone());
+    let outage = Check::invalid(LIVENESS, about, witness, why, waited).saying(says);
+    Some(excuse_outage(outage, course))
 }
 
 pub fn does_any_serve(unanswered: &[MissedReads], nodes: usize) -> bool {

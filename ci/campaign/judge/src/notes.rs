@@ -13,6 +13,7 @@ use tribunal_plan::CONCURRENCY_MAX;
 use tribunal_plan::Plan;
 use tribunal_plan::folder::messages;
 use tribunal_plan::load::DEFAULT_RATE;
+use tribunal_plan::scenarios::SCRIPTED_KINDS;
 use tribunal_record::RunRecord;
 use tribunal_record::course::Course;
 use tribunal_record::digests::Digests;
@@ -62,7 +63,15 @@ pub fn collect(
     let thin = thin_notes(plan, record, load).into_iter();
     let mut notes: Vec<RunNote> = thin.map(RunNote::Thin).chain(telling).collect();
     notes.extend(live.map(LiveResult::note));
-    let without_effect = ineffective_faults(&record.course.faults).into_iter();
+
+    // Scenarios report their own misses, but not that a disk has had no test.
+    let mut faults = record.course.faults.clone();
+    if plan.faults.has_scripts() {
+        faults.retain(|it| {
+            !SCRIPTED_KINDS.contains(&it.fault) || it.evidence.facts.contains_key(UNTESTED_DISKS)
+        });
+    }
+    let without_effect = ineffective_faults(&faults).into_iter();
     notes.extend(without_effect.map(NoteText::finding).map(RunNote::InParts));
     notes
 }
@@ -119,6 +128,10 @@ fn thin_notes(plan: &Plan, record: &RunRecord, load: Option<&PhaseReport>) -> Ve
             .filter(is_news),
     );
     for unmet in unmet_faults::notes(&record.clients.exposure, &record.course.faults) {
+        // A node that a script has cut off is not meant to serve.
+        if plan.faults.has_scripts() && matches!(unmet.kind, ThinKind::NoSuccessUnder(_)) {
+            continue;
+        }
         // These give no advice.
         notes.push(unmet.kind.note(NoteText::finding(unmet.text.to_string())));
     }

@@ -7,7 +7,7 @@ use std::ops::Range;
 use std::time::Instant;
 
 use tribunal_record::RunRecord;
-use tribunal_record::course::Course;
+use tribunal_record::course::{Course, Settlement};
 use tribunal_record::digests::Digests;
 use tribunal_record::machine::Shortage;
 use tribunal_report::anomaly::Anomaly;
@@ -83,7 +83,7 @@ pub fn note_wait_for_reads(check: &mut Check, course: &Course) {
         // The final reads of copies that were still behind are in the history, too.
         Digests::Disagree(_) => Waited::During(Phase::Agreement),
         // Stale and eventual reads had `limits.settle` to become right.
-        _ if course.has_stale_reads => Waited::During(Phase::FinalReads),
+        _ if course.settlement == Settlement::Stalled => Waited::During(Phase::FinalReads),
         _ => Waited::Never,
     };
 }

@@ -223,7 +223,8 @@ fn violation(about: String, failed: &Execution, tests: &TestRecord, record: &Run
         lines.push(hint.to_owned());
     } else if !met.is_empty() && tests.plan.no_result.is_empty() {
         let hint = "if this only means that a node did not answer, let the test retry, or exit with a \
-                    code that --no-result names, or `no-result` under [test]";
+                    code that --no-result names, or `no-result` under [test]; with `recovery-only = true` \
+                    there, it only has to pass again after the heal";
         lines.push(hint.to_owned());
     }
     let witness = json!({

@@ -78,6 +78,7 @@ pub fn summarize(
         // Its course.
         program: record.nodes.program.clone(),
         faults,
+        scenarios: course.scenarios.clone(),
         leaders: record.nodes.leaders.clone(),
         versions: record.nodes.versions.clone(),
         maintenance: record.nodes.maintenance.clone(),

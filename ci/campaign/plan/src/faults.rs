@@ -8,7 +8,8 @@ use tribunal_adapter::Extent;
 use tribunal_catalog::SystemInfo;
 use tribunal_nemesis::netns::{self, is_inside};
 use tribunal_nemesis::schedule::{
-    self, Budget, DrawError, LastFault, Schedule, ScheduleOptions, StackOptions, Targets,
+    self, Budget, DrawError, LastFault, Schedule, ScheduleOptions, ScheduledFault, StackOptions,
+    Targets,
 };
 use tribunal_nemesis::{Cut, FaultKind, FaultOption, Target};
 use tribunal_terminal::exit::usage;
@@ -20,6 +21,7 @@ use super::fault_flags::{FaultOptions, FaultsArg, Intervals, PerFault, TargetArg
 use super::places::{self, Places};
 use super::refusals::require_whole_milliseconds;
 use super::roles::KnownRoles;
+use super::scenarios::{OnlyRandom, SCRIPTED_KINDS};
 use super::system::SystemPlan;
 use super::target_choice::TargetChoice;
 use super::types::{List, NetKind};
@@ -27,6 +29,9 @@ use super::{UserOptions, support};
 
 /// How often the load's time is extended to make room for its faults.
 const EXTENSIONS_MAX: u32 = 4;
+
+/// These are default faults only for a service whose `stands` names them.
+pub(super) const OPT_IN_KINDS: [FaultKind; 2] = [FaultKind::PowerLoss, FaultKind::Clock];
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct FaultPlan {
@@ -39,9 +44,13 @@ pub struct FaultPlan {
     /// Whether all kinds were requested at once, so that a single one need not take effect.
     pub has_all_kinds: bool,
     pub is_beyond_contract: bool,
-    /// Whether kinds are left out if the start shows no edge for them: the user has named none.
-    can_drop_kinds: bool,
-    /// Known after the start of a system of several services.
+    /// Whether the kinds are the system's defaults. Those that cannot apply to it are then left out.
+    pub is_default: bool,
+    /// Set if the run has no scripted scenarios.
+    pub only_random: Option<OnlyRandom>,
+    /// Whether clients ignore their rate while a fault waits for an event.
+    pub has_bursts: bool,
+    /// Known after the start.
     pub observed: Option<ObservedStart>,
     /// The services that the fault `clock` leaves out.
     pub without_clock: BTreeMap<String, String>,
@@ -68,7 +77,7 @@ impl FaultPlan {
         let mut without_clock = BTreeMap::new();
         if kinds.0.contains(&FaultKind::Clock) {
             without_clock = places::find_services_without_clock(info);
-            if !asks_for_all && !options.is_on_demand {
+            if options.faults.is_some() && !asks_for_all && !options.is_on_demand {
                 places::require_any_clock(info, &without_clock)?;
             }
         }
@@ -81,7 +90,11 @@ impl FaultPlan {
             draw: places::prefer_services(info, with_pace_of(workload, options, setting.time)),
             has_all_kinds: asks_for_all || options.all_faults.unwrap_or(false),
             is_beyond_contract: options.beyond_contract.unwrap_or(false),
-            can_drop_kinds: info.stack().is_some() && options.faults.is_none(),
+            is_default: options.faults.is_none()
+                && options.schedule.is_none()
+                && !options.is_on_demand,
+            only_random: None,
+            has_bursts: false,
             observed: None,
         };
         places::check_names(info, &requested.draw)?;
@@ -100,11 +113,17 @@ impl FaultPlan {
             }
             _ => requested.kinds,
         };
-        let faults = FaultPlan {
+        let mut faults = FaultPlan {
+            only_random: OnlyRandom::find(options, workload, &kinds.0, setting),
             draw: with_cuts_for(info, &kinds.0, requested.draw),
             kinds,
             ..requested
         };
+
+        let has_fixed_load = options.rate.is_some() || options.concurrency.is_some();
+        faults.has_bursts = options
+            .bursts
+            .unwrap_or(faults.has_scripts() && !has_fixed_load);
 
         // The faults that are left decide which flags make sense.
         if faults.is_drawn() {
@@ -115,6 +134,31 @@ impl FaultPlan {
 
     pub fn is_drawn(&self) -> bool {
         self.schedule_file.is_none() && !self.is_on_demand
+    }
+
+    pub fn has_scripts(&self) -> bool {
+        self.is_drawn() && self.only_random.is_none()
+    }
+
+    pub fn has_unscripted_kinds(&self) -> bool {
+        self.kinds
+            .0
+            .iter()
+            .any(|kind| !SCRIPTED_KINDS.contains(kind))
+    }
+
+    /// Zero before the start.
+    pub fn slowest_start(&self) -> Duration {
+        let times = self.observed.iter().flat_map(|it| it.times.values());
+        times.copied().max().unwrap_or_default()
+    }
+
+    /// Whether a kind is a default that a correct system may give nothing to hit: nobody reads the
+    /// clock, or the services never talk.
+    pub fn is_optional(&self, kind: FaultKind, info: &SystemInfo) -> bool {
+        let is_between_services =
+            kind.is_on_clients() || kind == FaultKind::Partition && info.is_composed();
+        self.is_default && (OPT_IN_KINDS.contains(&kind) || is_between_services)
     }
 
     /// The kinds of fault that the user asked for, by name or with a schedule.
@@ -129,6 +173,7 @@ impl FaultPlan {
     pub fn needed_kinds(&self, info: &SystemInfo, schedule: &Schedule) -> Vec<FaultKind> {
         let mut needed = self.requested_kinds(schedule);
         needed.retain(|kind| !info.conventions.optional_faults.contains(kind));
+        needed.retain(|kind| !self.is_optional(*kind, info));
         needed
     }
 
@@ -173,6 +218,7 @@ impl FaultPlan {
             draw: &self.draw,
             observed: self.observed.as_ref(),
             hits_clients: self.has_all_kinds,
+            is_default: self.is_default,
             without_clock: &self.without_clock,
         };
 
@@ -221,7 +267,7 @@ impl FaultPlan {
         placed.0.retain(|kind| faults.has_nodes_for(*kind, setting));
 
         // A kind that the user named stays on the guessed edges, where it shows that it has no effect.
-        if placed != faults.kinds && !self.can_drop_kinds && !self.has_all_kinds {
+        if placed != faults.kinds && !self.is_default && !self.has_all_kinds {
             return self.clone();
         }
         faults.kinds = placed;
@@ -238,11 +284,32 @@ impl FaultPlan {
                 Err(DrawError::NoRoom { fault }) if self.has_all_kinds && kinds.len() > 1 => {
                     kinds.retain(|kind| *kind != fault);
                 }
+                Err(DrawError::NoRoom { .. })
+                    if self.is_default && kinds.iter().any(|it| OPT_IN_KINDS.contains(it)) =>
+                {
+                    kinds.retain(|kind| !OPT_IN_KINDS.contains(kind));
+                }
                 Err(error) => {
                     let hint = self.draw_hint(&error, setting);
                     let hint = hint.map_or_else(String::new, |hint| format!("; {hint}"));
                     return Err(usage(format!("{error}{hint}")).context("draw a schedule"));
                 }
+            }
+        }
+    }
+
+    /// Draws as many of the scripted kinds as fit into a few seconds between scripts.
+    pub(super) fn draw_between_scripts(&self, setting: DrawSetting<'_>) -> Vec<ScheduledFault> {
+        let mut brief = self.clone();
+        brief.draw.quiet = Some(Time::default());
+        let mut kinds = self.kinds.0.clone();
+        kinds.retain(|kind| SCRIPTED_KINDS.contains(kind));
+
+        loop {
+            match brief.draw_kinds(&kinds, setting) {
+                Ok(drawn) => return drawn.faults,
+                Err(DrawError::NoRoom { fault }) => kinds.retain(|kind| *kind != fault),
+                Err(_) => return Vec::new(),
             }
         }
     }
@@ -266,11 +333,6 @@ impl FaultPlan {
 
     /// Draws the nodes that stay broken at the end, in a service that must serve without them.
     pub fn draw_last_fault(&self, system: &SystemPlan, seed: u64) -> Option<LastFault> {
-        // Chosen settings may change how many nodes the system needs.
-        if system.has_unforeseen_settings() {
-            return None;
-        }
-
         let mut candidates = Vec::new();
         for (service, alone) in system.services_alone() {
             candidates.extend(self.draw_last_fault_within(&alone, seed).map(|within| {
@@ -294,7 +356,8 @@ impl FaultPlan {
             return time;
         }
         if let Some(options) = self.stack_options(setting) {
-            if !self.draw.has_intervals() {
+            let needs_round = !self.has_scripts() || self.has_unscripted_kinds();
+            if needs_round && !self.draw.has_intervals() {
                 let seconds = options.time_for_round().as_secs_f64().ceil();
                 time = time.max(Duration::from_secs_f64(seconds));
             }
@@ -453,8 +516,26 @@ fn requested_kinds(options: &UserOptions, info: &SystemInfo) -> List<FaultKind> 
         Some(FaultsArg::These(kinds)) => kinds.clone(),
         Some(FaultsArg::All) => List(all_kinds(info)),
         None if options.is_on_demand => List(all_kinds(info)),
-        None => List(info.faults.clone()),
+        None => List([info.faults.clone(), promised_kinds(info)].concat()),
     }
+}
+
+/// The kinds that `stands` adds to the defaults, if they work on this machine.
+fn promised_kinds(info: &SystemInfo) -> Vec<FaultKind> {
+    let services: Vec<SystemInfo> = match info.stack() {
+        Some(stack) => stack
+            .lasting_services()
+            .map(|it| info.of_service(it))
+            .collect(),
+        None => vec![info.clone()],
+    };
+
+    let mut kinds = OPT_IN_KINDS.to_vec();
+    kinds.retain(|kind| {
+        let mut promising = services.iter().filter(|it| it.names_promise(*kind));
+        !info.is_remote() && promising.any(|it| it.find_obstacle(*kind).is_none())
+    });
+    kinds
 }
 
 /// A fault of the system's own hides a built-in one with the same name.

@@ -6,7 +6,8 @@
 //! | [`system`], [`load`], [`faults`], [`time`], [`deadlines`], [`checks`], [`series`] | the parts of a plan |
 //! | [`variety`] | sizes, pressure and maintenance: their defaults, and where they cannot be |
 //! | [`contract`], [`roles`], [`support`] | what a system promises and can do; all else is refused |
-//! | [`schedule`], [`test_plan`] | the faults of a run, and the commands of the user's tests |
+//! | [`scenarios`] | faults with a goal, from the shape and the contract of a system |
+//! | [`schedule`], [`test_plan`] | the random faults of a run or those of a file, and the commands of the user's tests |
 //! | [`fault_order`] | one fault that the user asks for during a run |
 //! | [`edges`], [`places`] | among several services: who connects to whom, and where faults go |
 //! | [`swarm`] | the options that each run of a soak draws |
@@ -35,6 +36,7 @@ mod options;
 mod places;
 mod refusals;
 mod roles;
+pub mod scenarios;
 pub mod schedule;
 pub mod seed;
 pub mod series;
@@ -49,6 +51,8 @@ mod tests;
 mod time;
 pub mod types;
 mod variety;
+
+use std::time::Duration;
 
 use tribunal_adapter::System;
 use tribunal_adapter::node_names::with_names;
@@ -159,6 +163,13 @@ impl Plan {
         support::check_compaction(adapter, self.system.compact_after)?;
         support::check_crashes(adapter, &self.faults.draw, schedule)?;
         support::check_syscalls(adapter, schedule)
+    }
+
+    /// How long the system may take to work again after a heal.
+    pub fn recovery_limit(&self) -> Duration {
+        self.deadlines
+            .service()
+            .max(self.system.promised_recovery())
     }
 
     /// Whether the run itself uses the system, with a workload or with the user's tests.

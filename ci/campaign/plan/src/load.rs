@@ -92,8 +92,9 @@ impl LoadPlan {
         let info = &system.info;
         let defaults = workload.defaults;
         let usual = usual_limits(options, system, workload);
-        let has_tests =
-            !options.test.is_empty() || test_table(info).is_some() || info.has_templates();
+        let has_tests = !options.test.is_empty()
+            || test_table(info).is_some_and(has_own_tests)
+            || info.has_templates();
 
         let load = LoadPlan {
             workload,
@@ -256,6 +257,14 @@ fn usual_limits(
 fn settle_limit(info: &SystemInfo) -> Duration {
     let limits = info.services().filter_map(|it| it.limits.settle);
     limits.map(|limit| limit.0).max().unwrap_or(DEFAULT_SETTLE)
+}
+
+/// A table with `recovery-only` may be meant only for the command after `--`.
+fn has_own_tests(table: &TestTable) -> bool {
+    !table.recovery_only
+        || table.command.is_some()
+        || table.folder.is_some()
+        || table.finally.is_some()
 }
 
 pub fn test_table(info: &SystemInfo) -> Option<&TestTable> {

@@ -37,7 +37,7 @@ pub struct UserOptions {
     /// workload that fits the system]
     #[arg(long, short, value_name = "NAME", help_heading = "Clients")]
     pub workload: Option<String>,
-    /// Faults to inject (see `tribunal list faults`), none, or all that the system and this machine support [default: kill,pause,partition, if there are enough nodes; between services also lost-answers,client-cut,late-answers]
+    /// Faults to inject (see `tribunal list faults`), none, or all that the system and this machine support [default: kill,pause,partition, if there are enough nodes; between services also lost-answers,client-cut,late-answers; power-loss and clock where `stands` names them]
     #[arg(long, short, value_name = "LIST|all|none", help_heading = "Faults")]
     pub faults: Option<FaultsArg>,
     /// Inject exactly the faults in this file, instead of drawing them from the seed
@@ -51,6 +51,9 @@ pub struct UserOptions {
     /// All faults were requested at once, so a single one need not take effect.
     #[arg(skip)]
     pub all_faults: Option<bool>,
+    /// Clients ignore their rate while a fault waits for an event, as they do in scenarios.
+    #[arg(skip)]
+    pub bursts: Option<bool>,
     /// Faults come when the user asks for them, as in `tribunal up`. No file has this.
     #[arg(skip)]
     #[serde(skip)]
@@ -63,7 +66,7 @@ pub struct UserOptions {
     /// lines), or auto [default: auto]
     #[arg(long, value_name = "KIND", help_heading = "Faults")]
     pub net: Option<NetKind>,
-    /// Time during which clients send operations and faults occur [default: 20s; longer if the cluster recovers slowly]
+    /// Time during which clients send operations and faults occur [default: 20s; longer until each scenario has had its turn]
     #[arg(long, short, value_name = "TIME")]
     pub time: Option<Time>,
     /// Seed of the operations and faults [default: random, and printed]
@@ -208,6 +211,7 @@ impl UserOptions {
         let names = flags.get_arguments().filter_map(Arg::get_long);
         let names = ["system"].into_iter().chain(names).chain([
             "all-faults",
+            "bursts",
             "test",
             "test-directory",
             "deadline",
@@ -302,6 +306,7 @@ impl UserOptions {
             schedule: self.schedule.or(other.schedule),
             draw: self.draw.or(other.draw),
             all_faults: self.all_faults.or(other.all_faults),
+            bursts: self.bursts.or(other.bursts),
             is_on_demand: self.is_on_demand,
             beyond_contract: self.beyond_contract.or(other.beyond_contract),
             net: self.net.or(other.net),
@@ -481,7 +486,10 @@ mod tests {
                 .1
                 .trim_end_matches(']');
             // A rate that the user has chosen holds for the whole run.
-            let explicit = resolve(&[format!("--{name}={default}"), "--pressure=2s".to_owned()]);
+            let mut explicit =
+                resolve(&[format!("--{name}={default}"), "--pressure=2s".to_owned()]);
+            assert_eq!(explicit.faults.has_bursts, name != "rate");
+            explicit.faults.has_bursts = true;
             assert_eq!(explicit, usual, "{name}");
         }
     }

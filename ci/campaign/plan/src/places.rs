@@ -2,7 +2,6 @@
 //! service can do, and from what the start has shown.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use tribunal_adapter::Capability;
 use tribunal_adapter::stack::{Duty, Stack, StackService};
@@ -13,11 +12,9 @@ use tribunal_nemesis::{FaultKind, Node, Role, ServiceEdge, Shape, Target};
 
 use super::edges::{self, KnownEdge, ObservedStart, service_with};
 use super::fault_flags::{FaultOptions, TargetArg};
+use super::faults::OPT_IN_KINDS;
 use super::target_choice::{TargetChoice, shape_around};
 use super::types::List;
-
-/// A start that takes longer than the usual gap between two faults.
-pub const SLOW_START: Duration = Duration::from_millis(1500);
 
 /// Everything on which the places of faults depend.
 pub struct Places<'a> {
@@ -28,6 +25,8 @@ pub struct Places<'a> {
     pub observed: Option<&'a ObservedStart>,
     /// Whether the faults on edges also come between the clients and their services.
     pub hits_clients: bool,
+    /// Whether the user has named no kinds.
+    pub is_default: bool,
     /// See [`find_services_without_clock`].
     pub without_clock: &'a BTreeMap<String, String>,
 }
@@ -41,9 +40,6 @@ impl Places<'_> {
         mut options: ScheduleOptions,
     ) -> ServiceOptions {
         options.has_other_services = self.stack.lasting_services().count() > 1;
-        if self.draw.recovery.is_none() {
-            options.recovery = self.recovery_of(service, info);
-        }
         options
             .faults
             .retain(|kind| self.can_have(service, info, *kind));
@@ -63,27 +59,14 @@ impl Places<'_> {
         service
     }
 
-    /// The time that a service needs after a fault: what its manifest says, or what its start took.
-    fn recovery_of(&self, service: &StackService, info: &SystemInfo) -> Duration {
-        if let Some(limit) = info.client_service().and_then(|it| it.limits.recovery) {
-            return limit.0;
-        }
-        let start = self.observed.and_then(|it| it.times.get(&service.name));
-        match start {
-            // Whole seconds keep runs with the same seed similar.
-            Some(time) if *time >= SLOW_START => {
-                Duration::from_secs_f64(time.as_secs_f64().round())
-            }
-            _ => Duration::ZERO,
-        }
-    }
-
     fn can_have(&self, service: &StackService, info: &SystemInfo, kind: FaultKind) -> bool {
         let has = |need: Capability| info.capabilities.contains(&need);
         let has_finished = self
             .observed
             .is_some_and(|it| it.finished.contains(&service.name));
-        if has_finished || self.is_spared(service, info, kind) {
+        let is_unpromised =
+            self.is_default && OPT_IN_KINDS.contains(&kind) && !info.names_promise(kind);
+        if has_finished || is_unpromised || self.is_spared(service, info, kind) {
             return false;
         }
 

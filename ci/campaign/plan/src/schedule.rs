@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tribunal_adapter::node_names::with_names;
 use tribunal_nemesis::schedule::{
-    FaultWindow, Schedule, ScheduleError, ScheduleOptions, ScheduledFault, Targets,
+    FaultWindow, LastFault, Schedule, ScheduleError, ScheduleOptions, ScheduledFault, Targets,
 };
 use tribunal_nemesis::{FaultKind, Node, Role, ServiceEdge};
 use tribunal_report::files::{CAMPAIGN, SCHEDULE};
@@ -16,12 +16,19 @@ use tribunal_workload::Judge;
 use super::Plan;
 use super::edges::ObservedStart;
 use super::faults::DrawSetting;
-use super::places::SLOW_START;
 use super::roles::KnownRoles;
+use super::scenarios::{Layout, Obstacle};
 use super::time::LoadTime;
 
+/// A start that takes longer than the usual gap between two random faults.
+const SLOW_START: Duration = Duration::from_millis(1500);
+
+/// Random faults last about this long. They are stretched to a slow start, by at most this factor.
+const USUAL_FAULT: Duration = Duration::from_secs(2);
+const STRETCH_MAX: u32 = 4;
+
 impl Plan {
-    /// The faults of the run.
+    /// The faults of the file, or else the random ones. Scripts add theirs during the run.
     pub fn load_schedule(&self) -> anyhow::Result<Schedule> {
         with_names(self.system.names(), || self.read_or_draw_schedule())
     }
@@ -37,12 +44,78 @@ impl Plan {
             });
         }
 
-        let mut schedule = self.faults.draw_schedule(self.draw_setting())?;
-        // These have no clients that could tell whether the other nodes serve.
-        if !matches!(self.checks.judge, Judge::Detection | Judge::Tests) {
-            schedule.last = self.faults.draw_last_fault(&self.system, self.seed);
+        // Scripts get half of a long load.
+        let mut setting = self.draw_setting();
+        if self.faults.has_scripts() {
+            let half = DrawSetting {
+                time: self.load.workload.defaults.time.max(setting.time / 2),
+                ..setting
+            };
+            setting.time = setting.time.min(self.faults.time_needed(half));
         }
+
+        let mut schedule = self.faults.draw_schedule(setting)?;
+        self.stretch(&mut schedule.faults);
+        schedule.last = self.minority_fault().ok();
         Ok(schedule)
+    }
+
+    /// The random faults of one round of scenarios, for about this time.
+    pub fn draw_round(&self, round: u64, time: Duration) -> Vec<ScheduledFault> {
+        let setting = DrawSetting {
+            time,
+            seed: self.seed ^ (round << 32),
+            system: &self.system,
+        };
+        let mut faults = self.faults.draw_between_scripts(setting);
+        self.stretch(&mut faults);
+        faults
+    }
+
+    /// The fault of the scenario `minority-down`.
+    pub fn minority_fault(&self) -> Result<LastFault, Obstacle> {
+        let Some(last) = self.faults.draw_last_fault(&self.system, self.seed) else {
+            let layout = Layout::of(self);
+            layout.clusters(3)?;
+            if layout.services.iter().all(|it| !it.promises_failover) {
+                return Err(Obstacle::Needs("`serves-without`"));
+            }
+            return Err(layout.obstacle_for(FaultKind::Pause));
+        };
+
+        // These have no clients that could tell whether the other nodes serve.
+        if matches!(self.checks.judge, Judge::Detection | Judge::Tests) {
+            return Err(Obstacle::WORKLOAD);
+        }
+        // A manifest's contract holds for all its settings. Those of a protocol may change its quorums.
+        if self.system.info.is_built_in() && !self.system.set.is_empty() {
+            return Err(Obstacle::Needs("a run without --set"));
+        }
+        Ok(last)
+    }
+
+    /// Whether random faults wait until the system works again, because it has started slowly and the
+    /// user has set no pace.
+    pub fn waits_between_faults(&self) -> bool {
+        let draw = &self.faults.draw;
+        let has_pace = draw.recovery.is_some() || draw.has_intervals();
+        !has_pace && !self.system.info.is_built_in() && self.faults.slowest_start() >= SLOW_START
+    }
+
+    /// A slow system would not notice short faults.
+    fn stretch(&self, faults: &mut [ScheduledFault]) {
+        if !self.waits_between_faults() || !self.time.can_grow {
+            return;
+        }
+        let factor = self
+            .faults
+            .slowest_start()
+            .div_duration_f64(USUAL_FAULT)
+            .round() as u32;
+        for fault in faults {
+            fault.at *= factor.clamp(1, STRETCH_MAX);
+            fault.lasts *= factor.clamp(1, STRETCH_MAX);
+        }
     }
 
     fn read_schedule(&self, path: &Path) -> anyhow::Result<Schedule> {
@@ -141,38 +214,7 @@ impl Plan {
         }
     }
 
-    /// The plan for a cluster whose start took this long. After a slow start, or with a single node,
-    /// it gives the cluster as much time to recover from each fault. `None` if the pace stays.
-    pub fn paced_for(&self, start: Duration) -> Option<Plan> {
-        let (system, faults) = (&self.system, &self.faults);
-        // Each of several services has its own pace: see `with_observed`.
-        if system.info.stack().is_some() {
-            return None;
-        }
-
-        let has_pace =
-            !faults.is_drawn() || faults.draw.recovery.is_some() || faults.draw.has_intervals();
-        // A single node cannot be hit by two faults at once.
-        let is_slow = start >= SLOW_START || system.nodes == 1;
-        if has_pace || !is_slow || system.info.is_built_in() || faults.kinds.0.is_empty() {
-            return None;
-        }
-
-        // Whole seconds keep runs with the same seed similar.
-        let rounded = Duration::from_secs_f64(start.as_secs_f64().round().max(1.0));
-        let limit = system
-            .info
-            .client_service()
-            .and_then(|it| it.limits.recovery);
-        let recovery = limit.map_or(rounded, |limit| rounded.min(limit.0));
-
-        let mut paced = self.clone();
-        paced.faults.draw.recovery = Some(Time(recovery));
-        paced.time = self.time.with_room_for(&paced.faults, system, self.seed);
-        Some(paced)
-    }
-
-    /// The plan for a system of several services, whose start has shown its edges and its pace.
+    /// The plan for a system whose start has shown its edges and its pace.
     pub fn with_observed(&self, observed: ObservedStart) -> Plan {
         let faults = self.faults.with_observed(observed, self.draw_setting());
 
@@ -197,7 +239,7 @@ impl Plan {
             .collect()
     }
 
-    fn draw_setting(&self) -> DrawSetting<'_> {
+    pub(super) fn draw_setting(&self) -> DrawSetting<'_> {
         self.time.draw_setting(&self.system, self.seed)
     }
 }

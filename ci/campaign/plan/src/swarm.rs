@@ -168,6 +168,13 @@ impl Swarm {
         self.usual.faults.is_drawn() && self.options.draw == FaultOptions::default()
     }
 
+    /// The run that `tribunal run` makes with this seed.
+    pub fn plain(&self, seed: u64) -> DrawnPlan {
+        let plan = self.usual_with(seed).in_series(0);
+        let choices = self.list_workload_and_faults(&plan);
+        DrawnPlan { plan, choices }
+    }
+
     /// Draws the run that has this `turn` among the drawn runs of all shards, from 0.
     pub fn draw(&self, seed: u64, turn: usize) -> DrawnPlan {
         let mut rng = ChaCha8Rng::seed_from_u64(seed ^ STREAM);
@@ -229,6 +236,7 @@ impl Swarm {
         let mut plan =
             self.resolve(workload, self.usual.faults.kinds.0.clone(), &settings, seed)?;
         plan.faults.kinds = List(schedule.kinds());
+        plan.faults.has_bursts = false;
         plan.faults.schedule_file = Some(PathBuf::from(SCHEDULE));
         if plan.time.can_grow {
             plan.time.length = Time(length);
@@ -251,8 +259,7 @@ impl Swarm {
         Ok(self.complete(plan, &settings, &shape))
     }
 
-    /// Gives a plan its load, and lists all that was chosen for it.
-    fn complete(&self, mut plan: Plan, settings: &[SettingArg], shape: &LoadShape) -> DrawnPlan {
+    fn list_workload_and_faults(&self, plan: &Plan) -> Vec<Choice> {
         let mut choices = Vec::new();
         if !self.workloads.is_empty() {
             choices.push(DrawnOption::Workload.with(plan.load.workload.name));
@@ -261,6 +268,12 @@ impl Swarm {
             let kinds = plan.faults.kinds.0.iter();
             choices.extend(kinds.map(|kind| DrawnOption::Faults.with(kind)));
         }
+        choices
+    }
+
+    /// Gives a plan its load, and lists all that was chosen for it.
+    fn complete(&self, mut plan: Plan, settings: &[SettingArg], shape: &LoadShape) -> DrawnPlan {
+        let mut choices = self.list_workload_and_faults(&plan);
         choices.extend(self.shape_load(&mut plan, shape));
         let applied = settings.iter().filter(|it| plan.system.set.contains(it));
         choices.extend(applied.map(|it| DrawnOption::Settings.with(it)));
@@ -420,6 +433,7 @@ impl Swarm {
             ..self.options.clone()
         })?;
         plan.system.bug.clone_from(&usual.system.bug);
+        plan.faults.is_default = usual.faults.is_default;
         plan.load_schedule()?;
         Ok(plan)
     }
@@ -622,10 +636,6 @@ mod tests {
         std::fs::write(folder.path().join("system.toml"), manifest).unwrap();
         let size_of = |swarm: &Swarm, seed| {
             let plan = swarm.draw(seed, 0).plan;
-            assert_eq!(
-                plan.system.has_unforeseen_settings(),
-                !swarm.options.set.is_empty()
-            );
             plan.system.info.manifest().unwrap().says.settings["size"].clone()
         };
 

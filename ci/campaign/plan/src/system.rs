@@ -165,14 +165,10 @@ impl SystemPlan {
         Ok(())
     }
 
-    /// Whether a chosen setting has a value that `[vary]` does not list.
-    pub fn has_unforeseen_settings(&self) -> bool {
-        let chosen: Vec<(String, String)> = SettingArg::settings(&self.set);
-        let manifest = self.info.manifest();
-        let is_listed = |(name, value): &(String, String)| {
-            manifest.is_some_and(|it| it.says.is_varied_to(name, value))
-        };
-        !chosen.iter().all(is_listed)
+    /// The longest `limits.recovery` of its services; zero without any.
+    pub fn promised_recovery(&self) -> Duration {
+        let limits = self.info.services().filter_map(|it| it.limits.recovery);
+        limits.map(|limit| limit.0).max().unwrap_or_default()
     }
 
     /// Refuses settings with which a cluster of this size would not start.

@@ -143,7 +143,7 @@ impl TestPlan {
         let has_suite = commands.iter().any(|it| it.role == TestRole::Command);
         Ok(Some(TestPlan {
             shows_recovery_only: has_suite
-                && system.info.containers.is_some()
+                && (table.recovery_only || system.info.containers.is_some())
                 && no_result.is_empty(),
             commands,
             environment: table.environment,

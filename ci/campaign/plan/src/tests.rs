@@ -21,8 +21,9 @@ fn a_campaign_is_read_back_as_it_was_written() {
         let mut written = resolved(fields).unwrap();
         std::fs::write(&path, written.to_toml().unwrap()).unwrap();
         written.faults.schedule_file = Some(folder.path().join("schedule.json"));
-        // What was written says how long it lasts.
+        // What was written says how long it lasts, and names its faults.
         written.time.can_grow = false;
+        written.faults.is_default = false;
         let read = Plan::resolve(&UserOptions::read(&path).unwrap());
         assert_eq!(read.unwrap(), written);
     }
@@ -97,30 +98,28 @@ fn a_role_that_the_system_lacks_is_refused_up_front() {
 }
 
 #[test]
-fn a_slow_start_sets_the_pace_where_nobody_does() {
+fn random_faults_wait_for_a_slow_system_where_nobody_sets_a_pace() {
+    // Whether they wait, and how much longer they are.
     let paced = |system: &str, start: u64, mut fields: Value| {
         (fields["system"], fields["seed"]) = (system.into(), 5.into());
         let usual = resolved(fields).unwrap();
-        let plan = usual.paced_for(Duration::from_millis(start));
-        let paced = plan.is_some();
-        let plan = plan.unwrap_or(usual);
-        assert_eq!(paced, plan.faults.draw.recovery.is_some());
-        let faults = plan.load_schedule().unwrap().faults;
-        // In later rounds, one may last until the next has begun.
-        let mut first_round = faults.windows(2).take(2);
-        let apart = first_round.all(|pair| pair[0].end() <= pair[1].at);
-        (paced && apart, plan.time.length.0.as_secs())
+        let plan = usual.with_observed(crate::edges::ObservedStart {
+            times: [(system.to_owned(), Duration::from_millis(start))].into(),
+            ..Default::default()
+        });
+        let [before, after] =
+            [&usual, &plan].map(|it| it.load_schedule().unwrap().end().as_millis());
+        (plan.waits_between_faults(), after / before)
     };
-    assert_eq!(paced("etcd", 1_000, json!({})), (false, 20));
-    assert_eq!(paced("etcd", 1_600, json!({})), (true, 48));
-    assert_eq!(paced("etcd", 2_800, json!({})), (true, 69));
-    assert_eq!(paced("etcd", 4_100, json!({})), (true, 90));
-    assert_eq!(paced("raft", 4_100, json!({})), (false, 20));
-    assert_eq!(paced("postgres", 1_600, json!({})), (true, 30));
+    assert_eq!(paced("etcd", 1_000, json!({})), (false, 1));
+    assert_eq!(paced("etcd", 1_600, json!({})), (true, 1));
+    assert_eq!(paced("etcd", 4_100, json!({})), (true, 2));
+    assert_eq!(paced("etcd", 60_000, json!({})), (true, 4));
+    assert_eq!(paced("raft", 4_100, json!({})), (false, 1));
     let time = json!({ "time": "25s" });
-    assert_eq!(paced("etcd", 4_100, time), (true, 25));
+    assert_eq!(paced("etcd", 4_100, time), (true, 1));
     let pace = json!({ "fault-interval": "3s" });
-    assert_eq!(paced("etcd", 4_100, pace), (false, 20));
+    assert_eq!(paced("etcd", 4_100, pace), (false, 1));
 }
 
 #[test]

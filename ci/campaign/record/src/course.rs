@@ -7,12 +7,14 @@ use std::time::Duration;
 use tribunal_nemesis::process::ExitEvent;
 use tribunal_nemesis::schedule::LastFault;
 use tribunal_nemesis::{FaultReport, Healing, node_name};
+use tribunal_report::scenarios::ScenarioReport;
 use tribunal_runtime::adapter::NodeNumber;
 use tribunal_terminal::output::joined;
+use tribunal_terminal::units::HumanTime;
 
 use super::digests::Digests;
 use super::in_doubt::{BlockedTxns, Termination};
-use super::uptime::LoadUptime;
+use super::uptime::{LoadUptime, length};
 
 /// A field keeps its default if the run ended before its phase.
 #[derive(Default)]
@@ -24,6 +26,9 @@ pub struct Course {
 
     // The load.
     pub faults: Vec<FaultReport>,
+    pub scenarios: Vec<ScenarioReport>,
+    /// Set if the system did not work again after a scenario, which ended the load.
+    pub breakdown: Option<Breakdown>,
     /// How long the cluster served, unless a violation or a flood ended the load.
     pub uptime: Option<LoadUptime>,
     pub blocked: Option<BlockedTxns>,
@@ -44,8 +49,7 @@ pub struct Course {
     // The final reads.
     /// Nodes that left final reads unanswered.
     pub unanswered: Option<Vec<MissedReads>>,
-    /// Set if stale or eventual reads were still behind when their time was up.
-    pub has_stale_reads: bool,
+    pub settlement: Settlement,
     pub digests: Digests,
 
     // An early end.
@@ -77,10 +81,66 @@ impl Course {
         self.exits.is_empty() && self.healing.complete()
     }
 
+    /// Whether another fault after the heal could show anything, and would hide nothing.
+    pub fn can_take_more_faults(&self) -> bool {
+        !self.has_ended_early() && self.is_healed() && self.breakdown.is_none()
+    }
+
+    /// How long the check after a scenario has waited in vain for this symptom to end.
+    pub fn time_waited_with(&self, symptom: &Symptom) -> Duration {
+        let same = self.breakdown.as_ref().filter(|it| it.symptom == *symptom);
+        same.map_or(Duration::ZERO, |it| length(&it.time))
+    }
+
     /// Whether all faults are healed, and the cluster serves again.
     pub fn is_well(&self) -> bool {
         self.is_healed() && self.recovered.is_some()
     }
+}
+
+/// A system that did not work again after a scenario.
+#[derive(Clone, Debug)]
+pub struct Breakdown {
+    /// The name of the scenario.
+    pub after: &'static str,
+    pub symptom: Symptom,
+    /// The time of the history in which the check waited for it to end.
+    pub time: Range<Duration>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Symptom {
+    /// A node is not ready, or none responds.
+    NoService,
+    SilentNode(String),
+    NoWrites,
+    FailingTest,
+    StalledWork,
+}
+
+impl Breakdown {
+    pub fn describe(&self) -> String {
+        let what = match &self.symptom {
+            Symptom::NoService => "the system did not serve",
+            Symptom::SilentNode(node) => &format!("{node} served no read"),
+            Symptom::NoWrites => "no write was acknowledged",
+            Symptom::FailingTest => "the test did not pass",
+            Symptom::StalledWork => "eventual reads stayed wrong",
+        };
+        let (time, scenario) = (HumanTime(length(&self.time)), self.after);
+        format!("{what} for {time} after the scenario {scenario}")
+    }
+}
+
+/// The end of the wait for stale and eventual reads.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Settlement {
+    #[default]
+    Right,
+    /// They were still behind when their time was up.
+    Stalled,
+    /// So many keys were behind after this time, but fewer and fewer.
+    Shrinking { keys: usize, time: Duration },
 }
 
 /// What the user has said during `tribunal up`.

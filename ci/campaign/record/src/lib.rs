@@ -57,7 +57,7 @@ use self::test_record::TestRecord;
 use self::timeline::Timeline;
 
 pub struct RunRecord {
-    /// The faults that the run was to inject. A slow start or a thin load changes the planned ones.
+    /// The faults of the run, with those of its scenarios.
     pub schedule: Schedule,
     pub timeline: Timeline,
     pub course: Course,

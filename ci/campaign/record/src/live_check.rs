@@ -9,8 +9,9 @@ pub trait LiveCheck: Send + Sync {
     /// Checks the events of this recorder from now on.
     fn follow(&self, header: &Header, recorder: &Recorder);
 
-    /// Waits until the events so far hold a violation, which may be forever.
-    fn await_violation(&self) -> BoxFuture<'_, ()>;
+    /// Waits until the events so far hold a violation, which may be forever. Returns its place, in
+    /// words.
+    fn await_violation(&self) -> BoxFuture<'_, String>;
 
     /// The keys whose stale or eventual reads are not right yet. If there are `suspects`, the other
     /// keys are not checked.

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use tribunal_catalog::SystemInfo;
-use tribunal_nemesis::{FaultKind, FaultReport, FaultScope, Node, ServiceEdge, parse_node};
+use tribunal_nemesis::{FaultKind, FaultReport, FaultScope, Node, parse_node};
 use tribunal_plan::load::LoadPlan;
 use tribunal_plan::system::SystemPlan;
 use tribunal_workload::WorkloadInfo;
@@ -62,18 +62,6 @@ pub fn untested_faults<'a>(
     effective
         .filter(|fault| can_serve_under(system, fault))
         .collect()
-}
-
-/// The faults on edges of the kinds that have never taken effect. Such a fault needs traffic, and a
-/// short one can fall into a rest or a restart of the caller.
-pub fn edge_faults_without_effect(faults: &[FaultReport]) -> Vec<&FaultReport> {
-    let is_on_edge = |fault: &&FaultReport| {
-        let mut targets = fault.targets.iter();
-        targets.any(|target| target.contains(ServiceEdge::ARROW))
-    };
-    let has_effect = |kind| faults.iter().any(|it| it.fault == kind && it.effective);
-    let on_edges = faults.iter().filter(is_on_edge);
-    on_edges.filter(|it| !has_effect(it.fault)).collect()
 }
 
 /// The faults that executions of the user's tests met, if none of these executions has a result.

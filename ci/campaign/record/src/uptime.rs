@@ -76,7 +76,9 @@ impl LoadUptime {
         let causes = OutageCauses::new(plan, meter, faults);
         for outage in meter.outages_in(load) {
             // A stack serves nothing while its only database is away, and that is as it should be.
-            if plan.system.info.is_composed() && causes.unexplained_part(&outage).is_none() {
+            // Scripts take a cluster down again as soon as they have seen it serve.
+            let expects_outages = plan.system.info.is_composed() || plan.faults.has_scripts();
+            if expects_outages && causes.unexplained_part(&outage).is_none() {
                 continue;
             }
             uptime.add_outage(&outage, &causes);
@@ -156,19 +158,16 @@ impl OutageCauses {
 
 /// How long after a heal the cluster may still be down because of the fault.
 fn time_to_recover(plan: &Plan) -> Duration {
-    let between_faults = plan.faults.draw.recovery.unwrap_or_default().0;
-    let promised = plan
-        .system
-        .info
-        .services()
-        .filter_map(|it| it.limits.recovery);
-    let observed = plan.faults.observed.iter().flat_map(|it| it.times.values());
-    let of_services = promised.map(|limit| limit.0).chain(observed.copied()).max();
+    // The check between faults has seen to that.
+    if plan.faults.has_scripts() || plan.waits_between_faults() {
+        return plan.recovery_limit();
+    }
 
     RECOVERY_USUAL
         .max(2 * plan.system.blocked_after())
-        .max(between_faults)
-        .max(of_services.unwrap_or_default())
+        .max(plan.faults.draw.recovery.unwrap_or_default().0)
+        .max(plan.system.promised_recovery())
+        .max(plan.faults.slowest_start())
 }
 
 /// A time to recover that is longer than the campaign's.

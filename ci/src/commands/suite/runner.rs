@@ -9,6 +9,7 @@ use serde::{Serialize, Serializer};
 use tribunal_plan::folder;
 use tribunal_report::junit::TestCase;
 use tribunal_report::saved::SavedReport;
+use tribunal_report::scenarios::{self, ScenarioReport};
 use tribunal_report::summary::{FailureGroup, ResultRow};
 use tribunal_terminal::exit::{Conclusion, first_lines};
 use tribunal_terminal::interrupt::Interrupt;
@@ -86,6 +87,9 @@ pub struct EntryResult {
     pub shrunk: Option<ShrinkOutcome>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub changed: Vec<String>,
+    /// The scenarios of the deciding run.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub scenarios: Vec<ScenarioReport>,
     /// The way in which it failed, in words that other entries may share.
     #[serde(skip)]
     pub failure_kind: Option<String>,
@@ -180,12 +184,20 @@ impl EntryResult {
     }
 
     pub fn test_case(&self) -> TestCase {
-        let shrunk = self.shrunk.as_ref().map(ShrinkOutcome::full_text);
+        let mut output = Vec::from_iter(self.shrunk.as_ref().map(ShrinkOutcome::full_text));
+        if !self.scenarios.is_empty() {
+            output.push(format!(
+                "reached: {}",
+                scenarios::summarize(&self.scenarios)
+            ));
+        }
+        output.extend(scenarios::describe_unreached(&self.scenarios));
+
         TestCase {
             verdict: (self.verdict != Ending::NotRun).then(|| self.conclusion()),
             message: outcome(self),
             details: details(self).join("\n"),
-            output: shrunk.unwrap_or_default(),
+            output: output.join("\n"),
             ..TestCase::valid(self.name.clone(), self.seconds)
         }
     }
@@ -313,6 +325,7 @@ impl<'a> SeedResults<'a> {
             run: report.run.clone(),
             command,
             reason: output.explain(),
+            scenarios: output.report.scenarios.clone(),
             failure_kind: report.failure_kind(),
             figures: EntryFigures::new(report, self.entry.expected),
             ..self.expected.clone()

@@ -105,7 +105,7 @@ fn a_service_that_does_not_recover_is_found_before_a_kill_cures_it() {
         &[
             "after the heal",
             "has not recovered",
-            "later faults were left out",
+            "no more faults followed",
         ],
     );
     assert_eq!(report["faults"].as_array().unwrap().len(), 1, "{said}");

@@ -60,5 +60,6 @@ journal.seek(0)
 text = journal.read()
 whole = text[:text.rfind("\n") + 1]  # an incomplete last line was never confirmed
 journal.truncate(len(whole))
+os.fsync(journal.fileno())
 store.update(map(json.loads, whole.splitlines()))
 Server((address, PORT), Connection).serve_forever()

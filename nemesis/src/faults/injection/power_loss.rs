@@ -20,6 +20,9 @@ use crate::schedule::TriggerEvent;
 /// The files whose loss the report names.
 const SHOWN_MAX: usize = 3;
 
+/// A node that has not acknowledged a write by then holds a lock, as it should.
+const MARKER_WITHIN: Duration = Duration::from_millis(50);
+
 pub(super) async fn inject(
     it: &mut Injection<'_>,
     nodes: &[Node],
@@ -29,6 +32,7 @@ pub(super) async fn inject(
     let mut moment = None;
     if options.ordinal > 0 {
         it.begin_maintenance(&nodes).await;
+        write_during_name_change(it).await;
         moment = Some(await_call(it, &disks, options).await);
     }
 
@@ -62,6 +66,19 @@ pub(super) async fn inject(
     it.await_heal().await;
     set_power(it, &nodes, true).await;
     Ok(it.restart(&nodes).await)
+}
+
+/// The node is held in the middle of a snapshot or a compaction. A write that it accepts now is the
+/// easiest one to lose.
+async fn write_during_name_change(it: &mut Injection<'_>) {
+    if it.plan.after.is_some_and(TriggerEvent::changes_names)
+        && let Some(writing) = it.cluster().write_marker()
+    {
+        let mut writing = tokio::spawn(writing);
+        if within(MARKER_WITHIN, &mut writing).await.is_none() {
+            it.reads.push(writing);
+        }
+    }
 }
 
 async fn set_power(it: &Injection<'_>, nodes: &[Node], is_on: bool) {

@@ -24,7 +24,7 @@ use std::time::Duration;
 use tribunal_adapter::stack::StackService;
 
 use self::times::TimedVisit;
-use super::{KindDraw, Placement, TRIES, TimeSlot, make_first_kills_quiet};
+use super::{KindDraw, Placement, TRIES, TimeSlot};
 use crate::rng::{FaultRng, stream};
 use crate::schedule::{DrawError, Schedule, ScheduleOptions, ScheduledFault, Targets};
 use crate::vocabulary::{FaultKind, Node, ServiceEdge};
@@ -104,13 +104,12 @@ pub fn draw_stack(seed: u64, options: &StackOptions) -> Result<Schedule, DrawErr
     let mut draw = StackDraw::new(seed, options)?;
     let visits = times::draw(&draw.places, &options.common, seed)?;
 
-    let mut faults: Vec<ScheduledFault> = visits.iter().filter_map(|it| draw.fault(it)).collect();
+    let faults: Vec<ScheduledFault> = visits.iter().filter_map(|it| draw.fault(it)).collect();
     let is_missing = |kind: &&FaultKind| faults.iter().all(|it| it.fault != **kind);
     if let Some(&fault) = options.common.faults.iter().find(is_missing) {
         return Err(DrawError::NoRoom { fault });
     }
 
-    make_first_kills_quiet(&mut faults, options.common.nodes);
     Ok(Schedule {
         seed,
         faults,

@@ -215,7 +215,7 @@ fn every_node_is_hit_by_every_kind_of_fault() {
             let faults = draw(seed, &options).unwrap().faults;
             let is_hit = |kind: FaultKind, node| {
                 let mut mine = faults.iter().filter(|it| it.fault == kind);
-                mine.any(|it| hits(it, node) && (kind != FaultKind::Kill || it.quiet))
+                mine.any(|it| hits(it, node))
             };
             let nodes = 1..=nodes as Node;
             let missed = |kind: &&FaultKind| !nodes.clone().all(|node| is_hit(**kind, node));

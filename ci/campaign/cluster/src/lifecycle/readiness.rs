@@ -211,7 +211,7 @@ pub async fn await_all_ready(cluster: &LiveCluster, deadline: Instant) -> Result
     probes::await_answer(&cluster.run, deadline).await
 }
 
-async fn await_nodes(cluster: &LiveCluster, deadline: Instant) -> Result<(), String> {
+pub async fn await_nodes(cluster: &LiveCluster, deadline: Instant) -> Result<(), String> {
     while cluster.statuses().await.len() < cluster.run.plans.len() {
         if Instant::now() >= deadline {
             return Err("not every node was ready".to_owned());

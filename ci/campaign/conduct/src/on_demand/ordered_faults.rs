@@ -75,10 +75,11 @@ impl OrderedFault {
 
     /// The fault with the time for which it was in place.
     pub fn as_carried_out(&self, reports: &[FaultReport]) -> ScheduledFault {
-        let times = self.report_in(reports).map(|report| report.times);
-        let lasted_ns = times.and_then(|it| it.heal_began_ns?.checked_sub(it.began_ns));
+        let lasted = self
+            .report_in(reports)
+            .and_then(FaultReport::time_until_heal);
         ScheduledFault {
-            lasts: whole_millis(Duration::from_nanos(lasted_ns.unwrap_or(0))),
+            lasts: whole_millis(lasted.unwrap_or(Duration::ZERO)),
             ..self.scheduled.clone()
         }
     }

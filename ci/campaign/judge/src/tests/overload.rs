@@ -1,6 +1,7 @@
 //! A missed deadline is excused only by a shortage in the phase that waited for it.
 
 use serde_json::Value;
+use tribunal_record::course::Settlement;
 use tribunal_record::digests::Digests;
 use tribunal_record::executions::{TestEnd, TestStage};
 use tribunal_report::anomaly::Anomaly;
@@ -83,7 +84,7 @@ fn a_wrong_answer_is_a_violation_on_any_machine() {
 
 #[test]
 fn a_read_that_only_lags_is_excused_but_no_value_that_nobody_wrote() {
-    let stale = || run().course(|it| it.has_stale_reads = true);
+    let stale = || run().course(|it| it.settlement = Settlement::Stalled);
     for (anomaly, run, expected) in [
         (Anomaly::NoOrder(None), stale(), &[Phase::FinalReads][..]),
         (Anomaly::NoOrder(None), disagreeing(), &[Phase::Agreement]),

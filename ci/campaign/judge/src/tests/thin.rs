@@ -1,9 +1,11 @@
 //! Runs that tested too little, and those that only look so.
 
+use std::time::Duration;
+
 use tribunal_nemesis::Node;
 use tribunal_plan::series::{DrawnParts, SeriesState};
-use tribunal_record::course::MissedReads;
-use tribunal_terminal::exit::Conclusion::Unknown;
+use tribunal_record::course::{Breakdown, MissedReads, Settlement, Symptom};
+use tribunal_terminal::exit::Conclusion::{Invalid, Unknown};
 
 use super::builder::{RecordBuilder, run, run_of, silence_of};
 use super::{assert_all, assert_valid};
@@ -234,4 +236,63 @@ fn a_run_must_come_to_its_end() {
         ),
     ];
     assert_all("activity", Unknown, table);
+}
+
+#[test]
+fn a_system_that_did_not_work_after_a_scenario_is_never_valid() {
+    let broken = |symptom| {
+        let time = Duration::from_secs(5)..Duration::from_secs(35);
+        run().course(|it| {
+            it.breakdown = Some(Breakdown {
+                after: "stall",
+                symptom,
+                time,
+            })
+        })
+    };
+    let shrinking = Settlement::Shrinking {
+        keys: 7,
+        time: Duration::from_secs(120),
+    };
+
+    let silent = broken(Symptom::SilentNode("n2".to_owned()));
+    assert_all(
+        "liveness",
+        Invalid,
+        vec![(
+            silent,
+            "n2 served no read for 30.0 s after the scenario stall",
+        )],
+    );
+    assert_all(
+        "activity",
+        Unknown,
+        vec![
+            (
+                broken(Symptom::NoWrites),
+                "no write was acknowledged for 30.0 s",
+            ),
+            (
+                run().course(|it| it.settlement = shrinking),
+                "with 7 keys left: try a lower --rate",
+            ),
+        ],
+    );
+}
+
+#[test]
+fn a_default_fault_with_nothing_to_hit_leaves_the_verdict_alone() {
+    let unread_clock = || {
+        let both = run().fault("pause", 5..7).fault("clock", 9..11);
+        both.course(|it| it.faults[1].effective = false)
+    };
+    assert_all(
+        "activity",
+        Unknown,
+        vec![(unread_clock(), "no clock took effect")],
+    );
+    assert_valid(vec![(
+        unread_clock().with(|it| it.plan.faults.is_default = true),
+        "nobody has asked for it",
+    )]);
 }

@@ -16,6 +16,7 @@ use tribunal_report::files::CAMPAIGN;
 use tribunal_terminal::exit::is_usage;
 
 use crate::folder::RunFolder;
+use crate::scenarios::tests::dry_runs;
 use crate::{Plan, UserOptions};
 
 const KINDS: &[&str] = &[
@@ -226,6 +227,9 @@ fn every_schedule_is_within_the_contract_has_no_overlap_and_is_read_back() {
         with_names(plan.system.names(), || {
             assert!(plan.system.is_promised(&schedule), "{}", schedule.to_json());
             assert_eq!(schedule.find_overlap(plan.system.nodes), None);
+            for script in dry_runs(&plan) {
+                assert!(plan.system.is_promised(&script), "{}", script.to_json());
+            }
         });
         if let SystemShape::Cluster(service) = &system {
             assert_few_are_stopped(service, plan.faults.draw.max_faulty, &schedule);

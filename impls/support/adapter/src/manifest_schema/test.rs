@@ -25,6 +25,9 @@ pub struct TestTable {
     /// The exit codes that mean neither a pass nor a violation.
     #[serde(default)]
     pub no_result: Vec<u8>,
+    /// Whether the command may fail under faults, and only has to pass again after them.
+    #[serde(default)]
+    pub recovery_only: bool,
     /// Additional environment variables.
     #[serde(default)]
     pub environment: BTreeMap<String, Template>,
@@ -48,6 +51,7 @@ impl TestTable {
             parallel: _,
             timeout: _,
             no_result: _,
+            recovery_only: _,
         } = self;
 
         let words = command.iter().chain(finally).flat_map(|it| &it.0);

@@ -73,6 +73,7 @@ def recover() -> None:
     text = journal.read()
     whole = text[: text.rfind("\n") + 1]  # an incomplete last line was never confirmed
     journal.truncate(len(whole))
+    os.fsync(journal.fileno())  # a kill may have come before the last line was synced
     for line in whole.splitlines():
         change(*json.loads(line))
 

@@ -1,0 +1,193 @@
+//! What comes before the steps of a turn: who has which role, and the moment to begin.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::time::Duration;
+
+use rand::RngExt;
+use rand::seq::SliceRandom;
+use tokio::time::{Instant, sleep};
+use tribunal_nemesis::links::Link;
+use tribunal_nemesis::schedule::stream;
+use tribunal_nemesis::{Cluster, Node};
+use tribunal_plan::scenarios::{Cast, FileCall, ServiceLayout, Step};
+use tribunal_record::fault_times::fault_window;
+use tribunal_report::phase::Phase;
+
+use super::{PlannedAttempt, ScenarioRun};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
+
+/// Clients rest after a failure. By then they are all back.
+const CALM_MS: Range<u64> = 60..160;
+
+/// The system has just served, so only its probe can be behind.
+const LEADER_WITHIN: Duration = Duration::from_secs(2);
+const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// A small cluster has its leader so long after a heal.
+const ELECTION: Duration = Duration::from_secs(1);
+
+/// A call is rare if another one is so many times as frequent.
+const RARE_FACTOR: usize = 3;
+
+/// Steps of the golden ratio spread any number of faults evenly over a suite.
+const OFFSET_STEP: f64 = 0.618_034;
+
+/// The steps of one turn.
+pub struct Script {
+    pub steps: Vec<Step>,
+    pub service: usize,
+    /// The node that has reported to lead.
+    pub leader: Option<Node>,
+    /// The time without faults before the first step.
+    pub calm: Duration,
+}
+
+pub fn first_offset(seed: u64) -> f64 {
+    stream(seed, "scenarios/offset").random()
+}
+
+impl ScenarioRun<'_> {
+    pub(super) async fn cast(&self, planned: &PlannedAttempt, turn: usize) -> Script {
+        let PlannedAttempt { attempt, label, .. } = planned;
+        let seed = self.load.plan.seed;
+
+        let mut nodes = self.layout.services[attempt.service].nodes.clone();
+        nodes.shuffle(&mut stream(seed, label));
+        let first = turn % nodes.len();
+        nodes.rotate_left(first);
+
+        let leader = self.find_leader(attempt.service, &nodes).await;
+        let mut cast = Cast {
+            layout: &self.layout,
+            attempt,
+            turn,
+            leader: leader.unwrap_or(nodes[0]),
+            calls: self.file_calls(&self.layout.services[attempt.service]),
+            nodes,
+            rng: stream(seed, &format!("{label}/{turn}")),
+        };
+        Script {
+            calm: Duration::from_millis(cast.rng.random_range(CALM_MS)),
+            steps: (attempt.script)(&mut cast),
+            service: attempt.service,
+            leader,
+        }
+    }
+
+    pub(super) async fn find_leader(&self, service: usize, among: &[Node]) -> Option<Node> {
+        let service = &self.layout.services[service];
+        if service.leader.is_none() || !service.is_cluster {
+            return None;
+        }
+
+        let deadline = Instant::now() + LEADER_WITHIN;
+        while Instant::now() < deadline {
+            if let Some(leader) = self.load.live.leader_among(among).await {
+                return Some(leader.node);
+            }
+            sleep(LEADER_POLL_INTERVAL).await;
+        }
+        None
+    }
+
+    /// The calls of a start or an election are left out: waiting does not bring them back.
+    fn file_calls(&self, service: &ServiceLayout) -> Vec<FileCall> {
+        let mut calls = self.load.live.counted_calls();
+        calls.retain(|call| service.nodes.contains(&call.node));
+        if calls.is_empty() {
+            return Vec::new();
+        }
+
+        let timeline = self.load.run().timeline().clone();
+        let start = timeline.time_of(Phase::Start..=Phase::Start);
+        let served = start.map_or(Duration::ZERO, |it| {
+            it.end.saturating_duration_since(timeline.origin)
+        });
+        let disturbed = self.disturbed_times(if service.is_cluster {
+            ELECTION
+        } else {
+            Duration::ZERO
+        });
+        let is_in_service = |at: &&Duration| {
+            let earlier = &disturbed[..disturbed.partition_point(|it| it.start <= **at)];
+            **at > served && !earlier.last().is_some_and(|it| it.contains(at))
+        };
+
+        let mut counts = BTreeMap::new();
+        for call in calls {
+            let count = call.times.iter().filter(is_in_service).count();
+            *counts.entry((call.action, call.files)).or_insert(0) += count;
+        }
+        let mut counts = Vec::from_iter(counts.into_iter().filter(|(_, count)| *count > 0));
+        counts.sort_by_key(|(_, count)| *count);
+
+        let most = counts.last().map_or(0, |(_, count)| *count);
+        let calls = counts.into_iter().map(|((action, files), count)| FileCall {
+            action,
+            files,
+            is_rare: RARE_FACTOR * count <= most,
+        });
+        calls.collect()
+    }
+
+    /// The times of the faults with their aftermath, in order and without overlaps.
+    fn disturbed_times(&self, aftermath: Duration) -> Vec<Range<Duration>> {
+        let mut times: Vec<Range<Duration>> = Vec::new();
+        for report in self.load.nemesis.reports().iter().filter(|it| it.effective) {
+            let window = fault_window(report);
+            let end = window.end.saturating_add(aftermath);
+            match times.last_mut() {
+                Some(last) if window.start <= last.end => last.end = last.end.max(end),
+                _ => times.push(window.start..end),
+            }
+        }
+        times
+    }
+
+    /// Waits for the moment of the next fault. In a test suite, that is the first request after another
+    /// offset each time. Returns false if the suite is seen to send none.
+    pub(super) async fn await_traffic(&mut self, calm: Duration) -> bool {
+        let (Some(tests), false) = (self.load.tests, self.layout.has_workload) else {
+            sleep(calm).await;
+            return true;
+        };
+
+        let suite_time = tests.suite_time();
+        self.suite_offset = (self.suite_offset + OFFSET_STEP).fract();
+        sleep(suite_time.mul_f64(self.suite_offset)).await;
+
+        let Some(before) = self.bytes_from_clients() else {
+            return true;
+        };
+        let deadline =
+            Instant::now() + 2 * (suite_time + tests.interval()) + Duration::from_secs(1);
+        while !tests.runs_in_container() && self.bytes_from_clients() == Some(before) {
+            if Instant::now() >= deadline {
+                return false;
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+
+        // The node needs a moment to begin with the request.
+        sleep(calm.min(suite_time) / 4).await;
+        true
+    }
+
+    fn bytes_from_clients(&self) -> Option<u64> {
+        let network = self.load.live.network();
+        let from = network.clients()?;
+        let links = self
+            .load
+            .live
+            .nodes()
+            .into_iter()
+            .map(|to| Link { from, to });
+        Some(
+            links
+                .map(|link| network.counters(link).bytes_forwarded)
+                .sum(),
+        )
+    }
+}

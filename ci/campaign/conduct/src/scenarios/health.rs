@@ -1,0 +1,203 @@
+//! The check after a scenario: every node is ready and responds, writes are acknowledged, the user's
+//! test passes, and work in the background gets done.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep, timeout};
+use tribunal_adapter::BoxFuture;
+use tribunal_cluster::readiness;
+use tribunal_cluster::run_state::RunState;
+use tribunal_nemesis::node_name;
+use tribunal_plan::scenarios::Goal;
+use tribunal_record::course::{Breakdown, Symptom};
+
+use crate::overtime::RunningLoad;
+use crate::settling::Settling;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(30);
+
+/// A read that is sent during an election may hang until its timeout. So it is given up early, and the
+/// next one gets twice the time.
+const FIRST_READ_WITHIN: Duration = Duration::from_millis(300);
+
+/// A node that has not responded by then without any fault is a standby.
+const BASELINE_WITHIN: Duration = Duration::from_secs(1);
+
+/// Clients that send fewer writes in this time say nothing by their failures.
+const WRITES_MIN: u64 = 5;
+const WRITES_WITHIN: Duration = Duration::from_secs(2);
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Depth {
+    /// Takes milliseconds, unless it waits for a test suite.
+    Service,
+    /// Stops the clients, and asks the user's model.
+    BackgroundWork,
+}
+
+pub struct Health<'a> {
+    load: RunningLoad<'a>,
+    /// With standbys, one node that responds is enough.
+    must_all_respond: bool,
+    /// The positions of the nodes that responded last time.
+    responding: Vec<usize>,
+}
+
+impl<'a> Health<'a> {
+    pub fn new(load: RunningLoad<'a>) -> Health<'a> {
+        Health {
+            load,
+            must_all_respond: false,
+            responding: Vec::new(),
+        }
+    }
+
+    /// Learns before the first fault whether every node serves clients.
+    pub async fn take_baseline(&mut self) {
+        let run = self.load.run();
+        if !run.has_standbys && !run.entry.has_only_tests() {
+            let responding = await_responses(run, true, Instant::now() + BASELINE_WITHIN).await;
+            self.must_all_respond = responding.len() == run.client_plans().len();
+        }
+    }
+
+    /// `None` if the system works, or if a node has crashed, which decides the verdict anyway.
+    pub async fn check(
+        &mut self,
+        after: &'static str,
+        depth: Depth,
+    ) -> anyhow::Result<Option<Breakdown>> {
+        let (origin, exits) = (self.load.run().recorder.started(), self.load.exits);
+        let began = origin.elapsed();
+        let crash = async {
+            while exits.is_empty() {
+                sleep(POLL_INTERVAL).await;
+            }
+        };
+
+        let symptom = match depth {
+            // Its reads are in the history, so they must come to an end.
+            Depth::BackgroundWork => self.check_background_work().await?,
+            Depth::Service => tokio::select! {
+                checked = self.check_service() => checked.err(),
+                () = crash => None,
+            },
+        };
+        Ok(symptom.map(|symptom| Breakdown {
+            after,
+            symptom,
+            time: began..origin.elapsed(),
+        }))
+    }
+
+    async fn check_service(&mut self) -> Result<(), Symptom> {
+        let (run, plan) = (self.load.run(), self.load.plan);
+        let deadline = Instant::now() + plan.recovery_limit().max(run.system.patience().restart);
+        if readiness::await_nodes(self.load.live, deadline)
+            .await
+            .is_err()
+        {
+            return Err(Symptom::NoService);
+        }
+
+        if !run.entry.has_only_tests() {
+            self.responding = await_responses(run, self.must_all_respond, deadline).await;
+            if self.responding.is_empty() {
+                return Err(Symptom::NoService);
+            }
+            let silent = (0..run.client_plans().len()).find(|it| !self.responding.contains(it));
+            if let (Some(index), true) = (silent, self.must_all_respond) {
+                return Err(Symptom::SilentNode(node_name(run.plans[index].node)));
+            }
+            await_write(run, deadline).await?;
+        }
+
+        match self.load.tests {
+            Some(tests) if tests.must_pass_between_faults() && !tests.await_pass().await => {
+                Err(Symptom::FailingTest)
+            }
+            _ => Ok(()),
+        }
+    }
+
+    async fn check_background_work(&self) -> anyhow::Result<Option<Symptom>> {
+        let settling = Settling {
+            run: self.load.run(),
+            live_check: self.load.live_check,
+            limit: self.load.plan.load.settle,
+            silence: self.load.plan.deadlines.service(),
+            is_well: true,
+        };
+        if settling.await_progress(&self.responding).await? {
+            return Ok(None);
+        }
+        Ok(Some(Symptom::StalledWork))
+    }
+}
+
+/// Reads through all nodes with clients until one or all have responded. Returns their positions.
+async fn await_responses(run: &Arc<RunState>, needs_all: bool, deadline: Instant) -> Vec<usize> {
+    let mut readers = JoinSet::new();
+    for index in 0..run.client_plans().len() {
+        let reading: BoxFuture<'static, usize> = Box::pin(await_response(Arc::clone(run), index));
+        readers.spawn(reading);
+    }
+
+    let mut responding = Vec::new();
+    while let Ok(Some(Ok(index))) = tokio::time::timeout_at(deadline, readers.join_next()).await {
+        responding.push(index);
+        if !needs_all {
+            break;
+        }
+    }
+    responding
+}
+
+async fn await_response(run: Arc<RunState>, index: usize) -> usize {
+    let probe = run.workload().probe();
+    let mut limit = FIRST_READ_WITHIN.max(3 * run.meter().usual_latency());
+    loop {
+        match timeout(limit, run.invoke(index, &probe)).await {
+            Ok(completion) if run.entry.is_answer(&completion) => return index,
+            Ok(_) => sleep(POLL_INTERVAL).await,
+            Err(_) => limit *= 2,
+        }
+    }
+}
+
+async fn await_write(run: &RunState, deadline: Instant) -> Result<(), Symptom> {
+    if run.await_goal(Goal::Writes(1), &[], WRITES_WITHIN).await || run.sent_writes() < WRITES_MIN {
+        return Ok(());
+    }
+
+    let left = deadline
+        .saturating_duration_since(Instant::now())
+        .max(WRITES_WITHIN);
+    if run.await_goal(Goal::Writes(1), &[], left).await {
+        return Ok(());
+    }
+    Err(Symptom::NoWrites)
+}
+
+#[cfg(test)]
+mod tests {
+    use tribunal_adapter::Completion;
+    use tribunal_histories::Value;
+
+    use super::*;
+    use crate::testing::fake_run;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_slow_node_is_waited_for_and_one_that_only_refuses_is_missing() {
+        let (run, _folder) = fake_run(|node, time| match (node, time.as_secs()) {
+            (1, _) | (2, 20..) => Completion::Ok(Value::Null),
+            _ => Completion::Fail("no leader".to_owned()),
+        });
+        let (run, deadline) = (Arc::new(run), Instant::now() + Duration::from_secs(30));
+
+        assert_eq!(await_responses(&run, false, deadline).await, [0]);
+        assert_eq!(await_responses(&run, true, deadline).await, [0, 1]);
+    }
+}

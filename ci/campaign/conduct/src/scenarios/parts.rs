@@ -1,0 +1,117 @@
+//! Carries out a schedule in parts, at the pace of the system.
+//!
+//! ```text
+//!   faults ── heal ── the system works ── faults ── heal ── the system works ── …
+//! ```
+//!
+//! The later faults wait until it does. Otherwise a slow cluster would never serve, and a kill could cure
+//! a service that never recovers by itself.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use tokio::time::Instant;
+use tribunal_nemesis::schedule::{FaultWindow, ScheduledFault, TriggerEvent};
+use tribunal_plan::scenarios::RANDOM;
+
+use super::ScenarioRun;
+use super::health::Depth;
+use super::tally::Miss;
+
+/// The faults of different services overlap. After this time, a part ends even if they still do.
+const PART_TIME: Duration = Duration::from_secs(4);
+
+/// The time that a node gets to begin with a request of a test suite is a quarter of this.
+const SUITE_CALM: Duration = Duration::from_millis(100);
+
+impl ScenarioRun<'_> {
+    /// Carries out the faults of the journal from this position on. Those that get no turn are removed.
+    pub(super) async fn run_in_parts(&mut self, first: usize) -> anyhow::Result<()> {
+        let (plan, nemesis) = (self.load.plan, self.load.nemesis);
+        let suite_time = self.load.tests.map_or(Duration::ZERO, |it| it.suite_time());
+        let is_drawn = plan.faults.is_drawn();
+
+        for part in split(&self.journal.schedule.faults[first..], suite_time) {
+            let part = first + part.start..first + part.end;
+            if part.is_empty() {
+                break;
+            }
+            if part.start > first {
+                self.check(RANDOM, Depth::Service).await?;
+            }
+
+            let is_late =
+                is_drawn && Instant::now() >= self.budget.end() + plan.deadlines.overtime();
+            if is_late {
+                self.tally.add(RANDOM, Err(Miss::NoTime));
+            }
+            if is_late || self.is_over() {
+                self.journal.schedule.faults.truncate(part.start);
+                break;
+            }
+
+            if is_drawn && !self.layout.has_workload {
+                self.await_traffic(SUITE_CALM).await;
+            }
+            let now = self.journal.now();
+            let delay = now.saturating_sub(self.journal.schedule.faults[part.start].at);
+            self.journal.postpone(part.start, delay);
+            self.journal.save_if_due(nemesis, self.load.folder)?;
+
+            let schedule = &self.journal.schedule;
+            let mut quiet = schedule.end();
+            if !is_drawn {
+                quiet = quiet.max(plan.time.length.0);
+            }
+            let window = FaultWindow {
+                quiet,
+                end: quiet + plan.deadlines.overtime(),
+            };
+            nemesis.run_part(schedule, part, now, window).await;
+        }
+        Ok(())
+    }
+}
+
+/// Each part lasts at least as long as the suite, so that faults take a fair share of the run.
+fn split(faults: &[ScheduledFault], suite_time: Duration) -> Vec<Range<usize>> {
+    let mut parts = Vec::new();
+    let mut first = 0;
+
+    for (index, fault) in faults.iter().enumerate().skip(1) {
+        let span = fault.at.saturating_sub(faults[first].at);
+        let is_all_healed = faults[first..index].iter().all(|it| it.end() <= fault.at);
+        // A power loss can be meant to meet an error of the disk.
+        let is_long = span >= PART_TIME && !fault.fault.is_on_disks();
+        // The fault before it leads to its moment.
+        let is_aimed = fault.after.is_some_and(TriggerEvent::is_moment);
+
+        if !is_aimed && span >= suite_time && (is_all_healed || is_long) {
+            parts.push(first..index);
+            first = index;
+        }
+    }
+    parts.push(first..faults.len());
+    parts
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parts(starts: &[u64], lasts: u64, suite_seconds: u64) -> Vec<Range<usize>> {
+        let fault = |at: &u64| {
+            let fields = serde_json::json!({"at": format!("{at}s"), "for": format!("{lasts}s"), "fault": "kill", "targets": "all"});
+            serde_json::from_value(fields).unwrap()
+        };
+        let faults: Vec<ScheduledFault> = starts.iter().map(fault).collect();
+        split(&faults, Duration::from_secs(suite_seconds))
+    }
+
+    #[test]
+    fn a_part_ends_with_a_heal_and_outlasts_the_suite() {
+        assert_eq!(parts(&[0, 2, 4, 6], 1, 1), [0..1, 1..2, 2..3, 3..4]);
+        assert_eq!(parts(&[0, 2, 4, 6], 1, 3), [0..2, 2..4]);
+        assert_eq!(parts(&[0, 2, 4, 6, 8], 3, 1), [0..2, 2..4, 4..5]);
+    }
+}

@@ -1,0 +1,72 @@
+//! Nodes crash while requests are in flight, many times. Their callers must recover by themselves.
+
+use std::time::Duration;
+
+use rand::RngExt;
+use tribunal_nemesis::FaultKind::{Kill, PowerLoss};
+use tribunal_nemesis::Node;
+
+use super::{Attempt, Cast, Goal, Layout, Obstacle, Rank, Scenario, Step, take_away};
+
+pub const SCENARIO: Scenario = Scenario {
+    name: "crash",
+    attempts,
+};
+
+/// A small server crashes about five times in this time.
+const REPEATS_FOR: Duration = Duration::from_millis(1500);
+
+/// Long enough for a caller to notice that its dependency is gone, and to answer its own clients.
+const NOTICE: Duration = Duration::from_millis(60);
+
+fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
+    let mut attempts = Vec::new();
+    for (position, service) in layout.services.iter().enumerate() {
+        let mut rank = Rank::Basic;
+        for kind in [Kill, PowerLoss]
+            .into_iter()
+            .filter(|it| service.allows(*it, 1))
+        {
+            attempts.push(Attempt::new(rank, position, kind, crash).repeated_for(REPEATS_FOR));
+            // The other nodes of a cluster hide what one has lost, and crashes at calls cut the power, too.
+            rank = if service.is_cluster || service.can_aim() && layout.is_composed() {
+                Rank::Spare
+            } else {
+                Rank::Further
+            };
+        }
+
+        if service.allows(Kill, 1) && !callers_of(layout, position).is_empty() {
+            let attempt = Attempt::new(Rank::Further, position, Kill, crash_with_callers);
+            attempts.push(attempt.repeated_for(2 * REPEATS_FOR));
+        }
+    }
+    layout.require_any(attempts, Kill)
+}
+
+fn crash(cast: &mut Cast<'_>) -> Vec<Step> {
+    let mut fault = take_away(cast.attempt.kind, &[cast.leader_or_next()]);
+    if fault.fault == PowerLoss {
+        fault.sync = Some(cast.rng.random_range(1..=4));
+    }
+    vec![Step::Reach(Goal::OpenWrite(None)), Step::Inject(fault)]
+}
+
+/// The callers crash while they owe a message to a dependency that is down. Only their disks remember it.
+fn crash_with_callers(cast: &mut Cast<'_>) -> Vec<Step> {
+    let callers = callers_of(cast.layout, cast.attempt.service);
+    vec![
+        Step::Reach(Goal::OpenWrite(None)),
+        Step::Hold(take_away(Kill, &[cast.leader_or_next()])),
+        Step::Outlast(NOTICE),
+        Step::Hold(take_away(Kill, &callers)),
+    ]
+}
+
+/// The nodes of the services that call this one, if they may all crash.
+fn callers_of(layout: &Layout, position: usize) -> Vec<Node> {
+    let names = &layout.services[position].callers;
+    let callers = layout.services.iter().filter(|it| names.contains(&it.name));
+    let mortal = callers.filter(|it| it.allows(Kill, it.nodes.len()));
+    mortal.flat_map(|it| it.nodes.clone()).collect()
+}

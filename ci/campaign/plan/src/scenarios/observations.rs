@@ -1,0 +1,109 @@
+//! The goals of scenarios, and the events of clients that reach them.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use tribunal_nemesis::{Node, node_name};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Goal {
+    /// Nodes that are not away have acknowledged so many writes.
+    Writes(u64),
+    /// This node has received so many requests.
+    RequestsAt(Node, u64),
+    /// A write is under way: at this node, or at any.
+    OpenWrite(Option<Node>),
+    /// A client has its response, or has given up.
+    AnyEnd,
+    AnySuccess,
+}
+
+impl Goal {
+    pub fn describe_miss(self) -> String {
+        match self {
+            Goal::Writes(_) => "no other node acknowledged a write".to_owned(),
+            Goal::RequestsAt(node, _) => format!("no client asked {}", node_name(node)),
+            Goal::OpenWrite(Some(node)) => format!("no client wrote to {}", node_name(node)),
+            Goal::OpenWrite(None) => "no client wrote".to_owned(),
+            Goal::AnyEnd => "no request ended".to_owned(),
+            Goal::AnySuccess => "no request succeeded".to_owned(),
+        }
+    }
+}
+
+/// The operations that clients have begun since some time of the run, by node.
+#[derive(Clone, Debug, Default)]
+pub struct Observations {
+    since: Duration,
+    by_node: BTreeMap<Node, NodeCounts>,
+    /// The writes without an outcome, whenever they began.
+    open_writes: BTreeMap<Node, u64>,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct NodeCounts {
+    requests: u64,
+    writes: u64,
+    ends: u64,
+    successes: u64,
+    acknowledged_writes: u64,
+}
+
+impl Observations {
+    /// Counts only the operations that begin from now on.
+    pub fn restart(&mut self, now: Duration) {
+        self.since = now;
+        self.by_node.clear();
+    }
+
+    pub fn on_invocation(&mut self, node: Node, is_write: bool) {
+        let counts = self.by_node.entry(node).or_default();
+        counts.requests += 1;
+        counts.writes += u64::from(is_write);
+        *self.open_writes.entry(node).or_default() += u64::from(is_write);
+    }
+
+    /// `acknowledged_by` is set for a success. After a redirect, it is not the node that was `asked`.
+    pub fn on_completion(
+        &mut self,
+        asked: Node,
+        is_write: bool,
+        invoked: Duration,
+        acknowledged_by: Option<Node>,
+    ) {
+        *self.open_writes.entry(asked).or_default() -= u64::from(is_write);
+        if invoked < self.since {
+            return;
+        }
+
+        self.by_node.entry(asked).or_default().ends += 1;
+        if let Some(node) = acknowledged_by {
+            let counts = self.by_node.entry(node).or_default();
+            counts.successes += 1;
+            counts.acknowledged_writes += u64::from(is_write);
+        }
+    }
+
+    /// The number of writes that clients have sent.
+    pub fn sent_writes(&self) -> u64 {
+        self.by_node.values().map(|counts| counts.writes).sum()
+    }
+
+    /// `away` are the nodes that are down, paused or cut off.
+    pub fn has_reached(&self, goal: Goal, away: &[Node]) -> bool {
+        let at = |node: Node| self.by_node.get(&node).copied().unwrap_or_default();
+        match goal {
+            Goal::Writes(least) => {
+                let others = self.by_node.iter().filter(|(node, _)| !away.contains(node));
+                others.map(|(_, it)| it.acknowledged_writes).sum::<u64>() >= least
+            }
+            Goal::RequestsAt(node, least) => at(node).requests >= least,
+            Goal::OpenWrite(wanted) => self.open_writes.iter().any(|(node, open)| {
+                // A quick one may be over by the time that anybody looks.
+                wanted.is_none_or(|wanted| wanted == *node) && open + at(*node).writes > 0
+            }),
+            Goal::AnyEnd => self.by_node.values().any(|it| it.ends > 0),
+            Goal::AnySuccess => self.by_node.values().any(|it| it.successes > 0),
+        }
+    }
+}

@@ -1,0 +1,68 @@
+//! The runs that have only random faults, and then a minority down.
+
+use std::fmt;
+use std::time::Duration;
+
+use tribunal_nemesis::FaultKind;
+use tribunal_workload::WorkloadInfo;
+
+use super::SCRIPTED_KINDS;
+use crate::UserOptions;
+use crate::fault_flags::FaultOptions;
+use crate::faults::DrawSetting;
+
+/// One failover or stall takes seconds. In a shorter load, most kinds of fault would have no turn.
+const TIME_MIN: Duration = Duration::from_secs(10);
+
+/// The reason why a run has no scripts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum OnlyRandom {
+    /// The user has chosen targets, shapes, strengths or a pace.
+    ShapedFaults,
+    /// Failure detectors, Maelstrom's nodes and Antithesis's templates expect faults at a steady pace.
+    SteadyPace,
+    OtherKinds,
+    ShortTime,
+    /// Other runs of the soak have the scripts.
+    Soak,
+}
+
+impl OnlyRandom {
+    pub(crate) fn find(
+        options: &UserOptions,
+        workload: &WorkloadInfo,
+        kinds: &[FaultKind],
+        setting: DrawSetting<'_>,
+    ) -> Option<OnlyRandom> {
+        let info = &setting.system.info;
+        let has_folder = crate::load::test_table(info).is_some_and(|it| it.folder.is_some());
+        let has_template = options.test.is_empty() && (has_folder || info.has_templates());
+
+        if options.draw != FaultOptions::default() {
+            Some(OnlyRandom::ShapedFaults)
+        } else if workload.defaults.faults.is_some()
+            || info.conventions.has_fixed_load
+            || has_template
+        {
+            Some(OnlyRandom::SteadyPace)
+        } else if !kinds.iter().any(|kind| SCRIPTED_KINDS.contains(kind)) {
+            Some(OnlyRandom::OtherKinds)
+        } else if setting.time < TIME_MIN {
+            Some(OnlyRandom::ShortTime)
+        } else {
+            None
+        }
+    }
+}
+
+impl fmt::Display for OnlyRandom {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            OnlyRandom::ShapedFaults => "leave out the flags that shape faults",
+            OnlyRandom::SteadyPace => "this workload needs faults at a steady pace",
+            OnlyRandom::OtherKinds => "leave out --faults",
+            OnlyRandom::ShortTime => "needs a longer --time",
+            OnlyRandom::Soak => "left to other runs of the soak",
+        })
+    }
+}

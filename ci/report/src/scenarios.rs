@@ -1,0 +1,78 @@
+//! The scenarios of a run: which were reached, and why the others were not.
+
+use serde::{Deserialize, Serialize};
+use tribunal_terminal::output::joined;
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ScenarioReport {
+    pub name: String,
+    pub result: ScenarioResult,
+    /// The number of turns that reached its goal.
+    pub times: u64,
+    /// Of one that was reached, the reason why it was not reached everywhere.
+    pub reason: Option<String>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ScenarioResult {
+    #[serde(rename = "reached")]
+    Reached,
+    /// It applies to the system, so the run has tested less than it should.
+    #[serde(rename = "not reached")]
+    NotReached,
+    /// It does not apply to the system, or flags have left it out.
+    #[serde(rename = "not tried")]
+    NotTried,
+}
+
+/// All but those that were not reached, which the verdict names. Empty without any.
+pub fn summarize(scenarios: &[ScenarioReport]) -> String {
+    let reached = scenarios
+        .iter()
+        .filter(|it| it.result == ScenarioResult::Reached);
+    let counts = reached.map(|it| format!("{} {}×", it.name, it.times));
+
+    let mut clauses = vec![joined(counts, ", ")];
+    clauses.extend(group_by_reason(
+        "only in part",
+        scenarios,
+        ScenarioResult::Reached,
+    ));
+    clauses.extend(group_by_reason(
+        "not tried",
+        scenarios,
+        ScenarioResult::NotTried,
+    ));
+    clauses.retain(|clause| !clause.is_empty());
+    clauses.join("; ")
+}
+
+pub fn describe_unreached(scenarios: &[ScenarioReport]) -> Option<String> {
+    group_by_reason("not reached", scenarios, ScenarioResult::NotReached)
+}
+
+/// `not tried: failover, stale-node (needs a cluster), clock-jump (--faults clock)`
+fn group_by_reason(
+    label: &str,
+    scenarios: &[ScenarioReport],
+    result: ScenarioResult,
+) -> Option<String> {
+    let mut groups: Vec<(&str, Vec<&str>)> = Vec::new();
+    for scenario in scenarios.iter().filter(|it| it.result == result) {
+        let Some(reason) = &scenario.reason else {
+            continue;
+        };
+        match groups.iter_mut().find(|(known, _)| known == reason) {
+            Some((_, names)) => names.push(&scenario.name),
+            None => groups.push((reason, vec![&scenario.name])),
+        }
+    }
+    if groups.is_empty() {
+        return None;
+    }
+
+    let groups = groups
+        .iter()
+        .map(|(reason, names)| format!("{} ({reason})", names.join(", ")));
+    Some(format!("{label}: {}", joined(groups, ", ")))
+}
