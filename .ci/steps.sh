@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2154  # .ci/run sets $runs, a temporary folder
-# The steps of .ci/run. Each also works alone. Only `long-sweeps` builds with another profile than `cargo test`.
+# The steps of .ci/run. Each also works alone. Only `long-sweeps` and `textbook` build with another profile.
 
 tribunal=target/debug/tribunal
 
@@ -144,4 +144,10 @@ step_long_sweeps() {
     suite smoke --tag models --compare
     # `ci/tests/suites.rs` ties the other counts of this baseline to those of the smoke suite.
     suite regression --only "heartbeat: every state" --only "observer: every state" --compare
+}
+
+# What a default run finds of 23 textbook mistakes.
+step_textbook() {
+    cargo build --release --package tribunal
+    tribunal=${CARGO_TARGET_DIR:-$PWD/target}/release/tribunal suite textbook --jobs 2
 }

@@ -10,3 +10,7 @@ jobs:
     uses: ./.github/workflows/step.yml
     with:
       step: all
+  textbook:
+    uses: ./.github/workflows/step.yml
+    with:
+      step: textbook
