@@ -7,7 +7,7 @@
 //!
 //! Only an eventual read that is sent after the limit is final, and only final ones are judged. So
 //! the history alone decides, wherever the run ends. The limit begins again whenever a key becomes
-//! right: a backlog that still shrinks is not a loss.
+//! right or gives a new response: a backlog that still shrinks is not a loss.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,7 +15,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until};
 use tribunal_cluster::run_state::RunState;
 use tribunal_record::course::{MissedReads, Settlement};
-use tribunal_record::live_check::LiveCheck;
+use tribunal_record::live_check::{Backlog, LiveCheck};
 
 use super::final_reads::{read_at_answering_nodes, read_through};
 
@@ -58,10 +58,10 @@ impl Settling<'_> {
 
         let began = Instant::now();
         let mut deadline = began + self.limit;
-        let mut lagging = self.live_check.lagging_keys(None).await?;
-        while !lagging.is_empty() {
+        let mut backlog = self.live_check.find_backlog(None).await?;
+        while !backlog.keys.is_empty() {
             sleep_until(deadline.min(Instant::now() + poll_interval(began.elapsed()))).await;
-            reads.retain(|read| lagging.contains(&read.key));
+            reads.retain(|read| backlog.keys.contains(&read.key));
 
             // A slow check must not use up the time of the nodes: the last reads begin after it.
             if Instant::now() >= deadline {
@@ -71,13 +71,11 @@ impl Settling<'_> {
             }
 
             read_at_answering_nodes(run, &reads, silence, missed).await?;
-            let before = lagging.len();
-            lagging = self.live_check.lagging_keys(Some(lagging)).await?;
-
-            if (1..before).contains(&lagging.len()) {
+            let has_shrunk = self.update(&mut backlog).await?;
+            if has_shrunk && !backlog.keys.is_empty() {
                 if began.elapsed() >= BACKLOG_FACTOR * self.limit {
                     return Ok(Settlement::Shrinking {
-                        keys: lagging.len(),
+                        keys: backlog.keys.len(),
                         time: began.elapsed(),
                     });
                 }
@@ -97,18 +95,20 @@ impl Settling<'_> {
 
         let _pause = run.gate.close(run.options.timeout).await;
         let mut reads = run.workload().eventual_reads();
-        let mut lagging = std::mem::take(&mut *run.unsettled_keys());
+        let mut backlog = Backlog {
+            keys: std::mem::take(&mut *run.unsettled_keys()),
+            responses: 0,
+        };
         let began = Instant::now();
         let mut last_look = Duration::ZERO;
 
         let has_progress = loop {
-            let (look, before) = (began.elapsed(), lagging.len());
-            reads.retain(|read| lagging.contains(&read.key));
+            let look = began.elapsed();
+            reads.retain(|read| backlog.keys.contains(&read.key));
             read_through(run, &reads, nodes, self.silence, Duration::ZERO).await?;
-            lagging = self.live_check.lagging_keys(Some(lagging)).await?;
 
-            let has_shrunk = lagging.len() < before;
-            if lagging.is_empty() || has_shrunk && last_look >= PROGRESS_AFTER {
+            let has_shrunk = self.update(&mut backlog).await?;
+            if backlog.keys.is_empty() || has_shrunk && last_look >= PROGRESS_AFTER {
                 break true;
             }
             if look >= self.limit && !has_shrunk {
@@ -118,8 +118,19 @@ impl Settling<'_> {
             sleep(poll_interval(look)).await;
         };
 
-        run.unsettled_keys().extend(lagging);
+        run.unsettled_keys().extend(backlog.keys);
         Ok(has_progress)
+    }
+
+    /// Returns whether the latest reads show progress.
+    async fn update(&self, backlog: &mut Backlog) -> anyhow::Result<bool> {
+        let latest = self
+            .live_check
+            .find_backlog(Some(backlog.keys.clone()))
+            .await?;
+        let has_shrunk = latest.has_shrunk_since(backlog);
+        *backlog = latest;
+        Ok(has_shrunk)
     }
 }
 
@@ -133,35 +144,41 @@ mod tests {
     use super::*;
     use crate::testing::fake_run;
 
-    /// Every ten seconds, one more of its keys becomes right, unless it is lost.
-    struct Backlog {
+    /// Does one job every ten seconds, but never the lost ones.
+    struct SlowWorker {
         began: Instant,
+        jobs: i64,
         keys: i64,
         lost: i64,
     }
 
-    impl LiveCheck for Backlog {
+    impl LiveCheck for SlowWorker {
         fn follow(&self, _: &Header, _: &Recorder) {}
 
         fn await_violation(&self) -> BoxFuture<'_, String> {
             Box::pin(std::future::pending())
         }
 
-        fn lagging_keys(
+        fn find_backlog(
             &self,
             _: Option<BTreeSet<Value>>,
-        ) -> BoxFuture<'_, anyhow::Result<BTreeSet<Value>>> {
+        ) -> BoxFuture<'_, anyhow::Result<Backlog>> {
             let done = self.began.elapsed().as_secs() as i64 / 10;
-            let left = 0..self.lost.max(self.keys - done);
-            Box::pin(async { Ok(left.map(Value::Int).collect()) })
+            let left = self.lost.max(self.jobs - done);
+            let backlog = Backlog {
+                keys: (0..left.min(self.keys)).map(Value::Int).collect(),
+                responses: (self.jobs - left) as usize,
+            };
+            Box::pin(async { Ok(backlog) })
         }
     }
 
-    async fn settle(keys: i64, lost: i64) -> Settlement {
+    async fn settle(jobs: i64, keys: i64, lost: i64) -> Settlement {
         let (run, _folder) = fake_run(|_, _| Completion::Ok(Value::Null));
         let settling = Settling {
             run: &Arc::new(run),
-            live_check: &Backlog {
+            live_check: &SlowWorker {
+                jobs,
                 began: Instant::now(),
                 keys,
                 lost,
@@ -175,10 +192,12 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_backlog_that_still_shrinks_is_no_loss() {
-        assert_eq!(settle(8, 0).await, Settlement::Right);
-        assert_eq!(settle(8, 1).await, Settlement::Stalled);
+        for keys in [1, 8] {
+            assert_eq!(settle(8, keys, 0).await, Settlement::Right);
+            assert_eq!(settle(8, keys, 1).await, Settlement::Stalled);
+        }
         assert!(matches!(
-            settle(100, 0).await,
+            settle(100, 100, 0).await,
             Settlement::Shrinking { keys: 88, .. }
         ));
     }

@@ -17,7 +17,7 @@ use tribunal_checker::{Limits, Online, Spec};
 use tribunal_histories::{Event, Header, History, Kind, Recorder, Value};
 use tribunal_nemesis::BoxFuture;
 use tribunal_plan::checks::CheckPlan;
-use tribunal_record::live_check::LiveCheck;
+use tribunal_record::live_check::{Backlog, LiveCheck};
 use tribunal_report::failure::FailureKind;
 use tribunal_report::run::{Check, LINEARIZABILITY, RunNote};
 use tribunal_terminal::exit::Conclusion;
@@ -181,39 +181,43 @@ impl LiveCheck for LiveChecker {
         })
     }
 
-    fn lagging_keys(
+    fn find_backlog(
         &self,
         suspects: Option<BTreeSet<Value>>,
-    ) -> BoxFuture<'_, anyhow::Result<BTreeSet<Value>>> {
+    ) -> BoxFuture<'_, anyhow::Result<Backlog>> {
         Box::pin(async move {
             let Some(model) = self.lagging_model else {
-                return Ok(BTreeSet::new());
+                return Ok(Backlog::default());
             };
             let (path, limits) = (self.history.clone(), self.limits.clone());
             let find = move || {
                 let mut history = History::open(&path)?;
-                mark_eventual_reads(&mut history, model);
-                model.lagging_keys_among(&history, suspects.as_ref(), limits)
+                let responses = mark_eventual_reads(&mut history, model);
+                let keys = model.lagging_keys_among(&history, suspects.as_ref(), limits)?;
+                Ok(Backlog { keys, responses })
             };
-            Ok(tokio::task::spawn_blocking(find).await??)
+            tokio::task::spawn_blocking(find).await?
         })
     }
 }
 
 /// Marks the eventual reads since the last change as final, so that they are judged as if their time
-/// were up. Earlier ones belong to the check after some scenario.
-fn mark_eventual_reads(history: &mut History, model: &ModelSpec) {
+/// were up. Earlier ones belong to the check after some scenario. Returns the number of their different
+/// responses.
+fn mark_eventual_reads(history: &mut History, model: &ModelSpec) -> usize {
+    let mut responses = BTreeSet::new();
     for place in (0..history.events.len()).rev() {
         let event = &history.events[place];
-        if event.kind != Kind::Invoke {
-            continue;
-        }
-        match model.operation(&event.f).map(|it| it.access) {
-            Some(Access::Eventually) => history.mark_final(place),
-            Some(access) if !access.is_read() => return,
+        match (event.kind, model.operation(&event.f).map(|it| it.access)) {
+            (Kind::Ok, Some(Access::Eventually)) => {
+                responses.insert((event.f.clone(), event.key.clone(), event.value.clone()));
+            }
+            (Kind::Invoke, Some(Access::Eventually)) => history.mark_final(place),
+            (Kind::Invoke, Some(access)) if !access.is_read() => break,
             _ => {}
         }
     }
+    responses.len()
 }
 
 /// Turns a valid verdict into an unknown one if the live checker found a violation. One of the

@@ -13,10 +13,27 @@ pub trait LiveCheck: Send + Sync {
     /// words.
     fn await_violation(&self) -> BoxFuture<'_, String>;
 
-    /// The keys whose stale or eventual reads are not right yet. If there are `suspects`, the other
+    /// Finds the stale and eventual reads that are not right yet. If there are `suspects`, the other
     /// keys are not checked.
-    fn lagging_keys(
+    fn find_backlog(
         &self,
         suspects: Option<BTreeSet<Value>>,
-    ) -> BoxFuture<'_, anyhow::Result<BTreeSet<Value>>>;
+    ) -> BoxFuture<'_, anyhow::Result<Backlog>>;
+}
+
+/// The work that a system still owes while its clients only read.
+#[derive(Debug, Default)]
+pub struct Backlog {
+    /// The keys whose reads are not right yet.
+    pub keys: BTreeSet<Value>,
+    /// The number of different responses to eventual reads since the last write.
+    pub responses: usize,
+}
+
+impl Backlog {
+    /// A model does not say how far a response is from the right one. So any new one is progress, as
+    /// when a count of open jobs falls.
+    pub fn has_shrunk_since(&self, earlier: &Backlog) -> bool {
+        self.keys.len() < earlier.keys.len() || self.responses > earlier.responses
+    }
 }
