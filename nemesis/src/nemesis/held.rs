@@ -50,7 +50,6 @@ impl Nemesis {
     /// Begins a fault now, and heals it when it is released, whatever its `at` and `lasts` say. `id`
     /// must not be that of an earlier fault.
     pub fn hold(&self, mut fault: ScheduledFault, id: u64) -> HeldFault {
-        fault.at = Duration::ZERO;
         fault.lasts = ENDLESS;
         if fault.fault == FaultKind::PowerLoss {
             // The caller may have to cause the next sync, and waits for the fault first.

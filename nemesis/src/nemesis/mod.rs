@@ -220,7 +220,7 @@ impl Nemesis {
     ) -> BoxFuture<'a, ()> {
         Box::pin(async move {
             let begin = Instant::now() - now;
-            self.core.lock().seed = plan.seed;
+            self.set_seed(plan.seed);
 
             for (id, fault) in part.clone().zip(&plan.faults[part]) {
                 let latest = LatestStart {

@@ -256,7 +256,10 @@ impl Schedule {
             true => other.fault == fault.fault,
             false => !other.fault.is_asked_for(),
         };
-        let later = self.faults.partition_point(|other| other.at < fault.end());
+        // A fault of no length must not find itself.
+        let later = self
+            .faults
+            .partition_point(|other| other.at < fault.end() || other.at == fault.at);
         let next = self.faults[later..].iter().find(in_the_way);
         let next = next.map(|other| other.at);
         next.unwrap_or(end).min(end).max(fault.end()) - fault.lasts / 2

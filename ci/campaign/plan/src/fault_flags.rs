@@ -56,7 +56,7 @@ pub struct FaultOptions {
     /// Mean duration of a fault; for one kind: 1s,partition:3s [default: half the interval]
     #[arg(long, value_name = "LIST", help_heading = "Faults")]
     pub fault_lasts: Option<Intervals>,
-    /// Inject one fault at a time, and leave the cluster this long to recover [default: until it works again]
+    /// Inject one fault at a time, and leave the cluster this long to recover; the run then has no scripted scenarios
     #[arg(long, value_name = "TIME", help_heading = "Faults", conflicts_with_all = ["fault_interval", "fault_lasts"])]
     pub recovery: Option<Time>,
     /// Maximum number of nodes that are down, paused, cut off or damaged at the same time [default: any number]

@@ -50,6 +50,8 @@ pub struct FaultPlan {
     pub only_random: Option<OnlyRandom>,
     /// Whether clients ignore their rate while a fault waits for an event.
     pub has_bursts: bool,
+    /// Whether the campaign file asks for a check between faults, as that of a run with scenarios does.
+    pub asks_for_pace: bool,
     /// Known after the start.
     pub observed: Option<ObservedStart>,
     /// The services that the fault `clock` leaves out.
@@ -95,6 +97,7 @@ impl FaultPlan {
                 && !options.is_on_demand,
             only_random: None,
             has_bursts: false,
+            asks_for_pace: options.paced.unwrap_or(false),
             observed: None,
         };
         places::check_names(info, &requested.draw)?;
@@ -120,10 +123,9 @@ impl FaultPlan {
             ..requested
         };
 
-        let has_fixed_load = options.rate.is_some() || options.concurrency.is_some();
         faults.has_bursts = options
             .bursts
-            .unwrap_or(faults.has_scripts() && !has_fixed_load);
+            .unwrap_or(faults.has_scripts() && !options.has_fixed_load());
 
         // The faults that are left decide which flags make sense.
         if faults.is_drawn() {

@@ -78,6 +78,7 @@ impl Plan {
             draw: faults.draw.clone(),
             all_faults: faults.has_all_kinds.then_some(true),
             bursts: faults.has_bursts.then_some(true),
+            paced: self.is_paced().then_some(true),
             // Its schedule has the faults that the user has asked for.
             is_on_demand: false,
             beyond_contract: Some(faults.is_beyond_contract),

@@ -170,6 +170,7 @@ impl Plan {
         self.deadlines
             .service()
             .max(self.system.promised_recovery())
+            .max(2 * self.system.blocked_after())
     }
 
     /// Whether the run itself uses the system, with a workload or with the user's tests.

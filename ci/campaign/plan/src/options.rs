@@ -54,6 +54,9 @@ pub struct UserOptions {
     /// Clients ignore their rate while a fault waits for an event, as they do in scenarios.
     #[arg(skip)]
     pub bursts: Option<bool>,
+    /// The faults of the schedule wait until the system works again, as they do in scenarios.
+    #[arg(skip)]
+    pub paced: Option<bool>,
     /// Faults come when the user asks for them, as in `tribunal up`. No file has this.
     #[arg(skip)]
     #[serde(skip)]
@@ -186,6 +189,11 @@ fn flags() -> Command {
 }
 
 impl UserOptions {
+    /// Whether the user has chosen how hard the clients work.
+    pub(crate) fn has_fixed_load(&self) -> bool {
+        self.rate.is_some() || self.concurrency.is_some()
+    }
+
     /// Reads a campaign file. Paths in it are relative to its own folder.
     pub fn read(path: &Path) -> anyhow::Result<UserOptions> {
         let text = std::fs::read_to_string(path)
@@ -212,6 +220,7 @@ impl UserOptions {
         let names = ["system"].into_iter().chain(names).chain([
             "all-faults",
             "bursts",
+            "paced",
             "test",
             "test-directory",
             "deadline",
@@ -307,6 +316,7 @@ impl UserOptions {
             draw: self.draw.or(other.draw),
             all_faults: self.all_faults.or(other.all_faults),
             bursts: self.bursts.or(other.bursts),
+            paced: self.paced.or(other.paced),
             is_on_demand: self.is_on_demand,
             beyond_contract: self.beyond_contract.or(other.beyond_contract),
             net: self.net.or(other.net),

@@ -94,9 +94,13 @@ impl Plan {
         Ok(last)
     }
 
-    /// Whether random faults wait until the system works again, because it has started slowly and the
-    /// user has set no pace.
-    pub fn waits_between_faults(&self) -> bool {
+    /// Whether the next fault waits until the system works again.
+    pub fn is_paced(&self) -> bool {
+        self.faults.has_scripts() || self.faults.asks_for_pace || self.has_slow_pace()
+    }
+
+    /// Whether the system has started slowly, and the user has set no pace.
+    pub(crate) fn has_slow_pace(&self) -> bool {
         let draw = &self.faults.draw;
         let has_pace = draw.recovery.is_some() || draw.has_intervals();
         !has_pace && !self.system.info.is_built_in() && self.faults.slowest_start() >= SLOW_START
@@ -104,7 +108,7 @@ impl Plan {
 
     /// A slow system would not notice short faults.
     fn stretch(&self, faults: &mut [ScheduledFault]) {
-        if !self.waits_between_faults() || !self.time.can_grow {
+        if !self.has_slow_pace() || !self.time.can_grow {
             return;
         }
         let factor = self

@@ -20,6 +20,7 @@ fn a_campaign_is_read_back_as_it_was_written() {
     ] {
         let mut written = resolved(fields).unwrap();
         std::fs::write(&path, written.to_toml().unwrap()).unwrap();
+        written.faults.asks_for_pace = written.is_paced();
         written.faults.schedule_file = Some(folder.path().join("schedule.json"));
         // What was written says how long it lasts, and names its faults.
         written.time.can_grow = false;
@@ -109,7 +110,7 @@ fn random_faults_wait_for_a_slow_system_where_nobody_sets_a_pace() {
         });
         let [before, after] =
             [&usual, &plan].map(|it| it.load_schedule().unwrap().end().as_millis());
-        (plan.waits_between_faults(), after / before)
+        (plan.has_slow_pace(), after / before)
     };
     assert_eq!(paced("etcd", 1_000, json!({})), (false, 1));
     assert_eq!(paced("etcd", 1_600, json!({})), (true, 1));

@@ -73,8 +73,10 @@ pub fn choose_pressure(
         return Ok(asked);
     }
 
-    let is_fixed = options.rate.is_some() || options.concurrency.is_some();
-    if is_fixed || time.0 < PRESSURE_FROM || !has_pressure_by_default(info, workload) {
+    if options.has_fixed_load()
+        || time.0 < PRESSURE_FROM
+        || !has_pressure_by_default(info, workload)
+    {
         return Ok(Time::default());
     }
     Ok(Time(PRESSURE_MAX.min(time.0 / PRESSURE_DIVISOR)))

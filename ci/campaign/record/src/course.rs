@@ -101,8 +101,8 @@ impl Course {
 /// A system that did not work again after a scenario.
 #[derive(Clone, Debug)]
 pub struct Breakdown {
-    /// The name of the scenario.
-    pub after: &'static str,
+    /// The name of the scenario. The faults of a file have none.
+    pub after: Option<&'static str>,
     pub symptom: Symptom,
     /// The time of the history in which the check waited for it to end.
     pub time: Range<Duration>,
@@ -127,8 +127,11 @@ impl Breakdown {
             Symptom::FailingTest => "the test did not pass",
             Symptom::StalledWork => "eventual reads stayed wrong",
         };
-        let (time, scenario) = (HumanTime(length(&self.time)), self.after);
-        format!("{what} for {time} after the scenario {scenario}")
+        let time = HumanTime(length(&self.time));
+        match self.after {
+            Some(scenario) => format!("{what} for {time} after the scenario {scenario}"),
+            None => format!("{what} for {time} after a fault"),
+        }
     }
 }
 

@@ -76,8 +76,8 @@ impl LoadUptime {
         let causes = OutageCauses::new(plan, meter, faults);
         for outage in meter.outages_in(load) {
             // A stack serves nothing while its only database is away, and that is as it should be.
-            // Scripts take a cluster down again as soon as they have seen it serve.
-            let expects_outages = plan.system.info.is_composed() || plan.faults.has_scripts();
+            // Paced faults take a cluster down again as soon as it has served.
+            let expects_outages = plan.system.info.is_composed() || plan.is_paced();
             if expects_outages && causes.unexplained_part(&outage).is_none() {
                 continue;
             }
@@ -159,7 +159,7 @@ impl OutageCauses {
 /// How long after a heal the cluster may still be down because of the fault.
 fn time_to_recover(plan: &Plan) -> Duration {
     // The check between faults has seen to that.
-    if plan.faults.has_scripts() || plan.waits_between_faults() {
+    if plan.is_paced() {
         return plan.recovery_limit();
     }
 

@@ -85,6 +85,11 @@ impl<'a> Health<'a> {
                 () = crash => None,
             },
         };
+        let after = if self.load.plan.faults.is_drawn() {
+            Some(after)
+        } else {
+            None
+        };
         Ok(symptom.map(|symptom| Breakdown {
             after,
             symptom,

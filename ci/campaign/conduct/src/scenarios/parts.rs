@@ -16,6 +16,7 @@ use tribunal_plan::scenarios::RANDOM;
 
 use super::ScenarioRun;
 use super::health::Depth;
+use super::steps::MOMENT_WITHIN;
 use super::tally::Miss;
 
 /// The faults of different services overlap. After this time, a part ends even if they still do.
@@ -24,14 +25,24 @@ const PART_TIME: Duration = Duration::from_secs(4);
 /// The time that a node gets to begin with a request of a test suite is a quarter of this.
 const SUITE_CALM: Duration = Duration::from_millis(100);
 
+/// The steps of one script follow each other sooner than this, and the calm between two scripts is longer.
+const CHECK_TIME: Duration = Duration::from_millis(50);
+
 impl ScenarioRun<'_> {
     /// Carries out the faults of the journal from this position on. Those that get no turn are removed.
     pub(super) async fn run_in_parts(&mut self, first: usize) -> anyhow::Result<()> {
         let (plan, nemesis) = (self.load.plan, self.load.nemesis);
         let suite_time = self.load.tests.map_or(Duration::ZERO, |it| it.suite_time());
         let is_drawn = plan.faults.is_drawn();
+        let is_replay = !is_drawn && plan.is_paced();
 
-        for part in split(&self.journal.schedule.faults[first..], suite_time) {
+        let faults = &self.journal.schedule.faults[first..];
+        let parts = if is_replay {
+            split_at_checks(faults)
+        } else {
+            split(faults, suite_time)
+        };
+        for part in parts {
             let part = first + part.start..first + part.end;
             if part.is_empty() {
                 break;
@@ -59,10 +70,13 @@ impl ScenarioRun<'_> {
             self.journal.save_if_due(nemesis, self.load.folder)?;
 
             let schedule = &self.journal.schedule;
-            let mut quiet = schedule.end();
-            if !is_drawn {
-                quiet = quiet.max(plan.time.length.0);
-            }
+            let quiet = if is_replay {
+                end_of(&schedule.faults[part.clone()]) + MOMENT_WITHIN
+            } else if is_drawn {
+                schedule.end()
+            } else {
+                schedule.end().max(plan.time.length.0)
+            };
             let window = FaultWindow {
                 quiet,
                 end: quiet + plan.deadlines.overtime(),
@@ -95,17 +109,49 @@ fn split(faults: &[ScheduledFault], suite_time: Duration) -> Vec<Range<usize>> {
     parts
 }
 
+/// The parts that a recorded run has had. Faults that overlapped there stay together, however long.
+fn split_at_checks(faults: &[ScheduledFault]) -> Vec<Range<usize>> {
+    let mut parts = Vec::new();
+    let mut first = 0;
+
+    for (index, fault) in faults.iter().enumerate().skip(1) {
+        if fault.at >= end_of(&faults[first..index]) + CHECK_TIME {
+            parts.push(first..index);
+            first = index;
+        }
+    }
+    parts.push(first..faults.len());
+    parts
+}
+
+fn end_of(faults: &[ScheduledFault]) -> Duration {
+    faults
+        .iter()
+        .map(ScheduledFault::end)
+        .max()
+        .unwrap_or_default()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn parts(starts: &[u64], lasts: u64, suite_seconds: u64) -> Vec<Range<usize>> {
+    fn kills(starts: &[u64], lasts: u64) -> Vec<ScheduledFault> {
         let fault = |at: &u64| {
             let fields = serde_json::json!({"at": format!("{at}s"), "for": format!("{lasts}s"), "fault": "kill", "targets": "all"});
             serde_json::from_value(fields).unwrap()
         };
-        let faults: Vec<ScheduledFault> = starts.iter().map(fault).collect();
-        split(&faults, Duration::from_secs(suite_seconds))
+        starts.iter().map(fault).collect()
+    }
+
+    fn parts(starts: &[u64], lasts: u64, suite_seconds: u64) -> Vec<Range<usize>> {
+        split(&kills(starts, lasts), Duration::from_secs(suite_seconds))
+    }
+
+    #[test]
+    fn a_replay_checks_only_where_every_fault_was_healed() {
+        assert_eq!(split_at_checks(&kills(&[0, 8, 16, 30], 9)), [0..3, 3..4]);
+        assert_eq!(split_at_checks(&kills(&[1, 1, 2], 0)), [0..2, 2..3]);
     }
 
     #[test]

@@ -23,8 +23,12 @@ impl ScenarioRun<'_> {
     /// Carries out the schedule of a load that has no scripts.
     pub(super) async fn run_whole_schedule(&mut self) -> anyhow::Result<()> {
         let plan = self.load.plan;
-        let has_suite = self.load.tests.is_some_and(|it| it.shows_recovery_only());
-        if has_suite || plan.waits_between_faults() {
+        if plan.is_paced() {
+            self.health.take_baseline().await;
+            self.run_in_parts(0).await?;
+            return self.check(RANDOM, Depth::Service).await;
+        }
+        if self.load.tests.is_some_and(|it| it.shows_recovery_only()) {
             return self.run_in_parts(0).await;
         }
 
@@ -108,8 +112,8 @@ impl ScenarioRun<'_> {
     /// One of the faults under which an operation could have succeeded, if none did under any.
     fn fault_without_success(&self, turn: usize) -> Option<ScheduledFault> {
         let (system, reports) = (&self.load.plan.system, self.load.nemesis.reports());
-        let untested: Vec<&FaultReport> = match (self.load.tests, self.layout.has_workload) {
-            (Some(tests), false) => {
+        let untested: Vec<&FaultReport> = match self.load.tests {
+            Some(tests) if !self.layout.has_workload => {
                 untested::faults_without_result(system, &tests.record(), &reports)
             }
             _ => untested::untested_faults(system, &self.load.run().exposure(), &reports),

@@ -15,7 +15,7 @@ use super::tally::{Miss, require_effect};
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// How long a fault waits for its call, or for its nodes.
-const MOMENT_WITHIN: Duration = Duration::from_secs(4);
+pub(super) const MOMENT_WITHIN: Duration = Duration::from_secs(4);
 
 /// How long a failover may take that the system does not promise: if its nodes report a leader, and if
 /// nothing suggests that it has any.
