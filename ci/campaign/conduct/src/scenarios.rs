@@ -13,10 +13,11 @@
 //! | `steps`, `casting` | one turn of an attempt, and what its script gets to know |
 //! | `random`, `parts` | the random faults, and the pace of a schedule |
 //! | `health` | the check that the system works again |
-//! | `time_budget` | which attempts there is time for |
+//! | `time_budget`, `failover_limits` | which attempts there is time for, and how long they wait |
 //! | `journal`, `tally` | the faults as they were carried out, and the result of each scenario |
 
 mod casting;
+mod failover_limits;
 mod health;
 pub mod journal;
 mod parts;
@@ -25,7 +26,6 @@ mod steps;
 pub mod tally;
 mod time_budget;
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
@@ -33,6 +33,7 @@ use tribunal_nemesis::FaultKind;
 use tribunal_plan::scenarios::{Attempt, Layout, RANDOM, Rank, plan_round};
 use tribunal_record::course::Breakdown;
 
+use self::failover_limits::FailoverLimits;
 use self::health::{Depth, Health};
 use self::journal::FaultJournal;
 use self::tally::{Miss, ScenarioTally};
@@ -51,9 +52,7 @@ pub struct ScenarioRun<'a> {
     layout: Layout,
     health: Health<'a>,
     budget: TimeBudget,
-    /// By service, the shorter limit for a failover after one has not come.
-    failover_limits: BTreeMap<usize, Duration>,
-    longest_failover: Duration,
+    failovers: FailoverLimits,
     /// The attempts whose clock nobody reads, or whose edge nobody uses.
     unused: Vec<Attempt>,
     /// The place of the next fault within a test suite, from 0 to 1.
@@ -76,8 +75,7 @@ impl<'a> ScenarioRun<'a> {
             suite_offset: casting::first_offset(load.plan.seed),
             tally: ScenarioTally::default(),
             breakdown: None,
-            failover_limits: BTreeMap::new(),
-            longest_failover: Duration::ZERO,
+            failovers: FailoverLimits::default(),
             unused: Vec::new(),
             journal,
             load,
@@ -105,7 +103,8 @@ impl<'a> ScenarioRun<'a> {
 
     async fn run_rounds(&mut self) -> anyhow::Result<()> {
         self.health.take_baseline().await;
-        if self.load.plan.load.pressure.0.is_zero() {
+        // Services have had their clients already, to show their edges.
+        if self.load.plan.load.pressure.0.is_zero() && !self.layout.is_composed() {
             sleep(WARM_UP).await;
         }
 
@@ -198,6 +197,11 @@ impl<'a> ScenarioRun<'a> {
             if is_last {
                 break;
             }
+
+            // Each of these turns has another target, which it could cure.
+            if turn + 1 < attempt.turns {
+                self.check(scenario, Depth::BackgroundWork).await?;
+            }
         }
 
         if self.journal.len() > faults_before {
@@ -224,10 +228,7 @@ impl<'a> ScenarioRun<'a> {
         let has_traffic = self.await_traffic(script.calm).await;
         let mut result = self.play(script).await?;
 
-        let may_be_unused = matches!(
-            attempt.kind,
-            FaultKind::Clock | FaultKind::LateAnswers | FaultKind::ClientCut
-        );
+        let may_be_unused = attempt.kind == FaultKind::Clock || attempt.edge.is_some();
         if may_be_unused && matches!(result, Err(Miss::NotApplicable(_))) {
             self.unused.push(attempt.clone());
         }

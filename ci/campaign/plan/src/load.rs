@@ -275,10 +275,7 @@ pub fn test_table(info: &SystemInfo) -> Option<&TestTable> {
 /// `--`.
 pub fn test_limits(info: &SystemInfo, typed: &[String]) -> ClientLimits {
     let table = test_table(info);
-    let has_folder = table.is_some_and(|it| it.folder.is_some());
-    let has_command = !typed.is_empty() || table.is_some_and(|it| it.command.is_some());
-    let has_template = !has_command && (has_folder || info.has_templates());
-    let usual_parallel = if has_template {
+    let usual_parallel = if has_template(info, typed) {
         TEMPLATE_PARALLEL
     } else {
         DEFAULT_PARALLEL
@@ -290,6 +287,14 @@ pub fn test_limits(info: &SystemInfo, typed: &[String]) -> ClientLimits {
         concurrency: parallel.map_or(usual_parallel, |count| count.0),
         timeout: timeout.map_or(DEFAULT_TEST_TIMEOUT, |limit| Time(limit.0)),
     }
+}
+
+/// Whether the tests are a folder of commands in the form of Antithesis, and not a single command.
+pub(crate) fn has_template(info: &SystemInfo, typed: &[String]) -> bool {
+    let table = test_table(info);
+    let has_folder = table.is_some_and(|it| it.folder.is_some());
+    let has_command = !typed.is_empty() || table.is_some_and(|it| it.command.is_some());
+    !has_command && (has_folder || info.has_templates())
 }
 
 /// A full path, so that the run can be repeated from any folder.

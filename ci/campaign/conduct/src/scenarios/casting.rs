@@ -149,9 +149,12 @@ impl ScenarioRun<'_> {
     /// Waits for the moment of the next fault. In a test suite, that is the first request after another
     /// offset each time. Returns false if the suite is seen to send none.
     pub(super) async fn await_traffic(&mut self, calm: Duration) -> bool {
-        let (Some(tests), false) = (self.load.tests, self.layout.has_workload) else {
-            sleep(calm).await;
-            return true;
+        let tests = match self.load.tests {
+            Some(tests) if !self.layout.has_workload => tests,
+            _ => {
+                sleep(calm).await;
+                return true;
+            }
         };
 
         let suite_time = tests.suite_time();
@@ -161,6 +164,7 @@ impl ScenarioRun<'_> {
         let Some(before) = self.bytes_from_clients() else {
             return true;
         };
+        // The rest of this execution, all of the next one, and a second for its start.
         let deadline =
             Instant::now() + 2 * (suite_time + tests.interval()) + Duration::from_secs(1);
         while !tests.runs_in_container() && self.bytes_from_clients() == Some(before) {

@@ -113,7 +113,9 @@ impl<'a> Health<'a> {
                 return Err(Symptom::NoService);
             }
             let silent = (0..run.client_plans().len()).find(|it| !self.responding.contains(it));
-            if let (Some(index), true) = (silent, self.must_all_respond) {
+            if let Some(index) = silent
+                && self.must_all_respond
+            {
                 return Err(Symptom::SilentNode(node_name(run.plans[index].node)));
             }
             await_write(run, deadline).await?;

@@ -9,7 +9,7 @@ use tribunal_plan::Plan;
 use tribunal_plan::folder::RunFolder;
 use tribunal_terminal::units::{Time, whole_millis};
 
-/// The whole file is written each time. A harness that is killed loses the faults of at most this time.
+/// The whole file is written each time, so quick turns share one write.
 const SAVE_INTERVAL: Duration = Duration::from_secs(1);
 
 pub struct FaultJournal {

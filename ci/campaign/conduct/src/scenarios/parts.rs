@@ -49,6 +49,9 @@ impl ScenarioRun<'_> {
             }
             if part.start > first {
                 self.check(RANDOM, Depth::Service).await?;
+                if plan.faults.has_scripts() {
+                    self.check(RANDOM, Depth::BackgroundWork).await?;
+                }
             }
 
             let is_late =

@@ -10,6 +10,7 @@ use tribunal_plan::scenarios::{Goal, Step, take_away};
 
 use super::ScenarioRun;
 use super::casting::Script;
+use super::failover_limits::Failover;
 use super::tally::{Miss, require_effect};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -17,13 +18,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// How long a fault waits for its call, or for its nodes.
 pub(super) const MOMENT_WITHIN: Duration = Duration::from_secs(4);
 
-/// How long a failover may take that the system does not promise: if its nodes report a leader, and if
-/// nothing suggests that it has any.
-const WITH_LEADER: Duration = Duration::from_secs(20);
-const WITHOUT_LEADER: Duration = Duration::from_secs(4);
-
-/// The least limit after a failover has not come. A longer one would mostly wait in vain again.
-const AFTER_MISS: Duration = Duration::from_secs(1);
+/// A client that has timed out sends its next request within this time.
+const NEXT_REQUEST_WITHIN: Duration = Duration::from_secs(1);
 
 /// The faults of a script so far.
 struct Turn {
@@ -44,6 +40,14 @@ struct BegunFault {
 impl Turn {
     fn away(&self) -> Vec<Node> {
         self.faults.iter().flat_map(|it| it.away.clone()).collect()
+    }
+
+    /// Heals the latest fault, which then no longer counts for the goal.
+    async fn withdraw_latest(&mut self) {
+        if let Some(fault) = self.faults.pop() {
+            fault.handle.release();
+            fault.handle.await_end().await;
+        }
     }
 
     fn latest(&self) -> &BegunFault {
@@ -105,11 +109,25 @@ impl ScenarioRun<'_> {
                 turn.faults[position].handle.release();
             }
             Step::Reach(goal) => return self.reach(goal, turn).await,
-            Step::AwaitService => drop(self.reach(Goal::Writes(1), turn).await),
+            Step::AwaitFailover => {
+                return self
+                    .await_failover(Failover::Required(turn.service), turn)
+                    .await;
+            }
+            Step::AwaitService => drop(
+                self.await_failover(Failover::Optional(turn.service), turn)
+                    .await,
+            ),
             Step::Linger(goal, limit) => {
                 self.load.run().await_goal(goal, &turn.away(), limit).await;
             }
             Step::AwaitEffect(limit) => return self.await_effect(turn.latest(), limit).await,
+            Step::Escalate(limit, stronger) => {
+                if self.await_effect(turn.latest(), limit).await.is_err() {
+                    turn.withdraw_latest().await;
+                    self.hold(stronger, turn).await;
+                }
+            }
             Step::Outlast(time) => sleep_until(turn.latest().began + time).await,
         }
         Ok(())
@@ -165,51 +183,29 @@ impl ScenarioRun<'_> {
         fault
     }
 
-    async fn reach(&mut self, goal: Goal, turn: &Turn) -> Result<(), Miss> {
-        let (plan, began) = (self.load.plan, Instant::now());
-        let is_failover = matches!(goal, Goal::Writes(_));
-        let wanted = if is_failover {
-            self.failover_limit(turn.service)
-        } else {
-            // A client that waits for a response sends its next request after its timeout.
-            plan.load.timeout.0 + AFTER_MISS
-        };
-
-        let limit = wanted.min(self.budget.end().saturating_duration_since(began));
+    async fn reach(&self, goal: Goal, turn: &Turn) -> Result<(), Miss> {
+        let limit = self.load.plan.load.timeout.0 + NEXT_REQUEST_WITHIN;
         if self.load.run().await_goal(goal, &turn.away(), limit).await {
-            if is_failover {
-                self.longest_failover = self.longest_failover.max(began.elapsed());
-            }
+            return Ok(());
+        }
+        Err(Miss::Goal(goal.describe_miss()))
+    }
+
+    async fn await_failover(&mut self, failover: Failover, turn: &Turn) -> Result<(), Miss> {
+        let (goal, began) = (Goal::Writes(1), Instant::now());
+        let wanted = self.failovers.limit(failover, self.load.plan, &self.layout);
+        let limit = wanted.min(self.budget.end().saturating_duration_since(began));
+
+        if self.load.run().await_goal(goal, &turn.away(), limit).await {
+            self.failovers.add_success(began.elapsed());
             return Ok(());
         }
         if limit < wanted {
             return Err(Miss::NoTime);
         }
 
-        if is_failover {
-            self.failover_limits
-                .insert(turn.service, AFTER_MISS.max(2 * self.longest_failover));
-        }
+        self.failovers.add_miss(failover);
         Err(Miss::Goal(goal.describe_miss()))
-    }
-
-    fn failover_limit(&self, position: usize) -> Duration {
-        if let Some(limit) = self.failover_limits.get(&position) {
-            return *limit;
-        }
-
-        let (plan, service) = (self.load.plan, &self.layout.services[position]);
-        let usual = match (
-            service.promises_failover && self.layout.has_workload,
-            &service.leader,
-        ) {
-            (true, _) => return plan.recovery_limit(),
-            (false, Some(_)) => WITH_LEADER,
-            (false, None) => WITHOUT_LEADER,
-        };
-        usual
-            .min(plan.deadlines.service())
-            .max(plan.system.promised_recovery())
     }
 
     async fn await_effect(&self, fault: &BegunFault, limit: Duration) -> Result<(), Miss> {

@@ -17,6 +17,9 @@ const RANDOM_MAX: Duration = Duration::from_secs(20);
 /// The closing restarts take about as long as so many other turns.
 const CLOSING_TURNS: u32 = 2;
 
+/// A stall that begins at the last moment overruns the budget by so much. The restarts still follow it.
+const CLOSING_GRACE: Duration = Duration::from_secs(8);
+
 pub struct TimeBudget {
     began: Instant,
     /// Rounds are repeated until then.
@@ -43,7 +46,7 @@ impl TimeBudget {
         }
     }
 
-    /// No scenario waits for its goal beyond this.
+    /// No scenario waits for a failover beyond this.
     pub fn end(&self) -> Instant {
         self.began + self.limit
     }
@@ -77,7 +80,7 @@ impl TimeBudget {
         let until = match rank {
             Rank::Basic | Rank::Further => self.limit - reserve,
             Rank::Spare => self.length.saturating_sub(reserve),
-            Rank::Closing => self.limit,
+            Rank::Closing => self.limit + CLOSING_GRACE,
         };
         until.saturating_sub(self.began.elapsed())
     }
@@ -104,8 +107,9 @@ mod tests {
     async fn only_a_default_load_grows_for_its_first_round() {
         assert_eq!(has_time(None, 17).await, [true, true, true]);
         assert_eq!(has_time(None, 60).await, [false, true, true]);
-        assert_eq!(has_time(None, 110).await, [false, false, false]);
+        assert_eq!(has_time(None, 118).await, [false, false, false]);
         assert_eq!(has_time(Some("20s"), 19).await, [false, false, true]);
-        assert_eq!(has_time(Some("20s"), 20).await, [false, false, false]);
+        assert_eq!(has_time(Some("20s"), 25).await, [false, false, true]);
+        assert_eq!(has_time(Some("20s"), 28).await, [false, false, false]);
     }
 }

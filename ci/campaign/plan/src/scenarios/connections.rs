@@ -7,6 +7,7 @@ use std::time::Duration;
 use rand::RngExt;
 use tribunal_nemesis::FaultKind::{LateAnswers, LostAnswers, Partition};
 use tribunal_nemesis::Strength;
+use tribunal_nemesis::schedule::ScheduledFault;
 
 use super::script::{disconnect, fault_on};
 use super::{Attempt, Cast, Goal, Layout, Obstacle, Rank, Scenario, Step};
@@ -35,11 +36,13 @@ const RESETS_FOR: Duration = Duration::from_millis(1500);
 fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
     let mut attempts = Vec::new();
     for edge in &layout.edges {
-        for (rank, kind) in [(Rank::Basic, LostAnswers), (Rank::Further, LateAnswers)] {
-            if edge.kinds.contains(&kind) {
+        let lost = Attempt::new(Rank::Basic, edge.service, LostAnswers, lose_responses);
+        let late = Attempt::new(Rank::Further, edge.service, LateAnswers, delay_responses);
+        for attempt in [lost, late] {
+            if edge.kinds.contains(&attempt.kind) {
                 attempts.push(Attempt {
                     edge: Some(edge.targets.clone()),
-                    ..Attempt::new(rank, edge.service, kind, spoil_responses)
+                    ..attempt
                 });
             }
         }
@@ -56,18 +59,29 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
     layout.require_any(attempts, LostAnswers)
 }
 
-fn spoil_responses(cast: &mut Cast<'_>) -> Vec<Step> {
-    let (strength, time) = match cast.attempt.kind {
-        LostAnswers => (LOSS, LOSS_TIME),
-        _ => (Strength::Late(cast.rng.random_range(DELAY_MS)), DELAY_TIME),
-    };
+/// An edge with little traffic loses every response, or it might lose none.
+fn lose_responses(cast: &mut Cast<'_>) -> Vec<Step> {
+    vec![
+        Step::Hold(on_edge(cast, LOSS)),
+        Step::Escalate(LOSS_TIME, on_edge(cast, Strength::Percent(100))),
+        Step::AwaitEffect(TRAFFIC_WITHIN),
+        Step::Outlast(LOSS_TIME),
+    ]
+}
+
+fn delay_responses(cast: &mut Cast<'_>) -> Vec<Step> {
+    let delay = Strength::Late(cast.rng.random_range(DELAY_MS));
+    vec![
+        Step::Hold(on_edge(cast, delay)),
+        Step::AwaitEffect(TRAFFIC_WITHIN),
+        Step::Outlast(DELAY_TIME),
+    ]
+}
+
+fn on_edge(cast: &Cast<'_>, strength: Strength) -> ScheduledFault {
     let mut fault = fault_on(cast.attempt.kind, cast.edge());
     fault.strength = Some(strength);
-    vec![
-        Step::Hold(fault),
-        Step::AwaitEffect(TRAFFIC_WITHIN),
-        Step::Outlast(time),
-    ]
+    fault
 }
 
 fn reset(cast: &mut Cast<'_>) -> Vec<Step> {

@@ -67,6 +67,6 @@ fn crash_with_callers(cast: &mut Cast<'_>) -> Vec<Step> {
 fn callers_of(layout: &Layout, position: usize) -> Vec<Node> {
     let names = &layout.services[position].callers;
     let callers = layout.services.iter().filter(|it| names.contains(&it.name));
-    let mortal = callers.filter(|it| it.allows(Kill, it.nodes.len()));
+    let mortal = callers.filter(|it| it.allows_on_all(Kill));
     mortal.flat_map(|it| it.nodes.clone()).collect()
 }

@@ -20,12 +20,9 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
         if !service.allows(Partition, 2) {
             continue;
         }
-        attempts.push(Attempt::new(
-            Rank::Basic,
-            position,
-            Partition,
-            without_restart,
-        ));
+        attempts.push(
+            Attempt::new(Rank::Basic, position, Partition, without_restart).for_any_leader(service),
+        );
         if service.allows(Kill, 2) {
             attempts.push(Attempt::new(
                 Rank::Further,
@@ -51,7 +48,7 @@ fn with_restart(cast: &mut Cast<'_>) -> Vec<Step> {
     // The others then have only their disks to rank themselves above the old leader.
     let may_all_go = [Kill, Partition]
         .iter()
-        .all(|kind| service.allows(*kind, cast.nodes.len()));
+        .all(|kind| service.allows_on_all(*kind));
     if service.promises_failover && may_all_go {
         steps.push(Step::Inject(take_away(Kill, &cast.followers())));
     }
@@ -79,7 +76,7 @@ fn replace_successor(cast: &Cast<'_>, absence: usize) -> Vec<Step> {
         .first_allowed(&[Kill, Pause], 2)
         .unwrap_or(Partition);
     vec![
-        Step::Reach(Goal::Writes(1)),
+        Step::AwaitFailover,
         MORE_WRITES,
         Step::HoldSuccessor(goes),
         Step::Release(absence),

@@ -33,7 +33,7 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
 fn script(cast: &mut Cast<'_>) -> Vec<Step> {
     let mut steps = vec![
         Step::Hold(take_away(cast.attempt.kind, &[cast.leader])),
-        Step::Reach(Goal::Writes(1)),
+        Step::AwaitFailover,
         MORE_WRITES,
     ];
     if cast.sees_requests() {

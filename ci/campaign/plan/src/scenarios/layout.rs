@@ -1,4 +1,4 @@
-//! The shape and the contract of a system, as far as scenarios depend on them. It has no name.
+//! The shape and the contract of a system, as far as scenarios depend on them.
 
 use std::fmt;
 
@@ -49,7 +49,7 @@ pub struct EdgeLayout {
 /// The reason why a scenario is not tried.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Obstacle {
-    /// The system lacks this, and no flag changes that.
+    /// The system or the run lacks this.
     Needs(&'static str),
     /// The run lacks this kind of fault.
     NeedsFault(FaultKind),
@@ -176,6 +176,10 @@ impl ServiceLayout {
         self.kinds.contains(&kind) && away <= self.budget.of(kind)
     }
 
+    pub(super) fn allows_on_all(&self, kind: FaultKind) -> bool {
+        self.allows(kind, self.nodes.len())
+    }
+
     pub(super) fn first_allowed(&self, kinds: &[FaultKind], away: usize) -> Option<FaultKind> {
         kinds.iter().copied().find(|kind| self.allows(*kind, away))
     }
@@ -183,7 +187,7 @@ impl ServiceLayout {
     /// Whether faults can wait for its calls on files. These are intercepted where the power may fail.
     /// In a replay such a fault may meet any other, so the contract must set no limit.
     pub(super) fn can_aim(&self) -> bool {
-        let is_unlimited = |kind: &FaultKind| self.allows(*kind, self.nodes.len());
+        let is_unlimited = |kind: &FaultKind| self.allows_on_all(*kind);
         self.kinds.contains(&FaultKind::PowerLoss) && self.kinds.iter().all(is_unlimited)
     }
 }
@@ -203,7 +207,7 @@ fn find_edges(plan: &Plan, services: &[ServiceLayout]) -> Vec<EdgeLayout> {
         }
 
         let mut kinds = service.kinds.clone();
-        kinds.retain(|kind| kind.is_on_clients() && service.allows(*kind, service.nodes.len()));
+        kinds.retain(|kind| kind.is_on_clients() && service.allows_on_all(*kind));
         if !kinds.is_empty() {
             edges.push(EdgeLayout {
                 service: position,

@@ -13,8 +13,8 @@ pub enum Goal {
     RequestsAt(Node, u64),
     /// A write is under way: at this node, or at any.
     OpenWrite(Option<Node>),
-    /// A client has its response, or has given up.
-    AnyEnd,
+    /// Half of the requests that are open now have got their response, or their client has given up.
+    OpenRequestsEnd,
     AnySuccess,
 }
 
@@ -25,7 +25,7 @@ impl Goal {
             Goal::RequestsAt(node, _) => format!("no client asked {}", node_name(node)),
             Goal::OpenWrite(Some(node)) => format!("no client wrote to {}", node_name(node)),
             Goal::OpenWrite(None) => "no client wrote".to_owned(),
-            Goal::AnyEnd => "no request ended".to_owned(),
+            Goal::OpenRequestsEnd => "no caller gave up".to_owned(),
             Goal::AnySuccess => "no request succeeded".to_owned(),
         }
     }
@@ -38,13 +38,16 @@ pub struct Observations {
     by_node: BTreeMap<Node, NodeCounts>,
     /// The writes without an outcome, whenever they began.
     open_writes: BTreeMap<Node, u64>,
+    open_requests: u64,
+    /// The requests that were open at `since`, and those of them that have ended.
+    earlier_requests: u64,
+    earlier_ends: u64,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
 struct NodeCounts {
     requests: u64,
     writes: u64,
-    ends: u64,
     successes: u64,
     acknowledged_writes: u64,
 }
@@ -54,12 +57,15 @@ impl Observations {
     pub fn restart(&mut self, now: Duration) {
         self.since = now;
         self.by_node.clear();
+        self.earlier_requests = self.open_requests;
+        self.earlier_ends = 0;
     }
 
     pub fn on_invocation(&mut self, node: Node, is_write: bool) {
         let counts = self.by_node.entry(node).or_default();
         counts.requests += 1;
         counts.writes += u64::from(is_write);
+        self.open_requests += 1;
         *self.open_writes.entry(node).or_default() += u64::from(is_write);
     }
 
@@ -72,11 +78,12 @@ impl Observations {
         acknowledged_by: Option<Node>,
     ) {
         *self.open_writes.entry(asked).or_default() -= u64::from(is_write);
+        self.open_requests -= 1;
         if invoked < self.since {
+            self.earlier_ends += 1;
             return;
         }
 
-        self.by_node.entry(asked).or_default().ends += 1;
         if let Some(node) = acknowledged_by {
             let counts = self.by_node.entry(node).or_default();
             counts.successes += 1;
@@ -102,7 +109,7 @@ impl Observations {
                 // A quick one may be over by the time that anybody looks.
                 wanted.is_none_or(|wanted| wanted == *node) && open + at(*node).writes > 0
             }),
-            Goal::AnyEnd => self.by_node.values().any(|it| it.ends > 0),
+            Goal::OpenRequestsEnd => 2 * self.earlier_ends >= self.earlier_requests,
             Goal::AnySuccess => self.by_node.values().any(|it| it.successes > 0),
         }
     }

@@ -55,9 +55,6 @@ fn script(cast: &mut Cast<'_>) -> Vec<Step> {
 
 /// The nodes of the services that survive this fault on all their nodes.
 fn nodes_for(layout: &Layout, kind: FaultKind) -> Vec<Node> {
-    let services = layout
-        .services
-        .iter()
-        .filter(|it| it.allows(kind, it.nodes.len()));
+    let services = layout.services.iter().filter(|it| it.allows_on_all(kind));
     services.flat_map(|it| it.nodes.clone()).collect()
 }

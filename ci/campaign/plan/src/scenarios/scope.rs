@@ -10,6 +10,7 @@ use super::SCRIPTED_KINDS;
 use crate::UserOptions;
 use crate::fault_flags::FaultOptions;
 use crate::faults::DrawSetting;
+use crate::load::has_template;
 
 /// One failover or stall takes seconds. In a shorter load, most kinds of fault would have no turn.
 const TIME_MIN: Duration = Duration::from_secs(10);
@@ -35,14 +36,11 @@ impl OnlyRandom {
         setting: DrawSetting<'_>,
     ) -> Option<OnlyRandom> {
         let info = &setting.system.info;
-        let has_folder = crate::load::test_table(info).is_some_and(|it| it.folder.is_some());
-        let has_template = options.test.is_empty() && (has_folder || info.has_templates());
-
         if options.draw != FaultOptions::default() {
             Some(OnlyRandom::ShapedFaults)
         } else if workload.defaults.faults.is_some()
             || info.conventions.has_fixed_load
-            || has_template
+            || has_template(info, &options.test)
         {
             Some(OnlyRandom::SteadyPace)
         } else if !kinds.iter().any(|kind| SCRIPTED_KINDS.contains(kind)) {

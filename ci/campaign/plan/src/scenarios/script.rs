@@ -67,7 +67,7 @@ pub struct FileCall {
 }
 
 /// After the last step, all faults are healed. The attempt has reached its goal if no step has failed,
-/// every fault took effect, and the system works again.
+/// and every fault took effect.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
     /// Carries out a fault with its own length, and waits until it is healed.
@@ -80,15 +80,18 @@ pub enum Step {
     HoldSuccessor(FaultKind),
     /// Begins to heal the fault that has this position among those of the script.
     Release(usize),
-    /// Waits for a goal, and fails at its limit.
+    /// Waits for a goal, and fails after the timeout of clients.
     Reach(Goal),
     /// Waits for a goal, and goes on without it after this time.
     Linger(Goal, Duration),
-    /// The same for a write, as long as a failover may take. A system may refuse to go on with the nodes
-    /// that are left, and be right.
+    /// Waits until the nodes that are left acknowledge a write, and fails if no failover comes.
+    AwaitFailover,
+    /// The same, but it goes on without one: a system may refuse to serve with these nodes, and be right.
     AwaitService,
     /// Waits for an effect of the latest fault, and fails after this time.
     AwaitEffect(Duration),
+    /// The same, but after this time a stronger fault replaces the latest one.
+    Escalate(Duration, ScheduledFault),
     /// Waits until the latest fault is so old.
     Outlast(Duration),
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use tribunal_nemesis::FaultKind::{self, Kill, Partition, Pause};
 
 use super::script::{MORE_WRITES, disconnect};
-use super::{Attempt, Cast, Goal, Layout, Obstacle, Rank, Scenario, Step, take_away};
+use super::{Attempt, Cast, Layout, Obstacle, Rank, Scenario, Step, take_away};
 
 pub const SCENARIO: Scenario = Scenario {
     name: "stale-node",
@@ -29,7 +29,7 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
             .into_iter()
             .filter(|it| service.allows(*it, 2));
         for (kind, rank) in kinds.zip([Rank::Basic, Rank::Spare]) {
-            attempts.push(Attempt::new(rank, position, kind, script));
+            attempts.push(Attempt::new(rank, position, kind, script).for_any_leader(service));
         }
     }
     layout.require_any(attempts, Partition)
@@ -45,7 +45,7 @@ fn script(cast: &mut Cast<'_>) -> Vec<Step> {
 
     vec![
         Step::Hold(disconnect(kind, stale)),
-        Step::Reach(Goal::Writes(1)),
+        Step::AwaitFailover,
         Step::Outlast(ABSENCE),
         Step::Hold(take_away(goes, &[cast.leader])),
         Step::Release(0),

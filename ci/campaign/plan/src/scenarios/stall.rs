@@ -19,8 +19,11 @@ pub const SCENARIO: Scenario = Scenario {
 /// No client sees the timeouts and leases between services. The usual ones are one or two seconds.
 const STALL_MIN: Duration = Duration::from_millis(2500);
 
+/// Requests that do not need the dependency have ended by then, and others are waiting for it.
+const REQUESTS_QUEUE_UP: Step = Step::Outlast(Duration::from_millis(200));
+
 /// Outlasts the default timeout of clients.
-const GIVES_UP: Step = Step::Linger(Goal::AnyEnd, Duration::from_millis(5500));
+const CALLERS_GIVE_UP: Step = Step::Linger(Goal::OpenRequestsEnd, Duration::from_millis(5500));
 
 /// Requests within a cluster have timed out by then, and their retries are waiting.
 const QUORUM_STALL: Duration = Duration::from_millis(1800);
@@ -71,7 +74,8 @@ fn stall_node(cast: &mut Cast<'_>) -> Vec<Step> {
     vec![
         Step::Reach(Goal::OpenWrite(None)),
         Step::Hold(fault),
-        GIVES_UP,
+        REQUESTS_QUEUE_UP,
+        CALLERS_GIVE_UP,
         Step::Outlast(STALL_MIN),
     ]
 }
@@ -80,7 +84,8 @@ fn stall_edge(cast: &mut Cast<'_>) -> Vec<Step> {
     vec![
         Step::Hold(fault_on(ClientCut, cast.edge())),
         Step::AwaitEffect(TRAFFIC_WITHIN),
-        GIVES_UP,
+        REQUESTS_QUEUE_UP,
+        CALLERS_GIVE_UP,
         Step::Outlast(STALL_MIN),
     ]
 }

@@ -254,3 +254,17 @@ fn a_failover_needs_a_new_write_that_another_node_has_acknowledged() {
     assert!(seen.has_reached(Goal::Writes(1), &[1]));
     assert!(seen.has_reached(Goal::RequestsAt(1, 1), &[1]));
 }
+
+#[test]
+fn requests_that_do_not_wait_for_a_dependency_do_not_end_its_stall() {
+    let mut seen = Observations::default();
+    seen.on_invocation(1, true);
+    seen.restart(SECOND);
+
+    seen.on_invocation(1, false);
+    seen.on_completion(1, false, SECOND, Some(1));
+    assert!(!seen.has_reached(Goal::OpenRequestsEnd, &[]));
+
+    seen.on_completion(1, true, Duration::ZERO, None);
+    assert!(seen.has_reached(Goal::OpenRequestsEnd, &[]));
+}
