@@ -23,6 +23,10 @@ const SHOWN_MAX: usize = 3;
 /// A node that has not acknowledged a write by then holds a lock, as it should.
 const MARKER_WITHIN: Duration = Duration::from_millis(50);
 
+/// Linux delays a TCP acknowledgement by 40 ms. A caller that has got one sends nothing again, so it
+/// draws no reset after the restart, and only its own timeout can free it.
+const ACKNOWLEDGED_WITHIN: Duration = Duration::from_millis(60);
+
 pub(super) async fn inject(
     it: &mut Injection<'_>,
     nodes: &[Node],
@@ -106,7 +110,13 @@ async fn await_call(it: &Injection<'_>, disks: &NodeDisks, options: PowerLossOpt
         _ = it.core.until(by) => return format!("no target reached {call} {ordinal}"),
     };
 
-    tokio::time::sleep(SYNC_TIME).await;
+    // Further targets would use a long wait to save what they are meant to lose.
+    let wait = if disks.len() == 1 {
+        ACKNOWLEDGED_WITHIN
+    } else {
+        SYNC_TIME
+    };
+    tokio::time::sleep(wait).await;
     match call {
         DiskCall::Write => format!("{name} was about to write"),
         _ => format!("{name} was about to begin {call} {ordinal}"),
