@@ -1,7 +1,7 @@
 //! Takes a running load through its scenarios.
 //!
 //! ```text
-//!   ┌─> basic attempts ── further ones ── random faults ── spare ones ─┬── everything restarts
+//!   ┌─> basic attempts ── random faults ── further ones ── spare ones ─┬── everything restarts
 //!   └───────────────────────── while time is left ─────────────────────┘
 //! ```
 //!
@@ -117,11 +117,11 @@ impl<'a> ScenarioRun<'a> {
 
         for round in 0.. {
             let faults_before = self.journal.len();
-            self.run_ranks(round, &[Rank::Basic, Rank::Further]).await?;
+            self.run_ranks(round, &[Rank::Basic]).await?;
             if round > 0 || !is_random_first {
                 self.run_random_round(round).await?;
             }
-            self.run_ranks(round, &[Rank::Spare]).await?;
+            self.run_ranks(round, &[Rank::Further, Rank::Spare]).await?;
 
             if self.journal.len() == faults_before {
                 break;

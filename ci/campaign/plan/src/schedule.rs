@@ -77,7 +77,7 @@ impl Plan {
         let Some(last) = self.faults.draw_last_fault(&self.system, self.seed) else {
             let layout = Layout::of(self);
             layout.clusters(3)?;
-            if layout.services.iter().all(|it| !it.promises_failover) {
+            if layout.services.iter().all(|it| !it.promises_failover()) {
                 return Err(Obstacle::Needs("`serves-without`"));
             }
             return Err(layout.obstacle_for(FaultKind::Pause));

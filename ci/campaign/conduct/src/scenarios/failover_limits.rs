@@ -50,7 +50,7 @@ impl FailoverLimits {
 
 fn whole_limit(position: usize, plan: &Plan, layout: &Layout) -> Duration {
     let service = &layout.services[position];
-    if service.promises_failover && layout.has_workload {
+    if service.promises_failover() && layout.has_workload {
         return plan.recovery_limit();
     }
 

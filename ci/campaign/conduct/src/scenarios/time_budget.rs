@@ -46,9 +46,9 @@ impl TimeBudget {
         }
     }
 
-    /// No scenario waits for a failover beyond this.
+    /// No scenario waits for a failover beyond this. One that has begun may use half of the reserve.
     pub fn end(&self) -> Instant {
-        self.began + self.limit
+        self.began + self.limit - self.reserve() / 2
     }
 
     pub fn add_turn(&mut self, time: Duration) {
@@ -72,11 +72,14 @@ impl TimeBudget {
         Some((self.length / 10).clamp(RANDOM_MIN, RANDOM_MAX.min(left)))
     }
 
-    fn time_left_for(&self, rank: Rank) -> Duration {
-        // A long suite must not leave its whole time to the closing restarts.
+    /// The time for the closing restarts. A long suite must not leave its whole time to them.
+    fn reserve(&self) -> Duration {
         let mean_turn = self.time_of_turns / self.turns.max(1);
-        let reserve = (CLOSING_TURNS * mean_turn).min(self.limit / 4);
+        (CLOSING_TURNS * mean_turn).min(self.limit / 4)
+    }
 
+    fn time_left_for(&self, rank: Rank) -> Duration {
+        let reserve = self.reserve();
         let until = match rank {
             Rank::Basic | Rank::Further => self.limit - reserve,
             Rank::Spare => self.length.saturating_sub(reserve),

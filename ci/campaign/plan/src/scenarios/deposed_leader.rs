@@ -49,7 +49,7 @@ fn with_restart(cast: &mut Cast<'_>) -> Vec<Step> {
     let may_all_go = [Kill, Partition]
         .iter()
         .all(|kind| service.allows_on_all(*kind));
-    if service.promises_failover && may_all_go {
+    if service.promises_failover() && may_all_go {
         steps.push(Step::Inject(take_away(Kill, &cast.followers())));
     }
 

@@ -17,6 +17,10 @@ pub const SCENARIO: Scenario = Scenario {
 const REQUESTS: u64 = 20;
 const REQUESTS_WITHIN: Duration = Duration::from_millis(300);
 
+/// Even after a quick failover, the old leader must get the time to give up on its peers and to go on
+/// alone. The usual timeouts for that are one to three seconds.
+const ISOLATION: Duration = Duration::from_millis(3200);
+
 fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
     let mut attempts = Vec::new();
     for (position, service) in layout.clusters(2)? {
@@ -36,6 +40,9 @@ fn script(cast: &mut Cast<'_>) -> Vec<Step> {
         Step::AwaitFailover,
         MORE_WRITES,
     ];
+    if cast.attempt.kind == Partition && cast.turn == 0 {
+        steps.push(Step::Outlast(ISOLATION));
+    }
     if cast.sees_requests() {
         steps.push(Step::Reach(Goal::RequestsAt(cast.leader, 1)));
         steps.push(Step::Linger(

@@ -33,8 +33,8 @@ pub struct ServiceLayout {
     pub callers: Vec<String>,
     /// Its leader in a schedule, if its nodes report one.
     pub leader: Option<Targets>,
-    /// Whether it promises to serve without any one of its nodes.
-    pub promises_failover: bool,
+    /// It promises to serve without any so many of its nodes.
+    pub spare_nodes: usize,
 }
 
 /// The connections to a service, from another one or from the clients.
@@ -163,12 +163,16 @@ impl ServiceLayout {
             has_clients: service.duty == Duty::Clients,
             is_cluster: nodes.len() > 1 && works_together,
             callers: incoming.map(|edge| edge.caller.clone()).collect(),
-            promises_failover: (1..=service.count).all(|node| alone.serves_without(&[node])),
+            spare_nodes: count_spare_nodes(alone),
             nodes,
             kinds,
             budget,
             leader,
         }
+    }
+
+    pub fn promises_failover(&self) -> bool {
+        self.spare_nodes > 0
     }
 
     /// Whether it may get this fault while so many of its nodes are away, the targets included.
@@ -190,6 +194,16 @@ impl ServiceLayout {
         let is_unlimited = |kind: &FaultKind| self.allows_on_all(*kind);
         self.kinds.contains(&FaultKind::PowerLoss) && self.kinds.iter().all(is_unlimited)
     }
+}
+
+fn count_spare_nodes(service: &SystemPlan) -> usize {
+    let nodes = Vec::from_iter(1..=service.nodes);
+    let can_spare = |count: &usize| {
+        nodes
+            .windows(*count)
+            .all(|away| service.serves_without(away))
+    };
+    (1..nodes.len()).take_while(can_spare).count()
 }
 
 fn find_edges(plan: &Plan, services: &[ServiceLayout]) -> Vec<EdgeLayout> {

@@ -20,7 +20,7 @@ pub enum Rank {
     /// The plainest form of a scenario.
     Basic,
     Further,
-    /// Only if the load has time left after the random faults.
+    /// Only if the load has time left.
     Spare,
     /// At the end of the load, so that the final reads follow it.
     Closing,
