@@ -312,6 +312,14 @@ impl Nemesis {
         requested.any(|kind| *kind == FaultKind::Upgrade || !state.has_effect(*kind))
     }
 
+    /// The nodes that run again after a fault has ended them, but have not become ready.
+    pub fn unready_nodes(&self) -> Vec<Node> {
+        let processes = self.core.cluster.processes();
+        let mut nodes = Vec::from_iter(self.core.lock().killed.iter().copied());
+        nodes.retain(|node| matches!(processes.state(*node), ProcessState::Running { .. }));
+        nodes
+    }
+
     /// The reports of all faults so far, in the order of the schedule.
     pub fn reports(&self) -> Vec<FaultReport> {
         self.core.lock().reports.values().cloned().collect()

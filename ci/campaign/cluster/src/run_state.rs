@@ -33,6 +33,12 @@ const CLIENT_GRACE: Duration = Duration::from_secs(2);
 
 const FAILURE_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
+#[derive(Clone, Default)]
+pub struct WriteOutcomes {
+    pub is_any_acknowledged: bool,
+    pub last_error: String,
+}
+
 pub struct RunState {
     pub system: Arc<dyn System>,
     pub plans: Arc<[NodePlan]>,
@@ -56,6 +62,7 @@ pub struct RunState {
     timeline: Mutex<Timeline>,
     exposure: Mutex<FaultExposure>,
     observations: watch::Sender<Observations>,
+    write_outcomes: Mutex<WriteOutcomes>,
     unsettled_keys: Mutex<BTreeSet<Value>>,
     next_process: AtomicU64,
 }
@@ -115,6 +122,7 @@ impl RunState {
             meter: Mutex::default(),
             exposure: Mutex::new(FaultExposure::new(&plan.system)),
             observations: watch::Sender::default(),
+            write_outcomes: Mutex::default(),
             unsettled_keys: Mutex::default(),
             next_process: AtomicU64::new(0),
         })
@@ -308,6 +316,13 @@ impl RunState {
         self.observations.send_modify(|seen| {
             seen.on_completion(asked_node, is_write, invoked_at, acknowledged_by)
         });
+        if is_write {
+            let mut outcomes = self.write_outcomes.lock();
+            outcomes.is_any_acknowledged |= is_answer;
+            error
+                .unwrap_or_default()
+                .clone_into(&mut outcomes.last_error);
+        }
 
         self.meter()
             .record_at_node(asked_node, completion, is_answer);
@@ -337,6 +352,10 @@ impl RunState {
     /// The number of writes since the last wait for a goal began.
     pub fn sent_writes(&self) -> u64 {
         self.observations.borrow().sent_writes()
+    }
+
+    pub fn write_outcomes(&self) -> WriteOutcomes {
+        self.write_outcomes.lock().clone()
     }
 
     /// The keys of the user's model that have changed since their eventual reads were last right.

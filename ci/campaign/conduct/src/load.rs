@@ -174,6 +174,7 @@ impl Conductor<'_> {
         }
 
         self.course.healing = tasks.nemesis.heal_all().await;
+        self.course.unready_nodes = tasks.nemesis.unready_nodes();
 
         self.end_drivers(&mut tasks.drivers, interrupt).await?;
         tasks.workers.join().await?;

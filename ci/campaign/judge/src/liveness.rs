@@ -5,13 +5,15 @@
 
 use serde_json::json;
 use tribunal_nemesis::node_name;
+use tribunal_plan::scenarios::SCRIPTED_KINDS;
 use tribunal_plan::system::SystemPlan;
 use tribunal_record::RunRecord;
-use tribunal_record::course::{Course, MinorityLoss, MissedReads, NoRecovery, Symptom};
+use tribunal_record::course::{Breakdown, Course, MinorityLoss, MissedReads, NoRecovery, Symptom};
 use tribunal_report::counts::OpCounts;
 use tribunal_report::failure::{FailureKind, Waited};
 use tribunal_report::phase::Phase;
 use tribunal_report::run::{Check, LIVENESS};
+use tribunal_terminal::output::joined;
 use tribunal_terminal::units::{HumanTime, plural};
 
 use super::edges::NodeEdges;
@@ -69,11 +71,38 @@ fn check_recovery(course: &Course, system: &SystemPlan, edges: &NodeEdges) -> Op
         witness["edges"] = json!(edges.suspects(nodes));
     }
 
+    let is_hung = hangs_in_recovery(course);
+    if is_hung {
+        who = joined(
+            course.unready_nodes.iter().map(|node| node_name(*node)),
+            " and ",
+        );
+        about = format!("did not get ready in {} after a restart", HumanTime(*time));
+    }
+
     let says = format!("{who} {about}{healed}.{}", edges.explain(nodes));
     let says = FailureKind::NoRecovery.because(says);
     let waited = Waited::During(Phase::Recovery);
     let outage = Check::invalid(LIVENESS, about, witness, why.clone(), waited).saying(says);
+    if is_hung {
+        return Some(outage);
+    }
     Some(excuse_outage(outage, course))
+}
+
+/// Whether the heal has done its part, and only waited in vain for nodes that it had started.
+fn hangs_in_recovery(course: &Course) -> bool {
+    let unready = course.unready_nodes.len();
+    let is_rest_healed = course.exits.is_empty() && course.healing.unhealed.len() == unready;
+    unready > 0 && is_rest_healed && has_only_passing_faults(course)
+}
+
+/// After other faults, such as damage or a full disk, a node may be right to wait for its operator.
+fn has_only_passing_faults(course: &Course) -> bool {
+    course
+        .faults
+        .iter()
+        .all(|it| SCRIPTED_KINDS.contains(&it.fault))
 }
 
 /// Checks that the other nodes serve while a few stay broken. `None` if they did.
@@ -130,13 +159,38 @@ fn check_final_reads(unanswered: &[MissedReads], nodes: usize, edges: &NodeEdges
     Some(outage.saying(says))
 }
 
-/// A node that serves no read after a scenario is no standby: every node served before the faults.
+/// The phases after the heal judge the other symptoms.
 fn check_breakdown(course: &Course) -> Option<Check> {
     let breakdown = course.breakdown.as_ref()?;
-    let Symptom::SilentNode(node) = &breakdown.symptom else {
-        return None;
+    let outage = match &breakdown.symptom {
+        Symptom::SilentNode(node) => accuse_silent_node(node, breakdown, course),
+        Symptom::NoWrites(why) if has_only_passing_faults(course) => {
+            accuse_of_no_writes(why, breakdown)
+        }
+        _ => return None,
     };
+    Some(excuse_outage(outage, course))
+}
 
+fn accuse_of_no_writes(why: &str, breakdown: &Breakdown) -> Check {
+    let about = breakdown.describe();
+    let error = why.lines().next().unwrap_or_default();
+    let says = FailureKind::NoRecovery.because(format!(
+        "{about}, though every fault was healed. The last error was `{error}`."
+    ));
+    let waited = Waited::Between(breakdown.time.clone());
+    Check::invalid(
+        LIVENESS,
+        about,
+        json!({ "why": why }),
+        why.to_owned(),
+        waited,
+    )
+    .saying(says)
+}
+
+/// A node that serves no read after a scenario is no standby: every node served before the faults.
+fn accuse_silent_node(node: &str, breakdown: &Breakdown, course: &Course) -> Check {
     let mut missed = course.unanswered.iter().flatten();
     let reads = missed.find(|it| node_name(it.node) == *node);
     let why = reads.and_then(|it| it.why.clone()).unwrap_or_default();
@@ -147,8 +201,7 @@ fn check_breakdown(course: &Course) -> Option<Check> {
     ));
     let witness = json!({ "node": node, "why": why });
     let waited = Waited::Between(breakdown.time.clone());
-    let outage = Check::invalid(LIVENESS, about, witness, why, waited).saying(says);
-    Some(excuse_outage(outage, course))
+    Check::invalid(LIVENESS, about, witness, why, waited).saying(says)
 }
 
 pub fn does_any_serve(unanswered: &[MissedReads], nodes: usize) -> bool {

@@ -37,6 +37,8 @@ pub struct Course {
 
     // The heal.
     pub healing: Healing,
+    /// The nodes that were started again, and did not get ready. `healing` has an entry for each.
+    pub unready_nodes: Vec<NodeNumber>,
     /// Whether the other nodes served during the last fault, which leaves a few nodes broken.
     pub survivors: Option<MinorityLoss>,
     /// The time from the heal until the cluster served again.
@@ -113,7 +115,8 @@ pub enum Symptom {
     /// A node is not ready, or none responds.
     NoService,
     SilentNode(String),
-    NoWrites,
+    /// With the last error of a write. Earlier ones were acknowledged.
+    NoWrites(String),
     FailingTest,
     StalledWork,
 }
@@ -123,7 +126,7 @@ impl Breakdown {
         let what = match &self.symptom {
             Symptom::NoService => "the system did not serve",
             Symptom::SilentNode(node) => &format!("{node} served no read"),
-            Symptom::NoWrites => "no write was acknowledged",
+            Symptom::NoWrites(_) => "no write was acknowledged",
             Symptom::FailingTest => "the test did not pass",
             Symptom::StalledWork => "eventual reads stayed wrong",
         };

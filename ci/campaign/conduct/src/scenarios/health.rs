@@ -178,6 +178,10 @@ async fn await_write(run: &RunState, deadline: Instant) -> Result<(), Symptom> {
     if run.await_goal(Goal::Writes(1), &[], WRITES_WITHIN).await || run.sent_writes() < WRITES_MIN {
         return Ok(());
     }
+    // No fault is to blame then, and the verdict says what never worked.
+    if !run.write_outcomes().is_any_acknowledged {
+        return Ok(());
+    }
 
     let left = deadline
         .saturating_duration_since(Instant::now())
@@ -185,7 +189,7 @@ async fn await_write(run: &RunState, deadline: Instant) -> Result<(), Symptom> {
     if run.await_goal(Goal::Writes(1), &[], left).await {
         return Ok(());
     }
-    Err(Symptom::NoWrites)
+    Err(Symptom::NoWrites(run.write_outcomes().last_error))
 }
 
 #[cfg(test)]

@@ -259,18 +259,24 @@ fn a_system_that_did_not_work_after_a_scenario_is_never_valid() {
     assert_all(
         "liveness",
         Invalid,
-        vec![(
-            silent,
-            "n2 served no read for 30.0 s after the scenario stall",
-        )],
+        vec![
+            (
+                silent,
+                "n2 served no read for 30.0 s after the scenario stall",
+            ),
+            (
+                broken(Symptom::NoWrites("locked".to_owned())),
+                "The last error was `locked`",
+            ),
+        ],
     );
     assert_all(
         "activity",
         Unknown,
         vec![
             (
-                broken(Symptom::NoWrites),
-                "no write was acknowledged for 30.0 s",
+                broken(Symptom::NoService),
+                "the system did not serve for 30.0 s",
             ),
             (
                 run().course(|it| it.settlement = shrinking),

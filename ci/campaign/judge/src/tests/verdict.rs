@@ -210,6 +210,25 @@ fn a_cluster_that_was_not_healed_is_not_blamed() {
 }
 
 #[test]
+fn a_node_that_hangs_after_a_crash_is_blamed_unless_its_files_were_damaged() {
+    let hung = |fault| {
+        unhealed(stuck())
+            .fault(fault, 5..7)
+            .course(|it| it.unready_nodes = vec![1])
+    };
+    assert_all(
+        "liveness",
+        Invalid,
+        vec![(hung("kill"), "n1 did not get ready in 30.0 s")],
+    );
+    assert_all(
+        "liveness",
+        Unknown,
+        vec![(hung("damage"), "a fault was not healed")],
+    );
+}
+
+#[test]
 fn a_node_that_never_comes_back_is_shown_without_advice_on_the_pace() {
     let run = unhealed(stuck())
         .fault("pause", 1..20)
