@@ -31,6 +31,9 @@ const ELECTION: Duration = Duration::from_secs(1);
 /// A call is rare if another one is so many times as frequent.
 const RARE_FACTOR: usize = 3;
 
+/// At this rate, a fault that waits for a few calls comes within a second or two.
+const FREQUENT_PER_SECOND: f64 = 5.0;
+
 /// Steps of the golden ratio spread any number of faults evenly over a suite.
 const OFFSET_STEP: f64 = 0.618_034;
 
@@ -123,11 +126,19 @@ impl ScenarioRun<'_> {
         let mut counts = Vec::from_iter(counts.into_iter().filter(|(_, count)| *count > 0));
         counts.sort_by_key(|(_, count)| *count);
 
+        let now = timeline.origin.elapsed();
+        let lost = disturbed
+            .iter()
+            .map(|it| it.end.min(now).saturating_sub(it.start))
+            .sum::<Duration>();
+        let calm = now.saturating_sub(served + lost);
+
         let most = counts.last().map_or(0, |(_, count)| *count);
         let calls = counts.into_iter().map(|((action, files), count)| FileCall {
             action,
             files,
             is_rare: RARE_FACTOR * count <= most,
+            is_frequent: count as f64 >= FREQUENT_PER_SECOND * calm.as_secs_f64(),
         });
         calls.collect()
     }

@@ -4,8 +4,10 @@ use std::time::Duration;
 
 use rand::RngExt;
 use tribunal_nemesis::FaultKind::{Kill, PowerLoss};
-use tribunal_nemesis::Node;
+use tribunal_nemesis::schedule::TriggerEvent;
+use tribunal_nemesis::{FileAction, Node};
 
+use super::script::CALLS_UNTIL_BUSY;
 use super::{Attempt, Cast, Goal, Layout, Obstacle, Rank, Scenario, Step, take_away};
 
 pub const SCENARIO: Scenario = Scenario {
@@ -55,9 +57,17 @@ fn crash(cast: &mut Cast<'_>) -> Vec<Step> {
 /// The callers crash while they owe a message to a dependency that is down. Only their disks remember it.
 fn crash_with_callers(cast: &mut Cast<'_>) -> Vec<Step> {
     let callers = callers_of(cast.layout, cast.attempt.service);
+
+    // At a write, the dependency has a request that it is about to forget.
+    let mut crash = take_away(Kill, &[cast.leader_or_next()]);
+    if cast.can_aim_at(FileAction::Write) {
+        crash.after = Some(TriggerEvent::Write(
+            cast.rng.random_range(1..=CALLS_UNTIL_BUSY),
+        ));
+    }
     vec![
         Step::Reach(Goal::OpenWrite(None)),
-        Step::Hold(take_away(Kill, &[cast.leader_or_next()])),
+        Step::Hold(crash),
         Step::Outlast(NOTICE),
         Step::Hold(take_away(Kill, &callers)),
     ]

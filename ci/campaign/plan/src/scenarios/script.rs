@@ -14,6 +14,9 @@ const POWER_OFF: Duration = Duration::from_millis(160);
 /// So many writes change every key that is in use, several times. A slow load gets a second for them.
 pub(super) const MORE_WRITES: Step = Step::Linger(Goal::Writes(25), Duration::from_secs(1));
 
+/// Clients hurry while a fault waits for a call. After so many calls, several requests are under way.
+pub(super) const CALLS_UNTIL_BUSY: u64 = 6;
+
 /// The order of attempts. If time runs out, the last ones are left out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Rank {
@@ -64,6 +67,8 @@ pub struct FileCall {
     pub files: String,
     /// Whether it is far less frequent than the most frequent call, as those of a snapshot are.
     pub is_rare: bool,
+    /// Whether it comes many times a second.
+    pub is_frequent: bool,
 }
 
 /// After the last step, all faults are healed. The attempt has reached its goal if no step has failed,
@@ -153,6 +158,12 @@ impl<'a> Cast<'a> {
             return self.leader;
         }
         self.nodes[0]
+    }
+
+    /// Whether a fault can wait for this action, and will not wait long.
+    pub(super) fn can_aim_at(&self, action: FileAction) -> bool {
+        let is_frequent = |call: &FileCall| call.action == action && call.is_frequent;
+        self.service().can_aim() && self.calls.iter().any(is_frequent)
     }
 
     /// Whether the harness sees the requests that the nodes of the service get.

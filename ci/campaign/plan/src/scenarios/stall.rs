@@ -8,7 +8,7 @@ use tribunal_nemesis::FileAction;
 use tribunal_nemesis::schedule::TriggerEvent;
 
 use super::connections::TRAFFIC_WITHIN;
-use super::script::fault_on;
+use super::script::{CALLS_UNTIL_BUSY, fault_on};
 use super::{Attempt, Cast, Goal, Layout, Obstacle, Rank, Scenario, Step, take_away};
 
 pub const SCENARIO: Scenario = Scenario {
@@ -64,12 +64,8 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
 fn stall_node(cast: &mut Cast<'_>) -> Vec<Step> {
     // At a sync, the node has decided something that nobody else knows yet.
     let mut fault = take_away(Pause, &[cast.leader]);
-    let syncs_often = cast
-        .calls
-        .iter()
-        .any(|it| it.action == FileAction::Sync && !it.is_rare);
-    if syncs_often && cast.service().can_aim() {
-        fault.after = Some(TriggerEvent::Sync(1));
+    if cast.can_aim_at(FileAction::Sync) {
+        fault.after = Some(TriggerEvent::Sync(CALLS_UNTIL_BUSY));
     }
     vec![
         Step::Reach(Goal::OpenWrite(None)),

@@ -37,6 +37,7 @@ fn steps_of(layout: &Layout, attempt: &Attempt, turn: usize) -> Vec<Step> {
         action,
         files: files.to_owned(),
         is_rare: files != "log",
+        is_frequent: files == "log",
     };
     let nodes = layout.services[attempt.service].nodes.clone();
     (attempt.script)(&mut Cast {
