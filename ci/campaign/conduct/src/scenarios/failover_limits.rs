@@ -19,7 +19,8 @@ const AFTER_MISS_DIVISOR: u32 = 4;
 pub enum Failover {
     /// The goal of a scenario.
     Required(usize),
-    /// A correct system may refuse it, and that says nothing about its usual failovers.
+    /// A correct system may refuse it, and that says nothing about its usual failovers. It gets half
+    /// of the limit.
     Optional(usize),
 }
 
@@ -41,10 +42,14 @@ impl FailoverLimits {
     pub fn limit(&self, failover: Failover, plan: &Plan, layout: &Layout) -> Duration {
         let (Failover::Required(position) | Failover::Optional(position)) = failover;
         let whole = whole_limit(position, plan, layout);
-        if self.missed.contains(&failover) || self.missed.contains(&Failover::Required(position)) {
-            return (2 * self.longest).clamp(whole / AFTER_MISS_DIVISOR, whole);
-        }
-        whole
+        let has_missed =
+            self.missed.contains(&failover) || self.missed.contains(&Failover::Required(position));
+        let least = match failover {
+            _ if has_missed => whole / AFTER_MISS_DIVISOR,
+            Failover::Optional(_) => whole / 2,
+            Failover::Required(_) => whole,
+        };
+        (2 * self.longest).clamp(least, whole)
     }
 }
 

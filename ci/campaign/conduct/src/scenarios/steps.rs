@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep, sleep_until};
 use tribunal_nemesis::nemesis::HeldFault;
-use tribunal_nemesis::schedule::{ScheduledFault, Targets};
+use tribunal_nemesis::schedule::{LastFault, ScheduledFault, Targets};
 use tribunal_nemesis::{FaultKind, FaultReport, Node, Outcome, Shape};
 use tribunal_plan::scenarios::{Goal, Step, take_away};
 
@@ -205,7 +205,28 @@ impl ScenarioRun<'_> {
         }
 
         self.failovers.add_miss(failover);
+        if matches!(failover, Failover::Required(_)) {
+            self.refer_to_minority_down(turn);
+        }
         Err(Miss::Goal(goal.describe_miss()))
+    }
+
+    /// If the system has promised this failover, `minority-down` takes the same nodes away once more,
+    /// and judges it.
+    fn refer_to_minority_down(&mut self, turn: &Turn) {
+        let schedule = &mut self.journal.schedule;
+        let Some(absence) = turn.faults.iter().rfind(|it| !it.away.is_empty()) else {
+            return;
+        };
+        let last = LastFault {
+            fault: schedule.faults[absence.id as usize].fault,
+            targets: Targets::Nodes(absence.away.clone()),
+        };
+
+        if schedule.last.is_some() && self.load.plan.system.must_serve(&last) {
+            schedule.last = Some(last);
+            self.has_missed_promised_failover = true;
+        }
     }
 
     async fn await_effect(&self, fault: &BegunFault, limit: Duration) -> Result<(), Miss> {
