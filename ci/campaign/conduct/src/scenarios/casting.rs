@@ -31,8 +31,9 @@ const ELECTION: Duration = Duration::from_secs(1);
 /// A call is rare if another one is so many times as frequent.
 const RARE_FACTOR: usize = 3;
 
-/// At this rate, a fault that waits for a few calls comes within a second or two.
-const FREQUENT_PER_SECOND: f64 = 5.0;
+/// At this rate, a fault that waits for a few calls comes within two seconds. Of each node, at most ten
+/// calls a second are counted.
+const FREQUENT_PER_SECOND: f64 = 3.0;
 
 /// Steps of the golden ratio spread any number of faults evenly over a suite.
 const OFFSET_STEP: f64 = 0.618_034;
