@@ -149,5 +149,5 @@ step_long_sweeps() {
 # What a default run finds of 23 textbook mistakes.
 step_textbook() {
     cargo build --release --package tribunal
-    tribunal=${CARGO_TARGET_DIR:-$PWD/target}/release/tribunal suite textbook --jobs 2
+    tribunal=${CARGO_TARGET_DIR:-$PWD/target}/release/tribunal suite textbook --jobs 2 --format json | .ci/detection_rate.py
 }
