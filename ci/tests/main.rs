@@ -25,6 +25,7 @@ mod own_models;
 mod own_tests;
 mod printed_states;
 mod replay;
+mod scenarios;
 mod serve;
 mod service_disks;
 mod services;

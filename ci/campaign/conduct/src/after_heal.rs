@@ -76,6 +76,10 @@ impl Conductor<'_> {
                 let time = began.elapsed() + self.course.time_waited_with(&Symptom::NoService);
                 let why = readiness::why_not_ready(cluster, Some(&last)).await;
                 let nodes = readiness::find_failing_nodes(cluster).await;
+
+                let restarted = self.nemesis.iter().flat_map(|it| it.unready_nodes());
+                let unready = restarted.filter(|node| nodes.contains(node)).collect();
+                self.course.hung_nodes = readiness::find_hung_nodes(cluster, unready).await;
                 self.course.stuck = Some(NoRecovery { time, why, nodes });
             }
         }

@@ -174,7 +174,6 @@ impl Conductor<'_> {
         }
 
         self.course.healing = tasks.nemesis.heal_all().await;
-        self.course.unready_nodes = tasks.nemesis.unready_nodes();
 
         self.end_drivers(&mut tasks.drivers, interrupt).await?;
         tasks.workers.join().await?;

@@ -74,7 +74,7 @@ fn check_recovery(course: &Course, system: &SystemPlan, edges: &NodeEdges) -> Op
     let is_hung = hangs_in_recovery(course);
     if is_hung {
         who = joined(
-            course.unready_nodes.iter().map(|node| node_name(*node)),
+            course.hung_nodes.iter().map(|node| node_name(*node)),
             " and ",
         );
         about = format!("did not get ready in {} after a restart", HumanTime(*time));
@@ -92,9 +92,9 @@ fn check_recovery(course: &Course, system: &SystemPlan, edges: &NodeEdges) -> Op
 
 /// Whether the heal has done its part, and only waited in vain for nodes that it had started.
 fn hangs_in_recovery(course: &Course) -> bool {
-    let unready = course.unready_nodes.len();
-    let is_rest_healed = course.exits.is_empty() && course.healing.unhealed.len() == unready;
-    unready > 0 && is_rest_healed && has_only_passing_faults(course)
+    let hung = course.hung_nodes.len();
+    let is_rest_healed = course.exits.is_empty() && course.healing.unhealed.len() == hung;
+    hung > 0 && is_rest_healed && has_only_passing_faults(course)
 }
 
 /// After other faults, such as damage or a full disk, a node may be right to wait for its operator.

@@ -37,8 +37,8 @@ pub struct Course {
 
     // The heal.
     pub healing: Healing,
-    /// The nodes that were started again, and did not get ready. `healing` has an entry for each.
-    pub unready_nodes: Vec<NodeNumber>,
+    /// The nodes that were started again, and neither get ready nor make progress. `healing` has an entry for each.
+    pub hung_nodes: Vec<NodeNumber>,
     /// Whether the other nodes served during the last fault, which leaves a few nodes broken.
     pub survivors: Option<MinorityLoss>,
     /// The time from the heal until the cluster served again.

@@ -221,6 +221,14 @@ pub async fn await_nodes(cluster: &LiveCluster, deadline: Instant) -> Result<(),
     Ok(())
 }
 
+/// Those of the `unready` nodes that more time would not help.
+pub async fn find_hung_nodes(cluster: &LiveCluster, unready: Vec<Node>) -> Vec<Node> {
+    if unready.is_empty() {
+        return unready;
+    }
+    StartWatch::new(cluster).find_idle(unready).await
+}
+
 /// The nodes that are not ready, or else those with clients, which must have failed to answer.
 pub async fn find_failing_nodes(cluster: &LiveCluster) -> Vec<Node> {
     let ready = cluster.statuses().await;

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 use tribunal_adapter::log_tail::log_tail;
 use tribunal_adapter::stack::StackService;
 use tribunal_nemesis::{Cluster, Node, node_name};
@@ -115,6 +115,17 @@ impl<'a> StartWatch<'a> {
             activity.update(host.cpu_time(node), &host.last_lines(node));
             activity.listeners = host.listeners(node);
         }
+    }
+
+    /// Watches these nodes for some seconds, and returns those that make no progress.
+    pub async fn find_idle(&self, mut nodes: Vec<Node>) -> Vec<Node> {
+        // In the first sample, everything is new.
+        let _ = timeout(PROGRESS_WINDOW + 2 * SAMPLE_INTERVAL, self.keep_sampling()).await;
+
+        let activities = self.nodes.lock();
+        let is_idle = |it: &NodeActivity| !it.has_progressed_within(PROGRESS_WINDOW);
+        nodes.retain(|node| activities.get(node).is_some_and(is_idle));
+        nodes
     }
 
     /// Does work for which any node may be waiting.

@@ -214,7 +214,7 @@ fn a_node_that_hangs_after_a_crash_is_blamed_unless_its_files_were_damaged() {
     let hung = |fault| {
         unhealed(stuck())
             .fault(fault, 5..7)
-            .course(|it| it.unready_nodes = vec![1])
+            .course(|it| it.hung_nodes = vec![1])
     };
     assert_all(
         "liveness",
