@@ -62,6 +62,10 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// leader take less, even on a busy machine.
 const LATE_MIN: Duration = Duration::from_millis(250);
 
+/// In this time, hurried clients fill the queue behind a call that is held. A pause then meets many
+/// requests that are half done.
+const QUEUE_UP_TIME: Duration = Duration::from_millis(40);
+
 /// The reason for a fault that a closed [`FaultGate`] keeps from beginning.
 const SKIPPED_AT_GATE: &str = "it was due in a quiet period that a command had asked for";
 
@@ -376,8 +380,11 @@ impl NemesisCore {
 
         if let Some(event) = plan.after {
             // A snapshot, for example, comes only after many writes.
-            let _hurry = self.cluster.hurry_clients();
+            let hurry = self.cluster.hurry_clients();
             self.await_event(it, event, last_call).await?;
+            if hurry.is_some() && kind == FaultKind::Pause {
+                self.until(Instant::now() + QUEUE_UP_TIME).await;
+            }
             due = Instant::now();
         }
 

@@ -67,13 +67,16 @@ fn stall_node(cast: &mut Cast<'_>) -> Vec<Step> {
     if cast.can_aim_at(FileAction::Sync) {
         fault.after = Some(TriggerEvent::Sync(CALLS_UNTIL_BUSY));
     }
-    vec![
-        Step::Reach(Goal::OpenWrite(None)),
-        Step::Hold(fault),
-        REQUESTS_QUEUE_UP,
-        CALLERS_GIVE_UP,
-        Step::Outlast(STALL_MIN),
-    ]
+
+    // A service that stalls between clients and its dependencies is meant to lose its locks and leases
+    // there. Its clients should still get their responses: an unknown outcome proves nothing.
+    let is_front = cast.sees_requests() && cast.layout.is_composed();
+    let mut steps = vec![Step::Reach(Goal::OpenWrite(None)), Step::Hold(fault)];
+    if !is_front {
+        steps.extend([REQUESTS_QUEUE_UP, CALLERS_GIVE_UP]);
+    }
+    steps.push(Step::Outlast(STALL_MIN));
+    steps
 }
 
 fn stall_edge(cast: &mut Cast<'_>) -> Vec<Step> {
