@@ -24,18 +24,34 @@ const NOTICE: Duration = Duration::from_millis(60);
 fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
     let mut attempts = Vec::new();
     for (position, service) in layout.services.iter().enumerate() {
+        // Without a probe, only some crashes hit the node that has the work.
+        let is_blind = service.is_cluster && service.leader.is_none();
+        let time = if is_blind {
+            2 * REPEATS_FOR
+        } else {
+            REPEATS_FOR
+        };
+
         let mut rank = Rank::Basic;
         for kind in [Kill, PowerLoss]
             .into_iter()
             .filter(|it| service.allows(*it, 1))
         {
-            attempts.push(Attempt::new(rank, position, kind, crash).repeated_for(REPEATS_FOR));
+            attempts.push(Attempt::new(rank, position, kind, crash).repeated_for(time));
             // The other nodes of a cluster hide what one has lost, and crashes at calls cut the power, too.
             rank = if service.is_cluster || service.can_aim() && layout.is_composed() {
                 Rank::Spare
             } else {
                 Rank::Further
             };
+        }
+
+        if let Some(kind) = service.first_allowed(&[PowerLoss, Kill], service.nodes.len())
+            && service.is_cluster
+        {
+            attempts.push(
+                Attempt::new(Rank::Further, position, kind, crash_together).repeated_for(time),
+            );
         }
 
         if service.allows(Kill, 1) && !callers_of(layout, position).is_empty() {
@@ -52,6 +68,14 @@ fn crash(cast: &mut Cast<'_>) -> Vec<Step> {
         fault.sync = Some(cast.rng.random_range(1..=4));
     }
     vec![Step::Reach(Goal::OpenWrite(None)), Step::Inject(fault)]
+}
+
+/// No node is left that remembers what the others have acknowledged too early.
+fn crash_together(cast: &mut Cast<'_>) -> Vec<Step> {
+    vec![
+        Step::Reach(Goal::OpenWrite(None)),
+        Step::Inject(take_away(cast.attempt.kind, &cast.nodes)),
+    ]
 }
 
 /// The callers crash while they owe a message to a dependency that is down. Only their disks remember it.

@@ -21,7 +21,8 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
             continue;
         }
         attempts.push(
-            Attempt::new(Rank::Basic, position, Partition, without_restart).for_any_leader(service),
+            Attempt::new(Rank::Basic, position, Partition, without_restart)
+                .for_likely_leader(service),
         );
         if service.allows(Kill, 2) {
             attempts.push(Attempt::new(

@@ -17,6 +17,9 @@ pub(super) const MORE_WRITES: Step = Step::Linger(Goal::Writes(25), Duration::fr
 /// Clients hurry while a fault waits for a call. After so many calls, several requests are under way.
 pub(super) const CALLS_UNTIL_BUSY: u64 = 6;
 
+/// The default size of a third-party cluster.
+const SMALL_CLUSTER: usize = 3;
+
 /// The order of attempts. If time runs out, the last ones are left out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Rank {
@@ -133,6 +136,14 @@ impl Attempt {
             None => service.nodes.len(),
         };
         Attempt { turns, ..self }
+    }
+
+    /// The same for a long script. A large cluster that promises no failover probably has no leader.
+    pub(super) fn for_likely_leader(self, service: &ServiceLayout) -> Attempt {
+        if service.promises_failover() || service.nodes.len() <= SMALL_CLUSTER {
+            return self.for_any_leader(service);
+        }
+        self
     }
 }
 

@@ -31,7 +31,7 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
             .into_iter()
             .filter(|it| service.allows(*it, 2));
         for (kind, rank) in kinds.zip([Rank::Basic, Rank::Spare]) {
-            attempts.push(Attempt::new(rank, position, kind, script).for_any_leader(service));
+            attempts.push(Attempt::new(rank, position, kind, script).for_likely_leader(service));
         }
     }
     layout.require_any(attempts, Partition)
