@@ -18,6 +18,12 @@ const NOOP_POLLS: u32 = 20;
 /// How long replicas that have caught up may take to show the same position in one poll.
 const ALIGN_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// During the load, followers get a few heartbeats to learn the last commit.
+const ALIGNED_WITHIN: Duration = Duration::from_millis(200);
+
+/// Replicas that merge their states may differ for some rounds of gossip.
+const DIFFERENT_FOR: Duration = Duration::from_secs(10);
+
 /// Polls the replicas until all have the same position, two differ, or no lagging node makes
 /// progress for `timeout`.
 pub async fn compare(cluster: &LiveCluster, timeout: Duration) -> Digests {
@@ -43,6 +49,33 @@ pub async fn compare(cluster: &LiveCluster, timeout: Duration) -> Digests {
         }
         if comparison.is_stuck {
             probes::send_noop(&cluster.run, comparison.noops as usize).await;
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Stops the clients during the load, and returns whether replicas at one position stay different. A
+/// later restart could repair them.
+pub async fn have_diverged(cluster: &LiveCluster) -> bool {
+    let run = &cluster.run;
+    if run.system.described_in().is_some() || replicas(&cluster.statuses().await).len() < 2 {
+        return false;
+    }
+
+    let _pause = run.gate.close(ALIGNED_WITHIN).await;
+    let began = Instant::now();
+    loop {
+        let replicas = replicas(&cluster.statuses().await);
+        let are_different = mismatch(&mut BTreeMap::new(), &replicas).is_some();
+        let are_even = replicas.iter().all(|it| it.applied == replicas[0].applied);
+
+        let limit = if are_different {
+            DIFFERENT_FOR
+        } else {
+            ALIGNED_WITHIN
+        };
+        if are_even && !are_different || began.elapsed() >= limit {
+            return are_different;
         }
         sleep(POLL_INTERVAL).await;
     }
@@ -153,11 +186,11 @@ impl DigestPoller {
         nearer
     }
 
-    /// The last replica below the goal.
+    /// The last replica below the goal. A possible spare must not hide another one.
     fn slowest<'a>(&self, replicas: &'a [Replica]) -> Option<&'a Replica> {
         let is_behind = |it: &&Replica| self.reached[&it.node] < self.goal;
         let behind = replicas.iter().filter(is_behind);
-        behind.min_by_key(|replica| replica.applied)
+        behind.min_by_key(|replica| (replica.applied == 0, replica.applied))
     }
 }
 
@@ -203,6 +236,12 @@ mod tests {
         assert_eq!((&*lag.stays.node, lag.stays.applied), ("n2", 50));
         assert_eq!((&*lag.ahead.node, lag.ahead.applied), ("n1", 120));
         assert_eq!(lag.still_ms, 30_000);
+    }
+
+    #[test]
+    fn a_possible_spare_does_not_excuse_another_node() {
+        let ended = after(601, 0, |look| vec![90 + u64::from(look) / 20, 0, 50]);
+        assert!(matches!(ended, Some(Digests::Behind(lag)) if lag.stays.node == "n3"));
     }
 
     #[test]

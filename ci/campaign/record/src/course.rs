@@ -119,6 +119,7 @@ pub enum Symptom {
     NoWrites(String),
     FailingTest,
     StalledWork,
+    DivergedReplicas,
 }
 
 impl Breakdown {
@@ -129,6 +130,7 @@ impl Breakdown {
             Symptom::NoWrites(_) => "no write was acknowledged",
             Symptom::FailingTest => "the test did not pass",
             Symptom::StalledWork => "eventual reads stayed wrong",
+            Symptom::DivergedReplicas => "replicas stayed different",
         };
         let time = HumanTime(length(&self.time));
         match self.after {

@@ -13,6 +13,7 @@ use tribunal_nemesis::node_name;
 use tribunal_plan::scenarios::Goal;
 use tribunal_record::course::{Breakdown, Symptom};
 
+use crate::digests;
 use crate::overtime::RunningLoad;
 use crate::settling::Settling;
 
@@ -33,7 +34,7 @@ const WRITES_WITHIN: Duration = Duration::from_secs(2);
 pub enum Depth {
     /// Takes milliseconds, unless it waits for a test suite.
     Service,
-    /// Stops the clients, and asks the user's model.
+    /// Stops the clients, compares replicas, and asks the user's model.
     BackgroundWork,
 }
 
@@ -130,6 +131,10 @@ impl<'a> Health<'a> {
     }
 
     async fn check_background_work(&self) -> anyhow::Result<Option<Symptom>> {
+        if digests::have_diverged(self.load.live).await {
+            return Ok(Some(Symptom::DivergedReplicas));
+        }
+
         let settling = Settling {
             run: self.load.run(),
             live_check: self.load.live_check,
