@@ -15,7 +15,7 @@ mark.touch()
 
 while flaw in ("hangs", "recovers-slowly"):
     if flaw == "recovers-slowly":
-        print("replayed", os.urandom(16).hex(), flush=True)
+        print("replayed", time.monotonic_ns(), flush=True)
     time.sleep(0.2)
 
 registers = Path(data).parent.parent / "registers"

@@ -54,10 +54,7 @@ pub async fn run(
 
     let began = Instant::now();
     // At least ten election timeouts.
-    let limit = plan
-        .deadlines
-        .service()
-        .max(5 * plan.system.blocked_after());
+    let limit = plan.recovery_limit().max(5 * plan.system.blocked_after());
     let missing = tokio::select! {
         biased;
         missing = await_answers(run, &indices, &operations, limit) => Some(missing),

@@ -117,14 +117,19 @@ impl<'a> StartWatch<'a> {
         }
     }
 
-    /// Watches these nodes for some seconds, and returns those that make no progress.
+    /// Watches these nodes for some seconds, and returns those that neither compute nor log. They get
+    /// the blame, so here even a line that differs only in a number is progress.
     pub async fn find_idle(&self, mut nodes: Vec<Node>) -> Vec<Node> {
+        let host = &self.cluster.host;
+        let before = BTreeMap::from_iter(nodes.iter().map(|node| (*node, host.last_lines(*node))));
+
         // In the first sample, everything is new.
-        let _ = timeout(PROGRESS_WINDOW + 2 * SAMPLE_INTERVAL, self.keep_sampling()).await;
+        let _ = timeout(STANDSTILL_MAX + 2 * SAMPLE_INTERVAL, self.keep_sampling()).await;
 
         let activities = self.nodes.lock();
-        let is_idle = |it: &NodeActivity| !it.has_progressed_within(PROGRESS_WINDOW);
+        let is_idle = |it: &NodeActivity| !it.has_progressed_within(STANDSTILL_MAX);
         nodes.retain(|node| activities.get(node).is_some_and(is_idle));
+        nodes.retain(|node| host.last_lines(*node) == before[node]);
         nodes
     }
 
