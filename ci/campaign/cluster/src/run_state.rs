@@ -349,9 +349,9 @@ impl RunState {
         tokio::time::timeout(limit, reached).await.is_ok()
     }
 
-    /// The number of writes since the last wait for a goal began.
-    pub fn sent_writes(&self) -> u64 {
-        self.observations.borrow().sent_writes()
+    /// What clients have done since the last wait for a goal began.
+    pub fn observations(&self) -> Observations {
+        self.observations.borrow().clone()
     }
 
     pub fn write_outcomes(&self) -> WriteOutcomes {

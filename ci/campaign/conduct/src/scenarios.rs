@@ -53,7 +53,6 @@ pub struct ScenarioRun<'a> {
     health: Health<'a>,
     budget: TimeBudget,
     failovers: FailoverLimits,
-    has_missed_promised_failover: bool,
     /// The attempts whose clock nobody reads, or whose edge nobody uses.
     unused: Vec<Attempt>,
     /// The place of the next fault within a test suite, from 0 to 1.
@@ -77,7 +76,6 @@ impl<'a> ScenarioRun<'a> {
             tally: ScenarioTally::default(),
             breakdown: None,
             failovers: FailoverLimits::default(),
-            has_missed_promised_failover: false,
             unused: Vec::new(),
             journal,
             load,
@@ -92,7 +90,7 @@ impl<'a> ScenarioRun<'a> {
         } else {
             self.run_whole_schedule().await?;
         }
-        if self.breakdown.is_some() || faults.has_scripts() && self.is_over() {
+        if self.breakdown.is_some() || faults.has_scripts() && self.has_lost_node() {
             return Ok(());
         }
 
@@ -273,6 +271,6 @@ impl<'a> ScenarioRun<'a> {
 
     /// Whether more faults could only hide what has happened.
     fn is_over(&self) -> bool {
-        self.breakdown.is_some() || self.has_lost_node() || self.has_missed_promised_failover
+        self.breakdown.is_some() || self.has_lost_node()
     }
 }

@@ -85,7 +85,11 @@ impl Course {
 
     /// Whether another fault after the heal could show anything, and would hide nothing.
     pub fn can_take_more_faults(&self) -> bool {
-        !self.has_ended_early() && self.is_healed() && self.breakdown.is_none()
+        let could_cure = self
+            .breakdown
+            .as_ref()
+            .is_some_and(|it| it.symptom != Symptom::NoFailover);
+        !self.has_ended_early() && self.is_healed() && !could_cure
     }
 
     /// How long the check after a scenario has waited in vain for this symptom to end.
@@ -103,7 +107,7 @@ impl Course {
 /// A system that did not work again after a scenario.
 #[derive(Clone, Debug)]
 pub struct Breakdown {
-    /// The name of the scenario. The faults of a file have none.
+    /// The name of the scenario that had ended, if any.
     pub after: Option<&'static str>,
     pub symptom: Symptom,
     /// The time of the history in which the check waited for it to end.
@@ -120,6 +124,8 @@ pub enum Symptom {
     FailingTest,
     StalledWork,
     DivergedReplicas,
+    /// Seen during a fault that `serves-without` covers. `minority-down` repeats that fault.
+    NoFailover,
 }
 
 impl Breakdown {
@@ -131,6 +137,7 @@ impl Breakdown {
             Symptom::FailingTest => "the test did not pass",
             Symptom::StalledWork => "eventual reads stayed wrong",
             Symptom::DivergedReplicas => "replicas stayed different",
+            Symptom::NoFailover => "the remaining nodes acknowledged no write",
         };
         let time = HumanTime(length(&self.time));
         match self.after {

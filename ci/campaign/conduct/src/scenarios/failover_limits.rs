@@ -45,6 +45,7 @@ impl FailoverLimits {
         let has_missed =
             self.missed.contains(&failover) || self.missed.contains(&Failover::Required(position));
         let least = match failover {
+            Failover::Required(_) if layout.services[position].promises_failover() => whole,
             _ if has_missed => whole / AFTER_MISS_DIVISOR,
             Failover::Optional(_) => whole / 2,
             Failover::Required(_) => whole,
@@ -75,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_failover_that_may_be_refused_does_not_shorten_the_required_ones() {
+    fn a_miss_shortens_later_waits_but_not_that_for_a_promised_failover() {
         let plan = planned("raft", 1);
         let seconds = |limits: &FailoverLimits| {
             [Failover::Required(0), Failover::Optional(0)]
@@ -88,6 +89,6 @@ mod tests {
 
         limits.add_success(Duration::from_secs(6));
         limits.add_miss(Failover::Required(0));
-        assert_eq!(seconds(&limits), [12, 12]);
+        assert_eq!(seconds(&limits), [30, 12]);
     }
 }

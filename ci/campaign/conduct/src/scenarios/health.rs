@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep, timeout};
 use tribunal_adapter::BoxFuture;
 use tribunal_cluster::readiness;
 use tribunal_cluster::run_state::RunState;
-use tribunal_nemesis::node_name;
+use tribunal_nemesis::{Node, node_name};
 use tribunal_plan::scenarios::Goal;
 use tribunal_record::course::{Breakdown, Symptom};
 
@@ -26,8 +26,10 @@ const FIRST_READ_WITHIN: Duration = Duration::from_millis(300);
 /// A node that has not responded by then without any fault is a standby.
 const BASELINE_WITHIN: Duration = Duration::from_secs(1);
 
-/// Clients that send fewer writes in this time say nothing by their failures.
-const WRITES_MIN: u64 = 5;
+/// Fewer writes say nothing by their failures: a `cas` often fails for good reason.
+const WRITES_MIN: u64 = 10;
+
+/// Clients without any write in this time are not waited for.
 const WRITES_WITHIN: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -179,19 +181,26 @@ async fn await_response(run: Arc<RunState>, index: usize) -> usize {
     }
 }
 
+/// Whether the last wait has seen many writes fail, although earlier ones worked.
+pub(super) fn have_writes_stopped(run: &RunState, away: &[Node]) -> bool {
+    run.write_outcomes().is_any_acknowledged && run.observations().sent_writes(away) >= WRITES_MIN
+}
+
 async fn await_write(run: &RunState, deadline: Instant) -> Result<(), Symptom> {
-    if run.await_goal(Goal::Writes(1), &[], WRITES_WITHIN).await || run.sent_writes() < WRITES_MIN {
+    if run.await_goal(Goal::Writes(1), &[], WRITES_WITHIN).await {
         return Ok(());
     }
-    // No fault is to blame then, and the verdict says what never worked.
-    if !run.write_outcomes().is_any_acknowledged {
+
+    // If none has ever worked, no fault is to blame, and the verdict says so.
+    let is_any_tried = run.observations().has_reached(Goal::OpenWrite(None), &[]);
+    if !is_any_tried || !run.write_outcomes().is_any_acknowledged {
         return Ok(());
     }
 
     let left = deadline
         .saturating_duration_since(Instant::now())
         .max(WRITES_WITHIN);
-    if run.await_goal(Goal::Writes(1), &[], left).await {
+    if run.await_goal(Goal::Writes(1), &[], left).await || !have_writes_stopped(run, &[]) {
         return Ok(());
     }
     Err(Symptom::NoWrites(run.write_outcomes().last_error))

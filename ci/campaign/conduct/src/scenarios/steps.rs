@@ -7,10 +7,12 @@ use tribunal_nemesis::nemesis::HeldFault;
 use tribunal_nemesis::schedule::{LastFault, ScheduledFault, Targets};
 use tribunal_nemesis::{FaultKind, FaultReport, Node, Outcome, Shape};
 use tribunal_plan::scenarios::{Goal, Step, take_away};
+use tribunal_record::course::{Breakdown, Symptom};
 
 use super::ScenarioRun;
 use super::casting::Script;
 use super::failover_limits::Failover;
+use super::health::have_writes_stopped;
 use super::tally::{Miss, require_effect};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -205,17 +207,20 @@ impl ScenarioRun<'_> {
         }
 
         self.failovers.add_miss(failover);
-        if matches!(failover, Failover::Required(_)) {
-            self.refer_to_minority_down(turn);
+        if matches!(failover, Failover::Required(_))
+            && have_writes_stopped(self.load.run(), &turn.away())
+        {
+            self.refer_to_minority_down(turn, limit);
         }
         Err(Miss::Goal(goal.describe_miss()))
     }
 
     /// If the system has promised this failover, `minority-down` takes the same nodes away once more,
     /// and judges it.
-    fn refer_to_minority_down(&mut self, turn: &Turn) {
+    fn refer_to_minority_down(&mut self, turn: &Turn, waited: Duration) {
         let schedule = &mut self.journal.schedule;
-        let Some(absence) = turn.faults.iter().rfind(|it| !it.away.is_empty()) else {
+        // After several faults, another node may still have been starting.
+        let [absence] = &turn.faults[..] else {
             return;
         };
         let last = LastFault {
@@ -225,7 +230,12 @@ impl ScenarioRun<'_> {
 
         if schedule.last.is_some() && self.load.plan.system.must_serve(&last) {
             schedule.last = Some(last);
-            self.has_missed_promised_failover = true;
+            let now = self.load.run().recorder.started().elapsed();
+            self.breakdown = Some(Breakdown {
+                after: None,
+                symptom: Symptom::NoFailover,
+                time: now.saturating_sub(waited)..now,
+            });
         }
     }
 

@@ -91,9 +91,10 @@ impl Observations {
         }
     }
 
-    /// The number of writes that clients have sent.
-    pub fn sent_writes(&self) -> u64 {
-        self.by_node.values().map(|counts| counts.writes).sum()
+    /// The number of writes that clients have sent to nodes that are not `away`.
+    pub fn sent_writes(&self, away: &[Node]) -> u64 {
+        let others = self.by_node.iter().filter(|(node, _)| !away.contains(node));
+        others.map(|(_, counts)| counts.writes).sum()
     }
 
     /// `away` are the nodes that are down, paused or cut off.
