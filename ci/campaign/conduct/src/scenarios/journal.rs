@@ -1,5 +1,6 @@
 //! The faults of a load as they were carried out. They are an ordinary schedule, which a replay repeats.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use tokio::time::Instant;
@@ -15,8 +16,8 @@ const SAVE_INTERVAL: Duration = Duration::from_secs(1);
 pub struct FaultJournal {
     pub schedule: Schedule,
     plan: Plan,
-    /// The positions of the faults whose length is not known yet.
-    held: Vec<usize>,
+    /// The positions of the faults whose length is not known yet, each with its wait for a call.
+    held: BTreeMap<usize, Duration>,
     began: Instant,
     saved: Option<Instant>,
 }
@@ -26,7 +27,7 @@ impl FaultJournal {
         FaultJournal {
             schedule,
             plan: plan.clone(),
-            held: Vec::new(),
+            held: BTreeMap::new(),
             began,
             saved: None,
         }
@@ -49,13 +50,23 @@ impl FaultJournal {
     pub fn add(&mut self, fault: ScheduledFault, is_held: bool) -> u64 {
         let position = self.len();
         if is_held {
-            self.held.push(position);
+            self.held.insert(position, Duration::ZERO);
         }
 
         // A replay fills in the defaults, and must write the same file.
         let checked = fault.clone().checked(self.plan.system.nodes.into());
         self.schedule.faults.push(checked.unwrap_or(fault));
         position as u64
+    }
+
+    /// If a held fault has waited for a call, that time counts as part of it. So it overlaps the same
+    /// faults in a replay.
+    pub fn note_in_place(&mut self, id: u64) {
+        let fault = &self.schedule.faults[id as usize];
+        if fault.after.is_some() {
+            self.held
+                .insert(id as usize, self.now().saturating_sub(fault.at));
+        }
     }
 
     /// Delays the faults from this position on.
@@ -93,13 +104,13 @@ impl FaultJournal {
             return Ok(());
         }
 
-        for position in std::mem::take(&mut self.held) {
+        for (position, wait) in std::mem::take(&mut self.held) {
             match nemesis
                 .report(position as u64)
                 .and_then(|it| it.time_until_heal())
             {
-                Some(time) => self.schedule.faults[position].lasts = whole_millis(time),
-                None => self.held.push(position),
+                Some(time) => self.schedule.faults[position].lasts = whole_millis(wait + time),
+                None => drop(self.held.insert(position, wait)),
             }
         }
 

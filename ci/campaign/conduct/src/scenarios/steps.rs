@@ -139,6 +139,7 @@ impl ScenarioRun<'_> {
         self.begin(fault, true, turn).await_in_place().await;
         if let Some(latest) = turn.faults.last_mut() {
             latest.began = Instant::now();
+            self.journal.note_in_place(latest.id);
         }
     }
 
