@@ -105,8 +105,8 @@ fn why_incomplete(plan: &Plan, record: &RunRecord) -> Vec<Failure> {
     if let Settlement::Shrinking { keys, time } = course.settlement {
         let (keys, time) = (plural(keys as u64, "key"), HumanTime(time));
         reasons.push(FailureKind::Backlog.because(format!(
-            "a backlog was still shrinking after {time}, with {keys} left: try a lower --rate, or a \
-             longer `limits.settle`"
+            "eventual reads were still changing after {time}, with {keys} left: try a lower --rate or a \
+             longer `limits.settle`, unless some work is repeated forever"
         )));
     }
     reasons.extend(why_unsettled(course, plan.system.client_nodes()));

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tribunal_nemesis::FaultKind::{Kill, Partition, Pause};
 
-use super::script::MORE_WRITES;
+use super::script::{MORE_WRITES, SMALL_CLUSTER};
 use super::{Attempt, Cast, Goal, Layout, Obstacle, Rank, Scenario, Step, take_away};
 
 pub const SCENARIO: Scenario = Scenario {
@@ -40,7 +40,7 @@ fn script(cast: &mut Cast<'_>) -> Vec<Step> {
         Step::AwaitFailover,
         MORE_WRITES,
     ];
-    if cast.attempt.kind == Partition && cast.turn == 0 {
+    if cast.attempt.kind == Partition && cast.turn < SMALL_CLUSTER {
         steps.push(Step::Outlast(ISOLATION));
     }
     if cast.sees_requests() {

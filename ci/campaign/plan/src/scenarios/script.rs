@@ -18,7 +18,7 @@ pub(super) const MORE_WRITES: Step = Step::Linger(Goal::Writes(25), Duration::fr
 pub(super) const CALLS_UNTIL_BUSY: u64 = 6;
 
 /// The default size of a third-party cluster.
-const SMALL_CLUSTER: usize = 3;
+pub(super) const SMALL_CLUSTER: usize = 3;
 
 /// The order of attempts. If time runs out, the last ones are left out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
