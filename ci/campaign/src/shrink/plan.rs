@@ -34,6 +34,9 @@ pub struct ShrinkPlan {
     pub pressure: Duration,
     pub sizes: Sizes,
     pub maintenance: bool,
+    /// Whether the system worked again between its faults, as it does between scenarios.
+    #[serde(skip)]
+    pub is_paced: bool,
 }
 
 /// Ways to leave out what a failure may not need.
@@ -87,6 +90,7 @@ impl ShrinkPlan {
             pressure: plan.load.pressure.0,
             sizes: plan.load.sizes,
             maintenance: plan.load.maintenance,
+            is_paced: plan.is_paced(),
         }
     }
 
@@ -133,12 +137,17 @@ impl ShrinkPlan {
     pub fn within(&self, from: Duration, to: Duration) -> ShrinkPlan {
         let faults = self.faults.iter().filter_map(|fault| {
             let end = match fault.after {
-                None => fault.end(),
-                // A fault that waits for an event may begin at any time.
-                Some(_) => fault.end().max(from + fault.lasts),
+                // A fault that waits for an event may begin at any time, unless later ones wait for it.
+                Some(_) if !self.is_paced => fault.end().max(from + fault.lasts),
+                _ => fault.end(),
             };
             let (begins, ends) = (fault.at.max(from), end.min(to));
-            let lasts = ends.checked_sub(begins).filter(|lasts| !lasts.is_zero())?;
+            let lasts = ends.checked_sub(begins)?;
+
+            // A kill needs no length.
+            if lasts.is_zero() && !fault.lasts.is_zero() {
+                return None;
+            }
             Some(ScheduledFault {
                 at: begins - from,
                 lasts,
@@ -262,6 +271,7 @@ mod tests {
             pressure: Duration::ZERO,
             sizes: Sizes::Small,
             maintenance: false,
+            is_paced: false,
         }
     }
 
@@ -288,6 +298,24 @@ mod tests {
     fn a_part_of_the_time_has_the_faults_of_that_time() {
         let part = plan().within(Duration::from_secs(4), Duration::from_secs(17));
         assert_eq!(times(&part), (13.0, vec![(0.0, 2.0), (12.0, 13.0)]));
+    }
+
+    #[test]
+    fn a_part_of_scenarios_has_its_own_instant_kills_and_no_earlier_ones() {
+        let text = r#"{"faults": [
+            {"at":"1s","after":{"write":1},"for":"0s","fault":"kill","targets":["n1"]},
+            {"at":"5s","for":"0s","fault":"kill","targets":["n1"]},
+            {"at":"9s","for":"0s","fault":"kill","targets":["n1"]}
+        ]}"#;
+        let whole = ShrinkPlan {
+            faults: Schedule::parse(Path::new("s.json"), text, 5)
+                .unwrap()
+                .faults,
+            is_paced: true,
+            ..plan()
+        };
+        let part = whole.within(Duration::from_secs(4), Duration::from_secs(8));
+        assert_eq!(times(&part), (4.0, vec![(1.0, 1.0)]));
     }
 
     #[test]

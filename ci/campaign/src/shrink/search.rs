@@ -24,6 +24,9 @@ const LASTS_MIN: Duration = Duration::from_millis(100);
 /// How much later than the original failure a new one may come.
 pub const MARGIN: Duration = Duration::from_secs(1);
 
+/// Holds the longest scenario of a fast system, and the margin after it.
+const LAST_SCENARIO: Duration = Duration::from_secs(6);
+
 /// Gaps between faults, the most desirable first.
 const GAPS: [Duration; 3] = [
     Duration::from_millis(200),
@@ -190,9 +193,16 @@ impl<T: PlanRunner> Shrinker<'_, T> {
     /// Keeps halving the load as long as it fails.
     fn shorten_load(&mut self) -> Result<(), TimeUp> {
         let cut = round_to_ms(self.after + MARGIN);
+
+        // The last scenario is the likely cause, and its runs are short.
+        let end = cut.min(self.best().time);
+        if self.best().is_paced && end > 2 * LAST_SCENARIO {
+            self.try_plan(self.best().within(end - LAST_SCENARIO, end))?;
+        }
         if cut < self.best().time {
             self.try_plan(self.best().within(Duration::ZERO, cut))?;
         }
+
         loop {
             let time = self.best().time;
             let half = round_to_ms(time / 2);
@@ -465,6 +475,7 @@ mod tests {
             pressure: Duration::ZERO,
             sizes: tribunal_workload::Sizes::Small,
             maintenance: false,
+            is_paced: false,
         }
     }
 
