@@ -83,7 +83,7 @@ fn notes_on_recovery(tests: &TestRecord) -> Vec<String> {
             None => format!("it {} and printed nothing", first.how),
         };
         notes.push(format!(
-            "failed under faults or after them, {}: {end}",
+            "failed under faults or while recovering, {}: {end}",
             times(*count)
         ));
     }
@@ -95,7 +95,7 @@ fn notes_on_recovery(tests: &TestRecord) -> Vec<String> {
         .sum();
     if others > 0 {
         notes.push(format!(
-            "failed under faults or after them, {}, with other last lines",
+            "failed under faults or while recovering, {}, with other last lines",
             times(others)
         ));
     }

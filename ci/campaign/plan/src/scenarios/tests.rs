@@ -269,3 +269,12 @@ fn requests_that_do_not_wait_for_a_dependency_do_not_end_its_stall() {
     seen.on_completion(1, true, Duration::ZERO, None);
     assert!(seen.has_reached(Goal::OpenRequestsEnd, &[]));
 }
+
+#[test]
+fn recovery_only_needs_no_command_in_the_manifest() {
+    let lines = format!("{NODE}test.recovery-only = true");
+    assert!(!plan_of(&lines, json!({})).load.has_tests);
+
+    let tests = plan_of(&lines, json!({ "test": ["true"] })).find_tests();
+    assert!(tests.unwrap().unwrap().shows_recovery_only);
+}

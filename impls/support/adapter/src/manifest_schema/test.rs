@@ -59,11 +59,11 @@ impl TestTable {
     }
 
     /// Finds fields that contradict each other. Returns one of them, and how to correct it. The
-    /// commands may be missing if images can have them.
+    /// commands may be missing if images can have them, or if the table is for a command after `--`.
     pub(super) fn check(&self, has_images: bool) -> Result<(), (&'static str, String)> {
         let (field, what) = match (&self.command, &self.folder, &self.finally) {
             (Some(_), Some(_), _) => ("folder", "expected `command` or `folder`, not both"),
-            (None, None, None) if !has_images => {
+            (None, None, None) if !has_images && !self.recovery_only => {
                 ("test", "missing field `command`, `folder` or `finally`")
             }
             _ if self.no_result.contains(&0) => (
