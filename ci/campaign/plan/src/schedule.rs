@@ -78,7 +78,7 @@ impl Plan {
             let layout = Layout::of(self);
             layout.clusters(3)?;
             if layout.services.iter().all(|it| !it.promises_failover()) {
-                return Err(Obstacle::Needs("`serves-without`"));
+                return Err(Obstacle::Needs("`contract.serves-without`"));
             }
             return Err(layout.obstacle_for(FaultKind::Pause));
         };

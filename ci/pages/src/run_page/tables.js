@@ -143,7 +143,12 @@ if (idle.length > 0) {
 }
 
 table(byId('faults'), 'Scenarios', ['scenario', 'result', 'times', 'reason'], (verdict.scenarios ?? []).map(scenario => ({
-  cells: [scenario.name, scenario.result, String(scenario.times), scenario.reason ?? ''],
+  cells: [
+    scenario.name,
+    scenario.times > 0 && scenario.reason ? 'only in part' : scenario.result,
+    String(scenario.times),
+    scenario.reason ?? '',
+  ],
 })));
 
 table(byId('faults'), 'Untested', ['fault', 'what this run did not reach'], (verdict.untested ?? []).map(gap => ({

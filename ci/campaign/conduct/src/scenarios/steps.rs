@@ -5,9 +5,10 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until};
 use tribunal_nemesis::nemesis::HeldFault;
 use tribunal_nemesis::schedule::{LastFault, ScheduledFault, Targets};
-use tribunal_nemesis::{FaultKind, FaultReport, Node, Outcome, Shape};
+use tribunal_nemesis::{FaultKind, FaultReport, Node, Outcome, Shape, node_name};
 use tribunal_plan::scenarios::{Goal, Step, take_away};
 use tribunal_record::course::{Breakdown, Symptom};
+use tribunal_terminal::output::joined;
 
 use super::ScenarioRun;
 use super::casting::Script;
@@ -213,7 +214,13 @@ impl ScenarioRun<'_> {
         {
             self.refer_to_minority_down(turn, limit);
         }
-        Err(Miss::Goal(goal.describe_miss()))
+
+        let away = joined(turn.away().into_iter().map(node_name), " and ");
+        let why = format!("{} without {away}", goal.describe_miss());
+        Err(match turn.leader {
+            Some(_) => Miss::Goal(why),
+            None => Miss::AtLeader(why),
+        })
     }
 
     /// If the system has promised this failover, `minority-down` takes the same nodes away once more,

@@ -13,6 +13,8 @@ const ENDED_EARLY: &str = "the run ended early";
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Miss {
     Goal(String),
+    /// Without a probe, the one node that nobody replaces is the leader. Turns at others prove nothing.
+    AtLeader(String),
     NoTime,
     /// The run has shown that the system has nothing for this fault to hit.
     NotApplicable(&'static str),
@@ -24,6 +26,7 @@ pub struct ScenarioTally(BTreeMap<&'static str, Turns>);
 #[derive(Clone, Default)]
 struct Turns {
     reached: u64,
+    miss_at_leader: Option<String>,
     first_miss: Option<String>,
     not_applicable: Option<String>,
 }
@@ -37,6 +40,7 @@ impl ScenarioTally {
                 return;
             }
             Err(Miss::Goal(why)) => (&mut turns.first_miss, why),
+            Err(Miss::AtLeader(why)) => (&mut turns.miss_at_leader, why),
             Err(Miss::NoTime) => (&mut turns.first_miss, OnlyRandom::ShortTime.to_string()),
             Err(Miss::NotApplicable(why)) => (&mut turns.not_applicable, why.to_owned()),
         };
@@ -90,7 +94,12 @@ impl ScenarioTally {
     }
 
     fn report(&self, name: &str) -> ScenarioReport {
-        let turns = self.0.get(name).cloned().unwrap_or_default();
+        let mut turns = self.0.get(name).cloned().unwrap_or_default();
+        if turns.miss_at_leader.is_some() {
+            turns.reached = 0;
+            turns.first_miss = turns.miss_at_leader;
+        }
+
         let (result, reason) = match (turns.reached, turns.first_miss, turns.not_applicable) {
             (1.., miss, _) => (ScenarioResult::Reached, miss),
             (0, Some(miss), _) => (ScenarioResult::NotReached, Some(miss)),
@@ -126,7 +135,11 @@ mod tests {
         for result in [Ok(()), Ok(()), Err(Miss::NoTime)] {
             tally.add("crash", result);
         }
-        tally.add("failover", Err(Miss::Goal("nobody took over".to_owned())));
+        tally.add("failover", Ok(()));
+        tally.add(
+            "failover",
+            Err(Miss::AtLeader("nobody took over".to_owned())),
+        );
         tally.add(
             "connections",
             Err(Miss::NotApplicable("needs an edge in use")),

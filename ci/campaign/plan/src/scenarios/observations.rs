@@ -21,7 +21,7 @@ pub enum Goal {
 impl Goal {
     pub fn describe_miss(self) -> String {
         match self {
-            Goal::Writes(_) => "no other node acknowledged a write".to_owned(),
+            Goal::Writes(_) => "no write succeeded".to_owned(),
             Goal::RequestsAt(node, _) => format!("no client asked {}", node_name(node)),
             Goal::OpenWrite(Some(node)) => format!("no client wrote to {}", node_name(node)),
             Goal::OpenWrite(None) => "no client wrote".to_owned(),
