@@ -20,6 +20,7 @@ const ALIGN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// During the load, followers get a few heartbeats to learn the last commit.
 const ALIGNED_WITHIN: Duration = Duration::from_millis(200);
+const ALIGNED_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Replicas that merge their states may differ for some rounds of gossip.
 const DIFFERENT_FOR: Duration = Duration::from_secs(10);
@@ -77,7 +78,7 @@ pub async fn have_diverged(cluster: &LiveCluster) -> bool {
         if are_even && !are_different || began.elapsed() >= limit {
             return are_different;
         }
-        sleep(POLL_INTERVAL).await;
+        sleep(ALIGNED_POLL_INTERVAL).await;
     }
 }
 

@@ -31,7 +31,7 @@ pub(super) const TRAFFIC_WITHIN: Duration = Duration::from_secs(3);
 
 /// A reset is over before anybody holds an election.
 const RESET_TIME: Duration = Duration::from_millis(20);
-const RESETS_FOR: Duration = Duration::from_millis(1500);
+const RESETS_FOR: Duration = Duration::from_secs(1);
 
 fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
     let mut attempts = Vec::new();

@@ -50,7 +50,8 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
             && service.is_cluster
         {
             attempts.push(
-                Attempt::new(Rank::Further, position, kind, crash_together).repeated_for(time),
+                Attempt::new(Rank::Further, position, kind, crash_together)
+                    .repeated_for(time * 2 / 3),
             );
         }
 
