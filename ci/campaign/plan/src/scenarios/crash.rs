@@ -81,7 +81,8 @@ fn crash_together(cast: &mut Cast<'_>) -> Vec<Step> {
 
 /// The callers crash while they owe a message to a dependency that is down. Only their disks remember it.
 fn crash_with_callers(cast: &mut Cast<'_>) -> Vec<Step> {
-    let callers = callers_of(cast.layout, cast.attempt.service);
+    let mut callers = callers_of(cast.layout, cast.attempt.service);
+    callers.retain(|node| *node != cast.leader_or_next());
 
     // At a write, the dependency has a request that it is about to forget.
     let mut crash = take_away(Kill, &[cast.leader_or_next()]);
@@ -98,9 +99,15 @@ fn crash_with_callers(cast: &mut Cast<'_>) -> Vec<Step> {
     ]
 }
 
-/// The nodes of the services that call this one, if they may all crash.
+/// The nodes of the services that call this one, if they may all crash. In a cluster without a known
+/// leader, any node may call any other.
 fn callers_of(layout: &Layout, position: usize) -> Vec<Node> {
-    let names = &layout.services[position].callers;
+    let service = &layout.services[position];
+    let mut names = service.callers.clone();
+    if service.is_cluster && service.leader.is_none() {
+        names.push(service.name.clone());
+    }
+
     let callers = layout.services.iter().filter(|it| names.contains(&it.name));
     let mortal = callers.filter(|it| it.allows_on_all(Kill));
     mortal.flat_map(|it| it.nodes.clone()).collect()
