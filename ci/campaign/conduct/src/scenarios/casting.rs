@@ -25,8 +25,8 @@ const CALM_MS: Range<u64> = 60..160;
 const LEADER_WITHIN: Duration = Duration::from_secs(2);
 const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// A small cluster has its leader so long after a heal.
-const ELECTION: Duration = Duration::from_secs(1);
+/// A small cluster has its leader so long after a heal, even after a split vote.
+const ELECTION: Duration = Duration::from_secs(2);
 
 /// A call is rare if another one is so many times as frequent.
 const RARE_FACTOR: usize = 3;

@@ -19,7 +19,7 @@ const REQUESTS_WITHIN: Duration = Duration::from_millis(300);
 
 /// Even after a quick failover, the old leader must get the time to give up on its peers and to go on
 /// alone. The usual timeouts for that are one to three seconds.
-const ISOLATION: Duration = Duration::from_millis(3200);
+const ISOLATION: Duration = Duration::from_millis(3500);
 
 fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
     let mut attempts = Vec::new();
@@ -40,15 +40,15 @@ fn script(cast: &mut Cast<'_>) -> Vec<Step> {
         Step::AwaitFailover,
         MORE_WRITES,
     ];
-    if cast.attempt.kind == Partition && cast.turn < SMALL_CLUSTER {
-        steps.push(Step::Outlast(ISOLATION));
-    }
     if cast.sees_requests() {
         steps.push(Step::Reach(Goal::RequestsAt(cast.leader, 1)));
         steps.push(Step::Linger(
             Goal::RequestsAt(cast.leader, REQUESTS),
             REQUESTS_WITHIN,
         ));
+    }
+    if cast.attempt.kind == Partition && cast.turn < SMALL_CLUSTER {
+        steps.push(Step::Outlast(ISOLATION));
     }
     steps
 }
