@@ -9,7 +9,7 @@ mod needs_switch {
     use serde_json::Value;
     use tempfile::TempDir;
 
-    use crate::support::{command, done, object, short_deadline, until};
+    use crate::support::{object, run_in, short_deadline, until};
     use crate::up::UpSystem;
 
     const SPELLINGS: [&str; 2] = ["node", "service.store"];
@@ -52,16 +52,6 @@ mod needs_switch {
         let text = fs::read_to_string(&manifest).unwrap();
         assert!(text.contains(from), "{text}");
         fs::write(manifest, text.replace(from, to)).unwrap();
-    }
-
-    fn run_in(folder: &TempDir, words: &str) -> (i32, Value) {
-        let mut command = command(&["--format", "json"]);
-        command
-            .args(words.split(' '))
-            .current_dir(folder)
-            .env("TMPDIR", folder.path());
-        let done = done(&command.output().unwrap());
-        (done.code, object(&done.stdout))
     }
 
     /// Cuts the power of all nodes under load, and returns the end of `up`.

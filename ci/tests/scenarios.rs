@@ -5,14 +5,7 @@ use std::fs;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::support::{command, done, object, short_deadline};
-
-fn run_in(folder: &TempDir, words: &str) -> (i32, Value) {
-    let mut command = command(&["--format", "json"]);
-    command.args(words.split(' ')).current_dir(folder);
-    let done = done(&command.output().unwrap());
-    (done.code, object(&done.stdout))
-}
+use crate::support::{run_in, short_deadline};
 
 fn result_of<'a>(report: &'a Value, name: &str) -> &'a Value {
     let mut scenarios = report["scenarios"].as_array().unwrap().iter();

@@ -85,6 +85,17 @@ pub fn short_deadline(folder: impl AsRef<Path>, time: &str) -> String {
     format!("--campaign={}", file.display())
 }
 
+/// Runs a command with `--format json` in this folder, which also gets its temporary files.
+pub fn run_in(folder: &tempfile::TempDir, words: &str) -> (i32, Value) {
+    let mut command = command(&["--format", "json"]);
+    command
+        .args(words.split(' '))
+        .current_dir(folder)
+        .env("TMPDIR", folder.path());
+    let done = done(&command.output().unwrap());
+    (done.code, object(&done.stdout))
+}
+
 pub fn is_invalid(answer: &Value) -> bool {
     answer["verdict"] == "invalid"
 }
