@@ -94,11 +94,11 @@ fn check_recovery(course: &Course, system: &SystemPlan, edges: &NodeEdges) -> Op
 fn hangs_in_recovery(course: &Course) -> bool {
     let hung = course.hung_nodes.len();
     let is_rest_healed = course.exits.is_empty() && course.healing.unhealed.len() == hung;
-    hung > 0 && is_rest_healed && has_only_passing_faults(course)
+    hung > 0 && is_rest_healed && has_only_transient_faults(course)
 }
 
 /// After other faults, such as damage or a full disk, a node may be right to wait for its operator.
-fn has_only_passing_faults(course: &Course) -> bool {
+fn has_only_transient_faults(course: &Course) -> bool {
     course
         .faults
         .iter()
@@ -164,7 +164,7 @@ fn check_breakdown(course: &Course) -> Option<Check> {
     let breakdown = course.breakdown.as_ref()?;
     let outage = match &breakdown.symptom {
         Symptom::SilentNode(node) => accuse_silent_node(node, breakdown, course),
-        Symptom::NoWrites(why) if has_only_passing_faults(course) => {
+        Symptom::NoWrites(why) if has_only_transient_faults(course) => {
             accuse_of_no_writes(why, breakdown)
         }
         _ => return None,

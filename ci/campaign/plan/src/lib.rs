@@ -165,7 +165,7 @@ impl Plan {
         support::check_syscalls(adapter, schedule)
     }
 
-    /// How long the system may take to work again after a heal.
+    /// How long the system may take to work again after a heal: at least four election timeouts.
     pub fn recovery_limit(&self) -> Duration {
         self.deadlines
             .service()

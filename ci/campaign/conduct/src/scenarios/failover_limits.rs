@@ -50,6 +50,8 @@ impl FailoverLimits {
             Failover::Optional(_) => whole / 2,
             Failover::Required(_) => whole,
         };
+
+        // A split vote can double the time of an election.
         (2 * self.longest).clamp(least, whole)
     }
 }

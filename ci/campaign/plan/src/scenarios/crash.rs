@@ -25,8 +25,7 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
     let mut attempts = Vec::new();
     for (position, service) in layout.services.iter().enumerate() {
         // Without a probe, only some crashes hit the node that has the work.
-        let is_blind = service.is_cluster && service.leader.is_none();
-        let time = if is_blind {
+        let time = if service.is_cluster_without_probe() {
             2 * REPEATS_FOR
         } else {
             REPEATS_FOR
@@ -49,6 +48,7 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
         if let Some(kind) = service.first_allowed(&[PowerLoss, Kill], service.nodes.len())
             && service.is_cluster
         {
+            // They get less time, because `restart-all` adds two more.
             attempts.push(
                 Attempt::new(Rank::Further, position, kind, crash_together)
                     .repeated_for(time * 2 / 3),
@@ -104,7 +104,7 @@ fn crash_with_callers(cast: &mut Cast<'_>) -> Vec<Step> {
 fn callers_of(layout: &Layout, position: usize) -> Vec<Node> {
     let service = &layout.services[position];
     let mut names = service.callers.clone();
-    if service.is_cluster && service.leader.is_none() {
+    if service.is_cluster_without_probe() {
         names.push(service.name.clone());
     }
 

@@ -33,7 +33,7 @@ pub struct ServiceLayout {
     pub callers: Vec<String>,
     /// Its leader in a schedule, if its nodes report one.
     pub leader: Option<Targets>,
-    /// It promises to serve without any so many of its nodes.
+    /// The number of nodes that may be away while it still promises to serve.
     pub spare_nodes: usize,
 }
 
@@ -169,6 +169,10 @@ impl ServiceLayout {
             budget,
             leader,
         }
+    }
+
+    pub(super) fn is_cluster_without_probe(&self) -> bool {
+        self.is_cluster && self.leader.is_none()
     }
 
     pub fn promises_failover(&self) -> bool {

@@ -50,14 +50,14 @@ fn script(cast: &mut Cast<'_>) -> Vec<Step> {
         .iter()
         .all(|it| service.allows(*it, 2 * stale.len()));
     let mut steps = Vec::new();
-    let mut absence = 0;
+    let mut stale_fault = 0;
     if service.leader.is_some() && service.promises_failover() && may_both_go {
         steps.extend([
             Step::Hold(take_away(Kill, &heirs[..stale.len()])),
             Step::Outlast(ABSENCE),
             Step::Release(0),
         ]);
-        absence += 1;
+        stale_fault += 1;
     }
 
     let leader_goes = match service.leader {
@@ -70,7 +70,7 @@ fn script(cast: &mut Cast<'_>) -> Vec<Step> {
         MORE_WRITES,
         Step::Outlast(ABSENCE),
         leader_goes,
-        Step::Release(absence),
+        Step::Release(stale_fault),
         Step::AwaitService,
         MORE_WRITES,
     ]);
