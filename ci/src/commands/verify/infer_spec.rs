@@ -6,6 +6,7 @@ use std::path::Path;
 use tribunal_adapter::did_you_mean::did_you_mean;
 use tribunal_checker::Spec;
 use tribunal_checker::checkers::Checker;
+use tribunal_checker::crdt::CrdtKind;
 use tribunal_histories::formats::workload::{CHOICES, forget_repeated_amounts};
 use tribunal_histories::{Event, History, Kind, Operation, Process, Value, objects, split};
 use tribunal_terminal::exit::{FileQuestion, read_error, usage};
@@ -199,6 +200,7 @@ pub fn ask_about_size(history: &History, prompt: &FilePrompt) -> anyhow::Result<
 pub fn adapt_operations(judge: Judge, history: &mut History) -> anyhow::Result<()> {
     let (object, spec) = match judge {
         Judge::History(Checker::Order(spec)) => (spec.functions(), Some(spec)),
+        Judge::History(Checker::Converging(CrdtKind::Counter)) => (objects::COUNTER, None),
         Judge::History(Checker::Drained) => (objects::DRAINED, None),
         Judge::History(Checker::Bank { .. }) => (objects::BANK, None),
         _ => return Ok(()),
