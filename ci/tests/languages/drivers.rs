@@ -19,7 +19,7 @@ use tempfile::TempDir;
 use tokio::runtime::Runtime;
 use tribunal_adapter::driver::{Driver, DriverClient};
 use tribunal_adapter::skeleton::Language;
-use tribunal_adapter::{Client, Completion, Invocation};
+use tribunal_adapter::{Client, CommandLine, Completion, Invocation};
 use tribunal_histories::{Value, numbers};
 
 use super::program;
@@ -29,33 +29,37 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 
 const ADDRESS: &str = "somewhere";
 
-struct RunningDriver {
+pub(super) struct RunningDriver {
     client: DriverClient,
-    driver: Arc<Driver>,
+    pub(super) driver: Arc<Driver>,
     runtime: Runtime,
     folder: TempDir,
 }
 
 impl RunningDriver {
     fn start(language: Language) -> RunningDriver {
+        RunningDriver::start_command(program(language, "driver"), ADDRESS)
+    }
+
+    pub(super) fn start_command(command: CommandLine, address: &str) -> RunningDriver {
         let folder = tempfile::tempdir().unwrap();
         let places = (folder.path().to_owned(), folder.path().join("log"));
-        let nodes = [(1, ADDRESS.to_owned())].into();
-        let driver = Driver::new(program(language, "driver"), places, nodes, 1);
+        let nodes = [(1, address.to_owned())].into();
+        let driver = Driver::new(command, places, nodes, 1);
         let driver = Arc::new(driver.with_own_operations());
 
         let mut builder = tokio::runtime::Builder::new_current_thread();
         let runtime = builder.enable_all().build().unwrap();
         runtime.block_on(driver.begin()).unwrap();
         RunningDriver {
-            client: client_of(&driver, ADDRESS),
+            client: client_of(&driver, address),
             driver,
             runtime,
             folder,
         }
     }
 
-    fn invoke(&mut self, f: &str, value: Value) -> Completion {
+    pub(super) fn invoke(&mut self, f: &str, value: Value) -> Completion {
         let invocation = invocation(f, value);
         self.runtime.block_on(self.client.invoke(&invocation))
     }
@@ -224,7 +228,7 @@ fn a_missing_outcome_is_reported(language: Language) {
 
 test_in_js_and_go!(an_answer_that_is_no_json_is_reported, python, rust);
 fn an_answer_that_is_no_json_is_reported(language: Language) {
-    for answer in [r#"{"count":"#, "[01.5]", "<html>\n</html>"] {
+    for answer in [r#"{"count":"#, "[01.5]", "<html>\n</html>", "\n"] {
         assert_unreadable(language, ("parse", answer), "is no JSON");
     }
     assert_unreadable(language, ("parse-as-usual", "<html>"), "no answer, return");

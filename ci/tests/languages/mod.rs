@@ -7,6 +7,7 @@
 //! | `models` | verdicts, visits and mistakes of a model |
 //! | `states` | the states that only JavaScript or Go has; `own_models::values` has Python's |
 //! | `new_systems` | the folders that `adapter new` writes |
+//! | `templates` | the drivers in these folders, against odd answers |
 //!
 //! A test of `drivers` or `models` that leaves out a language says why.
 
@@ -64,8 +65,13 @@ mod drivers;
 mod models;
 mod new_systems;
 mod states;
+mod templates;
 
 const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/languages");
+const TEMPLATES: &str = concat!(
+    env!("CARGO_MANIFEST_DIR"),
+    "/../impls/support/adapter/templates"
+);
 
 /// The command of the `driver` or the `model` in a language.
 fn program(language: Language, role: &str) -> CommandLine {
@@ -80,9 +86,8 @@ fn program(language: Language, role: &str) -> CommandLine {
         }
     };
 
-    let templates = format!("{FOLDER}/../../../impls/support/adapter/templates");
     let environment = [
-        ("PYTHONPATH".to_owned(), templates),
+        ("PYTHONPATH".to_owned(), TEMPLATES.to_owned()),
         ("PYTHONDONTWRITEBYTECODE".to_owned(), "1".to_owned()),
     ];
     CommandLine {

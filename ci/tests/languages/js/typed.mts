@@ -51,6 +51,7 @@ export function mistakesThatTheTypesRefuse(): void {
 // The types and the module must have the same names.
 const declared: Record<keyof typeof tribunal, null> = {
   Failed: null,
+  Unreadable: null,
   answered: null,
   choose: null,
   nodes: null,

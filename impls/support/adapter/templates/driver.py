@@ -26,16 +26,26 @@ def perform(connection, f, key, value):
     ("info", why)      unknown: it may have taken effect, or may do so later
 
     An exception, such as a timeout, counts as "info". An answer that cannot be
-    parsed makes the run unknown.
+    parsed makes the run unknown, and so does Unreadable, for one of the wrong shape.
     """
     connection.sendall(json.dumps([f, key, value]).encode() + b"\n")
     line = connection.makefile("rb").readline()
     if not line.endswith(b"\n"):
         raise ConnectionError("the node closed the connection")
     answer = json.loads(line)
+    if not isinstance(answer, dict):
+        raise tribunal_driver.Unreadable(line)
     if "ok" in answer:
         return "ok", answer["ok"]
-    return ("fail", answer["no"]) if "no" in answer else ("info", answer["unknown"])
+    if "no" in answer and is_reason(answer["no"]):
+        return "fail", answer["no"]
+    if "unknown" in answer and is_reason(answer["unknown"]):
+        return "info", answer["unknown"]
+    raise tribunal_driver.Unreadable(line)
+
+
+def is_reason(why):
+    return why is None or isinstance(why, str)
 
 
 def close(connection):

@@ -17,6 +17,14 @@ class Failed(Exception):
     The next operation opens a new connection. Example: `raise Failed("the node does not lead")`.
     """
 
+class Unreadable(Exception):
+    """`perform` raises this for a whole answer of the wrong shape. The run is then unknown.
+
+    As "info", such an answer would hide the server's mistake.
+    """
+
+    def __init__(self, answer: object) -> None: ...
+
 def parse_json(data: str | bytes | bytearray) -> Any:
     """Like `json.loads`, for an answer that has arrived in full, such as the body of a response.
 
@@ -47,8 +55,8 @@ def serve(
       cas that found another value.
     - `("info", why)`: unknown. It may have taken effect, or may do so later.
 
-    An exception in `perform` counts as "info", except `Failed`. If it comes from parsing an answer,
-    the run is unknown, so return "info" for an error page before you parse it.
+    An exception in `perform` counts as "info", except `Failed`. If it is `Unreadable` or comes from
+    parsing an answer, the run is unknown, so return "info" for an error page before you parse it.
 
     `close(connection)` is also called after every "info" and `Failed`.
     """

@@ -74,7 +74,7 @@ fn take_standard_output() -> io::Result<File> {
 pub fn parse_json(json: impl AsRef<[u8]>) -> io::Result<Value> {
     let json = json.as_ref();
     // A node that was killed sends nothing, which is no unreadable answer.
-    if json.trim_ascii().is_empty() {
+    if json.trim_ascii().is_empty() && !json.ends_with(b"\n") {
         return Err(io::ErrorKind::UnexpectedEof.into());
     }
 

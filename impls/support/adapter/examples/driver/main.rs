@@ -27,7 +27,7 @@ impl Client for Node {
     }
 
     /// An error, such as a timeout, counts as `Info`. An answer that cannot be parsed makes the run
-    /// unknown.
+    /// unknown, and so does `InvalidData`, for one of the wrong shape.
     fn perform(&mut self, f: &Value, key: &Value, value: &Value) -> io::Result<Outcome> {
         let line = to_json(&json!([f, key, value])) + "\n";
         self.0.write_all(line.as_bytes())?;
@@ -40,11 +40,18 @@ impl Client for Node {
 
         // `serde_json` would round large numbers.
         let answer = parse_json(answer)?;
-        Ok(match (answer.get("ok"), answer.get("no")) {
-            (Some(value), _) => Outcome::Ok(value.clone()),
-            (None, Some(why)) => Outcome::Fail(why.clone()),
-            (None, None) => Outcome::Info(answer["unknown"].clone()),
-        })
+        if let Some(value) = answer.get("ok") {
+            return Ok(Outcome::Ok(value.clone()));
+        }
+        if let Some(why @ (Value::Null | Value::String(_))) = answer.get("no") {
+            return Ok(Outcome::Fail(why.clone()));
+        }
+        if let Some(why @ (Value::Null | Value::String(_))) = answer.get("unknown") {
+            return Ok(Outcome::Info(why.clone()));
+        }
+
+        let why = format!("the answer `{:.100}` has the wrong shape", to_json(&answer));
+        Err(io::Error::new(io::ErrorKind::InvalidData, why))
     }
 }
 

@@ -4,7 +4,7 @@
 
 import { once } from "node:events";
 import { createConnection } from "node:net";
-import { parseJson, readLines, serveDriver, stringifyJson } from "./tribunal.mjs";
+import { parseJson, readLines, serveDriver, stringifyJson, Unreadable } from "./tribunal.mjs";
 
 const PORT = 7000;
 
@@ -23,8 +23,11 @@ async function connect(address) {
  *                   different value
  *   ["info", why]   unknown: it may have taken effect, or may do so later
  *
- * An exception, such as a timeout, counts as "info". For a service with HTTP, `connect` can return
- * the address, and this function can call `fetch` with `signal: AbortSignal.timeout(3000)`.
+ * An exception, such as a timeout, counts as "info". An answer that cannot be parsed makes the run
+ * unknown, and so does `Unreadable`, for one of the wrong shape.
+ *
+ * For a service with HTTP, `connect` can return the address, and this function can call `fetch` with
+ * `signal: AbortSignal.timeout(3000)`.
  */
 async function perform({ socket, lines }, f, key, value) {
   socket.write(`${stringifyJson([f, key, value])}\n`);
@@ -32,13 +35,26 @@ async function perform({ socket, lines }, f, key, value) {
   if (line.done) {
     return ["info", "the node closed the connection"];
   }
+  if (line.value.trim() === "") {
+    throw new Unreadable(line.value);
+  }
 
   // JSON.parse would round large numbers.
   const answer = parseJson(line.value);
-  if ("ok" in answer) {
+  if (answer?.ok !== undefined) {
     return ["ok", answer.ok];
   }
-  return "no" in answer ? ["fail", answer.no] : ["info", answer.unknown];
+  if (isReason(answer?.no)) {
+    return ["fail", answer.no];
+  }
+  if (isReason(answer?.unknown)) {
+    return ["info", answer.unknown];
+  }
+  throw new Unreadable(line.value);
+}
+
+function isReason(why) {
+  return why === null || typeof why === "string";
 }
 
 function close({ socket }) {

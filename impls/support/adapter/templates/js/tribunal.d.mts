@@ -13,7 +13,7 @@ export type Outcome =
 export interface Driver<Connection> {
   /** An exception counts as "fail", since nothing was sent. */
   connect(address: string): Connection | Promise<Connection>;
-  /** Sends one operation, once. An exception counts as "info", except `Failed`. */
+  /** Sends one operation, once. An exception counts as "info", except `Failed` and `Unreadable`. */
   perform(connection: Connection, f: string, key: unknown, value: unknown): Outcome | Promise<Outcome>;
   /** Is also called after every "info" and `Failed`. */
   close?(connection: Connection): unknown;
@@ -24,6 +24,11 @@ export function serveDriver<Connection>(driver: Driver<Connection>): Promise<nev
 
 /** The operation never takes effect, and the connection is useless now. The next operation opens a new one. */
 export class Failed extends Error {}
+
+/** A whole answer has the wrong shape. The run is then unknown, because "info" would hide the server's mistake. */
+export class Unreadable extends Error {
+  constructor(answer: unknown);
+}
 
 /** The addresses of all nodes by their names, from the first `connect` on. */
 export const nodes: Readonly<Record<string, string>>;

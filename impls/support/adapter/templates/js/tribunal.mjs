@@ -69,7 +69,8 @@ export function parseJson(text) {
     return JSON.parse(String(text).replace(STRING_OR_NUMBER, quoteWideNumber), unquoteWideNumber);
   } catch (error) {
     // An empty text keeps its error, because a node that was killed sends that too.
-    throw String(text).trim() === "" ? error : new SyntaxError(`${show(text)} is no JSON`, { cause: error });
+    const isEmpty = String(text).trim() === "" && !String(text).endsWith("\n");
+    throw isEmpty ? error : new SyntaxError(`${show(text)} is no JSON`, { cause: error });
   }
 }
 
@@ -174,6 +175,12 @@ function hasPrivateMembers(value) {
 export const nodes = {};
 
 export class Failed extends Error {}
+
+export class Unreadable extends Error {
+  constructor(answer) {
+    super(`the answer ${show(answer)} has the wrong shape`);
+  }
+}
 
 export function serveDriver(driver) {
   if (typeof driver?.connect !== "function" || typeof driver.perform !== "function") {
@@ -327,7 +334,8 @@ function handleUncaught(error) {
 
 /** As "info", an answer that arrived and cannot be parsed would hide the server's mistake. */
 function exitIfUnreadable(error) {
-  if (error instanceof SyntaxError && !error.message.includes("end of JSON input")) {
+  const isMalformed = error instanceof SyntaxError && !error.message.includes("end of JSON input");
+  if (isMalformed || error instanceof Unreadable) {
     exitOverAnswer(`nothing for an answer that it cannot parse: ${error.message}; if it is no answer, return "info"`);
   }
   if (error instanceof UnsendableError) {

@@ -35,7 +35,10 @@ func connect(address string) (tribunal.Connection, error) {
 //	                    different value
 //	tribunal.Info(why)  unknown: it may have taken effect, or may do so later
 //
-// An error, such as a timeout, counts as Info. A whole number in key or value is an int64.
+// An error, such as a timeout, counts as Info. An answer that cannot be parsed makes the run unknown,
+// and so does tribunal.Unreadable, for one of the wrong shape.
+//
+// A whole number in key or value is an int64.
 func (n *node) Perform(f string, key, value any) (tribunal.Outcome, error) {
 	line, err := n.exchange([]any{f, key, value})
 	if err != nil {
@@ -51,11 +54,20 @@ func (n *node) Perform(f string, key, value any) (tribunal.Outcome, error) {
 	if result, isOK := answer["ok"]; isOK {
 		return tribunal.OK(result), nil
 	}
-	if why, isRefused := answer["no"]; isRefused {
-		text, _ := why.(string)
-		return tribunal.Fail(text), nil
+	if why, isRefused := reason(answer, "no"); isRefused {
+		return tribunal.Fail(why), nil
 	}
-	return tribunal.Info(answer["unknown"].(string)), nil
+	if why, isUnknown := reason(answer, "unknown"); isUnknown {
+		return tribunal.Info(why), nil
+	}
+	return nil, tribunal.Unreadable(line)
+}
+
+// reason returns a field of an answer if it is a text, or "" if it is null.
+func reason(answer map[string]any, name string) (why string, isReason bool) {
+	field, isPresent := answer[name]
+	why, isText := field.(string)
+	return why, isText || isPresent && field == nil
 }
 
 func (n *node) Close() error {

@@ -170,7 +170,7 @@ func parse(data []byte) (any, error) {
 	decoder := json.NewDecoder(bytes.NewReader(data))
 	decoder.UseNumber()
 	var value any
-	if err := decoder.Decode(&value); errors.Is(err, io.EOF) {
+	if err := decoder.Decode(&value); errors.Is(err, io.EOF) && !bytes.HasSuffix(data, []byte("\n")) {
 		// A node that was killed sends nothing, which is no unreadable answer.
 		return nil, err
 	} else if err != nil {
@@ -611,6 +611,11 @@ func Failed(why string) Outcome {
 func Info(why string) Outcome {
 	// On the same connection, a late answer could be mistaken for the next one.
 	return &outcome{kind: "info", why: why, mustDisconnect: true}
+}
+
+// Unreadable returns the error for a whole answer of the wrong shape. The run is then unknown.
+func Unreadable(answer []byte) error {
+	return valueErrorf("the answer %#.100q has the wrong shape", bytes.TrimSpace(answer))
 }
 
 // ServeDriver answers Tribunal's requests until there are no more. An error of connect counts as
