@@ -1,6 +1,6 @@
 module conformance
 
-go 1.21
+go 1.19
 
 require tribunaltest v0.0.0
 

@@ -4,7 +4,7 @@
 use std::fmt;
 use std::fs::File;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
@@ -116,12 +116,32 @@ pub(crate) fn new_command(line: &CommandLine, folder: &Path) -> tokio::process::
 
 /// A command that runs in `folder`, for callers without a runtime.
 pub(crate) fn blocking_command(line: &CommandLine, folder: &Path) -> std::process::Command {
+    let (folder, arguments) = resolve_go_folder(line, folder);
     let mut command = std::process::Command::new(&line.program);
-    command.args(&line.arguments).envs(&line.environment);
+    command.args(arguments).envs(&line.environment);
     command.current_dir(folder);
     // Ctrl-C must only reach the harness, which heals first.
     new_process_group(&mut command);
     command
+}
+
+/// Returns the folder and the arguments of a command. `go run -C FOLDER` becomes `go run` in that
+/// folder, because Go 1.19, which Debian 12 has, lacks the flag.
+fn resolve_go_folder<'a>(line: &'a CommandLine, folder: &Path) -> (PathBuf, Vec<&'a str>) {
+    let arguments: Vec<&str> = line.arguments.iter().map(String::as_str).collect();
+
+    // A missing folder is left to Go. Here it would look like a missing program.
+    if is_go(line)
+        && let ["run", "-C", module, rest @ ..] = &arguments[..]
+        && folder.join(module).is_dir()
+    {
+        return (folder.join(module), [&["run"], rest].concat());
+    }
+    (folder.to_owned(), arguments)
+}
+
+pub(crate) fn is_go(line: &CommandLine) -> bool {
+    line.program.file_stem().is_some_and(|name| name == "go")
 }
 
 /// How a program ended, as the predicate of a sentence.
@@ -154,6 +174,25 @@ mod tests {
             environment: [].into(),
         };
         run(&line, folder.path(), &folder.path().join("log")).await
+    }
+
+    #[test]
+    fn only_go_run_moves_to_the_folder_of_its_flag() {
+        let here = Path::new(env!("CARGO_MANIFEST_DIR"));
+        for (program, given, folder, passed) in [
+            ("/usr/bin/go", "run -C src ./driver", "src", "run ./driver"),
+            ("go", "run -C missing .", "", "run -C missing ."),
+            ("go", "run . -C src", "", "run . -C src"),
+            ("make", "run -C src", "", "run -C src"),
+        ] {
+            let line = CommandLine {
+                program: program.into(),
+                arguments: given.split(' ').map(str::to_owned).collect(),
+                environment: [].into(),
+            };
+            let expected = (here.join(folder), passed.split(' ').collect());
+            assert_eq!(resolve_go_folder(&line, here), expected);
+        }
     }
 
     #[tokio::test]

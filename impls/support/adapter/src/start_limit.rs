@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crate::command::is_go;
 use crate::system::CommandLine;
 
 /// Enough for an interpreter to load its libraries on a busy machine.
@@ -12,7 +13,7 @@ const USUAL: Duration = Duration::from_secs(15);
 const WITH_COMPILING: Duration = Duration::from_secs(300);
 
 pub(crate) fn start_limit(command: &CommandLine) -> Duration {
-    if command.program.file_stem().is_some_and(|name| name == "go") {
+    if is_go(command) {
         WITH_COMPILING
     } else {
         USUAL

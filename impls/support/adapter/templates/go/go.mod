@@ -1,3 +1,3 @@
 module tribunaltest
 
-go 1.21
+go 1.19

@@ -1499,14 +1499,16 @@ func (c *stateCapture) separate(position int) {
 	}
 }
 
+// labelled belongs to sortByText, but Go 1.19 allows no type inside a generic function.
+type labelled[T any] struct {
+	text string
+	item T
+}
+
 func sortByText[T any](items []T, textOf func(T) string) {
-	type labelled struct {
-		text string
-		item T
-	}
-	all := make([]labelled, len(items))
+	all := make([]labelled[T], len(items))
 	for index, item := range items {
-		all[index] = labelled{textOf(item), item}
+		all[index] = labelled[T]{textOf(item), item}
 	}
 
 	sort.SliceStable(all, func(i, j int) bool { return all[i].text < all[j].text })
