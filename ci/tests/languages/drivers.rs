@@ -314,6 +314,7 @@ mod needs_languages {
         }
         assert_unreadable(Language::Go, ("parse-typed-as-usual", "-1"), "uint8");
         assert_unreadable(Language::Go, ("assert-type", "7"), "not int64");
+        assert_unreadable(Language::Go, ("bytes", "7"), "cannot hold bytes");
     }
 
     #[test]

@@ -45,6 +45,8 @@ func (c connection) Perform(f string, key, value any) (tribunal.Outcome, error) 
 		return tribunal.OK(tribunal.Nodes), nil
 	case "unsendable":
 		return tribunal.OK(struct{ hidden int }{1}), nil
+	case "bytes":
+		return tribunal.OK([]byte(text)), nil
 	case "parse":
 		err := tribunal.Unmarshal([]byte(text), &value)
 		return tribunal.OK([]any{key, value}), err

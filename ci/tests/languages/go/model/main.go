@@ -94,9 +94,13 @@ func (m *model) bid(amount float64) bool {
 	return true
 }
 
-type submission struct {
+type Origin struct {
 	Owner string `json:"owner"`
-	Job   string `json:"job"`
+}
+
+type submission struct {
+	*Origin
+	Job string `json:"job"`
 }
 
 type receipt struct {

@@ -70,7 +70,7 @@ func takeStandardOutput() *os.File {
 
 // send writes one line at once, so that goroutines do not mix their output.
 func send(reply message) error {
-	line, err := Marshal(reply)
+	line, err := (&encoder{refusesBytes: true}).marshal(reply)
 	if err != nil {
 		return err
 	}
@@ -93,12 +93,26 @@ func readRequests(handle func(request)) {
 			return
 		}
 
-		var next request
-		if err := Unmarshal(line, &next); err != nil {
+		next, err := parseRequest(line)
+		if err != nil {
 			exit("cannot read a request: %v", err)
 		}
 		handle(next)
 	}
+}
+
+// parseRequest spares each step of a search the checks of Unmarshal, which are for users' types.
+func parseRequest(line []byte) (next request, err error) {
+	err = decode(line, &next)
+
+	next.Key = convertNumbers(next.Key)
+	next.Value = convertNumbers(next.Value)
+	next.Answer = convertNumbers(next.Answer)
+	for index, part := range next.Parts {
+		next.Parts[index].Path = convertNumbers(part.Path)
+		next.Parts[index].Value = convertNumbers(part.Value)
+	}
+	return next, err
 }
 
 func exit(format string, values ...any) {
@@ -119,6 +133,7 @@ const depthMax = 1000
 
 var (
 	stringOrNonFinite = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|NaN|-?Infinity`)
+	stringOrNumber    = regexp.MustCompile(stringOrNonFinite.String() + `|-?\d[\d.eE+-]*`)
 	wholeNumber       = regexp.MustCompile(`^(-?\d+)(?:\.0+)?$`)
 	nonFinite         = map[string]float64{
 		numberMark + "NaN":       math.NaN(),
@@ -126,6 +141,10 @@ var (
 		numberMark + "-Infinity": math.Inf(-1),
 	}
 )
+
+// standIns carry the floats that encoding/json refuses through it. They fit a float32, and are beyond
+// exactFloatLimit, so Marshal accepts no float that equals one.
+var standIns = map[string]string{"NaN": "1.70319e+38", "Infinity": "2.70319e+38", "-Infinity": "-3.10319e+38"}
 
 // valueError says that a value cannot be read or written as it is.
 type valueError struct{ text string }
@@ -144,12 +163,7 @@ func Unmarshal(data []byte, target any) error {
 	if pointer.Kind() != reflect.Pointer || pointer.IsNil() {
 		return valueErrorf("Unmarshal needs a pointer, not %T", target)
 	}
-
-	value, err := parse(data)
-	if err != nil {
-		return err
-	}
-	return assigner{}.assign(pointer.Elem(), value)
+	return unmarshal(data, pointer.Elem(), false)
 }
 
 // ParseStored parses a value that the system has stored as JSON. A damaged one becomes a text that
@@ -162,24 +176,29 @@ func ParseStored(data []byte) any {
 	return value
 }
 
-func parse(data []byte) (any, error) {
+func parse(data []byte) (value any, err error) {
+	err = decode(data, &value)
+	return convertNumbers(value), err
+}
+
+// decode leaves the numbers in an `any` to convertNumbers.
+func decode(data []byte, target any) error {
 	if bytes.Contains(data, []byte("NaN")) || bytes.Contains(data, []byte("Infinity")) {
 		data = stringOrNonFinite.ReplaceAllFunc(data, quoteNonFinite)
 	}
 
 	decoder := json.NewDecoder(bytes.NewReader(data))
 	decoder.UseNumber()
-	var value any
-	if err := decoder.Decode(&value); errors.Is(err, io.EOF) && !bytes.HasSuffix(data, []byte("\n")) {
+	if err := decoder.Decode(target); errors.Is(err, io.EOF) && !bytes.HasSuffix(data, []byte("\n")) {
 		// A node that was killed sends nothing, which is no unreadable answer.
-		return nil, err
+		return err
 	} else if err != nil {
-		return nil, valueErrorf("%.100q is no JSON: %v", data, err)
+		return valueErrorf("%.100q is no JSON: %v", data, err)
 	}
 	if rest := bytes.TrimSpace(data[decoder.InputOffset():]); len(rest) > 0 {
-		return nil, valueErrorf("%.100q follows the JSON", rest)
+		return valueErrorf("%.100q follows the JSON", rest)
 	}
-	return convertNumbers(value), nil
+	return nil
 }
 
 func quoteNonFinite(token []byte) []byte {
@@ -230,107 +249,167 @@ func parseNumber(text string) any {
 	return number
 }
 
-// assigner copies parsed JSON into values of the user's types.
-type assigner struct {
-	refusesUnknownFields bool
+// unmarshal lets encoding/json fill the target, and then corrects its numbers.
+func unmarshal(data []byte, target reflect.Value, refusesUnknownFields bool) error {
+	value, err := parse(data)
+	if err != nil {
+		return err
+	}
+	if untyped, isUntyped := target.Addr().Interface().(*any); isUntyped {
+		*untyped = value
+		return nil
+	}
+	if err := checkFit(target.Type(), value); err != nil {
+		return err
+	}
+
+	var numbers numberReader
+	decoder := json.NewDecoder(bytes.NewReader(stringOrNumber.ReplaceAllFunc(data, numbers.simplify)))
+	decoder.UseNumber()
+	if refusesUnknownFields {
+		decoder.DisallowUnknownFields()
+	}
+	if err := decoder.Decode(target.Addr().Interface()); err != nil {
+		return fmt.Errorf("%w: %v", misfit(target.Type(), value), err)
+	}
+	return walk(target, numbers.restore, 0)
 }
 
-func (a assigner) assign(target reflect.Value, value any) error {
+// numberReader carries the numbers of one text through encoding/json.
+type numberReader struct{ hasStandIns bool }
+
+// simplify writes 3.0 as 3, so that it fits an int, and replaces NaN and Infinity by their stand-ins.
+func (r *numberReader) simplify(token []byte) []byte {
+	if token[0] == '"' {
+		return token
+	}
+
+	number := parseNumber(string(token))
+	float, isFloat := number.(float64)
+	if !isFloat {
+		return []byte(fmt.Sprint(number))
+	}
+	if standIn, isNeeded := standIns[nonFiniteName(float)]; isNeeded {
+		r.hasStandIns = true
+		return []byte(standIn)
+	}
+	return token
+}
+
+// restore is a visitor that converts the numbers in an `any`, and takes back the stand-ins.
+func (r *numberReader) restore(value reflect.Value) (visitsParts bool, err error) {
+	if value.Kind() == reflect.Interface {
+		if number, isNumber := value.Interface().(json.Number); isNumber {
+			value.Set(reflect.ValueOf(parseNumber(withoutStandIn(string(number)))))
+			return false, nil
+		}
+	}
+	if value.CanFloat() && r.hasStandIns {
+		text, _ := scalarText(value)
+		setScalar(value, withoutStandIn(text))
+	}
+	return !readsItself(value.Type()), nil
+}
+
+func withoutStandIn(number string) string {
+	for name, standIn := range standIns {
+		if number == standIn {
+			return name
+		}
+	}
+	return number
+}
+
+// nonFiniteName returns "" for a finite number.
+func nonFiniteName(number float64) string {
+	switch {
+	case math.IsNaN(number):
+		return "NaN"
+	case math.IsInf(number, 1):
+		return "Infinity"
+	case math.IsInf(number, -1):
+		return "-Infinity"
+	}
+	return ""
+}
+
+// checkFit refuses what encoding/json would change silently, such as a null for an int, or three items
+// for an array of two.
+func checkFit(target reflect.Type, value any) error {
 	kind := target.Kind()
 	canBeNil := kind == reflect.Interface || kind == reflect.Pointer || kind == reflect.Slice || kind == reflect.Map
-	if value == nil && canBeNil {
-		target.Set(reflect.Zero(target.Type()))
-		return nil
-	}
-	if value == nil {
-		return misfit(target, value)
-	}
+	items, isList := value.([]any)
+	members, isObject := value.(map[string]any)
 
-	if custom, isCustom := target.Addr().Interface().(json.Unmarshaler); isCustom {
-		text, _ := Marshal(value)
-		if custom.UnmarshalJSON(text) != nil {
+	switch {
+	case value == nil && canBeNil:
+	case value == nil:
+		return misfit(target, value)
+	case readsItself(target):
+		// It would take the stand-in of a NaN for a number.
+		if _, err := json.Marshal(value); err != nil {
 			return misfit(target, value)
 		}
-		return nil
-	}
-
-	items, isList := value.([]any)
-	fields, isObject := value.(map[string]any)
-	switch {
-	case kind == reflect.Interface && target.NumMethod() == 0:
-		target.Set(reflect.ValueOf(value))
-		return nil
 	case kind == reflect.Pointer:
-		target.Set(reflect.New(target.Type().Elem()))
-		return a.assign(target.Elem(), value)
-	case isList && (kind == reflect.Slice || kind == reflect.Array && target.Len() == len(items)):
-		return a.assignItems(target, items)
+		return checkFit(target.Elem(), value)
+	case isList && (kind == reflect.Slice || kind == reflect.Array):
+		return checkItems(target, items)
 	case isObject && kind == reflect.Map:
-		return a.assignEntries(target, fields)
+		return checkEntries(target, members)
 	case isObject && kind == reflect.Struct:
-		return a.assignFields(target, fields)
-	}
-
-	// A text and a number must not be mistaken for each other.
-	text, isText := value.(string)
-	if !isText {
-		text = fmt.Sprint(value)
-	}
-	if isList || isObject || isText != (kind == reflect.String) || !setScalar(target, text) {
-		return misfit(target, value)
+		return checkFields(target, members)
 	}
 	return nil
 }
 
-func (a assigner) assignItems(target reflect.Value, items []any) error {
-	if target.Kind() == reflect.Slice {
-		target.Set(reflect.MakeSlice(target.Type(), len(items), len(items)))
+func checkItems(target reflect.Type, items []any) error {
+	if target.Kind() == reflect.Array && target.Len() != len(items) {
+		return misfit(target, items)
 	}
-	for index, item := range items {
-		if err := a.assign(target.Index(index), item); err != nil {
+	for _, item := range items {
+		if err := checkFit(target.Elem(), item); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (a assigner) assignEntries(target reflect.Value, fields map[string]any) error {
-	target.Set(reflect.MakeMap(target.Type()))
-	for name, field := range fields {
-		key, item := newValue(target.Type().Key()), newValue(target.Type().Elem())
-		if !setScalar(key, name) {
-			return misfit(key, name)
-		}
-		if err := a.assign(item, field); err != nil {
+func checkEntries(target reflect.Type, members map[string]any) error {
+	for _, member := range members {
+		if err := checkFit(target.Elem(), member); err != nil {
 			return err
 		}
-		target.SetMapIndex(key, item)
 	}
 	return nil
 }
 
-func (a assigner) assignFields(target reflect.Value, fields map[string]any) error {
-	known, err := jsonFields(target.Type())
+func checkFields(target reflect.Type, members map[string]any) error {
+	fields, err := jsonFields(target)
 	if err != nil {
 		return err
 	}
 
-	for name, value := range fields {
-		field := findField(known, name)
-		if field != nil {
-			if err := a.assign(target.FieldByIndex(field.index), value); err != nil {
+	for name, member := range members {
+		if field := findField(fields, name); field != nil {
+			if err := checkFit(field.of, member); err != nil {
 				return err
 			}
-		} else if a.refusesUnknownFields {
-			return valueErrorf("%s has no field for %q", target.Type(), name)
 		}
 	}
 	return nil
 }
 
-func misfit(target reflect.Value, value any) error {
+func misfit(target reflect.Type, value any) error {
 	text, _ := Marshal(value)
-	return valueErrorf("%.100s does not fit the type %s", text, target.Type())
+	return valueErrorf("%.100s does not fit the type %s", text, target)
+}
+
+func readsItself(of reflect.Type) bool {
+	switch reflect.Zero(reflect.PointerTo(of)).Interface().(type) {
+	case json.Unmarshaler, encoding.TextUnmarshaler, *json.Number:
+		return true
+	}
+	return false
 }
 
 // newValue returns a zero value that can be set.
@@ -338,29 +417,23 @@ func newValue(of reflect.Type) reflect.Value {
 	return reflect.New(of).Elem()
 }
 
-// setScalar parses a boolean, a number or a string. It returns false if the text does not fit.
-func setScalar(target reflect.Value, text string) bool {
+// setScalar parses a boolean, a number or a string. This file has written the text, so it fits.
+func setScalar(target reflect.Value, text string) {
 	switch {
 	case target.Kind() == reflect.String:
 		target.SetString(text)
-		return true
 	case target.Kind() == reflect.Bool:
 		target.SetBool(text == "true")
-		return text == "true" || text == "false"
 	case target.CanInt():
-		number, err := strconv.ParseInt(text, 10, target.Type().Bits())
+		number, _ := strconv.ParseInt(text, 10, 64)
 		target.SetInt(number)
-		return err == nil
 	case target.CanUint():
-		number, err := strconv.ParseUint(text, 10, target.Type().Bits())
+		number, _ := strconv.ParseUint(text, 10, 64)
 		target.SetUint(number)
-		return err == nil
 	case target.CanFloat():
-		number, err := strconv.ParseFloat(text, target.Type().Bits())
+		number, _ := strconv.ParseFloat(text, target.Type().Bits())
 		target.SetFloat(number)
-		return err == nil
 	}
-	return false
 }
 
 // scalarText is the opposite of setScalar. It calls no method of the value, such as String.
@@ -382,188 +455,264 @@ func scalarText(value reflect.Value) (text string, isScalar bool) {
 
 // jsonField is a field of a struct, with its name in JSON.
 type jsonField struct {
-	name       string
-	index      []int
-	omitsEmpty bool
+	name string
+	of   reflect.Type
+	// depth counts the structs around it. An outer field hides an embedded one.
+	depth int
 }
 
-// jsonFields refuses a field that is not exported, which encoding/json would leave out silently.
+// jsonFields lists the fields of a struct, for checks and for the names of parameters. It refuses
+// those that encoding/json would leave out silently.
 func jsonFields(of reflect.Type) ([]jsonField, error) {
-	var fields []jsonField
+	declared, err := declaredFields(of, map[reflect.Type]bool{})
+	if err != nil {
+		return nil, err
+	}
+
+	var visible []jsonField
+	for position, field := range declared {
+		isHidden, hasTwin := false, false
+		for otherPosition, other := range declared {
+			if other.name == field.name && otherPosition != position {
+				isHidden = isHidden || other.depth < field.depth
+				hasTwin = hasTwin || other.depth == field.depth
+			}
+		}
+		if isHidden {
+			continue
+		}
+		if hasTwin {
+			return nil, valueErrorf("%s has the field %s twice, so JSON would lose it", of, field.name)
+		}
+		visible = append(visible, field)
+	}
+	return visible, nil
+}
+
+// declaredFields includes the fields of embedded structs. A struct may embed a pointer to an outer one.
+func declaredFields(of reflect.Type, outer map[reflect.Type]bool) (fields []jsonField, err error) {
+	if outer[of] {
+		return nil, nil
+	}
+	outer[of] = true
+	defer delete(outer, of)
+
 	for position := 0; position < of.NumField(); position++ {
 		field := of.Field(position)
-		name, options, _ := strings.Cut(field.Tag.Get("json"), ",")
+		name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
+		inner := field.Type
+		if inner.Kind() == reflect.Pointer {
+			inner = inner.Elem()
+		}
+		isEmbedded := field.Anonymous && inner.Kind() == reflect.Struct
+
 		switch {
-		case name == "-":
-		case field.Anonymous && name == "" && field.Type.Kind() == reflect.Struct:
-			embedded, err := jsonFields(field.Type)
+		case field.Tag.Get("json") == "-":
+		case !field.IsExported() && !isEmbedded:
+			return nil, valueErrorf("the field %s of %s is not exported, so JSON would lose it", field.Name, of)
+		case name != "":
+			fields = append(fields, jsonField{name, field.Type, len(outer)})
+		case !isEmbedded:
+			fields = append(fields, jsonField{field.Name, field.Type, len(outer)})
+		default:
+			embedded, err := declaredFields(inner, outer)
 			if err != nil {
 				return nil, err
 			}
-			for _, inner := range embedded {
-				fields = append(fields, jsonField{inner.name, append([]int{position}, inner.index...), inner.omitsEmpty})
-			}
-		case !field.IsExported():
-			return nil, valueErrorf("the field %s of %s is not exported, so JSON would lose it", field.Name, of)
-		default:
-			if name == "" {
-				name = field.Name
-			}
-			fields = append(fields, jsonField{name, field.Index, strings.Contains(options, "omitempty")})
+			fields = append(fields, embedded...)
 		}
 	}
 	return fields, nil
 }
 
-func findField(fields []jsonField, name string) *jsonField {
-	for position := range fields {
-		if strings.EqualFold(fields[position].name, name) {
-			return &fields[position]
+// findField prefers the exact name, as encoding/json does.
+func findField(fields []jsonField, name string) (found *jsonField) {
+	for position, field := range fields {
+		if field.name == name || found == nil && strings.EqualFold(field.name, name) {
+			found = &fields[position]
 		}
 	}
-	return nil
+	return found
 }
 
 // Marshal is like json.Marshal, but it also writes NaN and Infinity, and fails rather than lose
 // something. A nil slice is [], and a nil map is {}.
 func Marshal(value any) ([]byte, error) {
-	var out encoder
-	err := out.encode(reflect.ValueOf(value), 0)
-	return out.Bytes(), err
+	return new(encoder).marshal(value)
 }
 
-type encoder struct{ bytes.Buffer }
+// encoder prepares a copy of one value for encoding/json.
+type encoder struct {
+	// In a history, Base64 would look like a value that nobody wrote.
+	refusesBytes bool
+	standInCount int
+}
 
-func (e *encoder) encode(value reflect.Value, depth int) error {
-	kind := value.Kind()
+func (e *encoder) marshal(value any) ([]byte, error) {
+	if err := walk(reflect.ValueOf(&value).Elem(), e.prepare, 0); err != nil {
+		return nil, err
+	}
+	text, err := json.Marshal(value)
+	if err != nil {
+		return nil, valueErrorf("%v", err)
+	}
+	if e.standInCount == 0 {
+		return text, nil
+	}
+
+	replacedCount := 0
+	for name, standIn := range standIns {
+		replacedCount += bytes.Count(text, []byte(standIn))
+		text = bytes.ReplaceAll(text, []byte(standIn), []byte(name))
+	}
+	if replacedCount > e.standInCount {
+		return nil, valueErrorf("it has a text that is reserved for NaN or Infinity: %v", standIns)
+	}
+	return text, nil
+}
+
+// prepare is a visitor. It copies pointers, slices and maps, so the caller's value stays as it is.
+func (e *encoder) prepare(value reflect.Value) (visitsParts bool, err error) {
+	if writesItself(value.Addr().Type()) {
+		return false, nil
+	}
+
+	switch value.Kind() {
+	case reflect.String:
+		err = checkUTF8(value)
+	case reflect.Float32, reflect.Float64:
+		err = e.prepareFloat(value)
+	case reflect.Struct:
+		_, err = jsonFields(value.Type())
+	case reflect.Slice, reflect.Array:
+		err = e.prepareItems(value)
+	case reflect.Map:
+		err = prepareEntries(value)
+	case reflect.Pointer, reflect.Interface:
+		if !value.IsNil() && (value.Kind() == reflect.Pointer || needsPointer(value.Elem().Type())) {
+			value.Set(addressableCopy(value.Elem()).Addr())
+		}
+	}
+	return true, err
+}
+
+func (e *encoder) prepareFloat(value reflect.Value) error {
+	number := value.Float()
+	if standIn, isNeeded := standIns[nonFiniteName(number)]; isNeeded {
+		setScalar(value, standIn)
+		e.standInCount++
+	} else if math.Abs(number) >= exactFloatLimit {
+		return valueErrorf("the float %g is beyond 2^53, so it may be rounded; use an integer, as tribunal.Unmarshal does", number)
+	}
+	return nil
+}
+
+func (e *encoder) prepareItems(value reflect.Value) error {
+	if e.refusesBytes && value.Type().Elem().Kind() == reflect.Uint8 {
+		return valueErrorf("a history cannot hold bytes; make them a string, or use tribunal.ParseStored")
+	}
+	if value.Kind() == reflect.Slice {
+		value.Set(reflect.AppendSlice(reflect.MakeSlice(value.Type(), 0, value.Len()), value))
+	}
+	return nil
+}
+
+func prepareEntries(value reflect.Value) error {
+	if needsPointer(value.Type().Elem()) {
+		return valueErrorf("JSON would lose the values of a %s; make them pointers", value.Type())
+	}
+
+	copied := reflect.MakeMapWithSize(value.Type(), value.Len())
+	for entries := value.MapRange(); entries.Next(); {
+		if err := checkUTF8(entries.Key()); err != nil {
+			return err
+		}
+		copied.SetMapIndex(entries.Key(), entries.Value())
+	}
+	value.Set(copied)
+	return nil
+}
+
+func checkUTF8(value reflect.Value) error {
+	if value.Kind() == reflect.String && !utf8.ValidString(value.String()) {
+		return valueErrorf("%.100q is no UTF-8", value.String())
+	}
+	return nil
+}
+
+func writesItself(of reflect.Type) bool {
+	switch reflect.Zero(of).Interface().(type) {
+	case json.Marshaler, encoding.TextMarshaler:
+		return true
+	}
+	return false
+}
+
+// needsPointer tells whether a type has a part such as a big.Int, whose method belongs to its pointer.
+// Directly in a map or an interface, encoding/json would write {} for that part.
+func needsPointer(of reflect.Type) bool {
+	switch {
+	case writesItself(reflect.PointerTo(of)):
+		return !writesItself(of)
+	case of.Kind() == reflect.Array:
+		return needsPointer(of.Elem())
+	case of.Kind() == reflect.Struct:
+		for position := 0; position < of.NumField(); position++ {
+			if needsPointer(of.Field(position).Type) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// visitor may replace a value before walk goes on to its parts.
+type visitor func(value reflect.Value) (visitsParts bool, err error)
+
+// walk visits a value, and those of its parts that encoding/json sees.
+func walk(value reflect.Value, visit visitor, depth int) error {
 	if depth > depthMax {
 		return valueErrorf("it is nested too deeply")
 	}
-	if kind == reflect.Invalid || (kind == reflect.Pointer || kind == reflect.Interface) && value.IsNil() {
-		e.WriteString("null")
-		return nil
-	}
-
-	// The method of a big.Int belongs to its pointer.
-	pointer := reflect.New(value.Type())
-	pointer.Elem().Set(value)
-	switch pointer.Interface().(type) {
-	case json.Marshaler, encoding.TextMarshaler, *json.Number:
-		return e.encodeAsUsual(pointer.Interface())
-	}
-
-	switch kind {
-	case reflect.Pointer, reflect.Interface:
-		return e.encode(value.Elem(), depth+1)
-	case reflect.Slice, reflect.Array:
-		return e.encodeItems(value, depth)
-	case reflect.Map:
-		return e.encodeEntries(value, depth)
-	case reflect.Struct:
-		return e.encodeFields(value, depth)
-	}
-	return e.encodeScalar(value)
-}
-
-func (e *encoder) encodeAsUsual(value any) error {
-	text, err := json.Marshal(value)
-	if err != nil {
-		return valueErrorf("%v", err)
-	}
-	e.Write(text)
-	return nil
-}
-
-func (e *encoder) encodeScalar(value reflect.Value) error {
-	text, isScalar := scalarText(value)
-	switch {
-	case !isScalar:
-		return valueErrorf("a history cannot hold a %s", value.Type())
-	case !utf8.ValidString(text):
-		return valueErrorf("%.100q is no UTF-8", text)
-	case value.Kind() == reflect.String:
-		return e.encodeAsUsual(text)
-	case value.CanFloat() && math.IsInf(value.Float(), 0):
-		text = strings.TrimPrefix(text, "+") + "inity"
-	case value.CanFloat() && math.Abs(value.Float()) >= exactFloatLimit:
-		return valueErrorf("the float %s is beyond 2^53, so it may be rounded; use an integer, as tribunal.Unmarshal does", text)
-	}
-	e.WriteString(text)
-	return nil
-}
-
-func (e *encoder) encodeItems(value reflect.Value, depth int) error {
-	if value.Type().Elem().Kind() == reflect.Uint8 {
-		return valueErrorf("a history cannot hold bytes; make them a string, or use tribunal.ParseStored")
-	}
-
-	e.WriteByte('[')
-	for index := 0; index < value.Len(); index++ {
-		if index > 0 {
-			e.WriteByte(',')
-		}
-		if err := e.encode(value.Index(index), depth+1); err != nil {
-			return err
-		}
-	}
-	return e.WriteByte(']')
-}
-
-func (e *encoder) encodeEntries(value reflect.Value, depth int) error {
-	members := map[string]reflect.Value{}
-	for entries := value.MapRange(); entries.Next(); {
-		name, isScalar := scalarText(entries.Key())
-		if !isScalar {
-			return valueErrorf("a history cannot hold the keys of a %s", value.Type())
-		}
-		members[name] = entries.Value()
-	}
-	return e.encodeObject(members, depth)
-}
-
-func (e *encoder) encodeFields(value reflect.Value, depth int) error {
-	fields, err := jsonFields(value.Type())
-	if err != nil {
+	visitsParts, err := visit(value)
+	if err != nil || !visitsParts {
 		return err
 	}
 
-	members := map[string]reflect.Value{}
-	for _, field := range fields {
-		if member := value.FieldByIndex(field.index); !field.omitsEmpty || !isEmpty(member) {
-			members[field.name] = member
+	switch kind := value.Kind(); {
+	case kind == reflect.Pointer && !value.IsNil():
+		err = walk(value.Elem(), visit, depth+1)
+	case kind == reflect.Interface && !value.IsNil():
+		inner := addressableCopy(value.Elem())
+		err = walk(inner, visit, depth+1)
+		value.Set(inner)
+	case kind == reflect.Slice || kind == reflect.Array:
+		for index := 0; index < value.Len() && err == nil; index++ {
+			err = walk(value.Index(index), visit, depth+1)
+		}
+	case kind == reflect.Map:
+		for entries := value.MapRange(); entries.Next() && err == nil; {
+			item := addressableCopy(entries.Value())
+			err = walk(item, visit, depth+1)
+			value.SetMapIndex(entries.Key(), item)
+		}
+	case kind == reflect.Struct:
+		for position := 0; position < value.NumField() && err == nil; position++ {
+			if !isOmitted(value.Type().Field(position), value.Field(position)) {
+				err = walk(fieldOf(value, position), visit, depth+1)
+			}
 		}
 	}
-	return e.encodeObject(members, depth)
+	return err
 }
 
-func isEmpty(value reflect.Value) bool {
-	if value.Kind() == reflect.Slice || value.Kind() == reflect.Map {
-		return value.Len() == 0
+func isOmitted(field reflect.StructField, value reflect.Value) bool {
+	tag := field.Tag.Get("json")
+	if tag == "-" || !field.IsExported() && !field.Anonymous {
+		return true
 	}
-	return value.Kind() != reflect.Struct && value.IsZero()
-}
-
-func (e *encoder) encodeObject(members map[string]reflect.Value, depth int) error {
-	names := make([]string, 0, len(members))
-	for name := range members {
-		names = append(names, name)
-	}
-	sort.Strings(names)
-
-	e.WriteByte('{')
-	for index, name := range names {
-		if index > 0 {
-			e.WriteByte(',')
-		}
-		if err := e.encodeScalar(reflect.ValueOf(name)); err != nil {
-			return err
-		}
-		e.WriteByte(':')
-		if err := e.encode(members[name], depth+1); err != nil {
-			return err
-		}
-	}
-	return e.WriteByte('}')
+	omitsNil := strings.Contains(tag, ",omitempty") && value.Kind() == reflect.Slice
+	return (omitsNil || strings.Contains(tag, ",omitzero")) && value.IsZero()
 }
 
 // Drivers
@@ -1024,17 +1173,19 @@ func (o Operation) arguments(state reflect.Value, value any) []reflect.Value {
 	}
 
 	argument := newValue(o.method.Type().In(1))
-	if err := (assigner{refusesUnknownFields: true}).assign(argument, copyJSON(value)); err != nil {
+	if err := copyJSON(value, argument, true); err != nil {
 		panic(mistakef("its argument: %v", err))
 	}
 	return []reflect.Value{state, argument}
 }
 
 // copyJSON copies a part of a request. A method may change it, and runs more than once.
-func copyJSON(value any) any {
-	text, _ := Marshal(value)
-	copied, _ := parse(text)
-	return copied
+func copyJSON(value any, target reflect.Value, refusesUnknownFields bool) error {
+	text, err := Marshal(value)
+	if err != nil {
+		return err
+	}
+	return unmarshal(text, target, refusesUnknownFields)
 }
 
 // Choose returns any one of the options. The operation runs once for each of them.
@@ -1052,7 +1203,7 @@ func Choose[T any](options ...T) T {
 // possible values.
 func Answered[T any](path ...any) T {
 	var part T
-	err := assigner{}.assign(reflect.ValueOf(&part).Elem(), activeRun().answered(path))
+	err := copyJSON(activeRun().answered(path), reflect.ValueOf(&part).Elem(), false)
 	Require(err == nil)
 	return part
 }
@@ -1114,10 +1265,11 @@ func (r *run) choose(count int) int {
 }
 
 func (r *run) answered(path []any) any {
-	wanted := copyJSON(path)
+	text, _ := Marshal(path)
+	wanted, _ := parse(text)
 	for _, part := range r.request.Parts {
 		if reflect.DeepEqual(part.Path, wanted) {
-			return copyJSON(part.Value)
+			return part.Value
 		}
 	}
 
