@@ -114,24 +114,24 @@ mod tests {
             Checker::Order(Spec::Register),
             &history,
             &expect![[r#"
-            no order explains that client b read 1 from key "of process 1"; the longest partial order ends with 2
-            Event 5 is the first that no order can explain; 3 operations on key "of process 1" had completed by then.
-            These 2 operations alone prove it, whatever happened before:
+                no order explains that client b read 1 from key "of process 1"; the longest partial order ends with 2
+                Event 5 is the first that no order can explain; 3 operations on key "of process 1" had completed by then.
+                These 2 operations alone prove it, whatever happened before; no pending operation explains them:
 
-              process 12  [write 2]
-              client b             [read 1]
+                  process 12  [write 2]
+                  client b             [read 1]
 
-            The longest partial order (#1: position 1 in it, !: fits nowhere):
+                The longest partial order (#1: position 1 in it, !: fits nowhere):
 
-              client alice  [write 1 #1]
-              process 12                [write 2 #2]
-              client b                              [read 1 !]
+                  client alice  [write 1 #1]
+                  process 12                [write 2 #2]
+                  client b                              [read 1 !]
 
-                      initially                        holds nil
-                  #1  client alice write 1             holds 1
-                  #2  process 12 write 2               holds 2
-                   !  client b read 1                  does not fit
-        "#]],
+                          initially                        holds nil
+                      #1  client alice write 1             holds 1
+                      #2  process 12 write 2               holds 2
+                       !  client b read 1                  does not fit
+            "#]],
         );
     }
 
@@ -142,22 +142,22 @@ mod tests {
             Checker::Order(Spec::OwnedMutex),
             &history,
             &expect![[r#"
-            no order explains that client b's acquire of key 1 (a lock) succeeded; the longest partial order leaves it held by client alice
-            Event 3 is the first that no order can explain; 2 operations on key 1 (a lock) had completed by then.
-            These 2 operations alone prove it, whatever happened before:
+                no order explains that client b's acquire of key 1 (a lock) succeeded; the longest partial order leaves it held by client alice
+                Event 3 is the first that no order can explain; 2 operations on key 1 (a lock) had completed by then.
+                These 2 operations alone prove it, whatever happened before; no pending operation explains them:
 
-              client alice  [acquire]
-              client b               [acquire]
+                  client alice  [acquire]
+                  client b               [acquire]
 
-            The longest partial order (#1: position 1 in it, !: fits nowhere):
+                The longest partial order (#1: position 1 in it, !: fits nowhere):
 
-              client alice  [acquire #1]
-              client b                  [acquire !]
+                  client alice  [acquire #1]
+                  client b                  [acquire !]
 
-                      initially                        is free
-                  #1  client alice acquire             is held by client alice
-                   !  client b acquire                 does not fit
-        "#]],
+                          initially                        is free
+                      #1  client alice acquire             is held by client alice
+                       !  client b acquire                 does not fit
+            "#]],
         );
     }
 

@@ -47,6 +47,9 @@ pub const SUSPENDED: &str = "suspended";
 /// The fact that has the moment at which a fault came, such as `at its first write to wal/*`.
 pub const MOMENT: &str = "moment";
 
+/// The fact that a fault hit its targets one at a time.
+pub const ROLLING: &str = "rolling";
+
 /// The fact that a fault was skipped because its moment did not come.
 pub const MISSED_MOMENT: &str = "missed_moment";
 

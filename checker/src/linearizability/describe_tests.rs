@@ -105,7 +105,7 @@ fn faults_are_drawn_below_the_lanes() {
     expect![[r#"
         no order explains that process 1 read 1 from the register; the longest partial order ends with 2.
         Event 10 is the first that no order can explain; 3 operations on the register had completed by then.
-        These 2 operations alone prove it, whatever happened before:
+        These 2 operations alone prove it, whatever happened before; no pending operation explains them:
 
           process 0  [write 2]
           process 1           [read 1]
@@ -152,7 +152,7 @@ fn an_element_of_a_set_is_judged_by_itself() {
     expect![[r#"
         no order explains that process 2's contains of element 4 of key "tags" (a set) returned true; the longest partial order leaves it absent.
         Event 7 is the first that no order can explain; 3 operations on element 4 of key "tags" (a set) had completed by then.
-        These 2 operations alone prove it, whatever happened before:
+        These 2 operations alone prove it, whatever happened before; no pending operation explains them:
 
           process 1  [remove -> true]
           process 2                  [contains -> true]

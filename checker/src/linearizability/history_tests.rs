@@ -552,7 +552,7 @@ fn a_cas_that_answered_false_found_another_value() {
         &expect![[r#"
             no order explains that process 0's cas of key "x" from 1 to 2 found another value; the longest partial order ends with 1.
             Event 3 is the first that no order can explain; 2 operations on key "x" had completed by then.
-            These 2 operations alone prove it, whatever happened before:
+            These 2 operations alone prove it, whatever happened before; no pending operation explains them:
 
               process 0  [write 1][cas 1>2 -> false]
 

@@ -15,7 +15,11 @@ const ADJECTIVES: [&str; 5] = [
 pub enum Anomaly {
     // Single objects.
     StaleRead,
+    StaleReadAtDeposedLeader,
+    StaleReadAtFollower,
     LostWrite,
+    DivergedReplicas,
+    AppliedTwice,
     FailedWrite,
     FutureValue,
     UnwrittenValue,
@@ -118,7 +122,11 @@ impl Anomaly {
     pub fn title(&self) -> String {
         let title = match self {
             Anomaly::StaleRead => "A stale read",
+            Anomaly::StaleReadAtDeposedLeader => "A stale read at a deposed leader",
+            Anomaly::StaleReadAtFollower => "A stale read at a follower",
             Anomaly::LostWrite => "A lost write",
+            Anomaly::DivergedReplicas => "Diverged replicas",
+            Anomaly::AppliedTwice => "An operation applied twice",
             Anomaly::FailedWrite => "A failed write took effect",
             Anomaly::FutureValue => "A value from the future",
             Anomaly::UnwrittenValue => "A value that nobody wrote to its key",

@@ -118,6 +118,9 @@ impl Circumstances {
             _ => ", the likeliest cause first",
         };
         let Some(changes) = &self.changes else {
+            // The list may begin with a fault that had just been healed.
+            let heals = self.faults.iter().filter_map(|fault| fault.until_ms);
+            let from = seconds(heals.fold(self.from_ms, LogTime::min));
             return format!("{faults} from {from} until the violation at {until}{order}");
         };
 

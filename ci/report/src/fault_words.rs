@@ -4,13 +4,14 @@ use std::collections::BTreeMap;
 
 use tribunal_histories::Value;
 use tribunal_histories::faults::FaultSpan;
-use tribunal_nemesis::report::MOMENT;
+use tribunal_nemesis::report::{MOMENT, ROLLING};
 use tribunal_nemesis::{FaultKind, FaultReport, ServiceEdge, Shape, parse_node};
 
 /// The fact with the links between nodes on which a fault on an edge had an effect.
 const LINKS: &str = "links";
 
 /// The parts of a fault that its words need.
+#[derive(Clone)]
 pub struct FaultOutline {
     name: String,
     shape: Option<Shape>,
@@ -18,6 +19,8 @@ pub struct FaultOutline {
     targets: Vec<String>,
     /// Such as `at its first write to wal/*`.
     moment: Option<String>,
+    /// Whether each target was back before the next one was hit.
+    is_rolling: bool,
 }
 
 /// Returns the caller and the callee, if a target is an edge.
@@ -33,6 +36,7 @@ impl FaultOutline {
             shape: fault.shape,
             targets: links.unwrap_or_else(|| fault.targets.clone()),
             moment: fault.moment().map(str::to_owned),
+            is_rolling: fault.evidence.facts.contains_key(ROLLING),
         }
     }
 
@@ -52,6 +56,7 @@ impl FaultOutline {
             shape: shape.and_then(|shape| shape.to_text().parse().ok()),
             targets: links_in(fact(LINKS)).unwrap_or(targets),
             moment: fact(MOMENT).map(Value::to_text),
+            is_rolling: fact(ROLLING).is_some(),
         }
     }
 
@@ -71,7 +76,10 @@ impl FaultOutline {
 
     /// A clause that begins with a name, or with `the`.
     pub fn describe(&self) -> String {
-        let effect = self.describe_effect();
+        let mut effect = self.describe_effect();
+        if self.is_rolling {
+            effect += ", one at a time";
+        }
         match &self.moment {
             Some(moment) => format!("{effect} {moment}"),
             None => effect,
@@ -223,8 +231,15 @@ mod tests {
                 shape: shape.parse().ok(),
                 targets: targets.split(' ').map(str::to_owned).collect(),
                 moment: None,
+                is_rolling: false,
             };
             assert_eq!(fault.describe(), words);
+
+            let rolling = FaultOutline {
+                is_rolling: true,
+                ..fault
+            };
+            assert_eq!(rolling.describe(), format!("{words}, one at a time"));
         }
     }
 }

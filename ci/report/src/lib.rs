@@ -5,7 +5,8 @@
 //! | [`run`], [`run_screen`], [`run_text`] | the report of a run: as data, on one screen, and with all tables |
 //! | [`counts`], [`note`], [`outages`], [`phase`], [`scenarios`], [`tested_program`], [`assertions`], [`stack`] | its parts |
 //! | [`failure`], [`anomaly`] | the kinds of failure, by which results are grouped |
-//! | [`diagnosis`], `wrong_answer` | the anomaly in a refuted history, and a sentence about it |
+//! | [`diagnosis`], `wrong_answer` | the anomalies in a refuted history, and a sentence about each |
+//! | [`counterexample`], [`roles`], [`weaker_model`] | their examples, the roles of the nodes in them, and the model that still holds |
 //! | [`circumstances`] | the faults and the log lines around a violation |
 //! | [`trail`], [`fault_words`] | ranks those faults, and puts them into words |
 //! | [`node_logs`], [`rare_lines`] | reads the logs with their times, and ranks their lines |
@@ -25,6 +26,7 @@ extern crate tribunal_terminal;
 pub mod anomaly;
 pub mod assertions;
 pub mod circumstances;
+pub mod counterexample;
 pub mod counts;
 pub mod coverage;
 pub mod diagnosis;
@@ -41,6 +43,7 @@ pub mod note;
 pub mod outages;
 pub mod phase;
 pub mod rare_lines;
+pub mod roles;
 pub mod run;
 pub mod run_screen;
 pub mod run_text;
@@ -54,5 +57,6 @@ pub mod tested_program;
 pub mod testing;
 mod totals;
 pub mod trail;
+pub mod weaker_model;
 pub mod witness;
 mod wrong_answer;

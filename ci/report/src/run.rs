@@ -10,12 +10,14 @@ use tribunal_terminal::output::joined;
 
 use super::assertions::AssertionReport;
 use super::circumstances::Circumstances;
+use super::counterexample::Anomalies;
 use super::counts::{Availability, ByOperation, OpCounts};
 use super::failure::{Failure, FailureKind, Waited};
 use super::hosts::Hosts;
 use super::moments::NodeActivity;
 use super::note::NoteText;
 use super::phase::Phase;
+use super::roles::ProbedRole;
 use super::scenarios::ScenarioReport;
 use super::stack::{EdgeReport, ServiceReport};
 use super::tested_program::TestedProgram;
@@ -62,6 +64,9 @@ pub struct RunReport {
     /// Sorted by epoch, if the nodes report who leads.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub leaders: Vec<Leadership>,
+    /// The times for which probes back the role of a node.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub roles: Vec<ProbedRole>,
     /// Which node ran which version when, if the system has two.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub versions: Vec<VersionSpan>,
@@ -245,6 +250,8 @@ pub struct Check {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub says: Option<String>,
     pub witness: Option<Value>,
+    #[serde(flatten)]
+    pub anomalies: Anomalies,
     /// Only the first violation that has a time has them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub circumstances: Option<Circumstances>,

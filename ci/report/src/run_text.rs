@@ -121,6 +121,11 @@ pub fn evidence(report: &RunReport, detail: Detail) -> impl Iterator<Item = Stri
             let keys = shown.rsplit("\n\n").next();
             shown = keys.filter(|_| changes.failing_keys > 1).unwrap_or("");
         }
+        if check.anomalies.are_complete && detail == Detail::Summary {
+            shown = "";
+        }
+        let shown = check.anomalies.show(shown, output::width());
+
         let says = check.says.as_ref().map(|says| report.hosts.label_in(says));
         let says = says.map(|says| format!("{says}\n"));
         let says = says.unwrap_or_default();

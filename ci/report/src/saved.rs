@@ -17,10 +17,12 @@ use tribunal_nemesis::Outcome;
 use tribunal_terminal::exit::Conclusion;
 
 use super::circumstances::Circumstances;
+use super::counterexample::{Step, list_steps};
 use super::counts::{OUTAGE, OpCounts};
 use super::files::{CRASHES, VERDICT};
 use super::hosts::Hosts;
 use super::phase::Phase;
+use super::roles::{ProbedRole, Roles};
 use super::run::{Leadership, MaintenanceSpan};
 use super::saved_path::SavedProperty;
 use super::scenarios::ScenarioReport;
@@ -76,6 +78,8 @@ pub struct SavedReport {
     #[serde(deserialize_with = "or_default")]
     pub leaders: Vec<Leadership>,
     #[serde(deserialize_with = "or_default")]
+    roles: Vec<ProbedRole>,
+    #[serde(deserialize_with = "or_default")]
     pub maintenance: Vec<SavedMaintenance>,
     #[serde(deserialize_with = "or_default")]
     pub checks: Vec<SavedCheck>,
@@ -120,8 +124,19 @@ pub struct SavedCheck {
     pub witness: WitnessFields,
     #[serde(deserialize_with = "or_default")]
     pub circumstances: Option<Circumstances>,
+    #[serde(deserialize_with = "or_default")]
+    pub anomalies: Vec<SavedAnomaly>,
     /// The crash that left the disk.
     crash: Option<String>,
+}
+
+/// A [`Counterexample`](super::counterexample::Counterexample).
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct SavedAnomaly {
+    pub kind: String,
+    keys: Option<usize>,
+    steps: Vec<Step>,
 }
 
 /// A command for maintenance.
@@ -245,6 +260,14 @@ impl SavedReport {
         inside.map(|it| it.ok + it.fail + it.info).sum()
     }
 
+    pub fn roles(&self) -> Roles<'_> {
+        Roles {
+            leaders: &self.leaders,
+            probed: &self.roles,
+            services: &self.services,
+        }
+    }
+
     pub fn circumstances(&self) -> Option<&Circumstances> {
         self.checks.iter().find_map(|it| it.circumstances.as_ref())
     }
@@ -307,12 +330,27 @@ impl SavedReport {
 }
 
 impl SavedCheck {
+    /// The worst anomaly, if the keys were classified. The witness may then be about another one.
+    pub fn worst_anomaly(&self) -> Option<&SavedAnomaly> {
+        self.anomalies.first().filter(|it| it.keys.is_some())
+    }
+
     fn with_evidence(&self) -> Option<String> {
-        Some(self.witness.with_evidence(self.says.as_ref()?))
+        let says = self.says.as_ref()?;
+        Some(match self.worst_anomaly() {
+            Some(worst) => format!(
+                "{says}\n{}",
+                list_steps(&worst.steps, usize::MAX).join("\n")
+            ),
+            None => self.witness.with_evidence(says),
+        })
     }
 
     fn short_reason(&self) -> String {
-        let message = self.witness.gist().or(self.says.as_deref());
+        let message = match self.worst_anomaly() {
+            Some(_) => self.says.as_deref(),
+            None => self.witness.gist().or(self.says.as_deref()),
+        };
         match (&self.checker, message) {
             (Some(checker), Some(message)) => format!("{checker}: {message}"),
             (Some(checker), None) => format!("{checker} is violated"),

@@ -54,3 +54,22 @@ pub fn write_log(run: &Path, node: &str, lines: &[(u64, impl AsRef<str>)]) {
     fs::write(folder.join(OUTPUT), log).unwrap();
     fs::write(folder.join(log_index::FILE), index).unwrap();
 }
+
+/// n1 reports to lead for 20 s, and n2 from 10 s on. n3 follows.
+#[cfg(test)]
+pub(crate) fn failover() -> (Vec<crate::run::Leadership>, Vec<crate::roles::ProbedRole>) {
+    let leaders = serde_json::json!([
+        { "node": "n1", "epoch": 0, "from_ms": 0, "until_ms": 20_500 },
+        { "node": "n2", "epoch": 0, "from_ms": 10_000 },
+    ]);
+    let probed = serde_json::json!([
+        { "node": "n1", "leads": true, "from_ms": 0, "until_ms": 20_000 },
+        { "node": "n2", "leads": false, "from_ms": 0, "until_ms": 9_500 },
+        { "node": "n2", "leads": true, "from_ms": 10_000, "until_ms": 60_000 },
+        { "node": "n3", "leads": false, "from_ms": 0, "until_ms": 60_000 },
+    ]);
+    (
+        serde_json::from_value(leaders).unwrap(),
+        serde_json::from_value(probed).unwrap(),
+    )
+}

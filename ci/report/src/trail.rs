@@ -48,6 +48,7 @@ const LIKELY_FAULTS_MAX: usize = 3;
 /// The factor for a fault after which the same request still got a right answer.
 const CLEARED_FACTOR: f64 = 0.25;
 
+#[derive(Clone)]
 pub struct Trail {
     /// From the first operation until the violation was complete.
     pub window: Span,
@@ -64,6 +65,7 @@ pub struct Trail {
     pub changes: Option<KeyChanges>,
 }
 
+#[derive(Clone)]
 pub struct KeyChanges {
     pub key: Option<Value>,
     /// From the first change of this key until the end of its last one.
@@ -73,6 +75,7 @@ pub struct KeyChanges {
 }
 
 /// A fault that had an effect.
+#[derive(Clone)]
 pub struct TimedFault {
     pub id: Option<u64>,
     pub outline: FaultOutline,
@@ -101,11 +104,9 @@ impl Trail {
         }
     }
 
-    /// The trail of operations that contradict each other, by the indexes of their invocations.
-    pub fn of_operations(history: &History, invoked: &BTreeSet<u64>) -> Option<Trail> {
-        let all = history.operations().ok()?;
-        let named = all.iter().filter(|it| invoked.contains(&it.invoked));
-        let mut operations: Vec<Span> = named.map(|it| span_of(history, it)).collect();
+    /// The trail of operations that contradict each other, in the order of their invocations.
+    pub fn of_operations(history: &History, operations: &[&Operation]) -> Option<Trail> {
+        let mut operations = Vec::from_iter(operations.iter().map(|it| span_of(history, it)));
 
         let window = hull(&operations)?;
         Some(Trail {
@@ -183,13 +184,23 @@ impl Trail {
             }
         }
 
-        ranked.retain(|it| it.failing_keys > 0 || overlaps(&it.fault.time, &self.window));
+        // A node is still behind, or still believes that it leads, for a while after a heal.
+        let ends = ranked.iter().map(|it| it.fault.time.end);
+        let last_heal = ends.filter(|end| *end < self.window.start).max();
+        let recent_heal = last_heal.filter(|end| self.window.start - end <= LOOK_BACK_NS);
+        let window = recent_heal.unwrap_or(self.window.start)..self.window.end;
+
+        ranked.retain(|it| it.failing_keys > 0 || overlaps(&it.fault.time, &window));
         ranked.sort_by(|one, other| other.weight.total_cmp(&one.weight));
         ranked
     }
 
     fn weigh(&self, fault: &TimedFault) -> f64 {
         let (time, outline) = (&fault.time, &fault.outline);
+        if time.end < self.window.start {
+            return 0.0;
+        }
+
         let mut weight = closeness(time, &self.operations, AFTERMATH_NS);
         if overlaps(time, &self.wrong) {
             weight = 1.0;
@@ -284,7 +295,7 @@ impl Trail {
 }
 
 impl TimedFault {
-    fn is_crash(&self) -> bool {
+    pub(crate) fn is_crash(&self) -> bool {
         self.outline.kind().is_some_and(FaultKind::ends_processes)
     }
 
@@ -325,7 +336,7 @@ fn time_at(history: &History, index: u64) -> u64 {
     history.events.get(place).map_or(0, time_of)
 }
 
-fn span_of(history: &History, operation: &Operation) -> Span {
+pub(crate) fn span_of(history: &History, operation: &Operation) -> Span {
     let completed = operation.completed.unwrap_or(operation.invoked);
     time_at(history, operation.invoked)..time_at(history, completed)
 }
@@ -335,7 +346,7 @@ fn hull(spans: &[Span]) -> Option<Span> {
     spans.iter().cloned().reduce(join)
 }
 
-fn overlaps(one: &Span, other: &Span) -> bool {
+pub(crate) fn overlaps(one: &Span, other: &Span) -> bool {
     one.start <= other.end && other.start <= one.end
 }
 
@@ -446,14 +457,24 @@ mod tests {
 
     #[test]
     fn a_crash_comes_first_unless_answers_were_lost_during_a_change() {
-        assert_eq!(ranked(&trail(3.9..4.0)), [1, 3, 2]);
-        assert_eq!(ranked(&trail(4.2..4.4)), [2, 1, 3]);
+        assert_eq!(ranked(&trail(3.9..4.0)), [1, 3, 2, 0]);
+        assert_eq!(ranked(&trail(4.2..4.4)), [2, 1, 3, 0]);
 
         let with_right_answer = Trail {
             last_right: seconds(3.5..3.5).start,
             ..trail(3.9..4.0)
         };
-        assert_eq!(ranked(&with_right_answer), [3, 2, 1]);
+        assert_eq!(ranked(&with_right_answer), [3, 2, 1, 0]);
+    }
+
+    #[test]
+    fn a_fault_that_has_just_healed_is_listed() {
+        let at = |time: Range<f64>| Trail {
+            window: seconds(time.clone()),
+            ..trail(time)
+        };
+        assert_eq!(ranked(&at(10.1..10.2)), [3]);
+        assert_eq!(ranked(&at(15.1..15.2)), [0; 0]);
     }
 
     #[test]
@@ -479,10 +500,10 @@ mod tests {
             of_failing_keys: vec![trail.operations.clone(), other_key],
         });
         // The other key changed while the cache was dead already.
-        assert_eq!(ranked(&trail), [2, 1, 3]);
+        assert_eq!(ranked(&trail), [2, 1, 3, 0]);
 
         trail.changes.as_mut().unwrap().of_failing_keys.pop();
         trail.serving_nodes.insert("app".to_owned());
-        assert_eq!(ranked(&trail), [1, 2, 3]);
+        assert_eq!(ranked(&trail), [1, 2, 3, 0]);
     }
 }

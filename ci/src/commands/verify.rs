@@ -58,9 +58,11 @@ use tribunal_histories::{
 };
 use tribunal_judge::detection;
 use tribunal_plan::folder::level_of;
-use tribunal_report::diagnosis;
+use tribunal_report::counterexample::Anomalies;
 use tribunal_report::failure::FailureKind;
 use tribunal_report::files::VERDICT;
+use tribunal_report::saved::SavedReport;
+use tribunal_report::{diagnosis, weaker_model};
 use tribunal_terminal::exit::{Conclusion, read_error, usage};
 use tribunal_terminal::oom;
 use tribunal_terminal::output::{self, shell_flag, shell_words};
@@ -198,6 +200,8 @@ struct FileReport {
     says: Option<String>,
     seconds: f64,
     witness: Option<Json>,
+    #[serde(flatten)]
+    anomalies: Anomalies,
     /// What shows the same of other keys.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     others: Vec<Json>,
@@ -817,15 +821,30 @@ fn judge_history(
         return Ok(better);
     }
     let events = judged.proof().map(|_| case.events_to_diagnose(args));
+    let saved = SavedReport::of_run(&case.file).unwrap_or_default();
     let diagnose = |names| {
-        let mut mistake = diagnosis::diagnose(events.as_ref()?, &judged, names)?;
-        mistake.text = recorded::full_sentence(&case.file, mistake.text);
-        Some(mistake)
+        let context = diagnosis::Context {
+            names,
+            nil,
+            roles: saved.roles(),
+        };
+        let mut found = diagnosis::diagnose(events.as_ref()?, &judged, context)?;
+        found.headline.text = recorded::full_sentence(&case.file, found.headline.text);
+        Some(found)
     };
-    let (kind, says) = diagnose(names).map(|it| (it.kind, it.text)).unzip();
+    if let (Some(events), Some(mut found)) = (&events, diagnose(names)) {
+        // Other readings of a file are only compared by their verdicts.
+        if args.tried == 0 {
+            weaker_model::add_strongest(&mut found.anomalies, events, nil, &limits);
+        }
+        report.kind = Some(found.headline.kind);
+        report.says = Some(found.headline.text);
+        report.anomalies = found.anomalies;
+    }
+
     // A page has the clients' numbers. The verdict is reported even if it cannot be written.
     let on_page = case.page.as_ref().and_then(|_| diagnose(ClientNames::NONE));
-    let page = pages::write(case, &judged, on_page.as_ref().map(|it| &it.text), args);
+    let page = pages::write(case, &judged, on_page, args);
     let page = page.inspect_err(|error| eprintln!("error: {error:#}"));
     transactions::write_certificate(case, checker, &judged, args, &limits)?;
     let (witness, shown) = judged.witness.unzip();
@@ -838,8 +857,6 @@ fn judge_history(
         engine: engine.map(Engine::name),
         verdict: judged.verdict,
         reason: judged.reason,
-        kind,
-        says,
         witness,
         others: judged.others,
         broken_keys: judged.broken,

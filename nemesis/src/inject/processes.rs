@@ -43,6 +43,9 @@ impl Injection<'_> {
         let nodes = self.claim(nodes)?;
         let is_rolling = self.plan.targets.is_rolling();
         let together = if is_rolling { 1 } else { nodes.len() };
+        if together < nodes.len() {
+            self.fact(crate::report::ROLLING, Value::Bool(true));
+        }
 
         let mut healed = true;
         for nodes in nodes.chunks(together) {

@@ -248,6 +248,7 @@ impl Witness {
             write!(f, ", whatever happened before")?;
         }
         match self.optional.len() {
+            0 if self.window.from_any_state => write!(f, "; no pending operation explains them")?,
             0 => {}
             others if !is_drawn => write!(f, ", with or without {others} others")?,
             _ => write!(f, ", with or without those marked ?")?,

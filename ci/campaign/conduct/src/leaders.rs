@@ -1,12 +1,15 @@
 //! Records which node led when, as the nodes report it.
 
+use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use tribunal_cluster::live::{LiveCluster, NodePoller};
 use tribunal_nemesis::{Node, node_name};
+use tribunal_report::roles::{PROBE_GAP_MAX_MS, ProbedRole};
 use tribunal_report::run::Leadership;
-use tribunal_runtime::adapter::Capability;
+use tribunal_runtime::adapter::{Capability, NodeStatus};
 
 /// Ten polls a second reduced the throughput of a busy cluster by a tenth.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -17,8 +20,19 @@ const PAUSE_FACTOR: u32 = 20;
 /// There are no polls if they would need a longer pause.
 const PAUSE_MAX: Duration = Duration::from_secs(4);
 
+/// A probe that fails after so long has probably met its time limit, which is at least a second by default.
+const SLOW_PROBE: Duration = Duration::from_millis(900);
+
+#[derive(Clone, Default)]
+pub struct RoleLog {
+    pub leaders: Vec<Leadership>,
+    pub roles: Vec<ProbedRole>,
+    /// The position in `roles` that the next probe of a node may extend, with the epoch of a leader.
+    open: BTreeMap<Node, (usize, Option<u64>)>,
+}
+
 /// Starts polling if the nodes report who leads.
-pub async fn spawn_poller(cluster: &Arc<LiveCluster>) -> Option<NodePoller<Vec<Leadership>>> {
+pub async fn spawn_poller(cluster: &Arc<LiveCluster>) -> Option<NodePoller<RoleLog>> {
     let capabilities = cluster.run.system.capabilities();
     if !capabilities.contains(&Capability::Leader) {
         return None;
@@ -31,19 +45,51 @@ pub async fn spawn_poller(cluster: &Arc<LiveCluster>) -> Option<NodePoller<Vec<L
         return None;
     }
 
-    let poller = cluster.poll_nodes(pause, Vec::new(), |all, node, time, status| {
-        let leads = status.filter(|it| it.leads);
-        let leads = leads.map(|it| (it.epoch, it.led_for.unwrap_or_default()));
-        on_poll(all, node, time.start, leads);
-    });
-    Some(poller)
+    Some(cluster.poll_nodes(pause, RoleLog::default(), RoleLog::add))
 }
 
-/// Ends the polls, and returns the leaders in the order of their epochs.
-pub fn finish(poller: NodePoller<Vec<Leadership>>) -> Vec<Leadership> {
-    let mut leaders = poller.state().clone();
-    leaders.sort_by_key(|it| (it.epoch, it.from_ms));
-    leaders
+/// Ends the polls. The leaders are in the order of their epochs.
+pub fn finish(poller: NodePoller<RoleLog>) -> RoleLog {
+    let mut log = poller.state().clone();
+    log.leaders.sort_by_key(|it| (it.epoch, it.from_ms));
+    log
+}
+
+impl RoleLog {
+    /// A node without a status is down.
+    fn add(&mut self, node: Node, time: Range<Duration>, status: Option<NodeStatus>) {
+        let leader = status.as_ref().filter(|it| it.leads);
+        if status.is_none() {
+            self.open.remove(&node);
+        } else if time.end - time.start < SLOW_PROBE {
+            self.add_role(node, time.start, leader.map(|it| it.epoch));
+        } else if leader.is_none() {
+            // A paused leader fails its probe too.
+            return;
+        }
+
+        let leads = leader.map(|it| (it.epoch, it.led_for.unwrap_or_default()));
+        on_poll(&mut self.leaders, node, time.start, leads);
+    }
+
+    fn add_role(&mut self, node: Node, at: Duration, leads_in: Option<u64>) {
+        let at_ms = at.as_millis() as u64;
+        if let Some(&(position, led_in)) = self.open.get(&node)
+            && led_in == leads_in
+            && at_ms <= self.roles[position].until_ms + PROBE_GAP_MAX_MS
+        {
+            self.roles[position].until_ms = at_ms;
+            return;
+        }
+
+        self.open.insert(node, (self.roles.len(), leads_in));
+        self.roles.push(ProbedRole {
+            node: node_name(node),
+            leads: leads_in.is_some(),
+            from_ms: at_ms,
+            until_ms: at_ms,
+        });
+    }
 }
 
 /// Processes an answer: the epoch in which the node leads, and for how long.
@@ -74,6 +120,46 @@ fn on_poll(all: &mut Vec<Leadership>, node: Node, at: Duration, leads: Option<(u
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_role_ends_with_its_process_and_at_a_probe_without_an_answer() {
+        let mut log = RoleLog::default();
+        for (asked, answered, leads) in [
+            (0, 1, Some(true)),
+            (500, 501, Some(true)),
+            (1_000, 2_000, Some(false)),
+            (2_050, 2_051, Some(true)),
+            (2_500, 2_501, Some(false)),
+            (2_600, 2_600, None),
+            (2_900, 2_901, Some(false)),
+        ] {
+            let status = leads.map(|leads| NodeStatus {
+                leads,
+                ..NodeStatus::default()
+            });
+            log.add(
+                1,
+                Duration::from_millis(asked)..Duration::from_millis(answered),
+                status,
+            );
+        }
+
+        let roles = Vec::from_iter(
+            log.roles
+                .iter()
+                .map(|it| (it.leads, it.from_ms, it.until_ms)),
+        );
+        assert_eq!(
+            roles,
+            [
+                (true, 0, 500),
+                (true, 2_050, 2_050),
+                (false, 2_500, 2_500),
+                (false, 2_900, 2_900)
+            ]
+        );
+        assert_eq!(log.leaders.len(), 1);
+    }
 
     #[test]
     fn polls_show_from_when_to_when_each_node_led() {

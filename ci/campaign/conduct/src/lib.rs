@@ -62,9 +62,9 @@ use tribunal_record::course::Course;
 use tribunal_record::in_doubt::DoubtTracker;
 use tribunal_record::live_check::LiveCheck;
 use tribunal_record::{NodeRecord, RunRecord};
-use tribunal_report::run::Leadership;
 use tribunal_terminal::interrupt::Interrupt;
 
+use self::leaders::RoleLog;
 use self::machine::MachineWatch;
 use self::own_tests::OwnTests;
 
@@ -79,7 +79,7 @@ pub struct Conductor<'a> {
     course: Course,
     nemesis: Option<Nemesis>,
     in_doubt: Option<NodePoller<DoubtTracker>>,
-    leaders: Option<NodePoller<Vec<Leadership>>>,
+    leaders: Option<NodePoller<RoleLog>>,
     machine: MachineWatch,
     /// It comes last, so that it is dropped after everything that uses the nodes.
     running: RunningCluster,
@@ -170,7 +170,7 @@ impl<'a> Conductor<'a> {
         let finished_jobs = self.finished_jobs();
         let machine = self.machine.finish();
         // Stopping the nodes one after the other can cause elections, which do not count.
-        let leaders = self.leaders.map(leaders::finish).unwrap_or_default();
+        let RoleLog { leaders, roles, .. } = self.leaders.map(leaders::finish).unwrap_or_default();
 
         let live = Arc::clone(&self.running.live);
         let run = &live.run;
@@ -194,6 +194,7 @@ impl<'a> Conductor<'a> {
             calls,
             detects: run.system.detects(self.plan.system.nodes),
             leaders,
+            roles,
             versions: live.version_spans(),
             maintenance: live.maintenance.counts(),
             file_calls: live.counted_calls(),

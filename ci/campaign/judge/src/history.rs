@@ -3,14 +3,15 @@
 use std::any::Any;
 
 use anyhow::{Context, anyhow};
-use tribunal_checker::ClientNames;
 use tribunal_checker::checkers::{Checker, CheckerReport};
 use tribunal_histories::{Event, History, HistoryError, Kind};
 use tribunal_plan::Plan;
 use tribunal_plan::folder::RunFolder;
-use tribunal_report::diagnosis;
+use tribunal_report::diagnosis::{self, Diagnosis};
 use tribunal_report::failure::{FailureKind, Waited};
+use tribunal_report::roles::Roles;
 use tribunal_report::run::Check;
+use tribunal_report::weaker_model;
 use tribunal_terminal::exit::usage;
 use tribunal_terminal::output::shell_path;
 
@@ -23,15 +24,15 @@ pub struct Refutation {
     pub checker: &'static str,
     pub history: History,
     pub judged: CheckerReport,
+    pub diagnosis: Diagnosis,
 }
 
-/// Checks the history of a run. `role` describes the role of the node that gave the refuted answer.
-/// An error is a harness failure, unless an answer does not fit the workload.
+/// Checks the history of a run. An error is a harness failure, unless an answer does not fit the workload.
 pub async fn check(
     checker: Checker,
     plan: &Plan,
     folder: &RunFolder,
-    role: impl FnOnce(&History, &CheckerReport) -> Option<String>,
+    roles: Roles<'_>,
 ) -> anyhow::Result<(Check, Option<Refutation>)> {
     let (path, limits) = (folder.history(), plan.checks.limits());
     let judging = tokio::task::spawn_blocking(move || {
@@ -52,7 +53,11 @@ pub async fn check(
     let judged = judged.map_err(|error| misfit_error(&error, &history))?;
 
     let (name, about) = (checker.checker(), judged.about.clone());
-    let Some((witness, shown)) = judged.witness.clone() else {
+    let context = diagnosis::Context {
+        roles,
+        ..diagnosis::Context::NONE
+    };
+    let Some(mut diagnosis) = diagnosis::diagnose(&history, &judged, context) else {
         let check = match judged.reason {
             Some(why) => Check::unknown(name, about, FailureKind::CheckerGaveUp.because(why)),
             // The checker `activity` reports that nothing took effect.
@@ -61,23 +66,25 @@ pub async fn check(
         return Ok((check, None));
     };
 
-    let mut check = Check::invalid(name, about, witness, shown, Waited::Never);
-    check.broken_keys.clone_from(&judged.broken);
-    if let Some(mut mistake) = diagnosis::find_anomaly(&history, &judged, ClientNames::NONE) {
-        // The node that answered is named only if more than its answer points to it.
-        let role = role(&history, &judged);
-        let has_one_service = !plan.system.info.is_composed();
-        if role.is_some() || has_one_service && diagnosis::is_answer_from_replica(&judged) {
-            let sentence = diagnosis::name_answering_node(&history, &judged);
-            mistake.text.extend(sentence);
-        }
-        mistake.text.extend(role.map(|role| format!(" {role}")));
-        check = check.saying(mistake);
-    }
+    weaker_model::add_strongest(
+        &mut diagnosis.anomalies,
+        &history,
+        None,
+        &plan.checks.limits(),
+    );
+
+    let (witness, shown) = judged.witness.clone().unwrap_or_default();
+    let check = Check {
+        broken_keys: judged.broken.clone(),
+        anomalies: diagnosis.anomalies.clone(),
+        ..Check::invalid(name, about, witness, shown, Waited::Never)
+            .saying(diagnosis.headline.clone())
+    };
     let refutation = Refutation {
         checker: name,
         history,
         judged,
+        diagnosis,
     };
     Ok((check, Some(refutation)))
 }

@@ -1,9 +1,7 @@
 //! Adds to the first violation of a run the faults and the log lines that may lead to its cause.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
-use tribunal_checker::checkers::Proof;
 use tribunal_plan::folder::RunFolder;
 use tribunal_record::RunRecord;
 use tribunal_record::executions::{Execution, TestEnd};
@@ -36,7 +34,7 @@ pub fn add_to(
     let checks = report.checks.iter_mut();
     for check in checks.filter(|check| check.verdict == Conclusion::Invalid) {
         let trail = match refutation.filter(|it| it.checker == check.checker) {
-            Some(refutation) => trail_in_history(refutation),
+            Some(refutation) => refutation.diagnosis.trail.clone(),
             None => trail_in_record(check, record, edges),
         };
         if let Some(trail) = trail {
@@ -84,17 +82,6 @@ fn background_hint(services: &[ServiceReport], edges: &[EdgeReport]) -> Option<S
             " Look first at the services that only work in the background: {}.",
             all.join(", ")
         )),
-    }
-}
-
-fn trail_in_history(refutation: &Refutation) -> Option<Trail> {
-    let (history, judged) = (&refutation.history, &refutation.judged);
-    match judged.proof()? {
-        Proof::Order(witness) => Trail::of_key(history, witness, &judged.broken),
-        Proof::Operations(witness) => {
-            let invoked = BTreeSet::from_iter(WitnessFields::of(witness).invocations());
-            Trail::of_operations(history, &invoked)
-        }
     }
 }
 

@@ -80,6 +80,7 @@ pub fn summarize(
         faults,
         scenarios: course.scenarios.clone(),
         leaders: record.nodes.leaders.clone(),
+        roles: record.nodes.roles.clone(),
         versions: record.nodes.versions.clone(),
         maintenance: record.nodes.maintenance.clone(),
         tests: own_tests::count(record),

@@ -5,14 +5,15 @@ use tribunal_plan::Plan;
 use tribunal_plan::folder::RunFolder;
 use tribunal_record::RunRecord;
 use tribunal_report::failure::FailureKind;
+use tribunal_report::roles::Roles;
 use tribunal_report::run::{Check, RunReport};
 use tribunal_terminal::exit::{is_usage, usage};
 use tribunal_terminal::output::shell_path;
 use tribunal_terminal::program;
 use tribunal_workload::Judge;
 
-use super::circumstances::describe_node;
-use super::edges::NodeEdges;
+use super::circumstances::describe_version;
+use super::edges::{NodeEdges, service_reports};
 use super::history::{self, Refutation};
 use super::live::{self, LiveResult};
 use super::{
@@ -81,10 +82,24 @@ async fn check_history(
     plan.load.check_own_programs()?;
     let (mut checks, refutation) = match plan.checks.judge {
         Judge::History(checker) => {
-            let stack = &plan.system.services();
-            let role =
-                |history: &_, judged: &_| describe_node(&record.nodes, stack, history, judged);
-            let (check, refutation) = history::check(checker, plan, folder, role).await?;
+            let services = plan
+                .system
+                .info
+                .stack()
+                .map(service_reports)
+                .unwrap_or_default();
+            let roles = Roles {
+                leaders: &record.nodes.leaders,
+                probed: &record.nodes.roles,
+                services: &services,
+            };
+            let (mut check, refutation) = history::check(checker, plan, folder, roles).await?;
+            if let (Some(says), Some(refutation)) = (&mut check.says, &refutation) {
+                says.extend(describe_version(
+                    &record.nodes.versions,
+                    &refutation.diagnosis,
+                ));
+            }
             (vec![check], refutation)
         }
         Judge::Detection => (

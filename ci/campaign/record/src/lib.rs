@@ -45,6 +45,7 @@ use tribunal_nemesis::mechanisms::ObservedCalls;
 use tribunal_nemesis::process::ExitEvent;
 use tribunal_nemesis::schedule::Schedule;
 use tribunal_report::moments::NodeCalls;
+use tribunal_report::roles::ProbedRole;
 use tribunal_report::run::{CpuUsage, Leadership, MaintenanceCounts, VersionSpan};
 use tribunal_report::tested_program::TestedProgram;
 
@@ -91,6 +92,7 @@ pub struct NodeRecord {
     pub detects: Option<DetectionBound>,
     /// Which node led when, if the nodes report it.
     pub leaders: Vec<Leadership>,
+    pub roles: Vec<ProbedRole>,
     /// Which node ran which version when, if any was upgraded.
     pub versions: Vec<VersionSpan>,
     pub maintenance: Vec<MaintenanceCounts>,

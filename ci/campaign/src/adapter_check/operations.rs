@@ -9,6 +9,7 @@ use tribunal_judge::{history, own_check};
 use tribunal_nemesis::{Node, node_name};
 use tribunal_plan::Plan;
 use tribunal_plan::folder::RunFolder;
+use tribunal_report::roles::Roles;
 use tribunal_terminal::exit::Conclusion;
 use tribunal_terminal::output::joined;
 use tribunal_workload::{Judge, ObjectKind, Sizes};
@@ -141,7 +142,7 @@ pub async fn check_answers(plan: &Plan, folder: &RunFolder) -> anyhow::Result<St
     let Judge::History(checker) = plan.checks.judge else {
         return Ok(StepResult::without_note("not judged"));
     };
-    let (check, _) = history::check(checker, plan, folder, |_, _| None).await?;
+    let (check, _) = history::check(checker, plan, folder, Roles::default()).await?;
     if check.verdict != Conclusion::Invalid {
         return Ok(StepResult::without_note(check.about));
     }

@@ -1,15 +1,17 @@
 //! Judges the history before a crash together with the answers after it.
 
+use tribunal_checker::Verdict;
 use tribunal_checker::checkers::Checker;
 use tribunal_checker::total_queue::{self, DEQUEUE};
-use tribunal_checker::{ClientNames, Verdict};
 use tribunal_histories::{Event, History, Kind};
 use tribunal_judge::time_limit::are_checkers_stopped;
 use tribunal_judge::{history, own_check};
 use tribunal_plan::Plan;
+use tribunal_report::counterexample::Anomalies;
 use tribunal_report::diagnosis;
 use tribunal_report::failure::Failure;
 use tribunal_terminal::exit::Conclusion;
+use tribunal_terminal::output;
 use tribunal_workload::Judge;
 
 use super::case::{CrashCase, Violation};
@@ -182,10 +184,15 @@ impl CrashReport {
         plan.load.check_own_programs()?;
         let judged = judged.map_err(|error| history::misfit_error(&error, all))?;
 
-        let (kind, says) = match diagnosis::diagnose(all, &judged, ClientNames::NONE) {
-            Some(mistake) => (Some(mistake.kind), mistake.text),
-            None => (None, judged.about.clone()),
-        };
+        let (kind, says, anomalies) =
+            match diagnosis::diagnose(all, &judged, diagnosis::Context::NONE) {
+                Some(found) => (
+                    Some(found.headline.kind),
+                    found.headline.text,
+                    found.anomalies,
+                ),
+                None => (None, judged.about.clone(), Anomalies::default()),
+            };
         if judged.reason.is_some()
             && has_final_reads
             && !(checker == Checker::Drained && does_crash_explain_missing(all)?)
@@ -197,7 +204,11 @@ impl CrashReport {
             says,
             witness: Some(witness),
             broken_keys: judged.broken,
-            shown,
+            shown: if anomalies.are_complete {
+                anomalies.show("", output::width())
+            } else {
+                shown
+            },
             ..Violation::default()
         }))
     }

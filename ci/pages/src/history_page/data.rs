@@ -23,6 +23,9 @@ pub struct HistoryPage {
     /// The drawing in the terminal, for a single object.
     #[serde(skip)]
     pub text: Option<String>,
+    /// An example of each kind of anomaly, unless the report of a run has them.
+    #[serde(skip)]
+    pub anomalies: String,
     facts: Vec<PageFact>,
     next: Vec<NextCommand>,
     witness: Json,

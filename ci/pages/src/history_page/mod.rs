@@ -73,10 +73,19 @@ pub fn render(page: &HistoryPage) -> String {
         Some(_) => &TIMELINE,
         None => &BOXES,
     };
+    let mut anomalies = String::new();
+    if !page.anomalies.is_empty() {
+        let text = escape(&page.anomalies);
+        anomalies = format!(
+            "<details id=\"anomalies\" open><summary>Every kind of violation, the worst first</summary>\
+             <pre>{text}</pre></details>"
+        );
+    }
     let parts = [
         ("title", &*escape(&page.title)),
         ("explanation", &escape(&page.explanation)),
         ("witness", &escape(page.text.as_deref().unwrap_or_default())),
+        ("anomalies", &anomalies),
         ("data", &script_json(page)),
     ];
     let body = fill_template(assets.body, &parts);

@@ -1,4 +1,4 @@
-// The faults and the log lines around the violation.
+// The example of each kind of anomaly, and the faults and the log lines around the violation.
 
 const FAULTS_SHOWN = 3;
 const LINES_SHOWN = 8;
@@ -57,8 +57,27 @@ function showMergedLines({ faults, close_times: times }) {
   byId('leads').append(merged);
 }
 
-for (const { broken_keys: keys = [] } of broken) {
-  if (keys.length < 2) continue;
+function showAnomaly({ kind, keys, says, steps, remarks }) {
+  const into = byId('anomalies');
+  const count = keys === undefined ? '' : ` (${keys} ${keys === 1 ? 'key' : 'keys'})`;
+  into.append(element('h2', quoting(asHeading(kind) + count)), element('p', quoting(says)));
+
+  const exactly = ns => (ns === null ? '' : `${(ns / 1e9).toFixed(4)} s`);
+  table(into, '', ['from', 'until', 'client', 'node', 'role', 'operation or fault'], steps.map(step => ({
+    from: step.from_ns / 1e6,
+    until: (step.until_ns ?? step.from_ns) / 1e6,
+    kind: step.client === null ? 'fault' : undefined,
+    cells: [exactly(step.from_ns), exactly(step.until_ns), step.client ?? '', withHost(step.node ?? ''), step.role ?? '', step.text],
+  })));
+  if (remarks.length > 0) into.append(element('p', quoting(remarks.join(' ')), { className: 'muted' }));
+}
+
+for (const { anomalies = [], holds } of broken) {
+  anomalies.forEach(showAnomaly);
+  if (holds) byId('anomalies').append(element('p', `Only stale reads fail; the strongest model that is known to hold is ${holds}.`));
+}
+for (const { broken_keys: keys = [], anomalies = [] } of broken) {
+  if (keys.length < 2 || anomalies.some(anomaly => anomaly.keys)) continue;
   const sorted = keys.map(written).sort((one, other) => one.localeCompare(other, 'en', { numeric: true }));
   byId('leads').append(element('p', [`${keys.length} failing keys: `, theirs(sorted.join(', '))], { className: 'lead' }));
 }

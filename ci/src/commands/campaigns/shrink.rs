@@ -2,6 +2,7 @@
 //! this module runs it. Only the folder of the smallest failing run stays.
 
 mod report;
+mod target;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -32,6 +33,7 @@ use tribunal_terminal::units::{HumanTime, Time};
 use tribunal_workload::Judge;
 
 use self::report::{NotReproduced, OtherFinding, ShrinkReport, ShrinkSummary};
+use self::target::Target;
 use super::{ShrinkArgs, single};
 
 /// The estimated time of a run besides its load, until one was measured.
@@ -40,7 +42,8 @@ const RUN_OVERHEAD: Duration = Duration::from_secs(2);
 pub fn run(args: &ShrinkArgs, format: OutputFormat, detail: Detail) -> anyhow::Result<Conclusion> {
     let began = Instant::now();
     let recorded = read_plan(&args.run, "shrink")?;
-    let (checker, load) = failed_check(&args.run, &recorded.system.source)?;
+    let (target, load) = failed_check(&args.run, &recorded.system.source)?;
+    let checker = target.checker.as_str();
     let mut whole = prepare_machine(recorded, false)?;
     if is_inside() {
         // Without the fault that needs the switch, nodes would be connected in another way.
@@ -56,8 +59,10 @@ pub fn run(args: &ShrinkArgs, format: OutputFormat, detail: Detail) -> anyhow::R
     // Only liveness is checked after the heal.
     before.last = before.last.filter(|_| checker == LIVENESS);
     let is_order = matches!(whole.checks.judge, Judge::History(Checker::Order(_)));
-    let is_watched = [TESTS, LOG, ASSERTIONS].contains(&checker.as_str());
+    let is_watched = [TESTS, LOG, ASSERTIONS].contains(&checker);
     whole.checks.stop_on_invalid |= is_order && checker == LINEARIZABILITY || is_watched;
+    // The first wrong read does not show its kind. Later reads and probes do.
+    whole.checks.stop_on_invalid &= target.kind.is_none();
     let out = folder::out_for(args.out.clone(), &args.run);
     // Resolve `latest` now, because new runs will change it.
     let from = resolve_link(&args.run);
@@ -66,14 +71,14 @@ pub fn run(args: &ShrinkArgs, format: OutputFormat, detail: Detail) -> anyhow::R
     let says = "ending with the smallest campaign so far";
     let (interrupt, _runtime) = Interrupt::listen_blocking(says)?;
     let limit = args.time_limit;
-    eprintln!("{}: the check {checker} failed; {before}", from.display());
+    eprintln!("{}: the check {target} failed; {before}", from.display());
     eprintln!(
         "looking for a smaller campaign that still fails, for at most {limit}; Ctrl-C keeps the smallest so far"
     );
     let mut runs = ShrinkRunner {
         whole,
         out,
-        checker,
+        target,
         interrupt,
         began,
         limit: limit.0,
@@ -107,8 +112,8 @@ pub fn run(args: &ShrinkArgs, format: OutputFormat, detail: Detail) -> anyhow::R
         tries: tally.runs,
     };
     let reason = match runs.interrupt.is_set() {
-        true => format!("interrupted before the check {} failed again", runs.checker),
-        false => not_again.reason(&runs.checker, args),
+        true => format!("interrupted before the check {} failed again", runs.target),
+        false => not_again.reason(&runs.target.to_string(), args),
     };
     let shown = format!("verdict: unknown: {reason}");
     let (verdict, time) = (Conclusion::Unknown, began.elapsed());
@@ -116,7 +121,7 @@ pub fn run(args: &ShrinkArgs, format: OutputFormat, detail: Detail) -> anyhow::R
 }
 
 /// The first checker that refuted a run, and the length of the load.
-fn failed_check(run: &Path, system: &str) -> anyhow::Result<(String, Option<Duration>)> {
+fn failed_check(run: &Path, system: &str) -> anyhow::Result<(Target, Option<Duration>)> {
     let (shown, program) = (shell_path(run), program::name());
     let file = run.join(VERDICT);
     let text = fs::read_to_string(&file).map_err(|error| {
@@ -128,7 +133,7 @@ fn failed_check(run: &Path, system: &str) -> anyhow::Result<(String, Option<Dura
     let report: SavedReport = serde_json::from_str(&text)
         .map_err(|error| usage(format!("{}: {error}", file.display())))?;
     let mut refuted = report.checks_with(Conclusion::Invalid);
-    let Some(checker) = refuted.find_map(|check| check.checker.as_ref()) else {
+    let Some(target) = refuted.find_map(Target::of) else {
         let verdict = report.verdict.map_or("not there", Conclusion::word);
         refuse!(
             "{}: expected a run that failed, and its verdict is {verdict}; `{program} soak {}` \
@@ -139,14 +144,14 @@ fn failed_check(run: &Path, system: &str) -> anyhow::Result<(String, Option<Dura
     };
     let seconds = report.load_phase().map(|load| load.seconds);
     let load = seconds.map(|seconds| Duration::from_millis((seconds * 1000.0).ceil() as u64));
-    Ok((checker.to_owned(), load))
+    Ok((target, load))
 }
 
 /// Runs plans, and keeps the folders of failed runs as long as they may be needed.
 struct ShrinkRunner {
     whole: Plan,
     out: PathBuf,
-    checker: String,
+    target: Target,
     interrupt: Interrupt,
     began: Instant,
     limit: Duration,
@@ -194,7 +199,11 @@ impl PlanRunner for ShrinkRunner {
         let load = Duration::from_secs_f64(load.map_or(0.0, |load| load.seconds));
         let took = Duration::from_secs_f64(report.seconds);
         self.overhead = took.saturating_sub(load);
-        if has_failed(&report, &self.checker) {
+        if report
+            .checks
+            .iter()
+            .any(|check| self.target.is_met_by(check))
+        {
             self.failing = Some(took);
             match self.failed {
                 None => self.failed = Some(report),
@@ -205,8 +214,13 @@ impl PlanRunner for ShrinkRunner {
         match report.first_check(Conclusion::Invalid).map(|it| it.checker) {
             Some(other) if !self.others.iter().any(|known| has_failed(known, other)) => {
                 let run = report.run.display();
+                let how = if other == self.target.checker {
+                    "in another way"
+                } else {
+                    "instead"
+                };
                 eprintln!(
-                    "  {run} failed the check {other} instead: a different finding, which is kept"
+                    "  {run} failed the check {other} {how}: a different finding, which is kept"
                 );
                 self.others.push(report);
             }
@@ -294,7 +308,8 @@ impl ShrinkRunner {
         Ok(ShrinkReport {
             shrunk: ShrinkSummary {
                 from,
-                checker: self.checker,
+                checker: self.target.checker,
+                kind: self.target.kind,
                 tally,
                 again: format!("{} run --campaign {}", program::name(), shell_path(&file)),
                 before,

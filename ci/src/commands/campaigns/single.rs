@@ -75,8 +75,12 @@ fn add_history_page(
         return;
     };
 
-    let sentence = check.says.as_deref().unwrap_or_default();
-    let sentence = report.hosts.label_in(sentence);
+    let sentence = refutation
+        .diagnosis
+        .about_witness
+        .as_ref()
+        .or(check.says.as_ref());
+    let sentence = report.hosts.label_in(sentence.map_or("", String::as_str));
     let about = history_page::page_info(plan, folder.shown());
     let Ok(page) = HistoryPage::new(&refutation.history, proof, sentence, about) else {
         return;

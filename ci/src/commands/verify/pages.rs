@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use tribunal_checker::checkers::CheckerReport;
 use tribunal_pages::history_page::{self, HistoryPage, NextCommand, PageFact, PageInfo};
+use tribunal_report::diagnosis::Diagnosis;
 use tribunal_terminal::exit::{page_error, read_error};
 use tribunal_terminal::output::can_write;
 
@@ -60,17 +61,23 @@ fn file_names(inputs: &[PathBuf]) -> Vec<String> {
 pub fn write(
     case: &InputFile,
     judged: &CheckerReport,
-    says: Option<&String>,
+    diagnosis: Option<Diagnosis>,
     args: &VerifyArgs,
 ) -> anyhow::Result<Option<PathBuf>> {
-    let refuted = judged.proof().zip(says);
-    let Some((target, (proof, says))) = case.page.as_ref().zip(refuted) else {
+    let refuted = judged.proof().zip(diagnosis);
+    let Some((target, (proof, diagnosis))) = case.page.as_ref().zip(refuted) else {
         return Ok(None);
     };
     // A page shows times and nodes, which bare transactions lack.
     let history = case.full_history(args)?;
-    let page = HistoryPage::new(&history, proof, says.clone(), page_info(case, args))
+    let headline = &diagnosis.headline.text;
+    let says = diagnosis.about_witness.as_ref().unwrap_or(headline);
+    let mut page = HistoryPage::new(&history, proof, says.clone(), page_info(case, args))
         .map_err(read_error)?;
+    if diagnosis.anomalies.are_complete {
+        page.anomalies = format!("{headline}\n{}", diagnosis.anomalies.show("", usize::MAX));
+    }
+
     let folder = target.parent().filter(|_| args.files.len() > 1);
     let made = folder.map_or(Ok(()), fs::create_dir_all);
     let written = made.and_then(|()| history_page::write(target, &page));

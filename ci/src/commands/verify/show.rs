@@ -86,7 +86,8 @@ fn rows(files: &[FileReport]) -> String {
                 _ => format!("fails the check {}", file.spec),
             };
             let says = file.says.as_deref().unwrap_or_default();
-            let _ = write!(text, "\n{name} {broken}:\n{says}\n{witness}");
+            let evidence = file.anomalies.show(witness, output::width());
+            let _ = writeln!(text, "\n{name} {broken}:\n{says}\n{evidence}");
             text.extend(file.levels.as_ref().map(levels_text));
         }
         let mut note = |note: String| text += &format!("\n{name}: {note}\n");

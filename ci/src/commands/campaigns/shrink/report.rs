@@ -28,6 +28,9 @@ pub struct ShrinkReport {
 pub struct ShrinkSummary {
     pub from: PathBuf,
     pub checker: String,
+    /// The kind of anomaly that was kept.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub kind: Option<String>,
     #[serde(flatten)]
     pub tally: FailRate,
     pub again: String,

@@ -1,0 +1,235 @@
+//! Chooses the example of each kind of anomaly.
+
+use std::collections::BTreeSet;
+
+use tribunal_checker::checkers::Proof;
+use tribunal_checker::linearizability::witness::Witness;
+use tribunal_histories::{Operation, Value};
+use tribunal_terminal::output::joined;
+
+use super::kinds::{Cause, Fate, Finding};
+use super::scene::Scene;
+use super::{Diagnosis, NO_ORDER, is_of_register, sentences, timeline};
+use crate::anomaly::Anomaly;
+use crate::counterexample::{Anomalies, Counterexample};
+use crate::failure::{Failure, FailureKind};
+use crate::trail::Trail;
+use crate::witness::WitnessFields;
+
+const WORST_FIRST: [Anomaly; 9] = [
+    Anomaly::LostWrite,
+    Anomaly::DivergedReplicas,
+    Anomaly::UnwrittenValue,
+    Anomaly::FutureValue,
+    Anomaly::FailedWrite,
+    Anomaly::AppliedTwice,
+    Anomaly::StaleReadAtDeposedLeader,
+    Anomaly::StaleReadAtFollower,
+    Anomaly::StaleRead,
+];
+
+/// The checker draws no more operations than this either.
+const OPERATIONS_MAX: usize = 12;
+
+const KEYS_NAMED: usize = 3;
+
+/// `None` without any finding.
+pub fn of_findings(scene: &Scene<'_>, findings: &[Finding<'_>]) -> Option<Diagnosis> {
+    let mut examples = Vec::new();
+    let mut worst = None;
+    for anomaly in WORST_FIRST {
+        let of_kind = select(findings, &anomaly);
+        if let Some(&clearest) = of_kind.iter().min_by_key(|it| obscurity(scene, it)) {
+            examples.push(example(scene, clearest, &of_kind));
+            worst.get_or_insert(clearest);
+        }
+    }
+
+    let worst = worst?;
+    Some(Diagnosis {
+        headline: examples[0].kind.clone().because(&examples[0].says),
+        anomalies: Anomalies {
+            examples,
+            holds: None,
+            are_complete: true,
+        },
+        trail: trail_of(scene, worst),
+        wrong_operation: Some(worst.read.operation.invoked),
+        about_witness: None,
+    })
+}
+
+fn keys_of<'f, 'a: 'f>(
+    findings: impl IntoIterator<Item = &'f Finding<'a>>,
+) -> BTreeSet<Option<&'a Value>> {
+    findings
+        .into_iter()
+        .map(|it| it.read.operation.key.as_ref())
+        .collect()
+}
+
+/// A plain stale read is one of which no more is known, so it counts only on a key without another kind.
+fn select<'f, 'a>(findings: &'f [Finding<'a>], anomaly: &Anomaly) -> Vec<&'f Finding<'a>> {
+    let (mut selected, others): (Vec<_>, Vec<_>) =
+        findings.iter().partition(|it| it.anomaly == *anomaly);
+    if *anomaly == Anomaly::StaleRead {
+        let explained = keys_of(others);
+        selected.retain(|it| !explained.contains(&it.read.operation.key.as_ref()));
+    }
+    selected
+}
+
+/// The clearest example has the fewest faults to choose from, and values that were written once.
+fn obscurity(scene: &Scene<'_>, finding: &Finding<'_>) -> impl Ord + use<> {
+    let read = finding.read.operation;
+    let (write, is_open_ended) = match finding.cause {
+        Cause::Missed(write, fate) => (write.operation, fate == Fate::Unseen),
+        Cause::FailedWrite(write) => (write, false),
+        _ => (read, false),
+    };
+    let faults = scene.faults_during(scene.time_of(write).start..scene.time_of(read).end);
+    (
+        faults.count(),
+        is_open_ended,
+        !finding.is_plain,
+        read.invoked,
+    )
+}
+
+fn example(scene: &Scene<'_>, finding: &Finding<'_>, of_kind: &[&Finding<'_>]) -> Counterexample {
+    let mut remarks = Vec::from_iter(sentences::describe_premise(finding));
+    if finding.anomaly == Anomaly::LostWrite {
+        remarks.extend(sentences::describe_losses(scene, of_kind));
+    }
+    Counterexample {
+        kind: FailureKind::Anomaly(finding.anomaly.clone()),
+        keys: Some(keys_of(of_kind.iter().copied()).len()),
+        says: sentences::describe(scene, finding),
+        steps: timeline::steps(scene, &finding.evidence, trail_of(scene, finding).as_ref()),
+        remarks,
+    }
+}
+
+/// From the write that was missed until the wrong read.
+fn trail_of(scene: &Scene<'_>, finding: &Finding<'_>) -> Option<Trail> {
+    let since = match finding.cause {
+        Cause::Missed(write, _) if finding.anomaly != Anomaly::AppliedTwice => {
+            write.operation.invoked
+        }
+        _ => 0,
+    };
+    let mut operations = finding.evidence.clone();
+    operations.retain(|it| (since..=finding.read.operation.invoked).contains(&it.invoked));
+    operations.sort_by_key(|it| it.invoked);
+    Trail::of_operations(scene.history, &operations)
+}
+
+/// Counts the failing keys that show none of the kinds.
+pub fn add_unclassified(
+    anomalies: &mut Anomalies,
+    findings: &[Finding<'_>],
+    failing_keys: &[Value],
+) {
+    let classified = keys_of(findings);
+    let others = Vec::from_iter(
+        failing_keys
+            .iter()
+            .map(Some)
+            .filter(|key| !classified.contains(key)),
+    );
+    if others.is_empty() {
+        return;
+    }
+
+    let named = joined(
+        others
+            .iter()
+            .take(KEYS_NAMED)
+            .map(|key| sentences::name_key(*key)),
+        ", ",
+    );
+    let more = if others.len() > KEYS_NAMED {
+        " and others"
+    } else {
+        ""
+    };
+    anomalies.examples.push(Counterexample {
+        kind: FailureKind::Anomaly(Anomaly::NoOrder(None)),
+        keys: Some(others.len()),
+        says: format!("{NO_ORDER} {named}{more} either, but the history does not prove a kind."),
+        steps: Vec::new(),
+        remarks: Vec::new(),
+    });
+}
+
+/// Adds the nodes, the times and the faults to the checker's own evidence.
+pub fn of_proof(
+    scene: &Scene<'_>,
+    proof: Proof<'_>,
+    headline: Failure,
+    failing_keys: &[Value],
+) -> Diagnosis {
+    let (mut operations, trail, wrong_operation) = match proof {
+        Proof::Order(witness) => (
+            operations_of(scene, witness),
+            Trail::of_key(scene.history, witness, failing_keys),
+            witness.refuted.as_ref().map(|it| it.invoked),
+        ),
+        Proof::Operations(witness) => {
+            let invoked = BTreeSet::from_iter(WitnessFields::of(witness).invocations());
+            let operations = Vec::from_iter(invoked.iter().filter_map(|it| scene.operation(*it)));
+            let trail = Trail::of_operations(scene.history, &operations);
+            (operations, trail, None)
+        }
+    };
+    if operations.len() > OPERATIONS_MAX {
+        operations.retain(|it| Some(it.invoked) == wrong_operation);
+    }
+
+    // The evidence of missing work in the background is a final read, which points to no cause.
+    let is_in_background = trail.as_ref().is_some_and(|it| it.changes.is_some());
+    let has_nodes = operations.iter().any(|it| scene.node_of(it).is_some());
+    let adds_writes = matches!(proof, Proof::Order(witness) if is_of_register(witness) && operations.len() > witness.needed.len());
+
+    let mut anomalies = Anomalies::default();
+    if (has_nodes || adds_writes) && !is_in_background {
+        anomalies.examples.push(Counterexample {
+            kind: headline.kind.clone(),
+            keys: None,
+            says: headline.text.clone(),
+            steps: timeline::steps(scene, &operations, trail.as_ref()),
+            remarks: Vec::new(),
+        });
+    }
+    Diagnosis {
+        headline,
+        anomalies,
+        trail,
+        wrong_operation,
+        about_witness: None,
+    }
+}
+
+/// The operations that a witness needs; for a register, with the writes of the values that they read.
+fn operations_of<'a>(scene: &'a Scene<'_>, witness: &Witness) -> Vec<&'a Operation> {
+    let needed = witness.needed.iter().chain(&witness.refuted);
+    let needed = BTreeSet::from_iter(needed.map(|it| it.invoked));
+
+    let mut all = needed.clone();
+    if is_of_register(witness) {
+        for register in scene.registers(&[witness.key.as_ref()].into()) {
+            let reads = register
+                .reads
+                .iter()
+                .filter(|it| needed.contains(&it.operation.invoked));
+            all.extend(
+                reads
+                    .filter_map(|it| register.source_of(it))
+                    .map(|it| it.operation.invoked),
+            );
+        }
+    }
+    all.into_iter()
+        .filter_map(|invoked| scene.operation(invoked))
+        .collect()
+}

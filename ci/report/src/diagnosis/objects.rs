@@ -1,0 +1,236 @@
+//! The anomalies of single objects other than registers: queues, sets, counters and locks.
+
+use std::collections::BTreeSet;
+
+use tribunal_checker::linearizability::witness::Witness;
+use tribunal_checker::{ClientNames, Spec, brief};
+use tribunal_histories::{Operation, Outcome, Value};
+
+use super::scene::{Scene, is_read};
+use super::{NO_ORDER, with_details, with_sentence};
+use crate::anomaly::Anomaly;
+use crate::failure::Failure;
+
+/// Enough for a transaction of etcd's tests, or for a store with ten short keys.
+const ETCD_VALUE_MAX: usize = 500;
+
+/// Spells out the refuted request of etcd's robustness tests. A witness shortens long values, and
+/// so hides its conditions and revisions.
+pub fn explain_etcd(witness: &Witness) -> Option<Failure> {
+    let refuted = witness.refuted.as_ref()?;
+    let request = format!("{} {}", refuted.f, clip(&refuted.value));
+    let answer = clip(&refuted.seen.as_ref()?.0);
+
+    let mut sentence = format!("{NO_ORDER} that {request} returned {answer}");
+    if let Some(store) = witness.states.first() {
+        sentence += &format!("; the longest partial order ends with {}", clip(store));
+    }
+    Some(with_sentence(Anomaly::NoOrder(None), sentence + "."))
+}
+
+fn clip(value: &Value) -> String {
+    let text = value.to_string();
+    match text.char_indices().nth(ETCD_VALUE_MAX) {
+        Some((end, _)) => format!("{}…", &text[..end]),
+        None => text,
+    }
+}
+
+/// Explains a single object without a valid order, if the anomaly is certain.
+pub fn explain_order(scene: &Scene<'_>, witness: &Witness) -> Option<Failure> {
+    let Scene {
+        history,
+        names,
+        operations: ref all,
+        ..
+    } = *scene;
+    let refuted = witness.refuted.as_ref()?;
+    let begun = |it: &&Operation| it.key == witness.key && it.invoked <= witness.prefix.last;
+    let on_key: Vec<&Operation> = all.iter().filter(begun).collect();
+    let refuted = on_key.iter().find(|it| it.invoked == refuted.invoked)?;
+    let Outcome::Ok(answer) = &refuted.outcome else {
+        return None;
+    };
+    let named = |what: &str| match &witness.key {
+        Some(key) => format!("{what} {}", brief(key)),
+        None => format!("the {what}"),
+    };
+    let is_later = |it: &&Operation| {
+        it.key == witness.key
+            && it.invoked > witness.prefix.last
+            && it.argument == *answer
+            && it.outcome != Outcome::Fail
+    };
+    let (f, value) = (&refuted.f, brief(answer));
+    let is_unwritten = witness.never_written && witness.failed_writer.is_none();
+    if is_unwritten && let Some(later) = all.iter().find(is_later) {
+        return Some(with_details(
+            Anomaly::FutureValue,
+            format!(
+                "a {f} returned {value} before the {} of that value began",
+                later.f
+            ),
+        ));
+    }
+    match witness.spec {
+        Spec::Register | Spec::CasRegister | Spec::Kv => None,
+        _ if witness.never_written => {
+            let whose = other_key_hint(all, refuted, answer, names);
+            Some(with_details(
+                Anomaly::UnaddedValue,
+                format!("a {f} returned {value}{whose}"),
+            ))
+        }
+        Spec::Queue | Spec::Stack | Spec::Deque | Spec::PriorityQueue
+            if *answer != Value::Null && history.header.initial == Value::Null =>
+        {
+            let is_taken =
+                |it: &&&Operation| it.outcome == refuted.outcome && !it.f.starts_with("peek");
+            let may_be_put =
+                |it: &&&Operation| it.argument == *answer && !matches!(it.outcome, Outcome::Fail);
+            let taken = on_key
+                .iter()
+                .filter(is_taken)
+                .filter(|it| it.argument == Value::Null);
+            let is_twice = taken.count() > on_key.iter().filter(may_be_put).count();
+            is_twice.then(|| {
+                with_details(
+                    Anomaly::DoubleDelivery,
+                    format!("a {f} returned {value}, which had already been taken out"),
+                )
+            })
+        }
+        Spec::OwnedMutex if refuted.f == "release" && *answer == Value::Bool(false) => {
+            let is_before =
+                |it: &&&Operation| it.process == refuted.process && it.invoked < refuted.invoked;
+            let before = on_key.iter().rfind(is_before)?;
+            is_acquired(before).then(|| {
+                let (process, lock) = (names.label(refuted.process), named("lock"));
+                with_details(
+                    Anomaly::LostLock,
+                    format!("{process} held {lock}, and could not release it"),
+                )
+            })
+        }
+        Spec::Counter if history.header.initial == Value::Null => {
+            explain_count(&on_key, refuted, &named("counter"))
+        }
+        Spec::Mutex | Spec::OwnedMutex | Spec::ReentrantMutex | Spec::FencedLock => {
+            let is_owned = witness.spec != Spec::Mutex;
+            let holder = lock_holder(&on_key, refuted, witness.prefix.last, is_owned)?;
+            let (holder, taker) = (names.label(holder), names.label(refuted.process));
+            let lock = named("lock");
+            let sentence =
+                format!("Two clients hold {lock} at once: {holder} had it when {taker} got it.");
+            Some(with_sentence(Anomaly::TwoHolders, sentence))
+        }
+        Spec::Set | Spec::Multiset | Spec::Log => {
+            missing_element(&on_key, refuted).map(|element| {
+                with_details(
+                    Anomaly::MissingElement,
+                    format!(
+                        "{} was added before the read began, and the read did not return it",
+                        brief(element)
+                    ),
+                )
+            })
+        }
+        _ => None,
+    }
+}
+
+/// Where the value of an answer was written instead, if only one operation did that.
+pub fn other_key_hint(
+    all: &[Operation],
+    refuted: &Operation,
+    answer: &Value,
+    names: ClientNames<'_>,
+) -> String {
+    let is_put = |it: &&Operation| it.argument == *answer && it.outcome != Outcome::Fail;
+    let others: Vec<&Operation> = all.iter().filter(is_put).collect();
+    let key = others.first().and_then(|other| other.key.as_ref());
+    match (&others[..], key) {
+        ([other], Some(key)) if other.key != refuted.key => {
+            let (process, key) = (names.label(other.process), brief(key));
+            format!(", which {process} put under key {key}")
+        }
+        _ => String::new(),
+    }
+}
+
+/// A read of a counter that is only incremented returned less than had been done for certain, or
+/// more than can have been.
+fn explain_count(on_key: &[&Operation], read: &Operation, counter: &str) -> Option<Failure> {
+    let Outcome::Ok(Value::Int(found)) = read.outcome else {
+        return None;
+    };
+    let (reads, others): (Vec<&Operation>, _) = on_key.iter().partition(|it| is_read(it));
+    if !reads.contains(&read) || others.iter().any(|it| it.f != "increment") {
+        return None;
+    }
+    let count = |counts: &dyn Fn(&&&Operation) -> bool| others.iter().filter(counts).count() as i64;
+    let is_done = |it: &Operation| matches!(it.outcome, Outcome::Ok(_));
+    let done = count(&|it| is_done(it) && it.completed < Some(read.invoked));
+    let begun = count(&|it| it.outcome != Outcome::Fail && Some(it.invoked) < read.completed);
+    let times = |count| match count {
+        1 => "once".to_owned(),
+        _ => format!("{count} times"),
+    };
+    let (anomaly, bound) = match found {
+        _ if found < done => (
+            Anomaly::LostIncrements,
+            format!("{} when the read began", times(done)),
+        ),
+        _ if found > begun => (
+            Anomaly::ExtraIncrements,
+            format!("{} at most", times(begun)),
+        ),
+        _ => return None,
+    };
+    let details = format!("{counter} had been incremented {bound}, and the read returned {found}");
+    Some(with_details(anomaly, details))
+}
+
+fn is_acquired(operation: &Operation) -> bool {
+    operation.f == "acquire"
+        && matches!(&operation.outcome, Outcome::Ok(answer) if *answer != Value::Bool(false))
+}
+
+/// The process that held a lock while another one acquired it, and had not begun to release it.
+fn lock_holder(
+    on_key: &[&Operation],
+    second: &Operation,
+    last: u64,
+    is_owned: bool,
+) -> Option<u64> {
+    let is_first = |it: &&&Operation| {
+        it.process != second.process && is_acquired(it) && it.completed.is_some_and(|at| at <= last)
+    };
+    let first = on_key.iter().filter(is_first);
+    let first = first.max_by_key(|it| it.completed)?;
+    let may_free = |it: &&Operation| {
+        it.f == "release"
+            && (it.process == first.process || !is_owned)
+            && it.outcome != Outcome::Fail
+            && it.completed.is_none_or(|at| at > first.invoked)
+    };
+    (is_acquired(second) && !on_key.iter().any(may_free)).then_some(first.process)
+}
+
+/// An element that was added, never removed, and is missing from a read.
+fn missing_element<'a>(on_key: &[&'a Operation], read: &Operation) -> Option<&'a Value> {
+    let listed: BTreeSet<&Value> = match &read.outcome {
+        Outcome::Ok(Value::List(all)) if read.f == "read" => all.iter().collect(),
+        _ => return None,
+    };
+    let removed = on_key.iter().filter(|it| it.f == "remove");
+    let removed: BTreeSet<&Value> = removed.map(|it| &it.argument).collect();
+    let is_missing = |it: &&&Operation| {
+        matches!(it.f.as_str(), "add" | "insert" | "append")
+            && matches!(it.outcome, Outcome::Ok(_))
+            && it.completed.is_some_and(|at| at < read.invoked)
+            && !listed.contains(&it.argument)
+            && !removed.contains(&it.argument)
+    };
+    on_key.iter().find(is_missing).map(|it| &it.argument)
+}

@@ -1,0 +1,245 @@
+//! The operations on one register, with the writes from which each read can have its value.
+//!
+//! This needs no search. A read is stale if every write of its value had taken effect before another
+//! write began, and that one took effect before the read began.
+
+use std::collections::BTreeMap;
+
+use tribunal_histories::{Nil, Operation, Outcome, Value};
+
+/// The index of the event by which a write of unknown outcome has taken effect.
+const NEVER: u64 = u64::MAX;
+
+pub struct Register<'a> {
+    pub initial: &'a Value,
+    /// Those that have not failed, by invocation.
+    pub writes: Vec<Write<'a>>,
+    /// By invocation. A successful cas is both a read and a write.
+    pub reads: Vec<Read<'a>>,
+    failed_writes: BTreeMap<&'a Value, Vec<&'a Operation>>,
+    /// The writes of each value: of those that had begun by some event, the last to take effect.
+    sources: BTreeMap<&'a Value, RunningMax>,
+    /// Of the writes that had taken effect by some event, the last to begin.
+    effective: RunningMax,
+    acknowledged: RunningMax,
+}
+
+#[derive(Clone, Copy)]
+pub struct Write<'a> {
+    pub operation: &'a Operation,
+    pub value: &'a Value,
+    /// The first operation whose end shows that it took effect: itself, or a read of its value.
+    pub shown_by: Option<&'a Operation>,
+}
+
+#[derive(Clone, Copy)]
+pub struct Read<'a> {
+    pub operation: &'a Operation,
+    pub value: &'a Value,
+}
+
+/// The reason why a read cannot have returned its value.
+pub enum Misread<'a> {
+    Unwritten,
+    Failed(&'a Operation),
+    Future(&'a Operation),
+    /// It has missed the write at this position, which is an acknowledged one if it missed any.
+    Stale(usize),
+}
+
+/// Events in their order, each with the position of the write that has the highest rank until then.
+#[derive(Default)]
+struct RunningMax(Vec<(u64, usize)>);
+
+impl RunningMax {
+    fn new(mut entries: Vec<(u64, usize)>, rank: impl Fn(usize) -> u64) -> RunningMax {
+        entries.sort_unstable();
+        for place in 1..entries.len() {
+            let best = entries[place - 1].1;
+            if rank(best) > rank(entries[place].1) {
+                entries[place].1 = best;
+            }
+        }
+        RunningMax(entries)
+    }
+
+    fn count_before(&self, event: u64) -> usize {
+        self.0.partition_point(|(at, _)| *at < event)
+    }
+
+    fn before(&self, event: u64) -> Option<usize> {
+        Some(self.0[self.count_before(event).checked_sub(1)?].1)
+    }
+}
+
+/// The index of the event that ends an operation.
+pub fn end_of(operation: &Operation) -> u64 {
+    operation.completed.unwrap_or(NEVER)
+}
+
+impl Write<'_> {
+    pub fn effective_by(&self) -> u64 {
+        self.shown_by.map_or(NEVER, end_of)
+    }
+
+    pub fn is_acknowledged(&self) -> bool {
+        matches!(self.operation.outcome, Outcome::Ok(_))
+    }
+}
+
+impl<'a> Register<'a> {
+    /// `None` if an operation, such as an append, does not name the value that it leaves.
+    pub fn new(operations: &[&'a Operation], initial: &'a Value, nil: Nil) -> Option<Register<'a>> {
+        let mut register = Register {
+            initial,
+            writes: Vec::new(),
+            reads: Vec::new(),
+            failed_writes: BTreeMap::new(),
+            sources: BTreeMap::new(),
+            effective: RunningMax::default(),
+            acknowledged: RunningMax::default(),
+        };
+        for operation in operations {
+            register.add(operation, nil)?;
+        }
+
+        // Reads show earlier times by which writes took effect, and these change the ranks.
+        register.index_sources();
+        register.date_writes_by_reads();
+        register.index_sources();
+        register.index_effects();
+        Some(register)
+    }
+
+    fn add(&mut self, operation: &'a Operation, nil: Nil) -> Option<()> {
+        let initial = self.initial;
+        let meaning_of = |value: &'a Value| match (value, nil) {
+            (Value::Null, Nil::Initial) => initial,
+            _ => value,
+        };
+        let response = match &operation.outcome {
+            Outcome::Ok(response) => Some(response),
+            Outcome::Fail | Outcome::Info => None,
+        };
+
+        let is_refused = operation.f == "cas" && response == Some(&Value::Bool(false));
+        let (found, left) = match (operation.f.as_str(), &operation.argument) {
+            ("read" | "get", _) if nil == Nil::Unknown && response == Some(&Value::Null) => {
+                (None, None)
+            }
+            ("read" | "get", _) => (response, None),
+            ("write" | "put", value) => (None, Some(value)),
+            ("delete", _) => (None, Some(&Value::Null)),
+            ("cas", Value::List(pair)) if is_refused => (None, pair.get(1)),
+            ("cas", Value::List(pair)) => (response.and(pair.first()), pair.get(1)),
+            _ => return None,
+        };
+
+        if let Some(value) = found.map(meaning_of) {
+            self.reads.push(Read { operation, value });
+        }
+        if let Some(value) = left.map(meaning_of) {
+            if is_refused || operation.outcome == Outcome::Fail {
+                self.failed_writes.entry(value).or_default().push(operation);
+            } else {
+                let shown_by = response.and(Some(operation));
+                self.writes.push(Write {
+                    operation,
+                    value,
+                    shown_by,
+                });
+            }
+        }
+        Some(())
+    }
+
+    fn index_sources(&mut self) {
+        let mut by_value: BTreeMap<&Value, Vec<(u64, usize)>> = BTreeMap::new();
+        for (position, write) in self.writes.iter().enumerate() {
+            by_value
+                .entry(write.value)
+                .or_default()
+                .push((write.operation.invoked, position));
+        }
+        for (value, entries) in by_value {
+            let index = RunningMax::new(entries, |position| self.writes[position].effective_by());
+            self.sources.insert(value, index);
+        }
+    }
+
+    fn date_writes_by_reads(&mut self) {
+        for read in &self.reads {
+            if self.has_one_source(read)
+                && let Some(position) = self.source_position(read)
+                && end_of(read.operation) < self.writes[position].effective_by()
+            {
+                self.writes[position].shown_by = Some(read.operation);
+            }
+        }
+    }
+
+    fn index_effects(&mut self) {
+        let mut effects = Vec::new();
+        let mut acknowledgements = Vec::new();
+        for (position, write) in self.writes.iter().enumerate() {
+            effects.push((write.effective_by(), position));
+            if write.is_acknowledged() {
+                acknowledgements.push((end_of(write.operation), position));
+            }
+        }
+
+        let invocation_of = |position: usize| self.writes[position].operation.invoked;
+        self.effective = RunningMax::new(effects, invocation_of);
+        self.acknowledged = RunningMax::new(acknowledgements, invocation_of);
+    }
+
+    fn source_position(&self, read: &Read<'_>) -> Option<usize> {
+        self.sources.get(read.value)?.before(end_of(read.operation))
+    }
+
+    /// The latest write that a read can have returned.
+    pub fn source_of(&self, read: &Read<'_>) -> Option<Write<'a>> {
+        Some(self.writes[self.source_position(read)?])
+    }
+
+    /// Whether a single write, or only the initial value, can explain the value of a read.
+    pub fn has_one_source(&self, read: &Read<'_>) -> bool {
+        let of_value = self.sources.get(read.value);
+        let writes = of_value.map_or(0, |it| it.count_before(end_of(read.operation)));
+        writes + usize::from(read.value == self.initial) == 1
+    }
+
+    /// `None` does not mean that the read is right.
+    pub fn refute(&self, read: &Read<'_>) -> Option<Misread<'a>> {
+        let source = self.source_of(read);
+        if source.is_none() && read.value != self.initial {
+            return Some(self.explain_missing_source(read));
+        }
+
+        let is_newer = |position: &usize| {
+            source.is_none_or(|it| it.effective_by() < self.writes[*position].operation.invoked)
+        };
+        let latest =
+            [&self.acknowledged, &self.effective].map(|it| it.before(read.operation.invoked));
+        latest
+            .into_iter()
+            .flatten()
+            .find(is_newer)
+            .map(Misread::Stale)
+    }
+
+    fn explain_missing_source(&self, read: &Read<'_>) -> Misread<'a> {
+        let failed = self
+            .failed_writes
+            .get(read.value)
+            .map_or(&[][..], Vec::as_slice);
+        let begun = failed.partition_point(|it| it.invoked < end_of(read.operation));
+        if let Some(write) = failed[..begun].last() {
+            return Misread::Failed(write);
+        }
+        match self.sources.get(read.value) {
+            Some(RunningMax(later)) => Misread::Future(self.writes[later[0].1].operation),
+            None => Misread::Unwritten,
+        }
+    }
+}

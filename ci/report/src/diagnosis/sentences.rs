@@ -1,0 +1,174 @@
+//! The anomalies of registers in words. Each value in a sentence is also in its counterexample.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use tribunal_checker::brief;
+use tribunal_histories::Value;
+use tribunal_terminal::units::HumanTime;
+
+use super::kinds::{Cause, Fate, Finding};
+use super::objects::other_key_hint;
+use super::register::Write;
+use super::scene::{Scene, is_read};
+use crate::anomaly::Anomaly;
+
+/// Fewer lost writes have something in common by chance.
+const PATTERN_MIN: usize = 4;
+
+pub fn describe(scene: &Scene<'_>, finding: &Finding<'_>) -> String {
+    let read = finding.read.operation;
+    let key = name_key(read.key.as_ref());
+    let value = brief(finding.read.value);
+    let (f, returned) = if is_read(read) {
+        ("read", "returned")
+    } else {
+        ("cas", "found")
+    };
+
+    let details = match finding.cause {
+        Cause::NoWrite => {
+            let hint = other_key_hint(&scene.operations, read, finding.read.value, scene.names);
+            format!("a {f} of {key} {returned} {value}{hint}")
+        }
+        Cause::FailedWrite(write) => {
+            format!(
+                "the {} of {value} to {key} failed, and a {f} {returned} it",
+                write.f
+            )
+        }
+        Cause::LaterWrite(write) => {
+            format!(
+                "a {f} {returned} {value} before the {} of that value began",
+                write.f
+            )
+        }
+        Cause::OtherReplica(other) => {
+            let [node, other_node] =
+                [read, other.operation].map(|it| scene.node_of(it).unwrap_or_default());
+            format!(
+                "in the end, {key} held {} at {other_node} and {value} at {node}, with no write pending \
+                 and no fault in place",
+                brief(other.value)
+            )
+        }
+        Cause::Missed(write, fate) => describe_miss(scene, finding, write, fate),
+    };
+    format!("{}: {details}.", finding.anomaly)
+}
+
+fn describe_miss(scene: &Scene<'_>, finding: &Finding<'_>, write: Write<'_>, fate: Fate) -> String {
+    let read = finding.read.operation;
+    let key = name_key(read.key.as_ref());
+    let (old, new) = (brief(finding.read.value), brief(write.value));
+    let at_node = scene
+        .node_of(read)
+        .map(|node| format!(" at {node}"))
+        .unwrap_or_default();
+    let acknowledged = format!(
+        "the {} that set {key} to {new} was acknowledged",
+        write.operation.f
+    );
+
+    match (&finding.anomaly, fate) {
+        (Anomaly::AppliedTwice, _) => format!(
+            "{key} held {old}, then {new}, and then {old} again; the only request to write {old} was \
+             still open when {new} replaced it"
+        ),
+        (_, Fate::GoneInTheEnd) => {
+            format!(
+                "{acknowledged}, then a read returned {old}, and the last reads still lack {new}"
+            )
+        }
+        _ if !is_read(read) => {
+            format!(
+                "{key} held {new} before a cas from {old} began, and the cas took effect{at_node}"
+            )
+        }
+        (Anomaly::LostWrite, _) => {
+            format!(
+                "{acknowledged}, then a read{at_node} returned {old}, and the write never came back"
+            )
+        }
+        _ => {
+            format!("{key} held {new} before the read began, and the read{at_node} returned {old}")
+        }
+    }
+}
+
+pub fn name_key(key: Option<&Value>) -> String {
+    key.map_or_else(|| "the key".to_owned(), |key| format!("key {}", brief(key)))
+}
+
+/// The part of a proof that no listed operation shows: the absence of other writes.
+pub fn describe_premise(finding: &Finding<'_>) -> Option<String> {
+    let value = brief(finding.read.value);
+    Some(match finding.cause {
+        Cause::FailedWrite(_) => format!("Every write of {value} to this key until then failed."),
+        Cause::Missed(..) => format!("No other write of {value} came in between, or was pending."),
+        Cause::NoWrite | Cause::LaterWrite(_) | Cause::OtherReplica(_) => return None,
+    })
+}
+
+/// Says what all lost writes have in common: their operation, and their age at the next crash.
+pub fn describe_losses(scene: &Scene<'_>, findings: &[&Finding<'_>]) -> Vec<String> {
+    let mut names = BTreeSet::new();
+    let mut ages = Vec::new();
+    let mut crashes = BTreeSet::new();
+    for finding in findings {
+        let Cause::Missed(write, _) = finding.cause else {
+            continue;
+        };
+        names.insert(write.operation.f.as_str());
+
+        let acknowledged = scene.time_of(write.operation).end;
+        let missed = scene.time_of(finding.read.operation).start;
+        let between = Vec::from_iter(
+            scene
+                .faults_during(acknowledged..missed)
+                .filter(|it| it.is_crash()),
+        );
+        ages.extend(
+            between
+                .first()
+                .map(|it| it.time.start.saturating_sub(acknowledged)),
+        );
+        crashes.insert(BTreeSet::from_iter(
+            between.iter().filter_map(|it| it.outline.kind()),
+        ));
+    }
+
+    let count = findings.len();
+    let mut sentences = Vec::new();
+    if count < PATTERN_MIN {
+        return sentences;
+    }
+    if let [name] = Vec::from_iter(names)[..]
+        && scene
+            .operations
+            .iter()
+            .any(|it| !is_read(it) && it.f != name)
+    {
+        sentences.push(format!("All {count} lost writes were a `{name}`."));
+    }
+
+    // A kill keeps what the node has written without a sync, and a power loss does not.
+    let common = crashes
+        .into_iter()
+        .reduce(|one, other| &one & &other)
+        .unwrap_or_default();
+    if ages.len() == count {
+        ages.sort_unstable();
+        let [median, oldest] =
+            [count / 2, count - 1].map(|at| HumanTime(Duration::from_nanos(ages[at])));
+        let crash = match Vec::from_iter(common)[..] {
+            [kind] => format!("`{kind}`"),
+            _ => "crash".to_owned(),
+        };
+        sentences.push(format!(
+            "Each of the {count} losses followed a {crash}. At the next crash, half of these writes were \
+             at most {median} old, and the oldest {oldest}."
+        ));
+    }
+    sentences
+}

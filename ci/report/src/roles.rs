@@ -1,0 +1,151 @@
+//! The role of a node during an operation, as far as probes back it.
+
+use std::fmt;
+use std::ops::Range;
+
+use serde::{Deserialize, Serialize};
+
+use super::run::Leadership;
+use super::stack::ServiceReport;
+
+/// Two probes that are further apart say nothing about the time between them: an election fits in.
+pub const PROBE_GAP_MAX_MS: u64 = 1_200;
+
+/// A time in which every probe of a node had the same result, in milliseconds since the run began.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ProbedRole {
+    pub node: String,
+    pub leads: bool,
+    pub from_ms: u64,
+    pub until_ms: u64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Role {
+    Leader,
+    /// It still reports to lead, and another node has been elected since.
+    DeposedLeader,
+    Follower,
+    Unknown,
+}
+
+/// All that a run has seen of roles. The default is for a history without a run.
+#[derive(Clone, Copy, Default)]
+pub struct Roles<'a> {
+    pub leaders: &'a [Leadership],
+    pub probed: &'a [ProbedRole],
+    pub services: &'a [ServiceReport],
+}
+
+impl Roles<'_> {
+    /// `None` if the service of the node has no leader.
+    pub fn during(&self, node: &str, time_ms: &Range<u64>) -> Option<Role> {
+        self.leaders_among_peers(node).next()?;
+
+        Some(match self.probe_result(node, time_ms) {
+            Some(true) => self.role_of_leader(node, time_ms),
+            Some(false) => Role::Follower,
+            None => Role::Unknown,
+        })
+    }
+
+    /// The result of the probes before and after this time, if they agree.
+    fn probe_result(&self, node: &str, time_ms: &Range<u64>) -> Option<bool> {
+        let mut of_node = self.probed.iter().filter(|it| it.node == node);
+        let around = of_node.find(|it| it.from_ms <= time_ms.start && time_ms.end <= it.until_ms);
+        around.map(|it| it.leads)
+    }
+
+    fn role_of_leader(&self, node: &str, time_ms: &Range<u64>) -> Role {
+        let own = self
+            .leaders
+            .iter()
+            .filter(|it| it.node == node && it.from_ms <= time_ms.start);
+        let Some(own) = own.max_by_key(|it| it.from_ms) else {
+            return Role::Unknown;
+        };
+
+        let successors = self.leaders_among_peers(node).filter(|it| it.succeeds(own));
+        let Some(successor) = successors.min_by_key(|it| it.from_ms) else {
+            return Role::Leader;
+        };
+        if successor.from_ms <= time_ms.start {
+            return Role::DeposedLeader;
+        }
+
+        // A node is elected some time before a probe sees that.
+        let is_much_later = successor.from_ms > time_ms.end + PROBE_GAP_MAX_MS;
+        if is_much_later || self.probe_result(&successor.node, time_ms) == Some(false) {
+            return Role::Leader;
+        }
+        Role::Unknown
+    }
+
+    /// The leader of another service says nothing about this node.
+    fn leaders_among_peers(&self, node: &str) -> impl Iterator<Item = &Leadership> {
+        let service = self
+            .services
+            .iter()
+            .find(|it| it.nodes.iter().any(|name| name == node));
+        let all = self.leaders.iter();
+        all.filter(move |leader| service.is_none_or(|it| it.nodes.contains(&leader.node)))
+    }
+}
+
+impl Leadership {
+    fn succeeds(&self, other: &Leadership) -> bool {
+        if self.node == other.node {
+            return false;
+        }
+        match (self.epoch, other.epoch) {
+            (0, _) | (_, 0) => self.from_ms > other.from_ms,
+            (own, others) => own > others,
+        }
+    }
+}
+
+impl fmt::Display for Role {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Role::Leader => "leader",
+            Role::DeposedLeader => "deposed leader",
+            Role::Follower => "follower",
+            Role::Unknown => "role unknown",
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::failover;
+
+    #[test]
+    fn a_role_needs_a_probe_before_and_after() {
+        let (leaders, probed) = failover();
+        let roles = Roles {
+            leaders: &leaders,
+            probed: &probed,
+            services: &[],
+        };
+
+        for (node, at, role) in [
+            ("n1", 100, Role::Leader),
+            ("n1", 9_400, Role::Leader),
+            ("n2", 9_400, Role::Follower),
+            // n2 may have been elected already.
+            ("n1", 9_800, Role::Unknown),
+            ("n2", 9_800, Role::Unknown),
+            ("n1", 10_100, Role::DeposedLeader),
+            ("n2", 10_100, Role::Leader),
+            ("n1", 20_100, Role::Unknown),
+        ] {
+            assert_eq!(
+                roles.during(node, &(at..at + 5)),
+                Some(role),
+                "{node} at {at}"
+            );
+        }
+        assert_eq!(Roles::default().during("n1", &(0..1)), None);
+    }
+}
