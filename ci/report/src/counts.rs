@@ -27,6 +27,18 @@ impl OpCounts {
     }
 }
 
+/// Words for a valid verdict, if fewer than one of ten operations took effect. Even a cluster of five in
+/// which only the leader serves has twice as many. `when` is empty, or has a space before it.
+pub fn describe_few_effects(ok: u64, all: u64, when: &str) -> Option<String> {
+    if 10 * ok.max(1) >= all {
+        return None;
+    }
+    Some(match ok {
+        0 => format!("none of {all} operations{when} took effect"),
+        _ => format!("only {ok} of {all} operations{when} took effect"),
+    })
+}
+
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct ByOperation {
     pub f: String,

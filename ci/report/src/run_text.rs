@@ -14,7 +14,7 @@ use tribunal_terminal::output::{self, Detail, Screen, joined};
 use tribunal_terminal::units::HumanTime;
 
 use super::circumstances::Room;
-use super::counts::{Latencies, OUTAGE, OpCounts};
+use super::counts::{Latencies, OUTAGE, OpCounts, describe_few_effects};
 use super::note::NoteText;
 use super::run::{CheckTable, RunNote, RunReport};
 use super::scenarios;
@@ -147,12 +147,19 @@ pub fn verdict_with_reason(report: &RunReport) -> String {
     let says = report.checks.iter().find_map(|check| check.says.as_ref());
     match report.reason.as_ref().or(says) {
         Some(reason) => format!("{}: {}", report.verdict, report.hosts.label_in(reason)),
-        None => match scenarios::describe_unreached(&report.scenarios) {
-            Some(unreached) if report.verdict == Conclusion::Valid => {
-                format!("{}; {unreached}", report.verdict)
+        None if report.verdict == Conclusion::Valid => {
+            let mut clauses = vec![report.verdict.to_string()];
+            if !report.has_only_tests() {
+                clauses.extend(describe_few_effects(
+                    report.operations.ok,
+                    report.operations.total(),
+                    "",
+                ));
             }
-            _ => report.verdict.to_string(),
-        },
+            clauses.extend(scenarios::describe_unreached(&report.scenarios));
+            clauses.join("; ")
+        }
+        None => report.verdict.to_string(),
     }
 }
 

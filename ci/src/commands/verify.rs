@@ -19,6 +19,7 @@
 //! | [`trace`] | the actions of nodes, compared with their machine |
 //! | [`progress`] | progress and Ctrl-C |
 
+mod few_effects;
 mod infer_spec;
 mod initial_values;
 mod interpretations;
@@ -236,6 +237,9 @@ struct FileReport {
     /// Why the verdict says less than it seems to.
     #[serde(skip_serializing_if = "Option::is_none")]
     warning: Option<String>,
+    /// How few operations of a valid history took effect.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    few_effects: Option<String>,
 }
 
 impl FileReport {
@@ -820,6 +824,10 @@ fn judge_history(
     if let Some(better) = interpretations::compare(case, checker, &mut judged, &mut report, args) {
         return Ok(better);
     }
+    if judged.verdict == Conclusion::Valid {
+        report.few_effects = few_effects::describe(case, &judged);
+    }
+
     let events = judged.proof().map(|_| case.events_to_diagnose(args));
     let saved = SavedReport::of_run(&case.file).unwrap_or_default();
     let diagnose = |names| {
@@ -971,6 +979,28 @@ mod tests {
         let report = judge_lines(&[HEADER, READ]).unwrap();
         assert_eq!(report.verdict, Conclusion::Unknown);
         assert!(report.reason.unwrap().contains("no operation succeeded"));
+    }
+
+    #[test]
+    fn a_valid_history_says_how_few_operations_took_effect() {
+        let judge = |successes: usize, failures: usize| {
+            let mut events = [("0", "invoke", "write"), ("0", "ok", "write")].repeat(successes);
+            events.push(("\"nemesis\"", "info", "start-partition"));
+            events.extend([("0", "invoke", "write"), ("0", "fail", "write")].repeat(failures));
+
+            let lines = events.iter().enumerate().map(|(at, (process, kind, f))| {
+                format!(r#"{{"index":{at},"time":{at},"process":{process},"type":"{kind}","f":"{f}","value":1}}"#)
+            });
+            judge_lines(&[HEADER, &output::joined(lines, "\n")])
+                .unwrap()
+                .few_effects
+        };
+        assert_eq!(judge(2, 48).unwrap(), "only 2 of 50 operations took effect");
+        assert_eq!(
+            judge(30, 20).unwrap(),
+            "none of 20 operations under faults took effect"
+        );
+        assert_eq!(judge(30, 2), None);
     }
 
     #[test]

@@ -16,6 +16,8 @@ use tribunal_terminal::output::{self, CliOutput};
 /// The text before the verdict, and after it. `again` is the command that shows more.
 pub struct ReportText {
     pub rows: String,
+    /// The words next to a valid verdict.
+    pub caveat: Option<String>,
     pub pages: String,
     pub again: Option<String>,
 }
@@ -65,7 +67,12 @@ pub fn print_report<R: Serialize>(
     FileErrors(unread): &FileErrors,
     files: &[R],
     judged: fn(&R) -> (Conclusion, &Option<String>),
-    ReportText { rows, pages, again }: ReportText,
+    ReportText {
+        rows,
+        caveat,
+        pages,
+        again,
+    }: ReportText,
 ) -> anyhow::Result<Conclusion> {
     let verdict = files.iter().map(|file| judged(file).0).max();
     let verdict = verdict.unwrap_or(Conclusion::Unknown);
@@ -74,7 +81,11 @@ pub fn print_report<R: Serialize>(
     let report = CliOutput::new("verify", verdict, reason, begun.elapsed(), results);
     let Some(first) = unread.first() else {
         let again = again.map_or(String::new(), |it| format!("again:   {it}"));
-        let text = format!("{rows}\nverdict: {verdict}\n{pages}{again}");
+        let caveat = match caveat {
+            Some(caveat) if verdict == Conclusion::Valid => format!("; {caveat}"),
+            _ => String::new(),
+        };
+        let text = format!("{rows}\nverdict: {verdict}{caveat}\n{pages}{again}");
         return report.print(format, |_| text);
     };
     let (count, of) = (unread.len(), unread.len() + files.len());

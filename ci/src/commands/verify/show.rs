@@ -20,8 +20,21 @@ pub fn report(files: &[FileReport], has_pages: bool) -> ReportText {
     let invalid = files.iter().filter(|it| it.verdict == Conclusion::Invalid);
     ReportText {
         rows: rows(files),
+        caveat: caveat(files),
         pages: String::from_iter(has_pages.then(|| pages(files))),
         again: invalid.chain(files).find_map(|file| file.again.clone()),
+    }
+}
+
+fn caveat(files: &[FileReport]) -> Option<String> {
+    let count = files.iter().filter(|it| it.few_effects.is_some()).count();
+    match files {
+        [only] => only.few_effects.clone(),
+        _ if count == 0 => None,
+        _ => Some(format!(
+            "few operations took effect in {count} of {} files",
+            files.len()
+        )),
     }
 }
 
@@ -113,6 +126,11 @@ fn rows(files: &[FileReport]) -> String {
                 "the fields `{names}` are unknown and were ignored; \
                  --field NAME=WHAT says what one means: client, key, value, …"
             ));
+        }
+        if let Some(few) = &file.few_effects
+            && files.len() > 1
+        {
+            note(few.clone());
         }
         let differs = file.recorded.as_ref().and_then(|it| it.differs.as_ref());
         for said in file.warning.iter().chain(differs) {

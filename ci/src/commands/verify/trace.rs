@@ -117,6 +117,7 @@ fn show(files: &[TraceReport]) -> ReportText {
     let invalid = files.iter().find(|row| row.witness.is_some());
     ReportText {
         rows: text,
+        caveat: None,
         pages: String::new(),
         again: invalid.map(|row| format!("{} --trace", command(&row.file))),
     }
