@@ -10,6 +10,7 @@
 //! | [`circumstances`] | the faults and the log lines around a violation |
 //! | [`trail`], [`fault_words`] | ranks those faults, and puts them into words |
 //! | [`node_logs`], [`rare_lines`] | reads the logs with their times, and ranks their lines |
+//! | [`stack_traces`] | the tracebacks and panics in them |
 //! | [`hosts`] | the host names that people see next to `n1` |
 //! | [`summary`], [`totals`], [`shard`], [`junit`] | the results of many runs, of one machine, and for CI services |
 //! | [`coverage`] | what the runs of a soak have drawn |
@@ -52,6 +53,7 @@ pub mod saved_path;
 pub mod scenarios;
 pub mod shard;
 pub mod stack;
+pub mod stack_traces;
 pub mod summary;
 pub mod tested_program;
 pub mod testing;

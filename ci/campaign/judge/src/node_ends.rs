@@ -14,7 +14,10 @@ use tribunal_plan::system::SystemPlan;
 use tribunal_record::RunRecord;
 use tribunal_record::fault_times::fault_before;
 use tribunal_report::failure::{FailureKind, Waited};
-use tribunal_report::run::Check;
+use tribunal_report::note::NoteText;
+use tribunal_report::run::{Check, RunNote, RunReport};
+use tribunal_report::stack_traces::{self, StackTrace};
+use tribunal_terminal::exit::Conclusion;
 use tribunal_terminal::units::times;
 
 use super::circumstances::{describe, describe_versions};
@@ -23,6 +26,10 @@ use super::circumstances::{describe, describe_versions};
 const PANIC: &str = "panicked at";
 
 const PANIC_LINES: usize = 12;
+
+/// The causes of stack traces in the terminal, and in the JSON and the HTML report.
+const TRACES_SHOWN: usize = 3;
+const TRACES_LISTED: usize = 10;
 
 pub fn check(system: &SystemPlan, record: &RunRecord, folder: &RunFolder) -> Check {
     let exits = &record.course.exits;
@@ -116,7 +123,7 @@ fn panic_result(node: Node, log: &Path, lines: &[String]) -> Check {
     let node = node_name(node);
     let about = format!("{node} panicked");
     let witness = json!({ "node": node, "exit": null, "log": log, "lines": lines });
-    let says = FailureKind::NodePanicked.because(format!("{about}."));
+    let says = FailureKind::NodePanicked.because(with_cause(&about, lines));
     Check::invalid("crash", about, witness, log_tail(log, lines), Waited::Never).saying(says)
 }
 
@@ -132,9 +139,42 @@ fn crash_result(event: &ExitEvent, count: usize, log_from: u64) -> Check {
     let shown = log_tail(&event.log, &lines);
     let (exit, log) = (exit.to_string(), &event.log);
     let witness = json!({ "node": node, "exit": exit, "log": log, "lines": lines });
-    let says = format!("{node} {exit}.");
+    let says = with_cause(&format!("{node} {exit}"), &lines);
     Check::invalid("crash", about, witness, shown, Waited::Never)
         .saying(FailureKind::NodeEnded(exit).because(says))
+}
+
+fn with_cause(what: &str, lines: &[String]) -> String {
+    match stack_traces::own_cause(lines) {
+        Some(cause) => format!("{what}: `{cause}`."),
+        None => format!("{what}."),
+    }
+}
+
+/// Names the stack traces that no check has named. A valid run has room for one, and hides those of
+/// broken connections.
+pub fn trace_notes(report: &RunReport, folder: &RunFolder) -> Vec<RunNote> {
+    let mut traces = stack_traces::find(folder.absolute(), report.began_unix_ms);
+    let sentences = Vec::from_iter(report.checks.iter().filter_map(|it| it.says.as_ref()));
+    traces.retain(|trace| !sentences.iter().any(|it| it.contains(&trace.cause)));
+    traces.sort_by_key(StackTrace::is_about_connection);
+
+    let notes = traces
+        .iter()
+        .take(TRACES_LISTED)
+        .enumerate()
+        .map(|(place, trace)| {
+            let is_shown = match report.verdict {
+                Conclusion::Valid => place == 0 && !trace.is_about_connection(),
+                Conclusion::Invalid | Conclusion::Unknown => place < TRACES_SHOWN,
+            };
+            if is_shown {
+                RunNote::InParts(NoteText::finding(trace.describe()))
+            } else {
+                RunNote::Usual(trace.describe())
+            }
+        });
+    notes.collect()
 }
 
 fn log_tail(log: &Path, lines: &[String]) -> String {
@@ -203,7 +243,10 @@ mod tests {
             1,
             0,
         );
-        assert_eq!(check.says.as_deref(), Some("n2 exited with code 3."));
+        assert_eq!(
+            check.says.as_deref(),
+            Some("n2 exited with code 3: `no disk: at x.py:1`.")
+        );
         let shown = "the end of nodes/2/log:\n  no disk\n    at x.py:1";
         assert_eq!(check.shown.as_deref(), Some(shown));
     }

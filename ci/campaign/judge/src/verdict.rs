@@ -68,6 +68,7 @@ pub async fn judge_run(
     contract::excuse_violations(&mut checks, plan.system.name(), &unpromised);
 
     let mut report = summary::summarize(plan, record, live, folder, checks, unpromised);
+    report.notes.extend(node_ends::trace_notes(&report, folder));
     let edges = NodeEdges::of(&plan.system.info, record);
     leads::add_to(&mut report, record, &edges, refutation.as_ref(), folder);
     Ok(Judgement { report, refutation })

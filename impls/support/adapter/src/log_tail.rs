@@ -69,7 +69,11 @@ fn find_cause(lines: &[String]) -> Option<(usize, usize)> {
         // Rust writes the message below the position.
         rust if rust.contains("panicked at") => after(at, |_| true),
         python if python.starts_with("  File \"") => after(at, |line| !line.starts_with(' ')),
-        go if go.starts_with("panic: ") || go.starts_with("fatal error: ") => {
+        // A server of net/http survives the panic of a handler.
+        go if go.contains("panic: ")
+            || go.contains("panic serving")
+            || go.starts_with("fatal error: ") =>
+        {
             after(at, |line| line.contains(".go:"))
         }
         // Java, JavaScript and C#. With several causes, the original one comes last.
