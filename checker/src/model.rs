@@ -27,6 +27,7 @@
 
 mod class_key;
 pub(crate) mod describe;
+mod difference;
 mod guesses;
 mod interface;
 pub(crate) mod keys;

@@ -8,6 +8,7 @@ use std::time::Duration;
 use tribunal_histories::Value;
 
 use super::class_key::{Answer, ClassKey};
+use super::difference;
 use super::memo::Reply;
 use super::steps::Doubt;
 use super::{Access, AnswerPart, ModelOperation, ModelState};
@@ -194,38 +195,20 @@ impl Refusal<'_> {
         }
     }
 
-    /// "`unpaid` of key 3 was still 2 after 30 s, expected 0".
-    fn write_unsettled(
-        &self,
-        f: &mut fmt::Formatter<'_>,
-        answer: &Value,
-        waited: Duration,
-    ) -> fmt::Result {
-        write!(f, "`{}`", self.operations[self.class.call.operation].name)?;
-        if let Some(key) = self.key {
-            write!(f, " of key {}", argument_text(key))?;
+    /// Compares an answer with the closest expected one, if one of them is too long for a sentence.
+    fn describe_difference(&self, answer: &Value) -> Option<String> {
+        let is_long = |value: &Value| value.to_string().chars().count() > VALUE_MAX;
+        if !is_long(answer) && !self.expected.iter().any(is_long) {
+            return None;
         }
-
-        write!(f, " was still {}", value_text(answer))?;
-        match waited.as_secs() {
-            0 => write!(f, " in the end")?,
-            seconds => write!(f, " after {seconds} s")?,
-        }
-
-        match self.expected_text() {
-            Some(expected) => write!(f, ", expected {expected}"),
-            None => write!(f, ", which the model does not allow"),
-        }
+        let differences = self
+            .expected
+            .iter()
+            .filter_map(|it| difference::between(answer, it));
+        Some(differences.min()?.words)
     }
-}
 
-impl fmt::Display for Refusal<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if let (Some(waited), Answer::Known(answer)) = (self.waited, &self.class.answer) {
-            return self.write_unsettled(f, answer, waited);
-        }
-
-        let call = self.call_text(self.class);
+    fn write_whole_values(&self, f: &mut fmt::Formatter<'_>, call: &str) -> fmt::Result {
         match &self.class.answer {
             Answer::Known(answer) => write!(f, "`{call}` returned {}", value_text(answer))?,
             Answer::Echo | Answer::Unknown => write!(f, "`{call}` succeeded")?,
@@ -242,6 +225,55 @@ impl fmt::Display for Refusal<'_> {
         write!(f, "; its state was {}", state_text(state))?;
         if self.states.len() > 1 {
             write!(f, " (or {} more)", self.states.len() - 1)?;
+        }
+        Ok(())
+    }
+
+    /// "`unpaid` of key 3 was still 2 after 30 s, expected 0".
+    fn write_unsettled(
+        &self,
+        f: &mut fmt::Formatter<'_>,
+        answer: &Value,
+        waited: Duration,
+    ) -> fmt::Result {
+        write!(f, "`{}`", self.operations[self.class.call.operation].name)?;
+        if let Some(key) = self.key {
+            write!(f, " of key {}", argument_text(key))?;
+        }
+
+        let difference = self.describe_difference(answer);
+        match &difference {
+            Some(difference) => write!(f, " still {difference}")?,
+            None => write!(f, " was still {}", value_text(answer))?,
+        }
+        match waited.as_secs() {
+            0 => write!(f, " in the end")?,
+            seconds => write!(f, " after {seconds} s")?,
+        }
+
+        match self.expected_text() {
+            Some(_) if difference.is_some() => Ok(()),
+            Some(expected) => write!(f, ", expected {expected}"),
+            None => write!(f, ", which the model does not allow"),
+        }
+    }
+}
+
+impl fmt::Display for Refusal<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let (Some(waited), Answer::Known(answer)) = (self.waited, &self.class.answer) {
+            return self.write_unsettled(f, answer, waited);
+        }
+
+        let call = self.call_text(self.class);
+        match &self.class.answer {
+            Answer::Known(answer) if let Some(difference) = self.describe_difference(answer) => {
+                write!(f, "`{call}` returned a value that {difference}")?;
+            }
+            _ => self.write_whole_values(f, &call)?,
+        }
+        if self.states.is_empty() {
+            return Ok(());
         }
 
         if self.is_stale {

@@ -10,7 +10,7 @@
 //! | [`circumstances`] | the faults and the log lines around a violation |
 //! | [`trail`], [`fault_words`] | ranks those faults, and puts them into words |
 //! | [`node_logs`], [`rare_lines`] | reads the logs with their times, and ranks their lines |
-//! | [`stack_traces`] | the tracebacks and panics in them |
+//! | [`stack_traces`], [`test_cause`] | the tracebacks and panics in them, and the assertion in the output of a test |
 //! | [`hosts`] | the host names that people see next to `n1` |
 //! | [`summary`], [`totals`], [`shard`], [`junit`] | the results of many runs, of one machine, and for CI services |
 //! | [`coverage`] | what the runs of a soak have drawn |
@@ -55,6 +55,7 @@ pub mod shard;
 pub mod stack;
 pub mod stack_traces;
 pub mod summary;
+pub mod test_cause;
 pub mod tested_program;
 pub mod testing;
 mod totals;

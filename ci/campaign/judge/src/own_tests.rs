@@ -202,9 +202,8 @@ fn violation(about: String, failed: &Execution, tests: &TestRecord, record: &Run
         }
     };
 
-    let last_line = failed.output.as_ref().and_then(|it| it.last_lines.last());
-    let printed =
-        last_line.map(|line| format!(", and printed `{:.LINE_LENGTH_MAX$}`", line.trim()));
+    let cause = failed.output.as_ref().and_then(|it| it.cause.as_ref());
+    let printed = cause.map(|line| format!(", and printed `{:.LINE_LENGTH_MAX$}`", line.trim()));
     let (name, how, printed) = (&failed.name, &failed.how, printed.unwrap_or_default());
     let when = match failed.stage {
         TestStage::Last => "after the heal".to_owned(),
@@ -241,10 +240,10 @@ fn violation(about: String, failed: &Execution, tests: &TestRecord, record: &Run
     Check::invalid(TESTS, about, witness, lines.join("\n"), time_of_hang(tests)).saying(says)
 }
 
-/// The part of a failure that is the same in other runs: its last line, without the numbers.
+/// The part of a failure that is the same in other runs: its cause, without the numbers.
 fn way_of_failing(failed: &Execution) -> String {
-    let last_line = failed.output.as_ref().and_then(|it| it.last_lines.last());
-    let line = last_line.map_or("", |line| line.trim());
+    let cause = failed.output.as_ref().and_then(|it| it.cause.as_ref());
+    let line = cause.map_or("", |line| line.trim());
     let words = line
         .split_whitespace()
         .filter(|word| !word.contains(|c: char| c.is_ascii_digit()));

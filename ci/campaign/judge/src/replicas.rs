@@ -8,15 +8,17 @@ use std::time::Duration;
 use serde_json::json;
 use tribunal_record::course::Course;
 use tribunal_record::digests::{Digests, Replica, ReplicaLag, StateDifference};
+use tribunal_report::anomaly::Anomaly;
 use tribunal_report::failure::{FailureKind, Waited};
 use tribunal_report::phase::Phase;
 use tribunal_report::run::{Check, DIGEST};
+use tribunal_terminal::exit::Conclusion;
 use tribunal_terminal::output::shell_path;
 use tribunal_terminal::units::HumanTime;
 
 /// `None` if the replicas were not compared.
 pub fn check(course: &Course) -> Option<Check> {
-    Some(match &course.digests {
+    let mut check = match &course.digests {
         Digests::Skipped | Digests::NothingToCompare => return None,
         Digests::Equal(replicas) => {
             let (count, applied) = (replicas.len(), replicas[0].applied);
@@ -48,7 +50,15 @@ pub fn check(course: &Course) -> Option<Check> {
         Digests::Apart(replicas, silent) => undecided(describe_apart(replicas, *silent)),
         Digests::StatesDiffer(difference) => check_difference(difference),
         Digests::NotCompared(why) => undecided(why.clone()),
-    })
+    };
+
+    if check.verdict == Conclusion::Invalid {
+        check.says = Some(format!("{}.", check.about));
+        if !matches!(course.digests, Digests::Behind(_)) {
+            check.kind = Some(FailureKind::Anomaly(Anomaly::DivergedReplicas));
+        }
+    }
+    Some(check)
 }
 
 fn check_difference(difference: &StateDifference) -> Check {

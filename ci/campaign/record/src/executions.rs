@@ -80,6 +80,8 @@ pub struct TestOutput {
     pub command: String,
     pub file: PathBuf,
     pub last_lines: Vec<String>,
+    /// The line that says why it failed.
+    pub cause: Option<String>,
 }
 
 impl Execution {

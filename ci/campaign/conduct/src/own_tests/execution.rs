@@ -21,6 +21,7 @@ use tribunal_nemesis::process::{
 use tribunal_plan::test_plan::{TestCommand, TestPlan, TestRole};
 use tribunal_record::executions::{Execution, TestEnd, TestOutcome, TestOutput, TestStage};
 use tribunal_report::files::TESTS;
+use tribunal_report::test_cause;
 use tribunal_terminal::exit::usage;
 use tribunal_terminal::output::{joined, shell_word};
 use tribunal_terminal::units::HumanTime;
@@ -301,8 +302,10 @@ fn read_output(command: &NodeCommand) -> TestOutput {
     let words = program.iter().chain(&command.arguments).map(shell_word);
     let mut lines = lines_from(&command.log, 0);
     lines.retain(|line| !line.starts_with(antithesis::GREETING));
+    let cause = test_cause::find(&lines).map(|line| format!("{line:.LINE_LENGTH_MAX$}"));
     let lines = log_tail(lines, LINES_SHOWN);
     TestOutput {
+        cause,
         command: joined(words, " "),
         file: command.log.clone(),
         last_lines: Vec::from_iter(lines.iter().map(|line| format!("{line:.LINE_LENGTH_MAX$}"))),
