@@ -146,6 +146,9 @@ fn from_manifest(manifest: Manifest, chosen: &Settings) -> anyhow::Result<System
     if let Some(name) = &manifest.says.level {
         lookup::level(name).map_err(|error| usage(manifest.mistake("level", error)))?;
     }
+    if let Some(name) = &manifest.says.spec {
+        lookup::consistency_model(name).map_err(|error| usage(manifest.mistake("spec", error)))?;
+    }
 
     let conventions = match manifest.says.name.0.as_str() {
         maelstrom::NAME => maelstrom::conventions(chosen)?,

@@ -4,6 +4,7 @@ use std::fmt;
 
 use tribunal_adapter::did_you_mean::did_you_mean;
 use tribunal_checker::Checker;
+use tribunal_checker::consistency::Property;
 use tribunal_checker::transactions::Level;
 use tribunal_machine::bugs::Bug;
 use tribunal_nemesis::FaultKind;
@@ -88,6 +89,29 @@ pub fn level(name: &str) -> anyhow::Result<Checker> {
     let known = Level::ALL.map(|level| level.name());
     let level = name.parse().map(Checker::Level);
     level.map_err(|_| usage(unknown_name(NameKind::Level, name, &known)))
+}
+
+/// The checker of a model to which a run can hold registers. `None` for linearizability, which the
+/// workload checks anyway.
+pub fn consistency_model(name: &str) -> anyhow::Result<Option<Checker>> {
+    const LINEARIZABLE: &str = "linearizable";
+    if name == LINEARIZABLE {
+        return Ok(None);
+    }
+
+    // k-atomicity would need its k.
+    let models = Property::ALL
+        .into_iter()
+        .filter(|it| *it != Property::KAtomicity);
+    match models.clone().find(|it| it.name() == name) {
+        Some(model) => Ok(Some(Checker::weaker(model))),
+        None => {
+            let names = Vec::from_iter(models.map(Property::name)).join(", ");
+            refuse!(
+                "`{name}` is not a consistency model that a run can check; choose {LINEARIZABLE}, {names}"
+            )
+        }
+    }
 }
 
 pub fn specification(name: &str) -> anyhow::Result<Checker> {

@@ -58,7 +58,7 @@ use tribunal_histories::{
     Value,
 };
 use tribunal_judge::detection;
-use tribunal_plan::folder::level_of;
+use tribunal_plan::folder::judge_of;
 use tribunal_report::counterexample::Anomalies;
 use tribunal_report::failure::FailureKind;
 use tribunal_report::files::VERDICT;
@@ -502,7 +502,7 @@ fn default_judge(history: &mut History, prompt: &FilePrompt) -> anyhow::Result<J
     {
         return Ok(Judge::History(Checker::Level(level)));
     }
-    Ok(level_of(prompt.path).map_or(judge, |level| judge.at_level(&level)))
+    Ok(judge_of(prompt.path, judge))
 }
 
 impl VerifyArgs {

@@ -75,6 +75,8 @@ pub struct LoadParams {
     pub txns: TxnParams,
     /// The share of reads of every worker of a register, if it is not the usual mix.
     pub register_reads: Option<Share>,
+    /// Whether no register gets a value twice. Weaker consistency models are hard to decide otherwise.
+    pub has_distinct_values: bool,
     /// Optional operations that the system does not have.
     pub unsupported: Vec<&'static str>,
     /// The first unused key: not 0 if the system still holds the keys of earlier runs.
@@ -633,6 +635,7 @@ impl WorkloadInfo {
             };
             let mut workload = (self.make)(LoadParams {
                 register_reads: None,
+                has_distinct_values: false,
                 seed,
                 nodes: 1,
                 workers: 1,
@@ -843,6 +846,7 @@ mod tests {
             txns: TxnParams::new(4, 50),
             unsupported: Vec::new(),
             register_reads: None,
+            has_distinct_values: false,
             keys_from: 0,
         }
     }

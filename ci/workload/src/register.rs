@@ -25,6 +25,7 @@ const REMEMBERED: usize = 4;
 
 pub struct RegisterWorkload {
     has_cas: bool,
+    has_distinct_values: bool,
     reads: Option<Share>,
     /// What a cas expects of a key that seems to be empty.
     empty: Value,
@@ -40,6 +41,7 @@ impl RegisterWorkload {
     pub fn new(params: LoadParams) -> Self {
         RegisterWorkload {
             has_cas: !params.unsupported.contains(&"cas"),
+            has_distinct_values: params.has_distinct_values,
             reads: params.register_reads,
             empty: Value::from(params.unsupported.contains(&CAS_FROM_NIL).then_some(0)),
             keys: KeyPool::new(&params),
@@ -51,7 +53,7 @@ impl RegisterWorkload {
     }
 
     fn new_value(&mut self, worker: usize, key: i64) -> Value {
-        if key % 2 == 1 {
+        if self.has_distinct_values || key % 2 == 1 {
             self.next_value += 1;
             return Value::Int(self.next_value);
         }

@@ -306,7 +306,7 @@ impl Cluster for LiveCluster {
     }
 
     fn note_crash(&self) {
-        self.run.workload().note_crash();
+        self.run.note_crash();
     }
 
     fn hurry_clients(&self) -> Option<Box<dyn Any + Send>> {

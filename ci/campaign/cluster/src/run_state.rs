@@ -65,6 +65,8 @@ pub struct RunState {
     write_outcomes: Mutex<WriteOutcomes>,
     unsettled_keys: Mutex<BTreeSet<Value>>,
     next_process: AtomicU64,
+    /// The lowest number of a process that began after the last crash.
+    first_process_since_crash: AtomicU64,
 }
 
 /// An operation whose invocation is recorded.
@@ -93,7 +95,7 @@ impl RunState {
     ) -> anyhow::Result<RunState> {
         let load = &plan.load;
         let service = plan.system.info.client_service();
-        let workload = load.make_workload(&plan.system, plan.seed);
+        let workload = load.make_workload(&plan.system, &plan.checks, plan.seed);
         let header = load.workload.header(workload.initial());
         let recorder = Recorder::create(&folder.history(), &header)
             .with_context(|| format!("write {}", folder.history().display()))?;
@@ -123,6 +125,7 @@ impl RunState {
             exposure: Mutex::new(FaultExposure::new(&plan.system)),
             observations: watch::Sender::default(),
             write_outcomes: Mutex::default(),
+            first_process_since_crash: AtomicU64::new(0),
             unsettled_keys: Mutex::default(),
             next_process: AtomicU64::new(0),
         })
@@ -186,6 +189,24 @@ impl RunState {
 
     pub fn new_process(&self) -> u64 {
         self.next_process.fetch_add(1, Ordering::Relaxed)
+    }
+
+    pub fn note_crash(&self) {
+        self.workload().note_crash();
+        let next = self.next_process.load(Ordering::Relaxed);
+        self.first_process_since_crash
+            .store(next, Ordering::Relaxed);
+    }
+
+    /// The number under which a client goes on. A crash ends the sessions of registers: a node that
+    /// reads locally may come back with an older state, and no client can tell it what it has seen.
+    pub fn continue_process(&self, process: u64) -> u64 {
+        if self.entry.is_register()
+            && process < self.first_process_since_crash.load(Ordering::Relaxed)
+        {
+            return self.new_process();
+        }
+        process
     }
 
     /// Performs an operation through a new client, and does not record it.

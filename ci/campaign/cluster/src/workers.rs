@@ -184,6 +184,7 @@ async fn invoke(
     (process, mut client): ProcessClient,
     invocation: Invocation,
 ) -> anyhow::Result<(ProcessClient, Completion)> {
+    let process = run.continue_process(process);
     let sent_at = Instant::now();
     let completion = run.perform(process, client.as_mut(), &invocation).await?;
     run.workload().observe(worker, &invocation, &completion);

@@ -3,6 +3,7 @@
 use std::any::Any;
 
 use anyhow::{Context, anyhow};
+use serde_json::json;
 use tribunal_checker::checkers::{Checker, CheckerReport};
 use tribunal_histories::{Event, History, HistoryError, Kind};
 use tribunal_plan::Plan;
@@ -14,6 +15,8 @@ use tribunal_report::run::Check;
 use tribunal_report::weaker_model;
 use tribunal_terminal::exit::usage;
 use tribunal_terminal::output::shell_path;
+
+const DURABILITY: &str = "durability";
 
 /// The characters of an answer that fit in a few lines of an error.
 const ANSWER_SHOWN_MAX: usize = 200;
@@ -87,6 +90,30 @@ pub async fn check(
         diagnosis,
     };
     Ok((check, Some(refutation)))
+}
+
+/// Checks that no register is empty in the end despite an acknowledged write. Weaker models allow that.
+pub fn check_durability(folder: &RunFolder, roles: Roles<'_>) -> anyhow::Result<Check> {
+    let history = History::open(&folder.history()).context("read back the history")?;
+    let context = diagnosis::Context {
+        roles,
+        ..diagnosis::Context::NONE
+    };
+    let Some(found) = diagnosis::find_emptied_keys(&history, context) else {
+        return Ok(Check::valid(
+            DURABILITY,
+            "no written key is empty at every node in the end",
+        ));
+    };
+
+    let steps = &found.anomalies.examples[0].steps;
+    let witness = json!({ "operations": Vec::from_iter(steps.iter().filter_map(|it| it.invoked)) });
+    let about = "written keys are empty at every node in the end";
+    let check = Check::invalid(DURABILITY, about, witness, String::new(), Waited::Never);
+    Ok(Check {
+        anomalies: found.anomalies,
+        ..check.saying(found.headline)
+    })
 }
 
 /// The error for an answer of a type that the workload's checker does not take.

@@ -101,7 +101,13 @@ async fn check_history(
                     &refutation.diagnosis,
                 ));
             }
-            (vec![check], refutation)
+
+            // Lost data is the worse finding, so it comes first.
+            let mut checks = vec![check];
+            if plan.checks.has_weaker_model() && record.course.unanswered.is_some() {
+                checks.insert(0, history::check_durability(folder, roles)?);
+            }
+            (checks, refutation)
         }
         Judge::Detection => (
             vec![check_detection(plan.system.nodes, record, folder)?],

@@ -27,6 +27,8 @@ pub struct CheckPlan {
     pub judge: Judge,
     /// The isolation level, if it is not the workload's own.
     pub level: Option<String>,
+    /// The consistency model of registers, if a flag or the manifest names one.
+    pub spec: Option<String>,
     pub stop_on_invalid: bool,
     /// The limits of each checker.
     pub timeout: Time,
@@ -49,6 +51,13 @@ impl CheckPlan {
             judge = judge.at_level(level);
         }
 
+        let spec = choose_spec(options, info, workload)?;
+        if let Some(name) = &spec
+            && let Some(weaker) = lookup::consistency_model(name)?
+        {
+            judge = Judge::History(weaker);
+        }
+
         let stop_on_invalid = options.stop_on_invalid.unwrap_or(false);
         if stop_on_invalid {
             check_live_checking(judge, info, load)?;
@@ -57,10 +66,15 @@ impl CheckPlan {
         Ok(CheckPlan {
             judge,
             level,
+            spec,
             stop_on_invalid,
             timeout: options.check_timeout.unwrap_or(DEFAULT_TIMEOUT),
             memory: options.check_memory.unwrap_or(DEFAULT_MEMORY),
         })
+    }
+
+    pub fn has_weaker_model(&self) -> bool {
+        matches!(self.judge, Judge::History(Checker::Weaker { .. }))
     }
 
     pub fn limits(&self) -> Limits {
@@ -70,6 +84,26 @@ impl CheckPlan {
             ..Limits::default()
         }
     }
+}
+
+/// The manifest speaks only of its registers. The flag must not be without effect.
+fn choose_spec(
+    options: &UserOptions,
+    info: &SystemInfo,
+    workload: &WorkloadInfo,
+) -> anyhow::Result<Option<String>> {
+    if workload.is_register() {
+        let promised = info.manifest().and_then(|it| it.says.spec.clone());
+        return Ok(options.spec.clone().or(promised));
+    }
+    if let Some(name) = &options.spec {
+        refuse!(
+            "--spec {name} applies to the workload register, and this run has {}; leave it out, or add \
+             --workload register",
+            workload.name
+        );
+    }
+    Ok(None)
 }
 
 /// Refuses unknown isolation levels, and those that do not apply to the workload.

@@ -84,6 +84,7 @@ impl Plan {
             beyond_contract: Some(faults.is_beyond_contract),
 
             level: checks.level.clone(),
+            spec: checks.spec.clone(),
             stop_on_invalid: Some(checks.stop_on_invalid),
             check_timeout: Some(checks.timeout),
             check_memory: Some(checks.memory),

@@ -14,6 +14,7 @@ use std::time::Duration;
 use anyhow::Context;
 use serde::{Deserialize, Deserializer};
 use tribunal_adapter::{node_names, toml_fields};
+use tribunal_catalog::lookup;
 use tribunal_nemesis::schedule::Schedule;
 use tribunal_report::files::{CAMPAIGN, HISTORY, LATEST, OUT, PATH, SCHEDULE, VERDICT};
 use tribunal_report::run::{RunNote, RunReport};
@@ -22,6 +23,7 @@ use tribunal_terminal::exit::usage;
 use tribunal_terminal::missing_path;
 use tribunal_terminal::output::{pretty, shell_path, write_atomic};
 use tribunal_terminal::program;
+use tribunal_workload::Judge;
 
 use crate::Plan;
 use crate::node_counts::NodesArg;
@@ -237,6 +239,7 @@ pub struct CampaignOutline {
     #[serde(deserialize_with = "or_default")]
     pub set: Vec<String>,
     level: Option<String>,
+    spec: Option<String>,
 }
 
 fn total_nodes<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<u64>, D::Error> {
@@ -250,12 +253,16 @@ impl CampaignOutline {
     }
 }
 
-/// The isolation level that was requested for the run with this history.
-pub fn level_of(history: &Path) -> Option<String> {
-    if !history.ends_with(HISTORY) {
-        return None;
+/// The judge of the run with this history: the `usual` one, at the run's level or consistency model.
+pub fn judge_of(history: &Path, usual: Judge) -> Judge {
+    let run = match history.parent() {
+        Some(folder) if history.ends_with(HISTORY) => CampaignOutline::of_run(folder),
+        _ => return usual,
+    };
+    if let Some(Ok(Some(weaker))) = run.spec.as_deref().map(lookup::consistency_model) {
+        return Judge::History(weaker);
     }
-    CampaignOutline::of_run(history.parent()?).level
+    run.level.map_or(usual, |level| usual.at_level(&level))
 }
 
 fn last_number(out: &Path, system: &str) -> io::Result<u64> {

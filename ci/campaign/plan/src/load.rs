@@ -12,6 +12,7 @@ use tribunal_workload::{
     LoadParams, ObjectKind, Sizes, TESTS_ONLY, TxnParams, WORKLOADS, Workload, WorkloadInfo,
 };
 
+use super::checks::CheckPlan;
 use super::refusals::{first_given, require_positive};
 use super::seed::random_u64;
 use super::system::SystemPlan;
@@ -142,7 +143,12 @@ impl LoadPlan {
     }
 
     /// Creates the source of the operations of one run.
-    pub fn make_workload(&self, system: &SystemPlan, seed: u64) -> Box<dyn Workload> {
+    pub fn make_workload(
+        &self,
+        system: &SystemPlan,
+        checks: &CheckPlan,
+        seed: u64,
+    ) -> Box<dyn Workload> {
         let keys_from = if system.info.is_remote() {
             unused_keys()
         } else {
@@ -161,6 +167,7 @@ impl LoadPlan {
                 has_bulk_writes: self.sizes != Sizes::Small,
             },
             register_reads: self.reads.filter(|_| self.workload.is_register()),
+            has_distinct_values: checks.has_weaker_model(),
             unsupported: self.unsupported.clone(),
             keys_from,
         })

@@ -150,6 +150,9 @@ pub struct UserOptions {
     /// Isolation level to check for (see `tribunal list levels`) [default: depends on the workload]
     #[arg(long, value_name = "LEVEL", help_heading = "Judging")]
     pub level: Option<String>,
+    /// Consistency model to check registers for, such as sequential [default: the manifest's `spec`, or linearizable]
+    #[arg(long, value_name = "SPEC", help_heading = "Judging")]
+    pub spec: Option<String>,
     /// Stop at the first violation that the live check finds
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", help_heading = "Judging")]
     pub stop_on_invalid: Option<bool>,
@@ -353,6 +356,7 @@ impl UserOptions {
                 self.without
             },
             level: self.level.or(other.level),
+            spec: self.spec.or(other.spec),
             stop_on_invalid: self.stop_on_invalid.or(other.stop_on_invalid),
             no_result: if self.no_result.is_empty() {
                 other.no_result

@@ -73,6 +73,8 @@ pub struct ManifestSchema {
     pub client: ClientTable,
     /// The isolation level that it promises for transactions.
     pub level: Option<String>,
+    /// The consistency model that it promises for registers, if that is weaker than linearizability.
+    pub spec: Option<String>,
     /// Time limits.
     #[serde(default)]
     pub limits: LimitsTable,

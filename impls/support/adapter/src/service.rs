@@ -132,6 +132,7 @@ impl ManifestSchema {
             operations: _,
             client: _,
             level: _,
+            spec: _,
             settings: _,
             vary: _,
             workloads: _,
