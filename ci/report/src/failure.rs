@@ -52,6 +52,8 @@ pub enum FailureKind {
     AssertionFailed(String),
     /// A line of a log matches this pattern.
     ForbiddenLine(String),
+    /// Two lines of logs contradict each other, in the way that has this title.
+    BrokenInvariant(&'static str),
 
     // Reasons for an unknown verdict.
     CheckerGaveUp,
@@ -110,6 +112,7 @@ impl fmt::Display for FailureKind {
             LowAvailability => "too few operations succeeded",
             OwnCheck => "the workload's own checker found a violation",
             TestFailed(how) => how,
+            BrokenInvariant(title) => title,
             AssertionFailed(message) => return write!(f, "`{message}` failed"),
             ForbiddenLine(pattern) => return write!(f, "a line matches `{pattern}`"),
 

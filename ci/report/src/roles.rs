@@ -94,7 +94,8 @@ impl Roles<'_> {
 
 impl Leadership {
     fn succeeds(&self, other: &Leadership) -> bool {
-        if self.node == other.node {
+        // A system that forgets its terms has had higher ones before.
+        if self.node == other.node || self.until_ms.is_some_and(|until| until < other.from_ms) {
             return false;
         }
         match (self.epoch, other.epoch) {

@@ -107,7 +107,8 @@ impl LiveCluster {
 
         let limit = self.run.system.patience_with(plan.node).status;
         match timeout(limit, self.run.system.status(plan)).await {
-            Ok(status) => status.map_err(|error| error.to_string()),
+            Ok(Ok(status)) => Ok(self.run.outputs.with_term(plan.node, status)),
+            Ok(Err(error)) => Err(error.to_string()),
             Err(_) => Err(format!("no answer within {limit:?}")),
         }
     }

@@ -178,7 +178,7 @@ impl LiveCluster {
             let ask: BoxFuture<'static, _> = Box::pin(async move {
                 let plan = &run.plans[usize::from(node) - 1];
                 let status = timeout(limit, run.system.status(plan)).await;
-                Some((plan.node, status.ok()?.ok()?))
+                Some((node, run.outputs.with_term(node, status.ok()?.ok()?)))
             });
             requests.spawn(ask);
         }
@@ -440,6 +440,7 @@ impl Cluster for LiveCluster {
     }
 
     fn prepare_again(&self, node: Node) -> BoxFuture<'_, Result<(), String>> {
+        self.run.outputs.note_empty_disk(node);
         Box::pin(async move { commands::prepare_node(&*self.run.system, self.plan(node)?).await })
     }
 

@@ -7,6 +7,7 @@
 //! | [`awaited_line`] | waits for the line at which a fault is aimed |
 //! | `log_growth` | notes when the lines of logs were written |
 //! | `logs` | compares the lines of logs with the manifest's patterns |
+//! | `protocol` | takes terms, votes and decisions from them |
 //! | [`rotation`] | follows the files of a node's logs |
 //! | `sdk_files` | collects the files of the SDKs before another process can truncate them |
 //! | `stop_faults` | grants the quiet periods that commands ask for |
@@ -19,11 +20,13 @@ pub mod awaited_line;
 mod leases;
 mod log_growth;
 mod logs;
+mod protocol;
 pub mod rotation;
 mod sdk_files;
 mod stop_faults;
 mod tail;
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -31,15 +34,16 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use tribunal_adapter::{NodePlan, System, antithesis};
+use tribunal_adapter::{NodePlan, NodeStatus, System, antithesis};
 use tribunal_catalog::SystemInfo;
 use tribunal_nemesis::nemesis::FaultGate;
-use tribunal_nemesis::node_name;
+use tribunal_nemesis::{Node, node_name};
 use tribunal_record::findings::Findings;
 
 use self::leases::LeaseKeeper;
 use self::log_growth::LogIndexer;
 use self::logs::NodeLogs;
+use self::protocol::ProtocolWatch;
 use self::sdk_files::SdkFolder;
 pub use self::sdk_files::WriterEnd;
 use self::stop_faults::QuietPeriods;
@@ -57,6 +61,8 @@ const READ_SHARE_DIVISOR: u32 = 50;
 #[derive(Default)]
 pub struct OutputWatch {
     shared: Arc<WatchState>,
+    /// The nodes of a service share one.
+    protocols: BTreeMap<Node, Arc<ProtocolWatch>>,
     threads: Mutex<Vec<JoinHandle<()>>>,
 }
 
@@ -109,7 +115,7 @@ impl OutputWatch {
         system: &dyn System,
         plans: &[NodePlan],
     ) -> std::io::Result<Self> {
-        let watch = OutputWatch::default();
+        let mut watch = OutputWatch::default();
         if purpose.records_calls() {
             return Ok(watch);
         }
@@ -144,9 +150,17 @@ impl OutputWatch {
         for service in manifest.says.services() {
             let mut plans = plans.to_vec();
             plans.retain(|plan| manifest.says.service_of(plan.node).name == service.name);
+            let protocol = Arc::new(ProtocolWatch::new(
+                service,
+                &mut watch.shared.findings.lock().claims,
+            ));
+            watch
+                .protocols
+                .extend(plans.iter().map(|plan| (plan.node, Arc::clone(&protocol))));
+
             let logs = service
                 .program()
-                .and_then(|it| NodeLogs::new(it, system, &plans));
+                .and_then(|it| NodeLogs::new(it, system, &plans, protocol));
             let Some(mut logs) = logs else {
                 continue;
             };
@@ -229,7 +243,27 @@ impl OutputWatch {
     }
 
     pub fn has_violation(&self) -> bool {
-        !self.shared.findings.lock().failures().is_empty()
+        let findings = self.shared.findings.lock();
+        !findings.failures().is_empty() || !findings.claims.contradictions.is_empty()
+    }
+
+    /// Completes the status of a third-party node with its term.
+    pub fn with_term(&self, node: Node, mut status: NodeStatus) -> NodeStatus {
+        if let Some(protocol) = self.protocols.get(&node) {
+            protocol.on_status(node, &mut status, &self.shared.findings);
+        }
+        status
+    }
+
+    /// Whether the status of a node has its own word on its role.
+    pub fn is_role_asked(&self, node: Node) -> bool {
+        self.protocols
+            .get(&node)
+            .is_none_or(|it| it.asks_for_roles())
+    }
+
+    pub fn note_empty_disk(&self, node: Node) {
+        self.shared.findings.lock().claims.forget_votes_of(node);
     }
 
     /// Reads everything that was written until now, and ends the watch.

@@ -27,6 +27,8 @@ const SLOW_PROBE: Duration = Duration::from_millis(900);
 pub struct RoleLog {
     pub leaders: Vec<Leadership>,
     pub roles: Vec<ProbedRole>,
+    /// The nodes whose role comes only from their logs, or from nowhere.
+    unasked: Vec<Node>,
     /// The position in `roles` that the next probe of a node may extend, with the epoch of a leader.
     open: BTreeMap<Node, (usize, Option<u64>)>,
 }
@@ -45,13 +47,27 @@ pub async fn spawn_poller(cluster: &Arc<LiveCluster>) -> Option<NodePoller<RoleL
         return None;
     }
 
-    Some(cluster.poll_nodes(pause, RoleLog::default(), RoleLog::add))
+    let nodes = cluster.run.plans.iter().map(|plan| plan.node);
+    let unasked = nodes
+        .filter(|node| !cluster.run.outputs.is_role_asked(*node))
+        .collect();
+    Some(cluster.poll_nodes(
+        pause,
+        RoleLog {
+            unasked,
+            ..RoleLog::default()
+        },
+        RoleLog::add,
+    ))
 }
 
-/// Ends the polls. The leaders are in the order of their epochs.
+/// Ends the polls. The leaders are in the order of their elections.
 pub fn finish(poller: NodePoller<RoleLog>) -> RoleLog {
     let mut log = poller.state().clone();
-    log.leaders.sort_by_key(|it| (it.epoch, it.from_ms));
+    log.leaders.sort_by_key(|it| it.from_ms);
+    if log.leaders.iter().all(|it| it.epoch > 0) {
+        log.leaders.sort_by_key(|it| it.epoch);
+    }
     log
 }
 
@@ -59,7 +75,7 @@ impl RoleLog {
     /// A node without a status is down.
     fn add(&mut self, node: Node, time: Range<Duration>, status: Option<NodeStatus>) {
         let leader = status.as_ref().filter(|it| it.leads);
-        if status.is_none() {
+        if status.is_none() || self.unasked.contains(&node) {
             self.open.remove(&node);
         } else if time.end - time.start < SLOW_PROBE {
             self.add_role(node, time.start, leader.map(|it| it.epoch));
@@ -95,7 +111,17 @@ impl RoleLog {
 /// Processes an answer: the epoch in which the node leads, and for how long.
 fn on_poll(all: &mut Vec<Leadership>, node: Node, at: Duration, leads: Option<(u64, Duration)>) {
     let (node, at_ms) = (node_name(node), at.as_millis() as u64);
-    let last = all.iter_mut().rfind(|it| it.node == node);
+    let mut last = all.iter_mut().rfind(|it| it.node == node);
+
+    // A probe may pass before the line with its term has been read, or after it was forgotten.
+    if let (Some(last), Some((epoch, _))) = (&mut last, leads)
+        && last.until_ms.is_none()
+        && last.epoch.min(epoch) == 0
+    {
+        last.epoch = last.epoch.max(epoch);
+        return;
+    }
+
     let is_same = |it: &&mut Leadership| leads.is_some_and(|(epoch, _)| epoch == it.epoch);
     let goes_on = last.as_ref().is_some_and(is_same);
     if let Some(last) = last {

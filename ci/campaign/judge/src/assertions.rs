@@ -71,7 +71,11 @@ fn why_logs_are_incomplete(record: &RunRecord, patterns: &[&AssertionReport]) ->
     if !patterns.iter().any(|it| it.kind == AssertionKind::LogNever) {
         return None;
     }
+    find_log_gap(record, "a forbidden line")
+}
 
+/// The reason why a part of a log was not read. It says that `sought` may have been missed.
+pub fn find_log_gap(record: &RunRecord, sought: &str) -> Option<Failure> {
     // A node may begin its log again at each start, and its old lines were read while it was down.
     let mut gaps = record.findings.log_gaps.iter();
     let ((node, file, gap), _) = gaps.find(|((node, _, gap), count)| {
@@ -94,7 +98,7 @@ fn why_logs_are_incomplete(record: &RunRecord, patterns: &[&AssertionReport]) ->
     };
     let (name, file) = (node_name(*node), file.display());
     Some(FailureKind::UnreadOutput.because(format!(
-        "a log of {name} {what}, so a forbidden line may have been missed; {remedy}: {file}"
+        "a log of {name} {what}, so {sought} may have been missed; {remedy}: {file}"
     )))
 }
 

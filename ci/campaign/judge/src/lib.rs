@@ -14,6 +14,7 @@
 //! | `own-check` | the workload's own command exits with 1 | it exits with 2, or is out of time |
 //! | `tests` | a test of the user's fails | no execution that met a fault has a result, or none contacted a node |
 //! | `log-lines`, `assertions` | a log has a forbidden line; an assertion of an SDK fails | a part of them could not be read |
+//! | `invariants` | two lines of logs contradict each other, as with two leaders in a term | a part of them could not be read |
 //! | `digest` | replicas differ at the same position, or one does not catch up | positions never met |
 //! | `trace` | a node did not do what its state machine requested | a node took no step |
 //! | `liveness` | after the heal, the cluster or one of its nodes did not serve; or the other nodes did not serve while a few stayed broken | a fault was not healed |
@@ -43,6 +44,8 @@ pub mod detection;
 #[cfg(unix)]
 mod edges;
 pub mod history;
+#[cfg(unix)]
+mod invariants;
 #[cfg(unix)]
 mod leads;
 #[cfg(unix)]

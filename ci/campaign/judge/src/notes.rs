@@ -26,7 +26,9 @@ use tribunal_terminal::units::HumanTime;
 use tribunal_workload::WorkloadInfo;
 
 use super::live::LiveResult;
-use super::{assertions, containers, node_ends, outages, own_tests, thin, unmet_faults};
+use super::{
+    assertions, containers, invariants, node_ends, outages, own_tests, thin, unmet_faults,
+};
 
 /// More clients than this for each core mostly wait for the processor, and for each other.
 const CLIENTS_PER_CORE: f64 = 64.0;
@@ -53,6 +55,7 @@ pub fn collect(
         }
     }
     notes.extend(assertions::notes(&plan.system.info, record));
+    notes.extend(invariants::notes(record));
     notes.extend(node_ends::restart_notes(&record.nodes.restarts));
     notes.extend(record.nodes.troubles.iter().cloned());
     let operations = record.clients.meter.all.total();

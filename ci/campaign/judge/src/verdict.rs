@@ -17,8 +17,9 @@ use super::edges::{NodeEdges, service_reports};
 use super::history::{self, Refutation};
 use super::live::{self, LiveResult};
 use super::{
-    activity, assertions, containers, contract, detection, leads, liveness, node_ends, overload,
-    own_check, own_tests, replicas, summary, termination, time_limit, traces, user_orders,
+    activity, assertions, containers, contract, detection, invariants, leads, liveness, node_ends,
+    overload, own_check, own_tests, replicas, summary, termination, time_limit, traces,
+    user_orders,
 };
 
 /// A run's report, which is not in its folder yet.
@@ -140,6 +141,7 @@ async fn check_record(
     checks.extend(own_tests::check(record));
     checks.extend(user_orders::check_tests(course));
     checks.extend(assertions::check(record));
+    checks.extend(invariants::check(record));
     checks.extend(replicas::check(course));
     checks.extend(termination::check(course));
     checks.extend(traces::check(system, folder, &course.faults).await?);

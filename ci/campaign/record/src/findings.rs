@@ -8,6 +8,8 @@ use tribunal_adapter::antithesis::{AssertionEvent, AssertionKind, AssertionOutco
 use tribunal_nemesis::{Node, parse_node};
 use tribunal_report::assertions::{AssertionReport, AssertionResult};
 
+use super::claims::Claims;
+
 /// A program that puts values into its messages has any number of assertions.
 const ASSERTIONS_MAX: usize = 10_000;
 const FAILURES_MAX: usize = 100;
@@ -30,6 +32,7 @@ pub enum LogGap {
 pub struct Findings {
     assertions: BTreeMap<(AssertionKind, String), AssertionReport>,
     failures: Vec<AssertionFailure>,
+    pub claims: Claims,
     /// The number of last lines of an SDK that a kill has cut off before their outcome.
     pub torn_lines: u64,
     /// The other lines of an SDK that could not be read.

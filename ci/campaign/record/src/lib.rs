@@ -11,6 +11,7 @@
 //! | [`uptime`], [`untested`] | how much a load has tested so far |
 //! | [`executions`], [`contact`], [`test_record`] | the user's tests |
 //! | [`findings`] | the assertions in logs and from SDKs |
+//! | [`claims`] | the terms, votes and decisions that nodes have logged |
 //! | [`machine`] | the time that this machine withheld |
 //! | [`live_check`] | the one way in which a running campaign asks a checker |
 //! | [`testing`] | values for tests |
@@ -18,6 +19,7 @@
 #![allow(missing_docs, reason = "only the program uses this crate")]
 #![cfg(unix)]
 
+pub mod claims;
 pub mod contact;
 pub mod course;
 pub mod digests;

@@ -127,8 +127,13 @@ fn enter_machine(
 /// Notes the parts of a system's description that work differently here than in `run`.
 fn add_plan_notes(plan: &Plan, report: &mut CrashReport) {
     let info = &plan.system.info;
-    if plan.load.has_tests || info.programs().any(|it| !it.log_never.is_empty()) {
-        let note = "[test] and `log-never` apply to `run` and `soak`, and were left out here";
+    if plan.load.has_tests
+        || info
+            .programs()
+            .any(|it| !it.log_never.is_empty() || !it.log_means.0.is_empty())
+    {
+        let note =
+            "[test], `log-never` and `log-means` apply to `run` and `soak`, and were left out here";
         report.notes.push(note.to_owned());
     }
 

@@ -151,14 +151,15 @@ function drawLanes() {
     if (namedNodes.length > 0) paint.fillRect(LEFT, 8 + lane * LANE, width() - LEFT - 8, 1);
   });
   // Later epochs come last, and cover a leader that has not heard of them.
-  for (const { node, from_ms: begins, until_ms: ends } of gathered.leaders) {
+  for (const { node, epoch, from_ms: begins, until_ms: ends } of gathered.leaders) {
     const [left, right] = [Math.max(x(begins), LEFT), Math.min(x(ends ?? whole), width())];
     if (right <= left) continue;
     const top = 2 + lanes.indexOf(leaderLane(node)) * LANE;
     paint.clearRect(left - 1, top, right - left + 1, LANE - 3);
     paint.fillStyle = colours.line;
     paint.fillRect(left, top, right - left, LANE - 3);
-    const name = [withHost(node), node].find(words => paint.measureText(words).width + 4 < right - left);
+    const withTerm = epoch > 0 ? [`${withHost(node)}, term ${epoch}`, `${node}:${epoch}`] : [];
+    const name = [...withTerm, withHost(node), node].find(words => paint.measureText(words).width + 4 < right - left);
     if (name) text(name, left + 3, top + 10, colours.ink);
   }
   drawMaintenance();

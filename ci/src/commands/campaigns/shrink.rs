@@ -23,7 +23,9 @@ use tribunal_plan::Plan;
 use tribunal_plan::folder::{self, resolve_link, write};
 use tribunal_plan::types::NetKind;
 use tribunal_report::files::{CAMPAIGN, LATEST, VERDICT};
-use tribunal_report::run::{ASSERTIONS, LINEARIZABILITY, LIVENESS, LOG, RunReport, TESTS};
+use tribunal_report::run::{
+    ASSERTIONS, INVARIANTS, LINEARIZABILITY, LIVENESS, LOG, RunReport, TESTS,
+};
 use tribunal_report::saved::SavedReport;
 use tribunal_terminal::exit::{Conclusion, UsageError, usage};
 use tribunal_terminal::interrupt::Interrupt;
@@ -59,7 +61,7 @@ pub fn run(args: &ShrinkArgs, format: OutputFormat, detail: Detail) -> anyhow::R
     // Only liveness is checked after the heal.
     before.last = before.last.filter(|_| checker == LIVENESS);
     let is_order = matches!(whole.checks.judge, Judge::History(Checker::Order(_)));
-    let is_watched = [TESTS, LOG, ASSERTIONS].contains(&checker);
+    let is_watched = [TESTS, LOG, ASSERTIONS, INVARIANTS].contains(&checker);
     whole.checks.stop_on_invalid |= is_order && checker == LINEARIZABILITY || is_watched;
     // The first wrong read does not show its kind. Later reads and probes do.
     whole.checks.stop_on_invalid &= target.kind.is_none();

@@ -110,8 +110,12 @@ impl ManifestSystem {
     }
 
     async fn run_probe(&self, probe: &NodeProbe, plan: &NodePlan) -> Result<(), String> {
+        self.probe_term(probe, plan).await.map(drop)
+    }
+
+    async fn probe_term(&self, probe: &NodeProbe, plan: &NodePlan) -> Result<Option<u64>, String> {
         let limit = probe_timeout(self.manifest.says.service_of(plan.node), probe);
-        let answer = timeout(limit, probe.ask(self.manifest.context(plan))).await;
+        let answer = timeout(limit, probe.probe(self.manifest.context(plan))).await;
         answer.unwrap_or_else(|_| {
             let file = self.manifest.path.display();
             Err(format!(
@@ -240,19 +244,22 @@ impl System for ManifestSystem {
             let ready = self.run_probe(service.ready, plan).await;
             ready.map_err(ClientError::NotReady)?;
 
-            let mut leads = false;
+            let mut status = NodeStatus::default();
             if let Some(leader) = service.leader {
-                let answer = self.run_probe(leader, plan).await;
-                leads = answer.is_ok();
+                let answer = self.probe_term(leader, plan).await;
+                status.leads = answer.is_ok();
+                status.epoch = answer.clone().unwrap_or_default().unwrap_or(0);
+
                 let mut last = self.leader_probe.lock();
                 if *last != Some(Ok(())) {
-                    *last = Some(answer.map_err(|why| format!("{}: {why}", node_name(plan.node))));
+                    *last = Some(
+                        answer
+                            .map(drop)
+                            .map_err(|why| format!("{}: {why}", node_name(plan.node))),
+                    );
                 }
             }
-            Ok(NodeStatus {
-                leads,
-                ..NodeStatus::default()
-            })
+            Ok(status)
         })
     }
 

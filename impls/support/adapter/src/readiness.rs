@@ -1,5 +1,6 @@
 //! Checks from outside whether a node is ready, or leads.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 use std::process::Stdio;
@@ -12,7 +13,7 @@ use tokio::task::spawn_blocking;
 
 use crate::fd_exhaustion::track_fds;
 use crate::http::{self, AnswerHead, HostPort};
-use crate::manifest_schema::{CONTAINER_COMMAND, Command};
+use crate::manifest_schema::{CONTAINER_COMMAND, ClaimKind, Command};
 use crate::shipped;
 use crate::system::BoxFuture;
 use crate::template::{Template, TemplateContext};
@@ -60,6 +61,26 @@ impl Pattern {
     /// Whether it matches a part of this line.
     pub fn is_match(&self, line: &str) -> bool {
         self.0.is_match(line)
+    }
+
+    /// The names of its groups.
+    pub fn group_names(&self) -> impl Iterator<Item = &str> {
+        self.0.capture_names().flatten()
+    }
+
+    /// Whether it has a group with this name.
+    pub fn has_group(&self, name: &str) -> bool {
+        self.group_names().any(|it| it == name)
+    }
+
+    /// The texts of its named groups, if it matches a part of this line.
+    pub fn groups<'a>(&'a self, line: &'a str) -> Option<BTreeMap<&'a str, &'a str>> {
+        let found = self.0.captures(line)?;
+        Some(
+            self.group_names()
+                .filter_map(|name| Some((name, found.name(name)?.as_str())))
+                .collect(),
+        )
     }
 
     /// The expression as it was written.
@@ -135,7 +156,19 @@ impl<'de> Deserialize<'de> for NodeProbe {
 impl NodeProbe {
     /// Runs the check for a node. Returns the reason if the result is no.
     pub fn ask<'a>(&'a self, context: TemplateContext<'a>) -> BoxFuture<'a, Result<(), String>> {
-        Box::pin(self.probe(context))
+        Box::pin(async move { self.probe(context).await.map(drop) })
+    }
+
+    /// Its pattern, if that has a group for the term of a leader.
+    pub fn term_pattern(&self) -> Option<&Pattern> {
+        match self {
+            NodeProbe::Line(_, _, pattern) | NodeProbe::Log(pattern)
+                if pattern.has_group(ClaimKind::Leads.subject()) =>
+            {
+                Some(pattern)
+            }
+            _ => None,
+        }
     }
 
     /// The command that it runs, if the manifest gives one.
@@ -159,14 +192,15 @@ impl NodeProbe {
         )
     }
 
-    async fn probe(&self, context: TemplateContext<'_>) -> Result<(), String> {
+    /// Like [`NodeProbe::ask`], and returns the term if its pattern has found one.
+    pub(crate) async fn probe(&self, context: TemplateContext<'_>) -> Result<Option<u64>, String> {
         let plan = context.plan.ok_or("no node is meant")?;
         let reach = |port| context.reach(port).ok_or("no node is meant");
 
         match self {
             // Whoever asks has started the process, and sees it end.
-            NodeProbe::Running => Ok(()),
-            NodeProbe::Tcp(port) => connect(&reach(*port)?).await.map(drop),
+            NodeProbe::Running => {}
+            NodeProbe::Tcp(port) => drop(connect(&reach(*port)?).await?),
             NodeProbe::Line(port, line, answer) => {
                 let (request, name) = (format!("{line}\n"), format!("`{line}`"));
                 let reply = exchange(&reach(Some(*port))?, &request, &name).await?;
@@ -174,28 +208,37 @@ impl NodeProbe {
                 if !answer.0.is_match(reply) {
                     return Err(format!("it answered `{line}` with {reply:?}"));
                 }
-                Ok(())
+                return Ok(term_in(reply, answer));
             }
-            NodeProbe::Http(port, path) => http_get(&reach(*port)?, path).await,
+            NodeProbe::Http(port, path) => http_get(&reach(*port)?, path).await?,
             NodeProbe::Https(port, path) => {
-                https_get(&reach(*port)?, path, &context.manifest_folder()).await
+                https_get(&reach(*port)?, path, &context.manifest_folder()).await?;
             }
             NodeProbe::Log(pattern) => {
                 let log = plan.data.with_file_name("log");
                 let text = std::fs::read(&log).unwrap_or_default();
                 let text = String::from_utf8_lossy(&text);
                 let own = &text[text.rfind(START_MARKER).unwrap_or(0)..];
-                if !own.lines().any(|line| pattern.0.is_match(line)) {
+                let Some(line) = own.lines().rfind(|line| pattern.0.is_match(line)) else {
                     return Err(format!("no log line matches /{}/", pattern.0.as_str()));
-                }
-                Ok(())
+                };
+                return Ok(term_in(line, pattern));
             }
             NodeProbe::Command(command) => {
                 let words: Vec<String> = command.0.iter().map(|word| word.fill(context)).collect();
-                run_command(&words, &context.manifest_folder()).await
+                run_command(&words, &context.manifest_folder()).await?;
             }
         }
+        Ok(None)
     }
+}
+
+fn term_in(line: &str, pattern: &Pattern) -> Option<u64> {
+    pattern
+        .groups(line)?
+        .get(ClaimKind::Leads.subject())?
+        .parse()
+        .ok()
 }
 
 async fn connect((host, port): &HostPort) -> Result<TcpStream, String> {

@@ -65,6 +65,7 @@ impl MemberChanges for LiveCluster {
         Box::pin(async move {
             let plan = self.plan(node)?;
             self.member_commands()?.reset(plan)?;
+            self.run.outputs.note_empty_disk(node);
             if let Some(disk) = self.host.disk(node) {
                 disk.expect_other_files();
             }

@@ -1,7 +1,8 @@
-//! Compares the lines of the nodes' logs with `log-never` and `log-sometimes`.
+//! Compares the lines of the nodes' logs with `log-never`, `log-sometimes` and `log-means`.
 
 use std::borrow::Cow;
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Instant;
 
 use anstream::adapter::strip_str;
@@ -14,6 +15,7 @@ use tribunal_adapter::{NodePlan, System};
 use tribunal_nemesis::{Node, node_name};
 use tribunal_record::findings::Findings;
 
+use super::protocol::ProtocolWatch;
 use super::rotation::LogFollower;
 
 /// The escape sequences that move the cursor to the start of a line (ECMA-48: CHA, CNL and NEL).
@@ -25,6 +27,7 @@ const CSI: char = '\u{9b}';
 pub struct NodeLogs {
     /// Those that no line has matched yet.
     patterns: Vec<(AssertionKind, Pattern)>,
+    protocol: Arc<ProtocolWatch>,
     logs: Vec<(Node, LogFollower)>,
     /// The number of entries in `logs`.
     entries: usize,
@@ -35,7 +38,12 @@ pub struct NodeLogs {
 
 impl NodeLogs {
     /// `None` if the manifest has no patterns.
-    pub fn new(program: &Program, system: &dyn System, plans: &[NodePlan]) -> Option<NodeLogs> {
+    pub fn new(
+        program: &Program,
+        system: &dyn System,
+        plans: &[NodePlan],
+        protocol: Arc<ProtocolWatch>,
+    ) -> Option<NodeLogs> {
         let never = program
             .log_never
             .iter()
@@ -46,8 +54,12 @@ impl NodeLogs {
 
         let follow = |plan: &NodePlan| (plan.node, LogFollower::of_node(system, plan));
         let logs = plans.iter().map(follow).collect();
-        (!patterns.is_empty()).then_some(NodeLogs {
+        if patterns.is_empty() && program.log_means.0.is_empty() {
+            return None;
+        }
+        Some(NodeLogs {
             patterns,
+            protocol,
             logs,
             entries: program.logs.len(),
             was_serving: false,
@@ -66,11 +78,24 @@ impl NodeLogs {
     }
 
     pub fn read(&mut self, findings: &Mutex<Findings>, is_serving: bool, is_last: bool) {
+        // The last pass then has only the lines without an end.
+        if is_last {
+            self.read(findings, is_serving, false);
+        }
+
         for (node, follower) in &mut self.logs {
             let name = node_name(*node);
             let gaps = follower.read(is_last, &mut |line, file, at| {
                 for event in take_matches(&mut self.patterns, line) {
                     findings.lock().add(event, &name, file, at);
+                }
+
+                // A line that a kill has cut off may say "term 1" for "term 12".
+                if line.ends_with(START_MARKER) {
+                    self.protocol.on_start(*node);
+                } else if !is_last {
+                    self.protocol
+                        .on_line(*node, plain_text(line).trim_end(), at, findings);
                 }
             });
 

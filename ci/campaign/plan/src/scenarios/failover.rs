@@ -1,11 +1,16 @@
 //! The leader is cut off or paused until another node has acknowledged writes, while clients still ask
 //! the old one. It must not answer from its own state (Raft paper, §8).
+//!
+//! If nodes log their terms, an election is also interrupted, so that a second candidate asks for the
+//! votes of the same term. The voters must remember that they have given them (§5.2, and figure 2).
 
 use std::time::Duration;
 
-use tribunal_nemesis::FaultKind::{Kill, Partition, Pause};
+use tribunal_nemesis::FaultKind::{Delay, Kill, Partition, Pause};
+use tribunal_nemesis::Strength;
+use tribunal_nemesis::schedule::TriggerEvent;
 
-use super::script::{MORE_WRITES, SMALL_CLUSTER};
+use super::script::{MORE_WRITES, SMALL_CLUSTER, fault_on};
 use super::{Attempt, Cast, Goal, Layout, Obstacle, Rank, Scenario, Step, take_away};
 
 pub const SCENARIO: Scenario = Scenario {
@@ -21,6 +26,13 @@ const REQUESTS_WITHIN: Duration = Duration::from_millis(300);
 /// alone. The usual timeouts for that are one to three seconds.
 const ISOLATION: Duration = Duration::from_millis(3500);
 
+/// Long enough to kill the voters before the winner's first entry reaches them, with which they would
+/// refuse the old leader anyway. Short enough to split few votes.
+const ELECTION_DELAY: Strength = Strength::Late(30);
+
+/// About every second turn gets the old leader into the same term. A small store has five in this time.
+const INTERRUPTS_FOR: Duration = Duration::from_secs(8);
+
 fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
     let mut attempts = Vec::new();
     for (position, service) in layout.clusters(2)? {
@@ -29,6 +41,22 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
             .filter(|it| service.allows(*it, 1));
         for (kind, rank) in kinds.zip([Rank::Basic, Rank::Further, Rank::Spare]) {
             attempts.push(Attempt::new(rank, position, kind, script).for_any_leader(service));
+        }
+
+        // A system that survives held packets also survives late ones.
+        let may_interrupt = [Kill, Partition]
+            .iter()
+            .all(|kind| service.allows_on_all(*kind))
+            && service.budget.of(Delay) >= service.nodes.len();
+        if may_interrupt
+            && service.election_line.is_some()
+            && service.nodes.len() >= SMALL_CLUSTER
+            && layout.has_switch
+        {
+            attempts.push(
+                Attempt::new(Rank::Further, position, Kill, interrupt_election)
+                    .repeated_for(INTERRUPTS_FOR),
+            );
         }
     }
     layout.require_any(attempts, Partition)
@@ -51,4 +79,23 @@ fn script(cast: &mut Cast<'_>) -> Vec<Step> {
         steps.push(Step::Outlast(ISOLATION));
     }
     steps
+}
+
+fn interrupt_election(cast: &mut Cast<'_>) -> Vec<Step> {
+    let mut kill_voters = take_away(Kill, &cast.followers());
+    kill_voters.after = cast.service().election_line.map(TriggerEvent::Log);
+    let mut delay = fault_on(Delay, kill_voters.targets.clone());
+    delay.strength = Some(ELECTION_DELAY);
+
+    vec![
+        Step::Hold(delay),
+        Step::Hold(take_away(Kill, &[cast.leader])),
+        Step::Hold(kill_voters),
+        Step::Release(0),
+        // The old leader has the longest log, and has not heard of the new term.
+        Step::Release(1),
+        Step::HeadStart(1),
+        Step::Release(2),
+        Step::AwaitService,
+    ]
 }

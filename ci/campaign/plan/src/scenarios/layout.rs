@@ -3,11 +3,13 @@
 use std::fmt;
 
 use tribunal_adapter::stack::{Duty, StackService};
+use tribunal_nemesis::netns::is_inside;
 use tribunal_nemesis::schedule::{Budget, Targets};
-use tribunal_nemesis::{FaultKind, Node, ServiceEdge};
+use tribunal_nemesis::{FaultKind, LogPattern, Node, ServiceEdge};
 
 use crate::Plan;
 use crate::system::SystemPlan;
+use crate::types::NetKind;
 
 #[derive(Clone, Debug)]
 pub struct Layout {
@@ -17,6 +19,8 @@ pub struct Layout {
     pub kinds: Vec<FaultKind>,
     /// Whether the harness sees single operations, and not only the results of a test suite.
     pub has_workload: bool,
+    /// Whether faults can hit single packets.
+    pub has_switch: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -33,6 +37,8 @@ pub struct ServiceLayout {
     pub callers: Vec<String>,
     /// Its leader in a schedule, if its nodes report one.
     pub leader: Option<Targets>,
+    /// The line in which a node says that it has won an election.
+    pub election_line: Option<LogPattern>,
     /// The number of nodes that may be away while it still promises to serve.
     pub spare_nodes: usize,
 }
@@ -83,6 +89,8 @@ impl Layout {
             services,
             kinds: plan.faults.kinds.0.clone(),
             has_workload: !plan.load.workload.has_only_tests(),
+            has_switch: plan.system.net == NetKind::Switch
+                || plan.system.net == NetKind::Auto && is_inside(),
         }
     }
 
@@ -168,6 +176,7 @@ impl ServiceLayout {
             kinds,
             budget,
             leader,
+            election_line: election_line(plan, service),
         }
     }
 
@@ -235,4 +244,13 @@ fn find_edges(plan: &Plan, services: &[ServiceLayout]) -> Vec<EdgeLayout> {
         }
     }
     edges
+}
+
+fn election_line(plan: &Plan, service: &StackService) -> Option<LogPattern> {
+    let manifest = plan.system.info.manifest()?;
+    let program = manifest
+        .says
+        .service_of(service.nodes().next()?)
+        .program()?;
+    program.log_means.leads()?.as_str().parse().ok()
 }

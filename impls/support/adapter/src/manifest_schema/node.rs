@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Deserializer, de};
 
+use super::log_meanings::LogMeanings;
 use super::{Command, CommandList, FileName, FilePattern, NodeAddress, Nodes, Ports, StopSignal};
 use crate::readiness::{NodeProbe, Pattern};
 use crate::template::Template;
@@ -78,6 +79,8 @@ pub struct Program {
     pub log_never: Vec<Pattern>,
     /// Patterns that some line of the logs should match.
     pub log_sometimes: Vec<Pattern>,
+    /// Patterns for the lines by which the invariants of its protocol are checked.
+    pub log_means: LogMeanings,
 }
 
 /// When a supervisor restarts a node.
@@ -139,6 +142,7 @@ struct NodeFields {
     prepare: Option<CommandList>,
     log_never: Option<Vec<Pattern>>,
     log_sometimes: Option<Vec<Pattern>>,
+    log_means: Option<LogMeanings>,
     /// A signal here, a command elsewhere.
     stop: Option<StopField>,
     /// Files here, a command elsewhere.
@@ -264,10 +268,15 @@ impl NodeTable {
     }
 
     fn read(fields: NodeFields) -> Result<NodeTable, String> {
+        // Without a probe, any running node may lead, and the run picks one by its log.
+        let logs_leader = fields.log_means.as_ref().and_then(LogMeanings::leads);
         Ok(NodeTable {
             ports: fields.ports.clone().map_or_else(Vec::new, |ports| ports.0),
             ready: fields.ready.clone().unwrap_or(NodeProbe::Tcp(None)),
-            leader: fields.leader.clone(),
+            leader: fields
+                .leader
+                .clone()
+                .or(logs_leader.and(Some(NodeProbe::Running))),
             digest: fields.digest.clone(),
             standbys: fields.standbys,
             version: fields.version.clone(),
@@ -305,6 +314,7 @@ fn local_program(command: Command<Template>, fields: NodeFields) -> Result<Progr
         prepare,
         log_never,
         log_sometimes,
+        log_means,
         stop,
         logs,
         start,
@@ -334,6 +344,7 @@ fn local_program(command: Command<Template>, fields: NodeFields) -> Result<Progr
         prepare: prepare.unwrap_or_default(),
         log_never: log_never.unwrap_or_default(),
         log_sometimes: log_sometimes.unwrap_or_default(),
+        log_means: log_means.unwrap_or_default(),
     })
 }
 
@@ -362,6 +373,7 @@ fn remote_commands(fields: NodeFields) -> Result<Commands, String> {
         prepare,
         log_never,
         log_sometimes,
+        log_means,
         stop,
         logs,
         start,
@@ -382,6 +394,7 @@ fn remote_commands(fields: NodeFields) -> Result<Commands, String> {
     refuse_local_key("prepare", prepare)?;
     refuse_local_key("log-never", log_never)?;
     refuse_local_key("log-sometimes", log_sometimes)?;
+    refuse_local_key("log-means", log_means)?;
 
     // A fault must be able to heal.
     let missing_undo = |undo, key| Err(format!("missing field `{undo}`, which undoes `{key}`"));

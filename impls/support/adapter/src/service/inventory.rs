@@ -116,6 +116,7 @@ impl<'a> Inventory<'a> {
             path: _,
             log_never: _,
             log_sometimes: _,
+            log_means: _,
         } = program;
 
         self.commands.push(command);

@@ -1,0 +1,199 @@
+//! Turns the lines and the probes of one service into claims, and knows the terms of its leaders.
+
+use std::collections::BTreeMap;
+use std::time::Instant;
+
+use parking_lot::Mutex;
+use tribunal_adapter::NodeStatus;
+use tribunal_adapter::manifest_schema::{ClaimKind, LogMeanings};
+use tribunal_adapter::readiness::{NodeProbe, Pattern};
+use tribunal_adapter::service::Service;
+use tribunal_nemesis::Node;
+use tribunal_record::claims::{Claims, Statement};
+use tribunal_record::findings::Findings;
+
+#[derive(Default)]
+pub struct ProtocolWatch {
+    service: Option<String>,
+    meanings: LogMeanings,
+    probe: Option<NodeProbe>,
+    /// The last election that each node has logged since its start.
+    elections: Mutex<BTreeMap<Node, Election>>,
+}
+
+#[derive(Clone, Copy)]
+struct Election {
+    /// 0 if it is no number.
+    term: u64,
+    at: Instant,
+    /// Whether a probe has seen the node lead since.
+    is_confirmed: bool,
+}
+
+impl ProtocolWatch {
+    pub fn new(service: Service<'_>, claims: &mut Claims) -> ProtocolWatch {
+        let watch = ProtocolWatch {
+            service: service.name.map(str::to_owned),
+            meanings: service
+                .program()
+                .map(|it| it.log_means.clone())
+                .unwrap_or_default(),
+            probe: service.leader.cloned(),
+            elections: Mutex::default(),
+        };
+        for (kind, pattern) in &watch.meanings.0 {
+            claims.declare(*kind, pattern.as_str());
+        }
+        if let Some(pattern) = watch.term_pattern() {
+            claims.declare(ClaimKind::Leads, pattern.as_str());
+        }
+        watch
+    }
+
+    fn term_pattern(&self) -> Option<&Pattern> {
+        self.probe.as_ref()?.term_pattern()
+    }
+
+    /// Whether its nodes are asked for their role. A line of a log only says that a node once led.
+    pub fn asks_for_roles(&self) -> bool {
+        !matches!(
+            self.probe,
+            None | Some(NodeProbe::Running | NodeProbe::Log(_))
+        )
+    }
+
+    pub fn on_start(&self, node: Node) {
+        self.elections.lock().remove(&node);
+    }
+
+    pub fn on_line(&self, node: Node, line: &str, at: Instant, findings: &Mutex<Findings>) {
+        for (kind, pattern) in &self.meanings.0 {
+            let Some(groups) = pattern.groups(line) else {
+                continue;
+            };
+            if *kind == ClaimKind::Leads && !groups.contains_key(LogMeanings::SHARD) {
+                let term = groups.get(kind.subject()).and_then(|it| it.parse().ok());
+                self.add_election(node, term.unwrap_or(0), at);
+            }
+
+            findings.lock().claims.add(&Statement {
+                kind: *kind,
+                pattern: pattern.as_str(),
+                groups,
+                service: self.service.as_deref(),
+                node,
+                at,
+                line: Some(line),
+            });
+        }
+    }
+
+    fn add_election(&self, node: Node, term: u64, at: Instant) {
+        let mut elections = self.elections.lock();
+        if self.probe == Some(NodeProbe::Running) {
+            // Only the election of a successor shows that a node no longer leads.
+            if elections.values().any(|other| other.term > term) {
+                return;
+            }
+            elections.clear();
+        }
+        elections.insert(
+            node,
+            Election {
+                term,
+                at,
+                is_confirmed: false,
+            },
+        );
+    }
+
+    /// Counts the term that a probe has found, or else adds the one from the node's log.
+    pub fn on_status(&self, node: Node, status: &mut NodeStatus, findings: &Mutex<Findings>) {
+        if let Some(pattern) = self.term_pattern()
+            && status.epoch > 0
+        {
+            let term = status.epoch.to_string();
+            findings.lock().claims.add(&Statement {
+                kind: ClaimKind::Leads,
+                pattern: pattern.as_str(),
+                groups: [(ClaimKind::Leads.subject(), term.as_str())].into(),
+                service: self.service.as_deref(),
+                node,
+                at: Instant::now(),
+                line: None,
+            });
+            return;
+        }
+
+        let mut elections = self.elections.lock();
+        match elections.get_mut(&node) {
+            Some(election) if status.leads => {
+                election.is_confirmed = true;
+                status.epoch = election.term;
+                status.led_for = Some(election.at.elapsed());
+            }
+            // When it leads again, the probe may come before the line with the new term.
+            Some(election) if election.is_confirmed => drop(elections.remove(&node)),
+            Some(_) => {}
+            None => status.leads &= self.probe != Some(NodeProbe::Running),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn watch(probe: NodeProbe) -> ProtocolWatch {
+        let leads = (
+            ClaimKind::Leads,
+            Pattern::new(r"leads (?<term>\d+)").unwrap(),
+        );
+        ProtocolWatch {
+            meanings: LogMeanings(vec![leads]),
+            probe: Some(probe),
+            ..ProtocolWatch::default()
+        }
+    }
+
+    /// The role and the term of a node whose probe has passed with this term.
+    fn status(
+        watch: &ProtocolWatch,
+        node: Node,
+        epoch: u64,
+        findings: &Mutex<Findings>,
+    ) -> (bool, u64) {
+        let mut status = NodeStatus {
+            leads: true,
+            epoch,
+            ..NodeStatus::default()
+        };
+        watch.on_status(node, &mut status, findings);
+        (status.leads, status.epoch)
+    }
+
+    #[test]
+    fn without_a_probe_the_highest_term_leads_until_its_node_restarts() {
+        let (watch, findings) = (watch(NodeProbe::Running), Mutex::default());
+        for (node, line) in [(1, "leads 1"), (2, "leads 3"), (3, "leads 2")] {
+            watch.on_line(node, line, Instant::now(), &findings);
+        }
+        let statuses = || [1, 2, 3].map(|node| status(&watch, node, 0, &findings));
+        assert_eq!(statuses(), [(false, 0), (true, 3), (false, 0)]);
+
+        watch.on_start(2);
+        assert_eq!(statuses(), [(false, 0); 3]);
+    }
+
+    #[test]
+    fn the_term_of_a_probe_is_a_claim() {
+        let answer = Pattern::new(r"leader (?<term>\d+)").unwrap();
+        let (watch, findings) = (
+            watch(NodeProbe::Line(1, String::new(), answer)),
+            Mutex::default(),
+        );
+        watch.on_line(1, "leads 4", Instant::now(), &findings);
+        assert_eq!(status(&watch, 2, 4, &findings), (true, 4));
+        assert_eq!(findings.lock().claims.contradictions.len(), 1);
+    }
+}

@@ -1,0 +1,175 @@
+//! The verdict on the invariants of a third-party protocol, from what its nodes have said.
+
+use std::collections::BTreeSet;
+use std::time::Instant;
+
+use serde_json::json;
+use tribunal_adapter::manifest_schema::ClaimKind;
+use tribunal_nemesis::node_name;
+use tribunal_record::RunRecord;
+use tribunal_record::claims::{Claim, Claims, Contradiction, SUBJECTS_MAX, Voter};
+use tribunal_record::fault_times::faults_during;
+use tribunal_report::failure::{FailureKind, Waited};
+use tribunal_report::run::{Check, INVARIANTS};
+use tribunal_terminal::output::joined;
+
+use super::assertions::find_log_gap;
+
+/// `None` if no pattern has matched, which the notes say.
+pub fn check(record: &RunRecord) -> Option<Check> {
+    let claims = &record.findings.claims;
+    let about = describe_checked(claims)?;
+
+    // A second vote causes a second leader, and that one a second value.
+    let mut contradictions = Vec::from_iter(claims.contradictions.values());
+    contradictions.sort_by_key(|it| (it.subject.kind != ClaimKind::Voted, it.subject.kind));
+    if !contradictions.is_empty() {
+        return Some(violation(about, &contradictions, record));
+    }
+
+    if claims.unchecked > 0 {
+        let why = format!(
+            "only the first {SUBJECTS_MAX} terms, indexes and transactions were checked; try a shorter --time"
+        );
+        return Some(Check::unknown(
+            INVARIANTS,
+            about,
+            FailureKind::CheckerGaveUp.because(why),
+        ));
+    }
+    Some(match find_log_gap(record, "a contradiction") {
+        Some(gap) => Check::unknown(INVARIANTS, about, gap),
+        None => Check::valid(INVARIANTS, about),
+    })
+}
+
+pub fn notes(record: &RunRecord) -> Vec<String> {
+    let unmatched = record
+        .findings
+        .claims
+        .matches
+        .iter()
+        .filter(|(_, count)| **count == 0);
+    let notes = unmatched.map(|((kind, pattern), _)| {
+        format!(
+            "the pattern for `{}` never matched, so it checked nothing: `{pattern}`; compare it with the \
+             nodes' logs, and let them flush each line",
+            kind.key()
+        )
+    });
+    notes.collect()
+}
+
+fn describe_checked(claims: &Claims) -> Option<String> {
+    let rules = [
+        (ClaimKind::Leads, "one leader a term"),
+        (ClaimKind::Voted, "one vote a term"),
+        (ClaimKind::Applied, "one value an index"),
+        (ClaimKind::Decided, "one decision a transaction"),
+    ];
+    let counted = rules
+        .map(|(kind, rule)| (rule, claims.count(kind)))
+        .into_iter();
+    let clauses = counted
+        .filter(|(_, count)| *count > 0)
+        .map(|(rule, count)| format!("{rule} ({count}×)"));
+    Some(joined(clauses, ", ")).filter(|it| !it.is_empty() || !claims.contradictions.is_empty())
+}
+
+fn violation(about: String, contradictions: &[&Contradiction], record: &RunRecord) -> Check {
+    let ms = |at: Instant| {
+        at.saturating_duration_since(record.timeline.origin)
+            .as_millis() as u64
+    };
+
+    let mut lines = Vec::new();
+    for contradiction in contradictions {
+        if !lines.is_empty() {
+            lines.push(describe(contradiction));
+        }
+        for Claim { node, at, line, .. } in &contradiction.claims {
+            let line = line
+                .as_deref()
+                .unwrap_or("(its answer to the `leader` probe)");
+            lines.push(format!(
+                "{:>7.2} s  {}  {line}",
+                ms(*at) as f64 / 1e3,
+                node_name(*node)
+            ));
+        }
+        lines.extend(describe_restarts(contradiction, record));
+    }
+
+    let Contradiction { subject, claims } = contradictions[0];
+    let witness = json!({
+        "invariant": subject.kind.key(),
+        subject.kind.subject(): subject.name,
+        "nodes": claims.each_ref().map(|it| node_name(it.node)),
+        "began_ms": ms(claims[0].at),
+        "at_ms": ms(claims[1].at),
+        "lines": lines,
+    });
+    let says =
+        FailureKind::BrokenInvariant(title(subject.kind)).because(describe(contradictions[0]));
+    Check::invalid(INVARIANTS, about, witness, lines.join("\n"), Waited::Never).saying(says)
+}
+
+fn title(kind: ClaimKind) -> &'static str {
+    match kind {
+        ClaimKind::Leads => "Two leaders in one term",
+        ClaimKind::Voted => "Two votes in one term",
+        ClaimKind::Applied => "Two values at one index",
+        ClaimKind::Decided => "Two decisions for one transaction",
+    }
+}
+
+fn describe(contradiction: &Contradiction) -> String {
+    let Contradiction { subject, claims } = contradiction;
+    let [first, second] = claims.each_ref().map(|it| node_name(it.node));
+    let [one, other] = claims.each_ref().map(|it| &it.value);
+    let mut place = format!("{} {}", subject.kind.subject(), subject.name);
+    place.extend(
+        subject
+            .shard
+            .as_ref()
+            .map(|shard| format!(" of shard {shard}")),
+    );
+
+    let details = match (subject.kind, &subject.voter) {
+        (ClaimKind::Leads, _) => format!("{first} led in {place}, and so did {second}"),
+        (ClaimKind::Voted, Some(Voter::Named(voter))) => {
+            format!("`{voter}` voted for `{one}` and for `{other}` in {place}")
+        }
+        (ClaimKind::Voted, _) => format!("{first} voted for `{one}` and for `{other}` in {place}"),
+        (ClaimKind::Applied, _) => {
+            format!("{first} applied `{one}` at {place}, and {second} applied `{other}`")
+        }
+        (ClaimKind::Decided, _) => {
+            format!("{first} decided `{one}` for {place}, and {second} decided `{other}`")
+        }
+    };
+    format!("{}: {details}.", title(subject.kind))
+}
+
+/// A restart between the two lines points to something that a node did not keep on its disk.
+fn describe_restarts(contradiction: &Contradiction, record: &RunRecord) -> Option<String> {
+    let [from, until] = contradiction
+        .claims
+        .each_ref()
+        .map(|it| it.at.saturating_duration_since(record.timeline.origin));
+    let faults = faults_during(&record.course.faults, from, until).into_iter();
+    let crashes = faults.filter(|it| it.effective && it.fault.ends_processes());
+    let nodes = BTreeSet::from_iter(crashes.flat_map(|it| &it.targets));
+    if nodes.is_empty() {
+        return None;
+    }
+
+    let lead = match contradiction.subject.kind {
+        ClaimKind::Leads => "a term or a vote may not have survived that",
+        _ => "either the first was not made durable, or its line is logged too early",
+    };
+    Some(format!(
+        "  {} crashed in between: {lead}.",
+        joined(nodes, ", ")
+    ))
+}

@@ -1,0 +1,241 @@
+//! What nodes have said about their protocol, and the first contradiction of each kind.
+//!
+//! Each invariant says that something has only one value: a term one leader (Raft paper, §5.2), a
+//! node's term one vote (§5.2), an index one command (§5.4.3), and a transaction one decision.
+
+use std::collections::hash_map::Entry;
+use std::collections::{BTreeMap, HashMap};
+use std::hash::{BuildHasher, RandomState};
+use std::time::Instant;
+
+use tribunal_adapter::manifest_schema::{ClaimKind, LogMeanings};
+use tribunal_nemesis::Node;
+
+/// This bounds the memory at a few hundred bytes each. Later subjects are counted, and not checked.
+pub const SUBJECTS_MAX: usize = 1_000_000;
+
+/// Values are compared whole, and shown by so many characters.
+const TEXT_LENGTH_MAX: usize = 240;
+
+#[derive(Default)]
+pub struct Claims {
+    /// The number of lines that each pattern has matched.
+    pub matches: BTreeMap<(ClaimKind, String), u64>,
+    pub contradictions: BTreeMap<ClaimKind, Contradiction>,
+    /// The number of claims beyond [`SUBJECTS_MAX`].
+    pub unchecked: u64,
+    /// The first claim about each subject, with the hash of its value.
+    first: HashMap<Subject, (u64, Claim)>,
+    hasher: RandomState,
+}
+
+/// The thing that may have only one value.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Subject {
+    pub kind: ClaimKind,
+    /// The term, the index or the transaction.
+    pub name: String,
+    pub shard: Option<String>,
+    pub voter: Option<Voter>,
+    /// `None` for a transaction, on which all services must agree.
+    service: Option<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum Voter {
+    /// The node that has written the line.
+    Writer(Node),
+    /// In the words of the candidate's line.
+    Named(String),
+}
+
+#[derive(Clone, Debug)]
+pub struct Claim {
+    pub node: Node,
+    pub at: Instant,
+    /// Empty for a leader.
+    pub value: String,
+    /// `None` if it is the answer to a probe.
+    pub line: Option<String>,
+}
+
+pub struct Contradiction {
+    pub subject: Subject,
+    /// In the order of time.
+    pub claims: [Claim; 2],
+}
+
+/// A line or an answer that a pattern has matched.
+pub struct Statement<'a> {
+    pub kind: ClaimKind,
+    pub pattern: &'a str,
+    pub groups: BTreeMap<&'a str, &'a str>,
+    pub service: Option<&'a str>,
+    pub node: Node,
+    pub at: Instant,
+    pub line: Option<&'a str>,
+}
+
+impl Statement<'_> {
+    /// `None` if a group took no part in the match, or the statement proves nothing.
+    fn subject_and_value(&self) -> Option<(Subject, &str)> {
+        let group = |name| self.groups.get(name).copied();
+        let value = self.kind.value().map_or(Some(""), group)?;
+        let voter = match (self.kind, group(LogMeanings::VOTER)) {
+            // A candidate may count its own vote before that is durable.
+            (_, Some(voter)) if voter == value => return None,
+            (_, Some(voter)) => Some(Voter::Named(voter.to_owned())),
+            (ClaimKind::Voted, None) => Some(Voter::Writer(self.node)),
+            (_, None) => None,
+        };
+        let service = match self.kind {
+            ClaimKind::Decided => None,
+            _ => self.service.map(str::to_owned),
+        };
+
+        let subject = Subject {
+            kind: self.kind,
+            name: group(self.kind.subject())?.to_owned(),
+            shard: group(LogMeanings::SHARD).map(str::to_owned),
+            voter,
+            service,
+        };
+        Some((subject, value))
+    }
+}
+
+impl Claims {
+    /// Lists a pattern, so that it is reported if it never matches.
+    pub fn declare(&mut self, kind: ClaimKind, pattern: &str) {
+        self.matches.entry((kind, pattern.to_owned())).or_default();
+    }
+
+    pub fn add(&mut self, statement: &Statement<'_>) {
+        let Some((subject, value)) = statement.subject_and_value() else {
+            return;
+        };
+        *self
+            .matches
+            .entry((statement.kind, statement.pattern.to_owned()))
+            .or_default() += 1;
+
+        let hash = match statement.kind {
+            ClaimKind::Leads => statement.node.into(),
+            _ => self.hasher.hash_one(value),
+        };
+        let claim = || Claim {
+            node: statement.node,
+            at: statement.at,
+            value: format!("{value:.TEXT_LENGTH_MAX$}"),
+            line: statement
+                .line
+                .map(|line| format!("{line:.TEXT_LENGTH_MAX$}")),
+        };
+
+        let is_full = self.first.len() >= SUBJECTS_MAX;
+        match self.first.entry(subject) {
+            Entry::Vacant(_) if is_full => self.unchecked += 1,
+            Entry::Vacant(new) => drop(new.insert((hash, claim()))),
+            Entry::Occupied(known) if known.get().0 != hash => {
+                let mut claims = [known.get().1.clone(), claim()];
+                claims.sort_by_key(|it| it.at);
+                let subject = known.key().clone();
+                self.contradictions
+                    .entry(subject.kind)
+                    .or_insert(Contradiction { subject, claims });
+            }
+            Entry::Occupied(_) => {}
+        }
+    }
+
+    /// The number of terms, votes, indexes or transactions.
+    pub fn count(&self, kind: ClaimKind) -> usize {
+        self.first.keys().filter(|it| it.kind == kind).count()
+    }
+
+    /// A node whose disk the harness has emptied cannot remember its votes. Any name may be its own.
+    pub fn forget_votes_of(&mut self, node: Node) {
+        self.first.retain(|subject, _| match subject.voter {
+            Some(Voter::Writer(writer)) => writer != node,
+            Some(Voter::Named(_)) => false,
+            None => true,
+        });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ClaimKind::*;
+
+    use super::*;
+
+    /// Nodes 1 and 2 are of one service, and node 3 is of another.
+    fn add(claims: &mut Claims, kind: ClaimKind, node: Node, groups: &str) {
+        claims.add(&Statement {
+            kind,
+            pattern: "",
+            groups: groups
+                .split(' ')
+                .filter_map(|it| it.split_once('='))
+                .collect(),
+            service: Some(if node < 3 { "db" } else { "other" }),
+            node,
+            at: Instant::now(),
+            line: Some(groups),
+        });
+    }
+
+    #[test]
+    fn only_two_values_of_one_subject_contradict_each_other() {
+        for (kind, first, node, second, is_contradiction) in [
+            (Leads, "term=1", 2, "term=1", true),
+            (Leads, "term=1", 1, "term=1", false),
+            (Leads, "term=1", 2, "term=2", false),
+            (Leads, "term=1", 3, "term=1", false),
+            (Leads, "term=1 shard=a", 2, "term=1 shard=b", false),
+            (Voted, "term=1 candidate=a", 1, "term=1 candidate=b", true),
+            (Voted, "term=1 candidate=a", 2, "term=1 candidate=b", false),
+            (
+                Voted,
+                "term=1 candidate=a voter=c",
+                2,
+                "term=1 candidate=b voter=c",
+                true,
+            ),
+            (
+                Voted,
+                "term=1 candidate=a voter=a",
+                2,
+                "term=1 candidate=b voter=a",
+                false,
+            ),
+            (Applied, "index=1 value=x", 2, "index=1 value=y", true),
+            (Applied, "index=1 value=x", 2, "index=1 value=x", false),
+            (
+                Decided,
+                "transaction=1 decision=commit",
+                3,
+                "transaction=1 decision=abort",
+                true,
+            ),
+        ] {
+            let mut claims = Claims::default();
+            add(&mut claims, kind, 1, first);
+            add(&mut claims, kind, node, second);
+            assert_eq!(
+                claims.contradictions.contains_key(&kind),
+                is_contradiction,
+                "{first}; n{node}: {second}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_node_with_a_new_disk_may_vote_again() {
+        let mut claims = Claims::default();
+        add(&mut claims, Voted, 1, "term=1 candidate=a");
+        claims.forget_votes_of(1);
+        add(&mut claims, Voted, 1, "term=1 candidate=b");
+        assert!(claims.contradictions.is_empty());
+    }
+}
