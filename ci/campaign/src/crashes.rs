@@ -186,7 +186,11 @@ impl TrialCluster {
         let run = &self.running.live.run;
         let has_commands = self.plan.system.info.services().any(|service| {
             let runs_once = service.in_stack().is_some_and(|it| it.duty == Duty::Once);
-            runs_once || !service.setup.0.is_empty()
+            // The command for a restart may count on a cluster that the first one has created.
+            let restarts_differently = service
+                .program()
+                .is_some_and(|it| !it.on_restart.is_empty());
+            runs_once || restarts_differently || !service.setup.0.is_empty()
         });
         run.workload().set_up().is_some() || has_commands
     }

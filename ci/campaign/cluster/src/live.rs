@@ -102,11 +102,21 @@ impl LiveCluster {
         }
     }
 
-    /// Lets a node that is down restart with the command that the system has for it now.
+    /// Lets a node restart with the command that the system has for it now.
     fn update_command(&self, plan: &NodePlan) -> Result<(), String> {
         if !self.run.system.is_elsewhere() {
-            let command = commands::node_command(&*self.run.system, plan, true)?;
+            let is_watched = self.recorder().is_none();
+            let command = commands::node_command(&*self.run.system, plan, is_watched)?;
             self.host.set_command(plan.node, command);
+        }
+        Ok(())
+    }
+
+    /// Lets a node use the command for restarts from now on. Until it has served, it may still need
+    /// the one that creates or joins the cluster.
+    pub(crate) fn use_restart_command(&self, plan: &NodePlan) -> Result<(), String> {
+        if self.run.system.end_first_start(plan)? {
+            self.update_command(plan)?;
         }
         Ok(())
     }

@@ -217,7 +217,7 @@ impl Manifest {
         CommandLine {
             program: self.command_program(service, command).unwrap_or_default(),
             arguments: arguments
-                .map(|word| word.fill(self.context(plan)))
+                .flat_map(|word| word.fill_arguments(self.context(plan)))
                 .collect(),
             environment: service.path_variable().into_iter().collect(),
         }
@@ -617,6 +617,8 @@ command = ["sh", "driver"]
             "path = []",
             "restarts = \"on-failure\"",
             "prepare = []",
+            "on-first-node = {}",
+            "on-restart = {}",
             "log-never = []",
             "log-sometimes = []",
         ] {

@@ -148,7 +148,9 @@ impl ManifestSystem {
         let access = access.map(|access| (VARIABLE.to_owned(), json!(access).to_string()));
         let mut command = CommandLine {
             program,
-            arguments: arguments.map(|word| word.fill(here)).collect(),
+            arguments: arguments
+                .flat_map(|word| word.fill_arguments(here))
+                .collect(),
             environment: environment.chain(access).collect(),
         };
 
@@ -225,6 +227,10 @@ impl System for ManifestSystem {
     fn command(&self, plan: &NodePlan) -> CommandLine {
         let command = self.node(plan).start_command();
         command.expect("nodes that run elsewhere are started by a deed")
+    }
+
+    fn end_first_start(&self, plan: &NodePlan) -> Result<bool, String> {
+        self.use_restart_settings(plan)
     }
 
     fn programs(&self) -> Vec<PathBuf> {
@@ -466,22 +472,28 @@ ready = { command = ["sh", "-c", "sleep 0.7"] }
 command = ["sh"]
 "#;
 
-    /// What a node says of itself, and how long it may take to.
-    async fn status(text: &str) -> (Result<(), String>, NodeTimeouts) {
-        let folder = tempfile::tempdir().unwrap();
-        std::fs::write(folder.path().join("system.toml"), text).unwrap();
-        let manifest = Manifest::read(folder.path()).unwrap();
-        let system = ManifestSystem::new(Arc::new(manifest)).unwrap();
-        let plan = NodePlan {
-            node: 1,
+    fn system_of(text: &str, folder: &Path) -> Result<ManifestSystem, String> {
+        std::fs::write(folder.join("system.toml"), text).unwrap();
+        ManifestSystem::new(Arc::new(Manifest::read(folder)?))
+    }
+
+    fn plan_of(node: NodeNumber, folder: &Path) -> NodePlan {
+        NodePlan {
+            node,
             peer_listen: "127.0.0.1:1".parse().unwrap(),
             client_listen: "127.0.0.1:1".parse().unwrap(),
             peers: [].into(),
-            data: folder.path().join("data"),
+            data: folder.join("data"),
             cluster: "blue".into(),
             trace: None,
-        };
-        let status = system.status(&plan).await;
+        }
+    }
+
+    /// What a node says of itself, and how long it may take to.
+    async fn status(text: &str) -> (Result<(), String>, NodeTimeouts) {
+        let folder = tempfile::tempdir().unwrap();
+        let system = system_of(text, folder.path()).unwrap();
+        let status = system.status(&plan_of(1, folder.path())).await;
         let status = status.map(drop).map_err(|why| why.to_string());
         (status, system.patience())
     }
@@ -498,5 +510,40 @@ command = ["sh"]
         );
         assert_eq!(patience.start, Duration::from_secs(120));
         assert!(patience.status > Duration::from_millis(20));
+    }
+
+    #[test]
+    fn the_first_node_a_restart_and_a_new_member_get_their_own_arguments() {
+        let text = r#"
+            version = 1
+            name = "joins"
+            client.speaks = "redis"
+            settings.start = "--join {node}"
+            membership = { remove = ["sh"], add = ["sh"], join = { start = "--learn" } }
+
+            [node]
+            command = ["sh", "{split:{set:start}}"]
+            ports = [7000]
+            on-first-node = { start = "--bootstrap" }
+            on-restart = { start = "" }
+        "#;
+        let folder = tempfile::tempdir().unwrap();
+        let system = system_of(text, folder.path()).unwrap();
+        let [first, second] = [1, 2].map(|node| plan_of(node, folder.path()));
+        assert_eq!(system.command(&first).arguments, ["--bootstrap"]);
+
+        assert_eq!(system.end_first_start(&first), Ok(true));
+        assert!(system.command(&first).arguments.is_empty());
+        assert_eq!(system.command(&second).arguments, ["--join", "n2"]);
+
+        system.reset(&first).unwrap();
+        assert_eq!(system.command(&first).arguments, ["--learn"]);
+
+        let misspelt = text.replace("on-restart = { start", "on-restart = { strat");
+        let error = system_of(&misspelt, folder.path()).unwrap_err();
+        assert!(
+            error.contains(":12:13: there is no setting `strat`"),
+            "{error}"
+        );
     }
 }

@@ -225,7 +225,12 @@ impl NodeProbe {
                 return Ok(term_in(line, pattern));
             }
             NodeProbe::Command(command) => {
-                let words: Vec<String> = command.0.iter().map(|word| word.fill(context)).collect();
+                let mut words = vec![command.0[0].fill(context)];
+                words.extend(
+                    command.0[1..]
+                        .iter()
+                        .flat_map(|word| word.fill_arguments(context)),
+                );
                 run_command(&words, &context.manifest_folder()).await?;
             }
         }

@@ -279,6 +279,13 @@ pub trait System: Send + Sync {
     /// The command that starts a node.
     fn command(&self, plan: &NodePlan) -> CommandLine;
 
+    /// Notes that the next start of a node is a restart. Returns whether [`System::command`] differs
+    /// for that.
+    fn end_first_start(&self, plan: &NodePlan) -> Result<bool, String> {
+        let _ = plan;
+        Ok(false)
+    }
+
     /// The programs that its nodes run, if they are files on this machine.
     fn programs(&self) -> Vec<PathBuf> {
         Vec::new()

@@ -2,14 +2,16 @@
 //!
 //! | placeholder | value |
 //! |---|---|
-//! | `{node}`, `{number}` | the node: `n1`, `1` |
-//! | `{address}` | its address |
+//! | `{node}`, `{number}`, `{index}` | the node: `n1`, `1`, `0` |
+//! | `{address}`, `{port}` | its address, and its port for clients |
 //! | `{host}` | its host name |
 //! | `{n2}` | the address at which this node reaches another one |
 //! | `{peers}` | all nodes, `n1=ADDRESS,n2=ADDRESS` |
 //! | `{peers:…}` | the text after the colon, once for each node, separated by commas |
 //! | `{others:…}` | the same for all nodes except this one |
 //! | `{lines:…}` | the text after the colon, once for each node, on separate lines |
+//! | `{peers(;):…}` | a list with the separator in parentheses |
+//! | `{split:…}` | as a whole argument: one argument for each word after the colon |
 //! | `{peers@etcd}`, `{peers@etcd:…}`, `{lines@etcd:…}` | the same for the nodes of another service |
 //! | `{address@db}` | the address of the first node of a service |
 //! | `{data}` | its data folder |
@@ -18,7 +20,7 @@
 //! | `{here}` | the folder of the manifest |
 //! | `{tribunal}` | this program |
 //!
-//! After a colon, `{node}`, `{number}`, `{address}` and `{host}` belong to the listed node.
+//! After a colon, a list takes the name, numbers, address, port and host of the listed node.
 //! Within a service, lists and numbers mean the nodes of that service: `{node}` is `app-2`, and its
 //! `{number}` is 2. `{{word}}` gives the text `{word}`. Any other brace is plain text.
 
@@ -32,14 +34,20 @@ use crate::toml_fields::parsed_from_text;
 
 /// A text with placeholders.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Template(Vec<Token>);
+pub struct Template {
+    tokens: Vec<Token>,
+    /// Whether it stands within `{split:…}`.
+    is_split: bool,
+}
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Token {
     Text(String),
     Node,
     Number,
+    Index,
     Address,
+    Port,
     Host,
     AddressOf(NodeNumber),
     AddressOfService(String),
@@ -56,7 +64,7 @@ struct NodeList {
     /// The service whose nodes it has, unless that is the node's own.
     service: Option<String>,
     skips_self: bool,
-    between: &'static str,
+    between: String,
     of: Template,
 }
 
@@ -119,6 +127,12 @@ impl TemplateContext<'_> {
         found.map(|(_, address)| address).unwrap_or_default()
     }
 
+    /// The port at which this node reaches the first port of a node.
+    fn port_of(&self, node: NodeNumber, plan: &NodePlan) -> u16 {
+        let given = self.nodes.and_then(|nodes| nodes.place(node)?.port);
+        given.unwrap_or(plan.peers.get(&node).unwrap_or(&plan.client_listen).port())
+    }
+
     fn name_of(&self, node: NodeNumber) -> String {
         let stack = self.nodes.and_then(Nodes::in_stack);
         let name = stack.and_then(|(stack, _)| stack.name_of(node));
@@ -144,7 +158,8 @@ impl Template {
     pub fn parse(text: &str) -> Result<Template, String> {
         let mut tokens = Vec::new();
         let mut plain = String::new();
-        let mut rest = text;
+        let to_split = strip_split(text);
+        let mut rest = to_split.unwrap_or(text);
         while let Some(brace) = rest.find('{') {
             plain += &rest[..brace];
             rest = &rest[brace..];
@@ -164,30 +179,33 @@ impl Template {
         if !plain.is_empty() || tokens.is_empty() {
             tokens.push(Token::Text(plain));
         }
-        Ok(Template(tokens))
+        Ok(Template {
+            tokens,
+            is_split: to_split.is_some(),
+        })
     }
 
     /// Whether it is the same for every node.
     pub fn is_for_all(&self) -> bool {
         let same = |token: &Token| matches!(token, Token::Text(_) | Token::Here | Token::Tribunal);
-        self.0.iter().all(same)
+        self.tokens.iter().all(same)
     }
 
     /// Whether it depends on a single node.
     pub fn is_for_one(&self) -> bool {
         let about_one = |token: &Token| match token {
             Token::Node | Token::Number | Token::Address | Token::Host => true,
-            Token::Data | Token::Folder => true,
+            Token::Index | Token::Port | Token::Data | Token::Folder => true,
             Token::Each(list) => list.skips_self,
             Token::Text(_) | Token::AddressOf(_) | Token::AddressOfService(_) => false,
             Token::Run | Token::Here | Token::Tribunal => false,
         };
-        self.0.iter().any(about_one)
+        self.tokens.iter().any(about_one)
     }
 
     /// The highest node that it names, as in `{n3}`.
     pub fn highest_node(&self) -> Option<NodeNumber> {
-        let named = self.0.iter().filter_map(|token| match token {
+        let named = self.tokens.iter().filter_map(|token| match token {
             Token::AddressOf(node) => Some(*node),
             _ => None,
         });
@@ -196,7 +214,7 @@ impl Template {
 
     /// The services that it names, as in `{peers@etcd}`.
     pub fn services(&self) -> impl Iterator<Item = &str> {
-        self.0.iter().filter_map(|token| match token {
+        self.tokens.iter().filter_map(|token| match token {
             Token::AddressOfService(name) => Some(name.as_str()),
             Token::Each(list) => list.service.as_deref(),
             _ => None,
@@ -205,7 +223,7 @@ impl Template {
 
     /// Whether it has the host name of a node.
     pub fn has_host(&self) -> bool {
-        self.0.iter().any(|token| match token {
+        self.tokens.iter().any(|token| match token {
             Token::Each(list) => list.of.has_host(),
             token => *token == Token::Host,
         })
@@ -215,6 +233,35 @@ impl Template {
     pub fn fill(&self, context: TemplateContext<'_>) -> String {
         let own = |plan: &NodePlan| Some((plan.node, context.addresses(plan).remove(&plan.node)?));
         self.expand(context, context.plan.and_then(own).as_ref())
+    }
+
+    /// The arguments that it gives in a command: one, or any number for `{split:…}`.
+    pub fn fill_arguments(&self, context: TemplateContext<'_>) -> Vec<String> {
+        if !self.is_split {
+            return vec![self.fill(context)];
+        }
+
+        let mut words = Vec::new();
+        let mut word = String::new();
+        for token in &self.tokens {
+            let part = Template {
+                tokens: vec![token.clone()],
+                is_split: false,
+            };
+            // A space in the name of a folder separates nothing.
+            let can_split = matches!(token, Token::Text(_) | Token::Each(_));
+            for character in part.fill(context).chars() {
+                if can_split && character.is_whitespace() {
+                    words.push(std::mem::take(&mut word));
+                } else {
+                    word.push(character);
+                }
+            }
+        }
+
+        words.push(word);
+        words.retain(|word| !word.is_empty());
+        words
     }
 
     /// Replaces the placeholders that do not depend on a node.
@@ -229,7 +276,7 @@ impl Template {
         listed: Option<&(NodeNumber, String)>,
     ) -> String {
         let mut text = String::new();
-        for token in &self.0 {
+        for token in &self.tokens {
             text += &match (token, context.plan, listed) {
                 (Token::Text(plain), ..) => plain.clone(),
                 (Token::Here, ..) => context.manifest_folder().to_string_lossy().into_owned(),
@@ -239,6 +286,10 @@ impl Template {
                 }
                 (Token::Node, _, Some((node, _))) => context.name_of(*node),
                 (Token::Number, _, Some((node, _))) => context.number_of(*node).to_string(),
+                (Token::Index, _, Some((node, _))) => (context.number_of(*node) - 1).to_string(),
+                (Token::Port, Some(plan), Some((node, _))) => {
+                    context.port_of(*node, plan).to_string()
+                }
                 (Token::Address, _, Some((_, address))) => address.clone(),
                 (Token::Host, _, Some((node, _))) => {
                     context.nodes.unwrap_or(&Nodes::default()).host(*node)
@@ -259,7 +310,7 @@ impl Template {
                         .into_iter();
                     let nodes = nodes.filter(|(node, _)| !list.skips_self || *node != plan.node);
                     let each = nodes.map(|listed| list.of.expand(context, Some(&listed)));
-                    each.collect::<Vec<String>>().join(list.between)
+                    each.collect::<Vec<String>>().join(&list.between)
                 }
                 // The manifest's checks refuse this case.
                 (_, None, _) | (_, _, None) => String::new(),
@@ -292,6 +343,7 @@ fn parse_token(text: &str) -> Result<(Token, usize), String> {
     };
     let (name, behind) = inner.split_at(end);
     let (service, behind) = split_service(behind);
+    let (separator, behind) = split_separator(behind);
     let head = text.len() - behind.len();
 
     if let Some(listed) = behind.strip_prefix(':') {
@@ -303,21 +355,22 @@ fn parse_token(text: &str) -> Result<(Token, usize), String> {
         };
         let length = closing_brace(listed).ok_or(format!("expected a }} after {{{name}:"))?;
         let of = Template::parse(&listed[..length])?;
-        if !of.0.iter().all(is_listed) {
+        if of.is_split || !of.tokens.iter().all(is_listed) {
             return Err(format!(
-                "expected only {{node}}, {{number}}, {{address}} and {{host}} within {{{name}:…}}"
+                "expected only {{node}}, {{number}}, {{index}}, {{address}}, {{port}} and {{host}} \
+                 within {{{name}:…}}"
             ));
         }
         let each = Token::Each(NodeList {
             service: service.map(str::to_owned),
             skips_self,
-            between,
+            between: separator.unwrap_or(between).to_owned(),
             of,
         });
         return Ok((each, head + 1 + length + 1));
     }
 
-    if !behind.starts_with('}') {
+    if separator.is_some() || !behind.starts_with('}') {
         return brace;
     }
     let token = match (name, service) {
@@ -342,11 +395,34 @@ fn split_service(text: &str) -> (Option<&str>, &str) {
     (Some(name), behind)
 }
 
+/// Takes `(SEPARATOR)` from the beginning of a text.
+fn split_separator(text: &str) -> (Option<&str>, &str) {
+    match text.strip_prefix('(').and_then(|rest| rest.split_once(')')) {
+        Some((separator, behind)) => (Some(separator), behind),
+        None => (None, text),
+    }
+}
+
+/// The inside of `{split:…}`, if that is the whole text. Elsewhere it may be a shell's `${split:-1}`.
+fn strip_split(text: &str) -> Option<&str> {
+    let rest = text.strip_prefix("{split:")?;
+    match rest.split_at(closing_brace(rest)?) {
+        (inside, "}") => Some(inside),
+        _ => None,
+    }
+}
+
 /// Whether a token can stand within a list of nodes.
 fn is_listed(token: &Token) -> bool {
     matches!(
         token,
-        Token::Text(_) | Token::Node | Token::Number | Token::Address | Token::Host
+        Token::Text(_)
+            | Token::Node
+            | Token::Number
+            | Token::Index
+            | Token::Port
+            | Token::Address
+            | Token::Host
     )
 }
 
@@ -355,7 +431,9 @@ fn parse_placeholder(name: &str) -> Result<Token, String> {
     let found = match name {
         "node" => Token::Node,
         "number" => Token::Number,
+        "index" => Token::Index,
         "address" => Token::Address,
+        "port" => Token::Port,
         "host" => Token::Host,
         "run" => Token::Run,
         "data" => Token::Data,
@@ -368,8 +446,8 @@ fn parse_placeholder(name: &str) -> Result<Token, String> {
             _ => {
                 return Err(format!(
                     "unknown placeholder `{{{name}}}`, expected one of {{node}}, {{number}}, \
-                     {{address}}, {{host}}, {{peers}}, {{n1}}, {{data}}, {{folder}}, {{run}}, {{here}}; \
-                     to write the text itself, double the braces: {{{{{name}}}}}"
+                     {{index}}, {{address}}, {{port}}, {{host}}, {{peers}}, {{n1}}, {{data}}, {{folder}}, \
+                     {{run}}, {{here}}; to write the text itself, double the braces: {{{{{name}}}}}"
                 ));
             }
         },
@@ -413,6 +491,15 @@ impl GlobalTemplate {
     pub fn fill(&self, here: &Path) -> String {
         self.0.fill_without_node(here)
     }
+
+    /// See [`Template::fill_arguments`].
+    pub fn fill_arguments(&self, here: &Path) -> Vec<String> {
+        self.0.fill_arguments(TemplateContext {
+            plan: None,
+            here,
+            nodes: None,
+        })
+    }
 }
 
 parsed_from_text!(GlobalTemplate, GlobalTemplate::parse);
@@ -424,6 +511,7 @@ pub use self::{GlobalTemplate as Common, TemplateContext as Surroundings};
 mod tests {
     use super::*;
 
+    /// The arguments for n2, with `|` between them.
     fn filled(text: &str) -> Result<String, String> {
         let plan = NodePlan {
             node: 2,
@@ -440,10 +528,10 @@ mod tests {
         };
         let context = TemplateContext {
             plan: Some(&plan),
-            here: Path::new("/kv"),
+            here: Path::new("/my kv"),
             nodes: None,
         };
-        Template::parse(text).map(|template| template.fill(context))
+        Template::parse(text).map(|template| template.fill_arguments(context).join("|"))
     }
 
     #[test]
@@ -459,12 +547,17 @@ mod tests {
                 "n1=http://127.1.2.1:2380,n2=http://127.1.0.2:2380,n3=http://127.1.2.3:2380!",
             ),
             ("{others:{address}}", "127.1.2.1,127.1.2.3"),
+            ("{index} {port} {peers:{index}}", "1 7000 0,1,2"),
+            ("{others(; ):{node}:{port}}", "n1:7000; n3:7000"),
+            ("{peers(:):{index}} {peers():{index}}", "0:1:2 012"),
+            ("{split: --dir  {here}/{node} }", "--dir|/my kv/n2"),
+            ("{split:{others( ):-p {node}}}", "-p|n1|-p|n3"),
             ("{lines:{number}}", "1\n2\n3"),
             ("{host} {others:{host}} {run}", "n2 n1,n3 /run"),
             ("{n1} {n2} {n9}", "127.1.2.1 127.1.0.2 "),
             (
                 "{data} {folder} {here}",
-                "/run/nodes/2/data /run/nodes/2 /kv",
+                "/run/nodes/2/data /run/nodes/2 /my kv",
             ),
         ] {
             assert_eq!(filled(text).unwrap(), expected, "{text}");
@@ -481,6 +574,9 @@ mod tests {
             r#"{"a": {"b": 1}}"#,
             "jetstream { store: x }",
             "{a: 1}",
+            "${split:-a b}",
+            "{split:a} {split:b}",
+            "{print(1)}",
         ] {
             assert_eq!(filled(text).unwrap(), text);
         }

@@ -74,6 +74,9 @@ pub async fn await_service(running: &mut RunningCluster) -> anyhow::Result<First
 
     let why = match started {
         Ok(Ok(())) => {
+            for plan in cluster.run.plans.iter() {
+                cluster.use_restart_command(plan).map_err(usage)?;
+            }
             cluster.end_first_start();
             return Ok(FirstService::Serves);
         }

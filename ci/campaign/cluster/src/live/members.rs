@@ -86,7 +86,8 @@ impl MemberChanges for LiveCluster {
             let joined = async {
                 self.ready(node).await?;
                 self.member_commands()?.has_joined(plan).await?;
-                self.serves(plan).await
+                self.serves(plan).await?;
+                self.use_restart_command(plan)
             };
             joined
                 .await

@@ -216,7 +216,7 @@ impl Executor {
             arguments: test
                 .arguments
                 .iter()
-                .map(|word| word.fill(context))
+                .flat_map(|word| word.fill_arguments(context))
                 .collect(),
             environment,
             directory: test.directory.clone().unwrap_or_else(shared),

@@ -183,14 +183,18 @@ impl ManifestSchema {
         Ok(())
     }
 
-    /// Checks that the settings exist which an upgrade or a new member changes.
+    /// Checks that the settings exist which some nodes or some starts change.
     pub(super) fn check_settings_of(
         &self,
         service: Service<'_>,
     ) -> Result<(), (&'static str, String)> {
         let upgrade = service.upgrade.into_iter().map(|it| ("to", &it.to));
         let join = service.membership().map(|it| ("join", &it.join));
-        for (field, settings) in upgrade.chain(join) {
+        let first = service
+            .program()
+            .map(|it| ("on-first-node", &it.on_first_node));
+        let restart = service.program().map(|it| ("on-restart", &it.on_restart));
+        for (field, settings) in upgrade.chain(join).chain(first).chain(restart) {
             self.check_declared(settings.keys())
                 .map_err(|what| (field, what))?;
         }

@@ -20,12 +20,14 @@ use crate::toml_fields::{self, TomlError};
 pub const CONTAINER_COMMAND: &str = "container";
 
 /// The keys that say how a process starts. The Compose file says that for a container.
-const KEYS_OF_PROCESSES: [&str; 10] = [
+const KEYS_OF_PROCESSES: [&str; 12] = [
     "command",
     "environment",
     "files",
     "from",
     "needs",
+    "on-first-node",
+    "on-restart",
     "path",
     "programs",
     "stop",

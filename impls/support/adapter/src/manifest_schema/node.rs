@@ -12,6 +12,7 @@ use serde::{Deserialize, Deserializer, de};
 use super::log_meanings::LogMeanings;
 use super::{Command, CommandList, FileName, FilePattern, NodeAddress, Nodes, Ports, StopSignal};
 use crate::readiness::{NodeProbe, Pattern};
+use crate::settings::Settings;
 use crate::template::Template;
 use crate::toml_fields;
 
@@ -75,6 +76,10 @@ pub struct Program {
     pub path: Vec<String>,
     /// The commands that run before its first start.
     pub prepare: CommandList,
+    /// The settings that differ for the first node of its service.
+    pub on_first_node: Settings,
+    /// The settings that differ for every start after the first.
+    pub on_restart: Settings,
     /// Patterns that no line of its logs may match.
     pub log_never: Vec<Pattern>,
     /// Patterns that some line of the logs should match.
@@ -140,6 +145,8 @@ struct NodeFields {
     path: Option<Vec<String>>,
     restarts: Option<Restarts>,
     prepare: Option<CommandList>,
+    on_first_node: Option<Settings>,
+    on_restart: Option<Settings>,
     log_never: Option<Vec<Pattern>>,
     log_sometimes: Option<Vec<Pattern>>,
     log_means: Option<LogMeanings>,
@@ -312,6 +319,8 @@ fn local_program(command: Command<Template>, fields: NodeFields) -> Result<Progr
         path,
         restarts,
         prepare,
+        on_first_node,
+        on_restart,
         log_never,
         log_sometimes,
         log_means,
@@ -342,6 +351,8 @@ fn local_program(command: Command<Template>, fields: NodeFields) -> Result<Progr
         path: path.unwrap_or_default(),
         restarts,
         prepare: prepare.unwrap_or_default(),
+        on_first_node: on_first_node.unwrap_or_default(),
+        on_restart: on_restart.unwrap_or_default(),
         log_never: log_never.unwrap_or_default(),
         log_sometimes: log_sometimes.unwrap_or_default(),
         log_means: log_means.unwrap_or_default(),
@@ -371,6 +382,8 @@ fn remote_commands(fields: NodeFields) -> Result<Commands, String> {
         path,
         restarts,
         prepare,
+        on_first_node,
+        on_restart,
         log_never,
         log_sometimes,
         log_means,
@@ -392,6 +405,8 @@ fn remote_commands(fields: NodeFields) -> Result<Commands, String> {
     refuse_local_key("path", path)?;
     refuse_local_key("restarts", restarts)?;
     refuse_local_key("prepare", prepare)?;
+    refuse_local_key("on-first-node", on_first_node)?;
+    refuse_local_key("on-restart", on_restart)?;
     refuse_local_key("log-never", log_never)?;
     refuse_local_key("log-sometimes", log_sometimes)?;
     refuse_local_key("log-means", log_means)?;

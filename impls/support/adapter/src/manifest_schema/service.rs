@@ -55,12 +55,13 @@ const TABLES_OF_SERVICES: [(&str, &str); 8] = [
 ];
 
 /// The keys that say something about running nodes or faults, which a service with `once` lacks.
-pub(super) const KEYS_OF_LASTING_SERVICES: [&str; 14] = [
+pub(super) const KEYS_OF_LASTING_SERVICES: [&str; 15] = [
     "ready",
     "leader",
     "digest",
     "standbys",
     "restarts",
+    "on-restart",
     "stop",
     "damage",
     "nodes",

@@ -1,4 +1,5 @@
-//! Upgrades and changes of members. Both let a node run with other settings than the manifest's.
+//! Nodes that run with other settings than the manifest's: the first node, and those that were
+//! restarted, upgraded or added as members.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -15,17 +16,35 @@ use crate::service::Service;
 use crate::settings::Settings;
 use crate::system::{BoxFuture, CommandLine, MemberCommands, NodeNumber, NodePlan, Versions};
 
-/// The changes that a node has gone through.
+/// The facts about a node that decide its settings.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct NodeStage {
+    is_first: bool,
     is_upgraded: bool,
     has_joined: bool,
+    /// Whether its next start is a restart.
+    has_started: bool,
 }
 
 impl NodeStage {
+    /// Every combination of the four facts.
+    fn all() -> impl Iterator<Item = NodeStage> {
+        (0..16).map(|bits| NodeStage {
+            is_first: bits & 1 != 0,
+            is_upgraded: bits & 2 != 0,
+            has_joined: bits & 4 != 0,
+            has_started: bits & 8 != 0,
+        })
+    }
+
     /// The settings of a service that differ from the manifest's at this stage.
     fn settings_of(self, service: Service<'_>) -> Settings {
         let mut changed = Settings::new();
+        if self.is_first
+            && let Some(program) = service.program()
+        {
+            changed.extend(program.on_first_node.clone());
+        }
         if self.is_upgraded
             && let Some(upgrade) = service.upgrade
         {
@@ -35,6 +54,11 @@ impl NodeStage {
             && let Some(membership) = service.membership()
         {
             changed.extend(membership.join.clone());
+        }
+        if self.has_started
+            && let Some(program) = service.program()
+        {
+            changed.extend(program.on_restart.clone());
         }
         changed
     }
@@ -52,22 +76,24 @@ pub(super) struct NodeManifests {
 impl NodeManifests {
     pub fn new(manifest: &Manifest) -> Result<NodeManifests, String> {
         let mut changed = BTreeMap::new();
-        for (is_upgraded, has_joined) in [(false, true), (true, false), (true, true)] {
-            let stage = NodeStage {
-                is_upgraded,
-                has_joined,
-            };
+        for stage in NodeStage::all() {
             for service in manifest.says.services() {
                 let settings = stage.settings_of(service);
-                if !settings.is_empty() {
+                if !settings.is_empty() && !changed.contains_key(&settings) {
                     changed.insert(settings.clone(), manifest.with_settings(&settings)?);
                 }
             }
         }
+
+        let mut stages = BTreeMap::<NodeNumber, NodeStage>::new();
+        for service in manifest.says.services() {
+            let first = service.in_stack().map_or(1, |it| *it.nodes().start());
+            stages.entry(first).or_default().is_first = true;
+        }
         Ok(NodeManifests {
             first: manifest.clone(),
             changed,
-            stages: Mutex::default(),
+            stages: Mutex::new(stages),
         })
     }
 
@@ -143,18 +169,31 @@ impl Versions for ManifestSystem {
     }
 
     fn change(&self, plan: &NodePlan) -> Result<(), String> {
+        self.change_stage(plan, |it| it.is_upgraded = !it.is_upgraded)
+    }
+}
+
+impl ManifestSystem {
+    /// Returns whether the node has other settings for a restart.
+    pub(super) fn use_restart_settings(&self, plan: &NodePlan) -> Result<bool, String> {
+        let program = self.node(plan).service.program();
+        if program.is_none_or(|it| it.on_restart.is_empty()) {
+            return Ok(false);
+        }
+        self.change_stage(plan, |it| it.has_started = true)?;
+        Ok(true)
+    }
+
+    fn change_stage(&self, plan: &NodePlan, change: fn(&mut NodeStage)) -> Result<(), String> {
         let before = self.node(plan).files();
-        self.nodes
-            .update(plan.node, |it| it.is_upgraded = !it.is_upgraded);
+        self.nodes.update(plan.node, change);
 
         // Some servers keep their state in their configuration, so other files stay as they are.
         let mut changed = self.node(plan).files();
         changed.retain(|file| !before.contains(file));
         write_files(plan, changed)
     }
-}
 
-impl ManifestSystem {
     fn membership(&self, node: NodeNumber) -> &MembershipTable {
         let table = self.manifest.says.service_of(node).membership();
         table.expect("only a system with this table offers its commands")
@@ -194,7 +233,10 @@ impl MemberCommands for ManifestSystem {
     }
 
     fn reset(&self, plan: &NodePlan) -> Result<(), String> {
-        self.nodes.update(plan.node, |it| it.has_joined = true);
+        self.nodes.update(plan.node, |it| {
+            it.has_joined = true;
+            it.has_started = false;
+        });
         match std::fs::remove_dir_all(&plan.data) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => {
                 Err(format!("cannot empty {}: {error}", plan.data.display()))

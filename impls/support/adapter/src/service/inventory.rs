@@ -106,6 +106,9 @@ impl<'a> Inventory<'a> {
             files,
             // Only the harness reads these paths, and it connects to none of them.
             logs: _,
+            // These count where a text has `{set:…}`.
+            on_first_node: _,
+            on_restart: _,
             // These have no program and no placeholder.
             advertises: _,
             sends_lines: _,
