@@ -531,6 +531,12 @@ impl SystemInfo {
         self.programs().next().is_some()
     }
 
+    /// Whether nodes find each other at fixed ports of 127.0.0.1.
+    pub fn has_localhost_ports(&self) -> bool {
+        self.programs()
+            .any(|program| program.localhost_ports.is_some())
+    }
+
     /// Whether nodes tell each other their addresses.
     pub fn advertises(&self) -> bool {
         self.programs().any(|program| program.advertises)
@@ -540,7 +546,7 @@ impl SystemInfo {
     /// bypasses the proxies.
     pub fn sends_lines(&self) -> bool {
         let has_lines = |program: &Program| program.sends_lines && !program.advertises;
-        self.shares_ports() && self.programs().all(has_lines)
+        self.shares_ports() && !self.has_localhost_ports() && self.programs().all(has_lines)
     }
 
     /// Whether the other nodes must serve when these are gone for good.

@@ -4,10 +4,11 @@
 //! |---|---|
 //! | [`order`] | starts the services side by side, each after those on which it depends |
 //! | [`readiness`] | waits until the whole cluster serves, at first and after a fault |
-//! | `start_watch` | finds out why a start does not end |
+//! | `start_watch`, `fixed_ports` | find out why a start does not end |
 //! | [`restarts`], `restart_policy` | deal with nodes that end by themselves |
 //! | `lifetimes` | whether a node without a probe is ready |
 
+mod fixed_ports;
 mod lifetimes;
 pub mod order;
 pub mod readiness;

@@ -92,6 +92,9 @@ fn check_without_switch(system: &SystemPlan, needs: &SwitchNeeds) -> anyhow::Res
     if system.info.stack().is_some() {
         refuse!("the services of {name} need a network of their own; try --net switch");
     }
+    if system.info.has_localhost_ports() {
+        refuse!("the `localhost-ports` of {name} need a network of their own; try --net switch");
+    }
     if needs.has_host_names {
         refuse!("the host names of {name} need a network of their own; try --net switch");
     }
@@ -123,6 +126,7 @@ fn try_switch(
 ) -> anyhow::Result<NetKind> {
     let is_needed = system.net == NetKind::Switch
         || system.info.advertises()
+        || system.info.has_localhost_ports()
         || needs.has_host_names
         || needs.fault.is_some();
     if is_needed && leave_running {

@@ -273,6 +273,15 @@ fn check_addresses(nodes: u8, info: &SystemInfo) -> anyhow::Result<()> {
     let name = &info.name;
     match service.placement {
         Placement::Local(local) => {
+            if let Some(ports) = &local.program.localhost_ports
+                && ports.node_count() < nodes
+            {
+                let count = ports.node_count();
+                refuse!(
+                    "{name} has `localhost-ports` for {count} of {nodes} nodes; add more ports"
+                );
+            }
+
             let hosts = local.hosts.len();
             if (1..usize::from(nodes)).contains(&hosts) {
                 refuse!(

@@ -145,10 +145,10 @@ fn add_plan_notes(plan: &Plan, report: &mut CrashReport) {
     }
 }
 
-/// Services need a switch, so for them this runs the program again in a network of its own, and never
-/// returns. Other nodes have addresses of this machine.
+/// Services and `localhost-ports` need a switch, so for them this runs the program again in a network
+/// of its own, and never returns. Other nodes have addresses of this machine.
 pub fn enter_network(plan: Plan) -> anyhow::Result<Plan> {
-    if plan.system.info.stack().is_none() {
+    if plan.system.info.stack().is_none() && !plan.system.info.has_localhost_ports() {
         return Ok(plan);
     }
     net_choice::enter_namespace(plan, false)

@@ -320,6 +320,7 @@ fn read_over(
     says.check_service_tables()?;
     let has_count = field_offset(text, "nodes").is_some();
     says.name_nodes(has_count).map_err(mistake)?;
+    says.apply_localhost_ports(has_count).map_err(mistake)?;
     says.check().map_err(mistake)?;
 
     says.text = text.to_owned();
@@ -632,6 +633,30 @@ command = ["sh", "driver"]
             let text = WHOLE.replace("[node]", &format!("[node]\n{key} = [\"sh\"]"));
             let error = read(&text).unwrap_err();
             assert!(error.contains(&format!("no `{key}` next to")), "{error}");
+        }
+    }
+
+    #[test]
+    fn localhost_ports_give_the_nodes_and_the_ports_of_their_probes() {
+        let with =
+            |ports| read(&WHOLE.replace("ports = [7000]", &format!("localhost-ports = {ports}")));
+
+        let says = with("[[80, 7000], [81, 7001]]").unwrap().says;
+        assert_eq!(says.nodes.count(), 2);
+        let probe = says.node.ready.for_node(says.localhost_ports().unwrap(), 2);
+        assert_eq!(probe.port(), Some(7001));
+
+        for (ports, expected) in [
+            ("[]", "1 to 64 nodes"),
+            ("[7000, 0]", "each from 1"),
+            ("[7000, 70000]", "a port or a list of ports"),
+            ("[7000, 7000]", "7000 twice"),
+            ("[7000, [7001, 7002]]", "the same number"),
+            ("[7001, 7002]", "the port 7000 here"),
+            ("[7000]\nports = [7000]", "no `ports` next to"),
+        ] {
+            let error = with(ports).unwrap_err();
+            assert!(error.contains(expected), "{error}");
         }
     }
 

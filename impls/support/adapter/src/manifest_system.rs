@@ -114,6 +114,10 @@ impl ManifestSystem {
     }
 
     async fn probe_term(&self, probe: &NodeProbe, plan: &NodePlan) -> Result<Option<u64>, String> {
+        let ports = self.manifest.says.localhost_ports();
+        let moved = ports.map(|ports| probe.for_node(ports, plan.node));
+        let probe = moved.as_ref().unwrap_or(probe);
+
         let limit = probe_timeout(self.manifest.says.service_of(plan.node), probe);
         let answer = timeout(limit, probe.probe(self.manifest.context(plan))).await;
         answer.unwrap_or_else(|_| {
@@ -127,6 +131,9 @@ impl ManifestSystem {
 
     /// The address of a node for the driver. A certificate has the name that the manifest gives.
     fn address(&self, plan: &NodePlan) -> String {
+        if self.manifest.says.localhost_ports().is_some() {
+            return plan.client_listen.to_string();
+        }
         if let nodes @ Nodes::Named(_) = self.manifest.says.service_of(plan.node).nodes {
             return nodes.host(plan.node);
         }
@@ -278,7 +285,10 @@ impl System for ManifestSystem {
     }
 
     fn ports_of(&self, node: NodeNumber) -> &[u16] {
-        self.manifest.says.service_of(node).ports
+        match self.manifest.says.localhost_ports() {
+            Some(ports) => ports.of(node),
+            None => self.manifest.says.service_of(node).ports,
+        }
     }
 
     fn stack(&self) -> Option<&Stack> {

@@ -13,9 +13,9 @@ use tokio::task::spawn_blocking;
 
 use crate::fd_exhaustion::track_fds;
 use crate::http::{self, AnswerHead, HostPort};
-use crate::manifest_schema::{CONTAINER_COMMAND, ClaimKind, Command};
+use crate::manifest_schema::{CONTAINER_COMMAND, ClaimKind, Command, LocalhostPorts};
 use crate::shipped;
-use crate::system::BoxFuture;
+use crate::system::{BoxFuture, NodeNumber};
 use crate::template::{Template, TemplateContext};
 use crate::toml_fields::parsed_from_text;
 
@@ -182,6 +182,28 @@ impl NodeProbe {
             | NodeProbe::Log(_)
             | NodeProbe::Running => None,
         }
+    }
+
+    /// The port that it names.
+    pub(crate) fn port(&self) -> Option<u16> {
+        match self {
+            NodeProbe::Tcp(port) | NodeProbe::Http(port, _) | NodeProbe::Https(port, _) => *port,
+            NodeProbe::Line(port, ..) => Some(*port),
+            NodeProbe::Log(_) | NodeProbe::Command(_) | NodeProbe::Running => None,
+        }
+    }
+
+    /// The same check at the matching port of this node.
+    pub(crate) fn for_node(&self, ports: &LocalhostPorts, node: NodeNumber) -> NodeProbe {
+        let mut probe = self.clone();
+        if let NodeProbe::Tcp(Some(port))
+        | NodeProbe::Line(port, ..)
+        | NodeProbe::Http(Some(port), _)
+        | NodeProbe::Https(Some(port), _) = &mut probe
+        {
+            *port = ports.counterpart(*port, node).unwrap_or(*port);
+        }
+        probe
     }
 
     /// Whether it names no port, and asks at the first one of the node.

@@ -172,6 +172,18 @@ pub fn remove() {
     let _ = netlink(libc::RTM_DELLINK, 0, &name);
 }
 
+/// Sets attributes of the device in the calling thread's namespace.
+pub(super) fn change(attributes: &[u8]) -> Result<()> {
+    let name = attribute(libc::IFLA_IFNAME, &c_string(DEVICE));
+    netlink(libc::RTM_SETLINK, 0, &[&name, attributes].concat())
+}
+
+/// The number of the device in the calling thread's namespace.
+pub(super) fn index() -> u32 {
+    // SAFETY: the name ends with a zero.
+    unsafe { libc::if_nametoindex(c_string(DEVICE).as_ptr().cast()) }
+}
+
 /// The device belongs to the namespace of the thread that opens the file.
 fn open_tun(stays: bool) -> Result<File> {
     let mut options = OpenOptions::new();
@@ -243,7 +255,7 @@ fn create_veth(name: &str, peer: &str, far_side: &OwnedFd) -> Result<()> {
     netlink(libc::RTM_NEWLINK, flags, &body.concat())
 }
 
-fn attribute(kind: u16, value: &[u8]) -> Vec<u8> {
+pub(super) fn attribute(kind: u16, value: &[u8]) -> Vec<u8> {
     let mut bytes = ((value.len() + 4) as u16).to_ne_bytes().to_vec();
     bytes.extend(kind.to_ne_bytes());
     bytes.extend(value);
@@ -255,14 +267,20 @@ fn c_string(name: &str) -> Vec<u8> {
     [name.as_bytes(), &[0]].concat()
 }
 
+/// Sends a request about a device.
 fn netlink(what: u16, flags: i32, attributes: &[u8]) -> Result<()> {
+    let header = [0; 16]; // struct ifinfomsg
+    send_netlink(what, flags, &[&header, attributes].concat())
+}
+
+pub(super) fn send_netlink(what: u16, flags: i32, body: &[u8]) -> Result<()> {
     let flags = (libc::NLM_F_REQUEST | libc::NLM_F_ACK | flags) as u16;
-    let length = 16 + 16 + attributes.len() as u32;
+    let length = 16 + body.len() as u32;
     let mut message = length.to_ne_bytes().to_vec();
     message.extend(what.to_ne_bytes());
     message.extend(flags.to_ne_bytes());
-    message.extend([0; 8 + 16]); // number and port; struct ifinfomsg
-    message.extend(attributes);
+    message.extend([0; 8]); // number and port
+    message.extend(body);
     let mut netlink = File::from(socket(libc::AF_NETLINK, libc::SOCK_RAW)?);
     let mut answer = [0_u8; 1024];
     netlink.write_all(&message)?;

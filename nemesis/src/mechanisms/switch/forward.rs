@@ -37,6 +37,8 @@ pub(super) struct SwitchFabric {
     power: Mutex<PowerStates>,
     /// The nodes that have a second address, by that address.
     second_addresses: RwLock<BTreeMap<Ipv4Addr, Node>>,
+    /// The addresses of the nodes that own ports of 127.0.0.1.
+    localhost_ports: RwLock<BTreeMap<u16, Ipv4Addr>>,
 }
 
 pub(super) struct FabricState {
@@ -102,6 +104,7 @@ impl SwitchFabric {
             state: Mutex::new(state),
             power: Mutex::default(),
             second_addresses: RwLock::default(),
+            localhost_ports: RwLock::default(),
         }
     }
 
@@ -181,8 +184,23 @@ impl SwitchFabric {
 
     fn find_receiver(&self, packet: &[u8]) -> Option<Node> {
         let address = packet::destination_address(packet)?;
+        if address.is_loopback() {
+            return self.find_localhost_receiver(packet);
+        }
         let by_second_address = self.second_addresses.read().get(&address).copied();
         by_second_address.or_else(|| packet::destination(packet))
+    }
+
+    fn find_localhost_receiver(&self, packet: &[u8]) -> Option<Node> {
+        // These ports are the same in every run, so only its source tells that a request is left over
+        // from the run before.
+        let source = packet::source_address(packet)?;
+        let port = packet::destination_port(packet)?;
+        let [network @ .., owner] = self.localhost_ports.read().get(&port)?.octets();
+        if !source.is_loopback() && !source.octets().starts_with(&network) {
+            return None;
+        }
+        Some(owner)
     }
 
     fn send(&self, link: Link, packet: &mut [u8], queue: &mut DelayQueue) {
@@ -273,6 +291,10 @@ impl SwitchFabric {
         }
         self.second_addresses.write().insert(address, node);
         Ok(())
+    }
+
+    pub fn add_localhost_port(&self, owner: Ipv4Addr, port: u16) {
+        self.localhost_ports.write().insert(port, owner);
     }
 
     fn write(&self, to: Node, packet: &[u8]) {

@@ -23,6 +23,7 @@
 //! | [`device`] | network devices |
 //! | `forward` | the thread, and the state of the links |
 //! | `rules` | decides what happens to the packets of a link |
+//! | `localhost` | routes ports of 127.0.0.1 to the nodes that own them |
 //! | `power` | silences a node without power |
 //! | `packet` | reads and writes packets |
 //!
@@ -53,6 +54,7 @@ use crate::vocabulary::{Cut, FaultKind, Node, Strength};
 
 pub mod device;
 mod forward;
+mod localhost;
 mod packet;
 mod power;
 mod rules;
@@ -159,6 +161,23 @@ impl Switch {
     /// If the kernel refuses the address.
     pub fn add_address(&self, node: Node, address: Ipv4Addr) -> io::Result<()> {
         self.fabric.add_address(node, address)
+    }
+
+    /// Gives a node a port of 127.0.0.1, at which the other nodes and the harness reach it.
+    ///
+    /// # Errors
+    ///
+    /// If the kernel cannot route by ports.
+    pub fn add_localhost_port(&self, owner: Node, port: u16) -> io::Result<()> {
+        localhost::add_port(self.address(HARNESS), port, false)?;
+        for (node, netns) in &self.netns {
+            let address = self.address(*node);
+            device::within(&netns.namespace, || {
+                localhost::add_port(address, port, *node == owner)
+            })?;
+        }
+        self.fabric.add_localhost_port(self.address(owner), port);
+        Ok(())
     }
 
     /// Lets nothing pass between two nodes, for good.

@@ -41,6 +41,21 @@ pub fn destination_address(packet: &[u8]) -> Option<Ipv4Addr> {
     }
 }
 
+pub fn source_address(packet: &[u8]) -> Option<Ipv4Addr> {
+    let octets: [u8; 4] = packet.get(IP + 12..IP + 16)?.try_into().ok()?;
+    Some(octets.into())
+}
+
+/// The port of TCP or UDP. Of a fragmented datagram, only the first part has one.
+pub fn destination_port(packet: &[u8]) -> Option<u16> {
+    let start = after_ip(packet)?;
+    let port = packet.get(start + 2..start + 4)?;
+    if !matches!(packet.get(IP + 9), Some(&(TCP | UDP))) {
+        return None;
+    }
+    Some(u16::from_be_bytes([port[0], port[1]]))
+}
+
 /// Whether it is a multicast, or a broadcast to the subnet or to everybody. The kernel's reports on
 /// its multicast groups do not count: every port gets every group anyway.
 pub fn is_for_all(packet: &[u8]) -> bool {

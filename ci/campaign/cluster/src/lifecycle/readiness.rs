@@ -80,7 +80,11 @@ pub async fn await_service(running: &mut RunningCluster) -> anyhow::Result<First
             cluster.end_first_start();
             return Ok(FirstService::Serves);
         }
-        Ok(Err(why)) => why,
+        // A probe of the log passes wherever a node listens.
+        Ok(Err(why)) => match watch.find_fixed_ports(1) {
+            Some(advice) => format!("{why}\n{advice}"),
+            None => why,
+        },
         // Among several services, others have never been started, so there is no run to judge.
         Err(StartFailure::Late(why)) if !cluster.lifecycle.info.is_composed() => why,
         Err(StartFailure::Late(why) | StartFailure::Broken(why)) => {

@@ -13,6 +13,7 @@ use tribunal_nemesis::{Cluster, Node, node_name};
 use tribunal_terminal::output::joined;
 use tribunal_terminal::units::{HumanTime, times};
 
+use super::fixed_ports::suggest_ports;
 use super::restarts::grant_async_io;
 use crate::commands::PROGRESS_WINDOW;
 use crate::live::LiveCluster;
@@ -239,6 +240,7 @@ impl<'a> StartWatch<'a> {
 
     fn find_obstacle(&self, node: Node) -> Option<String> {
         self.find_crash_loop(node)
+            .or_else(|| self.find_fixed_ports(node))
             .or_else(|| self.find_wrong_address(node))
     }
 
@@ -259,6 +261,30 @@ impl<'a> StartWatch<'a> {
             self.cluster
                 .with_lines(node, &why, &log_tail(last.last_lines.clone(), LOG_LINES)),
         )
+    }
+
+    /// Reports nodes that have different ports on localhost, although the manifest does not say so.
+    pub fn find_fixed_ports(&self, node: Node) -> Option<String> {
+        let info = &self.cluster.lifecycle.info;
+        if info.stack().is_some() || info.has_localhost_ports() {
+            return None;
+        }
+
+        let activities = self.nodes.lock();
+        let mut listeners = Vec::new();
+        for node in self.cluster.nodes() {
+            listeners.push(activities.get(&node)?.listeners.clone());
+        }
+        let ports = suggest_ports(&listeners, self.cluster.run.system.ports())?;
+
+        let (name, own) = (
+            node_name(node),
+            joined(&activities.get(&node)?.listeners, " and "),
+        );
+        Some(format!(
+            "{name} listens on {own}, and each node has other ports; if nodes find each other at \
+             127.0.0.1, replace `ports` with `localhost-ports = {ports}`"
+        ))
     }
 
     /// Reports a node that has opened one of its ports only at another address than its own.

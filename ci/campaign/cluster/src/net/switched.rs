@@ -1,6 +1,6 @@
 //! Gives each node a network namespace on a virtual switch.
 
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::atomic::{AtomicU16, Ordering};
 
 use anyhow::Context;
@@ -27,12 +27,31 @@ pub fn set_up(system: &dyn System, layout: &NodeLayout<'_>) -> anyhow::Result<Ru
     let nodes = layout.nodes();
     let switch = Switch::set_up_numbered(network, &nodes).context("lay a network of its own")?;
 
+    let is_on_localhost = layout.system.info.has_localhost_ports();
+    if is_on_localhost {
+        for node in &nodes {
+            for port in system.ports_of(*node) {
+                if let Err(error) = switch.add_localhost_port(*node, *port) {
+                    refuse!(
+                        "this kernel cannot route `localhost-ports` ({error}); that needs Linux 4.17 \
+                         or later, with CONFIG_IP_MULTIPLE_TABLES"
+                    );
+                }
+            }
+        }
+    }
+
     let own = |node| {
         let (peers_port, clients_port) = match system.ports_of(node) {
             [] => PORTS,
             [first, ..] => (*first, *first),
         };
-        let at = |port| SocketAddr::from((switch.address(node), port));
+        let address = if is_on_localhost {
+            Ipv4Addr::LOCALHOST
+        } else {
+            switch.address(node)
+        };
+        let at = |port| SocketAddr::from((address, port));
         (at(peers_port), at(clients_port))
     };
 

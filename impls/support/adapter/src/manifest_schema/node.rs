@@ -9,8 +9,10 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Deserializer, de};
 
-use super::log_meanings::LogMeanings;
-use super::{Command, CommandList, FileName, FilePattern, NodeAddress, Nodes, Ports, StopSignal};
+use super::{
+    Command, CommandList, FileName, FilePattern, LocalhostPorts, LogMeanings, NodeAddress, Nodes,
+    Ports, StopSignal,
+};
 use crate::readiness::{NodeProbe, Pattern};
 use crate::settings::Settings;
 use crate::template::Template;
@@ -54,6 +56,8 @@ pub struct Program {
     pub command: Command<Template>,
     /// Whether nodes tell each other their own addresses, which rules out a proxy between them.
     pub advertises: bool,
+    /// The ports of each node, if all of them use 127.0.0.1.
+    pub localhost_ports: Option<LocalhostPorts>,
     /// Whether every message between nodes is a line, so that single ones can be lost.
     pub sends_lines: bool,
     /// Additional environment variables.
@@ -136,6 +140,7 @@ struct NodeFields {
     needs: String,
     command: Option<Command<Template>>,
     advertises: Option<bool>,
+    localhost_ports: Option<LocalhostPorts>,
     messages: Option<MessageFraming>,
     environment: Option<BTreeMap<String, Template>>,
     files: Option<BTreeMap<FileName, Template>>,
@@ -242,6 +247,9 @@ impl TryFrom<NodeFields> for ServiceNodeTable {
                         packets and knows no messages";
             return Err(what.to_owned());
         }
+        if fields.localhost_ports.is_some() {
+            return Err("expected `ports`: `localhost-ports` works only under [node]".to_owned());
+        }
 
         let has_probe = fields.ready.is_some();
         let mut table = NodeTable::read(fields)?;
@@ -277,8 +285,18 @@ impl NodeTable {
     fn read(fields: NodeFields) -> Result<NodeTable, String> {
         // Without a probe, any running node may lead, and the run picks one by its log.
         let logs_leader = fields.log_means.as_ref().and_then(LogMeanings::leads);
+
+        let ports = match (&fields.ports, &fields.localhost_ports) {
+            (Some(_), Some(_)) => {
+                return Err("expected no `ports` next to `localhost-ports`".into());
+            }
+            (Some(ports), None) => ports.0.clone(),
+            (None, Some(ports)) => ports.of(1).to_vec(),
+            (None, None) => Vec::new(),
+        };
+
         Ok(NodeTable {
-            ports: fields.ports.clone().map_or_else(Vec::new, |ports| ports.0),
+            ports,
             ready: fields.ready.clone().unwrap_or(NodeProbe::Tcp(None)),
             leader: fields
                 .leader
@@ -310,6 +328,7 @@ fn local_program(command: Command<Template>, fields: NodeFields) -> Result<Progr
         // The caller has found this one.
         command: _,
         advertises,
+        localhost_ports,
         messages,
         environment,
         files,
@@ -340,6 +359,7 @@ fn local_program(command: Command<Template>, fields: NodeFields) -> Result<Progr
     Ok(Program {
         command,
         advertises: advertises.unwrap_or(false),
+        localhost_ports,
         sends_lines: messages.is_some(),
         environment: environment.unwrap_or_default(),
         files: files.unwrap_or_default(),
@@ -373,6 +393,7 @@ fn remote_commands(fields: NodeFields) -> Result<Commands, String> {
         // The caller has found none.
         command: _,
         advertises,
+        localhost_ports,
         messages,
         environment,
         files,
@@ -396,6 +417,7 @@ fn remote_commands(fields: NodeFields) -> Result<Commands, String> {
     } = fields;
 
     refuse_local_key("advertises", advertises)?;
+    refuse_local_key("localhost-ports", localhost_ports)?;
     refuse_local_key("messages", messages)?;
     refuse_local_key("environment", environment)?;
     refuse_local_key("files", files)?;

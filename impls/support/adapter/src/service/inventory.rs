@@ -111,6 +111,7 @@ impl<'a> Inventory<'a> {
             on_restart: _,
             // These have no program and no placeholder.
             advertises: _,
+            localhost_ports: _,
             sends_lines: _,
             user: _,
             stop: _,
