@@ -298,9 +298,10 @@ impl FinalReader {
 
     /// Whether the node may refuse until the end, because another one serves in its place.
     fn may_be_standby(&self) -> bool {
-        self.run.has_standbys
-            && self.answers.lock().count == 0
-            && self.is_all_read.load(Ordering::Relaxed)
+        let is_declared = self.run.has_standbys && self.answers.lock().count == 0;
+        let followers = self.run.meter().last_responses.followers();
+        let has_only_followers = followers.len() + 1 == self.run.client_plans().len();
+        (is_declared || has_only_followers) && self.is_all_read.load(Ordering::Relaxed)
     }
 
     fn count_answer(&self) {
@@ -392,5 +393,14 @@ mod tests {
     async fn no_node_is_a_standby_while_none_serves() {
         let (missed, seconds) = read(true, |_, _| fail_if(true, "no primary")).await;
         assert_eq!((missed.len(), seconds), (3, 30));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn followers_are_not_waited_for_unless_one_of_them_serves() {
+        let (missed, seconds) = read(false, |node, _| fail_if(node != 1, "not the leader")).await;
+        assert_eq!((missed.len(), seconds), (2, 0));
+
+        let (missed, seconds) = read(false, |node, _| fail_if(node == 3, "not the leader")).await;
+        assert_eq!((missed.len(), seconds), (1, 30));
     }
 }

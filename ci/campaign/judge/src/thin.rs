@@ -45,7 +45,7 @@ pub fn find_reasons(plan: &Plan, record: &RunRecord) -> Vec<Failure> {
     let (info, workload) = (&plan.system.info, plan.load.workload);
     if let Some(missed) = &course.unanswered
         && untested::must_every_node_serve(info, workload)
-        && !has_only_one_primary(&plan.system, missed)
+        && !has_only_one_primary(&plan.system, missed, meter)
     {
         reasons.extend(nodes_that_only_fail(info, workload, meter));
         reasons.extend(nodes_that_stopped_serving(missed, meter));
@@ -66,9 +66,13 @@ fn nodes_that_only_fail(
     // A standby needs a primary, and a manifest that can be edited.
     let has_primary = meter.by_node().values().any(|it| it.successes > 0);
     let hint = match info.client_service() {
-        Some(service) if has_primary => {
+        // Next to followers that say what they are, this node is broken.
+        Some(service) if has_primary && meter.last_responses.followers().is_empty() => {
             let table = service.table_name();
-            format!("; if it is a standby, set `standbys = true` under {table}")
+            format!(
+                "; if it is a standby, set `standbys = true` under {table}; if only the leader \
+                 serves, let the driver fail with `not the leader` at the others"
+            )
         }
         _ => String::new(),
     };
@@ -89,9 +93,10 @@ fn nodes_that_only_fail(
 /// broken, and `standbys = true` would hide that.
 fn nodes_that_stopped_serving(missed: &[MissedReads], meter: &LoadMeter) -> Vec<Failure> {
     let mut failures = Vec::new();
+    let followers = meter.last_responses.followers();
     for reads in missed.iter().filter(|reads| reads.refused) {
         let answers = meter.by_node().get(&reads.node);
-        if answers.is_some_and(|it| it.successes > 0) {
+        if answers.is_some_and(|it| it.successes > 0) && !followers.contains(&reads.node) {
             let node = node_name(reads.node);
             let error = reads.why.as_deref().unwrap_or_default();
             let why = format!(
@@ -104,10 +109,13 @@ fn nodes_that_stopped_serving(missed: &[MissedReads], meter: &LoadMeter) -> Vec<
 }
 
 /// Whether the system has a leader, and all nodes but one refused the final reads. These are
-/// standbys, even if the description does not say so.
-fn has_only_one_primary(system: &SystemPlan, missed: &[MissedReads]) -> bool {
+/// standbys, even if the description does not say so. But if one of them says that it is not the
+/// leader, another reason is an error.
+fn has_only_one_primary(system: &SystemPlan, missed: &[MissedReads], meter: &LoadMeter) -> bool {
     let service = system.info.client_service();
     let has_leader = service.is_some_and(|it| it.leader.is_some());
     let refusing = missed.iter().filter(|node| node.refused).count();
-    has_leader && refusing + 1 == usize::from(system.client_nodes())
+    has_leader
+        && refusing + 1 == usize::from(system.client_nodes())
+        && meter.last_responses.followers().is_empty()
 }

@@ -9,6 +9,7 @@
 //! | [`timeline`], [`fault_times`] | the times of the phases, and those of the faults |
 //! | [`meter`], [`errors`], [`fault_exposure`] | counts of operations, and the faults that they met |
 //! | [`uptime`], [`untested`] | how much a load has tested so far |
+//! | [`followers`] | the nodes that refuse clients only because they do not lead |
 //! | [`executions`], [`contact`], [`test_record`] | the user's tests |
 //! | [`findings`] | the assertions in logs and from SDKs |
 //! | [`claims`] | the terms, votes and decisions that nodes have logged |
@@ -28,6 +29,7 @@ pub mod executions;
 pub mod fault_exposure;
 pub mod fault_times;
 pub mod findings;
+pub mod followers;
 pub mod in_doubt;
 pub mod live_check;
 pub mod machine;

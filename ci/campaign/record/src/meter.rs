@@ -14,6 +14,7 @@ use tribunal_runtime::adapter::{Completion, NodeNumber};
 
 use super::errors::{CommonError, ErrorStreak, ErrorTally, StoppedOperation};
 use super::fault_times::fault_window;
+use super::followers::LastResponses;
 
 /// The condition without any fault.
 pub const NO_FAULT: &str = "no fault";
@@ -64,6 +65,7 @@ pub struct NodeOutcomes {
 #[derive(Default)]
 pub struct LoadMeter {
     by_node: BTreeMap<NodeNumber, NodeOutcomes>,
+    pub last_responses: LastResponses,
     by_f: BTreeMap<String, OpStats>,
     by_phase: BTreeMap<Phase, PhaseCounts>,
     /// By worker, the operations that took effect since the last reset. Empty if all were refused.
@@ -189,6 +191,7 @@ impl LoadMeter {
     /// Counts the outcome of an operation that was sent to a node. `is_answer` is also true for a
     /// refusal that the workload expects.
     pub fn record_at_node(&mut self, node: NodeNumber, completion: &Completion, is_answer: bool) {
+        self.last_responses.record(node, completion, is_answer);
         let outcomes = self.by_node.entry(node).or_default();
         if is_answer {
             outcomes.successes += 1;

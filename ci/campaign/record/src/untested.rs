@@ -28,13 +28,17 @@ pub fn operations_without_effect(load: &LoadPlan, meter: &LoadMeter) -> Vec<Stri
     missing.map(str::to_owned).collect()
 }
 
-/// The nodes of a third-party system that have answered with nothing but errors. Clients of built-in
-/// systems follow redirects, so the final reads find such a node.
+/// The nodes of a third-party system that have answered with nothing but errors, except followers.
+/// Clients of built-in systems follow redirects, so the final reads find such a node.
 pub fn failing_nodes(info: &SystemInfo, workload: &WorkloadInfo, meter: &LoadMeter) -> Vec<Node> {
     if !must_every_node_serve(info, workload) {
         return Vec::new();
     }
-    let nodes = meter.by_node().iter();
+    let followers = meter.last_responses.followers();
+    let nodes = meter
+        .by_node()
+        .iter()
+        .filter(|(node, _)| !followers.contains(node));
     let failing = nodes.filter(|(_, answers)| answers.successes == 0 && answers.errors > 0);
     failing.map(|(node, _)| *node).collect()
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
-use tribunal_adapter::{Completion, Invocation};
+use tribunal_adapter::{Capability, Completion, Invocation};
 use tribunal_cluster::lifecycle::STOP_GRACE;
 use tribunal_cluster::live::LiveCluster;
 use tribunal_cluster::readiness::await_recovery;
@@ -11,6 +11,7 @@ use tribunal_cluster::run_state::RunState;
 use tribunal_histories::Value;
 use tribunal_nemesis::process::ProcessError;
 use tribunal_nemesis::{Cluster, Edge, FaultKind, Node, node_name};
+use tribunal_record::followers::LastResponses;
 use tribunal_terminal::exit::usage;
 use tribunal_terminal::units::HumanTime;
 
@@ -120,12 +121,40 @@ async fn describe_recovery(
 
     let outcome = format!("a request {}", describe(&answered));
     let is_refusal = matches!(answered, Completion::Fail(_)) && !answered.is_timeout();
-    if run.has_standbys && is_refusal && cluster.ready(node).await.is_ok() {
+    if !is_refusal || cluster.ready(node).await.is_err() {
+        return Err((node, outcome));
+    }
+    if run.has_standbys {
         return Ok(format!(
             "it was a standby {time} after its restart: {outcome}"
         ));
     }
+
+    let responses = probe_all(run).await;
+    let followers = responses.followers();
+    let has_one_leader = responses.serving().len() == 1;
+    // With a probe for the leader, followers may refuse in any words, as in a run.
+    let is_unexplained = has_one_leader && followers.is_empty();
+    let has_probe = run.system.capabilities().contains(&Capability::Leader);
+    if has_one_leader && followers.contains(&node) || is_unexplained && has_probe {
+        return Ok(format!(
+            "it was a follower {time} after its restart: {outcome}"
+        ));
+    }
+    if is_unexplained {
+        let hint = "if only the leader serves, let the driver fail with `not the leader`";
+        return Err((node, format!("{outcome}; {hint}")));
+    }
     Err((node, outcome))
+}
+
+async fn probe_all(run: &RunState) -> LastResponses {
+    let mut responses = LastResponses::default();
+    for plan in run.client_plans() {
+        let done = send_probe(run, plan.node).await;
+        responses.record(plan.node, &done, run.entry.is_answer(&done));
+    }
+    responses
 }
 
 /// Lists the nodes with files that the fault `damage` could hit.

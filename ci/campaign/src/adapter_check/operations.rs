@@ -9,6 +9,7 @@ use tribunal_judge::{history, own_check};
 use tribunal_nemesis::{Node, node_name};
 use tribunal_plan::Plan;
 use tribunal_plan::folder::RunFolder;
+use tribunal_record::followers::is_follower_refusal;
 use tribunal_report::roles::Roles;
 use tribunal_terminal::exit::Conclusion;
 use tribunal_terminal::output::joined;
@@ -125,6 +126,13 @@ pub async fn check_operations(plan: &Plan, run: &RunState) -> anyhow::Result<Str
             Completion::Ok(read) => tally.check_values(plan, &invocation.f, client.node(), read)?,
             // Its process may still be waiting, so a new one takes over.
             Completion::Info(_) => clients[index] = run.client(index),
+            // Some workers only read, so those at followers must find the leader too. The number of a
+            // node is the position of the next one.
+            Completion::Fail(_)
+                if has_never_served(run, client.node()) || is_follower_refusal(&done) =>
+            {
+                clients[index] = run.client(client.node().into());
+            }
             Completion::Fail(_) | Completion::Refused(_) => {}
         }
     }
@@ -134,6 +142,13 @@ pub async fn check_operations(plan: &Plan, run: &RunState) -> anyhow::Result<Str
         .last_failure
         .map_or(String::new(), |it| format!("; {it}"));
     refuse!("no {missing} took effect among {OPERATIONS_MAX} operations without faults{last}")
+}
+
+fn has_never_served(run: &RunState, node: Node) -> bool {
+    run.meter()
+        .by_node()
+        .get(&node)
+        .is_none_or(|it| it.successes == 0)
 }
 
 /// Checks the answers to a single client. If they make no sense, the driver is the likely reason,

@@ -5,6 +5,7 @@ use std::time::Duration;
 use tokio::time::timeout;
 use tribunal_adapter::{CommandLine, Completion, MemberCommands, NodePlan};
 use tribunal_nemesis::{BoxFuture, Cluster, MemberChanges, Node, node_name};
+use tribunal_record::followers::is_follower_refusal;
 use tribunal_terminal::output::joined;
 
 use super::LiveCluster;
@@ -47,7 +48,7 @@ impl LiveCluster {
         let (probe, index) = (self.run.workload().probe(), usize::from(plan.node) - 1);
         let answer = timeout(self.run.options.timeout, self.run.invoke(index, &probe)).await;
         match answer.map_err(|_| "it answers no client".to_owned())? {
-            done if self.run.entry.is_answer(&done) => Ok(()),
+            done if self.run.entry.is_answer(&done) || is_follower_refusal(&done) => Ok(()),
             done @ Completion::Fail(_) if self.run.has_standbys && !done.is_timeout() => Ok(()),
             Completion::Fail(why) | Completion::Refused(why) | Completion::Info(why) => Err(why),
             Completion::Ok(_) => Ok(()),

@@ -12,6 +12,7 @@ use tribunal_cluster::run_state::RunState;
 use tribunal_nemesis::{Node, node_name};
 use tribunal_plan::scenarios::Goal;
 use tribunal_record::course::{Breakdown, Symptom};
+use tribunal_record::followers::is_follower_refusal;
 
 use crate::digests;
 use crate::overtime::RunningLoad;
@@ -40,11 +41,20 @@ pub enum Depth {
     BackgroundWork,
 }
 
+/// The responses of a healthy cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Expected {
+    /// The others are standbys.
+    OneServes,
+    /// Each node serves, or says that it is not the leader.
+    AllRespond,
+    AllServe,
+}
+
 pub struct Health<'a> {
     load: RunningLoad<'a>,
-    /// With standbys, one node that responds is enough.
-    must_all_respond: bool,
-    /// The positions of the nodes that responded last time.
+    expected: Expected,
+    /// The positions of the nodes that served last time.
     responding: Vec<usize>,
 }
 
@@ -52,7 +62,7 @@ impl<'a> Health<'a> {
     pub fn new(load: RunningLoad<'a>) -> Health<'a> {
         Health {
             load,
-            must_all_respond: false,
+            expected: Expected::OneServes,
             responding: Vec::new(),
         }
     }
@@ -61,8 +71,7 @@ impl<'a> Health<'a> {
     pub async fn take_baseline(&mut self) {
         let run = self.load.run();
         if !run.has_standbys && !run.entry.has_only_tests() {
-            let responding = await_responses(run, true, Instant::now() + BASELINE_WITHIN).await;
-            self.must_all_respond = responding.len() == run.client_plans().len();
+            self.expected = learn_responses(run).await;
         }
     }
 
@@ -111,16 +120,7 @@ impl<'a> Health<'a> {
         }
 
         if !run.entry.has_only_tests() {
-            self.responding = await_responses(run, self.must_all_respond, deadline).await;
-            if self.responding.is_empty() {
-                return Err(Symptom::NoService);
-            }
-            let silent = (0..run.client_plans().len()).find(|it| !self.responding.contains(it));
-            if let Some(index) = silent
-                && self.must_all_respond
-            {
-                return Err(Symptom::SilentNode(node_name(run.plans[index].node)));
-            }
+            self.responding = check_responses(run, self.expected, deadline).await?;
             await_write(run, deadline).await?;
         }
 
@@ -151,30 +151,71 @@ impl<'a> Health<'a> {
     }
 }
 
+async fn learn_responses(run: &Arc<RunState>) -> Expected {
+    for expected in [Expected::AllServe, Expected::AllRespond] {
+        let responding = await_responses(run, expected, Instant::now() + BASELINE_WITHIN).await;
+        if responding.len() == run.client_plans().len() {
+            return expected;
+        }
+    }
+    Expected::OneServes
+}
+
+/// Returns the positions of nodes that serve.
+async fn check_responses(
+    run: &Arc<RunState>,
+    expected: Expected,
+    deadline: Instant,
+) -> Result<Vec<usize>, Symptom> {
+    let (serving, responding) = if expected == Expected::AllRespond {
+        tokio::join!(
+            await_responses(run, Expected::OneServes, deadline),
+            await_responses(run, expected, deadline),
+        )
+    } else {
+        let serving = await_responses(run, expected, deadline).await;
+        (serving.clone(), serving)
+    };
+    if serving.is_empty() {
+        return Err(Symptom::NoService);
+    }
+
+    let silent = (0..run.client_plans().len()).find(|it| !responding.contains(it));
+    if let Some(index) = silent
+        && expected != Expected::OneServes
+    {
+        return Err(Symptom::SilentNode(node_name(run.plans[index].node)));
+    }
+    Ok(serving)
+}
+
 /// Reads through all nodes with clients until one or all have responded. Returns their positions.
-async fn await_responses(run: &Arc<RunState>, needs_all: bool, deadline: Instant) -> Vec<usize> {
+async fn await_responses(run: &Arc<RunState>, expected: Expected, deadline: Instant) -> Vec<usize> {
     let mut readers = JoinSet::new();
     for index in 0..run.client_plans().len() {
-        let reading: BoxFuture<'static, usize> = Box::pin(await_response(Arc::clone(run), index));
+        let reading: BoxFuture<'static, usize> =
+            Box::pin(await_response(Arc::clone(run), index, expected));
         readers.spawn(reading);
     }
 
     let mut responding = Vec::new();
     while let Ok(Some(Ok(index))) = tokio::time::timeout_at(deadline, readers.join_next()).await {
         responding.push(index);
-        if !needs_all {
+        if expected == Expected::OneServes {
             break;
         }
     }
     responding
 }
 
-async fn await_response(run: Arc<RunState>, index: usize) -> usize {
+async fn await_response(run: Arc<RunState>, index: usize, expected: Expected) -> usize {
+    let may_follow = expected == Expected::AllRespond;
     let probe = run.workload().probe();
     let mut limit = FIRST_READ_WITHIN.max(3 * run.meter().usual_latency());
     loop {
         match timeout(limit, run.invoke(index, &probe)).await {
             Ok(completion) if run.entry.is_answer(&completion) => return index,
+            Ok(completion) if may_follow && is_follower_refusal(&completion) => return index,
             Ok(_) => sleep(POLL_INTERVAL).await,
             Err(_) => limit *= 2,
         }
@@ -222,7 +263,33 @@ mod tests {
         });
         let (run, deadline) = (Arc::new(run), Instant::now() + Duration::from_secs(30));
 
-        assert_eq!(await_responses(&run, false, deadline).await, [0]);
-        assert_eq!(await_responses(&run, true, deadline).await, [0, 1]);
+        assert_eq!(
+            await_responses(&run, Expected::OneServes, deadline).await,
+            [0]
+        );
+        assert_eq!(
+            await_responses(&run, Expected::AllServe, deadline).await,
+            [0, 1]
+        );
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_follower_must_go_on_saying_that_it_is_one() {
+        let (run, _folder) = fake_run(|node, time| match (node, time.as_secs()) {
+            (2, _) => Completion::Ok(Value::Null),
+            (3, 10..) => Completion::Fail("bad disk".to_owned()),
+            _ => Completion::Fail("not the leader".to_owned()),
+        });
+        let (run, deadline) = (Arc::new(run), Instant::now() + Duration::from_secs(30));
+
+        let expected = learn_responses(&run).await;
+        assert_eq!(
+            check_responses(&run, expected, deadline).await.ok(),
+            Some(vec![1])
+        );
+
+        sleep(Duration::from_secs(10)).await;
+        let checked = check_responses(&run, expected, deadline).await;
+        assert!(matches!(checked, Err(Symptom::SilentNode(node)) if node == "n3"));
     }
 }

@@ -251,6 +251,14 @@ impl RecordBuilder {
             &course.faults,
             load,
         ));
+
+        for missed in course.unanswered.iter().flatten() {
+            let refusal = Completion::Fail(missed.why.clone().unwrap_or_default());
+            clients
+                .meter
+                .last_responses
+                .record(missed.node, &refusal, false);
+        }
     }
 
     fn count_operation(&mut self, f: &'static str, node: Node, at: Duration) {

@@ -168,6 +168,41 @@ fn a_node_that_only_returns_errors_must_be_a_standby() {
 }
 
 #[test]
+fn followers_may_refuse_and_a_broken_node_among_them_is_found() {
+    // n2 has led once, and n3 never.
+    let ending_with = |manifest, reasons: &[(Node, &str)]| {
+        let mut run = run_of(manifest).failing(|it| it.node == 3);
+        for (node, why) in reasons {
+            run = run.missing(MissedReads {
+                why: Some((*why).to_owned()),
+                ..refusal_of(*node)
+            });
+        }
+        run
+    };
+
+    let follows = "not the leader";
+    for manifest in ["", "node.leader = { command = ['true'] }"] {
+        assert_valid(vec![(
+            ending_with(manifest, &[(2, follows), (3, follows)]),
+            "only n1 leads",
+        )]);
+        let table = vec![
+            (
+                ending_with(manifest, &[(2, "bad disk"), (3, follows)]),
+                "n2 had served",
+            ),
+            (
+                ending_with(manifest, &[(2, follows), (3, "no leader")]),
+                "n3 answered",
+            ),
+            (ending_with(manifest, &[(3, follows)]), "n3 answered"),
+        ];
+        assert_all("activity", Unknown, table);
+    }
+}
+
+#[test]
 fn a_few_successes_do_not_hide_a_node_that_refuses_ever_after() {
     let tired = || {
         run()
