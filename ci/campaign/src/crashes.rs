@@ -101,7 +101,7 @@ pub fn run(
     out: &Path,
 ) -> anyhow::Result<CrashReport> {
     let began = Instant::now();
-    let plan = resolve(options)?;
+    let (plan, whole_cluster) = resolve(options)?;
     targets::check_names(&plan.system, &search.targets)?;
     let plan = enter_network(plan)?;
     let rights = PrivateMachine::obtain_rights();
@@ -109,6 +109,7 @@ pub fn run(
     let folder = RunFolder::create_named(out, &plan.system.info.name, BY_CRASHES)?;
     let setup = CrashSetup {
         plan,
+        whole_cluster,
         folder,
         model: search.model,
         rights,

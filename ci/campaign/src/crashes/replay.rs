@@ -32,7 +32,7 @@ impl KeptFolder {
 
         let text = fs::read_to_string(&file).map_err(|why| unreadable(&why))?;
         let kept: KeptDisk = serde_json::from_str(&text).map_err(|why| unreadable(&why))?;
-        let plan = resolve(UserOptions::read_recorded(&folder.join(OPTIONS))?)?;
+        let (plan, _) = resolve(UserOptions::read_recorded(&folder.join(OPTIONS))?)?;
         let before = History::open(&folder.join(WORKLOAD)).map_err(|why| unreadable(&why))?;
         let image = DiskImage::read(&trial::data_folders(folder, plan.system.nodes));
         let mut image = image.map_err(|why| unreadable(&format!("cannot read its disk: {why}")))?;
@@ -63,6 +63,7 @@ pub fn replay(kept_in: &Path, out: Option<&Path>, times: u32) -> anyhow::Result<
     let setup = CrashSetup {
         folder: prepare_folder(kept_in, &kept, &plan, out)?,
         plan,
+        whole_cluster: None,
         model: kept.asked,
         rights,
         time_budget: None,

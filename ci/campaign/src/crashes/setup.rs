@@ -3,6 +3,8 @@
 use std::time::{Duration, Instant};
 
 use tokio::runtime::Runtime;
+use tribunal_adapter::template::Template;
+use tribunal_catalog::SystemInfo;
 use tribunal_checker::checkers::Checker;
 use tribunal_cluster::progress::RunProgress;
 use tribunal_cluster::{fd_limit, net_choice, tested_program};
@@ -13,8 +15,10 @@ use tribunal_plan::fault_flags::FaultsArg;
 use tribunal_plan::folder::RunFolder;
 use tribunal_plan::node_counts::NodesArg;
 use tribunal_plan::{Plan, UserOptions};
+use tribunal_terminal::exit::first_lines;
 use tribunal_terminal::interrupt::{Interrupt, OutOfTime, new_runtime};
 use tribunal_terminal::output::joined;
+use tribunal_terminal::units::plural;
 use tribunal_workload::{Judge, ObjectKind, WorkloadInfo};
 
 use super::report::CrashReport;
@@ -25,6 +29,8 @@ use crate::THREADS;
 /// All that the first cluster needs for its start.
 pub struct CrashSetup {
     pub plan: Plan,
+    /// The plan with all nodes of the manifest, in case the fewer ones of `plan` do not serve.
+    pub whole_cluster: Option<Plan>,
     pub folder: RunFolder,
     pub model: DiskModel,
     /// Whether this process can create private machines. It must ask before it has threads.
@@ -81,8 +87,7 @@ impl CrashSetup {
 
         let started = runtime.block_on(async {
             let start = TrialCluster::start(plan, folder, self.model, machine, interrupt, progress);
-            let mut cluster = start.await?;
-            cluster.await_service().await.map(|()| cluster)
+            await_service(start.await?, self.whole_cluster, &mut report).await
         });
         let mut cluster = match (started, self.time_budget) {
             (Err(error), Some(budget)) if error.is::<OutOfTime>() => {
@@ -100,6 +105,41 @@ impl CrashSetup {
         runtime.block_on(cluster.stop());
         report
     }
+}
+
+/// Waits until the cluster serves. Many a Raft counts votes only when one arrives, and so never elects
+/// a single node. No manifest shows that, so the whole cluster gets a try as well.
+async fn await_service(
+    mut cluster: TrialCluster,
+    whole_cluster: Option<Plan>,
+    report: &mut CrashReport,
+) -> anyhow::Result<TrialCluster> {
+    let Err(error) = cluster.await_service().await else {
+        return Ok(cluster);
+    };
+    let plan = match whole_cluster {
+        Some(plan) if !cluster.interrupt.is_set() => plan,
+        _ => return Err(error),
+    };
+
+    let (fewer, all) = (plural(cluster.plan.system.nodes, "node"), plan.system.nodes);
+    let note = format!(
+        "a cluster of {fewer} did not serve, so this one has {all}; --nodes {all} saves that wait"
+    );
+    cluster.running.live.run.progress.print_line(&note);
+
+    let notes = std::mem::take(&mut report.notes);
+    *report = CrashReport::new(&plan, &cluster.folder, cluster.model);
+    report.notes = notes;
+    report.notes.push(format!(
+        "{note}. Replicas can hide what one disk loses. The first start failed with: {}",
+        first_lines(&error.to_string(), 1)
+    ));
+
+    fd_limit::raise(&plan.system, &plan.load)?;
+    let mut cluster = cluster.replace(plan).await?;
+    cluster.await_service().await?;
+    Ok(cluster)
 }
 
 fn print_first_line(plan: &Plan, folder: &RunFolder, progress: &RunProgress) {
@@ -154,9 +194,9 @@ pub fn enter_network(plan: Plan) -> anyhow::Result<Plan> {
     net_choice::enter_namespace(plan, false)
 }
 
-/// The campaign without faults, and with as few nodes as the system allows. Services keep the numbers
-/// of their manifest, because others may count on them.
-pub fn resolve(options: UserOptions) -> anyhow::Result<Plan> {
+/// The campaign without faults, and with as few nodes as the system allows. If its manifest has
+/// more, the second plan has those.
+pub fn resolve(options: UserOptions) -> anyhow::Result<(Plan, Option<Plan>)> {
     if let Some(why) = FaultScope::Disks.lacking(&[]) {
         refuse!("the calls of a node cannot be recorded here: {why}");
     }
@@ -171,14 +211,38 @@ pub fn resolve(options: UserOptions) -> anyhow::Result<Plan> {
     };
     let smallest = (1..=5).find_map(|nodes| with_nodes(Some(nodes)).ok());
     let plan = match smallest {
-        Some(plan) if plan.system.info.stack().is_none() => plan,
+        Some(plan) if !needs_all_nodes(&plan.system.info) => plan,
         _ => with_nodes(None)?,
     };
 
     plan.system.declare_names();
     fd_limit::raise(&plan.system, &plan.load)?;
     check_support(&plan)?;
-    Ok(plan)
+
+    let mut whole_cluster = None;
+    let info = &plan.system.info;
+    if options.nodes.is_none() && !info.is_built_in() && plan.system.nodes < info.nodes {
+        whole_cluster = Some(Plan {
+            seed: plan.seed,
+            ..with_nodes(None)?
+        });
+    }
+    Ok((plan, whole_cluster))
+}
+
+/// Whether a manifest shows that its nodes count on others: it has services or fixed ports, or it gives
+/// them an address such as `{n2}`.
+fn needs_all_nodes(info: &SystemInfo) -> bool {
+    let texts = info.programs().flat_map(|program| {
+        let words = program.command.0.iter();
+        words
+            .chain(program.environment.values())
+            .chain(program.files.values())
+    });
+    let names_peer = texts
+        .filter_map(Template::highest_node)
+        .any(|node| node > 1);
+    info.stack().is_some() || info.has_localhost_ports() || names_peer
 }
 
 /// Refuses a plan whose crashes cannot be recorded or judged.
@@ -235,5 +299,35 @@ mod tests {
             refused,
             "g-set g-counter pn-counter echo lock watch local-reads suspects"
         );
+    }
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn one_node_is_tried_first_unless_the_manifest_or_the_user_asks_for_more() {
+        for (word, ports, asked, expected) in [
+            ("{peers} {n1}", "ports", None, (1, Some(3))),
+            ("{peers}", "ports", Some(1), (1, None)),
+            ("{n2}", "ports", None, (3, None)),
+            ("{number}", "localhost-ports", None, (2, None)),
+        ] {
+            let folder = tempfile::tempdir().unwrap();
+            let text = format!(
+                "version = 1\nname = 'kv'\nclient.speaks = 'redis'\n\
+                 node = {{ command = ['sh', '{word}'], {ports} = [7001, 7002] }}"
+            );
+            std::fs::write(folder.path().join("system.toml"), text).unwrap();
+
+            let options = UserOptions {
+                system: Some(folder.path().display().to_string()),
+                nodes: asked.map(NodesArg::Count),
+                ..UserOptions::default()
+            };
+            let (plan, whole) = resolve(options).unwrap();
+            assert_eq!(
+                (plan.system.nodes, whole.map(|it| it.system.nodes)),
+                expected,
+                "{word}"
+            );
+        }
     }
 }

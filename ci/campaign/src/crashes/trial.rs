@@ -206,6 +206,25 @@ impl TrialCluster {
         })
     }
 
+    /// Discards these nodes with their files, and sets up those of another plan in their place.
+    pub async fn replace(self, plan: Plan) -> anyhow::Result<Self> {
+        self.kill().await;
+        let progress = RunProgress::new(self.running.live.run.progress.began, None);
+        drop(self.running);
+        for node in 1..=self.plan.system.nodes {
+            fs::remove_dir_all(self.folder.node(node)).context("remove the folder of a node")?;
+        }
+        Self::start(
+            plan,
+            self.folder,
+            self.model,
+            self.machine,
+            self.interrupt,
+            progress,
+        )
+        .await
+    }
+
     /// Starts the nodes, and waits until they serve for the first time.
     pub async fn await_service(&mut self) -> anyhow::Result<()> {
         let service = tokio::select! {
