@@ -157,7 +157,13 @@ async fn link_addresses(ports: &[u16], layout: &NodeLayout<'_>) -> anyhow::Resul
     let links = links.context("link the nodes")?;
 
     let own = |node| SocketAddr::from((loopback.of(node), ports[0]));
-    let between = |from, to| (loopback.between(from, to), ports[0]).into();
+    let between = |from, to| {
+        // `crashes` cuts no link, and many nodes know each other by their own addresses.
+        if layout.shares_disks {
+            return own(to);
+        }
+        (loopback.between(from, to), ports[0]).into()
+    };
     let plans = layout.with_addresses(|node| (own(node), own(node)), between);
     Ok(RunNetwork::proxied(plans, links, loopback))
 }
@@ -170,7 +176,6 @@ pub struct NodeLayout<'a> {
     /// A name that is unique on this machine, unless a later run opens the same disks.
     cluster_name: String,
     /// Whether other clusters open the same disks, and so need the same addresses.
-    #[cfg(target_os = "linux")]
     shares_disks: bool,
 }
 
@@ -187,7 +192,6 @@ impl<'a> NodeLayout<'a> {
             seed: plan.seed,
             folder,
             cluster_name,
-            #[cfg(target_os = "linux")]
             shares_disks: purpose.records_calls(),
         }
     }
