@@ -24,6 +24,7 @@ mod nodes;
 mod own_models;
 mod own_tests;
 mod printed_states;
+mod raft_stores;
 mod replay;
 mod scenarios;
 mod serve;
