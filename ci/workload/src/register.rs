@@ -24,6 +24,7 @@ const DOMAIN: i64 = 5;
 const REMEMBERED: usize = 4;
 
 pub struct RegisterWorkload {
+    nodes: usize,
     has_cas: bool,
     has_distinct_values: bool,
     reads: Option<Share>,
@@ -40,6 +41,7 @@ pub struct RegisterWorkload {
 impl RegisterWorkload {
     pub fn new(params: LoadParams) -> Self {
         RegisterWorkload {
+            nodes: params.nodes.max(1).into(),
             has_cas: !params.unsupported.contains(&"cas"),
             has_distinct_values: params.has_distinct_values,
             reads: params.register_reads,
@@ -50,6 +52,12 @@ impl RegisterWorkload {
             worker_streams: params.worker_streams(),
             next_value: DOMAIN,
         }
+    }
+
+    /// Workers go to the nodes in turn. Those of one node alternate, so that each node has a writer
+    /// when it becomes the only one that serves.
+    fn is_reader(&self, worker: usize) -> bool {
+        (worker % self.nodes + worker / self.nodes) % 2 == 1
     }
 
     fn new_value(&mut self, worker: usize, key: i64) -> Value {
@@ -77,8 +85,8 @@ impl RegisterWorkload {
 
 impl Workload for RegisterWorkload {
     fn next(&mut self, worker: usize) -> Invocation {
+        let usual = if self.is_reader(worker) { 100 } else { 25 };
         let stream = &mut self.worker_streams[worker];
-        let usual = if worker % 2 == 1 { 100 } else { 25 };
         let reads_in_100 = self.reads.map_or(usual, |share| i32::from(share.0));
         let draw = stream.random_range(0..100);
         if draw < reads_in_100 {
@@ -252,5 +260,21 @@ mod tests {
 
         workload.observe(0, &read(1), &Completion::Ok(Value::Null));
         assert!((0..50).any(|_| workload.next(0).f == "write"));
+    }
+
+    #[test]
+    fn every_node_has_a_reader_and_a_writer() {
+        for nodes in 1..=6 {
+            let register = RegisterWorkload::new(LoadParams {
+                nodes,
+                ..test_params(1)
+            });
+            for first in 0..register.nodes {
+                assert_ne!(
+                    register.is_reader(first),
+                    register.is_reader(first + register.nodes)
+                );
+            }
+        }
     }
 }

@@ -121,7 +121,13 @@ impl<'a> Health<'a> {
 
         if !run.entry.has_only_tests() {
             self.responding = check_responses(run, self.expected, deadline).await?;
-            await_write(run, deadline).await?;
+
+            // Half of the clients may only read, so with too few of them no write reaches the leader.
+            let has_writers_everywhere =
+                usize::from(plan.load.concurrency) >= 2 * run.client_plans().len();
+            if has_writers_everywhere || self.expected != Expected::AllRespond {
+                await_write(run, deadline).await?;
+            }
         }
 
         match self.load.tests {
