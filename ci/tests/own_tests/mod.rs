@@ -4,6 +4,7 @@
 mod assertions;
 mod clusters;
 mod commands;
+mod invariants;
 mod multicast;
 mod templates;
 

@@ -261,11 +261,15 @@ impl NodeProbe {
 }
 
 fn term_in(line: &str, pattern: &Pattern) -> Option<u64> {
-    pattern
-        .groups(line)?
-        .get(ClaimKind::Leads.subject())?
-        .parse()
-        .ok()
+    parse_term(pattern.groups(line)?.get(ClaimKind::Leads.subject())?)
+}
+
+/// The number of a term, which is decimal or begins with `0x`.
+pub fn parse_term(text: &str) -> Option<u64> {
+    match text.strip_prefix("0x") {
+        Some(digits) => u64::from_str_radix(digits, 16).ok(),
+        None => text.parse().ok(),
+    }
 }
 
 async fn connect((host, port): &HostPort) -> Result<TcpStream, String> {

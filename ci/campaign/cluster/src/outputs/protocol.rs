@@ -6,7 +6,7 @@ use std::time::Instant;
 use parking_lot::Mutex;
 use tribunal_adapter::NodeStatus;
 use tribunal_adapter::manifest_schema::{ClaimKind, LogMeanings};
-use tribunal_adapter::readiness::{NodeProbe, Pattern};
+use tribunal_adapter::readiness::{NodeProbe, Pattern, parse_term};
 use tribunal_adapter::service::Service;
 use tribunal_nemesis::Node;
 use tribunal_record::claims::{Claims, Statement};
@@ -72,7 +72,7 @@ impl ProtocolWatch {
                 continue;
             };
             if *kind == ClaimKind::Leads && !groups.contains_key(LogMeanings::SHARD) {
-                let term = groups.get(kind.subject()).and_then(|it| it.parse().ok());
+                let term = groups.get(kind.subject()).and_then(|it| parse_term(it));
                 self.add_election(node, term.unwrap_or(0), at);
             }
 

@@ -178,6 +178,41 @@ fn power_fails_by_default_only_where_stands_names_it() {
 }
 
 #[test]
+fn an_election_is_interrupted_only_with_its_line_and_within_the_contract() {
+    let interrupts = |lines: &str| {
+        let plan = plan_of(
+            &format!("[node]\ncommand = ['true']\nports = [7000]\n{lines}"),
+            json!({}),
+        );
+        let layout = Layout {
+            has_switch: true,
+            ..Layout::of(&plan)
+        };
+        let attempts = (failover::SCENARIO.attempts)(&layout).unwrap();
+        let mut steps = attempts.iter().flat_map(|it| steps_of(&layout, it, 0));
+        steps.any(|step| {
+            matches!(
+                step,
+                Step::Hold(ScheduledFault {
+                    after: Some(TriggerEvent::Log(_)),
+                    ..
+                })
+            )
+        })
+    };
+
+    let leads = r"log-means.leads = 'term (?<term>\d+)'";
+    assert!(interrupts(leads));
+    assert!(!interrupts(""));
+    for limit in ["kill = 'minority'", "packet = 'none'"] {
+        assert!(
+            !interrupts(&format!("{leads}\n[contract]\nstands.{limit}")),
+            "{limit}"
+        );
+    }
+}
+
+#[test]
 fn only_an_edge_in_use_gets_faults() {
     let edges = |calls: &[(u8, u8)]| {
         let observed = ObservedStart {
