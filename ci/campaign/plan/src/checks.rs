@@ -187,3 +187,33 @@ pub fn detection_limit(within: Duration) -> Duration {
 pub fn settle_time(within: Duration) -> Duration {
     2 * detection_limit(within)
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use crate::testing::resolved;
+
+    #[test]
+    fn the_flag_outranks_the_manifest_and_both_speak_only_of_registers() {
+        let folder = tempfile::tempdir().unwrap();
+        let manifest = "version = 1\nname = 'kv'\nspec = 'sequential'\nclient.speaks = 'redis'\n\
+                        node = { command = ['true'], ports = [7000] }";
+        std::fs::write(folder.path().join("system.toml"), manifest).unwrap();
+        let judge = |workload: &str, spec: Option<&str>| {
+            let plan =
+                resolved(json!({ "system": folder.path(), "workload": workload, "spec": spec }));
+            plan.ok().map(|it| it.checks.judge.name())
+        };
+
+        assert_eq!(judge("register", None), Some("sequential"));
+        assert_eq!(judge("register", Some("causal")), Some("causal"));
+        assert_eq!(
+            judge("register", Some("linearizable")),
+            Some("cas-register")
+        );
+        assert_eq!(judge("register", Some("queue")), None);
+        assert_eq!(judge("counter", None), Some("counter"));
+        assert_eq!(judge("counter", Some("causal")), None);
+    }
+}

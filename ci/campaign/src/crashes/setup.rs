@@ -259,6 +259,12 @@ pub fn check_support(plan: &Plan) -> anyhow::Result<()> {
              meet power failures with `run --faults power-loss`"
         );
     }
+    if plan.checks.has_weaker_model() {
+        refuse!(
+            "the `spec` of {name} allows stale reads, so a read after a restart cannot show what a crash \
+             lost; try `run --faults power-loss`"
+        );
+    }
     if !can_show_loss(plan.load.workload) {
         refuse!(
             "the workload `{workload}` cannot show what a crash lost; choose another --workload"
