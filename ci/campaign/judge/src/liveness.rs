@@ -114,7 +114,10 @@ fn check_minority(survivors: &MinorityLoss, course: &Course) -> Option<Check> {
     let about = survivors.describe("");
     let missing = survivors.missing.join(", ");
     let shown = format!("{about}: {missing} for {}", HumanTime(survivors.time));
-    let says = FailureKind::MinorityOutage.because(format!("{}.", FailureKind::MinorityOutage));
+    let says = FailureKind::MinorityOutage.because(format!(
+        "{}: {missing}.",
+        survivors.describe(" did not serve")
+    ));
     let witness = json!({ "away": survivors.last, "why": survivors.missing });
     let waited = Waited::During(Phase::MinorityDown);
     let outage = Check::invalid(LIVENESS, about, witness, shown, waited).saying(says);

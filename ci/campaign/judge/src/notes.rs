@@ -163,7 +163,8 @@ fn low_rate_note(plan: &Plan, record: &RunRecord, load: &PhaseReport) -> Option<
 fn final_read_notes(plan: &Plan, record: &RunRecord) -> Vec<ThinNote> {
     let mut notes = Vec::new();
     let missed = record.course.unanswered.iter().flatten();
-    for node in missed.filter(|node| node.refused) {
+    let followers = record.clients.meter.last_responses.followers();
+    for node in missed.filter(|node| node.refused && !followers.contains(&node.node)) {
         let name = node_name(node.node);
         let why = node.why.as_deref().unwrap_or_default();
         let note = format!("{name} refused its final reads: {why}");
