@@ -17,6 +17,9 @@ pub struct Anomalies {
     /// The strongest consistency model that is known to hold, if only stale reads fail.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub holds: Option<&'static str>,
+    /// A stronger model that the search could not decide in its time.
+    #[serde(skip)]
+    pub undecided: Option<&'static str>,
     /// Whether the examples convince without the checker's own drawing.
     #[serde(skip)]
     pub are_complete: bool,
@@ -61,20 +64,33 @@ impl Anomalies {
             lines.extend(example.lines(width));
             paragraphs.push(lines.join("\n"));
         }
-        if let Some(model) = self.holds {
-            let sentence = format!(
-                "Only stale reads fail; the strongest model that is known to hold is {model}. If the store \
-                 reads locally by design, check it with --spec {model}."
-            );
+        if let Some(sentence) = self.describe_models() {
             paragraphs.push(wrap_beside("", &sentence, width).join("\n"));
         }
 
         // A drawing begins by saying which event it is about.
-        let is_classified = self.examples.iter().any(|it| it.keys.is_some());
-        let place = if is_classified { paragraphs.len() } else { 0 };
+        let place = if self.are_complete {
+            paragraphs.len()
+        } else {
+            0
+        };
         paragraphs.insert(place, drawing.trim_end().to_owned());
         paragraphs.retain(|it| !it.is_empty());
         paragraphs.join("\n\n")
+    }
+
+    fn describe_models(&self) -> Option<String> {
+        let candidate = self.undecided.or(self.holds)?;
+        let mut clauses = vec!["Only stale reads were found".to_owned()];
+        clauses.extend(
+            self.holds
+                .map(|model| format!("the strongest model that is known to hold is {model}")),
+        );
+        clauses.extend(self.undecided.map(|model| format!("{model} is undecided")));
+        Some(format!(
+            "{}. If the store reads locally by design, check it with --spec {candidate}.",
+            clauses.join("; ")
+        ))
     }
 }
 

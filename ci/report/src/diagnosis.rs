@@ -9,6 +9,7 @@
 //! | `scene`, `timeline` | the operations with their nodes, roles and faults; those of one example |
 //! | `register`, `kinds`, `sentences` | the wrong reads of a register, their kinds, and their words |
 //! | `examples` | chooses the example of each kind |
+//! | `lists` | the appends of transactions that were lost or applied twice |
 //! | `objects`, `contradictions` | the sentences about other objects, and about transactions |
 
 mod contradictions;
@@ -16,6 +17,7 @@ mod examples;
 mod kinds;
 #[cfg(test)]
 mod kinds_tests;
+mod lists;
 mod objects;
 mod register;
 mod scene;
@@ -95,7 +97,9 @@ pub fn diagnose(
     let first = explain(&scene, proof, &findings, &judged.broken);
 
     let Some(mut diagnosis) = examples::of_findings(&scene, &findings) else {
-        return Some(examples::of_proof(&scene, proof, first, &judged.broken));
+        let mut diagnosis = examples::of_proof(&scene, proof, first, &judged.broken);
+        lists::add_to(&mut diagnosis, &scene);
+        return Some(diagnosis);
     };
     examples::add_unclassified(&mut diagnosis.anomalies, &findings, &judged.broken);
     diagnosis.about_witness = Some(first.text);

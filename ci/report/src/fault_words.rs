@@ -5,10 +5,12 @@ use std::collections::BTreeMap;
 use tribunal_histories::Value;
 use tribunal_histories::faults::FaultSpan;
 use tribunal_nemesis::report::{MOMENT, ROLLING};
-use tribunal_nemesis::{FaultKind, FaultReport, ServiceEdge, Shape, parse_node};
+use tribunal_nemesis::{Cut, FaultKind, FaultReport, ServiceEdge, Shape, parse_node};
 
 /// The fact with the links between nodes on which a fault on an edge had an effect.
 const LINKS: &str = "links";
+
+const LOSSES_NAMED: usize = 2;
 
 /// The parts of a fault that its words need.
 #[derive(Clone)]
@@ -21,6 +23,10 @@ pub struct FaultOutline {
     moment: Option<String>,
     /// Whether each target was back before the next one was hit.
     is_rolling: bool,
+    /// Whether a partition has closed the connections, and not only held their data.
+    resets: bool,
+    /// The unsynced data that a power loss has taken from the first target that had any.
+    losses: Vec<String>,
 }
 
 /// Returns the caller and the callee, if a target is an edge.
@@ -37,6 +43,8 @@ impl FaultOutline {
             targets: links.unwrap_or_else(|| fault.targets.clone()),
             moment: fault.moment().map(str::to_owned),
             is_rolling: fault.evidence.facts.contains_key(ROLLING),
+            resets: fault.cut == Some(Cut::Reset),
+            losses: losses_of(&fault.targets, |name| fault.evidence.facts.get(name)),
         }
     }
 
@@ -50,8 +58,13 @@ impl FaultOutline {
         }
 
         let evidence = fault.last.and_then(|last| last.field("evidence"));
-        let fact = |name| field_of(field_of(evidence?, "facts")?, name);
+        let fact = |name: &str| field_of(field_of(evidence?, "facts")?, name);
         FaultOutline {
+            losses: losses_of(&targets, fact),
+            resets: fault
+                .first
+                .field("cut")
+                .is_some_and(|cut| cut.to_text().parse() == Ok(Cut::Reset)),
             name: fault.name().to_owned(),
             shape: shape.and_then(|shape| shape.to_text().parse().ok()),
             targets: links_in(fact(LINKS)).unwrap_or(targets),
@@ -84,6 +97,18 @@ impl FaultOutline {
             Some(moment) => format!("{effect} {moment}"),
             None => effect,
         }
+    }
+
+    /// The same, with the connections or the data that it has destroyed.
+    pub fn describe_with_losses(&self) -> String {
+        let mut words = self.describe();
+        if self.resets {
+            words += ", with connections reset";
+        }
+        if !self.losses.is_empty() {
+            words += &format!("; not synced: {}", self.losses.join(", "));
+        }
+        words
     }
 
     fn describe_effect(&self) -> String {
@@ -138,6 +163,18 @@ impl FaultOutline {
         });
         Vec::from_iter(clauses).join(", and ")
     }
+}
+
+fn losses_of<'a>(targets: &[String], fact: impl Fn(&str) -> Option<&'a Value>) -> Vec<String> {
+    let mut of_nodes = targets
+        .iter()
+        .filter_map(|node| fact(&format!("{node}_lost"))?.as_list());
+    let losses = of_nodes.find(|it| !it.is_empty()).unwrap_or_default();
+    losses
+        .iter()
+        .take(LOSSES_NAMED)
+        .map(Value::to_text)
+        .collect()
 }
 
 fn field_of<'a>(value: &'a Value, name: &str) -> Option<&'a Value> {
@@ -232,6 +269,8 @@ mod tests {
                 targets: targets.split(' ').map(str::to_owned).collect(),
                 moment: None,
                 is_rolling: false,
+                resets: false,
+                losses: Vec::new(),
             };
             assert_eq!(fault.describe(), words);
 

@@ -30,7 +30,7 @@ const LIBRARY_FRAMES: [&str; 9] = [
 ];
 
 /// Faults break connections on purpose, and correct programs log that.
-const CONNECTION_WORDS: [&str; 10] = [
+const CONNECTION_WORDS: [&str; 11] = [
     "connect",
     "socket",
     "brokenpipe",
@@ -41,6 +41,7 @@ const CONNECTION_WORDS: [&str; 10] = [
     "endofstream",
     "interrupted",
     "econn",
+    "ioexception",
 ];
 
 /// The traces that have one cause, by the first of them.

@@ -46,9 +46,15 @@ pub fn add_strongest(
             continue;
         }
         let judged = Checker::weaker(property).judge(history, nil, None, limits.clone());
-        if judged.is_ok_and(|it| it.verdict == Conclusion::Valid) {
-            anomalies.holds = Some(property.name());
-            return;
+        match judged.map(|it| it.verdict) {
+            Ok(Conclusion::Valid) => {
+                anomalies.holds = Some(property.name());
+                return;
+            }
+            Ok(Conclusion::Unknown) => {
+                anomalies.undecided = anomalies.undecided.or(Some(property.name()))
+            }
+            Ok(Conclusion::Invalid) | Err(_) => {}
         }
     }
 }

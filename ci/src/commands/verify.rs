@@ -308,6 +308,10 @@ impl InputFile {
             Some(Streamed::Registers(packed)) if packed.fits_whole_into(args.memory()) => {
                 self.full_history(args).ok()
             }
+            // A run has held its whole history, and `verify` should name the same kinds.
+            Some(Streamed::Transactions(_)) if self.file.join(VERDICT).is_file() => {
+                self.full_history(args).ok()
+            }
             _ => None,
         };
         whole.unwrap_or(Cow::Borrowed(&self.history))

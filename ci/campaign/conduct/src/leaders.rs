@@ -11,8 +11,9 @@ use tribunal_report::roles::{PROBE_GAP_MAX_MS, ProbedRole};
 use tribunal_report::run::Leadership;
 use tribunal_runtime::adapter::{Capability, NodeStatus};
 
-/// Ten polls a second reduced the throughput of a busy cluster by a tenth.
-const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// Ten polls a second reduced the throughput of a busy cluster by a tenth. With two, most roles during
+/// short faults were unknown.
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// If answers are slow, the pause between polls is this many times as long as they take.
 const PAUSE_FACTOR: u32 = 20;

@@ -6,7 +6,9 @@ use tribunal_plan::folder::RunFolder;
 use tribunal_record::RunRecord;
 use tribunal_record::executions::{Execution, TestEnd};
 use tribunal_report::circumstances::{ChangedKey, Circumstances, NearbyFault};
+use tribunal_report::failure::FailureKind;
 use tribunal_report::node_logs::LogTime;
+use tribunal_report::phase::Phase;
 use tribunal_report::rare_lines::LogSearch;
 use tribunal_report::run::{Check, LIVENESS, RunReport, TESTS};
 use tribunal_report::stack::{EdgeReport, ServiceReport};
@@ -124,6 +126,19 @@ fn trail_in_record(check: &Check, record: &RunRecord, edges: &NodeEdges) -> Opti
                 return Some(Trail::before(at..at + SILENCE_AFTERMATH));
             }
 
+            // The cause came before the wait for a recovery, and not at its end.
+            if check.kind == Some(FailureKind::MinorityOutage) {
+                let time = record
+                    .timeline
+                    .time_of(Phase::MinorityDown..=Phase::MinorityDown)?;
+                let [from, until] =
+                    [time.start, time.end].map(|at| at.saturating_duration_since(origin));
+                return Some(Trail::before(from..until));
+            }
+            if let Some(breakdown) = &record.course.breakdown {
+                return Some(Trail::before(breakdown.time.start..breakdown.time.start));
+            }
+
             let healed = Duration::from_nanos(record.course.healing.healed_ns);
             let (_, last_phase) = record.timeline.phases().last()?;
             let ended = last_phase.start.saturating_duration_since(origin);
@@ -164,7 +179,7 @@ fn collect(
         let TimedFault { id, outline, time } = &ranked.fault;
         NearbyFault {
             id: *id,
-            says: outline.describe(),
+            says: outline.describe_with_losses(),
             from_ms: ms(time.start),
             until_ms: (time.end != u64::MAX).then(|| ms(time.end)),
             failing_keys: changes.as_ref().and(Some(ranked.failing_keys)),

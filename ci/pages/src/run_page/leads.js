@@ -73,7 +73,7 @@ function showAnomaly({ kind, keys, says, steps, remarks }) {
 }
 
 for (const { anomalies = [], holds } of broken) {
-  anomalies.forEach(showAnomaly);
+  anomalies.filter(({ keys, steps }) => keys || steps.length > 0).forEach(showAnomaly);
   if (holds) byId('anomalies').append(element('p', `Only stale reads fail; the strongest model that is known to hold is ${holds}.`));
 }
 for (const { broken_keys: keys = [], anomalies = [] } of broken) {

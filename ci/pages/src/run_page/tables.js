@@ -80,7 +80,7 @@ const transactions = (witness) => witness?.transactions && [
 // A witness that is drawn needs no second one in words.
 for (const check of broken) {
   if ((check.page || check.checker === 'linearizability') && byId('drawing')) continue;
-  if (check.anomalies?.some(anomaly => anomaly.keys)) continue;
+  if (check.anomalies?.[0].keys) continue;
   const whole = check.witness?.lines?.join('\n') ?? transactions(check.witness) ?? JSON.stringify(check.witness, null, 2) ?? '';
   byId('witnesses').append(element('h2', quoting(sentence(check))), element('pre', whole.slice(0, 20000)));
 }

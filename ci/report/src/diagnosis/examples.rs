@@ -50,8 +50,8 @@ pub fn of_findings(scene: &Scene<'_>, findings: &[Finding<'_>]) -> Option<Diagno
         headline: examples[0].kind.clone().because(&examples[0].says),
         anomalies: Anomalies {
             examples,
-            holds: None,
             are_complete: true,
+            ..Anomalies::default()
         },
         trail: trail_of(scene, worst),
         wrong_operation: Some(worst.read.operation.invoked),
@@ -191,16 +191,21 @@ pub fn of_proof(
     let has_nodes = operations.iter().any(|it| scene.node_of(it).is_some());
     let adds_writes = matches!(proof, Proof::Order(witness) if is_of_register(witness) && operations.len() > witness.needed.len());
 
-    let mut anomalies = Anomalies::default();
+    let mut steps = Vec::new();
     if (has_nodes || adds_writes) && !is_in_background {
-        anomalies.examples.push(Counterexample {
-            kind: headline.kind.clone(),
-            keys: None,
-            says: headline.text.clone(),
-            steps: timeline::steps(scene, &operations, trail.as_ref()),
-            remarks: Vec::new(),
-        });
+        steps = timeline::steps(scene, &operations, trail.as_ref());
     }
+    let example = Counterexample {
+        kind: headline.kind.clone(),
+        keys: None,
+        says: headline.text.clone(),
+        steps,
+        remarks: Vec::new(),
+    };
+    let anomalies = Anomalies {
+        examples: vec![example],
+        ..Anomalies::default()
+    };
     Diagnosis {
         headline,
         anomalies,

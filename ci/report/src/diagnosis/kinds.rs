@@ -75,6 +75,10 @@ pub fn find<'a>(scene: &'a Scene<'_>, keys: &BTreeSet<Option<&Value>>) -> Vec<Fi
         misses.extend(of_key);
     }
 
+    // An old value may also come from a write that only seemed to fail.
+    let failures_take_effect = findings.iter().any(|it| it.anomaly == Anomaly::FailedWrite);
+    misses.retain(|miss| !miss.may_be_failed_write(scene, failures_take_effect));
+
     // A store that has once served a merely stale read may have done so each time.
     let reads_stale = misses
         .iter()
@@ -238,8 +242,16 @@ impl<'a> Miss<'_, 'a> {
             return None;
         }
         let reads = self.split_at_last_sighting().1;
-        let first = *reads.first()?;
         let last_reads = last_by_node(scene, reads);
+
+        // An earlier read at another node may have been merely stale.
+        let shows_loss =
+            |read: &&Read<'a>| !reads_stale || scene.role_of(read.operation) == Some(Role::Leader);
+        let first = *reads
+            .iter()
+            .find(shows_loss)
+            .or(last_reads.first())
+            .or(reads.last())?;
 
         let (fate, witnesses) = if self.is_gone_in_the_end(scene, reads) {
             (
@@ -302,6 +314,16 @@ impl<'a> Miss<'_, 'a> {
             && scene.faults_during(written..missed).next().is_some()
     }
 
+    /// Unless failed writes are known to take effect, only one with an error in the meantime counts.
+    fn may_be_failed_write(&self, scene: &Scene<'_>, failures_take_effect: bool) -> bool {
+        let Some(failed) = self.register.failed_source_of(&self.reads[0]) else {
+            return false;
+        };
+        let is_recent = end_of(failed) > self.write.operation.invoked;
+        failures_take_effect
+            || is_recent && scene.error_of(failed).is_some() && self.survival().is_none()
+    }
+
     /// Whether the old value came back while the only request to write it was still open.
     fn may_be_repetition(&self) -> bool {
         let read = &self.reads[0];
@@ -317,13 +339,16 @@ impl<'a> Miss<'_, 'a> {
     fn survival(&self) -> Option<&Read<'a>> {
         self.sightings
             .iter()
-            .find(|it| it.operation.invoked > self.reads[0].operation.invoked)
+            .find(|it| it.operation.invoked > end_of(self.reads[0].operation))
     }
 
     fn split_at_last_sighting(&self) -> (&[Read<'a>], &[Read<'a>]) {
         let seen = self.sightings.last().map_or(0, |it| it.operation.invoked);
-        self.reads
-            .split_at(self.reads.partition_point(|it| it.operation.invoked < seen))
+        let before = self
+            .reads
+            .iter()
+            .take_while(|it| end_of(it.operation) < seen);
+        self.reads.split_at(before.count())
     }
 
     fn finding(&self, anomaly: Anomaly, read: Read<'a>, mut fate: Fate) -> Finding<'a> {

@@ -1,5 +1,6 @@
 //! The kinds of anomaly in small histories, among the nodes of [`failover`].
 
+use tribunal_checker::transactions::Level;
 use tribunal_checker::{Checker, Conclusion, Limits};
 use tribunal_histories::{Event, Header, Kind, Process};
 
@@ -111,6 +112,10 @@ fn a_kind_is_claimed_only_with_its_proof() {
             "4..4.5 all kill; 5 n3 read 5; 5.1 n1 read 7",
         ),
         (&[FailedWrite], "3 n1 write 9 fail; 4 n1 read 9"),
+        (
+            &[FailedWrite],
+            "3 n1 write 9 fail; 4 n1 read 9; 5 n1 write 5 fail; 7 n1 read 5; 7 n3 read 5",
+        ),
         (&[UnwrittenValue], "4 n1 read 9"),
         (
             &[AppliedTwice],
@@ -176,6 +181,34 @@ fn a_weaker_model_does_not_excuse_an_empty_store() {
     let is_emptied = |text| find_emptied_keys(&history(text), Context::NONE).is_some();
     assert!(is_emptied("1 n1 write 5; 3 n1 read null; 3 n2 read null"));
     assert!(!is_emptied("1 n1 write 5; 3 n1 read 5; 3.1 n2 read null"));
+}
+
+#[test]
+fn an_append_is_lost_only_if_the_last_read_is_no_old_copy() {
+    let kinds = |list: &str| {
+        let history = history(&format!(
+            r#"1 n1 txn [["append",1,5]]; 1.1 n1 txn [["append",1,6]]; 1.2 n1 txn [["r",1,{list}]]"#
+        ));
+        let judged = Checker::Level(Level::StrictSerializable).judge(
+            &history,
+            None,
+            None,
+            Limits::default(),
+        );
+        let found = diagnose(&history, &judged.unwrap(), Context::NONE)
+            .unwrap()
+            .anomalies
+            .examples;
+        Vec::from_iter(
+            found
+                .iter()
+                .filter(|it| it.keys.is_some())
+                .map(|it| it.kind.to_string()),
+        )
+    };
+    assert_eq!(kinds("[6]"), ["A lost write"]);
+    assert_eq!(kinds("[5,6,5]"), ["An operation applied twice"]);
+    assert_eq!(kinds("[5]"), [""; 0]);
 }
 
 /// Tries all sequences of four of these operations, of which one may overlap the next.

@@ -228,13 +228,15 @@ impl<'a> Register<'a> {
             .map(Misread::Stale)
     }
 
-    fn explain_missing_source(&self, read: &Read<'_>) -> Misread<'a> {
-        let failed = self
-            .failed_writes
-            .get(read.value)
-            .map_or(&[][..], Vec::as_slice);
+    /// The last failed write of a read's value that had begun by the end of the read.
+    pub fn failed_source_of(&self, read: &Read<'_>) -> Option<&'a Operation> {
+        let failed = self.failed_writes.get(read.value)?;
         let begun = failed.partition_point(|it| it.invoked < end_of(read.operation));
-        if let Some(write) = failed[..begun].last() {
+        failed[..begun].last().copied()
+    }
+
+    fn explain_missing_source(&self, read: &Read<'_>) -> Misread<'a> {
+        if let Some(write) = self.failed_source_of(read) {
             return Misread::Failed(write);
         }
         match self.sources.get(read.value) {

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use tribunal_checker::ClientNames;
+use tribunal_checker::transactions::TXN;
 use tribunal_histories::{Event, History, Nil, Operation, Outcome, Value};
 
 use super::Context;
@@ -27,7 +28,12 @@ pub struct Scene<'a> {
 }
 
 pub fn is_read(operation: &Operation) -> bool {
-    matches!(operation.f.as_str(), "read" | "get")
+    let is_read_step =
+        |step: &Value| matches!(step.as_list(), Some([Value::Text(f), ..]) if f == "r");
+    match (operation.f.as_str(), &operation.argument) {
+        (TXN, Value::List(steps)) => steps.iter().all(is_read_step),
+        (f, _) => matches!(f, "read" | "get"),
+    }
 }
 
 impl<'a> Scene<'a> {
@@ -100,6 +106,10 @@ impl<'a> Scene<'a> {
     pub fn node_of(&self, operation: &Operation) -> Option<&'a str> {
         let mut events = operation.completed.into_iter().chain([operation.invoked]);
         events.find_map(|index| self.event(index)?.node.as_deref())
+    }
+
+    pub fn error_of(&self, operation: &Operation) -> Option<&'a str> {
+        self.event(operation.completed?)?.error.as_deref()
     }
 
     pub fn time_of(&self, operation: &Operation) -> Span {

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use tribunal_checker::brief;
 use tribunal_histories::Value;
+use tribunal_nemesis::FaultKind;
 use tribunal_terminal::units::HumanTime;
 
 use super::kinds::{Cause, Fate, Finding};
@@ -12,6 +13,7 @@ use super::objects::other_key_hint;
 use super::register::Write;
 use super::scene::{Scene, is_read};
 use crate::anomaly::Anomaly;
+use crate::trail::Span;
 
 /// Fewer lost writes have something in common by chance.
 const PATTERN_MIN: usize = 4;
@@ -105,42 +107,29 @@ pub fn describe_premise(finding: &Finding<'_>) -> Option<String> {
     let value = brief(finding.read.value);
     Some(match finding.cause {
         Cause::FailedWrite(_) => format!("Every write of {value} to this key until then failed."),
+        Cause::Missed(..) if *finding.read.value == Value::Null => {
+            "No operation cleared the key in between.".to_owned()
+        }
         Cause::Missed(..) => format!("No other write of {value} came in between, or was pending."),
         Cause::NoWrite | Cause::LaterWrite(_) | Cause::OtherReplica(_) => return None,
     })
 }
 
-/// Says what all lost writes have in common: their operation, and their age at the next crash.
+/// Says what all lost writes have in common: their operation, and the crashes that followed them.
 pub fn describe_losses(scene: &Scene<'_>, findings: &[&Finding<'_>]) -> Vec<String> {
     let mut names = BTreeSet::new();
-    let mut ages = Vec::new();
-    let mut crashes = BTreeSet::new();
+    let mut times = Vec::new();
     for finding in findings {
-        let Cause::Missed(write, _) = finding.cause else {
-            continue;
-        };
-        names.insert(write.operation.f.as_str());
-
-        let acknowledged = scene.time_of(write.operation).end;
-        let missed = scene.time_of(finding.read.operation).start;
-        let between = Vec::from_iter(
-            scene
-                .faults_during(acknowledged..missed)
-                .filter(|it| it.is_crash()),
-        );
-        ages.extend(
-            between
-                .first()
-                .map(|it| it.time.start.saturating_sub(acknowledged)),
-        );
-        crashes.insert(BTreeSet::from_iter(
-            between.iter().filter_map(|it| it.outline.kind()),
-        ));
+        if let Cause::Missed(write, _) = finding.cause {
+            names.insert(write.operation.f.as_str());
+            times.push(
+                scene.time_of(write.operation).end..scene.time_of(finding.read.operation).end,
+            );
+        }
     }
 
-    let count = findings.len();
     let mut sentences = Vec::new();
-    if count < PATTERN_MIN {
+    if times.len() < PATTERN_MIN {
         return sentences;
     }
     if let [name] = Vec::from_iter(names)[..]
@@ -149,26 +138,36 @@ pub fn describe_losses(scene: &Scene<'_>, findings: &[&Finding<'_>]) -> Vec<Stri
             .iter()
             .any(|it| !is_read(it) && it.f != name)
     {
-        sentences.push(format!("All {count} lost writes were a `{name}`."));
+        sentences.push(format!("All {} lost writes were a `{name}`.", times.len()));
+    }
+    sentences.extend(describe_crashes(scene, &times));
+    sentences
+}
+
+/// `None` unless each of these times has a crash. They last from a write until the read that missed it.
+fn describe_crashes(scene: &Scene<'_>, times: &[Span]) -> Option<String> {
+    let mut fewest = usize::MAX;
+    let mut oldest_ns = 0;
+    // A kill keeps what a node has written without a sync, and a power loss does not.
+    let mut needs_power_loss = true;
+    for time in times {
+        let crashes = Vec::from_iter(scene.faults_during(time.clone()).filter(|it| it.is_crash()));
+        oldest_ns = oldest_ns.max(crashes.first()?.time.start.saturating_sub(time.start));
+        fewest = fewest.min(crashes.len());
+        needs_power_loss &= crashes
+            .iter()
+            .any(|it| it.outline.kind() == Some(FaultKind::PowerLoss));
     }
 
-    // A kill keeps what the node has written without a sync, and a power loss does not.
-    let common = crashes
-        .into_iter()
-        .reduce(|one, other| &one & &other)
-        .unwrap_or_default();
-    if ages.len() == count {
-        ages.sort_unstable();
-        let [median, oldest] =
-            [count / 2, count - 1].map(|at| HumanTime(Duration::from_nanos(ages[at])));
-        let crash = match Vec::from_iter(common)[..] {
-            [kind] => format!("`{kind}`"),
-            _ => "crash".to_owned(),
-        };
-        sentences.push(format!(
-            "Each of the {count} losses followed a {crash}. At the next crash, half of these writes were \
-             at most {median} old, and the oldest {oldest}."
-        ));
+    let crashes = match (fewest, needs_power_loss) {
+        (1, true) => "a power loss".to_owned(),
+        (1, false) => "a crash, and a kill was enough".to_owned(),
+        _ => format!("at least {fewest} crashes"),
+    };
+    let mut sentence = format!("Each loss followed {crashes}");
+    if oldest_ns > 0 {
+        let oldest = HumanTime(Duration::from_nanos(oldest_ns));
+        sentence += &format!("; the writes were up to {oldest} old at the next crash");
     }
-    sentences
+    Some(sentence + ".")
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use tribunal_checker::brief;
+use tribunal_checker::transactions::TXN;
 use tribunal_histories::{Operation, Outcome, Value};
 
 use super::scene::Scene;
@@ -15,23 +16,47 @@ const FAULTS_SHOWN: usize = 3;
 
 const ERROR_LENGTH_MAX: usize = 60;
 
-/// Enough for a transaction of four short steps.
-const LIST_LENGTH_MAX: usize = 100;
+const LIST_LENGTH_MAX: usize = 60;
+
+/// An operation that has waited so long during a fault has probably met a timeout inside the system.
+const LONG_WAIT_NS: u64 = 1_000_000_000;
 
 pub fn steps(scene: &Scene<'_>, operations: &[&Operation], trail: Option<&Trail>) -> Vec<Step> {
     let invoked = BTreeSet::from_iter(operations.iter().map(|it| it.invoked));
     let operations = invoked.iter().filter_map(|it| scene.operation(*it));
     let mut steps = Vec::from_iter(operations.map(|it| operation_step(scene, it)));
 
-    let ranked = trail
-        .map(|it| it.rank(scene.faults.clone()))
+    let faults = trail
+        .map(|it| choose_faults(scene, it, &steps))
         .unwrap_or_default();
-    for fault in ranked.iter().take(FAULTS_SHOWN) {
-        let step = fault_step(&fault.fault);
+    for step in faults.iter().map(fault_step) {
         let place = steps.partition_point(|it| it.from_ns <= step.from_ns);
         steps.insert(place, step);
     }
     steps
+}
+
+fn choose_faults(scene: &Scene<'_>, trail: &Trail, operations: &[Step]) -> Vec<TimedFault> {
+    let mut faults = Vec::from_iter(
+        trail
+            .rank(scene.faults.clone())
+            .into_iter()
+            .map(|it| it.fault),
+    );
+
+    // One that had just been healed matters if there is no other.
+    let is_within = |fault: &TimedFault| fault.time.end >= trail.window.start;
+    if faults.iter().any(is_within) {
+        faults.retain(is_within);
+    }
+
+    let has_held_up = |fault: &TimedFault, operation: &Step| {
+        let until = operation.until_ns.unwrap_or(0).min(fault.time.end);
+        until.saturating_sub(operation.from_ns.max(fault.time.start)) >= LONG_WAIT_NS
+    };
+    faults.sort_by_key(|fault| !operations.iter().any(|it| has_held_up(fault, it)));
+    faults.truncate(FAULTS_SHOWN);
+    faults
 }
 
 fn operation_step(scene: &Scene<'_>, operation: &Operation) -> Step {
@@ -53,7 +78,7 @@ fn fault_step(fault: &TimedFault) -> Step {
     Step {
         from_ns: start,
         until_ns: if end == u64::MAX { None } else { Some(end) },
-        text: fault.outline.describe(),
+        text: fault.outline.describe_with_losses(),
         ..Step::default()
     }
 }
@@ -63,20 +88,19 @@ fn describe_operation(scene: &Scene<'_>, operation: &Operation) -> String {
     let (f, argument) = (&operation.f, &operation.argument);
     let call = match argument {
         Value::Null => f.clone(),
+        // The checker has listed its steps.
+        _ if f == TXN => f.clone(),
         _ => format!("{f} {}", show(argument)),
     };
-    let error = operation
-        .completed
-        .and_then(|index| scene.event(index)?.error.as_ref());
-    let error = error
+    let error = scene
+        .error_of(operation)
         .map(|it| format!(" (`{}`)", cut(it, ERROR_LENGTH_MAX)))
         .unwrap_or_default();
 
     match &operation.outcome {
         Outcome::Fail => format!("{call} failed{error}"),
         Outcome::Info => format!("{call}, outcome unknown{error}"),
-        // Its response repeats the request.
-        Outcome::Ok(steps @ Value::List(_)) if f == "txn" => format!("{f} {}", show(steps)),
+        Outcome::Ok(_) if f == TXN => call,
         Outcome::Ok(response)
             if *argument != Value::Null && [argument, &Value::Null].contains(&response) =>
         {

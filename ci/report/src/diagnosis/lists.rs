@@ -1,0 +1,189 @@
+//! Appends in transactions that were lost or applied twice. A checker of isolation sees a loss only as
+//! a cycle, which may lead through many innocent transactions.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use tribunal_checker::brief;
+use tribunal_checker::transactions::TXN;
+use tribunal_histories::{Operation, Outcome, Value};
+
+use super::register::end_of;
+use super::scene::Scene;
+use super::sentences::name_key;
+use super::{Diagnosis, REST, timeline};
+use crate::anomaly::Anomaly;
+use crate::counterexample::Counterexample;
+use crate::failure::FailureKind;
+use crate::trail::Trail;
+
+#[derive(Default)]
+struct List<'a> {
+    /// The transactions that append each element.
+    appends: BTreeMap<&'a Value, Vec<&'a Operation>>,
+    /// By invocation.
+    reads: Vec<(&'a Operation, &'a [Value])>,
+}
+
+struct WrongAppend<'a> {
+    key: &'a Value,
+    element: &'a Value,
+    append: &'a Operation,
+    /// The first read from which on it is wrong.
+    read: &'a Operation,
+}
+
+/// Adds the examples. They get the headline if the checker's own says no more.
+pub fn add_to(diagnosis: &mut Diagnosis, scene: &Scene<'_>) {
+    let lists = collect(scene);
+    let lost = Vec::from_iter(
+        lists
+            .iter()
+            .filter_map(|(key, list)| list.find_lost(scene, key)),
+    );
+    let doubled = Vec::from_iter(
+        lists
+            .iter()
+            .filter_map(|(key, list)| list.find_doubled(key)),
+    );
+
+    let kinds = [(Anomaly::LostWrite, lost), (Anomaly::AppliedTwice, doubled)];
+    let found = kinds
+        .into_iter()
+        .filter_map(|(anomaly, all)| example(scene, anomaly, &all));
+    let (examples, trails): (Vec<_>, Vec<_>) = found.unzip();
+    let Some(worst) = examples.first() else {
+        return;
+    };
+
+    if matches!(
+        diagnosis.headline.kind,
+        FailureKind::Anomaly(Anomaly::NoOrder(_) | Anomaly::DuplicateElement)
+    ) {
+        let of_checker = std::mem::replace(
+            &mut diagnosis.headline,
+            worst.kind.clone().because(&worst.says),
+        );
+        diagnosis.about_witness = Some(of_checker.text);
+        diagnosis.trail = trails.into_iter().next();
+        diagnosis.anomalies.examples.clear();
+        diagnosis.anomalies.are_complete = true;
+    }
+    diagnosis.anomalies.examples.extend(examples);
+}
+
+fn collect<'a>(scene: &'a Scene<'_>) -> BTreeMap<&'a Value, List<'a>> {
+    let mut lists: BTreeMap<_, List<'a>> = BTreeMap::new();
+    for txn in scene.operations.iter().filter(|it| it.f == TXN) {
+        let (steps, has_reads) = match &txn.outcome {
+            Outcome::Ok(steps) => (steps, true),
+            Outcome::Fail | Outcome::Info => (&txn.argument, false),
+        };
+        for step in steps.as_list().unwrap_or_default() {
+            let Some([Value::Text(f), key, value]) = step.as_list() else {
+                continue;
+            };
+            let list = lists.entry(key).or_default();
+            match f.as_str() {
+                "append" => list.appends.entry(value).or_default().push(txn),
+                "r" if has_reads => list.reads.push((txn, value.as_list().unwrap_or_default())),
+                _ => {}
+            }
+        }
+    }
+    lists
+}
+
+impl<'a> List<'a> {
+    /// An acknowledged element that no later read has, although the last one is not just an old copy.
+    fn find_lost(&self, scene: &Scene<'_>, key: &'a Value) -> Option<WrongAppend<'a>> {
+        let &(last_read, elements) = self.reads.last()?;
+        let present = BTreeSet::from_iter(elements);
+        let appends_of_present = present
+            .iter()
+            .filter_map(|it| self.appends.get(it)?.first());
+        let newest = appends_of_present
+            .filter(|it| it.invoked != last_read.invoked)
+            .map(|it| it.invoked)
+            .max();
+
+        let read_time = scene.time_of(last_read);
+        let is_final = read_time.start > scene.last_write
+            && scene.faults_during(read_time.clone()).next().is_none();
+        let (element, appends) = self.appends.iter().find(|(element, appends)| {
+            let append = appends[0];
+            let has_rested =
+                is_final && scene.time_of(append).end + (REST.as_nanos() as u64) < read_time.start;
+            matches!(append.outcome, Outcome::Ok(_))
+                && !present.contains(*element)
+                && end_of(append) < last_read.invoked
+                && (has_rested && scene.readers.len() == 1 || newest > Some(end_of(append)))
+        })?;
+
+        let append = appends[0];
+        let lacking = self
+            .reads
+            .iter()
+            .rev()
+            .take_while(|(read, all)| read.invoked > end_of(append) && !all.contains(element));
+        Some(WrongAppend {
+            key,
+            element,
+            append,
+            read: lacking.last()?.0,
+        })
+    }
+
+    fn find_doubled(&self, key: &'a Value) -> Option<WrongAppend<'a>> {
+        let mut seen = BTreeSet::new();
+        let mut repeated = self.reads.last()?.1.iter().filter(|it| !seen.insert(*it));
+        let element = repeated.find(|it| self.appends.get(it).is_some_and(|all| all.len() == 1))?;
+
+        let has_it_twice = |all: &[Value]| all.iter().filter(|it| *it == element).count() > 1;
+        let (read, _) = self.reads.iter().find(|(_, all)| has_it_twice(all))?;
+        Some(WrongAppend {
+            key,
+            element,
+            append: self.appends[element][0],
+            read,
+        })
+    }
+}
+
+/// `all` has one append for each key. The one that was read soonest has met the fewest faults.
+fn example(
+    scene: &Scene<'_>,
+    anomaly: Anomaly,
+    all: &[WrongAppend<'_>],
+) -> Option<(Counterexample, Trail)> {
+    let wrong = all
+        .iter()
+        .min_by_key(|it| it.read.invoked.saturating_sub(it.append.invoked))?;
+    let (key, element) = (name_key(Some(wrong.key)), brief(wrong.element));
+    let (details, result) = match anomaly {
+        Anomaly::LostWrite => (
+            "and was acknowledged, but the last read of that list lacks it",
+            "is missing",
+        ),
+        _ => ("once, and a read returned it twice", "is there twice"),
+    };
+
+    let operations = [wrong.append, wrong.read];
+    let trail = Trail::of_operations(scene.history, &operations)?;
+    let mut steps = timeline::steps(scene, &operations, Some(&trail));
+    for step in &mut steps {
+        if step.invoked == Some(wrong.append.invoked) {
+            step.text += &format!(": append {element} to {key}");
+        } else if step.invoked.is_some() {
+            step.text += &format!(": read {key}, and {element} {result}");
+        }
+    }
+
+    let example = Counterexample {
+        says: format!("{anomaly}: a transaction appended {element} to {key} {details}."),
+        kind: FailureKind::Anomaly(anomaly),
+        keys: Some(all.len()),
+        steps,
+        remarks: Vec::new(),
+    };
+    Some((example, trail))
+}
