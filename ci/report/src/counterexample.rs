@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 use tribunal_terminal::output::{plain, wrap_beside};
 use tribunal_terminal::units::plural;
 
+use super::anomaly::Anomaly;
 use super::failure::FailureKind;
 
 /// Shorter times are no real ones: the history only counts its events.
@@ -52,6 +53,20 @@ pub struct Step {
 }
 
 impl Anomalies {
+    pub fn has_only_stale_reads(&self) -> bool {
+        use Anomaly::{StaleRead, StaleReadAtDeposedLeader, StaleReadAtFollower};
+
+        // The worst kind comes first, and these are the mildest.
+        let worst = self.examples.first().map(|it| &it.kind);
+        self.are_complete
+            && matches!(
+                worst,
+                Some(FailureKind::Anomaly(
+                    StaleRead | StaleReadAtFollower | StaleReadAtDeposedLeader
+                ))
+            )
+    }
+
     /// The text below the headline, which is the sentence of the first example. `drawing` is the checker's
     /// own evidence.
     pub fn show(&self, drawing: &str, width: usize) -> String {

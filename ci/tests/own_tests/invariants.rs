@@ -40,3 +40,12 @@ fn a_torn_line_is_no_claim_and_a_pattern_without_a_match_is_named() {
         "{notes}"
     );
 }
+
+#[test]
+fn a_torn_line_in_a_file_is_not_joined_to_the_next_start() {
+    let script = r"printf '0 up\nterm 4: voted for p12\nterm 4: voted for p1' >>app.log";
+    let system = Scripted::new(script, &format!("logs = ['app.log']{PATTERNS}"));
+    let (code, report) = system.run(&[KILL], &[]);
+    assert_eq!(code, 0, "{report}");
+    assert_eq!(check(&report, "invariants")["verdict"], "valid");
+}

@@ -63,6 +63,8 @@ pub struct OutputWatch {
     shared: Arc<WatchState>,
     /// The nodes of a service share one.
     protocols: BTreeMap<Node, Arc<ProtocolWatch>>,
+    /// The logs of the services that may make claims in files of their own.
+    claim_files: Vec<Arc<Mutex<NodeLogs>>>,
     threads: Mutex<Vec<JoinHandle<()>>>,
 }
 
@@ -161,16 +163,23 @@ impl OutputWatch {
             let logs = service
                 .program()
                 .and_then(|it| NodeLogs::new(it, system, &plans, protocol));
-            let Some(mut logs) = logs else {
+            let Some(logs) = logs else {
                 continue;
             };
 
             logs.declare(&mut watch.shared.findings.lock());
+            let logs = Arc::new(Mutex::new(logs));
+            if service
+                .program()
+                .is_some_and(|it| !it.logs.is_empty() && !it.log_means.0.is_empty())
+            {
+                watch.claim_files.push(Arc::clone(&logs));
+            }
             watch.repeat("watch-logs", move |state| {
                 thread::sleep(POLL_INTERVAL);
                 let is_serving = state.is_serving.load(Ordering::Relaxed);
                 let is_last = state.is_over.load(Ordering::Relaxed);
-                logs.read(&state.findings, is_serving, is_last);
+                logs.lock().read(&state.findings, is_serving, is_last);
             })?;
         }
         Ok(watch)
@@ -260,6 +269,13 @@ impl OutputWatch {
         self.protocols
             .get(&node)
             .is_none_or(|it| it.asks_for_roles())
+    }
+
+    /// Must be called before the crashed nodes start again.
+    pub fn note_crash(&self) {
+        for logs in &self.claim_files {
+            logs.lock().note_crash(&self.shared.findings);
+        }
     }
 
     pub fn note_empty_disk(&self, node: Node) {

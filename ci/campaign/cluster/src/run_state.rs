@@ -193,6 +193,8 @@ impl RunState {
 
     pub fn note_crash(&self) {
         self.workload().note_crash();
+        self.outputs.note_crash();
+
         let next = self.next_process.load(Ordering::Relaxed);
         self.first_process_since_crash
             .store(next, Ordering::Relaxed);

@@ -11,6 +11,7 @@ use tribunal_record::claims::{Claim, Claims, Contradiction, SUBJECTS_MAX, Voter}
 use tribunal_record::fault_times::faults_during;
 use tribunal_report::failure::{FailureKind, Waited};
 use tribunal_report::run::{Check, INVARIANTS};
+use tribunal_terminal::exit::Conclusion;
 use tribunal_terminal::output::joined;
 
 use super::assertions::find_log_gap;
@@ -41,6 +42,19 @@ pub fn check(record: &RunRecord) -> Option<Check> {
         Some(gap) => Check::unknown(INVARIANTS, about, gap),
         None => Check::valid(INVARIANTS, about),
     })
+}
+
+/// A broken invariant explains stale reads, so it comes before them, and no weaker model would help.
+pub fn rank(checks: &mut [Check]) {
+    let is_broken =
+        |check: &Check| check.checker == INVARIANTS && check.verdict == Conclusion::Invalid;
+    if let Some(position) = checks.iter().position(is_broken)
+        && checks[0].anomalies.has_only_stale_reads()
+    {
+        checks[0].anomalies.holds = None;
+        checks[0].anomalies.undecided = None;
+        checks[..=position].rotate_right(1);
+    }
 }
 
 pub fn notes(record: &RunRecord) -> Vec<String> {

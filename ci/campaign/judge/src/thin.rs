@@ -1,6 +1,7 @@
 //! Runs that tested too little: nothing took effect under faults, a node only returned errors, or the
 //! cluster was down most of the time. The load went on while that held, and more time did not help.
 
+use tribunal_adapter::readiness::NodeProbe;
 use tribunal_catalog::SystemInfo;
 use tribunal_nemesis::node_name;
 use tribunal_plan::Plan;
@@ -113,7 +114,10 @@ fn nodes_that_stopped_serving(missed: &[MissedReads], meter: &LoadMeter) -> Vec<
 /// leader, another reason is an error.
 fn has_only_one_primary(system: &SystemPlan, missed: &[MissedReads], meter: &LoadMeter) -> bool {
     let service = system.info.client_service();
-    let has_leader = service.is_some_and(|it| it.leader.is_some());
+    // A pattern for leaders implies a probe that asks nothing.
+    let has_leader = service
+        .and_then(|it| it.leader)
+        .is_some_and(|it| *it != NodeProbe::Running);
     let refusing = missed.iter().filter(|node| node.refused).count();
     has_leader
         && refusing + 1 == usize::from(system.client_nodes())

@@ -62,6 +62,8 @@ pub async fn judge_run(
     }
     checks.extend(check_record(plan, record, folder).await?);
 
+    invariants::rank(&mut checks);
+
     // Some violations prove nothing against the system.
     overload::excuse_missed(&mut checks, record);
     let unpromised =

@@ -1,7 +1,8 @@
 //! Compares the lines of the nodes' logs with `log-never`, `log-sometimes` and `log-means`.
 
 use std::borrow::Cow;
-use std::path::Path;
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -29,6 +30,8 @@ pub struct NodeLogs {
     patterns: Vec<(AssertionKind, Pattern)>,
     protocol: Arc<ProtocolWatch>,
     logs: Vec<(Node, LogFollower)>,
+    /// The files whose next line began before a crash.
+    torn_files: BTreeSet<PathBuf>,
     /// The number of entries in `logs`.
     entries: usize,
     /// Whether the cluster served before the last read. Until then, a node may clear the log that its
@@ -61,6 +64,7 @@ impl NodeLogs {
             patterns,
             protocol,
             logs,
+            torn_files: BTreeSet::new(),
             entries: program.logs.len(),
             was_serving: false,
         })
@@ -91,9 +95,10 @@ impl NodeLogs {
                 }
 
                 // A line that a kill has cut off may say "term 1" for "term 12".
+                let is_torn = self.torn_files.remove(file) || is_last;
                 if line.ends_with(START_MARKER) {
                     self.protocol.on_start(*node);
-                } else if !is_last {
+                } else if !is_torn {
                     self.protocol
                         .on_line(*node, plain_text(line).trim_end(), at, findings);
                 }
@@ -111,6 +116,16 @@ impl NodeLogs {
         if is_last && let Some(missing) = self.missing_log() {
             findings.lock().missing_log = Some(missing.to_owned());
         }
+    }
+
+    /// Unlike its output, the files of a node get no marker at its next start.
+    pub fn note_crash(&mut self, findings: &Mutex<Findings>) {
+        self.read(findings, self.was_serving, false);
+        let torn = self
+            .logs
+            .iter()
+            .flat_map(|(_, log)| log.files_with_partial_line());
+        self.torn_files.extend(torn.map(Path::to_owned));
     }
 
     /// An entry of `logs` that no node has written. Not every node need write each of them.

@@ -79,6 +79,15 @@ impl LogFollower {
         is_missing.then_some(entry)
     }
 
+    /// The files that ended in the middle of a line at the last look.
+    pub fn files_with_partial_line(&self) -> impl Iterator<Item = &Path> {
+        let files = self
+            .files
+            .values()
+            .filter(|log| log.tail.has_partial_line());
+        files.map(|log| log.path.as_path())
+    }
+
     /// Passes on the lines since the last call; with `is_last`, also those without an end. Returns the
     /// files of which lines may have been missed.
     pub fn read(&mut self, is_last: bool, on_line: &mut OnLogLine<'_>) -> Vec<(PathBuf, LogGap)> {

@@ -67,6 +67,10 @@ impl FileTail {
         self.lines.finish(on_line);
     }
 
+    pub fn has_partial_line(&self) -> bool {
+        !self.lines.partial.is_empty()
+    }
+
     pub fn written_at(&self) -> Instant {
         self.lines.written_at
     }

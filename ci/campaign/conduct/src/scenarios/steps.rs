@@ -132,7 +132,7 @@ impl ScenarioRun<'_> {
                 }
             }
             Step::Outlast(time) => sleep_until(turn.latest().began + time).await,
-            Step::HeadStart(position) => sleep(turn.faults[position].began.elapsed() / 3).await,
+            Step::HeadStart(position) => sleep(turn.faults[position].began.elapsed() / 5).await,
         }
         Ok(())
     }

@@ -30,8 +30,8 @@ const ISOLATION: Duration = Duration::from_millis(3500);
 /// refuse the old leader anyway. Short enough to split few votes.
 const ELECTION_DELAY: Strength = Strength::Late(30);
 
-/// About every second turn gets the old leader into the same term. A small store has five in this time.
-const INTERRUPTS_FOR: Duration = Duration::from_secs(8);
+/// About every second turn gets the old leader into the same term. A small store has six in this time.
+const INTERRUPTS_FOR: Duration = Duration::from_secs(10);
 
 fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
     let mut attempts = Vec::new();

@@ -102,7 +102,7 @@ pub enum Step {
     Escalate(Duration, ScheduledFault),
     /// Waits until the latest fault is so old.
     Outlast(Duration),
-    /// Waits for a third of the age of the fault at this position. If that has lasted for one election,
+    /// Waits for a fifth of the age of the fault at this position. If that has lasted for one election,
     /// its node is then the first to time out, and does so after the others are back.
     HeadStart(usize),
 }
