@@ -446,7 +446,7 @@ mod sweeps {
         let output = run_suite.current_dir(folder.path()).output().unwrap();
         let junit = fs::read_to_string(folder.path().join("junit.xml")).unwrap_or_default();
         assert!(
-            junit.contains("A stale read") && junit.contains("the power of n1 failed"),
+            junit.contains("A lost write") && junit.contains("the power of n1 failed"),
             "{junit}{output:?}"
         );
     }

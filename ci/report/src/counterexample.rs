@@ -18,7 +18,7 @@ pub struct Anomalies {
     /// The strongest consistency model that is known to hold, if only stale reads fail.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub holds: Option<&'static str>,
-    /// A stronger model that the search could not decide in its time.
+    /// A stronger model that holds on the keys whose values are distinct, and is undecided on the others.
     #[serde(skip)]
     pub undecided: Option<&'static str>,
     /// Whether the examples convince without the checker's own drawing.
@@ -96,12 +96,15 @@ impl Anomalies {
 
     fn describe_models(&self) -> Option<String> {
         let candidate = self.undecided.or(self.holds)?;
-        let mut clauses = vec!["Only stale reads were found".to_owned()];
+        let mut clauses = vec!["Nothing worse than stale reads is proved".to_owned()];
         clauses.extend(
             self.holds
                 .map(|model| format!("the strongest model that is known to hold is {model}")),
         );
-        clauses.extend(self.undecided.map(|model| format!("{model} is undecided")));
+        clauses
+            .extend(self.undecided.map(|model| {
+                format!("{model} holds at least on the keys that got no value twice")
+            }));
         Some(format!(
             "{}. If the store reads locally by design, check it with --spec {candidate}.",
             clauses.join("; ")

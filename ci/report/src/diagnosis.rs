@@ -9,10 +9,12 @@
 //! | `scene`, `timeline` | the operations with their nodes, roles and faults; those of one example |
 //! | `register`, `kinds`, `sentences` | the wrong reads of a register, their kinds, and their words |
 //! | `examples` | chooses the example of each kind |
+//! | `durability` | the lost writes that no weaker model excuses |
 //! | `lists` | the appends of transactions that were lost or applied twice |
 //! | `objects`, `contradictions` | the sentences about other objects, and about transactions |
 
 mod contradictions;
+mod durability;
 mod examples;
 mod kinds;
 #[cfg(test)]
@@ -26,7 +28,6 @@ mod sentences;
 mod tests;
 mod timeline;
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use tribunal_checker::checkers::{CheckerReport, Proof};
@@ -35,7 +36,8 @@ use tribunal_checker::{ClientNames, Spec};
 use tribunal_histories::formats::etcd_robustness;
 use tribunal_histories::{History, Nil, Value};
 
-use self::kinds::{Cause, Fate, Finding};
+pub use self::durability::find_lost_writes;
+use self::kinds::Finding;
 use self::scene::Scene;
 use super::anomaly::Anomaly;
 use super::counterexample::Anomalies;
@@ -59,12 +61,15 @@ pub struct Context<'a> {
     /// The meaning of a read of nil, if it is not that of the header.
     pub nil: Option<Nil>,
     pub roles: Roles<'a>,
+    /// Whether the last reads are final, whatever the times say.
+    pub ends_at_rest: bool,
 }
 
 impl Context<'_> {
     pub const NONE: Context<'static> = Context {
         names: ClientNames::NONE,
         nil: None,
+        ends_at_rest: false,
         roles: Roles {
             leaders: &[],
             probed: &[],
@@ -104,20 +109,6 @@ pub fn diagnose(
     examples::add_unclassified(&mut diagnosis.anomalies, &findings, &judged.broken);
     diagnosis.about_witness = Some(first.text);
     Some(diagnosis)
-}
-
-/// Finds registers that are empty in the end, despite an acknowledged write. A weaker consistency model
-/// allows that, because it lets a new session read any old state.
-pub fn find_emptied_keys(history: &History, context: Context<'_>) -> Option<Diagnosis> {
-    let scene = Scene::new(history, context);
-    let keys = BTreeSet::from_iter(scene.operations.iter().map(|it| it.key.as_ref()));
-
-    let mut findings = kinds::find(&scene, &keys);
-    findings.retain(|it| {
-        matches!(it.cause, Cause::Missed(_, Fate::GoneInTheEnd))
-            && *it.read.value == history.header.initial
-    });
-    examples::of_findings(&scene, &findings)
 }
 
 /// The sentence about one witness.

@@ -106,7 +106,7 @@ impl FaultOutline {
             words += ", with connections reset";
         }
         if !self.losses.is_empty() {
-            words += &format!("; not synced: {}", self.losses.join(", "));
+            words += &format!("; not yet synced then: {}", self.losses.join(", "));
         }
         words
     }

@@ -80,6 +80,8 @@ pub struct TimedFault {
     pub id: Option<u64>,
     pub outline: FaultOutline,
     pub time: Span,
+    /// Its beginning as the nodes have felt it. A power loss first waits for a sync, and they serve until then.
+    pub struck: u64,
 }
 
 pub struct RankedFault {
@@ -304,6 +306,7 @@ impl TimedFault {
         let timed = effective.map(|fault| TimedFault {
             id: Some(fault.id),
             outline: FaultOutline::of_report(fault),
+            struck: fault.times.began_ns,
             time: fault.times.began_ns..fault.times.healed_ns.unwrap_or(u64::MAX),
         });
         timed.collect()
@@ -316,9 +319,15 @@ impl TimedFault {
                 continue;
             }
             let last = fault.last.or(fault.is_moment.then_some(fault.first));
+            let outline = FaultOutline::of_span(&fault);
+            let struck = match (outline.kind(), last.and_then(|it| it.field("effective_ns"))) {
+                (Some(FaultKind::PowerLoss), Some(Value::Int(ns))) => ns.unsigned_abs(),
+                _ => fault.first.time,
+            };
             timed.push(TimedFault {
                 id: fault.first.fault,
-                outline: FaultOutline::of_span(&fault),
+                outline,
+                struck,
                 time: time_of(fault.first)..last.map_or(u64::MAX, time_of),
             });
         }
@@ -346,7 +355,7 @@ fn hull(spans: &[Span]) -> Option<Span> {
     spans.iter().cloned().reduce(join)
 }
 
-pub(crate) fn overlaps(one: &Span, other: &Span) -> bool {
+fn overlaps(one: &Span, other: &Span) -> bool {
     one.start <= other.end && other.start <= one.end
 }
 

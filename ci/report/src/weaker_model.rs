@@ -1,18 +1,20 @@
 //! The strongest consistency model that a history with stale reads still satisfies.
 
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use tribunal_checker::consistency::Property;
 use tribunal_checker::{Checker, Conclusion, Limits};
-use tribunal_histories::{History, Nil};
+use tribunal_histories::{History, Kind, Nil, Value};
 
-use super::anomaly::Anomaly;
 use super::counterexample::Anomalies;
-use super::failure::FailureKind;
 
 /// The verdict is known already, so these searches only get a moment: each, and together.
 const TIME_EACH: Duration = Duration::from_secs(1);
 const TIME_MAX: Duration = Duration::from_secs(3);
+
+/// Above this, a single check without any search takes longer than that.
+const EVENTS_MAX: usize = 1_000_000;
 
 /// Sets `holds` if the only anomalies are stale reads.
 pub fn add_strongest(
@@ -21,15 +23,7 @@ pub fn add_strongest(
     nil: Option<Nil>,
     limits: &Limits,
 ) {
-    // The worst kind comes first, and stale reads are the mildest.
-    let worst = anomalies.examples.first().map(|it| &it.kind);
-    let is_stale = matches!(
-        worst,
-        Some(FailureKind::Anomaly(
-            Anomaly::StaleRead | Anomaly::StaleReadAtFollower | Anomaly::StaleReadAtDeposedLeader
-        ))
-    );
-    if !anomalies.are_complete || !is_stale {
+    if !anomalies.has_only_stale_reads() || history.events.len() > EVENTS_MAX {
         return;
     }
 
@@ -38,6 +32,7 @@ pub fn add_strongest(
         time: Some(TIME_EACH),
         ..limits.clone()
     };
+    let distinct = keys_with_distinct_values(history);
     for property in Property::ALL {
         // Sessions mean nothing if the file does not name its clients.
         let lacks_sessions =
@@ -45,16 +40,53 @@ pub fn add_strongest(
         if property == Property::KAtomicity || lacks_sessions || began.elapsed() > TIME_MAX {
             continue;
         }
-        let judged = Checker::weaker(property).judge(history, nil, None, limits.clone());
-        match judged.map(|it| it.verdict) {
-            Ok(Conclusion::Valid) => {
+
+        let check = |history| {
+            let judged = Checker::weaker(property).judge(history, nil, None, limits.clone());
+            judged.map_or(Conclusion::Unknown, |it| it.verdict)
+        };
+        let of_part = distinct.as_ref().map(check);
+        if of_part == Some(Conclusion::Invalid) {
+            continue;
+        }
+        match check(history) {
+            Conclusion::Valid => {
                 anomalies.holds = Some(property.name());
                 return;
             }
-            Ok(Conclusion::Unknown) => {
-                anomalies.undecided = anomalies.undecided.or(Some(property.name()))
+            Conclusion::Unknown if of_part == Some(Conclusion::Valid) => {
+                anomalies.undecided.get_or_insert(property.name());
             }
-            Ok(Conclusion::Invalid) | Err(_) => {}
+            Conclusion::Unknown | Conclusion::Invalid => {}
         }
     }
+}
+
+/// The part of a history that is quick to decide. `None` if that is all of it, or nothing.
+fn keys_with_distinct_values(history: &History) -> Option<History> {
+    let mut written = BTreeSet::new();
+    let mut ambiguous = BTreeSet::new();
+    for event in history
+        .client_events()
+        .filter(|it| it.kind == Kind::Invoke && it.value != Value::Null)
+    {
+        let value = match event.value.as_list() {
+            Some([_, new]) if event.f == "cas" => new,
+            _ => &event.value,
+        };
+        if !written.insert((&event.key, value)) {
+            ambiguous.insert(&event.key);
+        }
+    }
+    if ambiguous.is_empty() || written.iter().all(|(key, _)| ambiguous.contains(key)) {
+        return None;
+    }
+
+    let events = history
+        .client_events()
+        .filter(|it| !ambiguous.contains(&it.key));
+    Some(History::new(
+        history.header.clone(),
+        events.cloned().collect(),
+    ))
 }

@@ -301,6 +301,15 @@ impl InputFile {
         Ok(Cow::Owned(history))
     }
 
+    /// Whether a second reading is possible, and takes only a few seconds.
+    fn is_small(&self) -> bool {
+        const BYTES_MAX: u64 = 64 << 20;
+        let about = input::history_path(&self.file, "verify")
+            .ok()
+            .and_then(|it| it.metadata().ok());
+        about.is_some_and(|it| it.is_file() && it.len() <= BYTES_MAX)
+    }
+
     /// The events that name an anomaly. Without them, as when they do not fit into the memory, it is
     /// only said that no order explains the evidence.
     fn events_to_diagnose(&self, args: &VerifyArgs) -> Cow<'_, History> {
@@ -308,10 +317,7 @@ impl InputFile {
             Some(Streamed::Registers(packed)) if packed.fits_whole_into(args.memory()) => {
                 self.full_history(args).ok()
             }
-            // A run has held its whole history, and `verify` should name the same kinds.
-            Some(Streamed::Transactions(_)) if self.file.join(VERDICT).is_file() => {
-                self.full_history(args).ok()
-            }
+            Some(Streamed::Transactions(_)) if self.is_small() => self.full_history(args).ok(),
             _ => None,
         };
         whole.unwrap_or(Cow::Borrowed(&self.history))
@@ -839,6 +845,7 @@ fn judge_history(
             names,
             nil,
             roles: saved.roles(),
+            ends_at_rest: false,
         };
         let mut found = diagnosis::diagnose(events.as_ref()?, &judged, context)?;
         found.headline.text = recorded::full_sentence(&case.file, found.headline.text);

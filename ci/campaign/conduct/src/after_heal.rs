@@ -3,18 +3,22 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 use tribunal_cluster::readiness;
 use tribunal_nemesis::node_name;
 use tribunal_plan::checks::settle_time;
 use tribunal_record::course::{NoRecovery, Symptom};
 use tribunal_record::digests::Digests;
+use tribunal_report::diagnosis::REST;
 use tribunal_report::phase::Phase;
 
 use super::settling::Settling;
 use super::{Conductor, convergence, digests, final_reads, in_doubt, printed_states};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// The time in which the live check usually gets through the final reads.
+const LIVE_CHECK_LAG: Duration = Duration::from_millis(100);
 
 impl Conductor<'_> {
     pub(super) async fn run_after_heal(&mut self) -> anyhow::Result<()> {
@@ -114,6 +118,17 @@ impl Conductor<'_> {
         }
     }
 
+    /// Only a later read tells a register that has lost a write from one that is behind.
+    async fn must_read_again(&self) -> bool {
+        if !self.plan.load.workload.is_register() {
+            return false;
+        }
+        self.plan.checks.has_weaker_model()
+            || timeout(LIVE_CHECK_LAG, self.live_check.await_violation())
+                .await
+                .is_ok()
+    }
+
     async fn read_everything(&mut self) -> anyhow::Result<()> {
         let run = &self.running.live.run;
         let detects = run.system.detects(self.plan.system.nodes);
@@ -126,6 +141,12 @@ impl Conductor<'_> {
             silence = self.rest_of(silence, &breakdown.symptom);
         }
         let mut unanswered = final_reads::read_everything(run, silence, settles).await?;
+        if self.must_read_again().await {
+            sleep(REST).await;
+            let reads = run.workload().final_reads();
+            final_reads::read_at_answering_nodes(run, &reads, silence, &mut unanswered).await?;
+        }
+
         let settling = Settling {
             run,
             live_check: self.live_check,

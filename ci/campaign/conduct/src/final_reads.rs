@@ -1,6 +1,5 @@
 //! The reads at the end of a run: everything that clients wrote, through every node.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -12,7 +11,6 @@ use tribunal_cluster::run_state::RunState;
 use tribunal_cluster::workers::is_refusal;
 use tribunal_histories::Value;
 use tribunal_record::course::MissedReads;
-use tribunal_report::diagnosis::REST;
 use tribunal_runtime::adapter::{BoxFuture, Client, Completion, Invocation};
 use tribunal_workload::{REST_AFTER_FAILURE, ReadProgress};
 
@@ -22,9 +20,6 @@ const READERS: usize = 4;
 /// How long a read is repeated while it lacks an acknowledged write. The cluster is healed and idle
 /// by then, so a copy that is only behind needs a few heartbeats.
 const CATCH_UP_TIME: Duration = Duration::from_secs(2);
-
-/// The different values that nodes have returned for each register.
-type Responses = BTreeMap<Value, BTreeSet<Value>>;
 
 /// The answers of a node to all its readers.
 #[derive(Clone, Copy)]
@@ -54,7 +49,6 @@ struct FinalReader {
     process: u64,
     client: Box<dyn Client>,
     answers: Arc<Mutex<NodeAnswers>>,
-    responses: Arc<Mutex<Responses>>,
     limits: ReadLimits,
     /// Set when some node has answered all reads.
     is_all_read: Arc<AtomicBool>,
@@ -72,22 +66,7 @@ pub async fn read_everything(
     run.progress
         .set_total(reads.len() * run.client_plans().len());
     let nodes: Vec<usize> = (0..run.client_plans().len()).collect();
-    let responses = Arc::new(Mutex::new(Responses::new()));
-    let mut missed = read_and_collect(run, &reads, &nodes, limit, settles, &responses).await?;
-
-    // Only a later read tells a replica that has diverged from one that is behind.
-    let mut disputed = reads;
-    disputed.retain(|read| {
-        responses
-            .lock()
-            .get(&read.key)
-            .is_some_and(|it| it.len() > 1)
-    });
-    if !disputed.is_empty() {
-        sleep(REST).await;
-        read_at_answering_nodes(run, &disputed, limit, &mut missed).await?;
-    }
-    Ok(missed)
+    read_through(run, &reads, &nodes, limit, settles).await
 }
 
 /// Performs these reads at every node that has not `missed` any. Nodes that miss one are added.
@@ -116,17 +95,6 @@ pub async fn read_through(
     limit: Duration,
     settles: Duration,
 ) -> anyhow::Result<Vec<MissedReads>> {
-    read_and_collect(run, reads, nodes, limit, settles, &Arc::default()).await
-}
-
-async fn read_and_collect(
-    run: &Arc<RunState>,
-    reads: &[Invocation],
-    nodes: &[usize],
-    limit: Duration,
-    settles: Duration,
-    responses: &Arc<Mutex<Responses>>,
-) -> anyhow::Result<Vec<MissedReads>> {
     let began = Instant::now();
     let limits = ReadLimits {
         silence: limit,
@@ -150,7 +118,6 @@ async fn read_and_collect(
                 process,
                 client,
                 answers: Arc::clone(&answers),
-                responses: Arc::clone(responses),
                 limits,
                 is_all_read: Arc::clone(&is_all_read),
             };
@@ -205,15 +172,6 @@ impl FinalReader {
                 Ok(answer) => answer,
                 Err(missed) => return Ok(Some(missed)),
             };
-            if let Completion::Ok(value) = &answer
-                && self.run.entry.is_register()
-            {
-                self.responses
-                    .lock()
-                    .entry(read.key.clone())
-                    .or_default()
-                    .insert(value.clone());
-            }
             match self.judge_answer(&read, &answer) {
                 ReadProgress::Complete => return Ok(None),
                 ReadProgress::Continue(next) => read = next,

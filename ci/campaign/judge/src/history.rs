@@ -92,23 +92,23 @@ pub async fn check(
     Ok((check, Some(refutation)))
 }
 
-/// Checks that no register is empty in the end despite an acknowledged write. Weaker models allow that.
+/// Checks that the final reads have the acknowledged writes, which weaker models do not require.
 pub fn check_durability(folder: &RunFolder, roles: Roles<'_>) -> anyhow::Result<Check> {
     let history = History::open(&folder.history()).context("read back the history")?;
     let context = diagnosis::Context {
         roles,
         ..diagnosis::Context::NONE
     };
-    let Some(found) = diagnosis::find_emptied_keys(&history, context) else {
+    let Some(found) = diagnosis::find_lost_writes(&history, context) else {
         return Ok(Check::valid(
             DURABILITY,
-            "no written key is empty at every node in the end",
+            "no acknowledged write is known to be lost",
         ));
     };
 
     let steps = &found.anomalies.examples[0].steps;
     let witness = json!({ "operations": Vec::from_iter(steps.iter().filter_map(|it| it.invoked)) });
-    let about = "written keys are empty at every node in the end";
+    let about = "acknowledged writes are missing at every node in the end";
     let check = Check::invalid(DURABILITY, about, witness, String::new(), Waited::Never);
     Ok(Check {
         anomalies: found.anomalies,

@@ -176,7 +176,9 @@ fn collect(
         failing_keys: changes.of_failing_keys.len(),
     });
     let nearby = faults.iter().map(|ranked| {
-        let TimedFault { id, outline, time } = &ranked.fault;
+        let TimedFault {
+            id, outline, time, ..
+        } = &ranked.fault;
         NearbyFault {
             id: *id,
             says: outline.describe_with_losses(),

@@ -4,7 +4,7 @@
 //! | checker | invalid | unknown |
 //! |---|---|---|
 //! | `linearizability` | the operations on a key have no valid order | out of time or memory |
-//! | `durability` | under a weaker model, a written register is empty in the end | – |
+//! | `durability` | under a weaker model, an acknowledged write is missing in the end | – |
 //! | `isolation` | no order of the transactions explains their reads | – |
 //! | `bank` | a read of all accounts has a wrong total, or a negative balance | – |
 //! | `termination` | a transaction stayed open after the heal | a node did not answer |

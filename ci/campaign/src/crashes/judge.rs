@@ -184,15 +184,18 @@ impl CrashReport {
         plan.load.check_own_programs()?;
         let judged = judged.map_err(|error| history::misfit_error(&error, all))?;
 
-        let (kind, says, anomalies) =
-            match diagnosis::diagnose(all, &judged, diagnosis::Context::NONE) {
-                Some(found) => (
-                    Some(found.headline.kind),
-                    found.headline.text,
-                    found.anomalies,
-                ),
-                None => (None, judged.about.clone(), Anomalies::default()),
-            };
+        let context = diagnosis::Context {
+            ends_at_rest: has_final_reads,
+            ..diagnosis::Context::NONE
+        };
+        let (kind, says, anomalies) = match diagnosis::diagnose(all, &judged, context) {
+            Some(found) => (
+                Some(found.headline.kind),
+                found.headline.text,
+                found.anomalies,
+            ),
+            None => (None, judged.about.clone(), Anomalies::default()),
+        };
         if judged.reason.is_some()
             && has_final_reads
             && !(checker == Checker::Drained && does_crash_explain_missing(all)?)

@@ -74,7 +74,8 @@ function showAnomaly({ kind, keys, says, steps, remarks }) {
 
 for (const { anomalies = [], holds } of broken) {
   anomalies.filter(({ keys, steps }) => keys || steps.length > 0).forEach(showAnomaly);
-  if (holds) byId('anomalies').append(element('p', `Only stale reads fail; the strongest model that is known to hold is ${holds}.`));
+  if (anomalies[0]?.keys) byId('drawing')?.before(element('h2', 'The first violation that the checker found'));
+  if (holds) byId('anomalies').append(element('p', `Nothing worse than stale reads is proved; the strongest model that is known to hold is ${holds}.`));
 }
 for (const { broken_keys: keys = [], anomalies = [] } of broken) {
   if (keys.length < 2 || anomalies.some(anomaly => anomaly.keys)) continue;

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use tribunal_checker::checkers::Proof;
 use tribunal_checker::linearizability::witness::Witness;
 use tribunal_histories::{Operation, Value};
+use tribunal_nemesis::FaultKind;
 use tribunal_terminal::output::joined;
 
 use super::kinds::{Cause, Fate, Finding};
@@ -30,6 +31,9 @@ const WORST_FIRST: [Anomaly; 9] = [
 
 /// The checker draws no more operations than this either.
 const OPERATIONS_MAX: usize = 12;
+
+/// Examples with more faults are all equally unclear.
+const FAULTS_COMPARED: usize = 20;
 
 const KEYS_NAMED: usize = 3;
 
@@ -88,8 +92,11 @@ fn obscurity(scene: &Scene<'_>, finding: &Finding<'_>) -> impl Ord + use<> {
         _ => (read, false),
     };
     let faults = scene.faults_during(scene.time_of(write).start..scene.time_of(read).end);
+    let kinds = Vec::from_iter(faults.take(FAULTS_COMPARED).map(|it| it.outline.kind()));
     (
-        faults.count(),
+        kinds.len(),
+        // If a kill is enough, a power loss would point to a missing sync in vain.
+        kinds.contains(&Some(FaultKind::PowerLoss)),
         is_open_ended,
         !finding.is_plain,
         read.invoked,

@@ -7,13 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use tribunal_histories::{Operation, Value};
 
-use super::REST;
 use super::register::{Misread, Read, Register, Write, end_of};
 use super::scene::{Scene, is_read};
 use crate::anomaly::Anomaly;
 use crate::roles::Role;
-
-const REST_NS: u64 = REST.as_nanos() as u64;
 
 /// The number of nodes whose reads an example lists.
 const READERS_SHOWN: usize = 3;
@@ -69,7 +66,10 @@ pub fn find<'a>(scene: &'a Scene<'_>, keys: &BTreeSet<Option<&Value>>) -> Vec<Fi
         let mut of_key = sort_reads(register, &mut findings);
         if let Some(divergence) = find_divergence(scene, register) {
             // The last reads of such a key are more than stale.
-            of_key.retain(|miss| !miss.is_of_last_write());
+            of_key.retain(|miss| {
+                !miss.is_of_last_write()
+                    || miss.is_gone_in_the_end(scene, miss.split_at_last_sighting().1)
+            });
             findings.push(divergence);
         }
         misses.extend(of_key);
@@ -151,21 +151,9 @@ fn find_divergence<'a>(scene: &Scene<'_>, register: &Register<'a>) -> Option<Fin
     let written = scene.time_of(last_write.operation).end;
 
     let mut last_reads = last_by_node(scene, &register.reads);
-    last_reads.retain(|read| {
-        let time = scene.time_of(read.operation);
-        let rest = time.start.saturating_sub(REST_NS)..time.end;
-        written < rest.start && scene.faults_during(rest).next().is_none()
-    });
-
-    // If the earlier read is the one that is behind, its node may have caught up since.
+    last_reads.retain(|read| scene.has_rested(read.operation, written));
     let newest = *last_reads.last()?;
-    let since = scene
-        .time_of(newest.operation)
-        .start
-        .saturating_sub(REST_NS);
-    let other = *last_reads
-        .iter()
-        .rfind(|it| it.value != newest.value && scene.time_of(it.operation).end >= since)?;
+    let other = *last_reads.iter().rfind(|it| it.value != newest.value)?;
 
     // A write of unknown outcome may have taken effect between the two.
     let began = other.operation.invoked;
@@ -210,7 +198,7 @@ fn proof_of<'a>(write: &Write<'a>, event: u64) -> Vec<&'a Operation> {
 
 impl<'a> Miss<'_, 'a> {
     fn classify(&self, scene: &Scene<'_>, reads_stale: bool) -> Vec<Finding<'a>> {
-        if !reads_stale && self.may_be_repetition() && self.survival().is_none() {
+        if !reads_stale && self.is_repetition(scene) {
             return vec![self.finding(Anomaly::AppliedTwice, self.reads[0], Fate::Unseen)];
         }
 
@@ -285,22 +273,17 @@ impl<'a> Miss<'_, 'a> {
             return false;
         }
 
-        // During a fault, the node that has the write may only be away.
-        let operations = reads.iter().map(|it| it.operation);
-        let calm = operations.filter(|it| scene.faults_during(scene.time_of(it)).next().is_none());
-        if scene.readers.is_empty() {
-            let rested = calm.filter(|it| scene.time_of(it).start > scene.last_write + REST_NS);
+        let reads = reads.iter().map(|it| it.operation);
+        if scene.servers.is_empty() {
+            let rested = reads.filter(|it| scene.has_rested(it, scene.last_write));
             return BTreeSet::from_iter(rested.map(|it| it.process)).len() > 1;
         }
 
-        // One node alone must have done so after the load: the history may just end at a stale read.
-        let calm = Vec::from_iter(calm);
-        let nodes = BTreeSet::from_iter(calm.iter().filter_map(|it| scene.node_of(it)));
-        let is_after_load = calm
-            .iter()
-            .any(|it| scene.time_of(it).start > scene.last_write);
-        let mut serving = scene.readers.iter().filter(|(_, serves)| **serves);
-        serving.all(|(node, _)| nodes.contains(node)) && (nodes.len() > 1 || is_after_load)
+        let written = scene.time_of(self.write.operation).end;
+        let rested = reads.filter(|it| scene.has_rested(it, written));
+        let nodes = BTreeSet::from_iter(rested.filter_map(|it| scene.node_of(it)));
+        let mut serving = scene.servers.iter().filter(|(_, serves)| **serves);
+        !nodes.is_empty() && serving.all(|(node, _)| nodes.contains(node))
     }
 
     /// Whether the leader, or else every node, lacked the write after a fault.
@@ -308,7 +291,7 @@ impl<'a> Miss<'_, 'a> {
         let written = scene.time_of(self.write.operation).start;
         let missed = scene.time_of(self.reads[0].operation).start;
         let is_at_leader = |read: &Read<'_>| scene.role_of(read.operation) == Some(Role::Leader);
-        let is_everywhere = !last_reads.is_empty() && last_reads.len() == scene.readers.len();
+        let is_everywhere = !last_reads.is_empty() && last_reads.len() == scene.servers.len();
 
         (is_everywhere || last_reads.iter().any(is_at_leader))
             && scene.faults_during(written..missed).next().is_some()
@@ -333,6 +316,21 @@ impl<'a> Miss<'_, 'a> {
             .and_then(|it| it.operation.completed);
         self.register.has_one_source(read)
             && request_end.is_some_and(|end| end > self.write.effective_by())
+    }
+
+    /// The same, at a node that was not merely behind: it leads, or has returned the newer value before.
+    fn is_repetition(&self, scene: &Scene<'_>) -> bool {
+        let read = self.reads[0].operation;
+        let mut earlier = self
+            .sightings
+            .iter()
+            .filter(|it| end_of(it.operation) < read.invoked);
+        let has_gone_back = scene.node_of(read).is_some()
+            && earlier.any(|it| scene.node_of(it.operation) == scene.node_of(read));
+
+        self.may_be_repetition()
+            && self.survival().is_none()
+            && (has_gone_back || scene.role_of(read) == Some(Role::Leader))
     }
 
     /// The first read that returned the write after one had missed it.

@@ -106,6 +106,17 @@ fn a_kind_is_claimed_only_with_its_proof() {
             &[StaleRead],
             "4..6 all kill; 5 n3 read 5; 5 n1 read null fail",
         ),
+        // Neither has had the time to catch up.
+        (&[StaleRead], "2.1 n1 read 5; 2.1 n3 read 5"),
+        (
+            &[LostWrite, DivergedReplicas],
+            "5 n3 read 5; 5.1 n1 read null",
+        ),
+        // A follower that is behind.
+        (
+            &[StaleRead],
+            "3..6 n3 write 8; 4 n3 read 8; 5 n1 write 9; 5.1 n3 read 8",
+        ),
         (&[DivergedReplicas], "5 n3 read 5; 5.1 n1 read 7"),
         (
             &[StaleReadAtFollower],
@@ -177,10 +188,12 @@ fn overlapping_reads_come_with_their_writes() {
 }
 
 #[test]
-fn a_weaker_model_does_not_excuse_an_empty_store() {
-    let is_emptied = |text| find_emptied_keys(&history(text), Context::NONE).is_some();
-    assert!(is_emptied("1 n1 write 5; 3 n1 read null; 3 n2 read null"));
-    assert!(!is_emptied("1 n1 write 5; 3 n1 read 5; 3.1 n2 read null"));
+fn a_weaker_model_does_not_excuse_a_loss() {
+    let is_lost = |text| find_lost_writes(&history(text), Context::NONE).is_some();
+    assert!(is_lost("1 n1 write 5; 3 n1 read null; 3 n2 read null"));
+    assert!(is_lost("1 n1 write 5; 2 n1 cas [5,7]; 4 n1 read 5"));
+    assert!(!is_lost("1 n1 write 5; 2 n1 write 7; 4 n1 read 5"));
+    assert!(!is_lost("1 n1 write 5; 3 n1 read 5; 3.1 n2 read null"));
 }
 
 #[test]

@@ -57,7 +57,7 @@ pub fn add_to(diagnosis: &mut Diagnosis, scene: &Scene<'_>) {
 
     if matches!(
         diagnosis.headline.kind,
-        FailureKind::Anomaly(Anomaly::NoOrder(_) | Anomaly::DuplicateElement)
+        FailureKind::Anomaly(Anomaly::NoOrder(_) | Anomaly::DirtyWrite | Anomaly::DuplicateElement)
     ) {
         let of_checker = std::mem::replace(
             &mut diagnosis.headline,
@@ -97,6 +97,14 @@ impl<'a> List<'a> {
     /// An acknowledged element that no later read has, although the last one is not just an old copy.
     fn find_lost(&self, scene: &Scene<'_>, key: &'a Value) -> Option<WrongAppend<'a>> {
         let &(last_read, elements) = self.reads.last()?;
+        if self
+            .reads
+            .iter()
+            .any(|(_, other)| other.len() > elements.len() && other.starts_with(elements))
+        {
+            return None;
+        }
+
         let present = BTreeSet::from_iter(elements);
         let appends_of_present = present
             .iter()
@@ -116,7 +124,7 @@ impl<'a> List<'a> {
             matches!(append.outcome, Outcome::Ok(_))
                 && !present.contains(*element)
                 && end_of(append) < last_read.invoked
-                && (has_rested && scene.readers.len() == 1 || newest > Some(end_of(append)))
+                && (has_rested && scene.servers.len() == 1 || newest > Some(end_of(append)))
         })?;
 
         let append = appends[0];

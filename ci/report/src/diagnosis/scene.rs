@@ -6,10 +6,10 @@ use tribunal_checker::ClientNames;
 use tribunal_checker::transactions::TXN;
 use tribunal_histories::{Event, History, Nil, Operation, Outcome, Value};
 
-use super::Context;
 use super::register::Register;
+use super::{Context, REST};
 use crate::roles::{Role, Roles};
-use crate::trail::{Span, TimedFault, overlaps, span_of};
+use crate::trail::{Span, TimedFault, span_of};
 
 const NS_PER_MS: u64 = 1_000_000;
 
@@ -18,11 +18,15 @@ pub struct Scene<'a> {
     pub names: ClientNames<'a>,
     /// By invocation.
     pub operations: Vec<Operation>,
+    /// By their beginnings.
     pub faults: Vec<TimedFault>,
-    /// The nodes that have served a read, each with whether it also served its last one.
-    pub readers: BTreeMap<&'a str, bool>,
+    /// For each of them, the last end of the faults up to it.
+    healed_by: Vec<u64>,
+    /// The nodes that have served an operation, each with `false` if it has refused reads since.
+    pub servers: BTreeMap<&'a str, bool>,
     /// The time at which the last operation other than a read ended.
     pub last_write: u64,
+    ends_at_rest: bool,
     nil: Nil,
     roles: Roles<'a>,
 }
@@ -38,12 +42,20 @@ pub fn is_read(operation: &Operation) -> bool {
 
 impl<'a> Scene<'a> {
     pub fn new(history: &'a History, context: Context<'a>) -> Scene<'a> {
+        let faults = TimedFault::all_of_history(history);
+        let ends = faults.iter().scan(0, |last_end, fault| {
+            *last_end = fault.time.end.max(*last_end);
+            Some(*last_end)
+        });
+
         let mut scene = Scene {
             history,
             names: context.names,
             operations: Vec::new(),
-            faults: TimedFault::all_of_history(history),
-            readers: BTreeMap::new(),
+            healed_by: ends.collect(),
+            faults,
+            ends_at_rest: context.ends_at_rest,
+            servers: BTreeMap::new(),
             last_write: 0,
             nil: context.nil.unwrap_or(history.header.nil),
             roles: context.roles,
@@ -62,11 +74,17 @@ impl<'a> Scene<'a> {
     fn count(&mut self, operation: &Operation) {
         if !is_read(operation) {
             self.last_write = self.last_write.max(self.time_of(operation).end);
-        } else if let Some(node) = self.node_of(operation) {
-            let has_served = matches!(operation.outcome, Outcome::Ok(_));
-            if has_served || operation.completed.is_some() && self.readers.contains_key(node) {
-                self.readers.insert(node, has_served);
-            }
+        }
+
+        let Some(node) = self.node_of(operation) else {
+            return;
+        };
+        if let Outcome::Ok(_) = operation.outcome {
+            self.servers.insert(node, true);
+        } else if operation.outcome == Outcome::Fail && is_read(operation) {
+            self.servers
+                .entry(node)
+                .and_modify(|serves| *serves = false);
         }
     }
 
@@ -123,8 +141,15 @@ impl<'a> Scene<'a> {
     }
 
     pub fn faults_during(&self, time: Span) -> impl Iterator<Item = &TimedFault> {
-        self.faults
-            .iter()
-            .filter(move |it| overlaps(&it.time, &time))
+        let later = &self.faults[self.healed_by.partition_point(|end| *end < time.start)..];
+        let begun = later.iter().take_while(move |it| it.time.start <= time.end);
+        begun.filter(move |it| it.time.end >= time.start)
+    }
+
+    /// Whether a node has had the time to catch up before a read: since `written`, and since any fault.
+    pub fn has_rested(&self, read: &Operation, written: u64) -> bool {
+        let time = self.time_of(read);
+        let rest = time.start.saturating_sub(REST.as_nanos() as u64)..time.end;
+        self.ends_at_rest || written < rest.start && self.faults_during(rest).next().is_none()
     }
 }

@@ -18,6 +18,9 @@ use crate::trail::Span;
 /// Fewer lost writes have something in common by chance.
 const PATTERN_MIN: usize = 4;
 
+/// A write of a long run may be read only after thousands of crashes.
+const CRASHES_COUNTED: usize = 100;
+
 pub fn describe(scene: &Scene<'_>, finding: &Finding<'_>) -> String {
     let read = finding.read.operation;
     let key = name_key(read.key.as_ref());
@@ -49,8 +52,7 @@ pub fn describe(scene: &Scene<'_>, finding: &Finding<'_>) -> String {
             let [node, other_node] =
                 [read, other.operation].map(|it| scene.node_of(it).unwrap_or_default());
             format!(
-                "in the end, {key} held {} at {other_node} and {value} at {node}, with no write pending \
-                 and no fault in place",
+                "in the end, {key} held {} at {other_node} and {value} at {node}, although both had had the time to catch up",
                 brief(other.value)
             )
         }
@@ -151,8 +153,13 @@ fn describe_crashes(scene: &Scene<'_>, times: &[Span]) -> Option<String> {
     // A kill keeps what a node has written without a sync, and a power loss does not.
     let mut needs_power_loss = true;
     for time in times {
-        let crashes = Vec::from_iter(scene.faults_during(time.clone()).filter(|it| it.is_crash()));
-        oldest_ns = oldest_ns.max(crashes.first()?.time.start.saturating_sub(time.start));
+        let crashes = Vec::from_iter(
+            scene
+                .faults_during(time.clone())
+                .filter(|it| it.is_crash())
+                .take(CRASHES_COUNTED),
+        );
+        oldest_ns = oldest_ns.max(crashes.first()?.struck.saturating_sub(time.start));
         fewest = fewest.min(crashes.len());
         needs_power_loss &= crashes
             .iter()

@@ -9,7 +9,7 @@ use tribunal_histories::{Operation, Outcome, Value};
 use super::scene::Scene;
 use crate::circumstances::cut;
 use crate::counterexample::Step;
-use crate::trail::{Span, TimedFault, Trail};
+use crate::trail::{TimedFault, Trail};
 
 /// More faults would hide the operations.
 const FAULTS_SHOWN: usize = 3;
@@ -74,9 +74,9 @@ fn operation_step(scene: &Scene<'_>, operation: &Operation) -> Step {
 }
 
 fn fault_step(fault: &TimedFault) -> Step {
-    let Span { start, end } = fault.time;
+    let end = fault.time.end;
     Step {
-        from_ns: start,
+        from_ns: fault.struck,
         until_ns: if end == u64::MAX { None } else { Some(end) },
         text: fault.outline.describe_with_losses(),
         ..Step::default()

@@ -1,0 +1,46 @@
+//! A weaker consistency model lets a new session read any old state, so it accepts a store that has
+//! lost its data. It may also order two writes against real time, unless one has seen the other.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use tribunal_histories::{History, Outcome, Value};
+
+use super::kinds::{self, Cause, Fate};
+use super::scene::Scene;
+use super::{Context, Diagnosis, examples};
+
+/// Finds registers that end with their initial value, or with one that an acknowledged writer had seen.
+pub fn find_lost_writes(history: &History, context: Context<'_>) -> Option<Diagnosis> {
+    let scene = Scene::new(history, context);
+    let keys = BTreeSet::from_iter(scene.operations.iter().map(|it| it.key.as_ref()));
+    let first_seen = first_seen(&scene);
+
+    let mut findings = kinds::find(&scene, &keys);
+    findings.retain(|finding| {
+        let Cause::Missed(write, Fate::GoneInTheEnd) = finding.cause else {
+            return false;
+        };
+        let (write, old) = (write.operation, finding.read.value);
+        let seen = first_seen.get(&(write.process, write.key.as_ref(), old));
+        finding.is_plain
+            && (*old == history.header.initial || seen.is_some_and(|at| *at <= write.invoked))
+    });
+    examples::of_findings(&scene, &findings)
+}
+
+/// For a session, a key and a value, the first operation that has read or written that value.
+fn first_seen<'a>(scene: &'a Scene<'_>) -> BTreeMap<(u64, Option<&'a Value>, &'a Value), u64> {
+    let mut seen = BTreeMap::new();
+    for operation in &scene.operations {
+        let values = match (&operation.outcome, &operation.argument) {
+            (Outcome::Fail | Outcome::Info | Outcome::Ok(Value::Bool(false)), _) => continue,
+            (_, Value::List(pair)) if operation.f == "cas" => pair.as_slice(),
+            (Outcome::Ok(value), Value::Null) | (_, value) => std::slice::from_ref(value),
+        };
+        for value in values {
+            seen.entry((operation.process, operation.key.as_ref(), value))
+                .or_insert(operation.invoked);
+        }
+    }
+    seen
+}
