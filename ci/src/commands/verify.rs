@@ -884,6 +884,7 @@ fn judge_history(
         because: case.history.because.clone(),
         ..report
     };
+    let report = recorded::add_durability(report, &case.history, &saved, args);
     let mut report = recorded::compare_with_run(report, "", args);
     // Another level is another question than the run's.
     if args.spec.is_some() || args.level.is_some() {

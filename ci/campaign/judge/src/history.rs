@@ -16,7 +16,7 @@ use tribunal_report::weaker_model;
 use tribunal_terminal::exit::usage;
 use tribunal_terminal::output::shell_path;
 
-const DURABILITY: &str = "durability";
+pub const DURABILITY: &str = "durability";
 
 /// The characters of an answer that fit in a few lines of an error.
 const ANSWER_SHOWN_MAX: usize = 200;
@@ -93,27 +93,23 @@ pub async fn check(
 }
 
 /// Checks that the final reads have the acknowledged writes, which weaker models do not require.
-pub fn check_durability(folder: &RunFolder, roles: Roles<'_>) -> anyhow::Result<Check> {
-    let history = History::open(&folder.history()).context("read back the history")?;
+pub fn check_durability(history: &History, roles: Roles<'_>) -> Check {
     let context = diagnosis::Context {
         roles,
         ..diagnosis::Context::NONE
     };
-    let Some(found) = diagnosis::find_lost_writes(&history, context) else {
-        return Ok(Check::valid(
-            DURABILITY,
-            "no acknowledged write is known to be lost",
-        ));
+    let Some(found) = diagnosis::find_lost_writes(history, context) else {
+        return Check::valid(DURABILITY, "no acknowledged write is known to be lost");
     };
 
     let steps = &found.anomalies.examples[0].steps;
     let witness = json!({ "operations": Vec::from_iter(steps.iter().filter_map(|it| it.invoked)) });
     let about = "acknowledged writes are missing at every node in the end";
     let check = Check::invalid(DURABILITY, about, witness, String::new(), Waited::Never);
-    Ok(Check {
+    Check {
         anomalies: found.anomalies,
         ..check.saying(found.headline)
-    })
+    }
 }
 
 /// The error for an answer of a type that the workload's checker does not take.

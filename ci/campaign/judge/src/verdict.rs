@@ -1,5 +1,6 @@
 //! Runs every checker that applies to a run.
 
+use tribunal_histories::History;
 use tribunal_nemesis::report::SPOILT_DISK;
 use tribunal_plan::Plan;
 use tribunal_plan::folder::RunFolder;
@@ -108,7 +109,8 @@ async fn check_history(
             // Lost data is the worse finding, so it comes first.
             let mut checks = vec![check];
             if plan.checks.has_weaker_model() && record.course.unanswered.is_some() {
-                checks.insert(0, history::check_durability(folder, roles)?);
+                let recorded = History::open(&folder.history())?;
+                checks.insert(0, history::check_durability(&recorded, roles));
             }
             (checks, refutation)
         }

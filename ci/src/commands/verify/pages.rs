@@ -71,9 +71,14 @@ pub fn write(
     // A page shows times and nodes, which bare transactions lack.
     let history = case.full_history(args)?;
     let headline = &diagnosis.headline.text;
-    let says = diagnosis.about_witness.as_ref().unwrap_or(headline);
-    let mut page = HistoryPage::new(&history, proof, says.clone(), page_info(case, args))
-        .map_err(read_error)?;
+    let says = match &diagnosis.about_witness {
+        Some(drawn) if drawn != headline => {
+            format!("{headline} The drawing shows another example. {drawn}")
+        }
+        _ => headline.clone(),
+    };
+    let mut page =
+        HistoryPage::new(&history, proof, says, page_info(case, args)).map_err(read_error)?;
     if diagnosis.anomalies.are_complete {
         page.anomalies = format!("{headline}\n{}", diagnosis.anomalies.show("", usize::MAX));
     }

@@ -6,8 +6,9 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 use tribunal_checker::checkers::Checker;
-use tribunal_histories::Value;
+use tribunal_histories::{History, Value};
 use tribunal_judge::detection;
+use tribunal_judge::history::{DURABILITY, check_durability};
 use tribunal_plan::contract::beyond_contract_reason;
 use tribunal_report::files::{HISTORY, VERDICT};
 use tribunal_report::saved::SavedReport;
@@ -45,6 +46,38 @@ pub fn full_sentence(folder: &Path, says: String) -> String {
     let report = SavedReport::of_run(folder).unwrap_or_default();
     let mut sentences = report.checks.into_iter().filter_map(|check| check.says);
     sentences.find(|it| it.starts_with(&says)).unwrap_or(says)
+}
+
+/// Repeats the check of durability, if the run had it and the report is about the run's own model.
+pub fn add_durability(
+    report: FileReport,
+    history: &History,
+    run: &SavedReport,
+    args: &VerifyArgs,
+) -> FileReport {
+    let had_check = run
+        .checks
+        .iter()
+        .any(|it| it.checker.as_deref() == Some(DURABILITY));
+    if !had_check || args.spec.is_some() || report.verdict == Conclusion::Invalid {
+        return report;
+    }
+
+    let check = check_durability(history, run.roles());
+    if check.verdict == Conclusion::Valid {
+        return report;
+    }
+    FileReport {
+        checker: check.checker,
+        verdict: check.verdict,
+        reason: None,
+        kind: check.kind,
+        says: check.says,
+        witness: check.witness,
+        anomalies: check.anomalies,
+        shown: check.shown,
+        ..report
+    }
 }
 
 /// Adds the verdict of the run to the report on its folder. `about` describes a check that has no
@@ -111,9 +144,14 @@ impl RecordedRun {
 
     fn difference(&self, now: Conclusion) -> Option<String> {
         let of_history = |check: &&RecordedCheck| {
-            Checker::is_checker(&check.checker) || check.checker == detection::NAME
+            Checker::is_checker(&check.checker)
+                || [detection::NAME, DURABILITY].contains(&check.checker.as_str())
         };
-        if let Some(check) = self.checks.iter().find(of_history)
+        if let Some(check) = self
+            .checks
+            .iter()
+            .filter(of_history)
+            .max_by_key(|it| it.verdict)
             && check.verdict != now
         {
             let then = check.verdict;

@@ -7,6 +7,7 @@ use tabled::builder::Builder;
 use tribunal_checker::transactions::{Level, Levels};
 use tribunal_histories::Format;
 use tribunal_judge::detection;
+use tribunal_judge::history::DURABILITY;
 use tribunal_report::run::OWN_CHECK;
 use tribunal_terminal::exit::Conclusion;
 use tribunal_terminal::output::{self, joined, shell_path};
@@ -47,6 +48,10 @@ fn pages(files: &[FileReport]) -> String {
             let why = "its report.html shows whom the nodes suspected";
             format!("no page of {}: {why}\n", file.file.display())
         }
+        None if file.checker == DURABILITY => format!(
+            "no page of {}: its report.html shows the lost write\n",
+            file.file.display()
+        ),
         None if file.checker == OWN_CHECK => {
             format!(
                 "no page of {}: a checker of your own names no operations\n",
@@ -95,6 +100,7 @@ fn rows(files: &[FileReport]) -> String {
             let broken = match file.checker {
                 "linearizability" => "is not linearizable".to_owned(),
                 "isolation" => format!("is not {}", file.spec),
+                DURABILITY => "has lost writes".to_owned(),
                 OWN_CHECK => "fails its own checker".to_owned(),
                 _ => format!("fails the check {}", file.spec),
             };
