@@ -201,6 +201,20 @@ async fn check_faults(
     }
 
     await_leader(cluster).await;
+    let unmatched = cluster.run.outputs.unmatched_patterns();
+    if !unmatched.is_empty() {
+        let note = format!(
+            "compare them with the nodes' logs: `{}`",
+            unmatched.join("`, `")
+        );
+        report(
+            "log-means",
+            StepResult {
+                about: "some patterns have not matched yet".to_owned(),
+                note: Some(note),
+            },
+        )?;
+    }
     Ok(())
 }
 

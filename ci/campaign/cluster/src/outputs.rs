@@ -256,6 +256,16 @@ impl OutputWatch {
         !findings.failures().is_empty() || !findings.claims.contradictions.is_empty()
     }
 
+    /// The patterns for claims that no line has matched so far.
+    pub fn unmatched_patterns(&self) -> Vec<String> {
+        let findings = self.shared.findings.lock();
+        findings
+            .claims
+            .unmatched()
+            .map(|(_, pattern)| pattern.clone())
+            .collect()
+    }
+
     /// Completes the status of a third-party node with its term.
     pub fn with_term(&self, node: Node, mut status: NodeStatus) -> NodeStatus {
         if let Some(protocol) = self.protocols.get(&node) {

@@ -58,13 +58,7 @@ pub fn rank(checks: &mut [Check]) {
 }
 
 pub fn notes(record: &RunRecord) -> Vec<String> {
-    let unmatched = record
-        .findings
-        .claims
-        .matches
-        .iter()
-        .filter(|(_, count)| **count == 0);
-    let notes = unmatched.map(|((kind, pattern), _)| {
+    let notes = record.findings.claims.unmatched().map(|(kind, pattern)| {
         format!(
             "the pattern for `{}` never matched, so it checked nothing: `{pattern}`; compare it with the \
              nodes' logs, and let them flush each line",

@@ -20,7 +20,7 @@ const TEXT_LENGTH_MAX: usize = 240;
 #[derive(Default)]
 pub struct Claims {
     /// The number of lines that each pattern has matched.
-    pub matches: BTreeMap<(ClaimKind, String), u64>,
+    matches: BTreeMap<(ClaimKind, String), u64>,
     pub contradictions: BTreeMap<ClaimKind, Contradiction>,
     /// The number of claims beyond [`SUBJECTS_MAX`].
     pub unchecked: u64,
@@ -146,6 +146,13 @@ impl Claims {
             }
             Entry::Occupied(_) => {}
         }
+    }
+
+    pub fn unmatched(&self) -> impl Iterator<Item = &(ClaimKind, String)> {
+        self.matches
+            .iter()
+            .filter(|(_, count)| **count == 0)
+            .map(|(pattern, _)| pattern)
     }
 
     /// The number of terms, votes, indexes or transactions.
