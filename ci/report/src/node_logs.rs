@@ -112,6 +112,10 @@ impl LogFile<'_> {
             let mut end = part.start;
             for line in self.read_part(part)?.split_inclusive(|byte| *byte == b'\n') {
                 end += line.len() as u64;
+                // Half of a common line would look like a rare one.
+                if end < length && !line.ends_with(b"\n") {
+                    break;
+                }
                 let text = String::from_utf8_lossy(line);
                 let text: String = text.trim_end().chars().take(LINE_LENGTH_MAX).collect();
                 if !text.is_empty() {

@@ -121,7 +121,8 @@ pub fn evidence(report: &RunReport, detail: Detail) -> impl Iterator<Item = Stri
             let keys = shown.rsplit("\n\n").next();
             shown = keys.filter(|_| changes.failing_keys > 1).unwrap_or("");
         }
-        if check.anomalies.are_complete && detail == Detail::Summary {
+        let is_in_headline = check.says.as_ref().is_some_and(|says| says.contains(shown));
+        if is_in_headline || check.anomalies.are_complete && detail == Detail::Summary {
             shown = "";
         }
         let shown = check.anomalies.show(shown, output::width());

@@ -80,7 +80,11 @@ fn check_recovery(course: &Course, system: &SystemPlan, edges: &NodeEdges) -> Op
         about = format!("did not get ready in {} after a restart", HumanTime(*time));
     }
 
-    let says = format!("{who} {about}{healed}.{}", edges.explain(nodes));
+    let mut says = format!("{who} {about}{healed}.{}", edges.explain(nodes));
+    if !course.faults.is_empty() && course.faults.iter().all(|it| !it.effective) {
+        says +=
+            " No fault had an effect, so the load alone may have stopped it: try --faults none.";
+    }
     let says = FailureKind::NoRecovery.because(says);
     let waited = Waited::During(Phase::Recovery);
     let outage = Check::invalid(LIVENESS, about, witness, why.clone(), waited).saying(says);

@@ -24,7 +24,18 @@ const LONG_WAIT_NS: u64 = 1_000_000_000;
 pub fn steps(scene: &Scene<'_>, operations: &[&Operation], trail: Option<&Trail>) -> Vec<Step> {
     let invoked = BTreeSet::from_iter(operations.iter().map(|it| it.invoked));
     let operations = invoked.iter().filter_map(|it| scene.operation(*it));
-    let mut steps = Vec::from_iter(operations.map(|it| operation_step(scene, it)));
+    let has_several_keys = BTreeSet::from_iter(operations.clone().map(|it| &it.key)).len() > 1;
+
+    let mut steps = Vec::new();
+    for operation in operations {
+        let mut step = operation_step(scene, operation);
+        if let Some(key) = &operation.key
+            && has_several_keys
+        {
+            step.text = format!("key {}: {}", brief(key), step.text);
+        }
+        steps.push(step);
+    }
 
     let faults = trail
         .map(|it| choose_faults(scene, it, &steps))
