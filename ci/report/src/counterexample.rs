@@ -21,6 +21,8 @@ pub struct Anomalies {
     /// A stronger model that holds on the keys whose values are distinct, and is undecided on the others.
     #[serde(skip)]
     pub undecided: Option<&'static str>,
+    #[serde(skip)]
+    pub has_tried_models: bool,
     /// Whether the examples convince without the checker's own drawing.
     #[serde(skip)]
     pub are_complete: bool,
@@ -95,7 +97,16 @@ impl Anomalies {
     }
 
     fn describe_models(&self) -> Option<String> {
-        let candidate = self.undecided.or(self.holds)?;
+        if !self.has_tried_models {
+            return None;
+        }
+        let Some(candidate) = self.undecided.or(self.holds) else {
+            return Some(
+                "Nothing worse than stale reads is proved, but no weaker model is known to hold."
+                    .to_owned(),
+            );
+        };
+
         let mut clauses = vec!["Nothing worse than stale reads is proved".to_owned()];
         clauses.extend(
             self.holds

@@ -32,6 +32,12 @@ pub fn add_strongest(
         time: Some(TIME_EACH),
         ..limits.clone()
     };
+    let check = |property, history: &History| {
+        let judged = Checker::weaker(property).judge(history, nil, None, limits.clone());
+        judged.map_or(Conclusion::Unknown, |it| it.verdict)
+    };
+
+    anomalies.has_tried_models = true;
     let distinct = keys_with_distinct_values(history);
     for property in Property::ALL {
         // Sessions mean nothing if the file does not name its clients.
@@ -41,15 +47,18 @@ pub fn add_strongest(
             continue;
         }
 
-        let check = |history| {
-            let judged = Checker::weaker(property).judge(history, nil, None, limits.clone());
-            judged.map_or(Conclusion::Unknown, |it| it.verdict)
-        };
-        let of_part = distinct.as_ref().map(check);
+        // This is by far the slowest check, and it cannot pass without the plain one.
+        if property == Property::CausalMemory
+            && check(Property::Causal, history) != Conclusion::Valid
+        {
+            continue;
+        }
+
+        let of_part = distinct.as_ref().map(|part| check(property, part));
         if of_part == Some(Conclusion::Invalid) {
             continue;
         }
-        match check(history) {
+        match check(property, history) {
             Conclusion::Valid => {
                 anomalies.holds = Some(property.name());
                 return;

@@ -52,7 +52,7 @@ pub fn rank(checks: &mut [Check]) {
         && checks[0].anomalies.has_only_stale_reads()
     {
         checks[0].anomalies.holds = None;
-        checks[0].anomalies.undecided = None;
+        checks[0].anomalies.has_tried_models = false;
         checks[..=position].rotate_right(1);
     }
 }
