@@ -170,7 +170,7 @@ fn obtain_images(
         tools::check_docker()?;
     }
 
-    let to_build = find_outdated_builds(project, &images)?;
+    let to_build = find_outdated_builds(project, &images, progress)?;
     let to_pull = find_missing_images(project, &images);
     if !to_pull.is_empty() {
         progress(&format!("pulling the images of {}", to_pull.join(", ")));
@@ -207,6 +207,7 @@ fn obtain_images(
 fn find_outdated_builds<'a>(
     project: &'a Project,
     images: &BTreeMap<String, DockerImage>,
+    progress: Progress<'_>,
 ) -> Result<BTreeMap<&'a str, BuildState>, String> {
     let local = LazyCell::new(builds::list_local_images);
     let mut outdated = BTreeMap::new();
@@ -217,8 +218,19 @@ fn find_outdated_builds<'a>(
 
         let image = project.image_of(name);
         let state = BuildState::of(&image, build, &local)?;
-        let is_current = images.get(&image).is_some_and(|it| state.has_given(&it.id));
-        if !is_current || service.pull_policy.as_deref() == Some("build") {
+        let must_build = match images.get(&image) {
+            None => true,
+            Some(_) if service.pull_policy.as_deref() == Some("build") => true,
+            // The user may have pulled or released this tag, and a build would replace it.
+            Some(found) if service.image.is_some() && !state.is_own(&found.id) => {
+                progress(&format!(
+                    "note: {name} runs the existing image {image}; after an edit, run `docker compose build {name}`"
+                ));
+                false
+            }
+            Some(found) => !state.has_given(&found.id),
+        };
+        if must_build {
             outdated.insert(name.as_str(), state);
         }
     }

@@ -176,6 +176,24 @@ fn a_manifest_adds_probes_and_maintenance_in_a_container() {
 
 #[test]
 #[ignore = "needs Docker: run by .ci/run"]
+fn a_tag_of_the_user_is_tested_and_not_replaced() {
+    let project = Project::new(
+        "services: { app: { image: '${IMAGE}', build: app, command: sh -c 'ls /; sleep 1000' } }",
+    );
+    project.write(
+        "app/Dockerfile",
+        &format!("FROM {}\nCOPY Dockerfile /rebuilt", project.name),
+    );
+
+    let (code, _, said) = project.run("run compose.yaml --faults none --time 100ms", &["true"]);
+    assert_eq!(code, 0, "{said}");
+    assert_has(&said, &["app runs the existing image"]);
+    assert_has(&project.log("app"), &["etc"]);
+    assert!(!project.log("app").contains("rebuilt"), "{said}");
+}
+
+#[test]
+#[ignore = "needs Docker: run by .ci/run"]
 fn an_edit_is_built_and_a_replay_says_that_the_image_has_changed() {
     let project =
         Project::new("services: { app: { build: { context: app, args: { BASE: '${IMAGE}' } } } }");

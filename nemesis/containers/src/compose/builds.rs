@@ -58,8 +58,14 @@ impl BuildState {
         fs::read_to_string(&self.file).is_ok_and(|noted| noted == self.note_for(id))
     }
 
+    /// Whether Tribunal has built the image with this id, from whichever sources.
+    pub fn is_own(&self, id: &str) -> bool {
+        fs::read_to_string(&self.file)
+            .is_ok_and(|noted| noted.split_whitespace().nth(1) == Some(id))
+    }
+
     pub fn note_result(&self, id: &str) {
-        // Without the note, the image is only built again.
+        // Without the note, the image is built again, or counts as the user's.
         let _ = fs::write(&self.file, self.note_for(id));
     }
 
