@@ -5,7 +5,8 @@ import subprocess
 import sys
 from pathlib import Path
 
-from tribunal_pytest import eventually
+import pytest
+from tribunal_pytest import TribunalError, eventually
 
 POWER_LOSS = """
     def test_durable(cluster, ask):
@@ -241,3 +242,38 @@ def test_the_system_ends_when_pytest_is_killed(project):
     [run] = runs(project)
     eventually(Path(run, "report.html").exists)
     assert json.loads((run / "verdict.json").read_text())["faults"][0]["healed"]
+
+
+def test_a_fault_outlasts_a_subtest(project):
+    project.makepyfile("""
+        def test_cut(cluster, ask, subtests):
+            with cluster.cut("front", "store"):
+                with subtests.test():
+                    assert ask("/read") == "away"
+                assert ask("/read") == "away"
+    """)
+    assert project.runpytest_subprocess().ret == 0
+
+
+def test_a_shared_system_is_not_given_to_the_test_of_another(project):
+    other = project.mkdir("other")
+    for name in ("system.toml", "notes.py"):
+        (other / name).write_text((project.path / name).read_text())
+    project.makepyfile(**dict.fromkeys(["test_a", "other/test_b"], "def test_it(cluster): pass"))
+
+    result = project.runpytest_subprocess("-o", "tribunal_scope=session")
+    result.assert_outcomes(passed=1, errors=1)
+    result.stdout.fnmatch_lines(["*this test needs*but shares*"])
+
+
+def test_eventually_outlasts_the_errors_of_a_library_and_hides_no_mistake():
+    responses = iter(["<html>", "7"])
+    assert eventually(lambda: json.loads(next(responses))) == 7
+    with pytest.raises(KeyError):
+        eventually(lambda: {}["typo"])
+
+    async def never():
+        return False
+
+    with pytest.raises(TribunalError):
+        eventually(never)

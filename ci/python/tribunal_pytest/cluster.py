@@ -138,14 +138,14 @@ class Cluster:
         __tracebackhide__ = True
         return self._end("terminate", target, restart)
 
-    def power_loss(self, target: str, *, restart: bool = True) -> Fault:
+    def power_loss(self, target: str, *, restart: bool = True, optional: bool = False) -> Fault:
         """Like `kill()`, and the nodes lose all data that they have not synced."""
         __tracebackhide__ = True
-        return self._end("power-loss", target, restart)
+        return self._end("power-loss", target, restart, optional)
 
-    def _end(self, kind: str, target: str, restart: bool) -> Fault:
+    def _end(self, kind: str, target: str, restart: bool, optional: bool = False) -> Fault:
         __tracebackhide__ = True
-        fault = self.fault(kind, target)
+        fault = self.fault(kind, target, optional=optional)
         if restart:
             fault.heal()
         return fault

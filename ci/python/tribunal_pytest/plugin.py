@@ -24,6 +24,7 @@ PAGE = "tribunal_page"
 
 USE = pytest.StashKey[ClusterUse]()
 CURRENT_TEST = pytest.StashKey[pytest.Item]()
+IS_IN_BODY = pytest.StashKey[bool]()
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -45,8 +46,9 @@ def cluster(request: pytest.FixtureRequest) -> Iterator[Cluster]:
     config = request.config
     test = config.stash[CURRENT_TEST]
     marker = test.get_closest_marker("tribunal")
-    started = Cluster(*up_arguments(config, marker, test.path.parent))
-    use = config.stash[USE] = ClusterUse(started, marker)
+    arguments = up_arguments(config, marker, test.path.parent)
+    started = Cluster(*arguments)
+    use = config.stash[USE] = ClusterUse(started, marker, system=arguments[-1])
 
     yield started
 
@@ -120,6 +122,23 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
     if item.get_closest_marker("tribunal") != use.marker:
         raise TribunalError("this test shares its system with an earlier one, so both need the same marker `tribunal`")
 
+    # A test without a system of its own takes the shared one.
+    system = use.system
+    with suppress(TribunalError):
+        system = up_arguments(item.config, use.marker, item.path.parent)[-1]
+    if Path(system).exists() and Path(system).resolve() != Path(use.system).resolve():
+        raise TribunalError(
+            f"this test needs {system}, but shares {use.system} with an earlier one; set tribunal_scope = module"
+        )
+
+
+@pytest.hookimpl(hookwrapper=True, specname="pytest_runtest_call")
+def pytest_runtest_call_body(item: pytest.Item) -> Generator[None, Any, None]:
+    """A report that comes during the body is that of a subtest, and the test still needs its faults."""
+    item.stash[IS_IN_BODY] = True
+    yield
+    item.stash[IS_IN_BODY] = False
+
 
 @pytest.hookimpl(trylast=True)
 def pytest_runtest_call(item: pytest.Item) -> None:
@@ -148,7 +167,7 @@ def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo[None]) ->
         del item.config.stash[USE]
     else:
         use = find_use(item)
-        if use and report.when != "setup":
+        if use and report.when != "setup" and not item.stash.get(IS_IN_BODY, False):
             heal_after(use, report.when)
 
     has_shown_nothing = call.excinfo is not None and call.excinfo.errisinstance(TribunalError)

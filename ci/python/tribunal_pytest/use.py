@@ -18,6 +18,7 @@ FAILURE_LENGTH_MAX = 4000
 class ClusterUse:
     cluster: Cluster
     marker: pytest.Mark | None
+    system: str
 
     # Positions in `cluster.faults`, at the beginning of the current test's set-up and of its body.
     setup_start: int = 0
