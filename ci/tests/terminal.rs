@@ -230,7 +230,7 @@ mod sweeps {
         assert_eq!(run.code, 1, "{}", run.stderr);
         let parts = [
             "\nlinearizability: invalid\n",
-            "\n  process ",
+            " s  process ",
             "\nverdict: invalid: ",
             "\nnext:    tribunal shrink tribunal-runs/raft-0001-seed7\n",
         ];
