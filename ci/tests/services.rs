@@ -209,7 +209,10 @@ mod needs_switch {
         assert_eq!(done.code, 1, "{}{}", done.stdout, done.stderr);
 
         let says = failed_check(&report)["says"].as_str().unwrap();
-        assert!(says.starts_with("worker exited with code 1."), "{says}");
+        assert!(
+            says.starts_with("worker exited with code 1: `services.py, line "),
+            "{says}"
+        );
         assert!(
             says.contains("`restarts = \"on-failure\"` to [service.worker]"),
             "{says}"
