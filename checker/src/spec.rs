@@ -157,7 +157,7 @@ impl Spec {
     }
 
     /// Whether keys are registers, whose words are those of a store as well.
-    pub(crate) const fn is_register(self) -> bool {
+    pub const fn is_register(self) -> bool {
         matches!(self, Spec::Register | Spec::CasRegister | Spec::Kv)
     }
 

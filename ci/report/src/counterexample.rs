@@ -85,7 +85,7 @@ impl Anomalies {
             paragraphs.push(wrap_beside("", &sentence, width).join("\n"));
         }
 
-        // A drawing begins by saying which event it is about.
+        // The evidence for the headline comes first.
         let place = if self.are_complete {
             paragraphs.len()
         } else {

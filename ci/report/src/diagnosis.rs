@@ -30,9 +30,8 @@ mod timeline;
 
 use std::time::Duration;
 
+use tribunal_checker::ClientNames;
 use tribunal_checker::checkers::{CheckerReport, Proof};
-use tribunal_checker::linearizability::witness::Witness;
-use tribunal_checker::{ClientNames, Spec};
 use tribunal_histories::formats::etcd_robustness;
 use tribunal_histories::{History, Nil, Value};
 
@@ -49,7 +48,7 @@ use super::wrong_answer;
 
 /// After so long without a write or a fault, a replica is no longer just behind. That is ten heartbeats
 /// of etcd.
-pub const REST: Duration = Duration::from_secs(1);
+pub const CATCH_UP_TIME: Duration = Duration::from_secs(1);
 
 /// The beginning of a sentence if the anomaly is uncertain.
 const NO_ORDER: &str = "No order explains";
@@ -129,17 +128,13 @@ pub fn explain_proof(
     explain(&scene, proof, &findings, failing_keys)
 }
 
-fn is_of_register(witness: &Witness) -> bool {
-    matches!(witness.spec, Spec::Register | Spec::CasRegister | Spec::Kv)
-}
-
 fn classify_keys<'a>(
     scene: &'a Scene<'_>,
     proof: Proof<'_>,
     failing_keys: &[Value],
 ) -> Vec<Finding<'a>> {
     match proof {
-        Proof::Order(witness) if is_of_register(witness) => {
+        Proof::Order(witness) if witness.spec.is_register() => {
             let keys = failing_keys.iter().map(Some).chain([witness.key.as_ref()]);
             kinds::find(scene, &keys.collect())
         }

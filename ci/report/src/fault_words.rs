@@ -10,6 +10,7 @@ use tribunal_nemesis::{Cut, FaultKind, FaultReport, ServiceEdge, Shape, parse_no
 /// The fact with the links between nodes on which a fault on an edge had an effect.
 const LINKS: &str = "links";
 
+/// A fault gets one line of a counterexample. Its evidence lists more.
 const LOSSES_NAMED: usize = 2;
 
 /// The parts of a fault that its words need.

@@ -29,6 +29,7 @@ pub const DIGEST: &str = "digest";
 pub const OWN_CHECK: &str = "own-check";
 pub const TESTS: &str = "tests";
 pub const ASSERTIONS: &str = "assertions";
+pub const DURABILITY: &str = "durability";
 pub const INVARIANTS: &str = "invariants";
 pub const LOG: &str = "log-lines";
 

@@ -9,7 +9,7 @@ use tribunal_nemesis::node_name;
 use tribunal_plan::checks::settle_time;
 use tribunal_record::course::{NoRecovery, Symptom};
 use tribunal_record::digests::Digests;
-use tribunal_report::diagnosis::REST;
+use tribunal_report::diagnosis::CATCH_UP_TIME;
 use tribunal_report::phase::Phase;
 
 use super::settling::Settling;
@@ -142,7 +142,7 @@ impl Conductor<'_> {
         }
         let mut unanswered = final_reads::read_everything(run, silence, settles).await?;
         if self.must_read_again().await {
-            sleep(REST).await;
+            sleep(CATCH_UP_TIME).await;
             let reads = run.workload().final_reads();
             final_reads::read_at_answering_nodes(run, &reads, silence, &mut unanswered).await?;
         }

@@ -11,12 +11,10 @@ use tribunal_plan::folder::RunFolder;
 use tribunal_report::diagnosis::{self, Diagnosis};
 use tribunal_report::failure::{FailureKind, Waited};
 use tribunal_report::roles::Roles;
-use tribunal_report::run::Check;
+use tribunal_report::run::{Check, DURABILITY};
 use tribunal_report::weaker_model;
 use tribunal_terminal::exit::usage;
 use tribunal_terminal::output::shell_path;
-
-pub const DURABILITY: &str = "durability";
 
 /// The characters of an answer that fit in a few lines of an error.
 const ANSWER_SHOWN_MAX: usize = 200;

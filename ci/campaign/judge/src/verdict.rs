@@ -1,5 +1,6 @@
 //! Runs every checker that applies to a run.
 
+use tribunal_checker::Checker;
 use tribunal_histories::History;
 use tribunal_nemesis::report::SPOILT_DISK;
 use tribunal_plan::Plan;
@@ -86,34 +87,7 @@ async fn check_history(
 ) -> anyhow::Result<Checked> {
     plan.load.check_own_programs()?;
     let (mut checks, refutation) = match plan.checks.judge {
-        Judge::History(checker) => {
-            let services = plan
-                .system
-                .info
-                .stack()
-                .map(service_reports)
-                .unwrap_or_default();
-            let roles = Roles {
-                leaders: &record.nodes.leaders,
-                probed: &record.nodes.roles,
-                services: &services,
-            };
-            let (mut check, refutation) = history::check(checker, plan, folder, roles).await?;
-            if let (Some(says), Some(refutation)) = (&mut check.says, &refutation) {
-                says.extend(describe_version(
-                    &record.nodes.versions,
-                    &refutation.diagnosis,
-                ));
-            }
-
-            // Lost data is the worse finding, so it comes first.
-            let mut checks = vec![check];
-            if plan.checks.has_weaker_model() && record.course.unanswered.is_some() {
-                let recorded = History::open(&folder.history())?;
-                checks.insert(0, history::check_durability(&recorded, roles));
-            }
-            (checks, refutation)
-        }
+        Judge::History(checker) => check_consistency(checker, plan, record, folder).await?,
         Judge::Detection => (
             vec![check_detection(plan.system.nodes, record, folder)?],
             None,
@@ -126,6 +100,42 @@ async fn check_history(
         checks.extend(own_check::check_file(programs, &folder.history(), limit)?);
     }
     Ok(Checked { checks, refutation })
+}
+
+/// Checks the consistency model, and also durability if that model allows lost writes.
+async fn check_consistency(
+    checker: Checker,
+    plan: &Plan,
+    record: &RunRecord,
+    folder: &RunFolder,
+) -> anyhow::Result<(Vec<Check>, Option<Refutation>)> {
+    let services = plan
+        .system
+        .info
+        .stack()
+        .map(service_reports)
+        .unwrap_or_default();
+    let roles = Roles {
+        leaders: &record.nodes.leaders,
+        probed: &record.nodes.roles,
+        services: &services,
+    };
+
+    let (mut check, refutation) = history::check(checker, plan, folder, roles).await?;
+    if let (Some(says), Some(refutation)) = (&mut check.says, &refutation) {
+        says.extend(describe_version(
+            &record.nodes.versions,
+            &refutation.diagnosis,
+        ));
+    }
+
+    // Lost data is the worse finding, so it comes first.
+    let mut checks = vec![check];
+    if plan.checks.has_weaker_model() && record.course.unanswered.is_some() {
+        let recorded = History::open(&folder.history())?;
+        checks.insert(0, history::check_durability(&recorded, roles));
+    }
+    Ok((checks, refutation))
 }
 
 /// Runs the checkers that look at the rest of the run, in the order of the report.

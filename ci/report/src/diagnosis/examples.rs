@@ -10,7 +10,7 @@ use tribunal_terminal::output::joined;
 
 use super::kinds::{Cause, Fate, Finding};
 use super::scene::Scene;
-use super::{Diagnosis, NO_ORDER, is_of_register, sentences, timeline};
+use super::{Diagnosis, NO_ORDER, sentences, timeline};
 use crate::anomaly::Anomaly;
 use crate::counterexample::{Anomalies, Counterexample};
 use crate::failure::{Failure, FailureKind};
@@ -196,7 +196,12 @@ pub fn of_proof(
     // The evidence of missing work in the background is a final read, which points to no cause.
     let is_in_background = trail.as_ref().is_some_and(|it| it.changes.is_some());
     let has_nodes = operations.iter().any(|it| scene.node_of(it).is_some());
-    let adds_writes = matches!(proof, Proof::Order(witness) if is_of_register(witness) && operations.len() > witness.needed.len());
+    let adds_writes = match proof {
+        Proof::Order(witness) => {
+            witness.spec.is_register() && operations.len() > witness.needed.len()
+        }
+        _ => false,
+    };
 
     let mut steps = Vec::new();
     if (has_nodes || adds_writes) && !is_in_background {
@@ -228,7 +233,7 @@ fn operations_of<'a>(scene: &'a Scene<'_>, witness: &Witness) -> Vec<&'a Operati
     let needed = BTreeSet::from_iter(needed.map(|it| it.invoked));
 
     let mut all = needed.clone();
-    if is_of_register(witness) {
+    if witness.spec.is_register() {
         for register in scene.registers(&[witness.key.as_ref()].into()) {
             let reads = register
                 .reads

@@ -1,5 +1,6 @@
 //! The kinds of anomaly in small histories, among the nodes of [`failover`].
 
+use tribunal_checker::Spec;
 use tribunal_checker::transactions::Level;
 use tribunal_checker::{Checker, Conclusion, Limits};
 use tribunal_histories::{Event, Header, Kind, Process};

@@ -10,7 +10,7 @@ use tribunal_histories::{Operation, Outcome, Value};
 use super::register::end_of;
 use super::scene::Scene;
 use super::sentences::name_key;
-use super::{Diagnosis, REST, timeline};
+use super::{CATCH_UP_TIME, Diagnosis, timeline};
 use crate::anomaly::Anomaly;
 use crate::counterexample::Counterexample;
 use crate::failure::FailureKind;
@@ -119,8 +119,8 @@ impl<'a> List<'a> {
             && scene.faults_during(read_time.clone()).next().is_none();
         let (element, appends) = self.appends.iter().find(|(element, appends)| {
             let append = appends[0];
-            let has_rested =
-                is_final && scene.time_of(append).end + (REST.as_nanos() as u64) < read_time.start;
+            let has_rested = is_final
+                && scene.time_of(append).end + (CATCH_UP_TIME.as_nanos() as u64) < read_time.start;
             matches!(append.outcome, Outcome::Ok(_))
                 && !present.contains(*element)
                 && end_of(append) < last_read.invoked

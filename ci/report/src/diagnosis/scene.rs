@@ -7,7 +7,7 @@ use tribunal_checker::transactions::TXN;
 use tribunal_histories::{Event, History, Nil, Operation, Outcome, Value};
 
 use super::register::Register;
-use super::{Context, REST};
+use super::{CATCH_UP_TIME, Context};
 use crate::roles::{Role, Roles};
 use crate::trail::{Span, TimedFault, span_of};
 
@@ -149,7 +149,7 @@ impl<'a> Scene<'a> {
     /// Whether a node has had the time to catch up before a read: since `written`, and since any fault.
     pub fn has_rested(&self, read: &Operation, written: u64) -> bool {
         let time = self.time_of(read);
-        let rest = time.start.saturating_sub(REST.as_nanos() as u64)..time.end;
+        let rest = time.start.saturating_sub(CATCH_UP_TIME.as_nanos() as u64)..time.end;
         self.ends_at_rest || written < rest.start && self.faults_during(rest).next().is_none()
     }
 }

@@ -1,6 +1,7 @@
 //! The sentence about each kind of object.
 
 use serde_json::{Value as Json, json};
+use tribunal_checker::Spec;
 use tribunal_checker::{Checker, Limits};
 use tribunal_histories::Header;
 

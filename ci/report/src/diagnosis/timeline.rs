@@ -14,8 +14,8 @@ use crate::trail::{TimedFault, Trail};
 /// More faults would hide the operations.
 const FAULTS_SHOWN: usize = 3;
 
+/// With these, an operation still fits next to its time, client and node.
 const ERROR_LENGTH_MAX: usize = 60;
-
 const LIST_LENGTH_MAX: usize = 60;
 
 /// An operation that has waited so long during a fault has probably met a timeout inside the system.

@@ -24,6 +24,9 @@ pub(super) const MOMENT_WITHIN: Duration = Duration::from_secs(4);
 /// A client that has timed out sends its next request within this time.
 const NEXT_REQUEST_WITHIN: Duration = Duration::from_secs(1);
 
+/// With a fifth of an election, a node times out first, but only after the others are back.
+const HEAD_START_DIVISOR: u32 = 5;
+
 /// The faults of a script so far.
 struct Turn {
     service: usize,
@@ -132,7 +135,10 @@ impl ScenarioRun<'_> {
                 }
             }
             Step::Outlast(time) => sleep_until(turn.latest().began + time).await,
-            Step::HeadStart(position) => sleep(turn.faults[position].began.elapsed() / 5).await,
+            Step::HeadStart(position) => {
+                let age = turn.faults[position].began.elapsed();
+                sleep(age / HEAD_START_DIVISOR).await;
+            }
         }
         Ok(())
     }

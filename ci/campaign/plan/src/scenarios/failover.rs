@@ -10,6 +10,7 @@ use tribunal_nemesis::FaultKind::{Delay, Kill, Partition, Pause};
 use tribunal_nemesis::Strength;
 use tribunal_nemesis::schedule::TriggerEvent;
 
+use super::layout::ServiceLayout;
 use super::script::{MORE_WRITES, SMALL_CLUSTER, fault_on};
 use super::{Attempt, Cast, Goal, Layout, Obstacle, Rank, Scenario, Step, take_away};
 
@@ -30,7 +31,7 @@ const ISOLATION: Duration = Duration::from_millis(3500);
 /// refuse the old leader anyway. Short enough to split few votes.
 const ELECTION_DELAY: Strength = Strength::Late(30);
 
-/// About every second turn gets the old leader into the same term. A small store has six in this time.
+/// Only some turns get the old leader into the same term. A small store has six in this time.
 const INTERRUPTS_FOR: Duration = Duration::from_secs(10);
 
 fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
@@ -43,16 +44,7 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
             attempts.push(Attempt::new(rank, position, kind, script).for_any_leader(service));
         }
 
-        // A system that survives held packets also survives late ones.
-        let may_interrupt = [Kill, Partition]
-            .iter()
-            .all(|kind| service.allows_on_all(*kind))
-            && service.budget.of(Delay) >= service.nodes.len();
-        if may_interrupt
-            && service.election_line.is_some()
-            && service.nodes.len() >= SMALL_CLUSTER
-            && layout.has_switch
-        {
+        if layout.has_switch && can_interrupt_election(service) {
             attempts.push(
                 Attempt::new(Rank::Further, position, Kill, interrupt_election)
                     .repeated_for(INTERRUPTS_FOR),
@@ -60,6 +52,15 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
         }
     }
     layout.require_any(attempts, Partition)
+}
+
+fn can_interrupt_election(service: &ServiceLayout) -> bool {
+    // A system that survives held packets also survives late ones.
+    let allows_faults = service.allows_on_all(Kill)
+        && service.allows_on_all(Partition)
+        && service.budget.of(Delay) >= service.nodes.len();
+
+    allows_faults && service.election_line.is_some() && service.nodes.len() >= SMALL_CLUSTER
 }
 
 fn script(cast: &mut Cast<'_>) -> Vec<Step> {
