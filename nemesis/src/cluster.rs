@@ -117,6 +117,15 @@ pub trait Cluster: Send + Sync {
         None
     }
 
+    /// Stops polling these nodes until the result is dropped, so that the harness's own requests do not
+    /// count as the effect of a fault.
+    fn suspend_polls<'a>(
+        &'a self,
+        _nodes: &'a [Node],
+    ) -> BoxFuture<'a, Option<Box<dyn Any + Send>>> {
+        Box::pin(async { None })
+    }
+
     /// Writes a key that no later write touches, if there are clients. Ends with that operation.
     fn write_marker(&self) -> Option<BoxFuture<'static, ()>> {
         None

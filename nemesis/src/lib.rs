@@ -65,7 +65,7 @@ pub use fault::{
 #[cfg(unix)]
 pub use nemesis::Nemesis;
 pub use report::{Edge, Evidence, FaultReport, Healing, Notice, Outcome, Times};
-pub use vocabulary::{FILE_KIND_PREFIX, FileAction, LogPattern};
+pub use vocabulary::{BytePattern, FILE_KIND_PREFIX, FileAction, LogPattern, RequestFilter};
 
 #[cfg(unix)]
 #[doc(hidden)] // former names

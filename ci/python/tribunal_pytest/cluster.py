@@ -111,15 +111,41 @@ class Cluster:
         __tracebackhide__ = True
         return self.fault("partition", target, optional=optional)
 
-    def delay_answers(self, caller: str, callee: str | None = None, *, seconds: float, optional: bool = False) -> Fault:
-        """Delays the callee's packets by `seconds`, plus or minus half. With one name, those to your test."""
-        __tracebackhide__ = True
-        return self.fault("late-answers", caller, callee, strength=f"{round(seconds * 1000)}ms", optional=optional)
+    def delay_answers(
+        self,
+        caller: str,
+        callee: str | None = None,
+        *,
+        seconds: float,
+        to: bytes | str | None = None,
+        times: int | None = None,
+        optional: bool = False,
+    ) -> Fault:
+        """Delays the callee's packets by `seconds`, plus or minus half. With one name, those to your test.
 
-    def lose_answers(self, caller: str, callee: str | None = None, *, percent: int, optional: bool = False) -> Fault:
-        """Requests take effect, but a reset replaces this share of the answers. With one name, to your test."""
+        With `to` or `times`, as in `lose_answers()`, only those responses wait, and for exactly that time.
+        """
         __tracebackhide__ = True
-        return self.fault("lost-answers", caller, callee, strength=f"{percent}%", optional=optional)
+        delay = f"{round(seconds * 1000)}ms"
+        return self.fault("late-answers", caller, callee, strength=delay, to=as_bytes(to), times=times, optional=optional)
+
+    def lose_answers(
+        self,
+        caller: str,
+        callee: str | None = None,
+        *,
+        percent: int = 100,
+        to: bytes | str | None = None,
+        times: int | None = None,
+        optional: bool = False,
+    ) -> Fault:
+        """Requests take effect, but a reset replaces this share of the responses. With one name, to your test.
+
+        `to` picks the requests that contain these bytes, and `times` ends the effect after so many responses.
+        """
+        __tracebackhide__ = True
+        share = f"{percent}%"
+        return self.fault("lost-answers", caller, callee, strength=share, to=as_bytes(to), times=times, optional=optional)
 
     # Faults on processes.
 
@@ -152,7 +178,7 @@ class Cluster:
 
     # Any fault.
 
-    def fault(self, kind: str, target: str, peer: str | None = None, **options: str | bool) -> Fault:
+    def fault(self, kind: str, target: str, peer: str | None = None, **options: str | bytes | int | None) -> Fault:
         """Runs `tribunal fault`, whose flags are the options: `fault("clock", "db", clock="jump +90s")`."""
         __tracebackhide__ = True
         ends = [target] if peer is None else [target, peer]
@@ -198,13 +224,19 @@ class Cluster:
         return run_command(command, f"--run={self.run}", *arguments)
 
 
-def as_flags(options: dict[str, str | bool]) -> list[str]:
+def as_bytes(text: bytes | str | None) -> bytes | None:
+    return text.encode() if isinstance(text, str) else text
+
+
+def as_flags(options: dict[str, str | bytes | int | None]) -> list[str]:
     flags = []
     for name, value in options.items():
         flag = "--" + name.replace("_", "-")
         if value is True:
             flags.append(flag)
-        elif value is not False:
+        elif isinstance(value, bytes):
+            flags.append(flag + "=" + "".join(f"\\x{byte:02x}" for byte in value))
+        elif value is not False and value is not None:
             flags.append(f"{flag}={value}")
     return flags
 

@@ -1,6 +1,7 @@
 //! Faults between clients and nodes. The links between the nodes stay as they are.
 
 use super::*;
+use crate::vocabulary::RequestFilter;
 
 macro_rules! on_clients {
     ($what:literal) => {
@@ -51,3 +52,30 @@ pub(super) const LOST_ANSWERS: FaultDef = FaultDef {
     },
     ..BASE
 };
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct AnswerOptions {
+    pub strength: Strength,
+    pub filter: RequestFilter,
+}
+
+impl KindOptions for AnswerOptions {
+    const NAMES: &[&str] = &["strength", "to", "times"];
+
+    fn read(written: &mut ScheduledFault, nodes: usize) -> Result<Self, String> {
+        if written.times == Some(0) {
+            return Err("expected `times` of 1 or more, found 0".to_owned());
+        }
+        Ok(AnswerOptions {
+            strength: Strength::read(written, nodes)?,
+            filter: RequestFilter {
+                to: written.to.clone(),
+                times: written.times,
+            },
+        })
+    }
+
+    fn draw(fault: &mut ScheduledFault, rng: &mut FaultRng, options: &ScheduleOptions) {
+        Strength::draw(fault, rng, options);
+    }
+}

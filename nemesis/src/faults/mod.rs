@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use tribunal_adapter::Capability;
 
+use self::clients::AnswerOptions;
 pub(crate) use self::disk::{DiskErrorOptions, PowerLossOptions};
 use self::list::fault_list;
 use self::partition::PartitionOptions;
@@ -95,9 +96,9 @@ fault_list! {
     /// Clients are cut off from nodes.
     ClientCut = "client-cut" => clients::CLIENT_CUT,
     /// The answers of nodes reach their clients late.
-    LateAnswers(Strength) = "late-answers" => clients::LATE_ANSWERS,
+    LateAnswers(AnswerOptions) = "late-answers" => clients::LATE_ANSWERS,
     /// Connections are reset in place of an answer.
-    LostAnswers(Strength) = "lost-answers" => clients::LOST_ANSWERS,
+    LostAnswers(AnswerOptions) = "lost-answers" => clients::LOST_ANSWERS,
 }
 
 impl FaultKind {
@@ -215,8 +216,9 @@ pub(crate) mod injection {
             Fault::FullDisk => Box::pin(disk::refuse_growth(it, nodes)),
             Fault::Upgrade => Box::pin(upgrade::inject(it, nodes[0])),
             Fault::ClientCut => Box::pin(clients::cut_off(it, nodes)),
-            Fault::LateAnswers(delay) => Box::pin(clients::delay_answers(it, nodes, delay)),
-            Fault::LostAnswers(share) => Box::pin(clients::lose_answers(it, nodes, share)),
+            Fault::LateAnswers(options) | Fault::LostAnswers(options) => {
+                Box::pin(clients::hit_answers(it, nodes, options))
+            }
             Fault::Own(fault) => Box::pin(custom::inject(it, nodes, fault)),
         }
     }

@@ -8,9 +8,13 @@ impl KindOptions for Strength {
     fn read(written: &mut ScheduledFault, _nodes: usize) -> Result<Self, String> {
         let kind = written.fault;
         let (least, most) = range_of(kind);
-        let middle = least.with(least.number().midpoint(most.number()));
+        let is_selective = written.to.is_some() || written.times.is_some();
+        let default = match least {
+            Strength::Percent(_) if is_selective => Strength::Percent(100),
+            _ => least.with(least.number().midpoint(most.number())),
+        };
 
-        let strength = *written.strength.get_or_insert(middle);
+        let strength = *written.strength.get_or_insert(default);
         if !strength.fits(kind) {
             return Err(format!(
                 "expected a `strength` such as {least} for a {kind}, found {strength}"

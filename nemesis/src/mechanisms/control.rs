@@ -13,7 +13,7 @@ use super::clock::FakeClock;
 use super::disk::FaultyDisk;
 use super::links::{Counters, DrainResult, Link, LinkError, Probe};
 use super::process::{Exit, KillInfo, PauseInfo, ProcessError, ProcessState, ResumeInfo};
-use crate::vocabulary::{Cut, FaultKind, Node, Strength};
+use crate::vocabulary::{Cut, FaultKind, Node, RequestFilter, Strength};
 
 pub(super) type ProcessFuture<'a, T> = BoxFuture<'a, Result<T, ProcessError>>;
 
@@ -165,6 +165,37 @@ pub trait Network: Send + Sync {
         0
     }
 
+    /// Begins `late-answers` or `lost-answers` on the responses that go over these links. A network that
+    /// does not follow connections treats all their packets, and refuses a selective filter.
+    fn treat_answers(
+        &self,
+        links: &[Link],
+        how: FaultKind,
+        level: Strength,
+        filter: &RequestFilter,
+    ) -> Result<(), LinkError> {
+        for &link in links {
+            if filter.is_selective() {
+                return Err(LinkError::NotPossible { link });
+            }
+            self.treat(link, as_packet_fault(how), Some(level))?;
+        }
+        Ok(())
+    }
+
+    /// Ends one [`Network::treat_answers`] with the same links.
+    fn heal_answers(&self, links: &[Link], how: FaultKind) {
+        for &link in links {
+            // A link that refused the fault also refuses its heal.
+            let _ = self.treat(link, as_packet_fault(how), None);
+        }
+    }
+
+    /// The number of responses on a link that faults of this kind have hit so far.
+    fn treated_answers(&self, link: Link, _how: FaultKind) -> u64 {
+        self.treated(link)
+    }
+
     /// The end of the links at which the clients are, if they use this network.
     fn clients(&self) -> Option<Node> {
         None
@@ -191,4 +222,11 @@ pub trait Network: Send + Sync {
 
     /// Waits until all held data is delivered, for at most `limit`.
     fn settled(&self, link: Link, limit: Duration) -> BoxFuture<'_, DrainResult>;
+}
+
+fn as_packet_fault(how: FaultKind) -> FaultKind {
+    match how {
+        FaultKind::LateAnswers => FaultKind::Delay,
+        other => other,
+    }
 }

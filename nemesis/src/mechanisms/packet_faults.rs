@@ -43,6 +43,12 @@ impl Netem {
         self.all.keys().copied()
     }
 
+    /// Lets new packets pass at once, because the delayed ones have been delivered.
+    #[cfg(target_os = "linux")]
+    pub fn forget_backlog(&mut self) {
+        self.last = None;
+    }
+
     pub fn hits(&self, how: FaultKind, rng: &mut ChaCha8Rng) -> bool {
         let strength = self.all.get(&how).map(|strength| strength.number());
         strength.is_some_and(|percent| rng.next_u32() % 100 < percent)
@@ -75,8 +81,7 @@ impl Netem {
             self.free = Some(due);
         }
         if let Some(late) = strength(FaultKind::Delay) {
-            let share = 0.5 + f64::from(rng.next_u32()) / f64::from(u32::MAX);
-            due += Duration::from_millis(late.into()).mul_f64(share);
+            due += draw_delay(late, rng);
         }
 
         // Only an overtaken packet may leave the order.
@@ -90,4 +95,10 @@ impl Netem {
         self.affected += u64::from(twice || due > now);
         (1 + u32::from(twice), (due > now).then_some(due))
     }
+}
+
+/// So many milliseconds, plus or minus half.
+pub fn draw_delay(mean_ms: u32, rng: &mut ChaCha8Rng) -> Duration {
+    let share = 0.5 + f64::from(rng.next_u32()) / f64::from(u32::MAX);
+    Duration::from_millis(mean_ms.into()).mul_f64(share)
 }

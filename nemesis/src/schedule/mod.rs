@@ -48,7 +48,7 @@ use crate::fault::{
     ClockChange, CrashPlace, Cut, Damage, DiskCall, DiskError, FaultKind, Node, Role, ServiceEdge,
     Shape, Strength, node_name, parse_node,
 };
-use crate::vocabulary::FileAction;
+use crate::vocabulary::{BytePattern, FileAction};
 
 mod budget;
 mod check;
@@ -126,6 +126,12 @@ pub struct ScheduledFault {
     /// The strength.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub strength: Option<Strength>,
+    /// The bytes in the requests whose responses it hits; any request if not given.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub to: Option<BytePattern>,
+    /// The most responses that it hits.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub times: Option<u64>,
     /// The damage to a file.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub damage: Option<Damage>,
@@ -346,6 +352,8 @@ impl ScheduledFault {
             links: Vec::new(),
             crash: None,
             strength: None,
+            to: None,
+            times: None,
             damage: None,
             sync: None,
             error: None,

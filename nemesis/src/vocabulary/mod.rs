@@ -117,6 +117,7 @@ mod crash;
 mod disk;
 mod moment;
 mod own_fault;
+mod requests;
 mod service_edge;
 mod strength;
 mod targets;
@@ -126,6 +127,7 @@ pub use self::crash::{Carrier, CrashAfter, CrashChoice, CrashOutput, CrashPlace}
 pub use self::disk::{Damage, DiskCall, DiskError};
 pub use self::moment::{FILE_KIND_PREFIX, FileAction, LogPattern};
 pub use self::own_fault::OwnFault;
+pub use self::requests::{BytePattern, RequestFilter};
 pub use self::service_edge::ServiceEdge;
 pub use self::strength::Strength;
 pub use self::targets::{Cut, Role, Shape, Target};

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
+use tokio::sync::RwLock;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tribunal_adapter::log_tail::log_tail;
@@ -60,6 +61,8 @@ pub struct LiveCluster {
     /// The command that installs a third-party system.
     pub needs: Option<String>,
     has_bursts: bool,
+    /// Polls share the lock of their node, and a fault on its clients has it alone.
+    poll_locks: BTreeMap<Node, Arc<RwLock<()>>>,
     version_spans: Mutex<Vec<VersionSpan>>,
 }
 
@@ -95,6 +98,11 @@ impl LiveCluster {
                 .map(|it| it.needs.to_owned())
                 .filter(|it| !it.is_empty()),
             has_bursts: plan.faults.has_bursts,
+            poll_locks: run
+                .plans
+                .iter()
+                .map(|it| (it.node, Arc::default()))
+                .collect(),
             version_spans: Mutex::new(versions::first_spans(&run)),
             run,
             host,
@@ -142,6 +150,7 @@ impl LiveCluster {
             let poll: BoxFuture<'static, ()> = Box::pin(async move {
                 let plan = &cluster.run.plans[index];
                 loop {
+                    let permit = cluster.poll_locks[&plan.node].read().await;
                     let asked = cluster.run.recorder.started().elapsed();
                     let mut status = None;
                     if cluster.is_running(plan.node) {
@@ -153,6 +162,10 @@ impl LiveCluster {
                         let answered = cluster.run.recorder.started().elapsed();
                         record(&mut state.lock(), plan.node, asked..answered, status);
                     }
+
+                    // The connection of the probe is closed within this time.
+                    sleep(POLL_INTERVAL).await;
+                    drop(permit);
                     cluster.await_next_poll(plan.node, asked + pause).await;
                 }
             });
@@ -167,7 +180,6 @@ impl LiveCluster {
 
     /// Waits until this time of the run. The end of the node is reported at once.
     async fn await_next_poll(&self, node: Node, due: Duration) {
-        sleep(POLL_INTERVAL).await;
         while self.run.recorder.started().elapsed() < due && self.is_running(node) {
             sleep(POLL_INTERVAL).await;
         }
@@ -324,6 +336,19 @@ impl Cluster for LiveCluster {
             return None;
         }
         Some(Box::new(self.run.gate.begin_burst()))
+    }
+
+    fn suspend_polls<'a>(
+        &'a self,
+        nodes: &'a [Node],
+    ) -> BoxFuture<'a, Option<Box<dyn Any + Send>>> {
+        Box::pin(async move {
+            let mut guards = Vec::new();
+            for node in nodes {
+                guards.push(Arc::clone(&self.poll_locks[node]).write_owned().await);
+            }
+            Some(Box::new(guards) as _)
+        })
     }
 
     fn write_marker(&self) -> Option<BoxFuture<'static, ()>> {

@@ -9,8 +9,8 @@ use tribunal_adapter::System;
 use tribunal_nemesis::fault::UnknownWord;
 use tribunal_nemesis::schedule::{NodePair, ScheduledFault, Targets};
 use tribunal_nemesis::{
-    ClockChange, Cut, Damage, DiskCall, DiskError, FaultKind, Node, Role, ServiceEdge, Shape,
-    Strength,
+    BytePattern, ClockChange, Cut, Damage, DiskCall, DiskError, FaultKind, Node, Role, ServiceEdge,
+    Shape, Strength,
 };
 use tribunal_terminal::exit::usage;
 use tribunal_terminal::program;
@@ -38,6 +38,12 @@ pub struct FaultOrder {
     /// Strength of a fault on packets, answers, syncs or processors: 80ms, 20%, 100kB/s
     #[arg(long, requires = "kind")]
     pub strength: Option<Strength>,
+    /// Lose or delay only the responses to requests that contain this text; \xNN is any byte
+    #[arg(long, value_name = "TEXT", requires = "kind")]
+    pub to: Option<BytePattern>,
+    /// Lose or delay only so many responses [default: all until the heal]
+    #[arg(long, value_name = "N", requires = "kind")]
+    pub times: Option<u64>,
     /// How a partition cuts its links: hold, reset, mute, deaf, out or in [default: hold]
     #[arg(long, requires = "kind")]
     pub cut: Option<Cut>,
@@ -75,6 +81,8 @@ impl FaultOrder {
             shape: self.shape,
             cut: self.cut,
             strength: self.strength,
+            to: self.to.clone(),
+            times: self.times,
             clock: self.clock,
             error: self.error,
             call: self.call,

@@ -5,40 +5,33 @@ use std::collections::BTreeMap;
 
 use super::*;
 use crate::cluster::Network;
+use crate::faults::AnswerOptions;
 use crate::links::{Link, LinkError};
 use crate::report::LINKS;
 use crate::schedule::Targets;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum ClientFault {
+#[derive(Clone, Copy)]
+enum ClientFault<'a> {
     Cut,
-    LateAnswers(Strength),
-    LostAnswers(Strength),
+    /// `late-answers` or `lost-answers`.
+    OnAnswers(FaultKind, &'a AnswerOptions),
 }
 
 pub(super) async fn cut_off(it: &mut Injection<'_>, nodes: &[Node]) -> HealResult {
     inject(it, nodes, ClientFault::Cut).await
 }
 
-pub(super) async fn delay_answers(
+pub(super) async fn hit_answers(
     it: &mut Injection<'_>,
     nodes: &[Node],
-    delay: Strength,
+    options: AnswerOptions,
 ) -> HealResult {
-    inject(it, nodes, ClientFault::LateAnswers(delay)).await
+    inject(it, nodes, ClientFault::OnAnswers(it.report.fault, &options)).await
 }
 
-pub(super) async fn lose_answers(
-    it: &mut Injection<'_>,
-    nodes: &[Node],
-    share: Strength,
-) -> HealResult {
-    inject(it, nodes, ClientFault::LostAnswers(share)).await
-}
-
-async fn inject(it: &mut Injection<'_>, nodes: &[Node], fault: ClientFault) -> HealResult {
+async fn inject(it: &mut Injection<'_>, nodes: &[Node], fault: ClientFault<'_>) -> HealResult {
     let network = it.cluster().network();
     let clients = network.clients().ok_or("clients do not use this network")?;
     if let Targets::Edge(edge) = it.plan.targets.clone() {
@@ -46,9 +39,12 @@ async fn inject(it: &mut Injection<'_>, nodes: &[Node], fault: ClientFault) -> H
     }
 
     let nodes = it.claim(nodes)?;
+    let polls = it.cluster().suspend_polls(&nodes).await;
     let counts = hold(it, &calls_between(&[clients], &nodes), fault).await;
+    drop(polls);
+
     if counts.iter().all(|count| *count == 0) {
-        it.because("no client talked to its nodes");
+        it.because(explain_no_match(fault).unwrap_or("no client talked to its nodes".to_owned()));
     }
     Ok(are_ready(it, &nodes).await)
 }
@@ -56,7 +52,7 @@ async fn inject(it: &mut Injection<'_>, nodes: &[Node], fault: ClientFault) -> H
 async fn inject_on_edge(
     it: &mut Injection<'_>,
     edge: &ServiceEdge,
-    fault: ClientFault,
+    fault: ClientFault<'_>,
 ) -> HealResult {
     let (callers, callees) = edge.ends()?;
     let calls = calls_between(&callers, &callees);
@@ -68,12 +64,12 @@ async fn inject_on_edge(
     let affected = affected.map(|(call, count)| (call.to_string(), Value::Int(count as i64)));
     let affected: BTreeMap<String, Value> = affected.collect();
     if affected.is_empty() {
-        let ServiceEdge { caller, callee } = edge;
-        it.because(match fault {
-            ClientFault::Cut => format!("{caller} did not talk to {callee}"),
-            ClientFault::LateAnswers(_) => format!("{callee} sent no answer to {caller}"),
-            ClientFault::LostAnswers(_) => format!("{callee} sent too few answers to {caller}"),
-        });
+        it.because(explain_idle_edge(
+            it.cluster().network(),
+            edge,
+            &calls,
+            fault,
+        ));
     }
     it.fact(LINKS, Value::Map(affected));
 
@@ -86,6 +82,45 @@ async fn inject_on_edge(
         it.because("a link does not carry data");
     }
     Ok(is_healed)
+}
+
+fn explain_idle_edge(
+    network: &dyn Network,
+    edge: &ServiceEdge,
+    calls: &[Link],
+    fault: ClientFault<'_>,
+) -> String {
+    let ServiceEdge { caller, callee } = edge;
+    let ClientFault::OnAnswers(kind, _) = fault else {
+        return format!("{caller} did not talk to {callee}");
+    };
+
+    let observed = Vec::from_iter(network.observed_calls().iter().map(|call| call.link));
+    let is_used = calls.iter().any(|call| observed.contains(call));
+    if !is_used
+        && calls
+            .iter()
+            .any(|call| observed.contains(&answers_to(*call)))
+    {
+        return format!(
+            "{caller} never connects to {callee}; name the caller first, as in {callee}->{caller}"
+        );
+    }
+
+    explain_no_match(fault).unwrap_or_else(|| match kind {
+        FaultKind::LateAnswers => format!("{callee} sent no answer to {caller}"),
+        _ => format!("{callee} sent too few answers to {caller}"),
+    })
+}
+
+fn explain_no_match(fault: ClientFault<'_>) -> Option<String> {
+    let ClientFault::OnAnswers(_, options) = fault else {
+        return None;
+    };
+    let pattern = options.filter.to.as_ref()?;
+    Some(format!(
+        "it met no response to a request with `{pattern}`; case matters, and TLS hides the bytes"
+    ))
 }
 
 /// The links on which requests go.
@@ -102,38 +137,33 @@ fn answers_to(call: Link) -> Link {
 }
 
 /// The links that a fault changes between a caller and a node that answers.
-fn links_of(call: Link, fault: ClientFault) -> Vec<Link> {
+fn links_of(call: Link, fault: ClientFault<'_>) -> Vec<Link> {
     match fault {
         ClientFault::Cut => vec![answers_to(call), call],
-        ClientFault::LateAnswers(_) | ClientFault::LostAnswers(_) => vec![answers_to(call)],
+        ClientFault::OnAnswers(..) => vec![answers_to(call)],
     }
 }
 
 /// Installs the fault, and heals it after its time. Returns its effect on each of `calls`.
-async fn hold(it: &mut Injection<'_>, calls: &[Link], fault: ClientFault) -> Vec<u64> {
+async fn hold(it: &mut Injection<'_>, calls: &[Link], fault: ClientFault<'_>) -> Vec<u64> {
     let network = it.cluster().network();
     let links: Vec<Link> = calls.iter().flat_map(|it| links_of(*it, fault)).collect();
     let of_link = |link: Link| match fault {
         ClientFault::Cut => network.counters(link).bytes_held,
-        ClientFault::LateAnswers(_) | ClientFault::LostAnswers(_) => network.treated(link),
+        ClientFault::OnAnswers(kind, _) => network.treated_answers(link, kind),
     };
     let of_call = |call: &Link| links_of(*call, fault).into_iter().map(of_link).sum();
     let count = || -> Vec<u64> { calls.iter().map(of_call).collect() };
 
     let before = count();
-    for link in &links {
-        if let Err(error) = install(network, *link, fault) {
-            it.mark_unsure(error.to_string());
-        }
+    if let Err(error) = install(network, &links, fault) {
+        it.mark_unsure(error.to_string());
     }
     it.poll_until(POLL_INTERVAL, || count() != before).await;
     it.took_effect(count() != before);
 
     it.await_heal().await;
-    for link in &links {
-        // A link that refused the fault also refuses its heal.
-        let _ = heal(network, *link, fault);
-    }
+    heal(network, &links, fault);
 
     let counts = count().into_iter().zip(before);
     let counts: Vec<u64> = counts.map(|(after, before)| after - before).collect();
@@ -141,30 +171,49 @@ async fn hold(it: &mut Injection<'_>, calls: &[Link], fault: ClientFault) -> Vec
     counts
 }
 
-fn install(network: &dyn Network, link: Link, fault: ClientFault) -> Result<(), LinkError> {
+fn install(network: &dyn Network, links: &[Link], fault: ClientFault<'_>) -> Result<(), LinkError> {
     match fault {
-        ClientFault::Cut => network.cut(link, Cut::Hold),
-        ClientFault::LateAnswers(delay) => network.treat(link, FaultKind::Delay, Some(delay)),
-        ClientFault::LostAnswers(share) => network.treat(link, FaultKind::LostAnswers, Some(share)),
+        ClientFault::Cut => links
+            .iter()
+            .try_for_each(|link| network.cut(*link, Cut::Hold)),
+        ClientFault::OnAnswers(kind, options) => {
+            network.treat_answers(links, kind, options.strength, &options.filter)
+        }
     }
 }
 
-fn heal(network: &dyn Network, link: Link, fault: ClientFault) -> Result<(), LinkError> {
+fn heal(network: &dyn Network, links: &[Link], fault: ClientFault<'_>) {
     match fault {
-        ClientFault::Cut => network.heal(link, Cut::Hold),
-        ClientFault::LateAnswers(_) => network.treat(link, FaultKind::Delay, None),
-        ClientFault::LostAnswers(_) => network.treat(link, FaultKind::LostAnswers, None),
+        ClientFault::Cut => {
+            for link in links {
+                // A link that refused the fault also refuses its heal.
+                let _ = network.heal(*link, Cut::Hold);
+            }
+        }
+        ClientFault::OnAnswers(kind, _) => network.heal_answers(links, kind),
     }
 }
 
-fn report_effect(it: &mut Injection<'_>, fault: ClientFault, count: u64) {
-    let (fact, what) = match fault {
-        ClientFault::Cut => ("bytes_held", "bytes held"),
-        ClientFault::LateAnswers(_) => ("packets", "packets delayed"),
-        ClientFault::LostAnswers(_) => ("packets", "answers lost"),
+fn report_effect(it: &mut Injection<'_>, fault: ClientFault<'_>, count: u64) {
+    let ClientFault::OnAnswers(kind, AnswerOptions { filter, .. }) = fault else {
+        it.say(format!("{count} bytes held"));
+        return it.fact("bytes_held", count as i64);
     };
-    it.say(format!("{count} {what}"));
-    it.fact(fact, count as i64);
+
+    let mut words = count.to_string();
+    if let Some(times) = filter.times {
+        words += &format!(" of {times}");
+    }
+    words += match kind {
+        FaultKind::LostAnswers => " answers lost",
+        _ if filter.is_selective() => " answers delayed",
+        _ => " packets delayed",
+    };
+    if let Some(pattern) = &filter.to {
+        words += &format!(", to requests with `{pattern}`");
+    }
+    it.say(words);
+    it.fact("packets", count as i64);
 }
 
 async fn are_ready(it: &mut Injection<'_>, nodes: &[Node]) -> bool {

@@ -13,6 +13,7 @@ use parking_lot::{Mutex, MutexGuard, RwLock};
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
 
+use super::answers::{AnswerFate, AnswerFaults};
 use super::device::{HEADER, Port};
 use super::packet;
 use super::power::PowerStates;
@@ -30,9 +31,14 @@ const BURST: usize = 16;
 const CLIENT_TIMES_STEP: Duration = Duration::from_millis(1);
 const CLIENT_TIMES_MAX: usize = 100_000;
 
+/// A heal delivers the delayed packets of a link if any would wait longer. Its probe waits behind them.
+const BACKLOG_AT_HEAL_MAX: Duration = Duration::from_millis(500);
+
 /// The ports of all nodes, and the state of the links between them.
 pub(super) struct SwitchFabric {
     ports: BTreeMap<Node, Port>,
+    /// It is locked before the state.
+    queue: Mutex<DelayQueue>,
     state: Mutex<FabricState>,
     power: Mutex<PowerStates>,
     /// The nodes that have a second address, by that address.
@@ -43,6 +49,7 @@ pub(super) struct SwitchFabric {
 
 pub(super) struct FabricState {
     links: BTreeMap<Link, LinkRules>,
+    pub answers: AnswerFaults,
     /// The probes that have ended, by number.
     pub probes: BTreeMap<u64, Probe>,
     /// The times at which clients have sent something to a node.
@@ -71,6 +78,27 @@ impl FabricState {
         calls
     }
 
+    /// `None` if there is no such link.
+    fn decide(
+        &mut self,
+        link: Link,
+        packet: &mut [u8],
+        rng: &mut ChaCha8Rng,
+    ) -> Option<PacketFate> {
+        let rules = self.links.get_mut(&link)?;
+        self.answers.observe(link, packet);
+        let (times, due) = match rules.decide(packet, rng) {
+            PacketFate::Passes(times, due) if !is_probe(packet) => (times, due),
+            other => return Some(other),
+        };
+
+        Some(match self.answers.decide(link, packet, rng) {
+            Some(AnswerFate::Lost) => rules.reset(packet),
+            Some(AnswerFate::Late(until)) => PacketFate::Passes(times, due.max(Some(until))),
+            None => PacketFate::Passes(times, due),
+        })
+    }
+
     fn note_client_packet(&mut self) {
         let (times, now) = (&mut self.client_times, Instant::now());
         let is_new = times.last().is_none_or(|at| now - *at >= CLIENT_TIMES_STEP);
@@ -95,12 +123,18 @@ impl SwitchFabric {
         let links = Link::among(&nodes).map(|link| (link, LinkRules::default()));
         let state = FabricState {
             links: links.collect(),
+            answers: AnswerFaults::default(),
             probes: BTreeMap::new(),
             client_times: Vec::new(),
             separated: BTreeSet::new(),
         };
         SwitchFabric {
             ports,
+            queue: Mutex::new(DelayQueue {
+                rng: ChaCha8Rng::seed_from_u64(0),
+                waiting: BinaryHeap::new(),
+                count: 0,
+            }),
             state: Mutex::new(state),
             power: Mutex::default(),
             second_addresses: RwLock::default(),
@@ -128,6 +162,7 @@ impl SwitchFabric {
     }
 
     pub fn heal_all(&self) {
+        self.lock().answers.heal_all();
         for (link, rules) in &mut self.lock().links {
             rules.heal();
             self.flush_held(link.to, rules);
@@ -144,16 +179,14 @@ impl SwitchFabric {
         let waits = |file| PollFd::new(file, PollFlags::POLLIN);
         let ports = self.ports.values().map(|port| waits(port.data.as_fd()));
         let mut polled: Vec<PollFd<'_>> = ports.chain([waits(stopped.as_fd())]).collect();
-        let mut queue = DelayQueue {
-            rng: ChaCha8Rng::seed_from_u64(0),
-            waiting: BinaryHeap::new(),
-            count: 0,
-        };
+
         loop {
-            let next = queue.waiting.peek().map(|Reverse(next)| next.0);
+            let next = self.queue.lock().waiting.peek().map(|Reverse(next)| next.0);
             let pause = next.map(|due| due.saturating_duration_since(Instant::now()).into());
             // Interrupted or not, check every port.
             let _ = ppoll(&mut polled, pause, None);
+
+            let mut queue = self.queue.lock();
             self.deliver_due(&mut queue);
             let is_ready = |polled: &PollFd<'_>| polled.any() == Some(true);
             if polled.last().is_some_and(is_ready) {
@@ -219,10 +252,10 @@ impl SwitchFabric {
             state.note_client_packet();
         }
 
-        let Some(rules) = state.links.get_mut(&link) else {
+        let Some(fate) = state.decide(link, packet, &mut queue.rng) else {
             return;
         };
-        match rules.decide(packet, &mut queue.rng) {
+        match fate {
             PacketFate::Passes(times, None) => {
                 drop(state);
                 (0..times).for_each(|_| self.write(to, packet));
@@ -245,7 +278,7 @@ impl SwitchFabric {
         }
         if let Some(probe) = packet::datagram(packet, PROBE_PORT)
             && let Ok(number) = probe.try_into()
-            && let Some(cut) = rules.cuts.strongest()
+            && let Some(cut) = state.links[&link].cuts.strongest()
         {
             let ended = match cut {
                 Cut::Reset => Probe::Reset,
@@ -265,6 +298,28 @@ impl SwitchFabric {
                 self.write(link.to, &packet);
             }
         }
+    }
+
+    /// Delivers the delayed packets of a link now and in their order, unless all are due soon.
+    pub fn release_backlog(&self, link: Link) {
+        let mut queue = self.queue.lock();
+        let now = Instant::now();
+        let mut waiting = queue.waiting.iter();
+        if !waiting.any(|Reverse((due, _, on, _))| *on == link && *due > now + BACKLOG_AT_HEAL_MAX)
+        {
+            return;
+        }
+
+        let mut packets = std::mem::take(&mut queue.waiting).into_vec();
+        for Reverse((due, _, on, _)) in &mut packets {
+            if *on == link {
+                *due = now;
+            }
+        }
+        queue.waiting = packets.into();
+
+        let _ = self.with_rules(link, |rules| rules.netem.forget_backlog());
+        self.deliver_due(&mut queue);
     }
 
     /// Allows large segments from a node unless a fault on one of its links selects single packets.

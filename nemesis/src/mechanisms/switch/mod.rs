@@ -23,6 +23,7 @@
 //! | [`device`] | network devices |
 //! | `forward` | the thread, and the state of the links |
 //! | `rules` | decides what happens to the packets of a link |
+//! | `answers` | loses or delays responses |
 //! | `localhost` | routes ports of 127.0.0.1 to the nodes that own them |
 //! | `power` | silences a node without power |
 //! | `packet` | reads and writes packets |
@@ -50,8 +51,9 @@ use tokio::time::{Instant, sleep};
 use crate::mechanisms::links::{Counters, DrainResult, Link, LinkError, Probe};
 use crate::mechanisms::worker::Worker;
 use crate::mechanisms::{BoxFuture, ClientTraffic, Network, ObservedCalls};
-use crate::vocabulary::{Cut, FaultKind, Node, Strength};
+use crate::vocabulary::{Cut, FaultKind, Node, RequestFilter, Strength};
 
+mod answers;
 pub mod device;
 mod forward;
 mod localhost;
@@ -265,15 +267,49 @@ impl Network for Switch {
     }
 
     fn treat(&self, link: Link, how: FaultKind, level: Option<Strength>) -> Result<(), LinkError> {
+        if how.is_on_clients() {
+            self.heal_answers(&[link], how);
+            return level.map_or(Ok(()), |level| {
+                self.treat_answers(&[link], how, level, &RequestFilter::default())
+            });
+        }
+
         self.fabric
             .with_rules(link, |rules| rules.netem.set(how, level))?;
         self.fabric.pass_segments(link.from);
+        if how == FaultKind::Delay && level.is_none() {
+            self.fabric.release_backlog(link);
+        }
         Ok(())
     }
 
     fn treated(&self, link: Link) -> u64 {
         let treated = self.fabric.with_rules(link, |rules| rules.netem.affected);
-        treated.unwrap_or_default()
+        treated.unwrap_or_default() + self.treated_answers(link, FaultKind::LostAnswers)
+    }
+
+    fn treat_answers(
+        &self,
+        links: &[Link],
+        how: FaultKind,
+        level: Strength,
+        filter: &RequestFilter,
+    ) -> Result<(), LinkError> {
+        self.fabric.lock().answers.add(links, how, level, filter);
+        Ok(())
+    }
+
+    fn heal_answers(&self, links: &[Link], how: FaultKind) {
+        self.fabric.lock().answers.heal(links, how);
+        if how == FaultKind::LateAnswers {
+            links
+                .iter()
+                .for_each(|link| self.fabric.release_backlog(*link));
+        }
+    }
+
+    fn treated_answers(&self, link: Link, how: FaultKind) -> u64 {
+        self.fabric.lock().answers.hits(link, how)
     }
 
     fn clients(&self) -> Option<Node> {

@@ -114,6 +114,19 @@ impl TcpSegment {
         u32::from_be_bytes([bytes[0], bytes[1], bytes[2], bytes[3]])
     }
 
+    pub fn sequence_number(self, packet: &[u8]) -> u32 {
+        self.number(packet, 4)
+    }
+
+    /// Whether its sender has received all bytes before this sequence number.
+    pub fn acknowledges(self, packet: &[u8], number: u32) -> bool {
+        self.number(packet, 8).wrapping_sub(number) as i32 >= 0
+    }
+
+    pub fn data(self, packet: &[u8]) -> &[u8] {
+        &packet[self.payload..]
+    }
+
     pub fn has_data(self, packet: &[u8]) -> bool {
         packet.len() > self.payload
     }

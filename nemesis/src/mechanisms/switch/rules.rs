@@ -62,14 +62,12 @@ impl LinkRules {
             }
             None => self.observe(packet),
         }
-        if self.netem.hits(FaultKind::LostAnswers, rng)
-            && TcpSegment::parse(packet).is_some_and(|tcp| tcp.has_data(packet))
-        {
-            self.netem.affected += 1;
-            return self.reset(packet);
-        }
+
         let before = self.netem.affected;
         let (times, due) = self.netem.decide(packet.len(), rng);
+        if datagram(packet, PROBE_PORT).is_some() {
+            self.netem.affected = before;
+        }
         if times == 0 {
             return PacketFate::Dropped;
         }
@@ -92,7 +90,7 @@ impl LinkRules {
         }
     }
 
-    fn reset(&mut self, packet: &[u8]) -> PacketFate {
+    pub fn reset(&mut self, packet: &[u8]) -> PacketFate {
         let Some(tcp) = TcpSegment::parse(packet) else {
             // A datagram has no connection to reset, and its loss is evidence of the cut too.
             self.stop(packet);

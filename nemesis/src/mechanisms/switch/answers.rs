@@ -1,0 +1,333 @@
+//! Loses or delays responses: all on a link, or those to the requests with certain bytes.
+//!
+//! No protocol is known. The side that has accepted a connection sends the responses, and the response to
+//! a request is its first data that acknowledges the request.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+
+use rand_chacha::ChaCha8Rng;
+use rand_chacha::rand_core::Rng;
+
+use super::packet::{PortPair, TcpSegment};
+use crate::mechanisms::links::Link;
+use crate::mechanisms::packet_faults::draw_delay;
+use crate::vocabulary::{BytePattern, FaultKind, RequestFilter, Strength};
+
+/// A connection, in the direction of its responses.
+type ConnectionId = (Link, PortPair);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum AnswerFate {
+    Lost,
+    Late(Instant),
+}
+
+#[derive(Default)]
+pub struct AnswerFaults {
+    faults: Vec<AnswerFault>,
+    /// The ports at which the sender of a link has accepted connections.
+    server_ports: BTreeSet<(Link, [u8; 2])>,
+    hits: BTreeMap<(Link, FaultKind), u64>,
+}
+
+struct AnswerFault {
+    links: Vec<Link>,
+    kind: FaultKind,
+    strength: Strength,
+    /// Its `times` counts down.
+    filter: RequestFilter,
+    connections: BTreeMap<ConnectionId, Connection>,
+}
+
+#[derive(Default)]
+struct Connection {
+    /// The last bytes of its requests, because a pattern may span packets.
+    tail: Vec<u8>,
+    /// The sequence number after these bytes.
+    next: Option<u32>,
+    /// The sequence number after a matching request that has no response yet.
+    awaited: Option<u32>,
+    /// The fate of its last response that was hit. Later packets must not overtake that one.
+    fate: Option<AnswerFate>,
+}
+
+impl AnswerFaults {
+    pub fn add(
+        &mut self,
+        links: &[Link],
+        kind: FaultKind,
+        strength: Strength,
+        filter: &RequestFilter,
+    ) {
+        self.faults.push(AnswerFault {
+            links: links.to_vec(),
+            kind,
+            strength,
+            filter: filter.clone(),
+            connections: BTreeMap::new(),
+        });
+    }
+
+    pub fn heal(&mut self, links: &[Link], kind: FaultKind) {
+        if let Some(position) = self
+            .faults
+            .iter()
+            .position(|it| it.kind == kind && it.links == links)
+        {
+            self.faults.remove(position);
+        }
+    }
+
+    pub fn heal_all(&mut self) {
+        self.faults.clear();
+    }
+
+    pub fn hits(&self, link: Link, kind: FaultKind) -> u64 {
+        self.hits.get(&(link, kind)).copied().unwrap_or(0)
+    }
+
+    /// Learns from a packet who serves, and what is requested.
+    pub fn observe(&mut self, link: Link, packet: &[u8]) {
+        let Some(tcp) = TcpSegment::parse(packet) else {
+            return;
+        };
+        let mut ports = tcp.connection(packet);
+        if tcp.accepts_connection(packet) {
+            self.server_ports.insert((link, [ports[0], ports[1]]));
+            return;
+        }
+
+        let back = Link {
+            from: link.to,
+            to: link.from,
+        };
+        ports.rotate_left(2);
+        for fault in self.faults.iter_mut().filter(|it| it.links.contains(&back)) {
+            if tcp.is_handshake(packet) {
+                fault.connections.remove(&(back, ports));
+            } else if fault.filter.is_selective() && tcp.has_data(packet) {
+                let connection = fault.connections.entry((back, ports)).or_default();
+                connection.read_request(
+                    tcp.sequence_number(packet),
+                    tcp.data(packet),
+                    fault.filter.to.as_ref(),
+                );
+            }
+        }
+    }
+
+    /// `None` if the packet is left alone.
+    pub fn decide(
+        &mut self,
+        link: Link,
+        packet: &[u8],
+        rng: &mut ChaCha8Rng,
+    ) -> Option<AnswerFate> {
+        if self.faults.is_empty() {
+            return None;
+        }
+
+        // Nothing tells whether a datagram is a response, so all count as one connection of them.
+        let tcp = TcpSegment::parse(packet);
+        let ports = tcp.map(|tcp| tcp.connection(packet)).unwrap_or_default();
+        if tcp.is_some() && !self.server_ports.contains(&(link, [ports[0], ports[1]])) {
+            return None;
+        }
+
+        let mut fate = None;
+        for fault in self.faults.iter_mut().filter(|it| it.links.contains(&link)) {
+            if fault.try_hit((link, ports), packet, rng) {
+                *self.hits.entry((link, fault.kind)).or_default() += 1;
+            }
+            match fault.connections.get(&(link, ports)).and_then(|it| it.fate) {
+                Some(AnswerFate::Lost) => return Some(AnswerFate::Lost),
+                Some(AnswerFate::Late(due)) if due > Instant::now() => {
+                    fate = Some(AnswerFate::Late(due))
+                }
+                _ => {}
+            }
+        }
+        fate
+    }
+}
+
+impl AnswerFault {
+    /// Returns whether this packet from a server has changed the fate of its connection.
+    fn try_hit(&mut self, id: ConnectionId, packet: &[u8], rng: &mut ChaCha8Rng) -> bool {
+        let connection = self.connections.entry(id).or_default();
+        if self.filter.times == Some(0) || connection.fate == Some(AnswerFate::Lost) {
+            return false;
+        }
+        if self.filter.is_selective() && !connection.take_awaited_response(packet) {
+            return false;
+        }
+
+        let amount = self.strength.number();
+        if self.kind == FaultKind::LostAnswers {
+            let has_data = TcpSegment::parse(packet).is_some_and(|tcp| tcp.has_data(packet));
+            if !has_data || rng.next_u32() % 100 >= amount {
+                return false;
+            }
+            connection.fate = Some(AnswerFate::Lost);
+        } else if self.filter.is_selective() {
+            // A test that picks its request also counts on the time.
+            connection.delay(Duration::from_millis(amount.into()));
+        } else {
+            connection.delay(draw_delay(amount, rng));
+        }
+
+        self.filter.times = self.filter.times.map(|left| left - 1);
+        true
+    }
+}
+
+impl Connection {
+    fn read_request(&mut self, number: u32, data: &[u8], pattern: Option<&BytePattern>) {
+        // A retransmission is no new request, and no pattern spans a gap.
+        let repeated = self.next.map_or(0, |next| next.wrapping_sub(number) as i32);
+        if repeated >= data.len() as i32 {
+            return;
+        }
+        if repeated < 0 {
+            self.tail.clear();
+        }
+        self.tail.extend(&data[repeated.max(0) as usize..]);
+        self.next = Some(number.wrapping_add(data.len() as u32));
+
+        let pattern = pattern.map_or(&[][..], BytePattern::bytes);
+        if memchr::memmem::find(&self.tail, pattern).is_some() {
+            self.awaited = self.awaited.or(self.next);
+        }
+
+        let kept = pattern.len().saturating_sub(1).min(self.tail.len());
+        self.tail = self.tail.split_off(self.tail.len() - kept);
+    }
+
+    fn take_awaited_response(&mut self, packet: &[u8]) -> bool {
+        let Some(tcp) = TcpSegment::parse(packet).filter(|tcp| tcp.has_data(packet)) else {
+            return false;
+        };
+        self.awaited
+            .take_if(|end| tcp.acknowledges(packet, *end))
+            .is_some()
+    }
+
+    fn delay(&mut self, time: Duration) {
+        let mut due = Instant::now() + time;
+        if let Some(AnswerFate::Late(earlier)) = self.fate {
+            due = due.max(earlier);
+        }
+        self.fate = Some(AnswerFate::Late(due));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rand_chacha::rand_core::SeedableRng;
+
+    use super::super::device::HEADER;
+    use super::super::packet::tests::segment;
+    use super::*;
+
+    const REQUESTS: Link = Link { from: 1, to: 2 };
+    const RESPONSES: Link = Link { from: 2, to: 1 };
+    const ACK: u8 = 16;
+    const SYN_ACK: u8 = 18;
+
+    /// Every packet of these tests acknowledges the bytes before 77.
+    fn send(
+        faults: &mut AnswerFaults,
+        link: Link,
+        client: u8,
+        mut packet: Vec<u8>,
+    ) -> Option<AnswerFate> {
+        let ports = if link == REQUESTS {
+            [9, client, 0, 80]
+        } else {
+            [0, 80, 9, client]
+        };
+        packet[HEADER + 20..HEADER + 24].copy_from_slice(&ports);
+        faults.observe(link, &packet);
+        faults.decide(link, &packet, &mut ChaCha8Rng::seed_from_u64(1))
+    }
+
+    fn ask(
+        faults: &mut AnswerFaults,
+        client: u8,
+        number: u32,
+        request: &[u8],
+    ) -> Option<AnswerFate> {
+        assert_eq!(
+            send(faults, REQUESTS, client, segment(ACK, number, request)),
+            None
+        );
+        send(faults, RESPONSES, client, segment(ACK, 0, b"ok"))
+    }
+
+    fn connected() -> AnswerFaults {
+        let mut faults = AnswerFaults::default();
+        send(&mut faults, RESPONSES, 1, segment(SYN_ACK, 0, b""));
+        faults
+    }
+
+    fn commits(times: Option<u64>) -> RequestFilter {
+        RequestFilter {
+            to: "COMMIT".parse().ok(),
+            times,
+        }
+    }
+
+    #[test]
+    fn only_the_response_to_the_first_matching_request_is_lost() {
+        let mut faults = connected();
+        faults.add(
+            &[RESPONSES],
+            FaultKind::LostAnswers,
+            Strength::Percent(100),
+            &commits(Some(1)),
+        );
+
+        assert_eq!(ask(&mut faults, 1, 0, b"BEGIN; COM"), None);
+        assert_eq!(ask(&mut faults, 2, 10, b"MIT"), None, "another connection");
+        assert_eq!(
+            ask(&mut faults, 3, 77, b"COMMIT"),
+            None,
+            "sent before the request arrived"
+        );
+        assert_eq!(ask(&mut faults, 1, 10, b"MIT"), Some(AnswerFate::Lost));
+        assert_eq!(ask(&mut faults, 4, 0, b"COMMIT"), None);
+        assert_eq!(faults.hits(RESPONSES, FaultKind::LostAnswers), 1);
+    }
+
+    #[test]
+    fn a_retransmission_neither_counts_nor_overtakes_a_late_response() {
+        let mut faults = connected();
+        faults.add(
+            &[RESPONSES],
+            FaultKind::LateAnswers,
+            Strength::Late(60_000),
+            &commits(None),
+        );
+
+        let fate = ask(&mut faults, 1, 0, b"COMMIT");
+        assert!(matches!(fate, Some(AnswerFate::Late(_))));
+        assert_eq!(ask(&mut faults, 1, 0, b"COMMIT"), fate);
+        assert_eq!(ask(&mut faults, 2, 0, b"SELECT"), None);
+        assert_eq!(faults.hits(RESPONSES, FaultKind::LateAnswers), 1);
+    }
+
+    #[test]
+    fn swapped_ends_hit_nothing() {
+        let mut faults = connected();
+        faults.add(
+            &[REQUESTS],
+            FaultKind::LostAnswers,
+            Strength::Percent(100),
+            &RequestFilter::default(),
+        );
+
+        assert_eq!(ask(&mut faults, 1, 0, b"COMMIT"), None);
+        assert_eq!(faults.hits(REQUESTS, FaultKind::LostAnswers), 0);
+    }
+}
