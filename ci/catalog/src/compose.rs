@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use toml::{Table, Value};
-use tribunal_adapter::manifest_schema::{ComposeKeys, service_name_for};
+use tribunal_adapter::manifest_schema::ComposeKeys;
 use tribunal_adapter::settings::Settings;
 use tribunal_adapter::{Manifest, manifest, toml_fields};
 use tribunal_containers::HELPER_COMMAND;
@@ -127,24 +127,7 @@ fn resolve(mut request: StackRequest) -> anyhow::Result<Arc<ContainerStack>> {
     }
 
     let resolved = tribunal_containers::resolve(&request, &|line| eprintln!("{line}"));
-    let containers = resolved.map_err(|why| usage(format!("{}: {why}", shown.display())))?;
-    refuse_equal_names(&containers, &shown)?;
-    Ok(containers)
-}
-
-fn refuse_equal_names(containers: &ContainerStack, file: &Path) -> anyhow::Result<()> {
-    for service in &containers.services {
-        let first = containers.service(&service_name_for(&service.compose_name));
-        if let Some(other) = first.filter(|it| it.compose_name != service.compose_name) {
-            let (one, other) = (&service.compose_name, &other.compose_name);
-            refuse!(
-                "{}: {one} and {other} would both be called {}; rename one",
-                file.display(),
-                service.name
-            );
-        }
-    }
-    Ok(())
+    resolved.map_err(|why| usage(format!("{}: {why}", shown.display())))
 }
 
 /// The text of a `[service.NAME]` for each service.

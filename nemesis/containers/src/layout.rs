@@ -43,6 +43,8 @@ pub struct RunNode {
     pub position: u8,
     /// Its address on the switch.
     pub address: Ipv4Addr,
+    /// The address at which it reaches the tests, and the published ports.
+    pub gateway: Ipv4Addr,
     /// Its data folder, which is in its working folder.
     pub data: PathBuf,
     /// Whether it runs to its end during the start.

@@ -181,6 +181,8 @@ pub struct ServiceNetwork {
     pub links: BTreeMap<String, String>,
     /// The lines that it adds to `/etc/hosts`.
     pub extra_hosts: Vec<(IpAddr, String)>,
+    /// The names there for `host-gateway`.
+    pub gateway_names: Vec<String>,
     /// The TCP ports that it has at `localhost` too.
     pub published: Vec<PublishedPort>,
 }

@@ -26,7 +26,11 @@ pub struct RunContainers {
 
 impl RunContainers {
     /// `None` if the system has no containers.
-    pub fn prepare(info: &SystemInfo, plans: &[NodePlan]) -> anyhow::Result<Option<RunContainers>> {
+    pub fn prepare(
+        info: &SystemInfo,
+        plans: &[NodePlan],
+        gateway: Ipv4Addr,
+    ) -> anyhow::Result<Option<RunContainers>> {
         let (Some(containers), Some(stack)) = (&info.containers, info.stack()) else {
             return Ok(None);
         };
@@ -35,7 +39,7 @@ impl RunContainers {
         let run = plans[0].run_folder();
         let nodes: Vec<RunNode> = plans
             .iter()
-            .filter_map(|plan| describe_node(stack, plan))
+            .filter_map(|plan| describe_node(stack, plan, gateway))
             .collect();
         let layout = RunLayout::new(containers, &nodes, run).map_err(refusal)?;
         let disks = RunDisks::create(&layout, run).map_err(refusal)?;
@@ -54,7 +58,7 @@ impl RunContainers {
     }
 }
 
-fn describe_node(stack: &Stack, plan: &NodePlan) -> Option<RunNode> {
+fn describe_node(stack: &Stack, plan: &NodePlan, gateway: Ipv4Addr) -> Option<RunNode> {
     let service = stack.service_of(plan.node)?;
     let SocketAddr::V4(at) = plan.client_listen else {
         return None;
@@ -65,6 +69,7 @@ fn describe_node(stack: &Stack, plan: &NodePlan) -> Option<RunNode> {
         service: service.name.clone(),
         position: service.position_of(plan.node)?,
         address: *at.ip(),
+        gateway,
         data: plan.data.clone(),
         is_once: service.duty == Duty::Once,
     })

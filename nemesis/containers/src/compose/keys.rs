@@ -222,14 +222,6 @@ fn idle_keys_of(service: &Service) -> Vec<String> {
     {
         keys.push("published UDP ports".to_owned());
     }
-    if service
-        .extra_hosts
-        .pairs()
-        .iter()
-        .any(|(_, at)| *at == "host-gateway")
-    {
-        keys.push("host-gateway".to_owned());
-    }
 
     for name in service.cap_add.iter().map(|it| capability_name(it)) {
         if !USUAL_CAPABILITIES.contains(&&*name) && !FURTHER_CAPABILITIES.contains(&&*name) {

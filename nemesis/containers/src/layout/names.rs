@@ -151,7 +151,11 @@ fn container_name(stack: &ContainerStack, member: Member<'_>) -> String {
 /// Docker's default is a random id. The name of the node serves as well, and explains a log.
 fn host_name(member: Member<'_>) -> String {
     let given = member.service.and_then(|it| it.network.host_name.clone());
-    given.unwrap_or_else(|| member.node.name.clone())
+    given.unwrap_or_else(|| {
+        // Java's URIs, for one, refuse an underscore (RFC 1123, §2.1).
+        let name = member.node.name.to_lowercase().replace('_', "-");
+        name.trim_end_matches('-').to_owned()
+    })
 }
 
 fn hosts_file(member: Member<'_>) -> String {
@@ -160,11 +164,13 @@ fn hosts_file(member: Member<'_>) -> String {
     for (address, name) in network.into_iter().flat_map(|it| &it.extra_hosts) {
         text += &format!("{address}\t{name}\n");
     }
+    for name in network.into_iter().flat_map(|it| &it.gateway_names) {
+        text += &format!("{}\t{name}\n", member.node.gateway);
+    }
 
     let mut names = host_name(member);
     if let Some(domain) = network.and_then(|it| it.domain.as_ref()) {
         names = format!("{names}.{domain} {names}");
     }
-    let fixed = attachments(member).find_map(|(_, it)| it.address);
-    text + &format!("{}\t{names}\n", fixed.unwrap_or(member.node.address))
+    text + &format!("{}\t{names}\n", member.node.address)
 }

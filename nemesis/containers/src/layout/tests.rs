@@ -41,6 +41,7 @@ fn lay_out(services: Vec<ContainerService>, nodes: &[&str]) -> Result<RunLayout,
             service: service.to_owned(),
             position: position.parse().unwrap(),
             address: Ipv4Addr::new(10, 77, 0, number),
+            gateway: Ipv4Addr::new(10, 77, 0, 254),
             data: Path::new("/run").join(name).join("data"),
             is_once: *name == "job",
         }

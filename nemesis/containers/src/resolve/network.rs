@@ -22,6 +22,7 @@ impl ServiceSource<'_> {
             attachments: self.attachments(),
             links: links.collect(),
             extra_hosts: self.extra_hosts(),
+            gateway_names: self.gateway_names(),
             published: self.published_ports()?,
         })
     }
@@ -47,7 +48,14 @@ impl ServiceSource<'_> {
         attachments
     }
 
-    /// Leaves out `host-gateway`, because nothing outside the run can be reached.
+    fn gateway_names(&self) -> Vec<String> {
+        let pairs = self.file.extra_hosts.pairs().into_iter();
+        pairs
+            .filter(|(_, at)| *at == "host-gateway")
+            .map(|(name, _)| name.to_owned())
+            .collect()
+    }
+
     fn extra_hosts(&self) -> Vec<(IpAddr, String)> {
         let pairs = self.file.extra_hosts.pairs().into_iter();
         let read = |(name, at): (&str, &str)| {

@@ -35,7 +35,7 @@ impl ServiceSource<'_> {
     pub fn resolve(&self) -> Result<ContainerService, String> {
         let replicas = self.file.replicas();
         let dependencies = self.file.depends_on.iter();
-        let dependencies = dependencies.map(|(name, it)| (service_name_for(name), it.condition));
+        let dependencies = dependencies.map(|(name, it)| (self.report_name(name), it.condition));
 
         let mut ports = self.ports_of_file();
         for port in self.ports_of_image() {
@@ -45,7 +45,7 @@ impl ServiceSource<'_> {
         }
 
         Ok(ContainerService {
-            name: service_name_for(self.name),
+            name: self.report_name(self.name),
             compose_name: self.name.to_owned(),
             image: self.image.clone(),
             replicas: u8::try_from(replicas)
@@ -59,6 +59,20 @@ impl ServiceSource<'_> {
             network: self.network()?,
             mounts: self.mounts()?,
         })
+    }
+
+    /// The name of a service in reports. Names that had to change get a hash if they would be equal.
+    fn report_name(&self, in_file: &str) -> String {
+        let name = service_name_for(in_file);
+        let mut others = self
+            .project
+            .services
+            .keys()
+            .filter(|other| *other != in_file);
+        if name == in_file || others.all(|other| service_name_for(other) != name) {
+            return name;
+        }
+        format!("{name:.33}-{:.6}", crate::short_hash(in_file))
     }
 
     fn ports_of_file(&self) -> Vec<u16> {

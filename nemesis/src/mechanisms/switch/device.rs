@@ -1,11 +1,12 @@
 //! Creates network devices whose other end belongs to this process.
 //!
-//! There are two kinds of ports. Both carry a `virtio_net_hdr` followed by an IP packet.
+//! There are two kinds of ports. Both carry a `virtio_net_hdr` followed by an Ethernet frame.
 //!
-//! - `tun`: a TUN device. It needs access to /dev/net/tun.
+//! - `tun`: a TAP device. It needs access to /dev/net/tun.
 //! - `packet`: a pair of virtual Ethernet devices, the far one read through an AF_PACKET socket. It
-//!   needs no device file. All devices have the same Ethernet address, so all Ethernet headers are
-//!   the same, and only [`Port`] sees them.
+//!   needs no device file.
+//!
+//! No device uses ARP, so all its frames have its own Ethernet address, and only [`Port`] sees them.
 
 use std::fs::{File, OpenOptions};
 use std::io::{Error, IoSlice, IoSliceMut, Read, Result, Write};
@@ -22,7 +23,8 @@ pub use crate::mechanisms::netns::Kind;
 
 const DEVICE: &str = "net0";
 
-const MAC: [u8; 6] = [2, 0, 0, 0, 0, 1];
+/// The name that entry points expect. Only a new namespace gets it, so [`remove`] never meets a real one.
+const CONTAINER_DEVICE: &str = "eth0";
 
 pub(super) const HEADER: usize = 10;
 
@@ -33,10 +35,14 @@ const VETH_INFO_PEER: u16 = 1;
 // From linux/ethtool.h.
 const ETHTOOL_STSO: u32 = 0x1f;
 
-/// The Ethernet header of every packet: both addresses are the same, and the type is IPv4.
-const ETHERNET: [u8; 14] = [2, 0, 0, 0, 0, 1, 2, 0, 0, 0, 0, 1, 8, 0];
+// From linux/rtnetlink.h and linux/if_link.h.
+const RTM_NEWLINKPROP: u16 = 108;
+const IFLA_PROP_LIST: u16 = 52;
+const IFLA_ALT_IFNAME: u16 = 53;
 
-/// The addresses and masks of multicast, and of the broadcast to everybody. There is no default route,
+const ETHERNET_HEADER: usize = 14;
+
+/// The addresses and masks of multicast, and of the broadcast to everybody. A process has no default route,
 /// so without these a program would have to name the device.
 const GROUP_ROUTES: [(Ipv4Addr, Ipv4Addr); 2] = [
     (Ipv4Addr::new(224, 0, 0, 0), Ipv4Addr::new(240, 0, 0, 0)),
@@ -84,37 +90,93 @@ pub fn far_side(kind: Kind) -> Result<OwnedFd> {
     in_thread(|| {
         unshare(CloneFlags::CLONE_NEWNET)?;
         // Otherwise it would send packets of its own.
-        let _ = std::fs::write("/proc/sys/net/ipv6/conf/default/disable_ipv6", "1");
+        disable_ipv6();
         here()
     })
+}
+
+/// Applies to the devices that the calling thread's namespace gets from now on.
+fn disable_ipv6() {
+    // The kernel may have no IPv6.
+    let _ = std::fs::write("/proc/sys/net/ipv6/conf/default/disable_ipv6", "1");
 }
 
 /// This process's end of a device.
 #[derive(Debug)]
 pub struct Port {
     pub(super) data: File,
+    pub(super) address: Ipv4Addr,
+    name: &'static str,
     control: OwnedFd,
-    /// The Ethernet header, or nothing.
-    ethernet: &'static [u8],
+    /// The Ethernet header of every packet for the device.
+    ethernet: Vec<u8>,
 }
 
 impl Port {
     /// Creates a device with this address in the calling thread's namespace. With `stays`, it
     /// exists until the namespace is removed, which takes the kernel less time.
     pub fn open(kind: Kind, address: Ipv4Addr, far_side: &OwnedFd, stays: bool) -> Result<Port> {
-        let (data, ethernet) = match kind {
-            Kind::Tun => (open_tun(stays)?, &[][..]),
-            Kind::Packet => (open_packet(address.octets()[3], far_side)?, &ETHERNET[..]),
-        };
-        set_up("lo", 0)?;
-        set_up(DEVICE, libc::IFF_NOARP | libc::IFF_MULTICAST)?;
-        let control = socket(libc::AF_INET, libc::SOCK_DGRAM)?;
-        give_address(&control, address)?;
+        let port = Port::open_named(DEVICE, kind, address, far_side, stays)?;
         for (network, mask) in GROUP_ROUTES {
-            add_route(&control, network, mask)?;
+            port.add_route(network, mask, None)?;
         }
+        Ok(port)
+    }
+
+    /// Creates a device as Docker does, in the new namespace of the calling thread.
+    pub(super) fn open_for_container(
+        kind: Kind,
+        address: Ipv4Addr,
+        far_side: &OwnedFd,
+        gateway: Ipv4Addr,
+    ) -> Result<Port> {
+        // With an address of IPv6, `localhost` would be ::1 first.
+        disable_ipv6();
+        let port = Port::open_named(CONTAINER_DEVICE, kind, address, far_side, true)?;
+        if address.octets()[..3] != gateway.octets()[..3] {
+            port.add_route_to(gateway)?;
+        }
+        port.add_route(Ipv4Addr::UNSPECIFIED, Ipv4Addr::UNSPECIFIED, Some(gateway))?;
+
+        // Files that were written for earlier releases use the other name.
+        let name = attribute(libc::IFLA_IFNAME, &c_string(CONTAINER_DEVICE));
+        let other_name = attribute(IFLA_ALT_IFNAME, &c_string(DEVICE));
+        let properties = attribute(IFLA_PROP_LIST | libc::NLA_F_NESTED as u16, &other_name);
+        netlink(RTM_NEWLINKPROP, 0, &[name, properties].concat())?;
+        Ok(port)
+    }
+
+    fn open_named(
+        name: &'static str,
+        kind: Kind,
+        address: Ipv4Addr,
+        far_side: &OwnedFd,
+        stays: bool,
+    ) -> Result<Port> {
+        let data = match kind {
+            Kind::Tun => open_tap(name, stays)?,
+            Kind::Packet => open_packet(name, address, far_side)?,
+        };
+
+        // Programs derive ids from the hardware address, so each device has its own.
+        let hardware = [&[0x02, 0x42][..], &address.octets()].concat();
+        change_named(name, &attribute(libc::IFLA_ADDRESS, &hardware))?;
+
+        set_up("lo", 0)?;
+        set_up(name, libc::IFF_NOARP | libc::IFF_MULTICAST)?;
+        let control = socket(libc::AF_INET, libc::SOCK_DGRAM)?;
+        give_address(&control, name, address)?;
+
+        let ethernet = [
+            &hardware[..],
+            &hardware,
+            &(libc::ETH_P_IP as u16).to_be_bytes(),
+        ]
+        .concat();
         Ok(Port {
             data,
+            address,
+            name,
             control,
             ethernet,
         })
@@ -123,7 +185,7 @@ impl Port {
     /// Gives the device another address, without a subnet.
     pub(super) fn add_address(&self, address: Ipv4Addr) -> Result<()> {
         // A label of its own keeps the first address (`man 7 netdevice`).
-        let label = format!("{DEVICE}:{:x}", address.to_bits());
+        let label = format!("{}:{:x}", self.name, address.to_bits());
         for (call, given) in [
             (libc::SIOCSIFADDR, address),
             (libc::SIOCSIFNETMASK, Ipv4Addr::BROADCAST),
@@ -137,13 +199,38 @@ impl Port {
 
     /// Sends the packets for a single address to the switch.
     pub(super) fn add_route_to(&self, address: Ipv4Addr) -> Result<()> {
-        add_route(&self.control, address, Ipv4Addr::BROADCAST)
+        self.add_route(address, Ipv4Addr::BROADCAST, None)
+    }
+
+    fn add_route(
+        &self,
+        network: Ipv4Addr,
+        mask: Ipv4Addr,
+        gateway: Option<Ipv4Addr>,
+    ) -> Result<()> {
+        let mut device = c_string(self.name);
+        // SAFETY: an all-zero route is valid.
+        let mut route: libc::rtentry = unsafe { mem::zeroed() };
+        route.rt_dst = socket_address(network);
+        route.rt_genmask = socket_address(mask);
+        route.rt_flags = libc::RTF_UP;
+        route.rt_dev = device.as_mut_ptr().cast();
+        if let Some(gateway) = gateway {
+            route.rt_gateway = socket_address(gateway);
+            route.rt_flags |= libc::RTF_GATEWAY;
+        }
+
+        // SAFETY: the call takes a route, and the name of its device ends with a zero.
+        Errno::result(unsafe {
+            libc::ioctl(self.control.as_raw_fd(), libc::SIOCADDRT as _, &route)
+        })?;
+        Ok(())
     }
 
     /// Allows TCP segments of up to 64 KiB, unless a fault must select single packets.
     pub(super) fn pass_segments(&self, whole: bool) -> Result<()> {
         let mut value = [ETHTOOL_STSO, u32::from(whole)];
-        let mut request = if_request(DEVICE);
+        let mut request = if_request(self.name);
         request.ifr_ifru.ifru_data = value.as_mut_ptr().cast();
         ioctl(&self.control, libc::SIOCETHTOOL as _, &mut request)
     }
@@ -151,17 +238,16 @@ impl Port {
     /// Reads a packet without its Ethernet header.
     pub(super) fn read(&self, buffer: &mut [u8]) -> Option<usize> {
         let (header, packet) = buffer.split_at_mut(HEADER);
-        let mut ethernet = ETHERNET;
-        let ethernet = &mut ethernet[..self.ethernet.len()];
+        let ethernet = &mut [0; ETHERNET_HEADER];
         let mut parts = [header, ethernet, packet].map(IoSliceMut::new);
         let size = (&self.data).read_vectored(&mut parts).ok()?;
-        size.checked_sub(self.ethernet.len())
+        size.checked_sub(ETHERNET_HEADER)
     }
 
     /// Writes a packet. A full device drops it, like a real one.
     pub(super) fn write(&self, packet: &[u8]) {
         let (header, packet) = packet.split_at(HEADER);
-        let parts = [header, self.ethernet, packet].map(IoSlice::new);
+        let parts = [header, &self.ethernet, packet].map(IoSlice::new);
         let _ = (&self.data).write_vectored(&parts);
     }
 }
@@ -174,7 +260,11 @@ pub fn remove() {
 
 /// Sets attributes of the device in the calling thread's namespace.
 pub(super) fn change(attributes: &[u8]) -> Result<()> {
-    let name = attribute(libc::IFLA_IFNAME, &c_string(DEVICE));
+    change_named(DEVICE, attributes)
+}
+
+fn change_named(name: &str, attributes: &[u8]) -> Result<()> {
+    let name = attribute(libc::IFLA_IFNAME, &c_string(name));
     netlink(libc::RTM_SETLINK, 0, &[&name, attributes].concat())
 }
 
@@ -185,13 +275,13 @@ pub(super) fn index() -> u32 {
 }
 
 /// The device belongs to the namespace of the thread that opens the file.
-fn open_tun(stays: bool) -> Result<File> {
+fn open_tap(name: &str, stays: bool) -> Result<File> {
     let mut options = OpenOptions::new();
     options.custom_flags(libc::O_NONBLOCK);
     let tun = options.read(true).write(true).open("/dev/net/tun")?;
-    let mut request = if_request(DEVICE);
+    let mut request = if_request(name);
     request.ifr_ifru.ifru_flags =
-        (libc::IFF_TUN | libc::IFF_NO_PI | libc::IFF_VNET_HDR) as libc::c_short;
+        (libc::IFF_TAP | libc::IFF_NO_PI | libc::IFF_VNET_HDR) as libc::c_short;
     ioctl(&tun, libc::TUNSETIFF as _, &mut request)?;
     // Allow TCP segments of up to 64 KiB with unfinished checksums.
     let offload = libc::TUN_F_CSUM | libc::TUN_F_TSO4;
@@ -205,10 +295,10 @@ fn open_tun(stays: bool) -> Result<File> {
     Ok(tun)
 }
 
-fn open_packet(number: u8, far_side: &OwnedFd) -> Result<File> {
-    let far_name = format!("port{number}");
+fn open_packet(name: &str, address: Ipv4Addr, far_side: &OwnedFd) -> Result<File> {
+    let far_name = format!("port{:x}", address.to_bits());
     remove();
-    create_veth(DEVICE, &far_name, far_side)?;
+    create_veth(name, &far_name, far_side)?;
     within(far_side, || {
         set_up(&far_name, libc::IFF_NOARP)?;
         // Without a protocol until it is bound: otherwise packets of all devices would queue up.
@@ -238,7 +328,6 @@ fn create_veth(name: &str, peer: &str, far_side: &OwnedFd) -> Result<()> {
     let peer = [
         vec![0; 16], // struct ifinfomsg
         attribute(libc::IFLA_IFNAME, &c_string(peer)),
-        attribute(libc::IFLA_ADDRESS, &MAC),
         attribute(libc::IFLA_NET_NS_FD, &in_namespace),
     ];
     let data = attribute(VETH_INFO_PEER, &peer.concat());
@@ -248,7 +337,6 @@ fn create_veth(name: &str, peer: &str, far_side: &OwnedFd) -> Result<()> {
     ];
     let body = [
         attribute(libc::IFLA_IFNAME, &c_string(name)),
-        attribute(libc::IFLA_ADDRESS, &MAC),
         attribute(libc::IFLA_LINKINFO, &info.concat()),
     ];
     let flags = libc::NLM_F_CREATE | libc::NLM_F_EXCL;
@@ -298,31 +386,17 @@ pub(in crate::mechanisms) fn set_up(device: &str, flags: i32) -> Result<()> {
     ioctl(&handle, libc::SIOCSIFFLAGS as _, &mut request)
 }
 
-fn give_address(handle: &OwnedFd, address: Ipv4Addr) -> Result<()> {
+fn give_address(handle: &OwnedFd, name: &str, address: Ipv4Addr) -> Result<()> {
     let mask = Ipv4Addr::new(255, 255, 255, 0);
     for (call, given) in [
         (libc::SIOCSIFADDR, address),
         (libc::SIOCSIFNETMASK, mask),
         (libc::SIOCSIFBRDADDR, address | !mask),
     ] {
-        let mut request = if_request(DEVICE);
+        let mut request = if_request(name);
         request.ifr_ifru.ifru_addr = socket_address(given);
         ioctl(handle, call as _, &mut request)?;
     }
-    Ok(())
-}
-
-fn add_route(handle: &OwnedFd, network: Ipv4Addr, mask: Ipv4Addr) -> Result<()> {
-    let mut device = c_string(DEVICE);
-    // SAFETY: an all-zero route is valid.
-    let mut route: libc::rtentry = unsafe { mem::zeroed() };
-    route.rt_dst = socket_address(network);
-    route.rt_genmask = socket_address(mask);
-    route.rt_flags = libc::RTF_UP;
-    route.rt_dev = device.as_mut_ptr().cast();
-
-    // SAFETY: the call takes a route, and the name of its device ends with a zero.
-    Errno::result(unsafe { libc::ioctl(handle.as_raw_fd(), libc::SIOCADDRT as _, &route) })?;
     Ok(())
 }
 

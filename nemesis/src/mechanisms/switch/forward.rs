@@ -15,7 +15,7 @@ use rand_chacha::rand_core::SeedableRng;
 
 use super::answers::{AnswerFate, AnswerFaults};
 use super::device::{HEADER, Port};
-use super::packet;
+use super::packet::{self, TcpSegment};
 use super::power::PowerStates;
 use super::rules::{LinkRules, PacketFate};
 use super::{HARNESS, PROBE_PORT};
@@ -41,8 +41,8 @@ pub(super) struct SwitchFabric {
     queue: Mutex<DelayQueue>,
     state: Mutex<FabricState>,
     power: Mutex<PowerStates>,
-    /// The nodes that have a second address, by that address.
-    second_addresses: RwLock<BTreeMap<Ipv4Addr, Node>>,
+    /// The node of each address.
+    owners: RwLock<BTreeMap<Ipv4Addr, Node>>,
     /// The addresses of the nodes that own ports of 127.0.0.1.
     localhost_ports: RwLock<BTreeMap<u16, Ipv4Addr>>,
 }
@@ -120,6 +120,10 @@ type DelayedPacket = Reverse<(Instant, u64, Link, Vec<u8>)>;
 impl SwitchFabric {
     pub fn new(ports: BTreeMap<Node, Port>) -> SwitchFabric {
         let nodes: Vec<Node> = ports.keys().copied().collect();
+        let owners = ports
+            .iter()
+            .map(|(node, port)| (port.address, *node))
+            .collect();
         let links = Link::among(&nodes).map(|link| (link, LinkRules::default()));
         let state = FabricState {
             links: links.collect(),
@@ -137,7 +141,7 @@ impl SwitchFabric {
             }),
             state: Mutex::new(state),
             power: Mutex::default(),
-            second_addresses: RwLock::default(),
+            owners: RwLock::new(owners),
             localhost_ports: RwLock::default(),
         }
     }
@@ -212,6 +216,9 @@ impl SwitchFabric {
             }
         } else if let Some(to) = self.find_receiver(packet) {
             self.send(Link { from, to }, packet, queue);
+        } else if let Some(reset) = TcpSegment::parse(packet).and_then(|tcp| tcp.reset(packet)) {
+            // A default route leads nowhere, and its users need not wait for a timeout to learn that.
+            self.write(from, &reset);
         }
     }
 
@@ -220,8 +227,7 @@ impl SwitchFabric {
         if address.is_loopback() {
             return self.find_localhost_receiver(packet);
         }
-        let by_second_address = self.second_addresses.read().get(&address).copied();
-        by_second_address.or_else(|| packet::destination(packet))
+        self.owners.read().get(&address).copied()
     }
 
     fn find_localhost_receiver(&self, packet: &[u8]) -> Option<Node> {
@@ -335,16 +341,21 @@ impl SwitchFabric {
         }
     }
 
-    /// Gives a node a second address, and all others a route to it.
+    pub fn address_of(&self, node: Node) -> Option<Ipv4Addr> {
+        self.ports.get(&node).map(|port| port.address)
+    }
+
+    /// Gives a node an address unless that is its first one, and all others a route to it.
     pub fn add_address(&self, node: Node, address: Ipv4Addr) -> std::io::Result<()> {
         for (owner, port) in &self.ports {
-            if *owner == node {
-                port.add_address(address)?;
-            } else {
-                port.add_route_to(address)?;
+            match (*owner == node, port.address == address) {
+                (true, true) => {}
+                (true, false) => port.add_address(address)?,
+                (false, true) => return Err(std::io::ErrorKind::AddrInUse.into()),
+                (false, false) => port.add_route_to(address)?,
             }
         }
-        self.second_addresses.write().insert(address, node);
+        self.owners.write().insert(address, node);
         Ok(())
     }
 

@@ -106,6 +106,16 @@ impl Switch {
 
     /// Like [`Switch::set_up`]. Networks with different numbers have different addresses.
     pub fn set_up_numbered(network: u16, nodes: &[Node]) -> io::Result<Switch> {
+        Switch::set_up_with_containers(network, nodes, &BTreeMap::new())
+    }
+
+    /// Like [`Switch::set_up_numbered`]. The nodes in `containers` get `eth0` and a default route, as in
+    /// Docker. One with an address of its own needs [`Switch::add_address`] before processes reach it.
+    pub fn set_up_with_containers(
+        network: u16,
+        nodes: &[Node],
+        containers: &BTreeMap<Node, Option<Ipv4Addr>>,
+    ) -> io::Result<Switch> {
         let kind = device::usable()?;
         let far_side = device::far_side(kind)?;
         device::remove();
@@ -115,8 +125,12 @@ impl Switch {
         let mut netns = BTreeMap::new();
         thread::scope(|scope| {
             let make = |node: &Node| {
-                let (node, far_side) = (*node, &far_side);
-                scope.spawn(move || new_netns(address_in(network, node), kind, far_side))
+                let (usual, far_side) = (address_in(network, *node), &far_side);
+                let (address, gateway) = match containers.get(node) {
+                    Some(fixed) => (fixed.unwrap_or(usual), Some(address_in(network, HARNESS))),
+                    None => (usual, None),
+                };
+                scope.spawn(move || new_netns(address, gateway, kind, far_side))
             };
             let making: Vec<_> = nodes.iter().map(make).collect();
             for (node, made) in nodes.iter().zip(making) {
@@ -153,7 +167,14 @@ impl Switch {
 
     /// The address of a node.
     pub fn address(&self, node: Node) -> Ipv4Addr {
-        address_in(self.network, node)
+        self.fabric
+            .address_of(node)
+            .unwrap_or(address_in(self.network, node))
+    }
+
+    /// The address of the harness, and so of drivers and tests.
+    pub fn gateway(&self) -> Ipv4Addr {
+        self.address(HARNESS)
     }
 
     /// Gives a node another address of its choice, at which all others reach it.
@@ -222,9 +243,18 @@ impl Switch {
     }
 }
 
-fn new_netns(address: Ipv4Addr, kind: Kind, far_side: &OwnedFd) -> io::Result<(NodeNetns, Port)> {
+/// Only a container has a `gateway`.
+fn new_netns(
+    address: Ipv4Addr,
+    gateway: Option<Ipv4Addr>,
+    kind: Kind,
+    far_side: &OwnedFd,
+) -> io::Result<(NodeNetns, Port)> {
     unshare(CloneFlags::CLONE_NEWNET)?;
-    let port = Port::open(kind, address, far_side, true)?;
+    let port = match gateway {
+        Some(gateway) => Port::open_for_container(kind, address, far_side, gateway)?,
+        None => Port::open(kind, address, far_side, true)?,
+    };
     let probes = UdpSocket::bind((address, PROBE_PORT))?;
     probes.set_nonblocking(true)?;
     let namespace = Arc::new(device::here()?);

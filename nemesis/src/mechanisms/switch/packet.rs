@@ -24,16 +24,6 @@ const NEEDS_CHECKSUM: u8 = 1;
 /// The two ports of a connection, in the direction of the packet.
 pub type PortPair = [u8; 4];
 
-/// The last byte of the destination address, if it is in such a network. A node drops what is for
-/// another network.
-pub fn destination(packet: &[u8]) -> Option<u8> {
-    match packet.get(IP..IP + 20)? {
-        [version, .., 10, _, _, last] if version >> 4 == 4 => Some(*last),
-        _ => None,
-    }
-}
-
-/// The whole destination address.
 pub fn destination_address(packet: &[u8]) -> Option<Ipv4Addr> {
     match packet.get(IP..IP + 20)? {
         &[version, .., a, b, c, d] if version >> 4 == 4 => Some(Ipv4Addr::new(a, b, c, d)),
@@ -272,6 +262,10 @@ fn fold(mut sum: u64) -> u16 {
 #[cfg(test)]
 pub(super) mod tests {
     use super::*;
+
+    fn destination(packet: &[u8]) -> Option<u8> {
+        Some(destination_address(packet)?.octets()[3])
+    }
 
     pub fn segment(flags: u8, number: u32, payload: &[u8]) -> Vec<u8> {
         let mut packet = vec![0; HEADER];

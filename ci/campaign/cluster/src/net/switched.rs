@@ -1,5 +1,6 @@
 //! Gives each node a network namespace on a virtual switch.
 
+use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::atomic::{AtomicU16, Ordering};
 
@@ -25,7 +26,8 @@ pub fn set_up(system: &dyn System, layout: &NodeLayout<'_>) -> anyhow::Result<Ru
         NEXT.fetch_add(1, Ordering::Relaxed)
     };
     let nodes = layout.nodes();
-    let switch = Switch::set_up_numbered(network, &nodes).context("lay a network of its own")?;
+    let switch = Switch::set_up_with_containers(network, &nodes, &find_containers(layout));
+    let switch = switch.context("lay a network of its own")?;
 
     let is_on_localhost = layout.system.info.has_localhost_ports();
     if is_on_localhost {
@@ -57,7 +59,7 @@ pub fn set_up(system: &dyn System, layout: &NodeLayout<'_>) -> anyhow::Result<Ru
 
     let plans = layout.with_addresses(own, |_, to| own(to).0);
 
-    let containers = RunContainers::prepare(&layout.system.info, &plans)?;
+    let containers = RunContainers::prepare(&layout.system.info, &plans, switch.gateway())?;
     if let Some(containers) = &containers {
         apply_networks(&switch, &containers.layout)?;
     }
@@ -71,6 +73,22 @@ pub fn set_up(system: &dyn System, layout: &NodeLayout<'_>) -> anyhow::Result<Ru
         links: Box::new(switch),
         leases: Box::new(()),
     })
+}
+
+/// The nodes that are containers, each with the first address that its file gives it.
+fn find_containers(layout: &NodeLayout<'_>) -> BTreeMap<Node, Option<Ipv4Addr>> {
+    let mut containers = BTreeMap::new();
+    for service in layout.system.services().services() {
+        if let Some(container) = layout.system.info.container_of(service.own_name()) {
+            let fixed = container
+                .network
+                .attachments
+                .values()
+                .find_map(|it| it.address);
+            containers.extend(service.nodes().map(|node| (node, fixed)));
+        }
+    }
+    containers
 }
 
 /// Makes the one switch look like the networks of a Compose file.
