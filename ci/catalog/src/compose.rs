@@ -181,7 +181,8 @@ fn describe_limits(readiness: &Readiness) -> Table {
         timeout, patience, ..
     } = readiness
     {
-        limits[0].1 = START_LIMIT.max(*patience);
+        // The last check begins at the end of that time.
+        limits[0].1 = START_LIMIT.max(*patience + *timeout);
         // The runtime needs some time too, on a busy machine.
         limits.push(("probe", *timeout + Duration::from_secs(2)));
     }

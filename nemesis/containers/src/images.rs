@@ -50,6 +50,7 @@ pub struct ImageHealthCheck {
     pub interval: u64,
     pub timeout: u64,
     pub start_period: u64,
+    pub start_interval: u64,
     pub retries: u32,
 }
 

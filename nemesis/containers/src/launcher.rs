@@ -38,21 +38,24 @@ use std::time::Duration;
 use self::bundle::Bundle;
 use self::container::{Container, ContainerEnd};
 use self::requests::RequestServer;
-use crate::layout::{FINISHED, Launch, SCRATCH};
+use crate::layout::{Launch, SCRATCH};
+use crate::notes::Note;
 use crate::stack::Restart;
 
 /// The file in a node's scratch folder that has its [`Launch`].
 pub const LAUNCH_FILE: &str = "launch.json";
 
-/// The pause before a job that has failed runs again.
+/// The pause before a job runs again.
 const RETRY_DELAY: Duration = Duration::from_millis(500);
+
+/// Docker, too, takes a container that has run for this long for one that has started well.
+const JOB_TIME_MAX: Duration = Duration::from_secs(10);
 
 /// Is the node in the working folder. Returns the exit code of its container.
 pub fn run() -> Result<u8, String> {
     let launch = Arc::new(read_launch()?);
     signals::block();
-    let finished = launch.node.scratch().join(FINISHED);
-    if finished.exists() {
+    if Note::Finished.exists(&launch.node.data) {
         return stay_as_finished(&RequestServer::start(&launch)?);
     }
 
@@ -66,8 +69,7 @@ pub fn run() -> Result<u8, String> {
         return Ok(end.imitate());
     }
 
-    fs::write(&finished, "")
-        .map_err(|error| format!("cannot write {}: {error}", finished.display()))?;
+    Note::Finished.write(&launch.node.data, "");
     stay_as_finished(&server)
 }
 
@@ -91,7 +93,9 @@ fn run_container(
         let end = container.wait();
         let _ = output.join();
 
-        if !is_repeated || end.is_success() || end.was_asked {
+        if is_repeating_job(&container, end) {
+            Note::Repeats.write(&launch.node.data, "");
+        } else if !is_repeated || end.is_success() || end.was_asked {
             return Ok(end);
         }
         thread::sleep(RETRY_DELAY);
@@ -102,7 +106,15 @@ fn run_container(
 /// Only its exit shows that it is no server.
 fn is_finished_job(launch: &Launch, end: ContainerEnd) -> bool {
     let may_be_job = !launch.node.is_once && launch.service.restart != Restart::Always;
-    may_be_job && end.is_success() && !end.was_asked && !readiness::has_served(launch)
+    may_be_job && end.is_success() && !end.was_asked && !Note::Listened.exists(&launch.node.data)
+}
+
+/// A job often gets `restart: always` from an anchor. Its node would never stay up, so its launcher does.
+fn is_repeating_job(container: &Container, end: ContainerEnd) -> bool {
+    let launch = &*container.launch;
+    let is_endless = !launch.node.is_once && launch.service.restart == Restart::Always;
+    let is_brief = container.began.elapsed() < JOB_TIME_MAX;
+    is_endless && is_brief && end.is_success() && !end.was_asked && !readiness::has_served(launch)
 }
 
 fn stay_as_finished(server: &RequestServer) -> Result<u8, String> {

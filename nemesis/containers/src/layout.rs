@@ -16,7 +16,6 @@ mod tests;
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddrV4};
 use std::path::{Path, PathBuf};
-use std::time::SystemTime;
 
 use serde::{Deserialize, Serialize};
 
@@ -28,9 +27,6 @@ use crate::stack::{ContainerService, ContainerStack};
 
 /// The folder of a node that has the files of its launcher.
 pub(crate) const SCRATCH: &str = "container";
-
-/// The file there that shows that the container has done its work.
-pub(crate) const FINISHED: &str = "finished";
 
 /// A node of a run, which may be no container.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -190,11 +186,4 @@ impl RunNode {
     pub fn scratch(&self) -> PathBuf {
         self.folder().join(SCRATCH)
     }
-}
-
-/// When the container of the node with this data folder exited with 0, if it may be a job that nothing
-/// has declared as one. Its launcher stays, so that the node does not look crashed.
-pub fn finished_at(data: &Path) -> Option<SystemTime> {
-    let note = data.with_file_name(SCRATCH).join(FINISHED);
-    note.metadata().and_then(|it| it.modified()).ok()
 }

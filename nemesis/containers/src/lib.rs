@@ -10,6 +10,7 @@
 //! |---|---|
 //! | [`stack`] | the services, with all that their images add |
 //! | [`layout`] | their containers in one run: disks, names and ports |
+//! | [`notes`], [`sockets`] | the signs that a container is a server, a worker or a job |
 //! | [`tools`] | finds Docker, Compose and a runtime |
 //! | `compose` | asks Compose for its project, and lets it build and pull |
 //! | `images` | asks Docker for images, and keeps their files in a cache |
@@ -22,6 +23,8 @@
 //! Containers need Linux. Elsewhere, [`resolve()`] refuses every Compose file.
 
 pub mod layout;
+pub mod notes;
+pub mod sockets;
 pub mod stack;
 pub mod tools;
 

@@ -136,8 +136,8 @@ pub enum Readiness {
     Health {
         /// The check.
         command: Vec<String>,
-        /// The time between two checks under Docker.
-        interval: Duration,
+        /// Its times under Docker.
+        times: HealthTimes,
         /// Its time limit.
         timeout: Duration,
         /// The time after which Docker would call a new container unhealthy.
@@ -150,6 +150,27 @@ pub enum Readiness {
     /// Its process stays up.
     #[default]
     StaysUp,
+}
+
+/// The times at which Docker checks the health of a new container.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub struct HealthTimes {
+    /// The pause before each check, also before the first one.
+    pub interval: Duration,
+    /// The time in which `start_interval` replaces it.
+    pub start_period: Duration,
+    /// The pause before each check in that time.
+    pub start_interval: Duration,
+}
+
+impl HealthTimes {
+    /// The pause before the next check of a container of this age (`monitor` in Moby's `health.go`).
+    pub fn pause_at(self, age: Duration) -> Duration {
+        if age >= self.start_period {
+            return self.interval;
+        }
+        self.start_interval.min(self.start_period - age)
+    }
 }
 
 /// The state for which a service waits.

@@ -6,6 +6,7 @@
 //! | [`readiness`] | waits until the whole cluster serves, at first and after a fault |
 //! | `start_watch`, `fixed_ports` | find out why a start does not end |
 //! | [`restarts`], `restart_policy` | deal with nodes that end by themselves |
+//! | [`side_services`] | the containers that nothing waits for |
 //! | `lifetimes` | whether a node without a probe is ready |
 
 mod fixed_ports;
@@ -14,6 +15,7 @@ pub mod order;
 pub mod readiness;
 mod restart_policy;
 pub mod restarts;
+pub mod side_services;
 mod start_watch;
 
 use std::collections::BTreeMap;
@@ -24,12 +26,13 @@ use tokio::time::timeout;
 use tribunal_adapter::stack::Stack;
 use tribunal_adapter::{NodePlan, NodeStatus};
 use tribunal_catalog::SystemInfo;
+use tribunal_containers::stack::ContainerService;
 use tribunal_nemesis::disk::crash::CallRecorder;
 use tribunal_nemesis::process::{
     Exit, NodeCommand, NodeSetup, ProcessError, ProcessState, Supervisor,
 };
 use tribunal_nemesis::{Cluster, Node};
-use tribunal_plan::system::SystemPlan;
+use tribunal_plan::Plan;
 
 use self::lifetimes::Lifetimes;
 use self::restarts::Restarts;
@@ -39,6 +42,8 @@ use crate::live::LiveCluster;
 pub const STOP_GRACE: Duration = Duration::from_secs(5);
 
 pub struct Lifecycle {
+    /// Whether tests or a workload will wait for the services that they need.
+    has_clients: bool,
     info: SystemInfo,
     stack: Stack,
     /// All nodes, including those that run once.
@@ -55,12 +60,10 @@ pub struct LocalProcesses {
 }
 
 impl Lifecycle {
-    pub fn new(
-        system: &SystemPlan,
-        plans: Arc<[NodePlan]>,
-        local: Option<LocalProcesses>,
-    ) -> Lifecycle {
+    pub fn new(plan: &Plan, plans: Arc<[NodePlan]>, local: Option<LocalProcesses>) -> Lifecycle {
+        let system = &plan.system;
         Lifecycle {
+            has_clients: plan.load.has_tests || !plan.load.workload.has_only_tests(),
             info: system.info.clone(),
             stack: system.services(),
             plans,
@@ -75,8 +78,12 @@ impl Lifecycle {
     }
 
     fn is_container(&self, node: Node) -> bool {
+        self.container(node).is_some()
+    }
+
+    fn container(&self, node: Node) -> Option<&ContainerService> {
         let service = self.stack.service_of(node).and_then(|it| it.own_name());
-        self.info.container_of(service).is_some()
+        self.info.container_of(service)
     }
 }
 

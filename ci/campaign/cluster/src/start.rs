@@ -73,7 +73,7 @@ impl ClusterStart<'_> {
         // What has run once is no node of the run any more.
         let plans = network.plans[..plan.system.nodes.into()].into();
         let run = RunState::new(system, plans, outputs, plan, folder, self.progress, began)?;
-        let lifecycle = Lifecycle::new(&plan.system, network.plans, control.local);
+        let lifecycle = Lifecycle::new(plan, network.plans, control.local);
         let live = Arc::new(LiveCluster::new(
             plan,
             run,

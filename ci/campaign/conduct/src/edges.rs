@@ -8,7 +8,7 @@ use std::time::Duration;
 use tokio::time::sleep;
 use tribunal_adapter::NodePlan;
 use tribunal_cluster::workers::{LoadPace, Workers};
-use tribunal_containers::layout::finished_at;
+use tribunal_containers::notes::Note;
 use tribunal_nemesis::Node;
 use tribunal_plan::edges::ObservedStart;
 use tribunal_terminal::output::joined;
@@ -63,11 +63,14 @@ impl Conductor<'_> {
         services.map(|service| service.name.clone()).collect()
     }
 
-    /// The containers that have exited with 0 before they ever served, each with that time of the run.
+    /// The containers that have exited with 0 without ever listening, each with that time of the run.
     pub(super) fn finished_jobs(&self) -> BTreeMap<Node, Duration> {
         let run = &self.running.live.run;
         let with_time = |plan: &NodePlan| {
-            let ago = finished_at(&plan.data)?.elapsed().unwrap_or_default();
+            let ago = Note::Finished
+                .written_at(&plan.data)?
+                .elapsed()
+                .unwrap_or_default();
             Some((
                 plan.node,
                 run.recorder.started().elapsed().saturating_sub(ago),

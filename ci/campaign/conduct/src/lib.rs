@@ -48,6 +48,7 @@ use std::sync::Arc;
 
 use tokio::task::JoinSet;
 use tokio::time::sleep;
+use tribunal_cluster::lifecycle::side_services;
 use tribunal_cluster::live::NodePoller;
 use tribunal_cluster::readiness::{self, FirstService};
 use tribunal_cluster::run_state::RunState;
@@ -202,6 +203,7 @@ impl<'a> Conductor<'a> {
             async_io_grants: live.restarts().async_io_grants(),
             troubles: run.system.troubles(),
             finished_jobs,
+            side_services: side_services::describe_all(&live),
         };
         let record = RunRecord {
             schedule: self.schedule,
@@ -233,6 +235,9 @@ impl<'a> Conductor<'a> {
     /// Runs the user's tests and the commands for maintenance once. What fails now says nothing about
     /// faults.
     async fn try_without_faults(&mut self) -> anyhow::Result<()> {
+        if !self.schedule.faults.is_empty() {
+            side_services::await_jobs(&self.running.live).await;
+        }
         if let Some(tests) = &self.tests {
             tests.try_on(&mut self.running).await?;
         }

@@ -20,6 +20,7 @@ use tokio::sync::{RwLock, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until};
 use tribunal_adapter::{BoxFuture, Capability};
+use tribunal_cluster::lifecycle::side_services;
 use tribunal_cluster::live::LiveCluster;
 use tribunal_cluster::run_state::RunState;
 use tribunal_cluster::running::RunningCluster;
@@ -33,7 +34,7 @@ use tribunal_record::contact::ContactEvidence;
 use tribunal_record::executions::{Execution, TestEnd, TestOutcome, TestStage};
 use tribunal_record::test_record::{AfterHeal, TestRecord};
 use tribunal_report::phase::Phase;
-use tribunal_terminal::exit::usage;
+use tribunal_terminal::exit::{is_usage, usage};
 use tribunal_terminal::units::Time;
 
 use self::execution::Executor;
@@ -41,9 +42,6 @@ use self::joint_trial::JointTrial;
 
 /// How long a first execution that fails is repeated: ready nodes may still be electing a leader.
 const WARM_UP: Duration = Duration::from_secs(3);
-
-/// The same for containers, of which most have no health check. An open port says little.
-const CONTAINER_WARM_UP: Duration = Duration::from_secs(10);
 
 /// The pause after an execution that did not pass. A command may fail within a millisecond.
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
@@ -98,18 +96,22 @@ impl OwnTests {
             setup_signal::wait(running).await?;
         }
 
-        let Err(error) = self.try_without_faults().await else {
+        let Err(error) = self.try_without_faults(running).await else {
             return Ok(());
         };
         let Ok(ExitEvent { node, exit, .. }) = running.exits.try_recv() else {
-            return Err(error);
+            let unready = side_services::describe_unready(&running.live);
+            return Err(match unready.first() {
+                Some(note) if is_usage(&error) => usage(format!("{note}. {error:#}")),
+                _ => error,
+            });
         };
         let why = format!("{error:#}\n{} {exit}", node_name(node));
         Err(usage(running.live.with_log_tail(node, &why)))
     }
 
     /// Runs `first_`, and tries the commands that will be repeated under faults.
-    async fn try_without_faults(self: &Arc<Self>) -> anyhow::Result<()> {
+    async fn try_without_faults(self: &Arc<Self>, running: &RunningCluster) -> anyhow::Result<()> {
         self.run
             .progress
             .print_line("trying the tests without faults");
@@ -120,7 +122,7 @@ impl OwnTests {
         for role in [Command, ParallelDriver, SerialDriver, Anytime] {
             for command in self.plan().with_role(role) {
                 if !command.may_need_company() {
-                    self.warm_up(command).await?;
+                    self.warm_up(command, &|| !running.exits.is_empty()).await?;
                 }
             }
         }
@@ -144,8 +146,13 @@ impl OwnTests {
         Ok(())
     }
 
-    async fn warm_up(&self, command: &TestCommand) -> anyhow::Result<()> {
+    async fn warm_up(
+        &self,
+        command: &TestCommand,
+        has_lost_node: &(dyn Fn() -> bool + Sync),
+    ) -> anyhow::Result<()> {
         let began = Instant::now();
+        let mut is_announced = false;
         loop {
             let execution = self.executor.execute(command, 0).await?;
             if execution.stage != TestStage::Trial {
@@ -154,15 +161,26 @@ impl OwnTests {
             }
 
             let limit = match execution.end {
-                TestEnd::Failed if self.has_containers => CONTAINER_WARM_UP,
+                // Most containers have no health check, and an open port says little.
+                TestEnd::Failed if self.has_containers => self.run.system.patience().start,
                 TestEnd::Failed => WARM_UP,
                 TestEnd::NoResultCode => self.run.system.patience().start,
                 _ => Duration::ZERO,
             };
-            if began.elapsed() >= limit {
+            if began.elapsed() >= limit || has_lost_node() {
                 return self.require_pass(&execution, self.address_hint(command));
             }
-            sleep(RETRY_INTERVAL).await;
+
+            if began.elapsed() >= WARM_UP && !is_announced {
+                is_announced = true;
+                let Execution { name, how, .. } = &execution;
+                let output = execution.describe_output_briefly().join("\n");
+                self.run.progress.print_line(&format!(
+                    "still waiting: `{name}` {how}, and is repeated for up to {limit:?}\n{output}"
+                ));
+            }
+            // Each of these executions leaves its output.
+            sleep(RETRY_INTERVAL.max(began.elapsed() / 10)).await;
         }
     }
 

@@ -48,7 +48,7 @@ fn is_after_fault(record: &RunRecord, time: Duration) -> bool {
 }
 
 pub fn notes(record: &RunRecord) -> Vec<String> {
-    let mut notes = Vec::new();
+    let mut notes = record.nodes.side_services.clone();
     for (node, at) in &record.nodes.finished_jobs {
         if !is_after_fault(record, *at) {
             let name = node_name(*node);

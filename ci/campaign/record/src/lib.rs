@@ -108,8 +108,10 @@ pub struct NodeRecord {
     pub async_io_grants: BTreeMap<Node, u64>,
     /// The problems of the adapter, such as a driver that had to be restarted.
     pub troubles: Vec<String>,
-    /// The containers that have exited with 0 before they ever served, each with that time of the run.
+    /// The containers that have exited with 0 without ever listening, each with that time of the run.
     pub finished_jobs: BTreeMap<Node, Duration>,
+    /// The containers that were never ready, or were repeated jobs, in words.
+    pub side_services: Vec<String>,
 }
 
 impl NodeRecord {

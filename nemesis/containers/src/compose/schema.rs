@@ -122,6 +122,7 @@ pub struct HealthCheck {
     pub interval: Option<GoDuration>,
     pub timeout: Option<GoDuration>,
     pub start_period: Option<GoDuration>,
+    pub start_interval: Option<GoDuration>,
     pub retries: Option<u32>,
     #[serde(flatten)]
     pub others: OtherKeys,

@@ -1,7 +1,6 @@
 //! Decides whether a container serves: by its health check, or else by its ports.
 
 use std::collections::BTreeMap;
-use std::fs;
 use std::os::unix::net::UnixStream;
 use std::time::{Duration, Instant};
 
@@ -10,11 +9,9 @@ use parking_lot::Mutex;
 use super::container::Container;
 use super::execution::Execution;
 use crate::layout::Launch;
-use crate::stack::Readiness;
-
-/// The files in a node's scratch folder that tell later starts what the first one has shown.
-const SERVED: &str = "served";
-const WITHOUT_PORT: &str = "without-port";
+use crate::notes::Note;
+use crate::sockets::listening_ports;
+use crate::stack::{HealthTimes, Readiness};
 
 /// A program that cannot load or cannot connect ends within this time.
 const STAY_UP: Duration = Duration::from_secs(1);
@@ -27,12 +24,9 @@ const OTHER_PORT_WAIT: Duration = Duration::from_secs(8);
 /// takes processor time from the server that it waits for.
 const HEALTH_INTERVAL: Duration = Duration::from_millis(100);
 
-/// The state of a listening socket in `/proc/net/tcp`.
-const LISTENING: &str = "0A";
-
 #[derive(Default)]
 pub struct ReadinessCheck {
-    /// The end of the last health check that has failed, and the reason.
+    /// The time of the next health check after one that has failed, and the reason.
     last_failure: Mutex<Option<(Instant, String)>>,
     /// The time since which every health check has passed.
     healthy_since: Mutex<Option<Instant>>,
@@ -41,37 +35,84 @@ pub struct ReadinessCheck {
 impl ReadinessCheck {
     /// Returns why the container does not serve.
     pub fn run(&self, container: &Container, client: &UnixStream) -> Result<(), String> {
-        let Readiness::Health {
-            command, interval, ..
-        } = &container.launch.service.readiness
-        else {
-            return check_ports(container);
+        let launch = &*container.launch;
+        let data = &launch.node.data;
+        let open = listening_ports(std::process::id());
+        if has_own_port(launch, &open) {
+            Note::Listened.write(data, "");
+        }
+        if Note::Repeats.exists(data) && !has_served(launch) {
+            return Ok(());
+        }
+
+        let Readiness::Health { command, times, .. } = &launch.service.readiness else {
+            if has_served(launch) {
+                Note::NeverReady.remove(data);
+            }
+            return check_ports(container, &open);
         };
-        if let Some((at, why)) = &*self.last_failure.lock()
-            && at.elapsed() < HEALTH_INTERVAL
+
+        match self.check_health(container, command, *times, client) {
+            Ok(()) => {
+                Note::Healthy.write(data, "");
+                Note::NeverReady.remove(data);
+                if !open.is_empty() {
+                    Note::Listened.write(data, "");
+                }
+                Ok(())
+            }
+            Err(_) if Note::NeverReady.exists(data) => check_ports(container, &open),
+            Err(why) => Err(why),
+        }
+    }
+
+    /// Until a check has passed, none comes earlier than Docker's. One that runs before the entry point
+    /// is done may create files as root, such as RabbitMQ's cookie.
+    fn check_health(
+        &self,
+        container: &Container,
+        command: &[String],
+        times: HealthTimes,
+        client: &UnixStream,
+    ) -> Result<(), String> {
+        let is_first_start = !Note::Healthy.exists(&container.launch.node.data);
+        let first_check = times.pause_at(Duration::ZERO);
+        if is_first_start && container.began.elapsed() < first_check {
+            return Err(format!(
+                "its first health check comes after {first_check:?}, as in Docker"
+            ));
+        }
+        if let Some((due, why)) = &*self.last_failure.lock()
+            && Instant::now() < *due
         {
             return Err(why.clone());
         }
 
         let checked = run_health_check(container, command, client);
+        let mut pause = HEALTH_INTERVAL;
         if checked.is_err() {
             *self.healthy_since.lock() = None;
+            if is_first_start {
+                pause = times.pause_at(container.began.elapsed());
+            }
         }
 
-        let checked = checked.and_then(|()| self.await_first_port(&container.launch, *interval));
-        match &checked {
-            Ok(()) => note(&container.launch, SERVED),
-            Err(why) => *self.last_failure.lock() = Some((Instant::now(), why.clone())),
-        }
-        checked
+        let checked =
+            checked.and_then(|()| self.await_first_port(&container.launch, times.interval));
+        checked.inspect_err(|why| {
+            *self.last_failure.lock() = Some((Instant::now() + pause, why.clone()))
+        })
     }
 
     /// The images of databases run their first scripts on a temporary server without a port, on which
-    /// the usual checks pass. Docker asks so seldom that it mostly misses that server.
+    /// the usual checks pass. Under Docker, such a stack starts only most of the time.
     fn await_first_port(&self, launch: &Launch, interval: Duration) -> Result<(), String> {
         let since = *self.healthy_since.lock().get_or_insert_with(Instant::now);
         let needs_port = !launch.service.ports.is_empty() && !has_served(launch);
-        if needs_port && listening_ports().is_empty() && since.elapsed() < interval {
+        if needs_port
+            && listening_ports(std::process::id()).is_empty()
+            && since.elapsed() < interval
+        {
             return Err("its health check passes, but it listens on no port yet".to_owned());
         }
         Ok(())
@@ -80,15 +121,7 @@ impl ReadinessCheck {
 
 /// Whether the container was ever healthy, or has listened on one of its ports.
 pub fn has_served(launch: &Launch) -> bool {
-    launch.node.scratch().join(SERVED).exists()
-}
-
-fn note(launch: &Launch, name: &str) {
-    let file = launch.node.scratch().join(name);
-    if !file.exists() {
-        // Without the note, the next start is judged like the first one.
-        let _ = fs::write(file, "");
-    }
+    Note::Healthy.exists(&launch.node.data) || Note::Listened.exists(&launch.node.data)
 }
 
 fn run_health_check(
@@ -119,69 +152,33 @@ fn run_health_check(
 }
 
 /// The server is not asked, because it would log a silent client.
-fn check_ports(container: &Container) -> Result<(), String> {
-    let launch = &*container.launch;
-    let service = &launch.service;
-    let is_known = launch.node.scratch().join(WITHOUT_PORT).exists();
-    let has_waited = |first_time: Duration| {
-        container.began.elapsed() >= if is_known { STAY_UP } else { first_time }
-    };
-
-    let open = listening_ports();
-    if open.iter().any(|port| service.ports.contains(port)) {
-        note(launch, SERVED);
+fn check_ports(container: &Container, open: &[u16]) -> Result<(), String> {
+    let Launch { service, node, .. } = &*container.launch;
+    if has_own_port(&container.launch, open) {
         return Ok(());
     }
 
     // A configuration can move a server to another port, and a worker has none.
-    let is_enough = match service.readiness {
-        _ if !open.is_empty() => has_waited(OTHER_PORT_WAIT),
-        Readiness::MayListen(wait) => has_waited(wait),
-        _ => false,
+    let is_known = Note::WithoutPort.exists(&node.data);
+    let wait = match service.readiness {
+        _ if Note::NeverReady.exists(&node.data) => STAY_UP,
+        Readiness::Listens if open.is_empty() => Duration::MAX,
+        _ if is_known => STAY_UP,
+        Readiness::MayListen(wait) if open.is_empty() => wait,
+        _ => OTHER_PORT_WAIT,
     };
-    if is_enough && !has_served(launch) {
-        note(launch, WITHOUT_PORT);
+    if container.began.elapsed() >= wait && !Note::Listened.exists(&node.data) {
+        Note::WithoutPort.write(&node.data, "");
         return Ok(());
     }
 
+    if service.ports.is_empty() {
+        return Err("it has not stayed up for a second".to_owned());
+    }
     let ports: Vec<String> = service.ports.iter().take(8).map(u16::to_string).collect();
     Err(format!("it does not listen on port {}", ports.join(" or ")))
 }
 
-fn listening_ports() -> Vec<u16> {
-    let tables =
-        ["/proc/net/tcp", "/proc/net/tcp6"].map(|it| fs::read_to_string(it).unwrap_or_default());
-    tables.iter().flat_map(|it| open_ports(it)).collect()
-}
-
-/// The ports that other nodes can connect to. Databases run their first scripts on the loopback.
-fn open_ports(table: &str) -> impl Iterator<Item = u16> {
-    table.lines().filter_map(|line| {
-        let fields: Vec<&str> = line.split_whitespace().collect();
-        let (address, port) = fields.get(1)?.split_once(':')?;
-        let is_open = *fields.get(3)? == LISTENING && !is_loopback(address);
-        u16::from_str_radix(port, 16).ok().filter(|_| is_open)
-    })
-}
-
-/// The kernel prints an address in words of four bytes, each in the order of the processor.
-fn is_loopback(address: &str) -> bool {
-    let last = u32::from_str_radix(&address[address.len().saturating_sub(8)..], 16);
-    matches!(last.map(u32::to_ne_bytes), Ok([127, ..] | [0, 0, 0, 1]))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_a_listener_outside_the_loopback_counts() {
-        let table = "  sl  local_address rem_address   st
-            0: 0100007F:1538 00000000:0000 0A
-            1: 00000000:0050 00000000:0000 0A
-            2: 01004D0A:C350 02004D0A:0050 01
-            3: 00000000000000000000000001000000:0051 00000000000000000000000000000000:0000 0A
-            4: 00000000000000000000000000000000:0052 00000000000000000000000000000000:0000 0A";
-        assert_eq!(Vec::from_iter(open_ports(table)), [80, 82]);
-    }
+fn has_own_port(launch: &Launch, open: &[u16]) -> bool {
+    open.iter().any(|port| launch.service.ports.contains(port))
 }

@@ -8,11 +8,12 @@ use tribunal_adapter::manifest_schema::service_name_for;
 use super::network::parse_port_range;
 use crate::compose::schema::{GoDuration, HealthCheck, Project, Service};
 use crate::images::ImageConfig;
-use crate::stack::{ContainerService, Image, Readiness, Restart};
+use crate::stack::{ContainerService, HealthTimes, Image, Readiness, Restart};
 
 // Docker's defaults for a health check.
 const HEALTH_INTERVAL: Duration = Duration::from_secs(30);
 const HEALTH_TIMEOUT: Duration = Duration::from_secs(30);
+const HEALTH_START_INTERVAL: Duration = Duration::from_secs(5);
 const HEALTH_RETRIES: u32 = 3;
 
 /// The times for which a container may open a port of its image, at its first start. MySQL needs up to
@@ -169,7 +170,15 @@ impl ServiceSource<'_> {
 
         Some(Readiness::Health {
             command,
-            interval,
+            times: HealthTimes {
+                interval,
+                start_period,
+                start_interval: time(
+                    own.start_interval,
+                    usual.start_interval,
+                    HEALTH_START_INTERVAL,
+                ),
+            },
             timeout: time(own.timeout, usual.timeout, HEALTH_TIMEOUT),
             patience: start_period + interval * retries.unwrap_or(HEALTH_RETRIES),
         })

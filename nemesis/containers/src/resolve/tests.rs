@@ -3,7 +3,7 @@ use std::time::Duration;
 use serde_json::{Value as Json, json};
 
 use super::*;
-use crate::stack::{ContainerService, Image, MountSource, Readiness, Restart};
+use crate::stack::{ContainerService, HealthTimes, Image, MountSource, Readiness, Restart};
 
 fn resolved(file: Json, config: Json) -> ContainerService {
     let source = ServiceSource {
@@ -63,7 +63,11 @@ fn a_health_check_decides_and_else_the_ports() {
         readiness(json!({"healthcheck": {"interval": "2s"}})),
         Readiness::Health {
             command: ["/bin/sh", "-c", "true"].map(str::to_owned).into(),
-            interval: Duration::from_secs(2),
+            times: HealthTimes {
+                interval: Duration::from_secs(2),
+                start_period: Duration::ZERO,
+                start_interval: Duration::from_secs(5)
+            },
             timeout: Duration::from_secs(30),
             patience: Duration::from_secs(10),
         }
@@ -115,4 +119,16 @@ fn a_refused_service_can_be_left_out() {
     leave_out(&mut project, &["proxy".to_owned()]).unwrap();
     assert_eq!(refuse_obstacles(&project, &[]), Ok(()));
     assert!(project.services["app"].depends_on.is_empty());
+}
+
+#[test]
+fn health_checks_come_at_the_times_of_docker() {
+    let check = json!({"test": ["CMD", "true"], "start_period": "10s", "start_interval": "4s"});
+    let service = resolved(json!({ "healthcheck": check }), json!({"Cmd": ["server"]}));
+    let Readiness::Health { times, .. } = service.readiness else {
+        panic!("{service:?}");
+    };
+
+    let pauses = [0, 8, 10].map(|age| times.pause_at(Duration::from_secs(age)).as_secs());
+    assert_eq!(pauses, [4, 2, 30]);
 }

@@ -176,7 +176,10 @@ fn advise_on_exit(cluster: &LiveCluster, event: &ExitEvent, manifest: &Path) -> 
     } else {
         "if it needs another service, name that in `depends-on`"
     };
-    format!("; {remedy}")
+    format!(
+        "; {remedy}{}",
+        cluster.lifecycle.suggest_without(event.node)
+    )
 }
 
 /// Repeats `ask` until it succeeds, for at most `limits.restart`. It receives that deadline, and

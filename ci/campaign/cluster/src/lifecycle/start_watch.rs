@@ -9,12 +9,14 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout};
 use tribunal_adapter::log_tail::log_tail;
 use tribunal_adapter::stack::StackService;
+use tribunal_containers::notes::Note;
 use tribunal_nemesis::{Cluster, Node, node_name};
 use tribunal_terminal::output::joined;
 use tribunal_terminal::units::{HumanTime, times};
 
 use super::fixed_ports::suggest_ports;
 use super::restarts::grant_async_io;
+use super::side_services::first_chance;
 use crate::commands::PROGRESS_WINDOW;
 use crate::live::LiveCluster;
 
@@ -24,6 +26,12 @@ pub const WAIT_NOTICE: Duration = Duration::from_secs(4);
 /// A start with a known obstacle is given up when no node has made progress for this long. Scripts
 /// often sleep for five seconds while they wait for a server.
 const STANDSTILL_MAX: Duration = Duration::from_secs(10);
+
+/// The same for a side service, if no test will wait for it either.
+const UNAWAITED_STANDSTILL_MAX: Duration = Duration::from_secs(25);
+
+/// A side service that keeps working gets so many times as long.
+const BUSY_FACTOR: u32 = 3;
 
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -160,6 +168,10 @@ impl<'a> StartWatch<'a> {
             unready.iter().for_each(|(node, _)| self.sample(*node));
         }
 
+        for (node, why) in unready {
+            self.excuse_side_service(*node, why, waited);
+        }
+
         // The others may only be waiting for a node with a known obstacle.
         let has_obstacle = |(node, _): &&(Node, String)| self.find_obstacle(*node).is_some();
         let &(node, ref why) = unready.iter().find(has_obstacle).unwrap_or(&unready[0]);
@@ -202,6 +214,42 @@ impl<'a> StartWatch<'a> {
                 .print_line(&format!("still waiting: {why}"));
         }
         Ok(())
+    }
+
+    /// Lets a container count as ready if nothing waits for it, and it has had its time.
+    fn excuse_side_service(&self, node: Node, why: &str, waited: Duration) {
+        let lifecycle = &self.cluster.lifecycle;
+        let data = &lifecycle.plan(node).data;
+        let Some(first_chance) = lifecycle.side_service(node).and_then(first_chance) else {
+            return;
+        };
+        if Note::NeverReady.exists(data) || self.find_crash_loop(node).is_some() {
+            return;
+        }
+
+        let patience = if lifecycle.has_clients {
+            STANDSTILL_MAX
+        } else {
+            UNAWAITED_STANDSTILL_MAX
+        };
+        let is_busy = self
+            .nodes
+            .lock()
+            .get(&node)
+            .is_some_and(|it| it.has_progressed_within(patience));
+        let factor = if is_busy { BUSY_FACTOR } else { 1 };
+        if waited < first_chance + factor * patience {
+            return;
+        }
+
+        let (name, surroundings) = (node_name(node), self.describe_surroundings(node));
+        let note =
+            format!("{name} has not got ready, but no service waits for it: {why}{surroundings}");
+        self.cluster
+            .run
+            .progress
+            .print_line(&format!("note: {note}"));
+        Note::NeverReady.write(data, &note);
     }
 
     /// Says whether these nodes need more time than the limit with this key, with a space before it.
@@ -254,8 +302,9 @@ impl<'a> StartWatch<'a> {
 
         let (name, count) = (node_name(node), times(failures.len() as u64));
         let why = format!(
-            "{name} has failed {count} during the start: it {}",
-            last.exit
+            "{name} has failed {count} during the start: it {}{}",
+            last.exit,
+            self.cluster.lifecycle.suggest_without(node)
         );
         Some(
             self.cluster

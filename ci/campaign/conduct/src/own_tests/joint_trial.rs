@@ -47,7 +47,7 @@ impl OwnTests {
             let (tests, command) = (Arc::clone(self), command.clone());
             let trial = async move {
                 let _turn = tests.turn.read().await;
-                tests.warm_up(&command).await
+                tests.warm_up(&command, &|| false).await
             };
             drivers.spawn(Box::pin(trial) as BoxFuture<'static, _>);
         }

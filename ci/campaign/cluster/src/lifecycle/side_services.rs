@@ -1,0 +1,151 @@
+//! The containers that no other service waits for. Docker goes on whatever they do, so many files have one
+//! that never gets ready, or a job that is still running when all others serve.
+
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+use tribunal_adapter::stack::StackService;
+use tribunal_containers::notes::Note;
+use tribunal_containers::sockets;
+use tribunal_containers::stack::{Condition, ContainerService, Readiness, Restart};
+use tribunal_nemesis::process::ProcessState;
+use tribunal_nemesis::{Cluster, Node, node_name};
+use tribunal_terminal::output::joined;
+
+use super::Lifecycle;
+use crate::live::LiveCluster;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Most jobs end within this time once the servers are ready. One that still has a connection then is
+/// probably a worker.
+const JOB_WAIT: Duration = Duration::from_secs(10);
+
+/// One without any connection may be in the longest usual `sleep` of a script, which is 30 s.
+const SLEEPING_JOB_WAIT: Duration = Duration::from_secs(35);
+
+/// The usual ways to keep a container running that has nothing to do.
+const ENDLESS_COMMANDS: [&str; 4] = ["sleep infinity", "tail -f", "while true", "while :"];
+
+impl Lifecycle {
+    /// The container of a node, unless another service waits until that is ready or has ended.
+    pub(super) fn side_service(&self, node: Node) -> Option<&ContainerService> {
+        let container = self.container(node)?;
+        if self
+            .stack
+            .services()
+            .iter()
+            .any(|other| self.waits_for(other, &container.name))
+        {
+            return None;
+        }
+        Some(container)
+    }
+
+    fn waits_for(&self, service: &StackService, needed: &String) -> bool {
+        let container = self.info.container_of(service.own_name());
+        let condition = container.and_then(|it| it.depends_on.get(needed));
+        service.depends_on.contains(needed) && condition != Some(&Condition::Started)
+    }
+
+    /// A further clause for a side service that fails, with a semicolon before it.
+    pub(super) fn suggest_without(&self, node: Node) -> String {
+        match self.side_service(node) {
+            Some(service) if self.stack.services().len() > 1 => {
+                format!("; --without {} leaves it out", service.compose_name)
+            }
+            _ => String::new(),
+        }
+    }
+}
+
+/// The time before which a container cannot have failed to get ready. `None` if it needs no sign for that.
+pub(super) fn first_chance(container: &ContainerService) -> Option<Duration> {
+    match &container.readiness {
+        Readiness::Health { times, .. } => {
+            Some(times.start_period.max(times.pause_at(Duration::ZERO)))
+        }
+        Readiness::Listens => Some(Duration::ZERO),
+        Readiness::MayListen(_) | Readiness::StaysUp => None,
+    }
+}
+
+/// Waits for the containers that may be jobs. Only an exit tells a job from a worker.
+pub async fn await_jobs(cluster: &LiveCluster) {
+    let mut nodes = cluster.nodes();
+    nodes.retain(|node| may_be_running_job(cluster, *node));
+    // Such a stack says by itself when it is set up.
+    if nodes.is_empty() || cluster.lifecycle.info.has_templates() {
+        return;
+    }
+
+    let names = joined(nodes.iter().copied().map(node_name), ", ");
+    cluster.run.progress.print_line(&format!(
+        "waiting up to {SLEEPING_JOB_WAIT:?} for what may be a job: {names}; `restart: always` marks a worker"
+    ));
+
+    await_ends(cluster, &mut nodes, JOB_WAIT).await;
+    nodes.retain(|node| !launcher_of(cluster, *node).is_some_and(sockets::is_connected));
+    await_ends(cluster, &mut nodes, SLEEPING_JOB_WAIT - JOB_WAIT).await;
+}
+
+async fn await_ends(cluster: &LiveCluster, nodes: &mut Vec<Node>, limit: Duration) {
+    let deadline = Instant::now() + limit;
+    while !nodes.is_empty() && Instant::now() < deadline {
+        sleep(POLL_INTERVAL).await;
+        nodes.retain(|node| may_be_running_job(cluster, *node));
+    }
+}
+
+fn may_be_running_job(cluster: &LiveCluster, node: Node) -> bool {
+    let Some(container) = cluster.lifecycle.container(node) else {
+        return false;
+    };
+    let command = container.process.arguments.join(" ");
+    let is_endless = container.restart == Restart::Always
+        || ENDLESS_COMMANDS.iter().any(|it| command.contains(it));
+    if is_endless || container.replicas > 1 || container.readiness == Readiness::Listens {
+        return false;
+    }
+
+    let data = &cluster.lifecycle.plan(node).data;
+    if Note::Finished.exists(data) || Note::Listened.exists(data) {
+        return false;
+    }
+    match launcher_of(cluster, node) {
+        Some(launcher) => sockets::listening_ports(launcher).is_empty(),
+        None => cluster.is_kept_alive(node),
+    }
+}
+
+fn launcher_of(cluster: &LiveCluster, node: Node) -> Option<u32> {
+    match cluster.host.state(node) {
+        ProcessState::Running { pid } => Some(pid),
+        _ => None,
+    }
+}
+
+/// Describes the containers that have never been ready.
+pub fn describe_unready(cluster: &LiveCluster) -> Vec<String> {
+    let plans = cluster.run.plans.iter();
+    plans
+        .filter_map(|plan| Note::NeverReady.read(&plan.data))
+        .collect()
+}
+
+/// The notes on side services for the report.
+pub fn describe_all(cluster: &LiveCluster) -> Vec<String> {
+    let mut notes = describe_unready(cluster);
+    for plan in cluster
+        .run
+        .plans
+        .iter()
+        .filter(|it| Note::Repeats.exists(&it.data))
+    {
+        notes.push(format!(
+            "{} exited with 0 soon after a start, so it counts as a job that `restart` repeats",
+            node_name(plan.node)
+        ));
+    }
+    notes
+}
