@@ -149,7 +149,8 @@ pub fn run(
         };
         return output::print_done("suite", began, items, format, || show::list(&entries));
     }
-    fs::create_dir_all(&args.out).map_err(|error| create_error(&args.out, &error))?;
+    tribunal_plan::folder::create_out(&args.out)
+        .map_err(|error| create_error(&args.out, &error))?;
     let baselines = args.files.iter().map(|suite| baseline::path_for(suite));
     let baselines = baselines.filter(|_| args.save_baseline);
     let has_page = entries.iter().any(|entry| entry.every_seed);

@@ -1,6 +1,8 @@
 //! Creates the volumes and overlays of a run. The files of the user and of images are only read.
 
 pub mod overlay;
+pub mod own_user;
+pub mod view;
 
 use std::fs::{self, Permissions};
 use std::io;
@@ -12,8 +14,9 @@ use nix::mount::{MntFlags, umount2};
 use nix::sys::stat::{Mode, SFlag, mknod};
 
 use crate::launcher::LAUNCH_FILE;
-use crate::layout::{Launch, RunLayout, Storage, has_entries};
+use crate::layout::{HostView, Launch, NodeMount, RunLayout, Storage, has_entries};
 use crate::session;
+use crate::stack::TextFile;
 use crate::tools::output_of;
 
 /// The disks of a run's containers. When it is dropped, the folder of the run has only files that
@@ -41,7 +44,27 @@ impl RunDisks {
         for storage in &layout.shared {
             disks.mount_shared(storage)?;
         }
+        if let Some(view) = &layout.host_view {
+            let prepared = disks.prepare_view(view.clone());
+            prepared.map_err(|why| format!("cannot show the bind mounts to the tests: {why}"))?;
+        }
         Ok(disks)
+    }
+
+    fn prepare_view(&mut self, mut view: HostView) -> io::Result<()> {
+        for parent in &view.parents {
+            if let Storage::Overlay { lower, upper, .. } = parent {
+                create_layer(upper, lower, &self.run)?;
+                // No container needs it, and few tests look at a source that was missing.
+                if self.mount_shared(parent).is_err() {
+                    view.sources.remove(lower);
+                }
+            }
+        }
+
+        let file = HostView::file(&self.run);
+        fs::create_dir_all(file.parent().unwrap_or(&file))?;
+        fs::write(file, serde_json::to_vec(&view)?)
     }
 
     /// Two overlays with the same layers would not see each other's changes.
@@ -75,31 +98,60 @@ fn prepare_node(launch: &Launch) -> io::Result<()> {
     // The variables of a service can be secrets.
     fs::set_permissions(&scratch, Permissions::from_mode(0o700))?;
     fs::write(scratch.join(LAUNCH_FILE), serde_json::to_vec(launch)?)?;
-    create_missing_storage(launch)
+    create_missing_storage(launch)?;
+    own_user::hand_over(launch)
 }
 
 /// Creates the places of a container's files, as far as they do not exist.
 pub fn create_missing_storage(launch: &Launch) -> io::Result<()> {
-    for storage in launch.mounts.iter().map(|mount| &mount.storage) {
+    for NodeMount {
+        storage, target, ..
+    } in &launch.mounts
+    {
         let Some(place) = storage.place().filter(|place| !place.exists()) else {
             continue;
         };
-        fs::create_dir_all(place.parent().unwrap_or(place))?;
+        let parent = place.parent().unwrap_or(place);
+        match storage {
+            Storage::InRoot { .. } => copy_parents(&launch.service.image.file(target), place)?,
+            _ => fs::create_dir_all(parent)?,
+        }
 
         match storage {
             Storage::Folder { seeds, .. } => create_folder(place, seeds)?,
             Storage::Overlay { lower, .. } => create_layer(place, lower, &launch.run)?,
             Storage::Copy { of, .. } => {
+                // Only the folder of the original may have kept it secret.
+                fs::set_permissions(parent, Permissions::from_mode(0o700))?;
                 fs::copy(of, place).map_err(|error| naming(of, &error))?;
                 copy_owner_and_mode(of, place)?;
             }
-            Storage::Text { file, .. } => {
-                fs::write(place, &file.text)?;
-                chown(place, Some(file.owner.0), Some(file.owner.1))?;
-                fs::set_permissions(place, Permissions::from_mode(file.mode))?;
-            }
+            Storage::Text { file, .. } | Storage::InRoot { file, .. } => write_text(place, file)?,
             Storage::Memory(_) => {}
         }
+    }
+    Ok(())
+}
+
+fn write_text(path: &Path, file: &TextFile) -> io::Result<()> {
+    fs::write(path, &file.text)?;
+    chown(path, Some(file.owner.0), Some(file.owner.1))?;
+    fs::set_permissions(path, Permissions::from_mode(file.mode))
+}
+
+/// Creates the folders above a path in an upper layer, like those above the same path in the lower one.
+fn copy_parents(lower: &Path, upper: &Path) -> io::Result<()> {
+    let (Some(original), Some(copy)) = (lower.parent(), upper.parent()) else {
+        return Ok(());
+    };
+    if copy.exists() {
+        return Ok(());
+    }
+
+    copy_parents(original, copy)?;
+    create_folder(copy, &[])?;
+    if original.exists() {
+        copy_owner_and_mode(original, copy)?;
     }
     Ok(())
 }
@@ -122,7 +174,7 @@ fn create_folder(path: &Path, seeds: &[PathBuf]) -> io::Result<()> {
 
 /// An overlay shows the owner and the permissions of its upper layer.
 fn create_layer(upper: &Path, lower: &Path, run: &Path) -> io::Result<()> {
-    fs::create_dir(upper)?;
+    fs::create_dir_all(upper)?;
     copy_owner_and_mode(lower, upper)?;
     hide_runs(upper, lower, run)
 }
@@ -135,12 +187,7 @@ fn hide_runs(upper: &Path, lower: &Path, run: &Path) -> io::Result<()> {
         return Ok(());
     };
 
-    let mut way = PathBuf::new();
-    for name in hidden.parent().into_iter().flatten() {
-        way.push(name);
-        fs::create_dir(upper.join(&way))?;
-        copy_owner_and_mode(&lower.join(&way), &upper.join(&way))?;
-    }
+    copy_parents(runs, &upper.join(hidden))?;
 
     // A device with the number 0 marks a name as deleted.
     Ok(mknod(

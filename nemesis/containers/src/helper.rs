@@ -5,6 +5,7 @@
 //! | `run` | is the node in the working folder: starts its container, and serves it |
 //! | `ready FOLDER` | exits with 0 if the container of that node serves |
 //! | `exec FOLDER COMMAND…` | runs a command in it |
+//! | `view RUN COMMAND…` | runs a test on the host, with the bind mounts of that run |
 //! | `unpack FOLDER NAME ID`, `remove FOLDER` | change the cache of images |
 //! | `clean-up` | is the janitor |
 
@@ -12,6 +13,7 @@ use std::ffi::OsString;
 use std::path::Path;
 use std::process::Command;
 
+use crate::disks::view;
 use crate::images::unpack;
 use crate::launcher::{self, client};
 use crate::{HELPER_COMMAND, START_FAILURE, session};
@@ -45,6 +47,9 @@ fn run_job(words: &[&str]) -> Result<u8, String> {
         ["ready", folder] => return Ok(client::ask_ready(Path::new(folder))),
         ["exec", folder, command @ ..] if !command.is_empty() => {
             return client::execute(Path::new(folder), command);
+        }
+        ["view", run, program, arguments @ ..] => {
+            return Err(view::execute(Path::new(run), program, arguments));
         }
         ["unpack", folder, name, id] => {
             session::become_root()?;

@@ -11,13 +11,14 @@
 //!
 //! | module | holds |
 //! |---|---|
-//! | `bundle`, `specification`, `user` | what the runtime gets |
+//! | `bundle`, `specification`, `user`, `cgroup_files` | what the runtime gets |
 //! | `harness_files` | the files and variables of the harness in a container |
 //! | `container`, `signals` | the running container |
 //! | `resolver` | the name server |
 //! | `requests`, [`client`], `execution`, `readiness` | probes and commands |
 
 mod bundle;
+mod cgroup_files;
 pub mod client;
 mod container;
 mod execution;
@@ -27,7 +28,7 @@ mod requests;
 mod resolver;
 mod signals;
 mod specification;
-mod user;
+pub mod user;
 
 use std::fs;
 use std::path::Path;

@@ -8,6 +8,7 @@
 //!   shared/                              what several nodes mount, and so is the disk of none
 //! ```
 
+mod host_view;
 mod names;
 mod storage;
 #[cfg(all(test, unix))]
@@ -19,6 +20,7 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
+pub use self::host_view::HostView;
 pub use self::names::NameTable;
 #[cfg(target_os = "linux")]
 pub(crate) use self::storage::{FILES, SHARED, SHARED_MOUNTS, has_entries};
@@ -69,7 +71,7 @@ pub struct Launch {
 pub struct RunLayout {
     /// The containers.
     pub launches: Vec<Launch>,
-    /// What several of them mount.
+    /// What several of them mount, or one of them and the tests.
     pub shared: Vec<Storage>,
     /// The volumes among these to which a lasting node can write.
     pub written_shared_volumes: Vec<String>,
@@ -81,6 +83,8 @@ pub struct RunLayout {
     pub published: BTreeMap<u16, SocketAddrV4>,
     /// The names of each node for tests, which are in all networks.
     pub host_names: Vec<Vec<String>>,
+    /// The bind mounts as tests on the host see them, if they do.
+    pub host_view: Option<HostView>,
 }
 
 /// A node with its service, if it is a container.
@@ -92,10 +96,18 @@ struct Member<'a> {
 
 impl RunLayout {
     /// Lays the containers of a stack out in the folder of a run. Nothing is created yet.
-    pub fn new(stack: &ContainerStack, nodes: &[RunNode], run: &Path) -> Result<RunLayout, String> {
+    pub fn new(
+        stack: &ContainerStack,
+        nodes: &[RunNode],
+        run: &Path,
+        has_host_view: bool,
+    ) -> Result<RunLayout, String> {
         let join = |node| Member::new(stack, node);
         let members: Vec<Member<'_>> = nodes.iter().map(join).collect();
         let mut layout = RunLayout::default();
+        if has_host_view {
+            layout.host_view = Some(HostView::default());
+        }
 
         for (index, member) in members.iter().enumerate() {
             layout.host_names.push(names::all_names(stack, *member));
@@ -121,6 +133,8 @@ impl RunLayout {
                 mounts,
             });
         }
+
+        layout.complete_host_view(run);
         Ok(layout)
     }
 

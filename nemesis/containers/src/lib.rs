@@ -53,7 +53,7 @@ pub use self::{
     helper::run_helper,
     images::cache::{clear_cache, list_cache},
     resolve::resolve,
-    session::{Session, lacking_ids},
+    session::{Session, lacking_ids, outside_user},
 };
 
 /// The hidden command of the program that calls [`run_helper`].

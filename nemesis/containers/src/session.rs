@@ -25,7 +25,7 @@ use parking_lot::Mutex;
 use tribunal_nemesis::netns::is_inside;
 
 pub use self::clean_up::{clean_up, clean_up_after_end};
-pub use self::ids::{become_root, lacking_ids};
+pub use self::ids::{become_root, lacking_ids, outside_user};
 use crate::helper;
 use crate::stack::{ContainerStack, StackRequest};
 

@@ -115,6 +115,8 @@ pub struct ContainerProcess {
     pub is_read_only: bool,
     /// The size of `/dev/shm`.
     pub shared_memory: u64,
+    /// The limit on its memory in bytes. It is shown, and not enforced.
+    pub memory_limit: Option<u64>,
 }
 
 /// When a container is started again after it has ended by itself.
@@ -251,8 +253,10 @@ pub enum MountSource {
     },
     /// A file or folder of the user's.
     Bind(PathBuf),
-    /// A secret or config whose content is in the file or in a variable.
+    /// A secret whose content is in a variable.
     Text(TextFile),
+    /// A config whose content is in the file or in a variable. Compose copies it into the container.
+    Config(TextFile),
     /// A tmpfs with these options.
     Memory(Vec<String>),
 }

@@ -55,6 +55,11 @@ pub fn lacking_ids() -> Option<String> {
     Some(REFUSAL.to_owned())
 }
 
+/// There are no user namespaces.
+pub fn outside_user() -> Option<u32> {
+    None
+}
+
 /// Fails.
 pub fn run_helper(_: &[OsString]) -> u8 {
     crate::START_FAILURE

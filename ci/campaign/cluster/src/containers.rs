@@ -30,6 +30,7 @@ impl RunContainers {
         info: &SystemInfo,
         plans: &[NodePlan],
         gateway: Ipv4Addr,
+        has_host_view: bool,
     ) -> anyhow::Result<Option<RunContainers>> {
         let (Some(containers), Some(stack)) = (&info.containers, info.stack()) else {
             return Ok(None);
@@ -41,7 +42,7 @@ impl RunContainers {
             .iter()
             .filter_map(|plan| describe_node(stack, plan, gateway))
             .collect();
-        let layout = RunLayout::new(containers, &nodes, run).map_err(refusal)?;
+        let layout = RunLayout::new(containers, &nodes, run, has_host_view).map_err(refusal)?;
         let disks = RunDisks::create(&layout, run).map_err(refusal)?;
 
         let mut ports = JoinSet::new();

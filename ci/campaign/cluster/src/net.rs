@@ -177,6 +177,9 @@ pub struct NodeLayout<'a> {
     cluster_name: String,
     /// Whether other clusters open the same disks, and so need the same addresses.
     shares_disks: bool,
+    /// Whether tests see the bind mounts of containers. That needs disks that stay in place.
+    #[cfg_attr(not(target_os = "linux"), allow(dead_code))]
+    has_host_view: bool,
 }
 
 impl<'a> NodeLayout<'a> {
@@ -193,6 +196,7 @@ impl<'a> NodeLayout<'a> {
             folder,
             cluster_name,
             shares_disks: purpose.records_calls(),
+            has_host_view: plan.load.has_tests && !purpose.records_calls(),
         }
     }
 

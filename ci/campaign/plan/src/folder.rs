@@ -33,6 +33,8 @@ pub const BY_PATH: &str = "path";
 pub const BY_CRASHES: &str = "crashes";
 const SEED: &str = "seed";
 
+const GIT_IGNORE: &str = ".gitignore";
+
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// How many runs an error lists.
@@ -74,7 +76,7 @@ impl RunFolder {
     /// The same for a run of this system, whose name ends in `what`: a seed or [`BY_PATH`].
     pub fn create_named(out: &Path, system: &str, what: &str) -> anyhow::Result<RunFolder> {
         let reading = || format!("create a run's folder in {}", out.display());
-        fs::create_dir_all(out).map_err(|error| create_error(out, &error))?;
+        create_out(out).map_err(|error| create_error(out, &error))?;
         // No other run may start between counting and linking, or `latest` could be the older one.
         let _folder = lock_folder(out).with_context(reading)?;
         let mut count = last_number(out, system).with_context(reading)? + 1;
@@ -164,6 +166,17 @@ impl RunFolder {
     pub fn node(&self, node: u8) -> PathBuf {
         node_folder(&self.absolute, node)
     }
+}
+
+/// Creates the folder for runs, and hides it from git unless the user may keep other files there.
+pub fn create_out(out: &Path) -> io::Result<()> {
+    fs::create_dir_all(out)?;
+    if let Some(runs) = out.ancestors().find(|folder| folder.ends_with(OUT))
+        && !runs.join(GIT_IGNORE).exists()
+    {
+        fs::write(runs.join(GIT_IGNORE), "*\n")?;
+    }
+    Ok(())
 }
 
 /// Locks a folder until the file is dropped, if its file system can do that.

@@ -197,7 +197,14 @@ pub fn describe_idle_keys(project: &Project) -> Option<String> {
 
 fn idle_keys_of(service: &Service) -> Vec<String> {
     let mut keys: Vec<String> = set_keys("", &service.others).collect();
-    keys.extend(set_keys("deploy.", &service.deploy.others));
+    let mut deploy = service.deploy.others.clone();
+    if let Some(shown) = deploy
+        .get_mut("resources")
+        .and_then(|it| it.pointer_mut("/limits/memory"))
+    {
+        shown.take();
+    }
+    keys.extend(set_keys("deploy.", &deploy));
     if let Some(policy) = &service.deploy.restart_policy {
         keys.extend(set_keys("deploy.restart_policy.", &policy.others));
     }

@@ -66,6 +66,7 @@ pub struct Service {
     pub ulimits: BTreeMap<String, Ulimit>,
     pub sysctls: BTreeMap<String, Word>,
     pub shm_size: Option<Word>,
+    pub mem_limit: Option<Word>,
     pub stop_signal: Option<String>,
 
     pub restart: Option<String>,

@@ -31,6 +31,13 @@ pub fn mount(lower: &Path, upper: &Path, work: &Path, target: &Path) -> Result<(
     })
 }
 
+/// Lets a mounted overlay forget the names that it has cached, as far as no process uses them.
+pub fn refresh(target: &Path) -> Result<(), String> {
+    let none = None::<&str>;
+    let remounted = nix::mount::mount(none, target, none, MsFlags::MS_REMOUNT, none);
+    remounted.map_err(|error| format!("cannot mount {} again: {error}", target.display()))
+}
+
 fn try_mount(lower: &Path, upper: &Path, work: &Path, target: &Path) -> io::Result<()> {
     // The kernel refuses the folder of an earlier volatile mount.
     if work.exists() {

@@ -9,14 +9,16 @@ use nix::errno::Errno;
 use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, unshare};
 use serde_json::Value as Json;
-use tribunal_nemesis::container_paths::below;
+use tribunal_nemesis::container_paths::{LAYERS, below};
 use tribunal_nemesis::disk::container::{self, ContainerMount};
 
+use super::cgroup_files;
 use super::harness_files::{self, HarnessFiles};
 use super::resolver::RESOLV_CONF;
 use super::specification::{self, bind, memory};
 use crate::disks::{self, overlay};
 use crate::layout::{Launch, NodeMount, Storage};
+use crate::notes::Note;
 
 const NONE: Option<&str> = None;
 
@@ -44,6 +46,9 @@ impl Bundle {
 
         enter_own_mounts(&folder).map_err(failed)?;
         // A change of members empties the disk.
+        if !launch.node.data.join(LAYERS).exists() {
+            Note::Emptied.write(&launch.node.data, "");
+        }
         disks::create_missing_storage(launch).map_err(failed)?;
         set_network_sysctls(launch);
         if let Some(domain) = &launch.service.network.domain {
@@ -53,10 +58,13 @@ impl Bundle {
         let harness = HarnessFiles::share(launch, &folder).map_err(failed)?;
         let mut mounts = write_own_files(launch, &folder).map_err(failed)?;
         mounts.extend(harness.mounts);
+        let memory_limit = launch.service.process.memory_limit;
+        mounts.extend(cgroup_files::write(memory_limit, &folder.join("cgroup")).map_err(failed)?);
 
         let root = source_of(launch, 0, &folder)?;
         for (index, own) in launch.mounts.iter().enumerate().skip(1) {
             mounts.push(match &own.storage {
+                Storage::InRoot { .. } => continue,
                 Storage::Memory(options) => memory(&own.target, options),
                 _ => bind(
                     &source_of(launch, index, &folder)?,
@@ -134,9 +142,18 @@ fn set_domain(domain: &str) -> io::Result<()> {
 fn source_of(launch: &Launch, index: usize, bundle: &Path) -> Result<PathBuf, String> {
     match &launch.mounts[index].storage {
         Storage::Overlay {
+            upper,
             mounted_at: Some(shared),
             ..
-        } => Ok(shared.clone()),
+        } if !upper.starts_with(&launch.node.data) => Ok(shared.clone()),
+        Storage::Overlay {
+            mounted_at: Some(shared),
+            ..
+        } if !Note::Emptied.exists(&launch.node.data) => {
+            // A power loss may have changed its upper layer.
+            overlay::refresh(shared)?;
+            Ok(shared.clone())
+        }
         Storage::Overlay { lower, upper, .. } => {
             let work = launch.node.scratch().join(format!("work-{index}"));
             let target = bundle.join(format!("overlay-{index}"));

@@ -10,6 +10,7 @@ use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use serde_json::{Value as Json, json};
 
 use super::user::ContainerUser;
+use crate::disks::own_user;
 use crate::layout::Launch;
 
 /// The place of the program for `init: true`.
@@ -91,12 +92,21 @@ pub fn process(
         arguments.splice(..0, [INIT.to_owned(), "--".to_owned()]);
     }
 
+    // Only ambient capabilities survive the start of a program by an ordinary user.
+    let ambient = own_user::capabilities(launch, user.id);
+    let all = Vec::from_iter(
+        own.capabilities
+            .iter()
+            .map(String::as_str)
+            .chain(ambient.iter().copied()),
+    );
+
     Ok(json!({
         "args": arguments,
         "env": variable_list(&environment),
         "cwd": own.folder,
         "user": {"uid": user.id, "gid": user.group, "additionalGids": user.groups},
-        "capabilities": {"bounding": own.capabilities, "effective": own.capabilities, "permitted": own.capabilities},
+        "capabilities": {"bounding": all, "effective": all, "permitted": all, "inheritable": ambient, "ambient": ambient},
         "rlimits": limits(&own.limits),
     }))
 }

@@ -6,10 +6,13 @@
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
-use tribunal_nemesis::container_paths::{LAYERS, join};
+use tribunal_nemesis::container_paths::{LAYERS, below, join};
 
 use super::{Member, RunLayout, RunNode};
 use crate::stack::{ContainerService, Mount, MountSource, TextFile};
+
+/// The layer that has the changes to an image.
+const ROOT: &str = "root";
 
 /// The folder of a disk that has its volumes.
 const VOLUMES: &str = "volumes";
@@ -50,7 +53,7 @@ pub enum Storage {
         lower: PathBuf,
         /// The place of the changes.
         upper: PathBuf,
-        /// Where the harness mounts it for several nodes. Otherwise the launcher mounts it.
+        /// Where the harness mounts it for several nodes, or for tests. Otherwise the launcher mounts it.
         mounted_at: Option<PathBuf>,
     },
     /// A copy of a file.
@@ -67,6 +70,13 @@ pub enum Storage {
         /// Its content.
         file: TextFile,
     },
+    /// The same among the container's own files. It is no mount, so a program can rename another over it.
+    InRoot {
+        /// Its place.
+        path: PathBuf,
+        /// Its content.
+        file: TextFile,
+    },
     /// A tmpfs with these options.
     Memory(Vec<String>),
 }
@@ -75,12 +85,21 @@ pub enum Storage {
 struct Sharers<'a>(Vec<(&'a RunNode, &'a Mount)>);
 
 impl Storage {
+    /// The place at which the harness sees all its files.
+    pub(super) fn shown_at(&self) -> Option<&Path> {
+        match self {
+            Storage::Overlay { mounted_at, .. } => mounted_at.as_deref(),
+            other => other.place(),
+        }
+    }
+
     /// The place that takes its changes.
     pub fn place(&self) -> Option<&Path> {
         match self {
             Storage::Folder { path, .. }
             | Storage::Copy { path, .. }
-            | Storage::Text { path, .. } => Some(path),
+            | Storage::Text { path, .. }
+            | Storage::InRoot { path, .. } => Some(path),
             Storage::Overlay { upper, .. } => Some(upper),
             Storage::Memory(_) => None,
         }
@@ -97,7 +116,7 @@ impl RunLayout {
     ) -> Vec<NodeMount> {
         let root = Storage::Overlay {
             lower: service.image.root.clone(),
-            upper: node.data.join(LAYERS).join("root"),
+            upper: node.data.join(LAYERS).join(ROOT),
             mounted_at: None,
         };
         let mut mounts = vec![NodeMount {
@@ -109,8 +128,14 @@ impl RunLayout {
         let shared = run.join(SHARED);
         for mount in &service.mounts {
             let sharers = Sharers::of(node, mount, members);
-            let storage = choose_storage(node, mount, &sharers, &shared);
-            if storage.place().is_some_and(|it| it.starts_with(&shared))
+            let storage = match &mount.source {
+                MountSource::Config(file) if is_in_root(mount, service) => Storage::InRoot {
+                    path: below(&node.data.join(LAYERS).join(ROOT), &mount.target),
+                    file: file.clone(),
+                },
+                _ => choose_storage(node, mount, &sharers, &shared, self.host_view.is_some()),
+            };
+            if storage.shown_at().is_some_and(|it| it.starts_with(&shared))
                 && !self.shared.contains(&storage)
             {
                 self.add_shared(&storage, mount, &sharers);
@@ -174,7 +199,7 @@ impl<'a> Sharers<'a> {
         let seed_of = |(_, mount): &(&RunNode, &Mount)| match &mount.source {
             MountSource::Volume { seed, .. } => seed.clone(),
             MountSource::Bind(source) => Some(source.clone()),
-            MountSource::Text(_) | MountSource::Memory(_) => None,
+            MountSource::Text(_) | MountSource::Config(_) | MountSource::Memory(_) => None,
         };
         self.0.iter().filter_map(seed_of).collect()
     }
@@ -190,7 +215,14 @@ fn is_same_source(one: &MountSource, other: &MountSource) -> bool {
     }
 }
 
-fn choose_storage(node: &RunNode, mount: &Mount, sharers: &Sharers<'_>, shared: &Path) -> Storage {
+fn choose_storage(
+    node: &RunNode,
+    mount: &Mount,
+    sharers: &Sharers<'_>,
+    shared: &Path,
+    has_host_view: bool,
+) -> Storage {
+    let is_written = sharers.writers().next().is_some();
     let own_name = flat_name(&mount.target);
     let disk = sharers
         .only_lasting_node()
@@ -198,7 +230,7 @@ fn choose_storage(node: &RunNode, mount: &Mount, sharers: &Sharers<'_>, shared: 
 
     match &mount.source {
         MountSource::Memory(options) => Storage::Memory(options.clone()),
-        MountSource::Text(file) => Storage::Text {
+        MountSource::Text(file) | MountSource::Config(file) => Storage::Text {
             path: node.scratch().join(FILES).join(own_name),
             file: file.clone(),
         },
@@ -217,9 +249,10 @@ fn choose_storage(node: &RunNode, mount: &Mount, sharers: &Sharers<'_>, shared: 
             }
         }
         MountSource::Bind(source) if source.is_file() => {
-            let is_written = sharers.writers().next().is_some();
             let folder = if is_written {
                 disk.to_owned()
+            } else if has_host_view {
+                shared.to_owned()
             } else {
                 node.scratch()
             };
@@ -232,20 +265,40 @@ fn choose_storage(node: &RunNode, mount: &Mount, sharers: &Sharers<'_>, shared: 
             path: disk.join(VOLUMES).join(shared_name(source)),
             seeds: sharers.seeds(),
         },
-        MountSource::Bind(source) if sharers.0.len() > 1 && sharers.writers().next().is_some() => {
-            let name = shared_name(source);
-            Storage::Overlay {
-                lower: source.clone(),
-                upper: shared.join(LAYERS).join(&name),
-                mounted_at: Some(shared.join(SHARED_MOUNTS).join(name)),
-            }
+        MountSource::Bind(source) if is_written && sharers.0.len() > 1 => {
+            shared_overlay(source, shared)
         }
+        MountSource::Bind(source) if !is_written && has_host_view => shared_overlay(source, shared),
         MountSource::Bind(source) => Storage::Overlay {
             lower: source.clone(),
             upper: node.data.join(LAYERS).join(own_name),
-            mounted_at: None,
+            mounted_at: if has_host_view {
+                Some(shared_mount_point(source, shared))
+            } else {
+                None
+            },
         },
     }
+}
+
+pub(super) fn shared_overlay(source: &Path, shared: &Path) -> Storage {
+    Storage::Overlay {
+        lower: source.to_owned(),
+        upper: shared.join(LAYERS).join(shared_name(source)),
+        mounted_at: Some(shared_mount_point(source, shared)),
+    }
+}
+
+fn shared_mount_point(source: &Path, shared: &Path) -> PathBuf {
+    shared.join(SHARED_MOUNTS).join(shared_name(source))
+}
+
+fn is_in_root(mount: &Mount, service: &ContainerService) -> bool {
+    let mut others = service
+        .mounts
+        .iter()
+        .filter(|other| other.target != mount.target);
+    !others.any(|other| mount.target.starts_with(&other.target))
 }
 
 /// A folder that cannot be read may have any.

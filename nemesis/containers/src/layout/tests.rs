@@ -52,7 +52,7 @@ fn lay_out(services: Vec<ContainerService>, nodes: &[&str]) -> Result<RunLayout,
         runtime: PathBuf::new(),
     };
     let nodes: Vec<RunNode> = nodes.iter().zip(1..).map(node).collect();
-    RunLayout::new(&stack, &nodes, Path::new("/run"))
+    RunLayout::new(&stack, &nodes, Path::new("/run"), false)
 }
 
 #[test]

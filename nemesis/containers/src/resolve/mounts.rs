@@ -35,10 +35,20 @@ impl ServiceSource<'_> {
         }
 
         for secret in &self.file.secrets {
-            mounts.push(self.file_mount(secret, &self.project.secrets, "/run/secrets")?);
+            mounts.push(self.file_mount(
+                secret,
+                &self.project.secrets,
+                "/run/secrets",
+                MountSource::Text,
+            )?);
         }
         for config in &self.file.configs {
-            mounts.push(self.file_mount(config, &self.project.configs, "/")?);
+            mounts.push(self.file_mount(
+                config,
+                &self.project.configs,
+                "/",
+                MountSource::Config,
+            )?);
         }
 
         // A mount of the file replaces the volume of the image at its path.
@@ -98,6 +108,7 @@ impl ServiceSource<'_> {
         used: &FileUse,
         sources: &BTreeMap<String, FileSource>,
         folder: &str,
+        inline: fn(TextFile) -> MountSource,
     ) -> Result<Mount, String> {
         let name = &used.source;
         let target = PathBuf::from(folder).join(used.target.as_ref().unwrap_or(name));
@@ -132,7 +143,7 @@ impl ServiceSource<'_> {
                 .unwrap_or(USUAL_MODE),
             owner: (id(&used.uid).unwrap_or(0), id(&used.gid).unwrap_or(0)),
         };
-        Ok(self.mount(&target, MountSource::Text(file), true))
+        Ok(self.mount(&target, inline(file), false))
     }
 }
 

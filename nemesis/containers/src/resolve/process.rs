@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use serde::Deserialize;
+
 use super::service::ServiceSource;
 use crate::compose::keys::{FURTHER_CAPABILITIES, USUAL_CAPABILITIES, capability_name};
 use crate::compose::schema::{Ulimit, Word};
@@ -60,6 +62,7 @@ impl ServiceSource<'_> {
             has_input: file.stdin_open || file.others.get("tty").is_some_and(|it| *it == true),
             is_read_only: file.read_only,
             shared_memory: shared_memory.unwrap_or(USUAL_SHARED_MEMORY),
+            memory_limit: self.memory_limit(),
         })
     }
 
@@ -112,6 +115,14 @@ impl ServiceSource<'_> {
             .iter()
             .map(|folder| self.image.file(&folder.join(name)));
         files.find(|file| file.is_file())
+    }
+
+    fn memory_limit(&self) -> Option<u64> {
+        let resources = self.file.deploy.others.get("resources");
+        let of_deploy =
+            resources.and_then(|it| Word::deserialize(it.pointer("/limits/memory")?).ok());
+        let limit = of_deploy.as_ref().or(self.file.mem_limit.as_ref())?;
+        limit.text().parse().ok().filter(|bytes| *bytes > 0)
     }
 
     fn capabilities(&self) -> Vec<String> {

@@ -2,14 +2,20 @@
 
 use std::ffi::OsStr;
 use std::fs::{self, Permissions};
-use std::io::{self, Read};
+use std::io::{self, Read, Write};
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::{MetadataExt, PermissionsExt, lchown};
 use std::path::Path;
 
 use nix::unistd::setsid;
 
-use crate::layout::{FILES, SCRATCH, SHARED, SHARED_MOUNTS};
+use crate::launcher::LAUNCH_FILE;
+use crate::layout::{FILES, Launch, SCRATCH, SHARED, SHARED_MOUNTS, Storage};
+
+/// The endings of the files that pytest, `node --test`, Jest, Vitest and `go test` look for in a project.
+const SOURCE_ENDINGS: [&str; 10] = [
+    "py", "js", "cjs", "mjs", "jsx", "ts", "cts", "mts", "tsx", "go",
+];
 
 /// After a SIGKILL, containers may write for a moment longer. So the work is repeated until it finds
 /// nothing, at most so many times.
@@ -34,11 +40,13 @@ pub fn clean_up_after_end() {
 pub fn clean_up(run: &Path) {
     let _ = fs::remove_dir_all(run.join(SHARED).join(SHARED_MOUNTS));
     let _ = fs::remove_dir_all(run.join(SHARED).join(FILES));
+    rename_sources(&run.join(SHARED));
     for node in fs::read_dir(run.join("nodes"))
         .into_iter()
         .flatten()
         .flatten()
     {
+        clean_up_disk(&node.path());
         let _ = fs::remove_dir_all(node.path().join(SCRATCH));
         let _ = fs::remove_dir_all(node.path().join("data").join(FILES));
     }
@@ -47,6 +55,53 @@ pub fn clean_up(run: &Path) {
         if !hand_back(run) {
             break;
         }
+    }
+}
+
+fn clean_up_disk(node: &Path) {
+    let text = fs::read(node.join(SCRATCH).join(LAUNCH_FILE)).unwrap_or_default();
+    let Ok(launch) = serde_json::from_slice::<Launch>(&text) else {
+        return;
+    };
+
+    for mount in &launch.mounts {
+        // A config can have passwords. The container may have put a link on the way to it.
+        if let Storage::InRoot { path, .. } = &mount.storage
+            && path.canonicalize().is_ok_and(|real| real == *path)
+        {
+            let _ = fs::remove_file(path);
+        }
+    }
+    rename_sources(&launch.node.data);
+}
+
+/// A `chown` copies a whole project into the run, where its test runner would find everything twice.
+fn rename_sources(folder: &Path) {
+    let entries = Vec::from_iter(fs::read_dir(folder).into_iter().flatten().flatten());
+    for entry in entries {
+        let (path, Ok(kind)) = (entry.path(), entry.file_type()) else {
+            continue;
+        };
+
+        let ending = path.extension().unwrap_or_default();
+        if kind.is_dir() {
+            rename_sources(&path);
+        } else if kind.is_symlink() {
+            replace_link(&path);
+        } else if SOURCE_ENDINGS.iter().any(|it| ending == *it) {
+            let _ = fs::rename(&path, path.with_added_extension("copy"));
+        }
+    }
+}
+
+/// Test runners follow links, and fail at one that leads nowhere. A container's link means nothing here.
+fn replace_link(link: &Path) {
+    if let Ok(target) = fs::read_link(link)
+        && (target.is_absolute() || !link.is_dir())
+        && let Ok(mut note) = fs::File::create_new(link.with_added_extension("link"))
+        && note.write_all(target.as_os_str().as_bytes()).is_ok()
+    {
+        let _ = fs::remove_file(link);
     }
 }
 

@@ -58,6 +58,15 @@ pub fn become_root() -> Result<(), String> {
     Ok(())
 }
 
+/// The id of the ordinary user who is root in this user namespace (`man 7 user_namespaces`).
+pub fn outside_user() -> Option<u32> {
+    let map = fs::read_to_string("/proc/self/uid_map").ok()?;
+    match map.lines().next()?.split_whitespace().collect::<Vec<_>>()[..] {
+        ["0", outside, "1"] => outside.parse().ok().filter(|id| *id != 0),
+        _ => None,
+    }
+}
+
 /// The first id and the number of ids that this user has, for users and for groups.
 fn find_ranges() -> Result<[[String; 2]; 2], String> {
     if ["newuidmap", "newgidmap"]

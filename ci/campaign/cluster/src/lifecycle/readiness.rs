@@ -168,7 +168,15 @@ fn advise_on_exit(cluster: &LiveCluster, event: &ExitEvent, manifest: &Path) -> 
         };
     }
 
-    let remedy = if cluster.lifecycle.is_container(event.node) {
+    let is_container = cluster.lifecycle.is_container(event.node);
+    let is_denied = event
+        .last_lines
+        .iter()
+        .any(|line| line.to_lowercase().contains("permission denied"));
+    let remedy = if is_container && is_denied && tribunal_containers::outside_user().is_some() {
+        "without root, your files belong to root in a container, so only root or a `user` with your own id \
+         can change them"
+    } else if is_container {
         "if it needs another service, let it wait with `depends_on` and `condition: \
          service_healthy`, or give it `restart: on-failure`"
     } else if event.exit == Exit::Code(0) {

@@ -59,7 +59,12 @@ pub fn set_up(system: &dyn System, layout: &NodeLayout<'_>) -> anyhow::Result<Ru
 
     let plans = layout.with_addresses(own, |_, to| own(to).0);
 
-    let containers = RunContainers::prepare(&layout.system.info, &plans, switch.gateway())?;
+    let containers = RunContainers::prepare(
+        &layout.system.info,
+        &plans,
+        switch.gateway(),
+        layout.has_host_view,
+    )?;
     if let Some(containers) = &containers {
         apply_networks(&switch, &containers.layout)?;
     }

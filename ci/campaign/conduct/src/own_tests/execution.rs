@@ -14,6 +14,8 @@ use tribunal_adapter::log_tail::{lines_from, log_tail};
 use tribunal_adapter::{Completion, Invocation, Manifest, NodePlan, antithesis};
 use tribunal_cluster::outputs::WriterEnd;
 use tribunal_cluster::run_state::RunState;
+use tribunal_containers::HELPER_COMMAND;
+use tribunal_containers::layout::HostView;
 use tribunal_histories::Value;
 use tribunal_nemesis::process::{
     CommandEnd, CommandRunner, Exit, NodeCommand, NodeSetup, OUTPUT_BYTES_MAX,
@@ -130,6 +132,7 @@ impl Executor {
         let number = self.next_number.fetch_add(1, Ordering::Relaxed);
         let folder = self.folder.join(format!("{number}-{}", test.name));
         let command = self.command(test, &plan, &folder)?;
+        let started = with_host_view(&command, test, plan.run_folder())?;
         let source = format!("`{}`", test.name);
         self.run.outputs.watch_assertions(source, &folder);
 
@@ -147,10 +150,7 @@ impl Executor {
 
         let began = self.run.recorder.started().elapsed();
         let stop = Box::pin(self.await_stop(test.role));
-        let end = self
-            .runner
-            .run(command.clone(), NodeSetup::default(), stop)
-            .await;
+        let end = self.runner.run(started, NodeSetup::default(), stop).await;
         let end = end.map_err(|error| start_error(&command.program, &error))?;
         let (mut end, how) = self.classify(end);
         if end == TestEnd::Failed && self.may_fail(test) {
@@ -295,6 +295,26 @@ impl Executor {
             self.executions.lock().push(execution.clone());
         }
     }
+}
+
+/// Lets a test on the host see the bind mounts as the containers do, if the run has any.
+fn with_host_view(
+    command: &NodeCommand,
+    test: &TestCommand,
+    run: &Path,
+) -> anyhow::Result<NodeCommand> {
+    let mut wrapped = command.clone();
+    if HostView::file(run).exists() && !test.is_in_container() {
+        let words = [
+            HELPER_COMMAND,
+            "view",
+            &run.to_string_lossy(),
+            &command.program.to_string_lossy(),
+        ];
+        wrapped.arguments.splice(..0, words.map(str::to_owned));
+        wrapped.program = std::env::current_exe().context("find this program")?;
+    }
+    Ok(wrapped)
 }
 
 fn read_output(command: &NodeCommand) -> TestOutput {

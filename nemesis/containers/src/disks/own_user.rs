@@ -1,0 +1,97 @@
+//! Lets a container with the user's own id write to the user's files, without root.
+//!
+//! These files belong to root in the user namespace, and only a copy can have another owner. So folders
+//! get the id in the upper layer, and the container may override the permissions of the files in them.
+
+use std::collections::VecDeque;
+use std::fs;
+use std::io;
+use std::os::unix::fs::{MetadataExt, chown};
+use std::path::{Path, PathBuf};
+
+use super::copy_owner_and_mode;
+use crate::launcher::user::ContainerUser;
+use crate::layout::{Launch, Storage};
+use crate::session::outside_user;
+use crate::stack::MountSource;
+
+/// Enough for a project itself. Its dependencies lie deeper, and come later.
+const FOLDERS_MAX: usize = 2000;
+
+const CAPABILITIES: [&str; 2] = ["CAP_DAC_OVERRIDE", "CAP_FOWNER"];
+
+/// The capabilities that the first process needs if it runs as this user.
+pub fn capabilities(launch: &Launch, user: u32) -> &'static [&'static str] {
+    if outside_user() == Some(user) && writable_binds(launch).next().is_some() {
+        return &CAPABILITIES;
+    }
+    &[]
+}
+
+/// Gives the bind mounts of a container to the user's id, if its `user` or a variable such as `PUID` has it.
+pub fn hand_over(launch: &Launch) -> io::Result<()> {
+    let Some(id) = outside_user().filter(|id| uses_id(launch, *id)) else {
+        return Ok(());
+    };
+
+    for storage in writable_binds(launch) {
+        if let Some(place) = storage.place() {
+            replace_root(place, id)?;
+        }
+        if let Storage::Overlay { lower, upper, .. } = storage {
+            copy_folders(lower, upper, id)?;
+        }
+    }
+    Ok(())
+}
+
+fn uses_id(launch: &Launch, id: u32) -> bool {
+    let process = &launch.service.process;
+    let user = ContainerUser::find(&launch.service.image.root, &process.user, &[]);
+    let mut variables = process.environment.iter();
+    user.is_ok_and(|it| it.id == id)
+        || variables.any(|(name, value)| name.ends_with("ID") && value.parse() == Ok(id))
+}
+
+fn writable_binds(launch: &Launch) -> impl Iterator<Item = &Storage> {
+    let mounts = launch.service.mounts.iter().zip(&launch.mounts[1..]);
+    let binds = mounts
+        .filter(|(mount, _)| matches!(mount.source, MountSource::Bind(_)) && !mount.is_read_only);
+    binds.map(|(_, placed)| &placed.storage)
+}
+
+fn copy_folders(lower: &Path, upper: &Path, id: u32) -> io::Result<()> {
+    let mut waiting = VecDeque::from([PathBuf::new()]);
+    for _ in 0..FOLDERS_MAX {
+        let Some(folder) = waiting.pop_front() else {
+            break;
+        };
+        let (original, copy) = (lower.join(&folder), upper.join(&folder));
+        if !copy.exists() {
+            fs::create_dir(&copy)?;
+            copy_owner_and_mode(&original, &copy)?;
+        }
+        // The folder of the runs is hidden by a device.
+        if !copy.is_dir() {
+            continue;
+        }
+        replace_root(&copy, id)?;
+
+        let entries = fs::read_dir(original).into_iter().flatten().flatten();
+        let folders = entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
+        waiting.extend(folders.map(|entry| folder.join(entry.file_name())));
+    }
+    Ok(())
+}
+
+fn replace_root(path: &Path, id: u32) -> io::Result<()> {
+    if path.metadata()?.uid() != 0 {
+        return Ok(());
+    }
+    chown(path, Some(id), None).map_err(|error| {
+        io::Error::other(format!(
+            "without root, a container can have the id {id} only if your range in /etc/subuid has so many ids \
+             ({error}); as user 0, it owns your files too"
+        ))
+    })
+}

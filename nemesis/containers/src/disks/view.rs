@@ -1,0 +1,78 @@
+//! Runs a test on the host with the containers' version of each bind mount in place of its source.
+//!
+//! The test gets mounts of its own for that. The harness, which may keep its runs in the same project,
+//! still sees the real files.
+
+use std::env;
+use std::fs::{self, File};
+use std::io;
+use std::os::fd::AsRawFd;
+use std::os::unix::process::CommandExt;
+use std::path::Path;
+use std::process::Command;
+
+use nix::mount::{MsFlags, mount};
+use nix::sched::{CloneFlags, unshare};
+
+use super::naming;
+use crate::layout::HostView;
+
+const NONE: Option<&str> = None;
+
+/// Becomes the program. Returns only if that fails, with the reason.
+pub fn execute(run: &Path, program: &str, arguments: &[&str]) -> String {
+    if let Err(error) = enter(run) {
+        return format!("cannot show the bind mounts to the test: {error}");
+    }
+
+    let error = Command::new(program).args(arguments).exec();
+    format!(
+        "the test {program} cannot be run: {error}; is it executable, and does the interpreter in its first line exist?"
+    )
+}
+
+fn enter(run: &Path) -> io::Result<()> {
+    let view: HostView = serde_json::from_slice(&fs::read(HostView::file(run))?)?;
+    let working_folder = env::current_dir()?;
+    unshare(CloneFlags::CLONE_NEWNS)?;
+    mount(NONE, "/", NONE, MsFlags::MS_REC | MsFlags::MS_SLAVE, NONE)?;
+
+    // The first mount may cover the run, and so the places of all others. A power loss may have taken one.
+    let mut places = Vec::new();
+    for (source, place) in &view.sources {
+        places.extend(File::open(place).map(|place| (source.as_path(), place)));
+    }
+    places.push((run, File::open(run)?));
+
+    let mut covered: Vec<&Path> = Vec::new();
+    for (target, place) in &places {
+        // Only a folder of the run may get a new entry.
+        if !target.exists()
+            && place.metadata()?.is_dir()
+            && covered.iter().any(|it| target.starts_with(it))
+        {
+            fs::create_dir_all(target).map_err(|error| naming(target, &error))?;
+        }
+        if target.exists() {
+            bind(place, target)?;
+            covered.push(target);
+        }
+    }
+
+    for folder in view.hidden.iter().filter(|it| it.is_dir()) {
+        mount(
+            Some("tmpfs"),
+            folder,
+            Some("tmpfs"),
+            MsFlags::MS_RDONLY,
+            NONE,
+        )?;
+    }
+    env::set_current_dir(working_folder)
+}
+
+fn bind(place: &File, target: &Path) -> io::Result<()> {
+    let source = format!("/proc/self/fd/{}", place.as_raw_fd());
+    let bound = mount(Some(&*source), target, NONE, MsFlags::MS_BIND, NONE);
+    bound.map_err(|error| naming(target, &error.into()))
+}
