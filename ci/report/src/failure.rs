@@ -84,6 +84,7 @@ pub enum FailureKind {
     NodeOnlyFails,
     NoTestUnderFaults,
     NoTestAfterHeal,
+    SuiteLeftover,
     NoContact,
     UnreadOutput,
 }
@@ -141,6 +142,7 @@ impl fmt::Display for FailureKind {
             NodeOnlyFails => "a node answered only with errors",
             NoTestUnderFaults => "no execution that met a fault has a result",
             NoTestAfterHeal => "a test had no result after the heal",
+            SuiteLeftover => "the suite may fail on its own leftovers",
             NoContact => "no command contacted a node",
             UnreadOutput => "a part of a log or of an SDK's output could not be read",
         })

@@ -87,6 +87,28 @@ fn of_trace_before_count(lines: &[String]) -> Option<String> {
     own_cause(lines)
 }
 
+/// The words of databases, brokers and shells for something that is there already.
+const LEFTOVER_WORDS: [&str; 10] = [
+    "already exist",
+    "alreadyexist",
+    "already_exist",
+    "database exists",
+    "file exists",
+    "duplicate key",
+    "duplicate entry",
+    "unique constraint",
+    "already been taken",
+    "409 conflict",
+];
+
+/// The last line that may complain about data from an earlier execution.
+pub fn find_leftover(lines: &[String]) -> Option<&String> {
+    lines.iter().rfind(|line| {
+        let line = line.to_lowercase();
+        LEFTOVER_WORDS.iter().any(|words| line.contains(words)) && !line.contains("skipping")
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -25,6 +25,8 @@ const LINE_LENGTH_MAX: usize = 200;
 /// The number of words of output by which summaries tell failures apart.
 const KIND_WORDS: usize = 8;
 
+const RESET_ADVICE: &str = "let it remove its data first, as in `-- sh -c './reset && ./test'`, or with Django's --noinput";
+
 /// `None` if the run has no tests.
 pub fn check(record: &RunRecord) -> Option<Check> {
     let tests = record.tests.as_ref()?;
@@ -41,6 +43,9 @@ pub fn check(record: &RunRecord) -> Option<Check> {
 
     let mut executions = tests.executions.iter();
     if let Some(failed) = executions.find(|it| it.outcome() == TestOutcome::Failed) {
+        if let Some(reason) = why_leftover(failed, tests) {
+            return Some(Check::unknown(TESTS, about, reason));
+        }
         return Some(violation(about, failed, tests, record));
     }
     Some(match why_too_little(tests, record) {
@@ -187,6 +192,37 @@ fn time_of_hang(tests: &TestRecord) -> Waited {
     })
 }
 
+fn is_missed_recovery(failed: &Execution, tests: &TestRecord) -> bool {
+    tests.plan.shows_recovery_only && failed.stage == TestStage::Last
+}
+
+/// A fault between a suite's set-up and its clean-up lets it fail forever, on a healthy system.
+fn why_leftover(failed: &Execution, tests: &TestRecord) -> Option<Failure> {
+    if !is_missed_recovery(failed, tests) {
+        return None;
+    }
+
+    // A suite may print such a line whenever it runs.
+    let passed = tests
+        .executions
+        .iter()
+        .filter(|it| it.end == TestEnd::Passed);
+    let usual = Vec::from_iter(passed.filter_map(|it| it.output.as_ref()?.leftover_line.as_ref()));
+    let line = failed
+        .output
+        .as_ref()?
+        .leftover_line
+        .as_ref()
+        .filter(|line| !usual.contains(line))?;
+
+    Some(FailureKind::SuiteLeftover.because(format!(
+        "`{}` has not passed since the heal, and prints `{:.LINE_LENGTH_MAX$}`. The suite itself may be the \
+         cause, if a fault has cut its clean-up short; {RESET_ADVICE}",
+        failed.name,
+        line.trim()
+    )))
+}
+
 fn violation(about: String, failed: &Execution, tests: &TestRecord, record: &RunRecord) -> Check {
     let met = faults_during(&record.course.faults, failed.began, failed.ended);
     let faults = match met.len() {
@@ -216,10 +252,11 @@ fn violation(about: String, failed: &Execution, tests: &TestRecord, record: &Run
     );
 
     let mut lines = failed.describe_output();
-    if tests.plan.shows_recovery_only && failed.stage == TestStage::Last {
-        let hint = "it passed before the faults, and not once after their heal; either a service has not \
-            recovered, or an execution that was cut short has left data on which the test fails";
-        lines.push(hint.to_owned());
+    if is_missed_recovery(failed, tests) {
+        lines.push(format!(
+            "it passed before the faults, and not once after their heal; either a service has not recovered, or \
+             the suite trips over data that an interrupted execution has left. To rule that out, {RESET_ADVICE}"
+        ));
     } else if !met.is_empty() && tests.plan.no_result.is_empty() {
         let hint = "if this only means that a node did not answer, let the test retry, or exit with a \
                     code that --no-result names, or `no-result` under [test]; with `recovery-only = true` \

@@ -82,6 +82,8 @@ pub struct TestOutput {
     pub last_lines: Vec<String>,
     /// The line that says why it failed.
     pub cause: Option<String>,
+    /// A line that may complain about data from an earlier execution.
+    pub leftover_line: Option<String>,
 }
 
 impl Execution {

@@ -323,9 +323,12 @@ fn read_output(command: &NodeCommand) -> TestOutput {
     let mut lines = lines_from(&command.log, 0);
     lines.retain(|line| !line.starts_with(antithesis::GREETING));
     let cause = test_cause::find(&lines).map(|line| format!("{line:.LINE_LENGTH_MAX$}"));
+    let leftover_line =
+        test_cause::find_leftover(&lines).map(|line| format!("{line:.LINE_LENGTH_MAX$}"));
     let lines = log_tail(lines, LINES_SHOWN);
     TestOutput {
         cause,
+        leftover_line,
         command: joined(words, " "),
         file: command.log.clone(),
         last_lines: Vec::from_iter(lines.iter().map(|line| format!("{line:.LINE_LENGTH_MAX$}"))),
