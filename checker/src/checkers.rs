@@ -15,6 +15,8 @@
 //! | reads from any replica that report their log position, as in ZooKeeper | [`Checker::LocalReads`] |
 //! | eventually consistent sets or counters | [`Checker::Converging`] |
 //! | exactly-once delivery, in any order | [`Checker::Drained`] |
+//! | at-least-once delivery, in any order | [`Checker::Delivered`] |
+//! | that accepted jobs get done | [`Checker::Jobs`] |
 //! | logs with offsets, as in Kafka | [`Checker::OffsetLog`] |
 //! | revisions and watches, as in etcd | [`Checker::Watches`] |
 //! | unique ids | [`Checker::UniqueIds`] |
@@ -45,11 +47,12 @@ pub use self::report::{CheckerReport, Proof};
 use self::report::{Summary, count_keys, from_verdict};
 use crate::consistency::{self, Property};
 use crate::linearizability::budget::Budget;
+use crate::total_queue::Delivery;
 use crate::transactions::level::Guarantee;
 use crate::transactions::{self, Level};
 use crate::{
-    ClientNames, Engine, Limits, Options, Spec, crdt, echo, local_reads, offset_log, total_queue,
-    unique_ids, verdict, watches,
+    ClientNames, Engine, Limits, Options, Spec, crdt, echo, jobs, local_reads, offset_log,
+    total_queue, unique_ids, verdict, watches,
 };
 
 /// The time for a search that only adds to a result, such as one for a better witness.
@@ -93,13 +96,17 @@ pub enum Checker {
     },
     /// [Watches](watches): revisions only grow, and events come once, in order and without gaps.
     Watches,
+    /// [Unordered queues](total_queue) with this promise.
+    Delivered(Delivery),
+    /// [Job queues](jobs): every accepted job runs in time.
+    Jobs(Delivery),
 }
 
 impl Checker {
     /// All checkers except those of isolation levels, which are in [`Checker::LEVELS`].
     pub const SPECS: &[Checker] = &{
         let (orders, weaker) = (Spec::ALL.len(), Property::ALL.len());
-        let mut all = [Checker::BANK; Spec::ALL.len() + Property::ALL.len() + 9];
+        let mut all = [Checker::BANK; Spec::ALL.len() + Property::ALL.len() + 12];
 
         // A constant cannot use iterators.
         let mut place = 0;
@@ -121,6 +128,9 @@ impl Checker {
         all[place + 5] = Checker::Converging(crdt::CrdtKind::Counter);
         all[place + 6] = Checker::Echo;
         all[place + 7] = Checker::Watches;
+        all[place + 8] = Checker::Delivered(Delivery::AtLeastOnce);
+        all[place + 9] = Checker::Delivered(Delivery::ExactlyOnce);
+        all[place + 10] = Checker::Jobs(Delivery::AtLeastOnce);
         all
     };
 
@@ -151,7 +161,7 @@ impl Checker {
 
     /// The checker that [`Checker::judge`] really uses for this history. Snapshot isolation of a
     /// history without `txn` operations is checked as a bank with snapshots, and the key-value store
-    /// of etcd's robustness tests is etcd's.
+    /// of etcd's robustness tests is etcd's. A promise of delivery also applies to jobs.
     pub fn meant_for(self, history: &History) -> Checker {
         let is_transaction = |event: &Event| event.f == transactions::TXN;
         match self {
@@ -167,6 +177,11 @@ impl Checker {
             }
             Checker::Order(Spec::Kv) if history.header.workload == etcd_robustness::WORKLOAD => {
                 Spec::of_workload(etcd_robustness::WORKLOAD).map_or(self, Checker::Order)
+            }
+            Checker::Delivered(delivery)
+                if history.client_events().any(|event| event.f == jobs::SUBMIT) =>
+            {
+                Checker::Jobs(delivery)
             }
             other => other,
         }
@@ -188,6 +203,8 @@ impl Checker {
             Checker::Weaker { property, .. } => property.name(),
             Checker::LocalReads => "local-reads",
             Checker::Drained => "total-queue",
+            Checker::Delivered(delivery) => delivery.name(),
+            Checker::Jobs(_) => "jobs",
             Checker::OffsetLog => "offset-log",
             Checker::UniqueIds => "unique-ids",
             Checker::Echo => "echo",
@@ -218,6 +235,13 @@ impl Checker {
             Checker::Watches => {
                 "stores with revisions, such as etcd: store, erase and watch; no event is missed"
             }
+            Checker::Delivered(Delivery::AtLeastOnce) => {
+                "unordered queues or jobs: nothing is lost, and repeats are counted"
+            }
+            Checker::Delivered(Delivery::ExactlyOnce) => {
+                "unordered queues or jobs: nothing is lost or repeated"
+            }
+            Checker::Jobs(_) => "job queues: submit and runs; every accepted job runs",
             Checker::Echo => "servers that return what they are sent: echo",
             Checker::UniqueIds => "generators: generate; no id is given out twice",
             Checker::Converging(crdt::CrdtKind::Set) => {
@@ -269,6 +293,8 @@ impl Checker {
             Checker::Order(_) => "linearizability",
             Checker::Level(_) => "isolation",
             Checker::Bank { .. } => "bank",
+            Checker::Delivered(_) => Checker::Drained.name(),
+            Checker::Jobs(_) => "job-queue",
             _ => self.name(),
         }
     }
@@ -331,7 +357,9 @@ impl Checker {
                 check_property(history, property, &options, names)
             }
             Checker::LocalReads => check_local_reads(history, names),
-            Checker::Drained => check_total_queue(history, names),
+            Checker::Drained => check_total_queue(history, Delivery::ExactlyOnce, names),
+            Checker::Delivered(delivery) => check_total_queue(history, delivery, names),
+            Checker::Jobs(delivery) => check_jobs(history, delivery, names),
             Checker::OffsetLog => check_offset_log(history, names),
             Checker::Watches => check_watches(history, names),
             Checker::UniqueIds => check_unique_ids(history, names),
@@ -390,13 +418,37 @@ fn check_local_reads(
     Ok(from_verdict(history, &judged.verdict, summary, names))
 }
 
-fn check_total_queue(
+fn check_jobs(
     history: &History,
+    delivery: Delivery,
     names: ClientNames<'_>,
 ) -> Result<CheckerReport, HistoryError> {
-    let judged = total_queue::check(history)?;
+    let judged = jobs::check(history, delivery)?;
+    let summary = Summary {
+        about: format!(
+            "{} jobs were accepted, {} ran more than once, {}",
+            judged.accepted,
+            judged.repeated,
+            delivery.name()
+        ),
+        operations: judged.operations,
+        completed_ok: judged.completed_ok,
+        keys: 1,
+    };
+    Ok(from_verdict(history, &judged.verdict, summary, names))
+}
+
+fn check_total_queue(
+    history: &History,
+    delivery: Delivery,
+    names: ClientNames<'_>,
+) -> Result<CheckerReport, HistoryError> {
+    let judged = total_queue::check_delivery(history, delivery)?;
     let (count, queues, delivered) = (judged.operations, judged.keys, judged.delivered);
-    let about = format!("{count} operations on {queues} queues, {delivered} elements came out");
+    let mut about = format!("{count} operations on {queues} queues, {delivered} elements came out");
+    if judged.repeats > 0 {
+        about += &format!(", {} again; {}", judged.repeats, delivery.name());
+    }
 
     let summary = Summary {
         about,

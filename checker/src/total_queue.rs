@@ -1,7 +1,7 @@
-//! Unordered queues: every element is delivered exactly once.
+//! Unordered queues: every element is delivered, at least once or exactly once.
 //!
 //! Many queues promise no order, or keep none under faults. This checker only requires that no
-//! message is lost or delivered twice (Jepsen's `total-queue`).
+//! message is lost. With [`Delivery::AtLeastOnce`], it is Jepsen's `total-queue`.
 //!
 //! This history is invalid, because `a` is lost. That `b` overtook it does not matter.
 //!
@@ -21,7 +21,7 @@
 //! These anomalies are checked for each key:
 //!
 //! - **Unexpected**: an element was dequeued that was never enqueued, or before it was.
-//! - **Doubled**: an element was dequeued twice.
+//! - **Doubled**: an element was dequeued twice, despite [`Delivery::ExactlyOnce`].
 //! - **Lost**: an acknowledged element was never dequeued, although the queue was later empty.
 //!
 //! A `dequeue` of unknown outcome may have removed an element. The verdict is unknown if there are
@@ -42,6 +42,32 @@ pub const DEQUEUE: &str = "dequeue";
 /// The operation that removes all remaining elements.
 const DRAIN: &str = "drain";
 
+/// A promise about the number of times that an element is delivered, or that a job runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Delivery {
+    /// Repeats are only counted.
+    AtLeastOnce,
+    /// A repeat is a violation.
+    ExactlyOnce,
+}
+
+impl Delivery {
+    /// Its name on the command line.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Delivery::AtLeastOnce => "at-least-once",
+            Delivery::ExactlyOnce => "exactly-once",
+        }
+    }
+
+    /// The promise with this name.
+    pub fn named(name: &str) -> Option<Delivery> {
+        [Delivery::AtLeastOnce, Delivery::ExactlyOnce]
+            .into_iter()
+            .find(|it| it.name() == name)
+    }
+}
+
 /// The result of a check of unordered queues.
 #[derive(Clone, Debug)]
 pub struct Report {
@@ -53,6 +79,8 @@ pub struct Report {
     pub completed_ok: usize,
     /// The number of delivered elements.
     pub delivered: usize,
+    /// The number of deliveries after the first one of their element.
+    pub repeats: usize,
     /// The number of queues.
     pub keys: usize,
 }
@@ -63,6 +91,15 @@ pub struct Report {
 ///
 /// If an operation is not one that the module describes, or an element is enqueued twice.
 pub fn check(history: &History) -> Result<Report, HistoryError> {
+    check_delivery(history, Delivery::ExactlyOnce)
+}
+
+/// Like [`check`], for either promise.
+///
+/// # Errors
+///
+/// The same as for [`check`].
+pub fn check_delivery(history: &History, delivery: Delivery) -> Result<Report, HistoryError> {
     let operations = history.operations()?;
     let mut queues: FxHashMap<&Value, QueueOps<'_>> = FxHashMap::default();
     let mut doubled = None;
@@ -72,7 +109,9 @@ pub fn check(history: &History) -> Result<Report, HistoryError> {
         queue
             .add(op)
             .map_err(|expected| history.malformed(op.invoked, expected))?;
-        doubled = doubled.or_else(|| Some(queue.doubled.take()?.into_witness(key)));
+        if delivery == Delivery::ExactlyOnce {
+            doubled = doubled.or_else(|| Some(queue.doubled.take()?.into_witness(key)));
+        }
     }
 
     Ok(Report {
@@ -80,6 +119,7 @@ pub fn check(history: &History) -> Result<Report, HistoryError> {
         operations: operations.len(),
         completed_ok: count_ok(&operations),
         delivered: queues.values().map(|queue| queue.deliveries.len()).sum(),
+        repeats: queues.values().map(|queue| queue.repeats).sum(),
         keys: queues.len(),
     })
 }
@@ -111,6 +151,7 @@ fn judge(queues: &FxHashMap<&Value, QueueOps<'_>>) -> Verdict<Witness> {
 struct QueueOps<'a> {
     enqueues: FxHashMap<&'a Value, &'a Operation>,
     deliveries: FxHashMap<&'a Value, &'a Operation>,
+    repeats: usize,
     /// The first element that was delivered twice.
     doubled: Option<Breach<'a>>,
     /// The last operation to begin among those that found or left the queue empty.
@@ -152,6 +193,12 @@ impl<'a> QueueOps<'a> {
 
     fn deliver(&mut self, element: &'a Value, op: &'a Operation) {
         if let Some(before) = self.deliveries.insert(element, op) {
+            self.repeats += 1;
+            // Only the earliest one can have come before its enqueue.
+            if before.completed < op.completed {
+                self.deliveries.insert(element, before);
+            }
+
             let why = format!("{element} was delivered twice");
             self.doubled
                 .get_or_insert(Breach::new("doubled", why, vec![before, op]));
@@ -315,5 +362,16 @@ pub(crate) mod tests {
         let full = judged(put);
         assert!(full.contains("no dequeue found it empty"), "{full}");
         assert_eq!(judged("enqueue 1 info 1\ndequeue null ok null"), "valid");
+    }
+
+    #[test]
+    fn a_repeat_is_counted_and_breaks_only_exactly_once() {
+        let history = read("enqueue 1 ok 1\ndequeue null ok 1\ndrain null ok [1]");
+        let report = check_delivery(&history, Delivery::AtLeastOnce).unwrap();
+        assert_eq!((report.verdict, report.repeats), (Verdict::Valid, 1));
+        assert!(matches!(
+            check(&history).unwrap().verdict,
+            Verdict::Invalid(_)
+        ));
     }
 }

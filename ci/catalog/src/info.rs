@@ -14,6 +14,7 @@ use tribunal_adapter::stack::{Duty, Stack, StackService};
 use tribunal_adapter::{
     Capability, Contract, Manifest, ManifestSystem, System, manifest, toml_fields,
 };
+use tribunal_checker::total_queue::Delivery;
 use tribunal_containers::stack::{ContainerService, ContainerStack};
 use tribunal_machine::NodeId;
 use tribunal_machine::bugs::Bug;
@@ -146,7 +147,9 @@ fn from_manifest(manifest: Manifest, chosen: &Settings) -> anyhow::Result<System
     if let Some(name) = &manifest.says.level {
         lookup::level(name).map_err(|error| usage(manifest.mistake("level", error)))?;
     }
-    if let Some(name) = &manifest.says.spec {
+    if let Some(name) = &manifest.says.spec
+        && Delivery::named(name).is_none()
+    {
         lookup::consistency_model(name).map_err(|error| usage(manifest.mistake("spec", error)))?;
     }
 

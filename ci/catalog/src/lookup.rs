@@ -108,7 +108,8 @@ pub fn consistency_model(name: &str) -> anyhow::Result<Option<Checker>> {
         None => {
             let names = Vec::from_iter(models.map(Property::name)).join(", ");
             refuse!(
-                "`{name}` is not a consistency model that a run can check; choose {LINEARIZABLE}, {names}"
+                "`{name}` is not a consistency model that a run can check; choose {LINEARIZABLE}, {names}; \
+                 for queues and jobs, at-least-once or exactly-once"
             )
         }
     }

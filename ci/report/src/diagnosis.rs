@@ -10,12 +10,14 @@
 //! | `register`, `kinds`, `sentences` | the wrong reads of a register, their kinds, and their words |
 //! | `examples` | chooses the example of each kind |
 //! | `durability` | the lost writes that no weaker model excuses |
+//! | `jobs` | the faults that a job has met |
 //! | `lists` | the appends of transactions that were lost or applied twice |
 //! | `objects`, `contradictions` | the sentences about other objects, and about transactions |
 
 mod contradictions;
 mod durability;
 mod examples;
+mod jobs;
 mod kinds;
 #[cfg(test)]
 mod kinds_tests;
@@ -103,6 +105,7 @@ pub fn diagnose(
     let Some(mut diagnosis) = examples::of_findings(&scene, &findings) else {
         let mut diagnosis = examples::of_proof(&scene, proof, first, &judged.broken);
         lists::add_to(&mut diagnosis, &scene);
+        jobs::add_to(&mut diagnosis, &scene, proof);
         return Some(diagnosis);
     };
     examples::add_unclassified(&mut diagnosis.anomalies, &findings, &judged.broken);

@@ -454,6 +454,7 @@ fn load_history(prompt: &FilePrompt) -> anyhow::Result<InputFile> {
     infer_spec::unify_numbers(&mut history, args.as_numbers);
     infer_spec::ask_about_size(&history, prompt)?;
     let judge = judge_for(&mut history, prompt)?;
+    let judge = infer_spec::allow_repeats_for_jepsen(judge, &history, format);
     infer_spec::adapt_operations(judge, &mut history)?;
     infer_spec::ask_clients(judge, &history, prompt)?;
     if judge == Judge::Detection && !file.is_dir() {

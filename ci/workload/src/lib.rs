@@ -12,6 +12,7 @@ mod bank;
 mod crdt;
 pub mod custom;
 mod echo;
+mod jobs;
 mod keys;
 mod list_append;
 mod lock;
@@ -38,7 +39,9 @@ use tribunal_checker::checkers::Checker;
 use tribunal_checker::crdt::CrdtKind;
 pub use tribunal_checker::crdt::SETTLE_TIME;
 use tribunal_checker::echo::ECHO;
+use tribunal_checker::jobs::{RUNS, SUBMIT};
 use tribunal_checker::model::{Access, OWN_WORKLOAD};
+use tribunal_checker::total_queue::Delivery;
 use tribunal_checker::transactions::Level;
 pub use tribunal_checker::transactions::TXN;
 use tribunal_checker::transactions::bank as banking;
@@ -56,6 +59,7 @@ use tribunal_search::system::WorkloadOp;
 use tribunal_systems::registered;
 use tribunal_terminal::units::Share;
 
+pub use self::jobs::Jobs;
 use self::own::OwnPrograms;
 pub use self::sizes::{Padding, Sizes};
 pub use self::tests_only::TESTS_ONLY;
@@ -155,6 +159,11 @@ pub trait Workload: Send {
         None
     }
 
+    /// The jobs so far, if the workload has any. The run then waits for them.
+    fn as_jobs(&mut self) -> Option<&mut Jobs> {
+        None
+    }
+
     /// The initial value of every key, for the header of the history.
     fn initial(&self) -> Value {
         Value::Null
@@ -250,6 +259,8 @@ pub enum ObjectKind {
     Sets,
     /// Queues that elements are put into and taken out of.
     Queues,
+    /// A queue whose workers belong to the system.
+    Jobs,
     Counters,
     Locks,
     /// Something that gives out ids.
@@ -337,6 +348,15 @@ impl Judge {
         }
     }
 
+    /// The same with this promise, if it checks a queue or jobs.
+    pub fn with_delivery(self, delivery: Delivery) -> Option<Judge> {
+        match self {
+            Judge::History(Checker::Drained) => Some(Judge::History(Checker::Delivered(delivery))),
+            Judge::History(Checker::Jobs(_)) => Some(Judge::History(Checker::Jobs(delivery))),
+            _ => None,
+        }
+    }
+
     /// The name in lists.
     pub fn name(self) -> &'static str {
         match self {
@@ -419,6 +439,15 @@ pub static WORKLOADS: &[WorkloadInfo] = &[
         judge: Judge::History(Checker::Drained),
         object: ObjectKind::Queues,
         make: &|params| Box::new(total_queue::TotalQueue::new(&params)),
+        ..BASE
+    },
+    WorkloadInfo {
+        name: "jobs",
+        about: "jobs are submitted at the pace of the workers; every accepted one runs",
+        operations: &[SUBMIT, RUNS],
+        judge: Judge::History(Checker::Jobs(Delivery::AtLeastOnce)),
+        object: ObjectKind::Jobs,
+        make: &|params| Box::new(Jobs::new(&params)),
         ..BASE
     },
     WorkloadInfo {
@@ -619,6 +648,10 @@ impl WorkloadInfo {
         self.name == WORKLOADS[0].name && self.own.is_none()
     }
 
+    pub fn has_jobs(&self) -> bool {
+        self.object == ObjectKind::Jobs
+    }
+
     pub fn has_transactions(&self) -> bool {
         matches!(self.object, ObjectKind::Transactions | ObjectKind::Searches)
     }
@@ -710,10 +743,14 @@ impl WorkloadInfo {
     }
 
     /// Whether any number of clients can come and go. Those of a lock or a model are in the middle
-    /// of something, and the search of a specification of one's own may not cope with many.
+    /// of something, and the search of a specification of one's own may not cope with many. Jobs
+    /// come at the pace of their workers.
     pub fn can_have_many_clients(&self) -> bool {
-        use ObjectKind::{Custom, Detectors, Locks, Own, Tests};
-        !matches!(self.object, Custom(_) | Detectors | Locks | Own | Tests) && !self.is_converging()
+        use ObjectKind::{Custom, Detectors, Jobs, Locks, Own, Tests};
+        !matches!(
+            self.object,
+            Custom(_) | Detectors | Jobs | Locks | Own | Tests
+        ) && !self.is_converging()
     }
 
     /// Whether its replicas may differ for a while.
@@ -731,6 +768,9 @@ impl WorkloadInfo {
 
     /// Whether the operation with this name only has to be right eventually.
     pub fn is_eventual(&self, f: &str) -> bool {
+        if self.has_jobs() {
+            return f == RUNS;
+        }
         self.own
             .is_some_and(|own| own.access(f) == Access::Eventually)
     }
@@ -757,6 +797,8 @@ impl WorkloadInfo {
             (_, ObjectKind::Watches) if request.f == watches::COMPACT => &request.value,
             (_, ObjectKind::Own | ObjectKind::Watches) => answer,
             (Value::Null, ObjectKind::Counters) if request.f == "read" => &Value::Int(0),
+            (_, ObjectKind::Jobs) if request.f == SUBMIT => &request.value,
+            (Value::Null, ObjectKind::Jobs) => &Value::Int(0),
             (Value::Bool(false), ObjectKind::Locks) => answer,
             // Some drivers return a token.
             (_, ObjectKind::Locks) => &Value::Bool(true),
@@ -791,7 +833,7 @@ impl WorkloadInfo {
 fn is_write(invocation: &Invocation) -> bool {
     let is_read = |step: &Value| matches!(step, Value::List(it) if it.first() == Some(&"r".into()));
     match (&*invocation.f, &invocation.value) {
-        ("read" | "get" | "poll" | watches::WATCH, _) => false,
+        ("read" | "get" | "poll" | RUNS | watches::WATCH, _) => false,
         ("txn" | "scan", Value::List(steps)) => !steps.iter().all(is_read),
         _ => true,
     }
@@ -907,7 +949,9 @@ mod tests {
                         ("txn" | "scan" | "read" | "set" | "get" | "dequeue", _) => &answer,
                         ("increment" | "generate" | "echo" | "send" | "poll", _) => &answer,
                         (SUSPECTS | "store" | "erase" | "watch", _) => &answer,
-                        ("compact", _) => &request.value,
+                        ("compact" | SUBMIT, _) => &request.value,
+                        (RUNS, Value::Null) => &Value::Int(0),
+                        (RUNS, _) => &answer,
                         _ => panic!("say here, and in `SIGNATURES`, what {f} returns"),
                     };
                     let recorded = entry.recorded_value(request, &returned);

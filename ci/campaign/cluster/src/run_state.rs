@@ -142,15 +142,20 @@ impl RunState {
         self.has_failed_test.store(true, Ordering::Relaxed);
     }
 
-    /// Records eventual reads as final from now on, so that their answers count.
-    pub fn end_settle_time(&self) {
-        self.is_settle_time_up.store(true, Ordering::Relaxed);
+    /// While it is up, eventual reads are recorded as final, so that their answers count.
+    pub fn set_settle_time_up(&self, is_up: bool) {
+        self.is_settle_time_up.store(is_up, Ordering::Relaxed);
     }
 
     /// An eventual read is final only after its time. So a run that ends before has no wrong one.
     fn is_final_read(&self, f: &str) -> bool {
-        let is_due = !self.entry.is_eventual(f) || self.is_settle_time_up.load(Ordering::Relaxed);
-        is_due && self.timeline().phase() == Phase::FinalReads
+        let is_due = if self.entry.is_eventual(f) {
+            self.is_settle_time_up.load(Ordering::Relaxed)
+        } else {
+            self.entry.has_own_operations()
+        };
+        // Workers that stall have their deadline during the load.
+        is_due && (self.entry.has_jobs() || self.timeline().phase() == Phase::FinalReads)
     }
 
     pub fn has_final_reads(&self) -> bool {
@@ -260,7 +265,7 @@ impl RunState {
             f.as_str()
         };
 
-        let invoked = if is_own && self.is_final_read(f) {
+        let invoked = if self.is_final_read(f) {
             self.recorder
                 .invoke_final(process, recorded, key, value, Some(&node))
         } else {

@@ -7,11 +7,12 @@ use tokio::time::{Instant, sleep, timeout};
 use tribunal_cluster::readiness;
 use tribunal_nemesis::node_name;
 use tribunal_plan::checks::settle_time;
-use tribunal_record::course::{NoRecovery, Symptom};
+use tribunal_record::course::{NoRecovery, Settlement, Symptom};
 use tribunal_record::digests::Digests;
 use tribunal_report::diagnosis::CATCH_UP_TIME;
 use tribunal_report::phase::Phase;
 
+use super::jobs::JobWatch;
 use super::settling::Settling;
 use super::{Conductor, convergence, digests, final_reads, in_doubt, printed_states};
 
@@ -129,6 +130,19 @@ impl Conductor<'_> {
                 .is_ok()
     }
 
+    /// `None` without jobs, or if the load has already shown that they cannot run.
+    async fn settle_jobs(&self) -> anyhow::Result<Option<Settlement>> {
+        let can_run = self.course.is_well()
+            && self
+                .course
+                .time_waited_with(&Symptom::StalledJobs)
+                .is_zero();
+        match JobWatch::new(&self.running.live.run, self.plan.load.settle) {
+            Some(mut jobs) if can_run => jobs.settle().await.map(Some),
+            _ => Ok(None),
+        }
+    }
+
     async fn read_everything(&mut self) -> anyhow::Result<()> {
         let run = &self.running.live.run;
         let detects = run.system.detects(self.plan.system.nodes);
@@ -140,6 +154,8 @@ impl Conductor<'_> {
         {
             silence = self.rest_of(silence, &breakdown.symptom);
         }
+
+        let of_jobs = self.settle_jobs().await?;
         let mut unanswered = final_reads::read_everything(run, silence, settles).await?;
         if self.must_read_again().await {
             sleep(CATCH_UP_TIME).await;
@@ -154,7 +170,10 @@ impl Conductor<'_> {
             silence,
             is_well: self.course.is_well(),
         };
-        self.course.settlement = settling.await_right(&mut unanswered).await?;
+        self.course.settlement = match of_jobs {
+            Some(settlement) => settlement,
+            None => settling.await_right(&mut unanswered).await?,
+        };
         self.course.unanswered = Some(unanswered);
         Ok(())
     }

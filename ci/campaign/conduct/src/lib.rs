@@ -14,7 +14,7 @@
 //! | [`pressure`], [`edges`], [`load`], [`scenarios`], [`overtime`], [`minority_loss`] | the phases until everything is healed |
 //! | [`on_demand`] | in their place, for `tribunal up`: faults that the user asks for |
 //! | [`after_heal`], [`convergence`], [`final_reads`], [`settling`], [`digests`], [`printed_states`] | the phases after that |
-//! | [`own_tests`] | the user's tests, in all phases |
+//! | [`own_tests`], [`jobs`] | the user's tests, and the wait for jobs, in all phases |
 //! | [`leaders`], [`in_doubt`], [`flood`], [`machine`] | what is watched meanwhile |
 
 #![allow(missing_docs, reason = "only the program uses this crate")]
@@ -30,6 +30,7 @@ mod edges;
 mod final_reads;
 mod flood;
 mod in_doubt;
+pub mod jobs;
 mod leaders;
 mod load;
 pub mod machine;
@@ -65,6 +66,7 @@ use tribunal_record::live_check::LiveCheck;
 use tribunal_record::{NodeRecord, RunRecord};
 use tribunal_terminal::interrupt::Interrupt;
 
+use self::jobs::JobWatch;
 use self::leaders::RoleLog;
 use self::machine::MachineWatch;
 use self::own_tests::OwnTests;
@@ -240,6 +242,9 @@ impl<'a> Conductor<'a> {
         }
         if let Some(tests) = &self.tests {
             tests.try_on(&mut self.running).await?;
+        }
+        if let Some(mut jobs) = JobWatch::new(&self.running.live.run, self.plan.load.settle) {
+            jobs.try_without_faults().await?;
         }
         self.running.live.maintenance.try_all().await
     }

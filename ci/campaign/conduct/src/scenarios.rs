@@ -94,9 +94,17 @@ impl<'a> ScenarioRun<'a> {
             return Ok(());
         }
 
+        // Nothing may follow the last fault that could wake up a queue.
+        if self.layout.has_jobs && !faults.has_scripts() && self.journal.len() > 0 {
+            return Ok(());
+        }
+
         self.load.await_end().await;
         if faults.is_drawn() {
             self.pursue_effects().await?;
+        }
+        if faults.has_scripts() {
+            self.run_ranks(0, &[Rank::Last]).await?;
         }
         Ok(())
     }
@@ -204,7 +212,7 @@ impl<'a> ScenarioRun<'a> {
             }
         }
 
-        if self.journal.len() > faults_before {
+        if self.journal.len() > faults_before && rank != Rank::Last {
             self.check(scenario, Depth::BackgroundWork).await?;
         }
         Ok(())
@@ -236,7 +244,9 @@ impl<'a> ScenarioRun<'a> {
             result = result.and(Err(Miss::Goal("the test sent no request".to_owned())));
         }
 
-        self.check(scenario, Depth::Service).await?;
+        if attempt.rank != Rank::Last {
+            self.check(scenario, Depth::Service).await?;
+        }
         self.budget.add_turn(began.elapsed());
         Ok(result)
     }

@@ -24,7 +24,7 @@ const POLL_INTERVAL_MIN: Duration = Duration::from_millis(50);
 const POLL_INTERVAL_MAX: Duration = Duration::from_secs(2);
 
 /// A backlog that still shrinks gets so many times the limit. The verdict is then unknown.
-const BACKLOG_FACTOR: u32 = 4;
+pub(crate) const BACKLOG_FACTOR: u32 = 4;
 
 /// A worker that is stuck may still finish what it had begun.
 const PROGRESS_AFTER: Duration = Duration::from_secs(1);
@@ -65,7 +65,7 @@ impl Settling<'_> {
 
             // A slow check must not use up the time of the nodes: the last reads begin after it.
             if Instant::now() >= deadline {
-                run.end_settle_time();
+                run.set_settle_time_up(true);
                 read_at_answering_nodes(run, &reads, silence, missed).await?;
                 return Ok(Settlement::Stalled);
             }

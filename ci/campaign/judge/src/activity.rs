@@ -102,7 +102,12 @@ fn why_incomplete(plan: &Plan, record: &RunRecord) -> Vec<Failure> {
             breakdown.describe()
         )));
     }
-    if let Settlement::Shrinking { keys, time } = course.settlement {
+    if let Settlement::Shrinking { keys, time } = course.settlement
+        && plan.load.workload.has_jobs()
+    {
+        let (jobs, time) = (plural(keys as u64, "job"), HumanTime(time));
+        reasons.push(FailureKind::Backlog.because(format!("the workers are slow: they still ran jobs after {time}, with {jobs} left; try a longer `limits.settle`")));
+    } else if let Settlement::Shrinking { keys, time } = course.settlement {
         let (keys, time) = (plural(keys as u64, "key"), HumanTime(time));
         reasons.push(FailureKind::Backlog.because(format!(
             "eventual reads were still changing after {time}, with {keys} left: try a lower --rate or a \

@@ -7,7 +7,7 @@ use std::ops::Range;
 use std::time::Instant;
 
 use tribunal_record::RunRecord;
-use tribunal_record::course::{Course, Settlement};
+use tribunal_record::course::{Breakdown, Course, Settlement, Symptom};
 use tribunal_record::digests::Digests;
 use tribunal_record::machine::Shortage;
 use tribunal_report::anomaly::Anomaly;
@@ -79,7 +79,15 @@ pub fn note_wait_for_reads(check: &mut Check, course: &Course) {
     };
     check.waited = match course.digests {
         // More time would not have taken back a value that nobody wrote.
-        _ if *anomaly == Anomaly::UnexpectedValue => Waited::Never,
+        _ if matches!(anomaly, Anomaly::UnexpectedValue | Anomaly::RepeatedJob) => Waited::Never,
+        _ if let Some(Breakdown {
+            symptom: Symptom::StalledJobs,
+            time,
+            ..
+        }) = &course.breakdown =>
+        {
+            Waited::Between(time.clone())
+        }
         // The final reads of copies that were still behind are in the history, too.
         Digests::Disagree(_) => Waited::During(Phase::Agreement),
         // Stale and eventual reads had `limits.settle` to become right.

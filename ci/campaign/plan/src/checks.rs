@@ -5,6 +5,7 @@ use std::time::Duration;
 use tribunal_catalog::{SystemInfo, lookup};
 use tribunal_checker::Limits;
 use tribunal_checker::checkers::Checker;
+use tribunal_checker::total_queue::Delivery;
 use tribunal_checker::transactions::Level;
 use tribunal_nemesis::netns::is_inside;
 use tribunal_terminal::exit::usage;
@@ -27,7 +28,7 @@ pub struct CheckPlan {
     pub judge: Judge,
     /// The isolation level, if it is not the workload's own.
     pub level: Option<String>,
-    /// The consistency model of registers, if a flag or the manifest names one.
+    /// The consistency model of registers or the promise of a queue, if a flag or the manifest names one.
     pub spec: Option<String>,
     pub stop_on_invalid: bool,
     /// The limits of each checker.
@@ -52,10 +53,8 @@ impl CheckPlan {
         }
 
         let spec = choose_spec(options, info, workload)?;
-        if let Some(name) = &spec
-            && let Some(weaker) = lookup::consistency_model(name)?
-        {
-            judge = Judge::History(weaker);
+        if let Some(name) = &spec {
+            judge = apply_spec(judge, name)?;
         }
 
         let stop_on_invalid = options.stop_on_invalid.unwrap_or(false);
@@ -86,24 +85,45 @@ impl CheckPlan {
     }
 }
 
-/// The manifest speaks only of its registers. The flag must not be without effect.
+/// The judge of a workload under the `spec` of a run.
+pub(crate) fn apply_spec(usual: Judge, name: &str) -> anyhow::Result<Judge> {
+    if let Some(delivery) = Delivery::named(name) {
+        return Ok(usual.with_delivery(delivery).unwrap_or(usual));
+    }
+    Ok(lookup::consistency_model(name)?.map_or(usual, Judge::History))
+}
+
+/// The manifest speaks only of the workloads that its `spec` fits. The flag must not be without effect.
 fn choose_spec(
     options: &UserOptions,
     info: &SystemInfo,
     workload: &WorkloadInfo,
 ) -> anyhow::Result<Option<String>> {
-    if workload.is_register() {
-        let promised = info.manifest().and_then(|it| it.says.spec.clone());
-        return Ok(options.spec.clone().or(promised));
+    let fits = |name: &String| match Delivery::named(name) {
+        Some(delivery) => workload.judge.with_delivery(delivery).is_some(),
+        None => workload.is_register(),
+    };
+    let Some(name) = &options.spec else {
+        return Ok(info
+            .manifest()
+            .and_then(|it| it.says.spec.clone())
+            .filter(fits));
+    };
+    if fits(name) {
+        return Ok(Some(name.clone()));
     }
-    if let Some(name) = &options.spec {
+
+    let chosen = workload.name;
+    if Delivery::named(name).is_some() {
         refuse!(
-            "--spec {name} applies to the workload register, and this run has {}; leave it out, or add \
-             --workload register",
-            workload.name
+            "--spec {name} applies to the built-in workloads total-queue and jobs, and this run has {chosen}; leave it out"
         );
     }
-    Ok(None)
+    lookup::consistency_model(name)?;
+    refuse!(
+        "--spec {name} applies to the workload register, and this run has {chosen}; leave it out, or add \
+         --workload register"
+    )
 }
 
 /// Refuses unknown isolation levels, and those that do not apply to the workload.

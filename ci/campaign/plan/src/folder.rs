@@ -14,7 +14,6 @@ use std::time::Duration;
 use anyhow::Context;
 use serde::{Deserialize, Deserializer};
 use tribunal_adapter::{node_names, toml_fields};
-use tribunal_catalog::lookup;
 use tribunal_nemesis::schedule::Schedule;
 use tribunal_report::files::{CAMPAIGN, HISTORY, LATEST, OUT, PATH, SCHEDULE, VERDICT};
 use tribunal_report::run::{RunNote, RunReport};
@@ -26,6 +25,7 @@ use tribunal_terminal::program;
 use tribunal_workload::Judge;
 
 use crate::Plan;
+use crate::checks::apply_spec;
 use crate::node_counts::NodesArg;
 
 /// The ends of the names of runs.
@@ -272,8 +272,8 @@ pub fn judge_of(history: &Path, usual: Judge) -> Judge {
         Some(folder) if history.ends_with(HISTORY) => CampaignOutline::of_run(folder),
         _ => return usual,
     };
-    if let Some(Ok(Some(weaker))) = run.spec.as_deref().map(lookup::consistency_model) {
-        return Judge::History(weaker);
+    if let Some(name) = &run.spec {
+        return apply_spec(usual, name).unwrap_or(usual);
     }
     run.level.map_or(usual, |level| usual.at_level(&level))
 }

@@ -21,6 +21,8 @@ use super::{UserOptions, variety};
 
 // The help of each flag repeats its default, and a test compares them.
 pub const DEFAULT_RATE: f64 = 500.0;
+/// Most operations of `jobs` only poll, and take processor time from the workers.
+const JOBS_RATE: f64 = 100.0;
 const DEFAULT_PATIENCE: Time = Time(Duration::from_millis(250));
 pub const DEFAULT_OPS_PER_KEY: u32 = 300;
 const DEFAULT_TIMEOUT: Time = Time(Duration::from_secs(5));
@@ -93,6 +95,11 @@ impl LoadPlan {
         let info = &system.info;
         let defaults = workload.defaults;
         let usual = usual_limits(options, system, workload);
+        let usual_rate = if workload.has_jobs() {
+            JOBS_RATE
+        } else {
+            DEFAULT_RATE
+        };
         let has_tests = !options.test.is_empty()
             || test_table(info).is_some_and(has_own_tests)
             || info.has_templates();
@@ -101,7 +108,7 @@ impl LoadPlan {
             workload,
             unsupported: unsupported_operations(info, workload),
             concurrency: options.concurrency.unwrap_or(usual.concurrency),
-            rate: options.rate.unwrap_or(DEFAULT_RATE),
+            rate: options.rate.unwrap_or(usual_rate),
             patience: options.patience.unwrap_or(DEFAULT_PATIENCE),
             timeout: options.timeout.unwrap_or(usual.timeout),
             retry: options.retry.unwrap_or(false),

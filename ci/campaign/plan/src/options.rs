@@ -91,7 +91,7 @@ pub struct UserOptions {
     /// How long an operation may take before another client takes over [default: 250ms]
     #[arg(long, value_name = "TIME", help_heading = "Clients")]
     pub patience: Option<Time>,
-    /// Operations per second that all clients together aim for [default: 500]
+    /// Operations per second that all clients together aim for; 100 with the workload jobs [default: 500]
     #[arg(long, value_name = "R", value_parser = parse_positive, help_heading = "Clients")]
     pub rate: Option<f64>,
     /// Time before the first fault in which many clients race, without a limit on the rate [default: a
@@ -150,7 +150,7 @@ pub struct UserOptions {
     /// Isolation level to check for (see `tribunal list levels`) [default: depends on the workload]
     #[arg(long, value_name = "LEVEL", help_heading = "Judging")]
     pub level: Option<String>,
-    /// Consistency model to check registers for, such as sequential [default: the manifest's `spec`, or linearizable]
+    /// Guarantee to check: for registers a model such as sequential, for queues and jobs at-least-once or exactly-once [default: the manifest's `spec`, or the workload's own]
     #[arg(long, value_name = "SPEC", help_heading = "Judging")]
     pub spec: Option<String>,
     /// Stop at the first violation that the live check finds

@@ -17,6 +17,7 @@ mod crash;
 mod crash_at_call;
 mod deposed_leader;
 mod failover;
+mod last_jobs;
 mod layout;
 mod observations;
 mod restart_all;
@@ -59,7 +60,7 @@ pub struct Scenario {
 }
 
 /// In the order of the report.
-pub const SCRIPTED: [Scenario; 9] = [
+pub const SCRIPTED: [Scenario; 10] = [
     crash::SCENARIO,
     crash_at_call::SCENARIO,
     failover::SCENARIO,
@@ -69,6 +70,7 @@ pub const SCRIPTED: [Scenario; 9] = [
     stall::SCENARIO,
     clock_jump::SCENARIO,
     restart_all::SCENARIO,
+    last_jobs::SCENARIO,
 ];
 
 /// The attempts of one round, each with the name of its scenario. The seed orders those of one rank.

@@ -123,6 +123,7 @@ pub enum Symptom {
     NoWrites(String),
     FailingTest,
     StalledWork,
+    StalledJobs,
     DivergedReplicas,
     /// Seen during a fault that `serves-without` covers. `minority-down` repeats that fault.
     NoFailover,
@@ -136,6 +137,7 @@ impl Breakdown {
             Symptom::NoWrites(_) => "no write was acknowledged",
             Symptom::FailingTest => "the test did not pass",
             Symptom::StalledWork => "eventual reads stayed wrong",
+            Symptom::StalledJobs => "no job ran",
             Symptom::DivergedReplicas => "replicas stayed different",
             Symptom::NoFailover => "the remaining nodes acknowledged no write",
         };

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use tribunal_adapter::{Completion, Invocation};
 use tribunal_cluster::run_state::RunState;
+use tribunal_conduct::jobs::JobWatch;
 use tribunal_histories::Value;
 use tribunal_judge::{history, own_check};
 use tribunal_nemesis::{Node, node_name};
@@ -98,6 +99,10 @@ impl OperationTally {
 
 /// Performs one operation at a time, on each node in turn, until one of each kind took effect.
 pub async fn check_operations(plan: &Plan, run: &RunState) -> anyhow::Result<String> {
+    if let Some(mut jobs) = JobWatch::new(run, plan.load.settle) {
+        jobs.try_without_faults().await?;
+    }
+
     let mut tally = OperationTally {
         missing: plan.load.operations().map(str::to_owned).collect(),
         ..OperationTally::default()

@@ -198,7 +198,8 @@ impl CrashReport {
         };
         if judged.reason.is_some()
             && has_final_reads
-            && !(checker == Checker::Drained && does_crash_explain_missing(all)?)
+            && !(matches!(checker, Checker::Drained | Checker::Delivered(_))
+                && does_crash_explain_missing(all)?)
         {
             self.add_doubt(judged.reason);
         }

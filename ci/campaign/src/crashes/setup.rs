@@ -285,6 +285,8 @@ fn can_show_loss(workload: &WorkloadInfo) -> bool {
             | Checker::Weaker { .. }
             | Checker::Watches,
         ) => false,
+        // Each restart would have to wait for the timeouts after which jobs are delivered again.
+        Judge::History(Checker::Jobs(_)) => false,
         // A crash may release a lock.
         Judge::History(_) => workload.object != ObjectKind::Locks,
         Judge::OwnCheck => true,

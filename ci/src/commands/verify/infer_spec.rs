@@ -7,6 +7,8 @@ use tribunal_adapter::did_you_mean::did_you_mean;
 use tribunal_checker::Spec;
 use tribunal_checker::checkers::Checker;
 use tribunal_checker::crdt::CrdtKind;
+use tribunal_checker::total_queue::Delivery;
+use tribunal_histories::formats::Format;
 use tribunal_histories::formats::workload::{CHOICES, forget_repeated_amounts};
 use tribunal_histories::{Event, History, Kind, Operation, Process, Value, objects, split};
 use tribunal_terminal::exit::{FileQuestion, read_error, usage};
@@ -98,6 +100,20 @@ pub fn infer_judge(history: &mut History, prompt: &FilePrompt) -> anyhow::Result
             Err(prompt.ask(&question, flags).into())
         }
     }
+}
+
+/// Jepsen's `total-queue` accepts repeats, so its files get that verdict. A file with our header is none.
+pub fn allow_repeats_for_jepsen(judge: Judge, history: &History, format: Format) -> Judge {
+    if judge != Judge::History(Checker::Drained) || history.because.is_none() {
+        return judge;
+    }
+
+    let is_jepsens = matches!(format, Format::Edn | Format::Knossos | Format::JepsenLog)
+        || history.client_events().any(|it| it.f == "drain");
+    if is_jepsens {
+        return Judge::History(Checker::Delivered(Delivery::AtLeastOnce));
+    }
+    judge
 }
 
 /// Asks who did each operation, where the verdict depends on that and nothing is known to say
@@ -201,7 +217,7 @@ pub fn adapt_operations(judge: Judge, history: &mut History) -> anyhow::Result<(
     let (object, spec) = match judge {
         Judge::History(Checker::Order(spec)) => (spec.functions(), Some(spec)),
         Judge::History(Checker::Converging(CrdtKind::Counter)) => (objects::COUNTER, None),
-        Judge::History(Checker::Drained) => (objects::DRAINED, None),
+        Judge::History(Checker::Drained | Checker::Delivered(_)) => (objects::DRAINED, None),
         Judge::History(Checker::Bank { .. }) => (objects::BANK, None),
         _ => return Ok(()),
     };

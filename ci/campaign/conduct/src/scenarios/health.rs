@@ -15,6 +15,7 @@ use tribunal_record::course::{Breakdown, Symptom};
 use tribunal_record::followers::is_follower_refusal;
 
 use crate::digests;
+use crate::jobs::JobWatch;
 use crate::overtime::RunningLoad;
 use crate::settling::Settling;
 
@@ -141,6 +142,10 @@ impl<'a> Health<'a> {
     async fn check_background_work(&self) -> anyhow::Result<Option<Symptom>> {
         if digests::have_diverged(self.load.live).await {
             return Ok(Some(Symptom::DivergedReplicas));
+        }
+
+        if let Some(mut jobs) = JobWatch::new(self.load.run(), self.load.plan.load.settle) {
+            return jobs.check_workers().await;
         }
 
         let settling = Settling {

@@ -49,7 +49,7 @@ impl ScenarioRun<'_> {
             }
             if part.start > first {
                 self.check(RANDOM, Depth::Service).await?;
-                if plan.faults.has_scripts() {
+                if plan.faults.has_scripts() || self.layout.has_jobs {
                     self.check(RANDOM, Depth::BackgroundWork).await?;
                 }
             }

@@ -23,6 +23,9 @@ impl ScenarioRun<'_> {
     /// Carries out the schedule of a load that has no scripts.
     pub(super) async fn run_whole_schedule(&mut self) -> anyhow::Result<()> {
         let plan = self.load.plan;
+        if self.layout.has_jobs {
+            return self.run_in_parts(0).await;
+        }
         if plan.is_paced() {
             self.health.take_baseline().await;
             self.run_in_parts(0).await?;

@@ -84,6 +84,7 @@ impl TimeBudget {
             Rank::Basic | Rank::Further => self.limit - reserve,
             Rank::Spare => self.length.saturating_sub(reserve),
             Rank::Closing => self.limit + CLOSING_GRACE,
+            Rank::Last => Duration::MAX,
         };
         until.saturating_sub(self.began.elapsed())
     }

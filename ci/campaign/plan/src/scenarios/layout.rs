@@ -19,6 +19,7 @@ pub struct Layout {
     pub kinds: Vec<FaultKind>,
     /// Whether the harness sees single operations, and not only the results of a test suite.
     pub has_workload: bool,
+    pub has_jobs: bool,
     /// Whether faults can hit single packets.
     pub has_switch: bool,
 }
@@ -89,6 +90,7 @@ impl Layout {
             services,
             kinds: plan.faults.kinds.0.clone(),
             has_workload: !plan.load.workload.has_only_tests(),
+            has_jobs: plan.load.workload.has_jobs(),
             has_switch: plan.system.net == NetKind::Switch
                 || plan.system.net == NetKind::Auto && is_inside(),
         }

@@ -30,6 +30,8 @@ pub enum Rank {
     Spare,
     /// At the end of the load, so that the final reads follow it.
     Closing,
+    /// After that, and without any more requests.
+    Last,
 }
 
 /// A scenario at one place.

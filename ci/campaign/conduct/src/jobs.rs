@@ -1,0 +1,240 @@
+//! Waits for the jobs of the workload `jobs`.
+//!
+//! ```text
+//!   no job runs for `limits.settle` ── final reads ── one more job ── final reads
+//! ```
+//!
+//! The first final reads make the waiting jobs overdue. The new job lets the checker tell a lost job from
+//! a stalled one, and both from stalled workers.
+
+use std::time::Duration;
+
+use parking_lot::{MappedMutexGuard, MutexGuard};
+use tokio::time::{Instant, sleep};
+use tribunal_adapter::{Client, Completion, Invocation};
+use tribunal_cluster::run_state::RunState;
+use tribunal_histories::Value;
+use tribunal_record::course::{Settlement, Symptom};
+use tribunal_workload::{Jobs, REST_AFTER_FAILURE};
+
+use super::settling::{BACKLOG_FACTOR, poll_interval};
+
+/// Once the new job has run, those that it has woken up get this time to follow.
+const WAKE_UP_TIME: Duration = Duration::from_secs(5);
+
+/// A worker that is restarting or connecting again may miss a job in this time, and wait for the next one.
+const RECONNECT_TIME: Duration = Duration::from_secs(5);
+
+pub struct JobWatch<'a> {
+    run: &'a RunState,
+    /// The time in which some job must run.
+    limit: Duration,
+    /// The position of the node that it asks. After an error, it asks the next one.
+    index: usize,
+    client: Option<(u64, Box<dyn Client>)>,
+    last_error: String,
+}
+
+/// The end of a wait.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Progress {
+    Done,
+    Slow,
+    Stopped,
+}
+
+impl<'a> JobWatch<'a> {
+    /// `None` for any other workload.
+    pub fn new(run: &'a RunState, limit: Duration) -> Option<JobWatch<'a>> {
+        run.workload().as_jobs()?;
+        Some(JobWatch {
+            run,
+            limit,
+            index: 0,
+            client: None,
+            last_error: String::new(),
+        })
+    }
+
+    /// Refuses a system that runs no job without faults, and a driver that cannot tell.
+    pub async fn try_without_faults(&mut self) -> anyhow::Result<()> {
+        let (name, limit) = (self.run.system.name(), self.limit);
+        let probe = self.run.workload().probe();
+        if let Some(answer) = self.perform(&probe).await?
+            && !matches!(answer, Value::Null | Value::Int(0))
+        {
+            refuse!(
+                "{name}: `runs` returned {answer} for a job that was never submitted; the driver must return the number 0 or nil"
+            );
+        }
+
+        if !self.submit().await? {
+            refuse!(
+                "{name} accepted no job within {limit:?}, without any fault: {}",
+                self.last_error
+            );
+        }
+        if self.await_all(limit).await? != Progress::Done {
+            refuse!(
+                "{name} ran no job within {limit:?}, without any fault; is a worker running, and does `runs` see \
+                 what it records? A long job needs `settle` under [limits]"
+            );
+        }
+        Ok(())
+    }
+
+    /// Waits during the load until a new job has run. A job that is missing may still come, so only
+    /// workers that run nothing at all end the load.
+    pub async fn check_workers(&mut self) -> anyhow::Result<Option<Symptom>> {
+        let before = self.jobs().last_submitted();
+        let has_new_run = |jobs: &Jobs| jobs.last_done() > before;
+
+        let mut progress = Progress::Stopped;
+        for limit in [RECONNECT_TIME.min(self.limit), self.limit] {
+            if progress == Progress::Stopped {
+                if !self.submit().await? {
+                    return Ok(Some(Symptom::NoWrites(self.last_error.clone())));
+                }
+                progress = self.await_until(limit, &has_new_run).await?;
+            }
+        }
+        if progress != Progress::Stopped {
+            return Ok(None);
+        }
+
+        let _pause = self.run.gate.close(self.run.options.timeout).await;
+        self.probe_overdue(WAKE_UP_TIME.min(self.limit)).await?;
+        Ok(Some(Symptom::StalledJobs))
+    }
+
+    /// Waits after the load until all jobs have run, and submits none meanwhile.
+    pub async fn settle(&mut self) -> anyhow::Result<Settlement> {
+        let began = Instant::now();
+        Ok(match self.await_all(self.limit).await? {
+            Progress::Done => Settlement::Right,
+            Progress::Slow => Settlement::Shrinking {
+                keys: self.jobs().pending_reads().len(),
+                time: began.elapsed(),
+            },
+            Progress::Stopped => {
+                self.probe_overdue(self.limit).await?;
+                Settlement::Stalled
+            }
+        })
+    }
+
+    async fn probe_overdue(&mut self, limit: Duration) -> anyhow::Result<()> {
+        self.read_finally().await?;
+
+        let before = self.jobs().last_submitted();
+        if self.submit().await?
+            && self
+                .await_until(limit, &|jobs| jobs.last_done() > before)
+                .await?
+                == Progress::Done
+        {
+            self.await_all(WAKE_UP_TIME.min(limit)).await?;
+        }
+        self.read_finally().await
+    }
+
+    /// Only these reads are final. A job that a client submits later has not had its time.
+    async fn read_finally(&mut self) -> anyhow::Result<()> {
+        self.run.set_settle_time_up(true);
+        self.read_pending().await?;
+        self.run.set_settle_time_up(false);
+        Ok(())
+    }
+
+    async fn await_all(&mut self, limit: Duration) -> anyhow::Result<Progress> {
+        self.await_until(limit, &|jobs| jobs.pending_reads().is_empty())
+            .await
+    }
+
+    /// The limit begins again with each job that runs.
+    async fn await_until(
+        &mut self,
+        limit: Duration,
+        is_done: &(dyn Fn(&Jobs) -> bool + Sync),
+    ) -> anyhow::Result<Progress> {
+        let began = Instant::now();
+        let mut last_progress = began;
+        let mut count = self.jobs().count_done();
+        loop {
+            let quiet = last_progress.elapsed();
+            self.read_pending().await?;
+            if is_done(&self.jobs()) {
+                return Ok(Progress::Done);
+            }
+
+            let latest = self.jobs().count_done();
+            if latest > count {
+                if began.elapsed() >= BACKLOG_FACTOR * limit {
+                    return Ok(Progress::Slow);
+                }
+                (count, last_progress) = (latest, Instant::now());
+            } else if quiet >= limit {
+                return Ok(Progress::Stopped);
+            }
+            sleep(poll_interval(last_progress.elapsed())).await;
+        }
+    }
+
+    /// Ends early if no node answers, because each read could take its timeout.
+    async fn read_pending(&mut self) -> anyhow::Result<()> {
+        let mut reads = self.jobs().pending_reads();
+        let mut failures = 0;
+        while let Some(read) = reads.last()
+            && failures <= self.run.client_plans().len()
+        {
+            match self.perform(read).await? {
+                Some(Value::Null | Value::Int(0..)) => drop(reads.pop()),
+                Some(other) => {
+                    refuse!("`runs` returned {other}; the driver must return the count as a number")
+                }
+                None => failures += 1,
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns whether a job was accepted within the limit.
+    async fn submit(&mut self) -> anyhow::Result<bool> {
+        let deadline = Instant::now() + self.limit;
+        while Instant::now() < deadline {
+            let submission = self.jobs().submit();
+            if self.perform(&submission).await?.is_some() {
+                return Ok(true);
+            }
+            sleep(REST_AFTER_FAILURE).await;
+        }
+        Ok(false)
+    }
+
+    async fn perform(&mut self, invocation: &Invocation) -> anyhow::Result<Option<Value>> {
+        let (process, client) = self
+            .client
+            .get_or_insert_with(|| self.run.client(self.index));
+        let completion = self
+            .run
+            .perform(*process, client.as_mut(), invocation)
+            .await?;
+        self.run.workload().observe(0, invocation, &completion);
+
+        match completion {
+            Completion::Ok(answer) => Ok(Some(answer)),
+            Completion::Fail(why) | Completion::Refused(why) | Completion::Info(why) => {
+                self.last_error = why;
+                self.client = None;
+                self.index += 1;
+                Ok(None)
+            }
+        }
+    }
+
+    fn jobs(&self) -> MappedMutexGuard<'a, Jobs> {
+        MutexGuard::map(self.run.workload(), |workload| {
+            workload.as_jobs().expect("`new` has checked it")
+        })
+    }
+}

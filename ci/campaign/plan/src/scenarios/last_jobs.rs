@@ -1,0 +1,75 @@
+//! A fault hits the workers, and then no more jobs come. Some queues look for abandoned jobs only when
+//! another one arrives or a worker starts, which a steady load and later faults would hide.
+
+use std::time::Duration;
+
+use tribunal_nemesis::FaultKind::{Kill, LostAnswers};
+use tribunal_nemesis::Strength;
+use tribunal_nemesis::schedule::Targets;
+
+use super::connections::TRAFFIC_WITHIN;
+use super::script::fault_on;
+use super::{
+    Attempt, Cast, Goal, Layout, Obstacle, Rank, Scenario, ServiceLayout, Step, take_away,
+};
+
+pub const SCENARIO: Scenario = Scenario {
+    name: "last-jobs",
+    attempts,
+};
+
+/// A new connection takes several responses, and some must get as far as a job.
+const LOSS: Strength = Strength::Percent(25);
+
+/// Shorter than the timeout after which a queue delivers a job again.
+const LOSS_TIME: Duration = Duration::from_secs(2);
+
+fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
+    if !layout.has_jobs {
+        return Err(Obstacle::Needs("the workload jobs"));
+    }
+
+    // Without a service that only works in the background, the workers are where the jobs arrive.
+    let mut workers = Vec::from_iter(layout.services.iter().enumerate());
+    workers.retain(|(_, it)| it.has_clients || it.callers.is_empty());
+    workers.sort_by_key(|(_, it)| it.has_clients);
+
+    let losses = workers
+        .iter()
+        .filter(|(_, it)| !edges_of(layout, it).is_empty());
+    let losses = losses
+        .map(|(position, _)| Attempt::new(Rank::Last, *position, LostAnswers, lose_responses));
+    let kills = workers.iter().filter(|(_, it)| it.allows(Kill, 1));
+    let kills = kills.map(|(position, _)| Attempt::new(Rank::Last, *position, Kill, kill));
+    layout.require_any(losses.chain(kills).take(1).collect(), Kill)
+}
+
+fn edges_of(layout: &Layout, caller: &ServiceLayout) -> Vec<Targets> {
+    let edges = layout
+        .edges
+        .iter()
+        .filter(|it| it.kinds.contains(&LostAnswers));
+    let targets = edges.map(|it| it.targets.clone());
+    targets
+        .filter(|it| matches!(it, Targets::Edge(edge) if edge.caller == caller.name))
+        .collect()
+}
+
+/// Nothing tells which of its dependencies is the broker.
+fn lose_responses(cast: &mut Cast<'_>) -> Vec<Step> {
+    let mut steps = Vec::new();
+    for edge in edges_of(cast.layout, cast.service()) {
+        let mut fault = fault_on(LostAnswers, edge);
+        fault.strength = Some(LOSS);
+        steps.push(Step::Hold(fault));
+    }
+    steps.extend([Step::AwaitEffect(TRAFFIC_WITHIN), Step::Outlast(LOSS_TIME)]);
+    steps
+}
+
+fn kill(cast: &mut Cast<'_>) -> Vec<Step> {
+    vec![
+        Step::Reach(Goal::Writes(1)),
+        Step::Inject(take_away(Kill, &[cast.leader])),
+    ]
+}

@@ -1,0 +1,177 @@
+//! Jobs that are submitted at the pace of the workers. Clients ask whether the latest ones have run, and
+//! submit another whenever few are waiting.
+
+use std::collections::BTreeSet;
+
+use rand::RngExt;
+use rand_chacha::ChaCha8Rng;
+use tribunal_checker::jobs::{RUNS, SUBMIT, count_runs};
+use tribunal_histories::Value;
+use tribunal_runtime::adapter::{Completion, Invocation};
+
+use super::{LoadParams, Workload, op};
+
+/// So many jobs may wait. That keeps a few workers busy, and they are idle soon after the last one.
+const WINDOW: usize = 6;
+
+/// All waiting jobs may be lost. So another follows after this many reads, and then twice as many each time.
+const READS_UNTIL_EXTRA: u64 = 25;
+
+/// One in so many reads is for a job that later ones have overtaken.
+const OVERTAKEN_ONE_IN: u32 = 5;
+
+pub struct Jobs {
+    stream: ChaCha8Rng,
+    /// The number before that of the first job.
+    unused: i64,
+    last_submitted: i64,
+    /// The jobs whose submission has no outcome yet.
+    open: usize,
+    /// The accepted jobs that have not been seen to run.
+    pending: BTreeSet<i64>,
+    /// The highest job that has, and the number of all those.
+    last_done: i64,
+    done: u64,
+    reads_since_submit: u64,
+}
+
+impl Jobs {
+    pub fn new(params: &LoadParams) -> Jobs {
+        Jobs {
+            stream: params.stream(0),
+            unused: params.keys_from,
+            last_submitted: params.keys_from,
+            open: 0,
+            pending: BTreeSet::new(),
+            last_done: params.keys_from,
+            done: 0,
+            reads_since_submit: 0,
+        }
+    }
+
+    /// A new job, however many are waiting.
+    pub fn submit(&mut self) -> Invocation {
+        self.last_submitted += 1;
+        self.open += 1;
+        self.reads_since_submit = 0;
+        op(SUBMIT, Value::Null, self.last_submitted.into())
+    }
+
+    pub fn last_submitted(&self) -> i64 {
+        self.last_submitted
+    }
+
+    pub fn last_done(&self) -> i64 {
+        self.last_done
+    }
+
+    pub fn count_done(&self) -> u64 {
+        self.done
+    }
+
+    /// A read for each accepted job that has not been seen to run.
+    pub fn pending_reads(&self) -> Vec<Invocation> {
+        self.pending.iter().copied().map(runs).collect()
+    }
+
+    fn has_room(&self) -> bool {
+        let waiting = self.open + self.pending.range(self.last_done..).count();
+        match waiting.checked_sub(WINDOW) {
+            // Reads must get their turns even if every submission fails.
+            None => self.reads_since_submit > 0,
+            Some(extra) => {
+                self.reads_since_submit
+                    >= READS_UNTIL_EXTRA.saturating_mul(2_u64.saturating_pow(extra as u32))
+            }
+        }
+    }
+
+    fn choose_job(&mut self) -> i64 {
+        let mut oldest = self.last_done;
+        if self.stream.random_ratio(1, OVERTAKEN_ONE_IN) {
+            oldest = self
+                .pending
+                .first()
+                .map_or(oldest, |first| oldest.min(*first));
+        }
+        let drawn = self.stream.random_range(oldest..=self.last_submitted);
+        self.pending
+            .range(..=drawn)
+            .next_back()
+            .copied()
+            .unwrap_or(drawn)
+    }
+}
+
+impl Workload for Jobs {
+    fn next(&mut self, _worker: usize) -> Invocation {
+        if self.has_room() {
+            return self.submit();
+        }
+        self.reads_since_submit += 1;
+        runs(self.choose_job())
+    }
+
+    fn observe(&mut self, _worker: usize, invocation: &Invocation, completion: &Completion) {
+        if invocation.f == SUBMIT {
+            self.open -= 1;
+        }
+        let (&Value::Int(job), Completion::Ok(answer)) = (&invocation.value, completion) else {
+            return;
+        };
+
+        if invocation.f == SUBMIT {
+            self.pending.insert(job);
+        } else if count_runs(answer) > Some(0) && self.pending.remove(&job) {
+            self.last_done = self.last_done.max(job);
+            self.done += 1;
+        }
+    }
+
+    fn as_jobs(&mut self) -> Option<&mut Jobs> {
+        Some(self)
+    }
+
+    /// A job that has run may have run again since.
+    fn final_reads(&self) -> Vec<Invocation> {
+        (self.unused..=self.last_submitted).map(runs).collect()
+    }
+
+    fn probe(&self) -> Invocation {
+        runs(self.unused)
+    }
+}
+
+fn runs(job: i64) -> Invocation {
+    op(RUNS, Value::Null, job.into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tests::test_params;
+
+    /// The number of jobs in 10,000 operations. `has_run` gets a job and the number of an operation.
+    fn count_submitted(has_run: fn(i64, i64) -> bool) -> i64 {
+        let mut jobs = Jobs::new(&test_params(1));
+        for now in 0..10_000 {
+            let invocation = jobs.next(0);
+            let Value::Int(job) = invocation.value else {
+                panic!("{invocation:?}");
+            };
+            jobs.observe(
+                0,
+                &invocation,
+                &Completion::Ok(i64::from(has_run(job, now)).into()),
+            );
+        }
+        jobs.last_submitted()
+    }
+
+    #[test]
+    fn jobs_come_at_the_pace_of_the_workers_even_after_a_loss() {
+        assert!((100..115).contains(&count_submitted(|job, now| job <= now / 100)));
+        assert!(count_submitted(|_, _| false) < 20);
+        assert!(count_submitted(|job, _| job > 8) > 2000);
+    }
+}
