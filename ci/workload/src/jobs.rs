@@ -74,6 +74,10 @@ impl Jobs {
         self.pending.iter().copied().map(runs).collect()
     }
 
+    pub fn forget_overtaken(&mut self) {
+        self.pending = self.pending.split_off(&self.last_done);
+    }
+
     fn has_room(&self) -> bool {
         let waiting = self.open + self.pending.range(self.last_done..).count();
         match waiting.checked_sub(WINDOW) {

@@ -137,7 +137,7 @@ impl Conductor<'_> {
                 .course
                 .time_waited_with(&Symptom::StalledJobs)
                 .is_zero();
-        match JobWatch::new(&self.running.live.run, self.plan.load.settle) {
+        match JobWatch::new(&self.running.live.run, &self.plan) {
             Some(mut jobs) if can_run => jobs.settle().await.map(Some),
             _ => Ok(None),
         }

@@ -1,7 +1,7 @@
 //! Waits for the jobs of the workload `jobs`.
 //!
 //! ```text
-//!   no job runs for `limits.settle` ── final reads ── one more job ── final reads
+//!   no job runs within the limit ── final reads ── one more job ── final reads
 //! ```
 //!
 //! The first final reads make the waiting jobs overdue. The new job lets the checker tell a lost job from
@@ -14,7 +14,9 @@ use tokio::time::{Instant, sleep};
 use tribunal_adapter::{Client, Completion, Invocation};
 use tribunal_cluster::run_state::RunState;
 use tribunal_histories::Value;
+use tribunal_plan::Plan;
 use tribunal_record::course::{Settlement, Symptom};
+use tribunal_terminal::units::plural;
 use tribunal_workload::{Jobs, REST_AFTER_FAILURE};
 
 use super::settling::{BACKLOG_FACTOR, poll_interval};
@@ -27,8 +29,9 @@ const RECONNECT_TIME: Duration = Duration::from_secs(5);
 
 pub struct JobWatch<'a> {
     run: &'a RunState,
-    /// The time in which some job must run.
+    /// The time in which a new job must run, and that for one that a fault has left behind.
     limit: Duration,
+    settle: Duration,
     /// The position of the node that it asks. After an error, it asks the next one.
     index: usize,
     client: Option<(u64, Box<dyn Client>)>,
@@ -45,11 +48,12 @@ enum Progress {
 
 impl<'a> JobWatch<'a> {
     /// `None` for any other workload.
-    pub fn new(run: &'a RunState, limit: Duration) -> Option<JobWatch<'a>> {
+    pub fn new(run: &'a RunState, plan: &Plan) -> Option<JobWatch<'a>> {
         run.workload().as_jobs()?;
         Some(JobWatch {
             run,
-            limit,
+            limit: plan.recovery_limit(),
+            settle: plan.load.settle,
             index: 0,
             client: None,
             last_error: String::new(),
@@ -77,7 +81,7 @@ impl<'a> JobWatch<'a> {
         if self.await_all(limit).await? != Progress::Done {
             refuse!(
                 "{name} ran no job within {limit:?}, without any fault; is a worker running, and does `runs` see \
-                 what it records? A long job needs `settle` under [limits]"
+                 what it records? A long job needs `recovery` under [limits]"
             );
         }
         Ok(())
@@ -103,6 +107,8 @@ impl<'a> JobWatch<'a> {
         }
 
         let _pause = self.run.gate.close(self.run.options.timeout).await;
+        // Jobs that later ones have overtaken may still be delivered again, so they are not overdue.
+        self.jobs().forget_overtaken();
         self.probe_overdue(WAKE_UP_TIME.min(self.limit)).await?;
         Ok(Some(Symptom::StalledJobs))
     }
@@ -110,7 +116,17 @@ impl<'a> JobWatch<'a> {
     /// Waits after the load until all jobs have run, and submits none meanwhile.
     pub async fn settle(&mut self) -> anyhow::Result<Settlement> {
         let began = Instant::now();
-        Ok(match self.await_all(self.limit).await? {
+        let mut progress = self.await_all(RECONNECT_TIME.min(self.settle)).await?;
+        if progress != Progress::Done {
+            let jobs = plural(self.jobs().pending_reads().len() as u64, "job");
+            self.run.progress.print_line(&format!(
+                "still waiting: {jobs} did not run yet; `limits.settle` allows {:?}",
+                self.settle
+            ));
+            progress = self.await_all(self.settle).await?;
+        }
+
+        Ok(match progress {
             Progress::Done => Settlement::Right,
             Progress::Slow => Settlement::Shrinking {
                 keys: self.jobs().pending_reads().len(),

@@ -243,7 +243,7 @@ impl<'a> Conductor<'a> {
         if let Some(tests) = &self.tests {
             tests.try_on(&mut self.running).await?;
         }
-        if let Some(mut jobs) = JobWatch::new(&self.running.live.run, self.plan.load.settle) {
+        if let Some(mut jobs) = JobWatch::new(&self.running.live.run, &self.plan) {
             jobs.try_without_faults().await?;
         }
         self.running.live.maintenance.try_all().await

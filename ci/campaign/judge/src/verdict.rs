@@ -19,8 +19,8 @@ use super::edges::{NodeEdges, service_reports};
 use super::history::{self, Refutation};
 use super::live::{self, LiveResult};
 use super::{
-    activity, assertions, containers, contract, detection, invariants, leads, liveness, node_ends,
-    overload, own_check, own_tests, replicas, summary, termination, time_limit, traces,
+    activity, assertions, containers, contract, detection, invariants, jobs, leads, liveness,
+    node_ends, overload, own_check, own_tests, replicas, summary, termination, time_limit, traces,
     user_orders,
 };
 
@@ -60,6 +60,7 @@ pub async fn judge_run(
         live::cross_check(live, &mut checks);
     }
     for check in &mut checks {
+        jobs::name_limit(check, plan);
         overload::note_wait_for_reads(check, &record.course);
     }
     checks.extend(check_record(plan, record, folder).await?);

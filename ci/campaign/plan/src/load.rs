@@ -31,6 +31,9 @@ const DEFAULT_TIMEOUT: Time = Time(Duration::from_secs(5));
 /// with a wrong read waits so long.
 const DEFAULT_SETTLE: Duration = Duration::from_secs(30);
 
+/// Celery on Redis looks for abandoned jobs every 100 s, however short its visibility timeout is.
+const JOBS_SETTLE: Duration = Duration::from_secs(120);
+
 /// The minimum for small clusters. With fewer clients, operations hardly ever overlap.
 const CLIENTS_MIN: u16 = 6;
 
@@ -112,7 +115,7 @@ impl LoadPlan {
             patience: options.patience.unwrap_or(DEFAULT_PATIENCE),
             timeout: options.timeout.unwrap_or(usual.timeout),
             retry: options.retry.unwrap_or(false),
-            settle: settle_limit(info),
+            settle: settle_limit(info, workload),
             keys: options.keys.unwrap_or(defaults.keys),
             ops_per_key: options.ops_per_key.unwrap_or(DEFAULT_OPS_PER_KEY),
             txn_keys: options.txn_keys.or(defaults.txns.map(|txns| txns.keys)),
@@ -268,9 +271,14 @@ fn usual_limits(
     }
 }
 
-fn settle_limit(info: &SystemInfo) -> Duration {
+fn settle_limit(info: &SystemInfo, workload: &WorkloadInfo) -> Duration {
+    let usual = if workload.has_jobs() {
+        JOBS_SETTLE
+    } else {
+        DEFAULT_SETTLE
+    };
     let limits = info.services().filter_map(|it| it.limits.settle);
-    limits.map(|limit| limit.0).max().unwrap_or(DEFAULT_SETTLE)
+    limits.map(|limit| limit.0).max().unwrap_or(usual)
 }
 
 /// A table with `recovery-only` may be meant only for the command after `--`.

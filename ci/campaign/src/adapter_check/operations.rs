@@ -99,7 +99,7 @@ impl OperationTally {
 
 /// Performs one operation at a time, on each node in turn, until one of each kind took effect.
 pub async fn check_operations(plan: &Plan, run: &RunState) -> anyhow::Result<String> {
-    if let Some(mut jobs) = JobWatch::new(run, plan.load.settle) {
+    if let Some(mut jobs) = JobWatch::new(run, plan) {
         jobs.try_without_faults().await?;
     }
 

@@ -144,7 +144,7 @@ impl<'a> Health<'a> {
             return Ok(Some(Symptom::DivergedReplicas));
         }
 
-        if let Some(mut jobs) = JobWatch::new(self.load.run(), self.load.plan.load.settle) {
+        if let Some(mut jobs) = JobWatch::new(self.load.run(), self.load.plan) {
             return jobs.check_workers().await;
         }
 

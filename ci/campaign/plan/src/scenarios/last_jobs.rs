@@ -24,6 +24,9 @@ const LOSS: Strength = Strength::Percent(25);
 /// Shorter than the timeout after which a queue delivers a job again.
 const LOSS_TIME: Duration = Duration::from_secs(2);
 
+/// A worker rests after an error, so a turn may lose only one response, and not each has a job.
+const LOSS_TURNS: usize = 4;
+
 fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
     if !layout.has_jobs {
         return Err(Obstacle::Needs("the workload jobs"));
@@ -37,8 +40,10 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
     let losses = workers
         .iter()
         .filter(|(_, it)| !edges_of(layout, it).is_empty());
-    let losses = losses
-        .map(|(position, _)| Attempt::new(Rank::Last, *position, LostAnswers, lose_responses));
+    let losses = losses.map(|(position, _)| Attempt {
+        turns: LOSS_TURNS,
+        ..Attempt::new(Rank::Last, *position, LostAnswers, lose_responses)
+    });
     let kills = workers.iter().filter(|(_, it)| it.allows(Kill, 1));
     let kills = kills.map(|(position, _)| Attempt::new(Rank::Last, *position, Kill, kill));
     layout.require_any(losses.chain(kills).take(1).collect(), Kill)
