@@ -13,6 +13,7 @@ mod explorer;
 mod files;
 mod findings;
 mod jepsen_store;
+mod jobs;
 mod languages;
 mod layers;
 mod lifecycle;

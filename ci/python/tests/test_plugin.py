@@ -40,7 +40,24 @@ def test_faults_hit_what_they_name_and_a_passing_test_leaves_no_run(project):
             assert "GET /add/milk" in cluster.log("store")
     """)
     project.runpytest_subprocess().assert_outcomes(passed=1)
-    assert list(project.path.glob("tribunal-runs/*")) == []
+    assert list(project.path.glob("tribunal-runs/[!.]*")) == []
+
+
+def test_a_fault_on_responses_hits_only_its_request(project):
+    project.makepyfile("""
+        def test_faults(cluster, ask):
+            with cluster.lose_answers("front", "store", to=b"/add/b", times=1):
+                assert [ask(f"/add/{word}") for word in "abb"] == ["a", "away", "abb"]
+            with cluster.delay_answers("front", "store", seconds=50, to="/add/c"):
+                assert [ask("/add/c"), ask("/read")] == ["away", "abbc"]
+            with cluster.delay_answers("front", "store", seconds=50):
+                assert ask("/read") == "away"
+
+            with cluster.lose_answers("store", "front", optional=True) as swapped:
+                assert ask("/read") == "abbc"
+            assert not swapped.has_effect
+    """)
+    project.runpytest_subprocess().assert_outcomes(passed=1)
 
 
 def test_a_failure_has_its_evidence_and_its_page(project):

@@ -7,6 +7,7 @@ mod project;
 mod needs_docker {
     mod antithesis;
     mod disks;
+    mod habits;
     mod lifetimes;
     mod like_docker;
     mod runs;

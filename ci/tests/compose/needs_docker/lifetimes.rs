@@ -10,9 +10,9 @@ fn a_health_check_that_passes_before_the_first_port_is_not_enough() {
         services:
           db:
             image: ${IMAGE}
-            command: sh -c 'sleep 1; exec httpd -f -p 80'
+            command: sh -c 'until [ -e /checked ]; do sleep 0.1; done; sleep 0.5; exec httpd -f -p 80'
             expose: [80]
-            healthcheck: { test: "true", interval: 1m }
+            healthcheck: { test: "touch /checked", interval: 3s }
           migrate:
             image: ${IMAGE}
             command: sh -c 'nc db 80 </dev/null'
@@ -36,7 +36,7 @@ fn services_that_are_healthy_only_together_can_start() {
           first:
             image: ${IMAGE}
             command: sleep 1000
-            healthcheck: { test: "nc second 80 </dev/null" }
+            healthcheck: { test: "nc second 80 </dev/null", interval: 200ms }
           second:
             image: ${IMAGE}
             command: httpd -f -p 80
@@ -56,7 +56,7 @@ fn a_worker_that_gives_up_never_leaves_the_run_valid() {
           db: { image: "${IMAGE}", command: httpd -f -p 80, expose: [80] }
           worker:
             image: ${IMAGE}
-            command: sh -c 'while nc db 80 </dev/null; do sleep 0.05; done; exit ${CODE}'
+            command: sh -c 'while true; do nc db 80 </dev/null || exit ${CODE}; sleep 0.05; done'
             depends_on: [db]
         "#,
     );

@@ -9,7 +9,7 @@ services:
   db:
     image: ${IMAGE}
     command: nc -ll -p 5000 -e sh -c 'while read -r line; do echo "$$line"; done'
-    healthcheck: { test: "netstat -ltn | grep -q :5000" }
+    healthcheck: { test: "netstat -ltn | grep -q :5000", interval: 200ms }
     networks: { back: { ipv4_address: 10.20.0.5 } }
   seed:
     image: ${IMAGE}
@@ -23,7 +23,7 @@ services:
     depends_on: { db: { condition: service_healthy } }
   stranger:
     image: ${IMAGE}
-    command: sleep 1000
+    command: tail -f /dev/null
 networks:
   back: { ipam: { config: [{ subnet: 10.20.0.0/24 }] } }
 "#;
@@ -119,7 +119,13 @@ fn a_service_that_does_not_recover_is_found_before_a_kill_cures_it() {
 #[ignore = "needs Docker: run by .ci/run"]
 fn a_suite_that_never_passes_is_refused_with_the_end_of_its_output() {
     let suite = ["sh", "-c", "seq 30; echo no such port; exit 1"];
-    let (code, _, said) = project().run("run compose.yaml", &suite);
+    let project =
+        Project::new("services: { db: { image: '${IMAGE}', command: tail -f /dev/null } }");
+    project.write(
+        "system.toml",
+        "version = 1\nname = 'db'\ncompose = 'compose.yaml'\nlimits.start = '5s'",
+    );
+    let (code, _, said) = project.run("run .", &suite);
 
     assert_eq!(code, 254, "{said}");
     assert_has(&said, &["only published ports", "  30\n  no such port"]);
@@ -129,18 +135,15 @@ fn a_suite_that_never_passes_is_refused_with_the_end_of_its_output() {
 #[ignore = "needs Docker: run by .ci/run"]
 fn only_containers_with_a_common_network_can_connect() {
     let project = project();
-    let ping_from = |service: &str, address: &str| {
+    for (service, outcome) in [("app", " 0% packet loss"), ("stranger", "100% packet loss")] {
         let place = format!("{{container@{service}}}");
-        let flags = "run compose.yaml --faults none --time 100ms";
-        project.run(flags, &[&place, "ping", "-c1", "-W1", address])
-    };
-
-    let (code, _, said) = ping_from("app", "{address@db}");
-    assert_eq!(code, 0, "{said}");
-
-    let (code, _, said) = ping_from("stranger", "{address@db}");
-    assert_eq!(code, 254, "{said}");
-    assert_has(&said, &["100% packet loss"]);
+        let ping = format!("ping -c1 -W1 {{address@db}} | grep '{outcome}'");
+        let (code, _, said) = project.run(
+            "run compose.yaml --faults none --time 100ms",
+            &[&place, "sh", "-c", &ping],
+        );
+        assert_eq!(code, 0, "{said}");
+    }
 }
 
 #[test]
