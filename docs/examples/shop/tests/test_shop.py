@@ -7,14 +7,10 @@ from tribunal_pytest import eventually
 
 
 def test_money_is_paid_in_at_most_once(cluster, shop):
-    accounts = range(1, 81)
-    with cluster.lose_answers("app", "db", percent=15):
-        for account in accounts:
-            with suppress(OSError):
-                shop(f"top_up/{account}/10")
+    with cluster.lose_answers("app", "db", to=b"COMMIT", times=1), suppress(OSError):
+        shop("top_up/1/10")
 
-    paid_twice = [account for account in accounts if shop(f"balance/{account}") > 10]
-    assert not paid_twice
+    assert shop("balance/1") == 10
 
 
 def test_every_order_is_paid(cluster, shop):
