@@ -119,7 +119,7 @@ fn help_is_grouped_and_the_short_one_of_run_fits_on_a_screen() {
         "\n  tribunal adapter new ",
         "\nTest your system:\n  adapter ",
         "\nCheck a protocol:\n",
-        "\nJudge a history:\n  verify       Judge ",
+        "\nCheck a history:\n  verify       Check ",
         "\nRun it in CI:\n",
     ];
     assert_contains(&place.run("--help").stdout, &parts);

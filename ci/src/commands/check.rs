@@ -42,13 +42,13 @@ use self::stages::{CheckPlan, CheckResults};
 pub struct CheckArgs {
     /// The system to check (see `tribunal list systems`)
     pub system: String,
-    /// Check a wrong version (see `tribunal list bugs`)
+    /// Check the system with a seeded bug (see `tribunal list bugs`)
     #[arg(long, value_name = "NAME")]
     pub bug: Option<String>,
     /// When persists complete
     #[arg(long, default_value = "staged", value_name = "HOST", value_parser = host_parser())]
     pub host: Granularity,
-    /// Draw the path to a violation as an HTML page
+    /// Write the counterexample as an HTML report
     #[arg(long, value_name = "PAGE")]
     pub html: Option<PathBuf>,
     #[command(flatten)]
@@ -65,7 +65,7 @@ pub struct CheckArgs {
     /// End with this many simulated seeds, and begin with a fifth as many
     #[arg(long = "seed-count", alias = "seeds", value_name = "N", default_value_t = LAST_SEEDS, value_parser = in_range(0..=u64::from(u32::MAX)), conflicts_with_all = ["explore", "profile", "from", "property"])]
     pub seeds: u64,
-    /// Spend up to this time on a shorter path to a seed's violation [default: a few seconds' work]
+    /// Spend up to this time on shortening a seed's counterexample [default: a few seconds' work]
     #[arg(long, value_name = "TIME")]
     pub shorten: Option<Time>,
     /// After the usual searches, go on until this time is up: with seeds for up to half of it, then
@@ -87,8 +87,7 @@ pub struct CheckArgs {
     /// Stop after this time, as in 90s or 10m
     #[arg(long = "time-limit", alias = "timeout", value_name = "TIME")]
     pub timeout: Option<Time>,
-    /// Stop when the process uses more memory than this, as in 512MiB [default: 80 % of the
-    /// machine's]
+    /// Stop when the process uses more memory than this, as in 512MiB [default: 80 % of the host's]
     #[arg(long, value_name = "SIZE")]
     pub memory: Option<Size>,
     /// Number of threads [default: one for each core]
@@ -101,7 +100,7 @@ pub struct CheckArgs {
     #[arg(long, value_name = "DIR", conflicts_with_all = ["explore", "checkpoint"])]
     pub resume: Option<PathBuf>,
     /// Move fingerprints of states to files in this folder when the process would exceed
-    /// `--memory`, or half of the machine's memory
+    /// `--memory`, or half of the host's memory
     #[arg(long, value_name = "DIR", conflicts_with = "explore")]
     pub spill: Option<PathBuf>,
     /// The search engine [default: stateright; compact for --checkpoint, --resume and --spill]

@@ -29,10 +29,10 @@ use super::check::{BoundArgs, CheckArgs, host_parser};
 /// `tribunal explore`.
 #[derive(Args, Debug)]
 pub struct ExploreArgs {
-    /// The system (see `tribunal list systems`), or a page that `check` or `simulate` wrote
+    /// The system (see `tribunal list systems`), or an HTML report that `check` or `simulate` wrote
     #[arg(value_name = "SYSTEM|PAGE")]
     system: String,
-    /// Explore a wrong version (see `tribunal list bugs`)
+    /// Explore the system with a seeded bug (see `tribunal list bugs`)
     #[arg(long, value_name = "NAME")]
     bug: Option<String>,
     /// When persists complete
@@ -44,7 +44,7 @@ pub struct ExploreArgs {
     /// Begin after a scripted prefix, or at the `start` [default: start, for most systems]
     #[arg(long = "prefix", alias = "from", value_name = "PREFIX")]
     from: Option<String>,
-    /// Judge only this property (see `tribunal list properties`)
+    /// Check only this property (see `tribunal list properties`)
     #[arg(long, value_name = "NAME")]
     property: Option<String>,
     /// Begin after these steps, as the page writes them, such as 0.7.3
@@ -53,7 +53,7 @@ pub struct ExploreArgs {
     /// Also carry out every step on real processes
     #[arg(long)]
     processes: bool,
-    /// Write the path as a page for `replay`, instead of serving it
+    /// Write the path as an HTML report for `replay`, instead of serving it
     #[arg(long, value_name = "PAGE", conflicts_with_all = ["processes", "address"])]
     html: Option<PathBuf>,
     /// The address to listen on [default: 127.0.0.1:8080, or any free port]

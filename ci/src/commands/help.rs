@@ -28,7 +28,7 @@ const GROUPS: [(&str, &[&str]); 6] = [
         "Check a protocol",
         &["protocol", "check", "simulate", "explore"],
     ),
-    ("Judge a history", &["verify", "convert"]),
+    ("Check a history", &["verify", "convert"]),
     ("Run it in CI", &["suite", "soak", "merge"]),
     (
         "Other commands",
@@ -58,7 +58,7 @@ const SHORT_RUN_HELP: &str = "\
   -c, --concurrency <N>   Number of clients that work at the same time
       --rate <R>          Operations per second that all clients aim for
       --set <NAME=VALUE>  Change a setting (`tribunal list settings`)
-      --bug <NAME>        Run a wrong version (`tribunal list bugs`)
+      --bug <NAME>        Run with a seeded bug (`tribunal list bugs`)
   -s, --seed <S>          Seed of the operations and faults
       --seed-count <N>    Run N times, each time with the next seed
   -o, --out <DIR>         Folder for the results of runs
@@ -75,13 +75,13 @@ const SHORT_SOAK_HELP: &str = "\
   COMMAND  Your own test, which runs again and again under faults
 
       --for <TIME>        Time after which the soak ends, such as 30m
-  -f, --faults <LIST>     Faults to draw from (`tribunal list faults`), or all
+  -f, --faults <LIST>     Faults to pick from (`tribunal list faults`), or all
   -w, --workload <NAME>   Use only this workload (`tribunal list workloads`)
   -n, --nodes <N>         Number of nodes in the cluster
   -t, --time <TIME>       Time of each run under load and faults, such as 60s
       --set <NAME=VALUE>  Change a setting (`tribunal list settings`)
   -s, --seed <S>          Seed of the first run
-      --shard <K/N>       Run the K-th of N parts of the seeds, for N machines
+      --shard <K/N>       Run the K-th of N parts of the seeds, for N hosts
       --keep all          Also keep valid runs and repeated failures
   -o, --out <DIR>         Folder for the results of runs
       --format json       Print one JSON object

@@ -81,8 +81,7 @@ pub struct MeaningArgs {
     /// end, duration_ms, status, …, or none; repeat the flag for several fields; '*=none' ignores all unknown fields
     #[arg(long, value_parser = parse_field, allow_hyphen_values = true, value_name = "NAME=WHAT")]
     pub field: Vec<WordMeaning>,
-    /// Compare answers with written values as they are [default: if no answer is a written value, try
-    /// notations such as base64]
+    /// Compare responses with written values as they are [default: if no response is a written value, try notations such as base64]
     #[arg(long)]
     pub as_written: bool,
     /// Whether a line that repeats another, times included, is another operation [default: ask, if the

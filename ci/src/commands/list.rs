@@ -51,13 +51,13 @@ pub struct ListArgs {
 pub enum ListKind {
     /// Systems to check, simulate or run
     Systems,
-    /// Wrong versions of systems, each with its source
+    /// Seeded bugs of systems, each with its source
     Bugs,
     /// Faults that `run` can inject
     Faults,
     /// Operations that the clients of a run perform
     Workloads,
-    /// Specifications that `verify` judges histories by
+    /// Specifications that `verify` checks histories against
     Specs,
     /// Properties that `check` and `simulate` test
     Properties,

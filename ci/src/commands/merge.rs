@@ -34,7 +34,7 @@ pub struct MergeArgs {
     /// Folders with results of `suite`, `soak` or `check --shard`, such as tribunal-runs
     #[arg(required = true, value_name = "FOLDER")]
     pub folders: Vec<PathBuf>,
-    /// Where to write merged.html, merged.xml and the moments that soaks have learnt
+    /// Where to write merged.html, merged.xml and the trigger points that soaks have learnt
     #[arg(long, short, value_name = "DIR", default_value = ".")]
     pub out: PathBuf,
 }

@@ -53,7 +53,7 @@ use tribunal_terminal::log;
 use tribunal_terminal::output::{self, Detail, OutputFormat};
 
 /// Tests distributed systems: checks every reachable state of a small cluster, runs the same code
-/// as real processes under faults, and judges what the clients saw.
+/// as real processes under faults, and checks what the clients saw.
 ///
 /// Exit codes: 0 valid, 1 invalid, 2 unknown, 254 wrong usage or unreadable input, 255 a failure
 /// of Tribunal itself.
@@ -84,7 +84,7 @@ pub struct Cli {
 
 #[derive(Subcommand, Debug)]
 enum CliCommand {
-    /// Run real processes under faults, and judge what their clients saw
+    /// Run real processes under faults, and check what their clients saw
     Run(Box<campaigns::RunArgs>),
     /// Check every reachable state of a small cluster
     Check(Box<check::CheckArgs>),
@@ -94,9 +94,9 @@ enum CliCommand {
     Explore(Box<explore::ExploreArgs>),
     /// Restart a node on every disk that a power loss or kill can leave
     Crashes(Box<campaigns::CrashArgs>),
-    /// List systems, wrong versions, faults, workloads and other names
+    /// List systems, seeded bugs, faults, workloads and other names
     List(list::ListArgs),
-    /// Judge recorded histories: files, or the folders of runs
+    /// Check recorded histories: files, or the folders of runs
     Verify(Box<verify::VerifyArgs>),
     /// Repeat a run from its folder: same seed, same faults
     Replay(campaigns::ReplayArgs),
@@ -114,7 +114,7 @@ enum CliCommand {
     Port(campaigns::PortArgs),
     /// Stop a system that is up, and show the verdict
     Down(campaigns::DownArgs),
-    /// Write the page of a run again
+    /// Write the HTML report of a run again
     Report(report::ReportArgs),
     /// Show a folder of runs in the browser
     Serve(serve::ServeArgs),
@@ -124,7 +124,7 @@ enum CliCommand {
     Protocol(protocol::ProtocolArgs),
     /// Run a list of commands and compare their verdicts, for CI
     Suite(suite::SuiteArgs),
-    /// Join the results of several machines: table, page and JUnit file
+    /// Join the results of several hosts: table, HTML report, JUnit file
     Merge(merge::MergeArgs),
     /// Convert a recorded history to another format
     Convert(convert::ConvertArgs),
@@ -134,7 +134,7 @@ enum CliCommand {
     Files(files::FilesArgs),
     /// Show or empty the cache of images for Compose files
     Images(images::ImagesArgs),
-    /// Show which faults and networks work on this machine
+    /// Show which faults and networks work on this host
     Doctor,
     /// Print the completions for a shell
     Completions(shell::CompletionsArgs),

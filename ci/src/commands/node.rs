@@ -24,8 +24,7 @@ use tribunal_runtime::systems::BuiltIn;
 use tribunal_terminal::exit::{report_error, usage};
 use tribunal_terminal::log;
 
-/// Plays one node of a built-in system, or of an example machine, until
-/// SIGTERM.
+/// Plays one node of a built-in system, or of an example state machine, until SIGTERM.
 #[derive(Args, Clone, Debug)]
 pub struct NodeOptions {
     /// The system
@@ -55,7 +54,7 @@ pub struct NodeOptions {
     #[arg(long, value_name = "DIR")]
     pub data: PathBuf,
 
-    /// Run a wrong version of the system (see `tribunal list bugs`)
+    /// Run the system with a seeded bug (see `tribunal list bugs`)
     #[arg(long, value_name = "NAME")]
     pub bug: Option<String>,
 
@@ -72,7 +71,7 @@ pub struct NodeOptions {
     #[arg(long, value_name = "MS", default_value_t = default_ms(|spans| spans.election))]
     pub election_ms: u64,
 
-    /// Time before a message without an answer is sent again
+    /// Time before a message without a response is sent again
     #[arg(long, value_name = "MS", default_value_t = default_ms(|spans| spans.retry))]
     pub retry_ms: u64,
 

@@ -38,7 +38,7 @@ const SEEDS: Seeds = Seeds {
 pub struct SimulateArgs {
     /// The system (see `tribunal list systems`)
     pub system: String,
-    /// Simulate a wrong version (see `tribunal list bugs`)
+    /// Simulate the system with a seeded bug (see `tribunal list bugs`)
     #[arg(long, value_name = "NAME")]
     pub bug: Option<String>,
     /// Seeds to run, both ends included
@@ -63,10 +63,10 @@ pub struct SimulateArgs {
     /// Stop after this time, as in 90s or 10m
     #[arg(long = "time-limit", alias = "timeout", value_name = "TIME")]
     pub timeout: Option<Time>,
-    /// Spend up to this time on a shorter path to a violation [default: a few seconds' work]
+    /// Spend up to this time on shortening a counterexample [default: a few seconds' work]
     #[arg(long, value_name = "TIME")]
     pub shorten: Option<Time>,
-    /// Draw the path to a violation as an HTML page
+    /// Write the counterexample as an HTML report
     #[arg(long, value_name = "PAGE")]
     pub html: Option<PathBuf>,
     /// Write every event of a single seed to a file, one per line

@@ -62,7 +62,7 @@ pub struct SuiteArgs {
     /// Run only entries whose name contains this text; repeat the flag for several texts
     #[arg(long, value_name = "TEXT")]
     pub only: Vec<String>,
-    /// Run the K-th of N parts of the suite; the parts are the same on every machine
+    /// Run the K-th of N parts of the suite; the parts are the same on every host
     #[arg(long, value_name = "K/N", value_parser = parse_shard)]
     pub shard: Option<(usize, usize)>,
     /// Run at most N seeds of each entry; the share that must match stays the same

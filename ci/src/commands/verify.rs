@@ -164,7 +164,8 @@ pub struct VerifyArgs {
     /// Write an order of the transactions that proves their isolation level to this file
     #[arg(long, value_name = "FILE")]
     pub certificate: Option<PathBuf>,
-    /// Draw the violation on a page, in this file; for several histories, in this folder
+    /// Write the counterexample as an HTML report to this file; for several histories, to this
+    /// folder
     #[arg(long, value_name = "PATH")]
     pub html: Option<PathBuf>,
     /// How many answers were tried to come here, where several ways to read a file are compared.

@@ -21,7 +21,7 @@ use super::NODES_MAX;
 use super::target_choice::TargetChoice;
 use super::types::List;
 
-/// Options for drawing faults from the seed.
+/// Options for generating faults from the seed.
 #[derive(Args, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", default)]
 pub struct FaultOptions {

@@ -27,7 +27,7 @@ pub struct FaultOrder {
     pub kind: Option<String>,
     /// A service or a node, several with commas, all, rolling, or a role such as leader or db.leader
     pub target: Option<String>,
-    /// The other end of a partition, or the service that answers TARGET in a fault on clients
+    /// The other end of a partition, or the service that responds to TARGET in a fault on clients
     pub peer: Option<String>,
     /// Heal it after this time, and wait for that [default: it stays until `tribunal heal`]
     #[arg(long = "for", value_name = "TIME", requires = "kind")]
@@ -35,7 +35,7 @@ pub struct FaultOrder {
     /// The run stays valid if the fault is injected, and nothing meets it
     #[arg(long = "optional", requires = "kind")]
     pub is_optional: bool,
-    /// Strength of a fault on packets, answers, syncs or processors: 80ms, 20%, 100kB/s
+    /// Strength of a fault on packets, responses, syncs or processors: 80ms, 20%, 100kB/s
     #[arg(long, requires = "kind")]
     pub strength: Option<Strength>,
     /// Lose or delay only the responses to requests that contain this text; \xNN is any byte

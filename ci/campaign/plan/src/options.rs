@@ -26,7 +26,7 @@ use super::{CONCURRENCY_MAX, SEED_MAX};
 pub struct UserOptions {
     #[arg(skip)]
     pub system: Option<String>,
-    /// Run a wrong version of the system (see `tribunal list bugs`)
+    /// Run the system with a seeded bug (see `tribunal list bugs`)
     #[arg(long, value_name = "NAME")]
     pub bug: Option<String>,
     /// Number of nodes in the cluster; for some services: app=3,etcd=5 [default: 5 for a built-in
@@ -37,10 +37,10 @@ pub struct UserOptions {
     /// workload that fits the system]
     #[arg(long, short, value_name = "NAME", help_heading = "Clients")]
     pub workload: Option<String>,
-    /// Faults to inject (see `tribunal list faults`), none, or all that the system and this machine support [default: kill,pause,partition, if there are enough nodes; between services also lost-answers,client-cut,late-answers; power-loss and clock where `stands` names them]
+    /// Faults to inject (see `tribunal list faults`), none, or all that the system and this host support [default: kill,pause,partition, if there are enough nodes; between services also lost-answers,client-cut,late-answers; power-loss and clock where `stands` names them]
     #[arg(long, short, value_name = "LIST|all|none", help_heading = "Faults")]
     pub faults: Option<FaultsArg>,
-    /// Inject exactly the faults in this file, instead of drawing them from the seed
+    /// Inject exactly the faults in this file, instead of generating them from the seed
     #[arg(long, value_name = "FILE", help_heading = "Faults",
         conflicts_with_all = ["faults", "targets", "shapes", "cuts", "clocks", "strength", "fault_interval", "fault_lasts", "recovery", "quiet", "max_faulty"])]
     pub schedule: Option<PathBuf>,
@@ -64,7 +64,7 @@ pub struct UserOptions {
     /// Also inject faults that the system does not claim to survive; violations then prove nothing against it
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", help_heading = "Faults")]
     pub beyond_contract: Option<bool>,
-    /// Links between nodes: switch (a separate network, whose packets the harness forwards), proxy
+    /// Links between nodes: switch (a virtual network, whose packets the harness forwards), proxy
     /// (a stream proxy in front of every node), router (the same for single messages, if these are
     /// lines), or auto [default: auto]
     #[arg(long, value_name = "KIND", help_heading = "Faults")]
@@ -127,7 +127,7 @@ pub struct UserOptions {
     #[arg(long, value_name = "TIME", help_heading = "Nodes")]
     pub disk_jitter: Option<Time>,
     /// Record every step of every node, for `tribunal verify RUN --trace`
-    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", help_heading = "Judging")]
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", help_heading = "Checking")]
     pub trace: Option<bool>,
     /// Number of log entries after which a node compacts its log [default: the system's]
     #[arg(long, value_name = "N", value_parser = in_range(1..=u32::MAX), help_heading = "Nodes")]
@@ -148,24 +148,24 @@ pub struct UserOptions {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub without: Vec<String>,
     /// Isolation level to check for (see `tribunal list levels`) [default: depends on the workload]
-    #[arg(long, value_name = "LEVEL", help_heading = "Judging")]
+    #[arg(long, value_name = "LEVEL", help_heading = "Checking")]
     pub level: Option<String>,
     /// Guarantee to check: for registers a model such as sequential, for queues and jobs at-least-once or exactly-once [default: the manifest's `spec`, or the workload's own]
-    #[arg(long, value_name = "SPEC", help_heading = "Judging")]
+    #[arg(long, value_name = "SPEC", help_heading = "Checking")]
     pub spec: Option<String>,
     /// Stop at the first violation that the live check finds
-    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", help_heading = "Judging")]
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", help_heading = "Checking")]
     pub stop_on_invalid: Option<bool>,
     /// Exit codes of your test that mean neither a pass nor a violation, such as 75 if no node
     /// answered [default: `no-result` in system.toml]
-    #[arg(long, value_name = "CODES", value_delimiter = ',', value_parser = in_range(1..=u8::MAX), help_heading = "Judging")]
+    #[arg(long, value_name = "CODES", value_delimiter = ',', value_parser = in_range(1..=u8::MAX), help_heading = "Checking")]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub no_result: Vec<u8>,
     /// Time limit for each checker [default: 2m]
-    #[arg(long, value_name = "TIME", help_heading = "Judging")]
+    #[arg(long, value_name = "TIME", help_heading = "Checking")]
     pub check_timeout: Option<Time>,
     /// Memory limit for each checker [default: 2GiB]
-    #[arg(long, value_name = "SIZE", help_heading = "Judging")]
+    #[arg(long, value_name = "SIZE", help_heading = "Checking")]
     pub check_memory: Option<Size>,
     /// Your test, which runs again and again under faults, and passes with exit code 0. It can use
     /// {address} and the other placeholders of system.toml

@@ -97,8 +97,8 @@ pub enum NetKind {
     /// The first kind that supports every fault of the run.
     #[default]
     Auto,
-    /// A network namespace for each node, and a switch that forwards every
-    /// packet between them.
+    /// A network namespace for each node, and a virtual network that forwards every packet between
+    /// them.
     Switch,
     /// A stream proxy for every ordered pair of nodes; needs no privileges.
     Proxy,

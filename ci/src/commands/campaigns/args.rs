@@ -51,13 +51,13 @@ pub struct SoakArgs {
     /// Time after which the soak ends, even in the middle of a run
     #[arg(long = "for", value_name = "TIME", default_value = "8h")]
     pub limit: Time,
-    /// Run only the K-th of N parts of the seeds, to share them between N machines
+    /// Run only the K-th of N parts of the seeds, to share them between N hosts
     #[arg(long, value_name = "K/N", value_parser = parse_shard)]
     pub shard: Option<(usize, usize)>,
     /// Which run folders to keep
     #[arg(long, value_enum, default_value_t, value_name = "WHICH")]
     keep: KeepSoakRuns,
-    /// Let each run draw its workload, sizes, clients, rate and kinds of fault, unless flags fix them, and aim faults at rare moments
+    /// Let each run choose its workload, sizes, clients, rate and kinds of fault at random, unless flags fix them, and inject targeted faults at rare trigger points
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", default_value_t = true, action = ArgAction::Set)]
     pub swarm: bool,
 }
@@ -134,7 +134,7 @@ pub struct CrashArgs {
     /// Number of log entries after which a built-in node compacts its log
     #[arg(long, value_name = "N", value_parser = in_range(1..=u32::MAX))]
     pub compact_after: Option<u32>,
-    /// Run a wrong version of the system (see `tribunal list bugs`)
+    /// Run the system with a seeded bug (see `tribunal list bugs`)
     #[arg(long, value_name = "NAME")]
     pub bug: Option<String>,
     /// Seed of the operations and of the disks [default: random, and printed]
@@ -156,7 +156,7 @@ pub enum DiskArg {
 /// `tribunal replay`.
 #[derive(Args, Debug)]
 pub struct ReplayArgs {
-    /// The folder of a run, a disk that `crashes` kept, or a path that `check` or `simulate` found: their --html page or JSON
+    /// The folder of a run, a disk that `crashes` kept, or a counterexample that `check` or `simulate` found: their HTML report or JSON
     pub run: PathBuf,
     /// Folder for the results of runs [default: the folder that holds RUN]
     #[arg(long, short, value_name = "DIR")]

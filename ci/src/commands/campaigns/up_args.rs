@@ -30,7 +30,7 @@ pub struct UpArgs {
     /// Leave these services of a Compose file out
     #[arg(long, value_name = "SERVICES", value_delimiter = ',')]
     pub without: Vec<String>,
-    /// Run a wrong version of the system (see `tribunal list bugs`)
+    /// Run the system with a seeded bug (see `tribunal list bugs`)
     #[arg(long, value_name = "NAME")]
     pub bug: Option<String>,
     /// The faults that you may ask for; without those on disks, nodes write faster [default: all]
@@ -39,7 +39,7 @@ pub struct UpArgs {
     /// Links between nodes: switch, proxy, router or auto [default: auto]
     #[arg(long, value_name = "KIND")]
     pub net: Option<NetKind>,
-    /// Also run Tribunal's clients, and judge their history [default: only for built-in systems]
+    /// Also run Tribunal's clients, and check their history [default: only for built-in systems]
     #[arg(long, short, value_name = "NAME")]
     pub workload: Option<String>,
     /// Seed of the operations, and of the choices within a fault [default: random, and printed]
@@ -126,7 +126,8 @@ pub struct PortArgs {
 /// `tribunal down`.
 #[derive(Args, Debug)]
 pub struct DownArgs {
-    /// A failure of your test, which makes the run invalid and appears on its page; can be repeated
+    /// A failure of your test, which makes the run invalid and appears in its HTML report; can be
+    /// repeated
     #[arg(long, value_name = "TEXT", allow_hyphen_values = true)]
     pub failed: Vec<String>,
     #[command(flatten)]
