@@ -1,5 +1,5 @@
 name: Tribunal
-description: Installs Tribunal, runs one of its commands, reports the verdict and keeps the pages.
+description: Installs Tribunal, runs one of its commands, reports the verdict and keeps the HTML reports.
 
 inputs:
   command:

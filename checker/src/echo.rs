@@ -26,7 +26,7 @@ pub fn check(history: &History) -> Result<ValueReport, HistoryError> {
 
     for operation in &operations {
         if operation.f != ECHO {
-            let expected = format!("`{ECHO}`, which answers with its argument");
+            let expected = format!("`{ECHO}`, which returns its argument");
             return Err(history.malformed(operation.invoked, expected));
         }
         let Outcome::Ok(answer) = &operation.outcome else {

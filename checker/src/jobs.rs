@@ -134,7 +134,7 @@ fn read_runs<'a>(
         };
         let Some(runs) = count_runs(answer) else {
             return Err(
-                history.malformed(read.invoked, format!("a count as the answer to `{RUNS}`"))
+                history.malformed(read.invoked, format!("a count as the response to `{RUNS}`"))
             );
         };
 

@@ -184,7 +184,7 @@ impl<'a> QueueOps<'a> {
             (DRAIN, Outcome::Info) => self.has_pending_drain = true,
             _ => {
                 return Err(format!(
-                    "`{ENQUEUE}`, `{DEQUEUE}` or `{DRAIN}`, which answers with a list"
+                    "`{ENQUEUE}`, `{DEQUEUE}` or `{DRAIN}`, which returns a list"
                 ));
             }
         }

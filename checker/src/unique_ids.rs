@@ -36,7 +36,7 @@ pub fn check(history: &History) -> Result<ValueReport, HistoryError> {
             (GENERATE, Outcome::Ok(id)) if *id != Value::Null => id,
             (GENERATE, Outcome::Fail | Outcome::Info) => continue,
             _ => {
-                let expected = format!("`{GENERATE}`, which answers with an id");
+                let expected = format!("`{GENERATE}`, which returns an id");
                 return Err(history.malformed(operation.invoked, expected));
             }
         };

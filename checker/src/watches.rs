@@ -115,7 +115,7 @@ impl<'a> Facts<'a> {
             ERASE => self.add_change(operation, key, &Value::Null),
             WATCH => self
                 .add_watch(operation, key)
-                .ok_or("a `watch` from a revision, which answers with a list of [revision, value] or with a later revision"),
+                .ok_or("a `watch` from a revision, which returns a list of [revision, value] or a later revision"),
             COMPACT => Ok(()),
             _ => Err("`store`, `erase`, `watch` or `compact`"),
         }
@@ -136,7 +136,7 @@ impl<'a> Facts<'a> {
                 change,
                 by,
             }),
-            Outcome::Ok(_) => return Err("a `store` or `erase` that answers with its revision"),
+            Outcome::Ok(_) => return Err("a `store` or `erase` that returns its revision"),
             Outcome::Info => {}
         }
         *self.attempts.entry(change).or_default() += 1;

@@ -90,7 +90,7 @@ mod comparison {
             }
         }
 
-        println!("the first 2,000 seeds find {found_first} of {all} wrong versions");
+        println!("the first 2,000 seeds find {found_first} of {all} seeded bugs");
         Ok(lost == 0 && 5 * found_first >= 4 * all)
     }
 

@@ -211,7 +211,7 @@ mod needs_browser {
         write("nodes/db/log", "<i>reset</i>\n");
         write("nodes/db/log-times", "1100 13 log\n");
 
-        let says = "db's answers to app-1 were lost";
+        let says = "db's responses to app-1 were lost";
         let fault =
             serde_json::json!({ "id": 0, "says": says, "from_ms": 1_000, "until_ms": 2_000 });
         let around = serde_json::json!({ "close_times": [[900, 2_000]], "faults": [fault], "log_lines": [] });

@@ -38,5 +38,5 @@ fn a_port_that_is_no_node_gives_no_answer() {
     let list = tribunal(&["files", "--at", &address, "list"]);
     closing.join().unwrap();
     assert_eq!(list.code, 254);
-    assert!(list.stderr.contains("no answer from"), "{}", list.stderr);
+    assert!(list.stderr.contains("no response from"), "{}", list.stderr);
 }

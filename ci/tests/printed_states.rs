@@ -60,7 +60,7 @@ fn a_replica_that_stays_different_is_named_with_its_first_wrong_line() {
     // A busy machine excuses the replica, and keeps the evidence.
     let is_excused = check["reason"]
         .to_string()
-        .contains("when the machine has less to do");
+        .contains("when the host is less busy");
     assert_eq!(code, if is_excused { 2 } else { 1 }, "{check}");
     let witness = &check["witness"];
     assert_eq!(witness["nodes"], json!(["n1", "n2"]));

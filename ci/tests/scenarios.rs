@@ -19,10 +19,7 @@ fn assert_outage((code, report): &(i32, Value), words: &str) {
     let liveness = checks.find(|it| it["checker"] == "liveness").unwrap();
     assert!(liveness.to_string().contains(words), "{liveness}");
     assert!(
-        *code == 1
-            || liveness
-                .to_string()
-                .contains("when the machine has less to do"),
+        *code == 1 || liveness.to_string().contains("when the host is less busy"),
         "{liveness}"
     );
 }

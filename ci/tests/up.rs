@@ -306,7 +306,7 @@ mod sweeps {
             ),
             ("fault partition n2 n2", "have a node in common"),
             ("fault terminate n2", "start it again with terminate too"),
-            ("fault loss n2", "needs a switch"),
+            ("fault loss n2", "needs a virtual network"),
             ("fault crash-at n2", "works only in a schedule"),
             ("heal 1", "there is no fault 1"),
             ("port n9", "there are n1, n2, n3"),

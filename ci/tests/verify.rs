@@ -466,7 +466,10 @@ fn what_is_refuted_is_drawn_on_a_page() {
     assert!(why.contains("was not written by tribunal"), "{why}");
     assert!(drawn(&page)["next"].to_string().contains("tribunal verify"));
     let why = refused(&path, &["--html", "/no/such/folder/h.html"]);
-    assert!(why.contains("cannot write the page /no/such"), "{why}");
+    assert!(
+        why.contains("cannot write the HTML report /no/such"),
+        "{why}"
+    );
 }
 
 #[test]
@@ -500,7 +503,7 @@ fn a_full_disk_leaves_the_page_that_was_there() {
     assert_eq!(done.code, 1, "{}", done.stderr);
     assert!(done.stdout.contains("verdict: invalid"), "{}", done.stdout);
     assert!(
-        done.stderr.contains("cannot write the page"),
+        done.stderr.contains("cannot write the HTML report"),
         "{}",
         done.stderr
     );

@@ -128,7 +128,7 @@ impl Cluster for TestCluster {
             let done = match place {
                 Some(_) => std::fs::write(asked, ""),
                 None if *self.deaf.lock().unwrap() == Some(node) => {
-                    return Err("no answer in time".to_owned());
+                    return Err("no response in time".to_owned());
                 }
                 None => std::fs::remove_file(asked),
             };
@@ -983,7 +983,7 @@ async fn who_cannot_be_told_to_forget_a_crash_is_killed() {
     let report = &reports[0];
     assert!(!report.effective && report.healed, "{report:?}");
     let reason = report.reason.as_ref().unwrap();
-    let why = "n2 was killed, because it might still have crashed: no answer in time";
+    let why = "n2 was killed, because it might still have crashed: no response in time";
     assert!(reason.contains(why), "{reason}");
     let says = &report.evidence.says;
     assert!(says.contains("was killed by SIGKILL"), "{says}");

@@ -24,7 +24,7 @@ const STATE_MAX: usize = 240;
 const ANSWERS_MAX: usize = 4;
 
 pub(super) const FEWER_STATES: &str = "a model is checked faster if it keeps only what later \
-    answers depend on, and if each key has fewer operations (--ops-per-key of a run) and fewer \
+    responses depend on, and if each key has fewer operations (--ops-per-key of a run) and fewer \
     clients at once";
 
 pub(super) const EVERY_STATE: &str =
@@ -98,17 +98,17 @@ fn state_value(state: &ModelState) -> Value {
 
 pub(super) fn part_line(part: &AnswerPart) -> String {
     let path: Vec<String> = part.path.iter().map(|step| format!("[{step}]")).collect();
-    format!("\n  answer{}: {}", path.concat(), value_text(&part.value))
+    format!("\n  response{}: {}", path.concat(), value_text(&part.value))
 }
 
 pub(super) fn reply_text(reply: &Reply) -> String {
     let outcomes = match reply {
-        Reply::Ask(_) => return "it looked at the answer".to_owned(),
+        Reply::Ask(_) => return "it looked at the response".to_owned(),
         Reply::Error(error) => return error.text.clone(),
         Reply::Outcomes(outcomes) => outcomes,
     };
     let Some(first) = outcomes.first() else {
-        return "it refused the answer".to_owned();
+        return "it refused the response".to_owned();
     };
 
     let (answer, state) = (value_text(&first.answer), state_text(&first.state));
@@ -123,10 +123,10 @@ pub(super) fn doubt_text(doubt: Doubt) -> String {
     match doubt {
         Doubt::ModelFailed => "the model failed".to_owned(),
         Doubt::TooManyStates => format!(
-            "the model has too many possible states at once, because no answer shows which of its \
+            "the model has too many possible states at once, because no response shows which of its \
              choices were made; {FEWER_STATES}"
         ),
-        Doubt::CannotGuess => "the model looks at a list or an object in the answer of an \
+        Doubt::CannotGuess => "the model looks at a list or an object in the response to an \
             operation whose outcome is unknown; let it ask for single numbers or texts instead"
             .to_owned(),
         Doubt::OutOfTime if interrupt::is_requested() => interrupt::REASON.to_owned(),
@@ -219,7 +219,7 @@ impl Refusal<'_> {
 
         match self.expected_text() {
             Some(expected) => write!(f, ", but the model says {expected}")?,
-            None => write!(f, ", but the model refuses that answer")?,
+            None => write!(f, ", but the model refuses that response")?,
         }
 
         write!(f, "; its state was {}", state_text(state))?;
@@ -277,14 +277,14 @@ impl fmt::Display for Refusal<'_> {
         }
 
         if self.is_stale {
-            return write!(f, ". No earlier state gives that answer either");
+            return write!(f, ". No earlier state gives that response either");
         }
         if self.operations[self.class.call.operation].access == Access::StaleRead {
             write!(f, ". It was a final read, which must be current")?;
         }
         if let Some(TurningPoint { number, class }) = self.turning_point {
             let call = self.call_text(class);
-            write!(f, ". That answer was possible until `{call}` (#{number})")?;
+            write!(f, ". That response was possible until `{call}` (#{number})")?;
         }
         Ok(())
     }

@@ -254,7 +254,7 @@ fn a_refutation_names_the_call_the_right_answer_and_the_state() {
     ]));
     assert_eq!(
         verdict(bag(), &history),
-        "`take()` returned 1, but the model says 2; its state was [2]. That answer was possible \
+        "`take()` returned 1, but the model says 2; its state was [2]. That response was possible \
          until `take()` (#2)"
     );
 }
@@ -352,7 +352,7 @@ fn only_the_last_final_read_must_be_current() {
         ["peek", null, [2]],
         ["peek!", null, []]
     ]));
-    assert!(verdict(bag, &never_right).ends_with("No earlier state gives that answer either"));
+    assert!(verdict(bag, &never_right).ends_with("No earlier state gives that response either"));
     assert_eq!(lagging(&never_right), []);
 }
 

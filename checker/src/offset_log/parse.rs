@@ -77,7 +77,7 @@ pub(super) fn are_micro_ops(list: &[Value]) -> bool {
 pub(super) fn micro_answers(answer: &Value, count: usize) -> Result<&[Value], String> {
     match answer {
         Value::List(answers) if answers.len() == count => Ok(answers),
-        other => Err(format!("{count} answers, found {other}")),
+        other => Err(format!("{count} responses, found {other}")),
     }
 }
 

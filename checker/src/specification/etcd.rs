@@ -277,7 +277,7 @@ impl Recorded for Etcd {
     }
 
     fn returned(&self, _: &EtcdCall, value: &Value) -> Parsed<Answer> {
-        parse(value, "an answer of etcd").map(Some)
+        parse(value, "a response from etcd").map(Some)
     }
 
     fn show(&self, store: &Store) -> Value {

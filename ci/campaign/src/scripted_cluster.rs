@@ -297,7 +297,7 @@ fn find_difference(turn: &Transition, result: &ScriptedResult) -> Option<&'stati
     } else if result.disk != turn.disk {
         Some("has other data on its disk")
     } else if !outputs.eq(&turn.left) {
-        Some("sends other messages or answers")
+        Some("sends other messages or responses")
     } else {
         None
     }

@@ -378,7 +378,7 @@ impl Steering {
         }
         self.interception = Interception::Impossible;
         Some(
-            "the nodes do not start while their calls on files are intercepted, so faults now aim only at log lines",
+            "the nodes do not start while their calls on files are intercepted, so faults now target only log lines",
         )
     }
 

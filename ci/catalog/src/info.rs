@@ -618,10 +618,9 @@ impl SystemInfo {
             SystemSource::BuiltIn(server) => {
                 lookup::bug(server.name, model(server.name)?.bugs(), name)
             }
-            SystemSource::File(_) => refuse!(
-                "{} has no wrong versions; leave out --bug {name}",
-                self.name
-            ),
+            SystemSource::File(_) => {
+                refuse!("{} has no seeded bugs; leave out --bug {name}", self.name)
+            }
         }
     }
 

@@ -53,7 +53,7 @@ impl fmt::Display for NameKind<'_> {
             NameKind::Profile(system) => write!(f, "profile of {system}"),
             NameKind::Property(system) => write!(f, "property of {system}"),
             NameKind::Setting(system) => write!(f, "setting of {system}"),
-            NameKind::Bug(system) => write!(f, "wrong version of {system}"),
+            NameKind::Bug(system) => write!(f, "seeded bug of {system}"),
             NameKind::Other(words) => f.write_str(words),
         }
     }

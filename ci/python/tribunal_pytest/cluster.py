@@ -58,7 +58,7 @@ class Cluster:
     def _await_start(self) -> Json:
         __tracebackhide__ = True
         assert self._process.stdout is not None
-        first = parse_answer(self._process.stdout.readline(), "`tribunal up` has ended without an answer")
+        first = parse_answer(self._process.stdout.readline(), "`tribunal up` has ended without a response")
         if "verdict" in first:
             raise TribunalError(f"the system did not start: {explain_verdict(first)}")
         return first

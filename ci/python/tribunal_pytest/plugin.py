@@ -219,6 +219,6 @@ def pytest_terminal_summary(terminalreporter: Any) -> None:
             pages[report.nodeid] = properties[PAGE]
 
     if pages:
-        terminalreporter.section("pages of Tribunal")
+        terminalreporter.section("Tribunal's HTML reports")
         for test, page in pages.items():
             terminalreporter.line(f"{test}: {page}")

@@ -1,4 +1,4 @@
-//! A fault in words: `worker was killed`, or `db's answers to app-1 were lost`.
+//! A fault in words: `worker was killed`, or `db's responses to app-1 were lost`.
 
 use std::collections::BTreeMap;
 
@@ -127,8 +127,8 @@ impl FaultOutline {
 
         let were = was_or_were(&self.targets);
         match self.kind() {
-            Some(FaultKind::LostAnswers) => format!("{nodes}'s answers to clients were lost"),
-            Some(FaultKind::LateAnswers) => format!("{nodes}'s answers to clients were delayed"),
+            Some(FaultKind::LostAnswers) => format!("{nodes}'s responses to clients were lost"),
+            Some(FaultKind::LateAnswers) => format!("{nodes}'s responses to clients were delayed"),
             kind => match kind.and_then(state_under) {
                 Some(state) => format!("{nodes} {were} {state}"),
                 None => format!("{nodes} {were} hit by the fault `{name}`"),
@@ -154,10 +154,10 @@ impl FaultOutline {
             let (were, callers) = (was_or_were(callers), list(callers));
             match self.kind() {
                 Some(FaultKind::LostAnswers) => {
-                    format!("{callee}'s answers to {callers} were lost")
+                    format!("{callee}'s responses to {callers} were lost")
                 }
                 Some(FaultKind::LateAnswers) => {
-                    format!("{callee}'s answers to {callers} were delayed")
+                    format!("{callee}'s responses to {callers} were delayed")
                 }
                 _ => format!("{callers} {were} cut off from {callee}"),
             }
@@ -249,13 +249,13 @@ mod tests {
                 "lost-answers",
                 "",
                 "n1",
-                "n1's answers to clients were lost",
+                "n1's responses to clients were lost",
             ),
             (
                 "lost-answers",
                 "",
                 "app-1->db",
-                "db's answers to app-1 were lost",
+                "db's responses to app-1 were lost",
             ),
             (
                 "client-cut",

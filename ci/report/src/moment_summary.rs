@@ -90,7 +90,7 @@ impl MomentSummary {
         let (seen, aimable) = (plural(self.seen as u64, "kind"), self.rows.len());
         let (tried, pairs) = (self.tried_pairs, plural(self.pairs as u64, "pair"));
         let mut lines = vec![format!(
-            "moments: {seen} seen, {aimable} to aim at; {tried} of {pairs} with a fault tried; kept in {}",
+            "moments: {seen} seen, {aimable} to target; {tried} of {pairs} with a fault tried; kept in {}",
             self.file.display()
         )];
 
@@ -123,7 +123,7 @@ impl MomentSummary {
 
     /// The first row has the headings. An untried pair is a dash.
     pub fn cells(&self, rows_max: usize) -> Vec<Vec<String>> {
-        let mut headings = vec!["moment".to_owned(), "seen".to_owned()];
+        let mut headings = vec!["trigger point".to_owned(), "seen".to_owned()];
         headings.extend(self.faults.iter().map(FaultKind::to_string));
 
         let mut all = vec![headings];
@@ -150,7 +150,7 @@ impl MomentSummary {
         }
         let mut table = output::table(Builder::from_iter(cells));
         if let more @ 1.. = self.rows.len().saturating_sub(rows_max) {
-            table += &format!("\n and {more} more on the page");
+            table += &format!("\n and {more} more in the HTML report");
         }
         table
     }
@@ -188,7 +188,7 @@ mod tests {
 
         let summary = MomentSummary::new(&memory, "m.json".into());
         let expected = [
-            "moments: 3 kinds seen, 2 to aim at; 1 of 4 pairs with a fault tried; kept in m.json",
+            "moments: 3 kinds seen, 2 to target; 1 of 4 pairs with a fault tried; kept in m.json",
             "pairs:   new ones in 2 m 40 s: |               █| at the latest pace, the other 3 need 2 m 00 s",
         ];
         assert_eq!(summary.lines(), expected);
@@ -196,7 +196,7 @@ mod tests {
         assert_eq!(
             rows,
             [
-                "moment seen kill pause",
+                "trigger point seen kill pause",
                 "log `is back` 2 1 –",
                 "log `is up` 9 – –"
             ]

@@ -180,7 +180,7 @@ fn figures(report: &RunReport) -> String {
         figures.push(format!("longest outage {outage}"));
     }
     figures.push(format!("{} in all", HumanTime::secs(report.seconds)));
-    figures.push("the page has the tables".to_owned());
+    figures.push("more in the HTML report".to_owned());
     figures.join("; ")
 }
 

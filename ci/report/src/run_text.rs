@@ -384,7 +384,7 @@ fn assertion_table(report: &RunReport) -> String {
     let table = output::table(rows);
     match report.assertions.len().saturating_sub(ASSERTIONS_SHOWN) {
         0 => table,
-        more => format!("{table}\nand {more} more, which the page has"),
+        more => format!("{table}\nand {more} more in the HTML report"),
     }
 }
 

@@ -86,7 +86,7 @@ impl SavedPaths {
         let paths = Vec::from_iter(self.properties.iter().filter(has_path));
         if paths.is_empty() {
             let file = file.display();
-            refuse!("{file}: expected a path to a violation, and nothing was violated");
+            refuse!("{file}: expected a counterexample, and nothing was violated");
         }
         Ok(paths)
     }

@@ -62,7 +62,7 @@ impl fmt::Display for TestedProgram {
 
         match &self.path {
             Some(path) => write!(f, "{}", path.display())?,
-            None => f.write_str("on other machines")?,
+            None => f.write_str("on other hosts")?,
         }
         if let Some(version) = &self.version {
             return write!(f, ", {version}");

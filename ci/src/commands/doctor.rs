@@ -68,7 +68,9 @@ fn lacking_for_compose() -> Option<String> {
         ComposeProgram::find().err(),
         tools::find_runtime().err(),
         tribunal_containers::lacking_ids(),
-        netns::probe().err().map(|_| "it needs a switch".to_owned()),
+        netns::probe()
+            .err()
+            .map(|_| "it needs a virtual network".to_owned()),
     ];
     let missing: Vec<String> = missing.into_iter().flatten().collect();
     Some(missing.join("\n            ")).filter(|text| !text.is_empty())

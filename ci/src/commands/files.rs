@@ -109,7 +109,7 @@ impl FilesClient {
         // Nodes only answer requests with their own number.
         let asking = async { Connection::open(at).await?.ask_node_number().await };
         let Ok(Ok(number)) = timeout(TIMEOUT, asking).await else {
-            refuse!("no answer from {at}; try another node");
+            refuse!("no response from {at}; try another node");
         };
 
         let options = ClientOptions {
@@ -127,7 +127,7 @@ impl FilesClient {
         match self.client.invoke(&Invocation { f, key, value }).await {
             Completion::Ok(value) => serde_json::to_value(value)
                 .and_then(serde_json::from_value)
-                .context("understand the node's answer"),
+                .context("understand the node's response"),
             Completion::Fail(why) | Completion::Refused(why) => {
                 refuse!("{} refused: {why}", self.at)
             }
@@ -261,7 +261,7 @@ fn check_return(returned: &TreeReturn, path: &str) -> anyhow::Result<()> {
             format!("{path}: expected a file, but found a folder, or the other way round")
         }
         TreeReturn::Text(_) | TreeReturn::Names(_) => {
-            format!("{path}: unexpected answer from the node")
+            format!("{path}: unexpected response from the node")
         }
     }))
 }

@@ -28,7 +28,7 @@ Each item of `list bugs` has these parts:
              A mistake without these is only described.
   breaks     The property that it violates.
   processes  `run` if random faults refute it on real processes, `replay` if
-             they only repeat the path that `check` found, or else `none`.
+             they only repeat the counterexample of `check`, or else `none`.
   source     The publication; `own` if no published case is known.
              --verbose adds links to the issues.
 
@@ -355,7 +355,7 @@ fn manifest_setting_items(Manifest { says, .. }: &Manifest) -> Vec<ListItem> {
 
         if let Some(values) = says.vary.get(name) {
             listed.more["vary"] = json!(values.0);
-            listed = listed.with_fact(format!("a soak also draws: {}", values.0.join(" or ")));
+            listed = listed.with_fact(format!("a soak also tries: {}", values.0.join(" or ")));
         }
         items.push(listed);
     }
@@ -507,7 +507,7 @@ mod tests {
     #[test]
     fn a_setting_of_a_manifest_has_the_values_that_a_soak_draws() {
         let setting = listed(ListKind::Settings, "etcd", "snapshot-count");
-        assert_eq!(setting.facts, ["a soak also draws: 1000 or 100"]);
+        assert_eq!(setting.facts, ["a soak also tries: 1000 or 100"]);
 
         let setting = listed(ListKind::Settings, "patroni", "etcd.snapshot-count");
         assert_eq!(setting.more["vary"], json!(["100"]));

@@ -164,7 +164,7 @@ impl SeedRun {
 
 fn progress_text(progress: &Progress, options: &SimulateOptions, time: Duration) -> String {
     if progress.shortening {
-        return "looking for a shorter path".to_owned();
+        return "looking for a shorter counterexample".to_owned();
     }
     let all = options.seeds.count();
     let left = all.saturating_sub(progress.seeds) as f64 / progress.seeds_per_second;

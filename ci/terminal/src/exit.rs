@@ -79,7 +79,10 @@ pub fn write_error(path: &Path, error: &io::Error) -> anyhow::Error {
 }
 
 pub fn page_error(path: &Path, why: &dyn fmt::Display) -> anyhow::Error {
-    usage(format!("cannot write the page {}: {why}", path.display()))
+    usage(format!(
+        "cannot write the HTML report {}: {why}",
+        path.display()
+    ))
 }
 
 /// Prints an error to stderr, and returns the exit code.

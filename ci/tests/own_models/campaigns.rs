@@ -219,7 +219,7 @@ mod sweeps {
         let (code, report, stderr) = rooms.cache_bookings("1000").run_without_faults();
 
         let check = report["checks"][0].to_string();
-        let is_excused = check.contains("when the machine has less to do");
+        let is_excused = check.contains("when the host is less busy");
         assert!(code == 1 || is_excused, "{report} {stderr}");
         assert!(check.contains("It was a final read"), "{check}");
         assert_eq!(rooms.verify_latest(&["--trust"]).0, 1);

@@ -70,7 +70,7 @@ pub fn workloads_of(manifest: &Manifest) -> anyhow::Result<Vec<&'static Workload
         let Some(info) = programs.describe() else {
             let table = format!("workload.{}", name.0);
             let what = format!(
-                "no built-in workload is called `{}`; add `model` or `client`, which draws its operations",
+                "no built-in workload is called `{}`; add `model` or `client`, which generates its operations",
                 name.0
             );
             return Err(usage(manifest.mistake(&table, what)));
@@ -124,7 +124,7 @@ impl OwnPrograms {
 
         Some(WorkloadInfo {
             name: &self.name,
-            about: "the operations that the system's own clients draw",
+            about: "the operations that the system's own clients generate",
             operations: &[],
             judge: self.judge(),
             object: ObjectKind::Own,

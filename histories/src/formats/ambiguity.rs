@@ -93,7 +93,7 @@ pub(super) fn ask_for_value(records: &[OpRecord], f: &str, place: Position) -> P
     // A field that other operations lack is more likely.
     fields.sort_by_key(|it| it.cells.len() == records.len());
     let (what, known) = match objects::is_query(f) {
-        true => ("an answer", "result"),
+        true => ("a response", "result"),
         false => ("a value", "value"),
     };
     let shown: Vec<String> = fields.iter().take(4).map(Column::describe).collect();

@@ -123,7 +123,7 @@ pub(super) fn answer_note(pairs: &PairedRecords) -> Option<String> {
     let word = answers.into_iter().find(is_outcome)?;
     let flag = shell_flag("--outcome", format!("{word}=info"));
     Some(format!(
-        "`{}` is read as an answer; if it means that there was none, pass {flag}",
+        "`{}` is read as a response; if it means that there was none, pass {flag}",
         in_line(word)
     ))
 }

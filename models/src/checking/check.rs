@@ -458,7 +458,7 @@ pub(crate) fn known_property(
 }
 
 pub(crate) fn replay_error() -> CheckError {
-    CheckError::Search("the path to a violation could not be repeated".into())
+    CheckError::Search("the counterexample could not be repeated".into())
 }
 
 pub(crate) fn unknown_prefix(name: &str, system: &'static str, known: &[&str]) -> CheckError {

@@ -66,7 +66,7 @@ pub enum CheckError {
     #[error("cannot limit memory: this operating system does not report how much a process uses")]
     NoMemoryFigures,
     /// The machine breaks its contract: its behaviour depends on more than its inputs.
-    #[error("{system} cannot be judged: {flaw}")]
+    #[error("{system} cannot be checked: {flaw}")]
     Flaw {
         /// The system.
         system: &'static str,

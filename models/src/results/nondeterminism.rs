@@ -64,7 +64,7 @@ pub(crate) fn repeat_reaction<M: Machine>(
     };
     report_flaw(system, || {
         format!(
-            "{id} is not deterministic. Given {}, it once {two_ways}. A machine must always react \
+            "{id} is not deterministic. Given {}, it once {two_ways}. A state machine must always react \
              to the same input in the same way: use no clock, no random numbers, and no HashMap or \
              HashSet, whose order changes (use BTreeMap and BTreeSet)",
             truncate(&cause, CHARS_MAX)

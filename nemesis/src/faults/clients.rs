@@ -34,7 +34,7 @@ pub(super) const CLIENT_CUT: FaultDef = FaultDef {
 pub(super) const LATE_ANSWERS: FaultDef = FaultDef {
     info: FaultInfo {
         strengths: Some((Strength::Late(100), Strength::Late(1000))),
-        about: on_clients!("delays the answers of some nodes to their clients"),
+        about: on_clients!("delays the responses of some nodes to their clients"),
         install: "each packet from a target to a client waits for 100 to 1000 ms (or the time in \
             --strength), plus or minus half of that",
         ..CLIENT_FAULT
@@ -45,7 +45,7 @@ pub(super) const LATE_ANSWERS: FaultDef = FaultDef {
 pub(super) const LOST_ANSWERS: FaultDef = FaultDef {
     info: FaultInfo {
         strengths: Some((Strength::Percent(5), Strength::Percent(30))),
-        about: on_clients!("loses answers of some nodes, after the requests have taken effect"),
+        about: on_clients!("loses responses of some nodes, after the requests have taken effect"),
         install: "5 to 30% of the TCP packets with data from a target to a client (or the share in \
             --strength) are dropped, and their connections are reset",
         ..CLIENT_FAULT

@@ -19,7 +19,7 @@ pub(super) const MEMBERSHIP: FaultDef = FaultDef {
         heal: "the leader is asked to add the target as a learner, and as a voter when it has \
             caught up; verified by the leader's status, at a committed position with no other \
             change in progress. A third-party node gets an empty data folder, and starts after the \
-            command `add`; verified by its answer",
+            command `add`; verified by its response",
         ..BASE.info
     },
     ..BASE

@@ -99,7 +99,7 @@ pub(super) const POWER_LOSS: FaultDef = FaultDef {
         ),
         install: "SIGKILL to all targets when one of them is about to begin its n-th sync from now \
             on, or after half of the fault's time. All that they have not synced in their data \
-            folders is taken back, or a part of it. On a switch, they close no connection and answer \
+            folders is taken back, or a part of it. On a virtual network, they close no connection and answer \
             no packet.",
         evidence: "the wait status of each process, and how much each file lost",
         heal: "as for kill",

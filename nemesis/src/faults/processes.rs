@@ -148,7 +148,7 @@ pub(super) const FEW_FILES: FaultDef = FaultDef {
         ),
         install: "each process of the node can keep its open files, but cannot open more \
             (RLIMIT_NOFILE): that fails with EMFILE. A node may exit because of that.",
-        evidence: "a new connection to the node gets no answer",
+        evidence: "a new connection to the node gets no response",
         heal: "the old limits are back; a node that has exited is restarted, as after a kill",
         ..BASE.info
     },

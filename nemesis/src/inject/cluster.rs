@@ -68,7 +68,7 @@ impl NemesisCore {
         request: impl Future<Output = Result<(), String>>,
     ) -> Result<(), String> {
         let answer = within(self.limits.administration, request).await;
-        answer.unwrap_or_else(|| Err("no answer in time".to_owned()))
+        answer.unwrap_or_else(|| Err("no response in time".to_owned()))
     }
 
     /// Adds a node again until it is a voter.

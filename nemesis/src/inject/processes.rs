@@ -436,7 +436,7 @@ impl NemesisCore {
                 _ => match within(left, ask()).await {
                     Some(Ok(())) => return Ok(()),
                     Some(Err(why)) => why,
-                    None => "no answer".to_owned(),
+                    None => "no response".to_owned(),
                 },
             };
             if is_excused() {

@@ -63,7 +63,7 @@ impl KeySteps {
                 return Err(model.fail_at(step, error.place.as_deref(), &what).into());
             }
             Reply::Ask(_) if step.parts.len() == PARTS_MAX => {
-                let what = format!("asked for more than {PARTS_MAX} parts of its answer");
+                let what = format!("asked for more than {PARTS_MAX} parts of its response");
                 return Err(model.fail_at(step, None, &what).into());
             }
             Reply::Ask(path) => match answer {

@@ -117,7 +117,7 @@ impl LiveCluster {
         match timeout(limit, self.run.system.status(plan)).await {
             Ok(Ok(status)) => Ok(self.run.outputs.with_term(plan.node, status)),
             Ok(Err(error)) => Err(error.to_string()),
-            Err(_) => Err(format!("no answer within {limit:?}")),
+            Err(_) => Err(format!("no response within {limit:?}")),
         }
     }
 

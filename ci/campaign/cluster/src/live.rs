@@ -400,7 +400,7 @@ impl Cluster for LiveCluster {
                 Ok(Completion::Fail(why)) if is_timeout || plans.len() == 1 => Err(why),
                 // The node may refer clients to another one.
                 Ok(_) => Ok(()),
-                Err(_) => Err("no answer".to_owned()),
+                Err(_) => Err("no response".to_owned()),
             }
         })
     }
@@ -466,7 +466,7 @@ impl Cluster for LiveCluster {
                 let why = match timeout(limit, self.run.system.is_whole(plan)).await {
                     Ok(Ok(())) => continue,
                     Ok(Err(error)) => error.to_string(),
-                    Err(_) => "no answer in time".to_owned(),
+                    Err(_) => "no response in time".to_owned(),
                 };
                 return Err(format!("{}: {why}", node_name(plan.node)));
             }

@@ -53,7 +53,7 @@ pub fn publish_names(plan: &Plan, purpose: Purpose, network: &RunNetwork) -> any
         host_names::publish(&names, nodes[0].run_folder())
     } else {
         Err(io::Error::other(
-            "this machine allows no namespaces; see `tribunal doctor`",
+            "this host allows no namespaces; see `tribunal doctor`",
         ))
     };
 

@@ -23,7 +23,7 @@ pub fn enter_namespace(mut plan: Plan, leave_running: bool) -> anyhow::Result<Pl
         && let Some(command) = loopback::lacking(system.nodes)
     {
         refuse!(
-            "each node of {} needs its own address, and this machine has too few; try: {command}",
+            "each node of {} needs its own address, and this host has too few; try: {command}",
             system.name()
         );
     }
@@ -45,7 +45,7 @@ fn choose_net(plan: &Plan, leave_running: bool) -> anyhow::Result<NetKind> {
         if system.net != NetKind::Auto {
             let name = system.name();
             refuse!(
-                "the nodes of {name} run elsewhere, and this machine does not link them; leave out --net"
+                "the nodes of {name} run elsewhere, and this host does not link them; leave out --net"
             );
         }
         return Ok(system.net);
@@ -131,7 +131,7 @@ fn try_switch(
         || needs.fault.is_some();
     if is_needed && leave_running {
         refuse!(
-            "no other program could reach nodes on a switch, so --leave-running needs --net proxy"
+            "no other program could reach nodes on a virtual network, so --leave-running needs --net proxy"
         );
     }
 

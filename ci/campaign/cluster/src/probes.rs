@@ -17,7 +17,7 @@ pub async fn await_answer(run: &RunState, deadline: Instant) -> Result<(), Strin
 
     let probe = run.workload().probe();
     let mut index = 0;
-    let mut last = "no answer in time".to_owned();
+    let mut last = "no response in time".to_owned();
     loop {
         match timeout_at(deadline, run.invoke(index, &probe)).await {
             Ok(done) if run.entry.is_answer(&done) => return Ok(()),
@@ -65,7 +65,7 @@ pub async fn set_up(run: &RunState, deadline: Instant) -> Result<(), String> {
             Ok(Completion::Info(why)) => {
                 return Err(format!("whether the keys were set up is not known: {why}"));
             }
-            Err(_) => "no answer in time".to_owned(),
+            Err(_) => "no response in time".to_owned(),
         };
 
         if Instant::now() + REST_AFTER_FAILURE >= deadline {

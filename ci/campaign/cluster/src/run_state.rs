@@ -233,7 +233,7 @@ impl RunState {
         let limit = self.options.timeout + CLIENT_GRACE;
         let answered = tokio::time::timeout(limit, client.invoke(invocation)).await;
         let completion = answered.unwrap_or_else(|_| {
-            Completion::Info(format!("the client gave no answer within {limit:?}"))
+            Completion::Info(format!("the client gave no response within {limit:?}"))
         });
         self.complete(operation, client.node(), &completion)?;
         Ok(completion)

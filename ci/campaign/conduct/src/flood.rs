@@ -33,7 +33,7 @@ pub fn await_flood(
                 if !sign.is_empty() {
                     return format!(
                         "the nodes flood each other, so the run was stopped: {} {sign}. Does a node \
-                         pass on messages that it has seen before, or answer an answer? See {}",
+                         pass on messages that it has seen before, or reply to a response? See {}",
                         node_name(*node),
                         journal.display()
                     );

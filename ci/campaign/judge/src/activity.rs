@@ -173,7 +173,7 @@ fn why_unsettled(course: &Course, nodes: u8) -> Option<Failure> {
         let Some(error) = &node.why else {
             return format!("the final read {first} at {name} did not come to an end in time");
         };
-        format!("{reads} final reads of {name} had no answer in time (last: {error})")
+        format!("{reads} final reads of {name} had no response in time (last: {error})")
     });
 
     let silent: Vec<String> = silent.collect();

@@ -321,7 +321,7 @@ impl DetectionRun<'_> {
         let judged: u64 = stats.values().map(|stats| stats.judged).sum();
         let wrong: usize = stats.values().map(|stats| stats.mistakes.len()).sum();
         format!(
-            "{count} answers from {} nodes; {judged} failures had to be suspected in time; {wrong} false suspicions",
+            "{count} responses from {} nodes; {judged} failures had to be suspected in time; {wrong} false suspicions",
             answers.len()
         )
     }
@@ -329,7 +329,7 @@ impl DetectionRun<'_> {
     /// Why the answers are not enough for a verdict.
     fn why_unknown(&self, stats: &StatsByFault, answers: &Replies) -> Option<String> {
         if let Some(node) = (1..=self.nodes).find(|node| !answers.contains_key(node)) {
-            return Some(format!("{} gave no answer", node_name(node)));
+            return Some(format!("{} gave no response", node_name(node)));
         }
 
         let judged = stats.values().any(|stats| stats.judged > 0);
@@ -357,7 +357,7 @@ fn lasting_suspicion(pair: NodePair, healed: u64, last: &NodeReply, count: usize
     let (node, other) = (node_name(pair.node), node_name(pair.other));
     let time = HumanTime::nanos(last.sent_ns - healed);
     let shown = format!(
-        "{node} still suspects {other} {time} after everything was healed, as in its last {count} answers"
+        "{node} still suspects {other} {time} after everything was healed, as in its last {count} responses"
     );
 
     let evidence = json!({

@@ -118,7 +118,7 @@ pub fn misfit_error(error: &HistoryError, history: &History) -> anyhow::Error {
         text += &format!("\n`{}` returned {answer:.ANSWER_SHOWN_MAX$}", event.f);
     }
     usage(format!(
-        "{text}\nthe run has no verdict: either the system gave this answer, or its driver must \
+        "{text}\nthe run has no verdict: either the system gave this response, or its driver must \
          convert it"
     ))
 }

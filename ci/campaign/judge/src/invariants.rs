@@ -98,7 +98,7 @@ fn violation(about: String, contradictions: &[&Contradiction], record: &RunRecor
         for Claim { node, at, line, .. } in &contradiction.claims {
             let line = line
                 .as_deref()
-                .unwrap_or("(its answer to the `leader` probe)");
+                .unwrap_or("(its response to the `leader` probe)");
             lines.push(format!(
                 "{:>7.2} s  {}  {line}",
                 ms(*at) as f64 / 1e3,

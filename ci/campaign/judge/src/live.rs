@@ -270,7 +270,7 @@ fn check_events(
             Ok(violation) => violation,
             // The check after the run reports this too.
             Err(expected) => {
-                tracing::warn!(expected, index, "not judged online");
+                tracing::warn!(expected, index, "not checked live");
                 shared.lock().ended = Some(format!("{expected}, by event {index}"));
                 return;
             }

@@ -251,7 +251,7 @@ fn rate_note(
 
     let finding = format!(
         "asked for {rate} operations/s, clients reached {reached:.0}/s: each of the {clients} clients \
-         waits {} for an answer",
+         waits {} for a response",
         HumanTime::secs(wait)
     );
     let needed = (rate * wait).ceil();

@@ -16,7 +16,7 @@ use tribunal_report::phase::Phase;
 use tribunal_report::run::Check;
 use tribunal_terminal::exit::Conclusion;
 
-const REMEDY: &str = "repeat the run when the machine has less to do";
+const REMEDY: &str = "repeat the run when the host is less busy";
 
 /// Turns missed deadlines into unknown verdicts if the machine withheld time.
 pub fn excuse_missed(checks: &mut [Check], record: &RunRecord) {

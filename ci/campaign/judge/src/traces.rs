@@ -46,7 +46,8 @@ pub async fn check(
     let judging = tokio::task::spawn_blocking(move || judge(system, nodes, &run));
     let judged = judging.await.context("a checker panicked")?;
 
-    let about = |steps: usize| format!("{steps} steps of {nodes} nodes, replayed by their machine");
+    let about =
+        |steps: usize| format!("{steps} steps of {nodes} nodes, replayed by their state machine");
     Ok(Some(match judged {
         Ok(judged) => to_check(&judged, about(judged.steps()), faults),
         Err(error) => {
@@ -75,7 +76,7 @@ fn to_check(judged: &TraceVerdict, about: String, faults: &[FaultReport]) -> Che
     }
 
     if let Some(violation) = &judged.violation {
-        let shown = format!("the machine and its runtime disagree: {violation}");
+        let shown = format!("the state machine and its runtime disagree: {violation}");
         let witness = json!({ "explanation": shown, "violation": violation });
         return Check::invalid("trace", about, witness, shown, Waited::Never);
     }

@@ -188,7 +188,7 @@ fn check_detection(nodes: u8, record: &RunRecord, folder: &RunFolder) -> anyhow:
 /// The check of a run that lost an answer, which may have been a wrong one.
 fn check_unreadable_answer(why: String) -> Check {
     let reason = FailureKind::UnreadableAnswer.because(why);
-    Check::unknown("answers", "an answer is missing from the history", reason)
+    Check::unknown("answers", "a response is missing from the history", reason)
 }
 
 /// Adds to the mistake of a workload's program how the history can be judged once it is corrected.
@@ -208,7 +208,7 @@ fn with_kept_history(error: anyhow::Error, plan: &Plan, folder: &RunFolder) -> a
     let (name, run) = (&plan.system.info.name, shell_path(folder.shown()));
     usage(format!(
         "{error:#}\nthis says nothing about {name}. The history is kept: after a correction, `{} verify \
-         {run} {flags}` judges it",
+         {run} {flags}` checks it",
         program::name()
     ))
 }

@@ -294,7 +294,7 @@ impl FaultPlan {
                 Err(error) => {
                     let hint = self.draw_hint(&error, setting);
                     let hint = hint.map_or_else(String::new, |hint| format!("; {hint}"));
-                    return Err(usage(format!("{error}{hint}")).context("draw a schedule"));
+                    return Err(usage(format!("{error}{hint}")).context("generate a schedule"));
                 }
             }
         }
@@ -438,7 +438,7 @@ impl FaultPlan {
         if !left_out.0.is_empty() && !is_inside() {
             let name = system.name();
             eprintln!(
-                "note: these faults are left out, since {name} or this machine does not support them: {left_out}"
+                "note: these faults are left out, since {name} or this host does not support them: {left_out}"
             );
         }
         Ok(kinds)

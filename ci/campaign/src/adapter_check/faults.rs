@@ -60,7 +60,7 @@ async fn check_pause(cluster: &LiveCluster, paused: Node) -> anyhow::Result<Step
 
     let (node, f) = (node_name(paused), &write.f);
     let Ok((completion, write_time)) = written else {
-        refuse!("`{f}` at {node} had no answer within {limit:?}");
+        refuse!("`{f}` at {node} had no response within {limit:?}");
     };
     let about = format!("{node} was paused: `{f}` there {}", describe(&completion));
 

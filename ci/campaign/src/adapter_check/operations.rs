@@ -160,7 +160,7 @@ fn has_never_served(run: &RunState, node: Node) -> bool {
 /// but it can be the system.
 pub async fn check_answers(plan: &Plan, folder: &RunFolder) -> anyhow::Result<StepResult> {
     let Judge::History(checker) = plan.checks.judge else {
-        return Ok(StepResult::without_note("not judged"));
+        return Ok(StepResult::without_note("not checked"));
     };
     let (check, _) = history::check(checker, plan, folder, Roles::default()).await?;
     if check.verdict != Conclusion::Invalid {
@@ -181,7 +181,7 @@ pub async fn check_answers(plan: &Plan, folder: &RunFolder) -> anyhow::Result<St
 
     let shown = check.shown.unwrap_or_default();
     let note = format!(
-        "the answers to one client at a time fit no order, even without faults: either the system \
+        "the responses to one client at a time fit no order, even without faults: either the system \
          returns stale values, or the driver changes them; `tribunal run` finds out more. {}",
         shown.lines().next().unwrap_or_default()
     );

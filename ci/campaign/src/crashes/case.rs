@@ -323,7 +323,7 @@ impl CrashCase {
             }
             writeln!(
                 text,
-                "judge it again: {} replay {}",
+                "check it again: {} replay {}",
                 program::name(),
                 shell_path(kept)
             )?;

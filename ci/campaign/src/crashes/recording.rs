@@ -151,7 +151,7 @@ impl TrialCluster {
         }
 
         let violation = report.judge_answers(&self.plan, &run.history, &[])?;
-        Ok(violation.map(|it| format!("the answers are wrong without any crash. {}", it.says)))
+        Ok(violation.map(|it| format!("the responses are wrong without any crash. {}", it.says)))
     }
 
     /// Estimates what is left if the time is up during the workload, from the pace of its writes.

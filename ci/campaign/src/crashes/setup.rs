@@ -157,7 +157,7 @@ fn enter_machine(
     let machine = rights.and_then(|()| PrivateMachine::enter(folder.absolute()));
     if let Err(why) = &machine {
         report.notes.push(format!(
-            "this machine allows no namespaces ({why}), so the boot id stays the same, and \
+            "this host allows no namespaces ({why}), so the boot id stays the same, and \
              disks are tried one at a time"
         ));
     }
@@ -249,9 +249,7 @@ fn needs_all_nodes(info: &SystemInfo) -> bool {
 pub fn check_support(plan: &Plan) -> anyhow::Result<()> {
     let (name, workload) = (&plan.system.info.name, plan.load.workload.name);
     if plan.system.info.is_remote() {
-        refuse!(
-            "the nodes of {name} run elsewhere; their calls can only be recorded on this machine"
-        );
+        refuse!("the nodes of {name} run elsewhere; their calls can only be recorded on this host");
     }
     if plan.load.workload.has_only_tests() {
         refuse!(

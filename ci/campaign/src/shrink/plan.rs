@@ -234,7 +234,7 @@ impl fmt::Display for ShrinkPlan {
         write!(f, "{clients}, {keys}, {rate}/s")?;
 
         if !self.pressure.is_zero() {
-            write!(f, ", {:.1} s of pressure", self.pressure.as_secs_f64())?;
+            write!(f, ", {:.1} s of contention", self.pressure.as_secs_f64())?;
         }
         if self.sizes != Sizes::Small {
             write!(f, ", {} sizes", self.sizes)?;

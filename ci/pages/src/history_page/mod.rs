@@ -112,7 +112,7 @@ pub fn page_info(plan: &Plan, run: &Path) -> PageInfo {
     let trust = plan.load.workload.own.map_or("", |_| " --trust");
     let mut steps = vec![
         next("run it again", format!("{program} replay {word}")),
-        next("judge it again", format!("{program} verify {word}{trust}")),
+        next("check it again", format!("{program} verify {word}{trust}")),
     ];
     if plan.system.trace {
         let command = format!("{program} verify {word} --trace");

@@ -81,7 +81,7 @@ pub fn write_if_asked(path: Option<&Path>, answer: &impl Serialize) -> anyhow::R
 pub fn write(path: &Path, answer: &Json) -> anyhow::Result<()> {
     let saved = SavedPaths::deserialize(answer)?;
     let heading = saved.heading.as_deref();
-    let heading = heading.unwrap_or("the path to a violation");
+    let heading = heading.unwrap_or("the counterexample");
     let text = render(&format!("{}: {heading}", saved.system), answer);
 
     let written = output::write_atomic(path, &format!("{MARKER}{text}"));

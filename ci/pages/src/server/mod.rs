@@ -34,7 +34,7 @@ pub fn until_interrupted(
     eprintln!("{what}: http://{address}/ (Ctrl-C stops it)");
     let is_local = address.ip().is_loopback();
     if !is_local {
-        eprintln!("warning: other machines can open this address");
+        eprintln!("warning: other hosts can open this address");
     }
     let respond = move |request: &HttpRequest| {
         // Protects against DNS rebinding: a foreign page must not read this server.

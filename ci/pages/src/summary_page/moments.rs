@@ -13,7 +13,7 @@ pub fn write(body: &mut String, summary: &MomentSummary) {
     }
     let _ = writeln!(
         body,
-        "<h2>Moments of <bdi>{}</bdi></h2>",
+        "<h2>Trigger points of <bdi>{}</bdi></h2>",
         escape(&summary.system)
     );
     write_chart(body, summary);
@@ -24,7 +24,7 @@ fn write_chart(body: &mut String, summary: &MomentSummary) {
     let time = HumanTime::secs(summary.seconds);
     let _ = writeln!(
         body,
-        "<p class=\"muted\">New pairs of moment and fault, in {time} of soaks:</p>\n<div class=\"pairs\">"
+        "<p class=\"muted\">New pairs of trigger point and fault, in {time} of soaks:</p>\n<div class=\"pairs\">"
     );
 
     let most = summary.new_pairs.iter().copied().fold(1, u64::max);
@@ -36,7 +36,7 @@ fn write_chart(body: &mut String, summary: &MomentSummary) {
 }
 
 fn write_table(body: &mut String, summary: &MomentSummary) {
-    *body += "<table class=\"moments\">\n<tr><th>moment<th>seen<th>comes after";
+    *body += "<table class=\"moments\">\n<tr><th>trigger point<th>seen<th>comes after";
     for fault in &summary.faults {
         let _ = write!(body, "<th>{fault}");
     }

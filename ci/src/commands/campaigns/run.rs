@@ -37,7 +37,7 @@ pub fn run(args: RunArgs, format: OutputFormat, detail: Detail) -> anyhow::Resul
 pub fn soak(args: &SoakArgs, format: OutputFormat) -> anyhow::Result<Conclusion> {
     let options = args.common.options()?;
     if args.shard.is_some() && options.seed.is_none() {
-        refuse!("--shard needs --seed, so that all machines count from the same one");
+        refuse!("--shard needs --seed, so that all hosts count from the same one");
     }
     let plan = prepare_machine(Plan::resolve(&options)?, false)?;
     let series = block_on(async { series::soak(&plan, args, listen_for_interrupt()?).await })??;
@@ -57,7 +57,7 @@ pub fn replay(
     if args.run.is_file() || args.run.join(PATH).is_file() {
         if args.times > 1 {
             refuse!(
-                "a path repeats exactly, so --times is only for runs with faults; leave it out"
+                "a counterexample repeats exactly, so --times is only for runs with faults; leave it out"
             );
         }
         let out = match args.run.is_file() {

@@ -47,7 +47,7 @@ pub async fn run(
             report.short_chart = Some(page.short_chart());
         }
         Err(error) => {
-            tracing::warn!("no page of the run was written: {error:#}");
+            tracing::warn!("no HTML report of the run was written: {error:#}");
             report.page = None;
             folder.save_verdict(&mut report);
         }

@@ -326,7 +326,9 @@ fn progress_text(
     };
     // A narrow terminal cuts off the end, so the most important part comes first.
     match progress.phase {
-        Phase::Shortening => "found a violation, looking for the shortest path".to_owned(),
+        Phase::Shortening => {
+            "found a violation, looking for the shortest counterexample".to_owned()
+        }
         Phase::Exploring => format!(
             "{} states{}{}{kept}",
             with_commas(states),

@@ -316,7 +316,7 @@ fn not_covered(report: &Report) -> String {
 fn title(report: &Report) -> String {
     let mut title = report.system.to_owned();
     if let Some(bug) = report.bug {
-        title += &format!(", wrong version {bug}");
+        title += &format!(", seeded bug {bug}");
     }
     if report.host == Granularity::Atomic {
         title += ", atomic persists";
@@ -452,13 +452,13 @@ pub(crate) fn table(rows: Builder) -> String {
 
 pub(crate) fn path_text(property: &PropertyReport) -> String {
     let path = match property.is_shortest {
-        true => "the shortest path",
-        false => "a path",
+        true => "the shortest counterexample",
+        false => "a counterexample",
     };
     let (why, steps) = (property.why.as_deref(), property.path.len());
     let why = why.unwrap_or_default();
     let mut text = format!("{} is violated: {why}\n", property.name);
-    text += &format!("{path} to it, {steps} steps:\n");
+    text += &format!("{path}, {steps} steps:\n");
     for step in &property.path {
         let prefix = if step.prefix { " (prefix)" } else { "" };
         text += &format!("{:>4}.{prefix} {}\n", step.number, step.action);

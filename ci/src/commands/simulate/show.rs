@@ -129,7 +129,7 @@ pub fn coverage_text(report: &Report) -> String {
 }
 
 fn title(report: &Report) -> String {
-    let bug = report.bug.map(|bug| format!(", wrong version {bug}"));
+    let bug = report.bug.map(|bug| format!(", seeded bug {bug}"));
     let bug = bug.unwrap_or_default();
     format!("{}{bug}: seeds {}", report.system, report.seeds)
 }

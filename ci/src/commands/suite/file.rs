@@ -132,7 +132,7 @@ fn check_entry(entry: &SuiteEntry, validate: Validator) -> Option<(&'static str,
         return Some(("command", why));
     }
     if words.clone().any(|word| word.starts_with("--format")) {
-        let why = "expected no --format, because the suite reads the answers itself";
+        let why = "expected no --format, because the suite reads the results itself";
         return Some(("command", why.to_owned()));
     }
     if let Some(error) = validate(&entry.command) {

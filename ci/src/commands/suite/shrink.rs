@@ -58,7 +58,7 @@ impl ShrinkOutcome {
         let reason = failure.or_else(|| report.short_reason());
         let Some((shrunk, smallest)) = report.shrunk.zip(report.run) else {
             let reason = reason.filter(|reason| !reason.is_empty());
-            let reason = reason.unwrap_or_else(|| "the search ended without an answer".to_owned());
+            let reason = reason.unwrap_or_else(|| "the search ended without a result".to_owned());
             return ShrinkOutcome::unknown(reason, run);
         };
 
@@ -187,7 +187,7 @@ mod tests {
             ),
             (
                 output(Some(""), json!({})),
-                "not shrunk: the search ended without an answer".to_owned(),
+                "not shrunk: the search ended without a result".to_owned(),
                 "–",
             ),
         ] {

@@ -23,7 +23,7 @@ pub fn targets(html: &Path, inputs: &[PathBuf]) -> anyhow::Result<Vec<PathBuf>> 
         return Ok(vec![html.to_owned()]);
     }
     if html.exists() && !html.is_dir() {
-        let why = "it is a file; the pages of several histories need a folder";
+        let why = "it is a file; the HTML reports of several histories need a folder";
         return Err(page_error(html, &why));
     }
     let target = |name: &String| html.join(format!("{name}.html"));

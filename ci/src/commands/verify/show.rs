@@ -45,15 +45,15 @@ fn pages(files: &[FileReport]) -> String {
         Some(page) => format!("page:    {}\n", page.display()),
         None if file.checker == detection::NAME => {
             let why = "its report.html shows whom the nodes suspected";
-            format!("no page of {}: {why}\n", file.file.display())
+            format!("no HTML report of {}: {why}\n", file.file.display())
         }
         None if file.checker == DURABILITY => format!(
-            "no page of {}: its report.html shows the lost write\n",
+            "no separate HTML report of {}: its report.html shows the lost write\n",
             file.file.display()
         ),
         None if file.checker == OWN_CHECK => {
             format!(
-                "no page of {}: a checker of your own names no operations\n",
+                "no HTML report of {}: a checker of your own names no operations\n",
                 file.file.display()
             )
         }

@@ -59,8 +59,7 @@ impl Clients {
 
     pub fn start(&self) -> Result<(), String> {
         if !self.program.describe()?.has_client {
-            let why =
-                "has no client, which draws the operations; pass one, as in `serve(Model, client)`";
+            let why = "has no client, which generates the operations; pass one, as in `serve(Model, client)`";
             return Err(self.program.mistake(why));
         }
         Ok(())
@@ -203,7 +202,7 @@ impl Visits {
             }
         }
 
-        let why = format!("has a client that drew no operation in {EMPTY_VISITS_MAX} visits");
+        let why = format!("has a client that generated no operation in {EMPTY_VISITS_MAX} visits");
         self.clients.fail(self.clients.program.mistake(&why));
         None
     }

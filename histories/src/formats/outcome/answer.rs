@@ -194,7 +194,9 @@ impl AnswerStyle {
     /// How answers were taken, in words.
     pub(super) fn note(&self) -> Option<String> {
         let name = self.value_field.as_ref()?;
-        Some(format!("answers are objects; their `{name}` is the value"))
+        Some(format!(
+            "responses are objects; their `{name}` is the value"
+        ))
     }
 
     /// What an operation was answered; `outcome` is what became of it, which the answer may say.

@@ -159,7 +159,7 @@ pub fn decode_answers(records: &mut [OpRecord], is_jepsens: bool, history: &mut 
         && let Some(strange) = written.find_strange(&answers)
     {
         let topic = format!(
-            "whether answers such as {} are in another notation, since no read returned a value that \
+            "whether responses such as {} are in another notation, since no read returned a value that \
              was written; decode them first, or compare them as they are with --as-written",
             abbreviate(strange)
         );

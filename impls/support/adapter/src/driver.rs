@@ -361,7 +361,7 @@ fn handle_reply(line: &[u8], waiting: &Mutex<OpenRequests>) -> Result<(), String
     };
     let answer: DriverReply = numbers::from_json(line).map_err(|error| {
         wrote(&format!(
-            "which is not an answer in JSON ({error}); write log messages to stderr"
+            "which is not a response in JSON ({error}); write log messages to stderr"
         ))
     })?;
     let require =
@@ -547,7 +547,7 @@ impl DriverClient {
                 self.open = None;
                 Completion::Info(why)
             }
-            Err(_) => Completion::Info(format!("no answer within {limit:?}")),
+            Err(_) => Completion::Info(format!("no response within {limit:?}")),
         }
     }
 }

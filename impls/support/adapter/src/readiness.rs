@@ -281,7 +281,7 @@ async fn connect((host, port): &HostPort) -> Result<TcpStream, String> {
 async fn exchange(at: &HostPort, request: &str, name: &str) -> Result<String, String> {
     let mut stream = connect(at).await?;
     let mut answer = Vec::new();
-    let failed = |error: io::Error| format!("no answer to {name}: {error}");
+    let failed = |error: io::Error| format!("no response to {name}: {error}");
     stream.write_all(request.as_bytes()).await.map_err(failed)?;
     // A server may write its first line in pieces.
     let mut first_line = BufReader::new(stream).take(STATUS_LINE_MAX);

@@ -567,7 +567,7 @@ pub enum ClientError {
     #[error("cannot reach the node")]
     Io(#[from] std::io::Error),
     /// The adapter does not understand the answer.
-    #[error("unexpected answer from the node: {0}")]
+    #[error("unexpected response from the node: {0}")]
     Protocol(String),
     /// The node is not ready, for this reason.
     #[error("{0}")]
@@ -579,7 +579,7 @@ pub enum ClientError {
     #[error("the system does not support this request")]
     NotSupported,
     /// The node did not answer in time.
-    #[error("no answer within {0:?}")]
+    #[error("no response within {0:?}")]
     Timeout(Duration),
 }
 

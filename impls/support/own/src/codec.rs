@@ -63,7 +63,7 @@ pub(crate) fn call_names<C: DeserializeOwned>() -> Vec<String> {
 ///
 /// The expected input.
 pub(crate) fn decode_answer<T: DeserializeOwned>(value: &Value) -> Result<T, String> {
-    serde_json::from_value(to_json(value)).map_err(|why| format!("an answer: {why}"))
+    serde_json::from_value(to_json(value)).map_err(|why| format!("a response: {why}"))
 }
 
 /// # Panics

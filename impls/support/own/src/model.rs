@@ -393,7 +393,7 @@ impl<P: Protocol> ModelSystem for Model<P> {
     fn goals(&self) -> Vec<Goal<P>> {
         let mut all = vec![system::Goal {
             name: "a client is answered",
-            about: "an operation takes effect, and its client receives the answer",
+            about: "an operation takes effect, and its client receives the response",
             needs: &[(Limit::Operations, 1)],
             reached: |_, cluster: &Cluster<P>| {
                 let mut operations = 0..cluster.operations().len();

@@ -98,7 +98,7 @@ pub trait Object: 'static {
     /// The guarantee for clients: its usual name, and a description.
     const PROMISE: (&'static str, &'static str) = (
         "Linearizability",
-        "an order of all operations, consistent with real time, explains every answer",
+        "an order of all operations, consistent with real time, explains every response",
     );
 
     /// Whether there is a separate object for each key, as with [`Keyed`](crate::objects::Keyed).

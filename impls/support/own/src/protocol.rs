@@ -133,7 +133,7 @@ pub trait Protocol: Clone + Eq + Hash + Debug + Send + Sync + Sized + 'static {
         ];
         let answers = Profile::new("answers", bounds(1, 1))
             .judging(IS_ANSWERED)
-            .finds("a client never receives an answer");
+            .finds("a client never receives a response");
         let keys = Self::Object::HAS_KEYS.then_some(keys);
         let answers = Self::ANSWERS_AFTER.map(|_| answers);
         keys.into_iter().chain(all).chain(answers).collect()

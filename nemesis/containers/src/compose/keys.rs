@@ -40,10 +40,10 @@ pub const FURTHER_CAPABILITIES: [&str; 7] = [
 
 /// The keys by which a container gets a part of this machine, with that part.
 const KEYS_FOR_THE_MACHINE: [(&str, &str); 5] = [
-    ("privileged", "all of this machine"),
-    ("devices", "devices of this machine"),
-    ("device_cgroup_rules", "devices of this machine"),
-    ("gpus", "devices of this machine"),
+    ("privileged", "all of this host"),
+    ("devices", "devices of this host"),
+    ("device_cgroup_rules", "devices of this host"),
+    ("gpus", "devices of this host"),
     ("use_api_socket", "Docker's socket"),
 ];
 
@@ -72,7 +72,7 @@ pub fn find_obstacle(service: &Service) -> Option<String> {
         .is_some()
     {
         return Some(
-            "`deploy.resources.reservations.devices` would give it devices of this machine".into(),
+            "`deploy.resources.reservations.devices` would give it devices of this host".into(),
         );
     }
 
@@ -134,7 +134,7 @@ fn describe_machine_part(source: &Path) -> Option<&'static str> {
     let is_kernel_folder = KERNEL_FOLDERS.iter().any(|it| source.starts_with(it));
     let is_socket_folder = SOCKET_FOLDERS.iter().any(|it| source == Path::new(it));
     if is_kernel_folder && !source.starts_with("/dev/shm") || is_socket_folder {
-        return Some("a part of this machine");
+        return Some("a part of this host");
     }
 
     let kind = fs::metadata(source).ok()?.file_type();
@@ -256,8 +256,8 @@ mod tests {
         assert!(obstacle(json!({"privileged": true})).contains("`privileged`"));
         assert!(obstacle(json!({"devices": ["/dev/kvm"]})).contains("`devices`"));
         assert!(obstacle(bind("/home/a/.docker/docker.sock")).contains("Docker's socket"));
-        assert!(obstacle(bind("/var/run")).contains("this machine"));
-        assert!(obstacle(bind("/sys/fs/cgroup")).contains("this machine"));
+        assert!(obstacle(bind("/var/run")).contains("this host"));
+        assert!(obstacle(bind("/sys/fs/cgroup")).contains("this host"));
 
         assert_eq!(obstacle(bind("/dev/null")), "");
         assert_eq!(

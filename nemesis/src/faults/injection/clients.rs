@@ -108,8 +108,8 @@ fn explain_idle_edge(
     }
 
     explain_no_match(fault).unwrap_or_else(|| match kind {
-        FaultKind::LateAnswers => format!("{callee} sent no answer to {caller}"),
-        _ => format!("{callee} sent too few answers to {caller}"),
+        FaultKind::LateAnswers => format!("{callee} sent no response to {caller}"),
+        _ => format!("{callee} sent too few responses to {caller}"),
     })
 }
 
@@ -205,8 +205,8 @@ fn report_effect(it: &mut Injection<'_>, fault: ClientFault<'_>, count: u64) {
         words += &format!(" of {times}");
     }
     words += match kind {
-        FaultKind::LostAnswers => " answers lost",
-        _ if filter.is_selective() => " answers delayed",
+        FaultKind::LostAnswers => " responses lost",
+        _ if filter.is_selective() => " responses delayed",
         _ => " packets delayed",
     };
     if let Some(pattern) = &filter.to {

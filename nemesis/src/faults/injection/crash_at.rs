@@ -70,7 +70,7 @@ async fn set_crash(
     place: Option<&CrashPlace>,
 ) -> Result<(), String> {
     let sent = within(it.core.limits.leader, it.cluster().crash_at(node, place)).await;
-    sent.unwrap_or_else(|| Err("no answer in time".to_owned()))
+    sent.unwrap_or_else(|| Err("no response in time".to_owned()))
 }
 
 /// Kills the other targets after a lag. Returns whether the first one ended as requested.

@@ -97,7 +97,7 @@ async fn until_refused(it: &Injection<'_>, node: Node) -> String {
         match within(REPLY_TIMEOUT, it.cluster().answers(node)).await {
             Some(Ok(())) => tokio::time::sleep(POLL_INTERVAL).await,
             Some(Err(why)) => return why,
-            None => return format!("no answer within {} ms", REPLY_TIMEOUT.as_millis()),
+            None => return format!("no response within {} ms", REPLY_TIMEOUT.as_millis()),
         }
     }
 }

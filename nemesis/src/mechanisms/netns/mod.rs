@@ -9,7 +9,7 @@ pub use self::system::{is_inside, probe, run_again};
 
 /// Why this machine does not allow own namespaces, and how to change that.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("this machine does not allow it to {step}: {error}")]
+#[error("this host does not allow it to {step}: {error}")]
 pub struct NetnsError {
     /// The step that failed.
     pub step: String,

@@ -262,7 +262,7 @@ impl StackStart<'_> {
         commands::prepare_node(&*run.system, lifecycle.plan(node)).await?;
 
         let began = Instant::now();
-        let local = lifecycle.local.as_ref().expect("jobs run on this machine");
+        let local = lifecycle.local.as_ref().expect("jobs run on this host");
         let (command, setup) = local.by_node[&node].clone();
         let announce = async {
             sleep(WAIT_NOTICE).await;

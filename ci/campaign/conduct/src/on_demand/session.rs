@@ -180,7 +180,7 @@ impl Session {
         };
         match find_switch_fault(&self.plan.system, &alone) {
             Some(fault) if !is_inside() => refuse!(
-                "{fault} needs a switch, and this system has none; `{} up --net switch` gives it one, \
+                "{fault} needs a virtual network, and this system has none; `{} up --net switch` gives it one, \
                  or says why it cannot",
                 program::name()
             ),

@@ -155,13 +155,13 @@ pub fn ask(run: &Path, request: &Request, listener: Option<&TcpListener>) -> any
         .and_then(|()| stream.read_to_end(&mut answer));
     if exchanged.is_err() || answer.is_empty() {
         refuse!(
-            "the system in {} has ended without an answer; the output of `{} up` says why",
+            "the system in {} has ended without a response; the output of `{} up` says why",
             run.display(),
             program::name()
         );
     }
 
-    let answer: Answer = serde_json::from_slice(&answer).context("read the answer")?;
+    let answer: Answer = serde_json::from_slice(&answer).context("read the response")?;
     answer.map_err(usage)
 }
 

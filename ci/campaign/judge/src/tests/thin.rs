@@ -260,14 +260,14 @@ fn a_run_must_come_to_its_end() {
                 served: false,
                 ..silence_of(3)
             }),
-            "4 final reads of n3 had no answer",
+            "4 final reads of n3 had no response",
         ),
         (
             run().missing(MissedReads {
                 slow: true,
                 ..refusal_of(3)
             }),
-            "4 final reads of n3 had no answer",
+            "4 final reads of n3 had no response",
         ),
     ];
     assert_all("activity", Unknown, table);

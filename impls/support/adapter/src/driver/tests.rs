@@ -115,7 +115,7 @@ async fn what_it_must_not_write_is_shown() {
     for (script, expected) in [
         (
             "read -r l; echo hello",
-            "`hello`, which is not an answer in JSON",
+            "`hello`, which is not a response in JSON",
         ),
         (
             r#"read -r l; echo '{"type":"hello_ok","version":2}'"#,

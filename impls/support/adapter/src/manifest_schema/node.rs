@@ -243,7 +243,7 @@ impl TryFrom<NodeFields> for ServiceNodeTable {
             return Err(what.to_owned());
         }
         if fields.messages.is_some() {
-            let what = "expected no `messages`: services are linked by a switch, which forwards \
+            let what = "expected no `messages`: services are linked by a virtual network, which forwards \
                         packets and knows no messages";
             return Err(what.to_owned());
         }

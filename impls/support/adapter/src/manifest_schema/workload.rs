@@ -65,7 +65,7 @@ impl TryFrom<WorkloadFields> for WorkloadTable {
             |command: &Command<WorkloadWord>| command.0.iter().any(|word| word.0.contains(HISTORY));
 
         if model.is_none() && check.is_none() {
-            return Err("missing field `model` or `check`, which judges the operations".to_owned());
+            return Err("missing field `model` or `check`, which checks the operations".to_owned());
         }
         let is_in_files = files.iter().any(|file| file.0.contains(HISTORY));
         if is_in_files || model.iter().chain(&client).any(names_history) {

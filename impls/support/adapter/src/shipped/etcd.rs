@@ -220,7 +220,7 @@ fn decode(value: &Json) -> Value {
 /// The revision of the change that an answer confirms.
 fn revision_of(answer: &Json) -> Result<Value, OpError> {
     let revision = revision_in(&answer["header"]["revision"]).map(Value::Int);
-    revision.ok_or_else(|| OpError::Unknown("the answer has no revision".to_owned()))
+    revision.ok_or_else(|| OpError::Unknown("the response has no revision".to_owned()))
 }
 
 /// The gateway writes numbers of 64 bits as texts.

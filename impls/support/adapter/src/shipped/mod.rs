@@ -286,9 +286,12 @@ fn no_answer(error: &io::Error) -> String {
     match error.kind() {
         // The kind depends on the operating system.
         io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut => {
-            format!("no answer: {TIMED_OUT} after {} s", REPLY_TIMEOUT.as_secs())
+            format!(
+                "no response: {TIMED_OUT} after {} s",
+                REPLY_TIMEOUT.as_secs()
+            )
         }
-        _ => format!("no answer: {error}"),
+        _ => format!("no response: {error}"),
     }
 }
 

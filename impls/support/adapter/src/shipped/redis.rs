@@ -201,7 +201,7 @@ fn call(stream: &mut TcpStream, words: &[&str]) -> Result<Vec<Option<String>>, O
                 }
                 return Err(OpError::Unknown(why));
             }
-            "" => return Err(OpError::Unknown("no answer: the connection ended".into())),
+            "" => return Err(OpError::Unknown("no response: the connection ended".into())),
             _ => all.push(Some(rest.to_owned())),
         }
     }

@@ -107,7 +107,7 @@ impl StoreClient {
             return verdict.completion(|_| Value::Null);
         };
         let Some(position) = reply.get("zxid").and_then(Json::as_i64) else {
-            return Completion::Info("the answer contains no position".to_owned());
+            return Completion::Info("the response contains no position".to_owned());
         };
         self.seen = self.seen.max(position.unsigned_abs());
         match value(&reply) {
@@ -136,7 +136,7 @@ impl StoreClient {
         match self.requester.send(retry, &body, deadline).await {
             OpOutcome::Ok(reply) => {
                 let session = reply.get("session").and_then(Json::as_u64);
-                session.ok_or_else(|| "the answer contains no session".to_owned())
+                session.ok_or_else(|| "the response contains no session".to_owned())
             }
             OpOutcome::Fail(why) | OpOutcome::Refused(why) | OpOutcome::Info(why) => Err(why),
         }
@@ -177,7 +177,7 @@ fn value_in(reply: &Body) -> Result<Value, String> {
     match reply.get("value").map(Json::as_i64) {
         Some(Some(value)) => Ok(Value::Int(value)),
         None => Ok(Value::Null),
-        Some(None) => Err("the answer is not a number".to_owned()),
+        Some(None) => Err("the response is not a number".to_owned()),
     }
 }
 

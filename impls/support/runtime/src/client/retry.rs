@@ -92,7 +92,7 @@ impl Requester {
                 parse_reply(body, reply)
             }
             Ok(Err(error)) => Attempt::Lost(error_chain(&error)),
-            Err(_) => Attempt::Lost(format!("no answer from n{node} in time")),
+            Err(_) => Attempt::Lost(format!("no response from n{node} in time")),
         }
     }
 

@@ -50,7 +50,7 @@ impl TransactionsClient {
         match self.requester.send(retry, &body, deadline).await {
             OpOutcome::Ok(reply) => match txn.result(&reply) {
                 Some(value) => Completion::Ok(value),
-                None => Completion::Info("the answer does not match the request".to_owned()),
+                None => Completion::Info("the response does not match the request".to_owned()),
             },
             other => other.completion(|_| Value::Null),
         }

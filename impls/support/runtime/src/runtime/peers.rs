@@ -118,7 +118,7 @@ impl PeerLinks {
         match self.hub.peers.get(&to) {
             Some(peer) if peer.offers.is_some() && session.is_none() => {}
             Some(peer) => peer.outbox.push(session, frame),
-            None => tracing::error!(%to, "the machine sends to a node that is no peer"),
+            None => tracing::error!(%to, "the state machine sends to a node that is no peer"),
         }
     }
 }

@@ -93,7 +93,7 @@ impl PeerIdentity {
         let machine_of = |it: &PeerHello| format!("{} format {}", it.machine, it.format);
         let (found, machine) = (machine_of(hello), machine_of(&expected));
         if found != machine {
-            return Some(format!("machine {found}, not {machine}"));
+            return Some(format!("state machine {found}, not {machine}"));
         }
         if hello.to != self.node {
             return Some(format!("it called {}, but this is {}", hello.to, self.node));

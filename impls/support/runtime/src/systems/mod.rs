@@ -280,7 +280,7 @@ pub fn wrong_version<W>(
 #[non_exhaustive]
 pub enum ConfigError {
     /// The catalogue does not contain this wrong version.
-    #[error("find the wrong version `{name}`; known: {}", bug_names(known))]
+    #[error("find the seeded bug `{name}`; known: {}", bug_names(known))]
     UnknownBug {
         /// The requested name.
         name: String,

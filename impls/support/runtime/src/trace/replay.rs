@@ -360,7 +360,7 @@ impl ReplayNode {
 }
 
 fn compare(what: &str, replayed: Fingerprint, recorded: Fingerprint) -> Result<(), Mismatch> {
-    let differs = || format!("its {what}: {recorded} recorded, {replayed} by the machine");
+    let differs = || format!("its {what}: {recorded} recorded, {replayed} by the state machine");
     (replayed == recorded).then_some(()).ok_or_else(differs)
 }
 

@@ -108,7 +108,7 @@ impl FakeUser {
         }
         let known = User::from_name(name)?;
         let known =
-            known.ok_or_else(|| io::Error::other(format!("this machine has no user {name}")))?;
+            known.ok_or_else(|| io::Error::other(format!("this host has no user {name}")))?;
         Ok(Some(FakeUser::new(known.uid.as_raw(), known.gid.as_raw())))
     }
 

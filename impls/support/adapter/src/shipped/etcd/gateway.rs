@@ -76,7 +76,7 @@ impl Gateway {
             "404" => Ok(None),
             "200" => serde_json::from_slice(&answer.body)
                 .map(Some)
-                .map_err(|error| OpError::Unknown(format!("the answer is not JSON: {error}"))),
+                .map_err(|error| OpError::Unknown(format!("the response is not JSON: {error}"))),
             _ => {
                 let text = String::from_utf8_lossy(answer.body.trim_ascii());
                 Err(OpError::Unknown(format!("etcd returned: {text}")))

@@ -40,9 +40,9 @@ pub fn client(_: Access, address: &str) -> OpHandler {
         }
         reply_value(&workload, &request, &answer).map_err(|expected| {
             let text =
-                format!("a malformed answer to {request}: expected {expected}, not {answer}");
+                format!("a malformed response to {request}: expected {expected}, not {answer}");
             hub::send(&from, &Message::new(DRIVER, "", json!({ "text": text })));
-            OpError::Unknown(format!("a malformed answer: expected {expected}"))
+            OpError::Unknown(format!("a malformed response: expected {expected}"))
         })
     })
 }
@@ -154,7 +154,7 @@ fn call(address: &str, name: &str, request: &Json) -> Result<(String, Json), OpE
             hint = ", only a message without `in_reply_to`";
         }
     }
-    let why = format!("no answer within {} s{hint}", REPLY_TIMEOUT.as_secs());
+    let why = format!("no response within {} s{hint}", REPLY_TIMEOUT.as_secs());
     Err(OpError::Unknown(why))
 }
 

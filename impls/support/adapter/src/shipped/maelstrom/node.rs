@@ -232,7 +232,7 @@ fn expect_reply(request: &str, replies: &Receiver<Message>) {
         ),
     };
     eprintln!(
-        "expected an answer to `{request}`, a message of type {request}_ok to {HARNESS}, and got {got}"
+        "expected a response to `{request}`, a message of type {request}_ok to {HARNESS}, and got {got}"
     );
     std::process::exit(1);
 }
@@ -251,7 +251,7 @@ fn explain_spawn(program: &str, error: &io::Error) -> String {
     let interpreter = first.and_then(|line| line.strip_prefix(b"#!"));
     match (error.kind(), interpreter) {
         (io::ErrorKind::NotFound, Some(interpreter)) => format!(
-            "its first line names `{}`, which is not on this machine",
+            "its first line names `{}`, which is not on this host",
             String::from_utf8_lossy(interpreter).trim()
         ),
         (io::ErrorKind::NotFound, None) => error.to_string(),

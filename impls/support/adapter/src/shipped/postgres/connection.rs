@@ -103,7 +103,9 @@ impl PgConnection {
     /// Has one statement carried out.
     pub fn query(&mut self, statement: &str) -> Result<QueryResult, PgError> {
         if self.is_lost {
-            return Err(PgError::Lost("no answer: the connection broke".to_owned()));
+            return Err(PgError::Lost(
+                "no response: the connection broke".to_owned(),
+            ));
         }
         let mut query = BytesMut::new();
         frontend::query(statement, &mut query)?;

@@ -183,7 +183,7 @@ impl MachineHost {
         let Some(origin) = self.waiting.remove(&id) else {
             tracing::error!(
                 ?id,
-                "the machine answers a request twice, or one that nobody made"
+                "the state machine answers a request twice, or one that nobody made"
             );
             return None;
         };
