@@ -61,13 +61,13 @@ fn every_workload_and_system_is_named_in_the_manual() {
     }
 }
 
-/// A system's page names its best-known wrong versions, each at the start of an item of a list.
+/// A system's page names its best-known seeded bugs, each at the start of an item of a list.
 #[test]
 fn the_wrong_versions_that_a_page_names_exist() {
     let catalogue = Catalogue::read();
     let mut count = 0;
     for (path, text) in pages() {
-        let Some((_, section)) = text.split_once("\n## Wrong versions\n") else {
+        let Some((_, section)) = text.split_once("\n## Seeded bugs\n") else {
             continue;
         };
         let systems: Vec<&str> = text.lines().flat_map(described_systems).collect();
@@ -164,7 +164,7 @@ impl Catalogue {
         }
     }
 
-    /// How many wrong versions there are, and which commands find them.
+    /// How many seeded bugs there are, and which commands find them.
     fn found(&self) -> String {
         let built = self
             .bugs
@@ -177,9 +177,9 @@ impl Catalogue {
         let all = built.len();
         let only_run = all - checked;
         format!(
-            "  {all} wrong versions, {published} of which are published mistakes. `tribunal check` finds\n  \
+            "  {all} seeded bugs, {published} of which are published mistakes. `tribunal check` finds\n  \
              {checked} of them, and `tribunal run` the other {only_run}. \
-             [`tribunal list bugs`](docs/systems.md#wrong-versions) lists them.\n"
+             [`tribunal list bugs`](docs/systems.md#seeded-bugs) lists them.\n"
         )
     }
 
@@ -218,7 +218,7 @@ impl Catalogue {
             "system",
             "what it is",
             "commands",
-            "wrong versions",
+            "seeded bugs",
             "refuted by `run`",
         ];
         table(&head, rows)
