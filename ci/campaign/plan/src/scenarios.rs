@@ -53,6 +53,9 @@ pub const SCRIPTED_KINDS: [FaultKind; 8] = [
 pub const RANDOM: &str = "random";
 pub const MINORITY_DOWN: &str = "minority-down";
 
+/// The scenario that only the workload `jobs` has.
+pub const LAST_JOBS: &str = last_jobs::SCENARIO.name;
+
 pub struct Scenario {
     pub name: &'static str,
     /// Returns at least one attempt, or the reason why there is none.

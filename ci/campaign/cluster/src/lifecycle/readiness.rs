@@ -175,7 +175,7 @@ fn advise_on_exit(cluster: &LiveCluster, event: &ExitEvent, manifest: &Path) -> 
         .any(|line| line.to_lowercase().contains("permission denied"));
     let remedy = if is_container && is_denied && tribunal_containers::outside_user().is_some() {
         "without root, your files belong to root in a container, so only root or a `user` with your own id \
-         can change them"
+         can change them, and nobody can change those of another user or group"
     } else if is_container {
         "if it needs another service, let it wait with `depends_on` and `condition: \
          service_healthy`, or give it `restart: on-failure`"

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use tribunal_plan::Plan;
-use tribunal_plan::scenarios::{Layout, MINORITY_DOWN, OnlyRandom, RANDOM, SCRIPTED};
+use tribunal_plan::scenarios::{LAST_JOBS, Layout, MINORITY_DOWN, OnlyRandom, RANDOM, SCRIPTED};
 use tribunal_record::course::Course;
 use tribunal_report::scenarios::{ScenarioReport, ScenarioResult};
 
@@ -85,6 +85,7 @@ impl ScenarioTally {
         let names = SCRIPTED
             .iter()
             .map(|it| it.name)
+            .filter(|name| layout.has_jobs || *name != LAST_JOBS)
             .chain([RANDOM, MINORITY_DOWN]);
         names.map(|name| self.report(name)).collect()
     }
