@@ -1,6 +1,6 @@
 """A small key-value store that can make one mistake that real servers have made.
 
-See docs/faults.md, "A store with mistakes to find".
+See docs/faults.md, "A store with seeded bugs".
 
 n1 keeps the data, in memory and in a journal. The other nodes forward requests to it, and cache
 what they read until its lease ends. A request is a line of JSON: ["read", key, null] or
