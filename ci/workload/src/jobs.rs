@@ -17,6 +17,9 @@ const WINDOW: usize = 6;
 /// All waiting jobs may be lost. So another follows after this many reads, and then twice as many each time.
 const READS_UNTIL_EXTRA: u64 = 25;
 
+/// So many uncertain jobs count as one that waits, because most never reached the queue.
+const UNCERTAIN_PER_JOB: usize = 3;
+
 /// One in so many reads is for a job that later ones have overtaken.
 const OVERTAKEN_ONE_IN: u32 = 5;
 
@@ -29,7 +32,9 @@ pub struct Jobs {
     open: usize,
     /// The accepted jobs that have not been seen to run.
     pending: BTreeSet<i64>,
-    /// The highest job that has, and the number of all those.
+    /// The same for those whose submission has an unknown outcome. They may keep the workers busy too.
+    uncertain: BTreeSet<i64>,
+    /// The highest job that has run, and the number of all those.
     last_done: i64,
     done: u64,
     reads_since_submit: u64,
@@ -43,6 +48,7 @@ impl Jobs {
             last_submitted: params.keys_from,
             open: 0,
             pending: BTreeSet::new(),
+            uncertain: BTreeSet::new(),
             last_done: params.keys_from,
             done: 0,
             reads_since_submit: 0,
@@ -69,9 +75,15 @@ impl Jobs {
         self.done
     }
 
-    /// A read for each accepted job that has not been seen to run.
+    /// The number of accepted jobs that have not been seen to run.
+    pub fn count_pending(&self) -> usize {
+        self.pending.len()
+    }
+
+    /// A read for each of those, and for each uncertain job that may still be in the queue.
     pub fn pending_reads(&self) -> Vec<Invocation> {
-        self.pending.iter().copied().map(runs).collect()
+        let jobs = self.uncertain.range(self.last_done..).chain(&self.pending);
+        jobs.copied().map(runs).collect()
     }
 
     pub fn forget_overtaken(&mut self) {
@@ -79,7 +91,8 @@ impl Jobs {
     }
 
     fn has_room(&self) -> bool {
-        let waiting = self.open + self.pending.range(self.last_done..).count();
+        let uncertain = self.uncertain.range(self.last_done..).count() / UNCERTAIN_PER_JOB;
+        let waiting = self.open + uncertain + self.pending.range(self.last_done..).count();
         match waiting.checked_sub(WINDOW) {
             // Reads must get their turns even if every submission fails.
             None => self.reads_since_submit > 0,
@@ -99,6 +112,9 @@ impl Jobs {
                 .map_or(oldest, |first| oldest.min(*first));
         }
         let drawn = self.stream.random_range(oldest..=self.last_submitted);
+        if drawn > self.last_done {
+            return drawn;
+        }
         self.pending
             .range(..=drawn)
             .next_back()
@@ -117,16 +133,21 @@ impl Workload for Jobs {
     }
 
     fn observe(&mut self, _worker: usize, invocation: &Invocation, completion: &Completion) {
-        if invocation.f == SUBMIT {
-            self.open -= 1;
-        }
-        let (&Value::Int(job), Completion::Ok(answer)) = (&invocation.value, completion) else {
+        let Value::Int(job) = invocation.value else {
             return;
         };
 
         if invocation.f == SUBMIT {
-            self.pending.insert(job);
-        } else if count_runs(answer) > Some(0) && self.pending.remove(&job) {
+            self.open -= 1;
+            match completion {
+                Completion::Ok(_) => drop(self.pending.insert(job)),
+                Completion::Info(_) => drop(self.uncertain.insert(job)),
+                Completion::Fail(_) | Completion::Refused(_) => {}
+            }
+        } else if let Completion::Ok(answer) = completion
+            && count_runs(answer) > Some(0)
+            && (self.pending.remove(&job) || self.uncertain.remove(&job))
+        {
             self.last_done = self.last_done.max(job);
             self.done += 1;
         }
@@ -177,5 +198,18 @@ mod tests {
         assert!((100..115).contains(&count_submitted(|job, now| job <= now / 100)));
         assert!(count_submitted(|_, _| false) < 20);
         assert!(count_submitted(|job, _| job > 8) > 2000);
+    }
+
+    #[test]
+    fn submissions_without_a_response_do_not_flood_the_queue() {
+        let mut jobs = Jobs::new(&test_params(1));
+        for _ in 0..1000 {
+            let invocation = jobs.next(0);
+            jobs.observe(0, &invocation, &Completion::Info("reset".to_owned()));
+        }
+        assert!((10..40).contains(&jobs.pending_reads().len()));
+
+        jobs.observe(0, &runs(1), &Completion::Ok(Value::Int(1)));
+        assert_eq!((jobs.count_done(), jobs.count_pending()), (1, 0));
     }
 }

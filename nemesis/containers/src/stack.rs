@@ -296,6 +296,13 @@ pub struct CachedImage {
     pub glibc: Option<u32>,
 }
 
+/// Whether the name of a service says that it works off a queue.
+pub fn is_named_as_worker(name: &str) -> bool {
+    ["worker", "consumer", "sidekiq"]
+        .iter()
+        .any(|word| name.contains(word))
+}
+
 /// Whether a path has the ending of a Compose file.
 pub fn is_compose_file(path: &Path) -> bool {
     path.extension()

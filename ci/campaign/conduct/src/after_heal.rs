@@ -137,10 +137,19 @@ impl Conductor<'_> {
                 .course
                 .time_waited_with(&Symptom::StalledJobs)
                 .is_zero();
-        match JobWatch::new(&self.running.live.run, &self.plan) {
-            Some(mut jobs) if can_run => jobs.settle().await.map(Some),
-            _ => Ok(None),
+        let (true, Some(mut jobs)) = (can_run, JobWatch::new(&self.running.live.run, &self.plan))
+        else {
+            return Ok(None);
+        };
+
+        let settlement = jobs.settle().await?;
+        if settlement == Settlement::Right
+            && self.plan.checks.forbids_repeated_jobs()
+            && !self.course.faults.is_empty()
+        {
+            jobs.await_repeats().await;
         }
+        Ok(Some(settlement))
     }
 
     async fn read_everything(&mut self) -> anyhow::Result<()> {

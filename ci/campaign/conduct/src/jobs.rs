@@ -118,7 +118,7 @@ impl<'a> JobWatch<'a> {
         let began = Instant::now();
         let mut progress = self.await_all(RECONNECT_TIME.min(self.settle)).await?;
         if progress != Progress::Done {
-            let jobs = plural(self.jobs().pending_reads().len() as u64, "job");
+            let jobs = plural(self.jobs().count_pending() as u64, "job");
             self.run.progress.print_line(&format!(
                 "still waiting: {jobs} did not run yet; `limits.settle` allows {:?}",
                 self.settle
@@ -129,7 +129,7 @@ impl<'a> JobWatch<'a> {
         Ok(match progress {
             Progress::Done => Settlement::Right,
             Progress::Slow => Settlement::Shrinking {
-                keys: self.jobs().pending_reads().len(),
+                keys: self.jobs().count_pending(),
                 time: began.elapsed(),
             },
             Progress::Stopped => {
@@ -137,6 +137,15 @@ impl<'a> JobWatch<'a> {
                 Settlement::Stalled
             }
         })
+    }
+
+    /// Gives the queue time to deliver a job again whose acknowledgement the last fault has lost.
+    pub async fn await_repeats(&self) {
+        let time = self.limit.min(self.settle);
+        self.run
+            .progress
+            .print_line(&format!("waiting {time:?} for jobs that run again"));
+        sleep(time).await;
     }
 
     async fn probe_overdue(&mut self, limit: Duration) -> anyhow::Result<()> {
@@ -163,7 +172,7 @@ impl<'a> JobWatch<'a> {
     }
 
     async fn await_all(&mut self, limit: Duration) -> anyhow::Result<Progress> {
-        self.await_until(limit, &|jobs| jobs.pending_reads().is_empty())
+        self.await_until(limit, &|jobs| jobs.count_pending() == 0)
             .await
     }
 

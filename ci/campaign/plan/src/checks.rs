@@ -76,6 +76,10 @@ impl CheckPlan {
         matches!(self.judge, Judge::History(Checker::Weaker { .. }))
     }
 
+    pub fn forbids_repeated_jobs(&self) -> bool {
+        self.judge == Judge::History(Checker::Jobs(Delivery::ExactlyOnce))
+    }
+
     pub fn limits(&self) -> Limits {
         Limits {
             time: Some(self.timeout.0),

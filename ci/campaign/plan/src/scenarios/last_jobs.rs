@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use tribunal_containers::stack::is_named_as_worker;
 use tribunal_nemesis::FaultKind::{Kill, LostAnswers};
 use tribunal_nemesis::Strength;
 use tribunal_nemesis::schedule::Targets;
@@ -35,7 +36,8 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
     // Without a service that only works in the background, the workers are where the jobs arrive.
     let mut workers = Vec::from_iter(layout.services.iter().enumerate());
     workers.retain(|(_, it)| it.has_clients || it.callers.is_empty());
-    workers.sort_by_key(|(_, it)| it.has_clients);
+    // Only their names tell workers from schedulers and monitors.
+    workers.sort_by_key(|(_, it)| (it.has_clients, !is_named_as_worker(&it.name)));
 
     let losses = workers
         .iter()
