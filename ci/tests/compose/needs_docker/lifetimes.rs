@@ -56,7 +56,7 @@ fn a_worker_that_gives_up_never_leaves_the_run_valid() {
           db: { image: "${IMAGE}", command: httpd -f -p 80, expose: [80] }
           worker:
             image: ${IMAGE}
-            command: sh -c 'while true; do nc db 80 </dev/null || exit ${CODE}; sleep 0.05; done'
+            command: sh -c 'while nc db 80 </dev/null; do sleep 0.05; done; exit ${CODE}'
             depends_on: [db]
         "#,
     );

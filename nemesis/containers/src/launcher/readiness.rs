@@ -41,7 +41,13 @@ impl ReadinessCheck {
         if has_own_port(launch, &open) {
             Note::Listened.write(data, "");
         }
-        if Note::Repeats.exists(data) && !has_served(launch) {
+
+        // A server, too, may exit with 0 once, after it has created its files.
+        let needs_no_sign = matches!(launch.service.readiness, Readiness::MayListen(_))
+            || Note::NeverReady.exists(data);
+        if has_served(launch) {
+            Note::Repeats.remove(data);
+        } else if needs_no_sign && Note::Repeats.exists(data) {
             return Ok(());
         }
 

@@ -10,6 +10,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 use tribunal_adapter::stack::{Duty, StackService};
+use tribunal_containers::notes::Note;
 use tribunal_containers::stack::Condition;
 use tribunal_nemesis::mechanisms::join::{first, join_all};
 use tribunal_nemesis::{Cluster, Node};
@@ -246,6 +247,10 @@ impl StackStart<'_> {
             return done;
         };
         done.map_err(|why| format!("{name}: {why}"))?;
+
+        if Note::NeverReady.exists(&first.data) {
+            return Ok(());
+        }
 
         let took = HumanTime(began.elapsed());
         run.progress.print_line(&match service.count {

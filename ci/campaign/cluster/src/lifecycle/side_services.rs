@@ -7,7 +7,9 @@ use tokio::time::{Instant, sleep};
 use tribunal_adapter::stack::StackService;
 use tribunal_containers::notes::Note;
 use tribunal_containers::sockets;
-use tribunal_containers::stack::{Condition, ContainerService, Readiness, Restart};
+use tribunal_containers::stack::{
+    Condition, ContainerService, Readiness, Restart, is_named_as_worker,
+};
 use tribunal_nemesis::process::ProcessState;
 use tribunal_nemesis::{Cluster, Node, node_name};
 use tribunal_terminal::output::joined;
@@ -23,6 +25,20 @@ const JOB_WAIT: Duration = Duration::from_secs(10);
 
 /// One without any connection may be in the longest usual `sleep` of a script, which is 30 s.
 const SLEEPING_JOB_WAIT: Duration = Duration::from_secs(35);
+
+/// Docker's default interval. A longer one is meant for monitoring, and not for the start.
+const FIRST_CHANCE_MAX: Duration = Duration::from_secs(30);
+
+/// A container with one of these in its name gets the whole start limit to end.
+const JOB_WORDS: [&str; 7] = [
+    "migrat",
+    "seed",
+    "init",
+    "setup",
+    "bootstrap",
+    "fixture",
+    "create",
+];
 
 /// The usual ways to keep a container running that has nothing to do.
 const ENDLESS_COMMANDS: [&str; 4] = ["sleep infinity", "tail -f", "while true", "while :"];
@@ -62,9 +78,12 @@ impl Lifecycle {
 /// The time before which a container cannot have failed to get ready. `None` if it needs no sign for that.
 pub(super) fn first_chance(container: &ContainerService) -> Option<Duration> {
     match &container.readiness {
-        Readiness::Health { times, .. } => {
-            Some(times.start_period.max(times.pause_at(Duration::ZERO)))
-        }
+        Readiness::Health { times, .. } => Some(
+            times
+                .start_period
+                .max(times.pause_at(Duration::ZERO))
+                .min(FIRST_CHANCE_MAX),
+        ),
         Readiness::Listens => Some(Duration::ZERO),
         Readiness::MayListen(_) | Readiness::StaysUp => None,
     }
@@ -81,12 +100,14 @@ pub async fn await_jobs(cluster: &LiveCluster) {
 
     let names = joined(nodes.iter().copied().map(node_name), ", ");
     cluster.run.progress.print_line(&format!(
-        "waiting up to {SLEEPING_JOB_WAIT:?} for what may be a job: {names}; `restart: always` marks a worker"
+        "waiting for what may be a job: {names}; `restart: always` marks a worker"
     ));
 
+    let mut named = Vec::from_iter(nodes.extract_if(.., |node| is_named_as_job(&node_name(*node))));
     await_ends(cluster, &mut nodes, JOB_WAIT).await;
     nodes.retain(|node| !launcher_of(cluster, *node).is_some_and(sockets::is_connected));
     await_ends(cluster, &mut nodes, SLEEPING_JOB_WAIT - JOB_WAIT).await;
+    await_ends(cluster, &mut named, cluster.run.system.patience().start).await;
 }
 
 async fn await_ends(cluster: &LiveCluster, nodes: &mut Vec<Node>, limit: Duration) {
@@ -101,10 +122,7 @@ fn may_be_running_job(cluster: &LiveCluster, node: Node) -> bool {
     let Some(container) = cluster.lifecycle.container(node) else {
         return false;
     };
-    let command = container.process.arguments.join(" ");
-    let is_endless = container.restart == Restart::Always
-        || ENDLESS_COMMANDS.iter().any(|it| command.contains(it));
-    if is_endless || container.replicas > 1 || container.readiness == Readiness::Listens {
+    if is_meant_to_last(container) {
         return false;
     }
 
@@ -116,6 +134,23 @@ fn may_be_running_job(cluster: &LiveCluster, node: Node) -> bool {
         Some(launcher) => sockets::listening_ports(launcher).is_empty(),
         None => cluster.is_kept_alive(node),
     }
+}
+
+fn is_meant_to_last(container: &ContainerService) -> bool {
+    let command = container.process.arguments.join(" ");
+    let can_leave_loop = command.contains("break") || command.contains("exit");
+    let is_endless = !can_leave_loop && ENDLESS_COMMANDS.iter().any(|it| command.contains(it));
+    let is_worker = is_named_as_worker(&container.name) && !is_named_as_job(&container.name);
+
+    is_endless
+        || is_worker
+        || container.restart == Restart::Always
+        || container.replicas > 1
+        || container.readiness == Readiness::Listens
+}
+
+fn is_named_as_job(name: &str) -> bool {
+    JOB_WORDS.iter().any(|word| name.contains(word))
 }
 
 fn launcher_of(cluster: &LiveCluster, node: Node) -> Option<u32> {

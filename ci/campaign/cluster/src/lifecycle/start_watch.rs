@@ -227,6 +227,16 @@ impl<'a> StartWatch<'a> {
             return;
         }
 
+        // Nothing else would show that this stack does not serve at all.
+        let is_any_listening = self
+            .nodes
+            .lock()
+            .values()
+            .any(|it| !it.listeners.is_empty());
+        if !lifecycle.has_clients && !is_any_listening {
+            return;
+        }
+
         let patience = if lifecycle.has_clients {
             STANDSTILL_MAX
         } else {
