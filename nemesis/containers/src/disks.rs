@@ -1,5 +1,6 @@
 //! Creates the volumes and overlays of a run. The files of the user and of images are only read.
 
+mod mount_point;
 pub mod overlay;
 pub mod own_user;
 pub mod view;
@@ -13,6 +14,7 @@ use std::process::Command;
 use nix::mount::{MntFlags, umount2};
 use nix::sys::stat::{Mode, SFlag, mknod};
 
+use self::mount_point::MountPoint;
 use crate::launcher::LAUNCH_FILE;
 use crate::layout::{HostView, Launch, NodeMount, RunLayout, Storage, has_entries};
 use crate::session;
@@ -25,6 +27,7 @@ use crate::tools::output_of;
 pub struct RunDisks {
     run: PathBuf,
     mounted: Vec<PathBuf>,
+    mount_points: Vec<MountPoint>,
 }
 
 impl RunDisks {
@@ -34,6 +37,7 @@ impl RunDisks {
         let mut disks = RunDisks {
             run: run.to_owned(),
             mounted: Vec::new(),
+            mount_points: Vec::new(),
         };
 
         for launch in &layout.launches {
@@ -45,22 +49,15 @@ impl RunDisks {
             disks.mount_shared(storage)?;
         }
         if let Some(view) = &layout.host_view {
-            let prepared = disks.prepare_view(view.clone());
+            let prepared = disks.prepare_view(view);
             prepared.map_err(|why| format!("cannot show the bind mounts to the tests: {why}"))?;
         }
         Ok(disks)
     }
 
-    fn prepare_view(&mut self, mut view: HostView) -> io::Result<()> {
-        for parent in &view.parents {
-            if let Storage::Overlay { lower, upper, .. } = parent {
-                create_layer(upper, lower, &self.run)?;
-                // No container needs it, and few tests look at a source that was missing.
-                if self.mount_shared(parent).is_err() {
-                    view.sources.remove(lower);
-                }
-            }
-        }
+    fn prepare_view(&mut self, view: &HostView) -> io::Result<()> {
+        self.mount_points =
+            Vec::from_iter(view.outermost_sources().filter_map(MountPoint::reserve));
 
         let file = HostView::file(&self.run);
         fs::create_dir_all(file.parent().unwrap_or(&file))?;
@@ -86,10 +83,30 @@ impl Drop for RunDisks {
     fn drop(&mut self) {
         for target in &self.mounted {
             // A mount that stays ends with this process.
-            let _ = umount2(target, MntFlags::MNT_DETACH);
+            while umount2(target, MntFlags::MNT_DETACH).is_ok() {}
         }
+        // An earlier one may have created the folder that a later one is in.
+        self.mount_points.reverse();
         session::clean_up(&self.run);
     }
+}
+
+/// Covers the overlays that a container shares with tests by new ones. An overlay does not notice changes
+/// to its layers, so the old one would still show what a power loss has taken.
+pub fn renew_overlays(launch: &Launch) -> Result<(), String> {
+    for mount in &launch.mounts {
+        if let Storage::Overlay {
+            lower,
+            upper,
+            mounted_at: Some(target),
+        } = &mount.storage
+            && upper.starts_with(&launch.node.data)
+        {
+            let work = target.with_added_extension(format!("work-{}", std::process::id()));
+            overlay::mount(lower, upper, &work, target)?;
+        }
+    }
+    Ok(())
 }
 
 fn prepare_node(launch: &Launch) -> io::Result<()> {

@@ -23,8 +23,8 @@ pub enum Note {
     Repeats,
     /// It has never been ready, and the run goes on without that. The text is the reason.
     NeverReady,
-    /// Its disk was emptied, so the overlays that the harness has mounted are no longer its own.
-    Emptied,
+    /// Its disk has changed behind the overlays that the harness has mounted.
+    DiskChanged,
 }
 
 impl Note {

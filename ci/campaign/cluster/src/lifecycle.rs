@@ -26,6 +26,7 @@ use tokio::time::timeout;
 use tribunal_adapter::stack::Stack;
 use tribunal_adapter::{NodePlan, NodeStatus};
 use tribunal_catalog::SystemInfo;
+use tribunal_containers::notes::Note;
 use tribunal_containers::stack::ContainerService;
 use tribunal_nemesis::disk::crash::CallRecorder;
 use tribunal_nemesis::process::{
@@ -75,6 +76,12 @@ impl Lifecycle {
 
     fn plan(&self, node: Node) -> &NodePlan {
         &self.plans[usize::from(node) - 1]
+    }
+
+    pub(crate) fn note_changed_disk(&self, node: Node) {
+        if self.is_container(node) {
+            Note::DiskChanged.write(&self.plan(node).data, "");
+        }
     }
 
     fn is_container(&self, node: Node) -> bool {

@@ -358,6 +358,7 @@ impl Cluster for LiveCluster {
     fn set_power(&self, node: Node, is_on: bool) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             self.links.set_power(node, is_on);
+            self.lifecycle.note_changed_disk(node);
             self.restarts().set_power(node, is_on).await;
         })
     }

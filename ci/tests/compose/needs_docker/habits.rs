@@ -84,11 +84,11 @@ fn a_test_and_a_container_share_files_that_never_reach_the_project() {
     );
     project.write("in/question", "old");
 
-    let test =
-        "echo new >in/question; until grep -q new missing/test_answer.py; do sleep 0.1; done";
+    let test = "echo kept >junit.xml; echo new >in/question; until grep -q new missing/test_answer.py; do sleep 0.1; done";
     let (code, _, said) = project.run(CALM, &["sh", "-c", test]);
     assert_eq!(code, 0, "{said}");
     assert_eq!(project.read("in/question"), "old");
+    assert_eq!(project.read("junit.xml"), "kept\n");
     assert!(!project.path("missing").exists());
 
     let mut volumes = project

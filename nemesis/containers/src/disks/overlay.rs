@@ -9,7 +9,8 @@ use nix::mount::MsFlags;
 
 /// `userxattr` lets it work without root, since Linux 5.11. `volatile` leaves out the sync of the
 /// whole file system at the end of each container; only the harness takes unsynced data away.
-const OPTIONS: &str = "userxattr,volatile";
+/// Without an index, a new overlay can use the layers of one that a test still has.
+const OPTIONS: &str = "userxattr,volatile,index=off";
 
 /// Shows `lower` at `target`, with all changes in `upper`. `work` is on the same file system, and is
 /// emptied first.
@@ -29,13 +30,6 @@ pub fn mount(lower: &Path, upper: &Path, work: &Path, target: &Path) -> Result<(
             lower.display()
         )
     })
-}
-
-/// Lets a mounted overlay forget the names that it has cached, as far as no process uses them.
-pub fn refresh(target: &Path) -> Result<(), String> {
-    let none = None::<&str>;
-    let remounted = nix::mount::mount(none, target, none, MsFlags::MS_REMOUNT, none);
-    remounted.map_err(|error| format!("cannot mount {} again: {error}", target.display()))
 }
 
 fn try_mount(lower: &Path, upper: &Path, work: &Path, target: &Path) -> io::Result<()> {

@@ -44,12 +44,15 @@ impl Bundle {
             )
         };
 
-        enter_own_mounts(&folder).map_err(failed)?;
         // A change of members empties the disk.
-        if !launch.node.data.join(LAYERS).exists() {
-            Note::Emptied.write(&launch.node.data, "");
-        }
+        let is_emptied = !launch.node.data.join(LAYERS).exists();
         disks::create_missing_storage(launch).map_err(failed)?;
+        if is_emptied || Note::DiskChanged.exists(&launch.node.data) {
+            disks::renew_overlays(launch)?;
+            Note::DiskChanged.remove(&launch.node.data);
+        }
+
+        enter_own_mounts(&folder).map_err(failed)?;
         set_network_sysctls(launch);
         if let Some(domain) = &launch.service.network.domain {
             set_domain(domain).map_err(failed)?;
@@ -142,18 +145,9 @@ fn set_domain(domain: &str) -> io::Result<()> {
 fn source_of(launch: &Launch, index: usize, bundle: &Path) -> Result<PathBuf, String> {
     match &launch.mounts[index].storage {
         Storage::Overlay {
-            upper,
             mounted_at: Some(shared),
             ..
-        } if !upper.starts_with(&launch.node.data) => Ok(shared.clone()),
-        Storage::Overlay {
-            mounted_at: Some(shared),
-            ..
-        } if !Note::Emptied.exists(&launch.node.data) => {
-            // A power loss may have changed its upper layer.
-            overlay::refresh(shared)?;
-            Ok(shared.clone())
-        }
+        } => Ok(shared.clone()),
         Storage::Overlay { lower, upper, .. } => {
             let work = launch.node.scratch().join(format!("work-{index}"));
             let target = bundle.join(format!("overlay-{index}"));

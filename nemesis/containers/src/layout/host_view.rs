@@ -6,12 +6,9 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 use tribunal_nemesis::container_paths::{LAYERS, resolve_within};
 
-use super::storage::{SHARED, SHARED_MOUNTS, shared_overlay};
-use super::{Launch, RunLayout, Storage};
+use super::storage::{SHARED, SHARED_MOUNTS};
+use super::{Launch, RunLayout};
 use crate::stack::MountSource;
-
-/// A folder with fewer parts, such as `/home/user` or `/var/lib`, is no project.
-const PROJECT_DEPTH_MIN: usize = 3;
 
 /// The mounts of a test on the host.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -20,8 +17,8 @@ pub struct HostView {
     pub sources: BTreeMap<PathBuf, PathBuf>,
     /// The folders of the run that may have copies of the project, which a test runner would collect.
     pub hidden: BTreeSet<PathBuf>,
-    /// The overlays that only give a missing source a place to be mounted on.
-    pub parents: Vec<Storage>,
+    /// The sources that some container can change.
+    written: BTreeSet<PathBuf>,
 }
 
 impl HostView {
@@ -42,8 +39,11 @@ impl HostView {
             match &mount.source {
                 MountSource::Bind(source) => {
                     bound.push(&mount.target);
-                    self.sources
-                        .insert(resolve_within(Path::new("/"), source), place.to_owned());
+                    let source = resolve_within(Path::new("/"), source);
+                    if !mount.is_read_only {
+                        self.written.insert(source.clone());
+                    }
+                    self.sources.insert(source, place.to_owned());
                 }
                 // A volume within a project has its dependencies, as `/app/node_modules` does.
                 MountSource::Volume { .. }
@@ -56,31 +56,15 @@ impl HostView {
         }
     }
 
-    /// Docker would create a missing source. Here, it appears in an overlay over the folder above it.
-    fn add_parent_of(&mut self, source: &Path, shared: &Path) {
-        if source
-            .ancestors()
-            .skip(1)
-            .any(|it| self.sources.contains_key(it))
-        {
-            return;
-        }
-
-        let parent = source.ancestors().find(|it| it.exists()).unwrap_or(source);
-        let is_project = parent.iter().count() > PROJECT_DEPTH_MIN
-            || crate::stack::compose_file_in(parent).is_some();
-        if !is_project {
-            self.sources.remove(source);
-            return;
-        }
-
-        let overlay = shared_overlay(parent, shared);
-        self.sources.extend(
-            overlay
-                .shown_at()
-                .map(|place| (parent.to_owned(), place.to_owned())),
-        );
-        self.parents.push(overlay);
+    /// The sources that lie within no other.
+    pub fn outermost_sources(&self) -> impl Iterator<Item = &Path> {
+        let sources = self.sources.keys().map(PathBuf::as_path);
+        sources.filter(|source| {
+            !source
+                .ancestors()
+                .skip(1)
+                .any(|it| self.sources.contains_key(it))
+        })
     }
 }
 
@@ -96,9 +80,10 @@ impl RunLayout {
             view.add_container(launch);
         }
 
-        let missing = Vec::from_iter(view.sources.keys().filter(|it| !it.exists()).cloned());
-        for source in missing {
-            view.add_parent_of(&source, &shared);
-        }
+        // A read-only mount of `./static` must not hide what a container writes there through `.`.
+        let written = &view.written;
+        view.sources.retain(|source, _| {
+            written.contains(source) || !written.iter().any(|it| source.starts_with(it))
+        });
     }
 }

@@ -281,7 +281,7 @@ fn choose_storage(
     }
 }
 
-pub(super) fn shared_overlay(source: &Path, shared: &Path) -> Storage {
+fn shared_overlay(source: &Path, shared: &Path) -> Storage {
     Storage::Overlay {
         lower: source.to_owned(),
         upper: shared.join(LAYERS).join(shared_name(source)),

@@ -84,11 +84,12 @@ fn rename_sources(folder: &Path) {
         };
 
         let ending = path.extension().unwrap_or_default();
+        let is_doctest = ending == "txt" && entry.file_name().as_bytes().starts_with(b"test");
         if kind.is_dir() {
             rename_sources(&path);
         } else if kind.is_symlink() {
             replace_link(&path);
-        } else if SOURCE_ENDINGS.iter().any(|it| ending == *it) {
+        } else if is_doctest || SOURCE_ENDINGS.iter().any(|it| ending == *it) {
             let _ = fs::rename(&path, path.with_added_extension("copy"));
         }
     }

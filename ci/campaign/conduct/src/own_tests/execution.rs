@@ -14,8 +14,8 @@ use tribunal_adapter::log_tail::{lines_from, log_tail};
 use tribunal_adapter::{Completion, Invocation, Manifest, NodePlan, antithesis};
 use tribunal_cluster::outputs::WriterEnd;
 use tribunal_cluster::run_state::RunState;
-use tribunal_containers::HELPER_COMMAND;
 use tribunal_containers::layout::HostView;
+use tribunal_containers::{HELPER_COMMAND, START_FAILURE};
 use tribunal_histories::Value;
 use tribunal_nemesis::process::{
     CommandEnd, CommandRunner, Exit, NodeCommand, NodeSetup, OUTPUT_BYTES_MAX,
@@ -133,6 +133,7 @@ impl Executor {
         let folder = self.folder.join(format!("{number}-{}", test.name));
         let command = self.command(test, &plan, &folder)?;
         let started = with_host_view(&command, test, plan.run_folder())?;
+        let has_view = started.arguments != command.arguments;
         let source = format!("`{}`", test.name);
         self.run.outputs.watch_assertions(source, &folder);
 
@@ -152,6 +153,17 @@ impl Executor {
         let stop = Box::pin(self.await_stop(test.role));
         let end = self.runner.run(started, NodeSetup::default(), stop).await;
         let end = end.map_err(|error| start_error(&command.program, &error))?;
+        if has_view
+            && stage == TestStage::Trial
+            && matches!(end, CommandEnd::Exited(Exit::Code(code)) if code == i32::from(START_FAILURE))
+        {
+            refuse!(
+                "`{}` could not start: {}",
+                test.name,
+                read_output(&command).last_lines.pop().unwrap_or_default()
+            );
+        }
+
         let (mut end, how) = self.classify(end);
         if end == TestEnd::Failed && self.may_fail(test) {
             end = TestEnd::Excused;
