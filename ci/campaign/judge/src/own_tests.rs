@@ -213,7 +213,11 @@ fn why_leftover(failed: &Execution, tests: &TestRecord) -> Option<Failure> {
         .as_ref()?
         .leftover_line
         .as_ref()
-        .filter(|line| !usual.contains(line))?;
+        .filter(|line| {
+            usual
+                .iter()
+                .all(|other| without_digits(other) != without_digits(line))
+        })?;
 
     Some(FailureKind::SuiteLeftover.because(format!(
         "`{}` has not passed since the heal, and prints `{:.LINE_LENGTH_MAX$}`. The suite itself may be the \
@@ -221,6 +225,10 @@ fn why_leftover(failed: &Execution, tests: &TestRecord) -> Option<Failure> {
         failed.name,
         line.trim()
     )))
+}
+
+fn without_digits(line: &str) -> String {
+    line.replace(char::is_numeric, "")
 }
 
 fn violation(about: String, failed: &Execution, tests: &TestRecord, record: &RunRecord) -> Check {
@@ -257,6 +265,12 @@ fn violation(about: String, failed: &Execution, tests: &TestRecord, record: &Run
             "it passed before the faults, and not once after their heal; either a service has not recovered, or \
              the suite trips over data that an interrupted execution has left. To rule that out, {RESET_ADVICE}"
         ));
+    } else if failed
+        .output
+        .as_ref()
+        .is_some_and(|it| it.leftover_line.is_some())
+    {
+        lines.push(format!("the suite itself may be the cause, if an interrupted execution has left data; {RESET_ADVICE}"));
     } else if !met.is_empty() && tests.plan.no_result.is_empty() {
         let hint = "if this only means that a node did not answer, let the test retry, or exit with a \
                     code that --no-result names, or `no-result` under [test]; with `recovery-only = true` \
