@@ -58,7 +58,8 @@ pub fn workloads_of(manifest: &Manifest) -> anyhow::Result<Vec<&'static Workload
         .services()
         .any(|it| it.limits.settle.is_some());
     let has_digest = manifest.says.services().any(|it| it.digest.is_some());
-    if has_settle && !has_digest && tables.all(|table| table.model.is_none()) {
+    let has_jobs = manifest.says.operations.iter().any(|f| f == crate::RUNS);
+    if has_settle && !has_digest && !has_jobs && tables.all(|table| table.model.is_none()) {
         let what = "`settle` limits the reads of a model, and no [workload.NAME] has a `model`; \
                     leave it out";
         return Err(usage(manifest.mistake("settle", what)));
