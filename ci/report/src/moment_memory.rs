@@ -83,6 +83,9 @@ pub struct MomentTarget {
     pub moment: Moment,
     /// Whether no earlier situation had it. Otherwise it is a usual call in an unusual place.
     pub is_own: bool,
+    /// The new call that it has followed. Only the calls after that one are meant, and they are as rare.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub since: Option<Moment>,
     /// The faults that came at it in this situation.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub tried: BTreeMap<FaultKind, u64>,
@@ -270,6 +273,7 @@ impl Situation {
             return self.targets.push(other);
         };
         known.is_own |= other.is_own;
+        known.since = known.since.take().or(other.since);
         for (fault, count) in other.tried {
             let tried = known.tried.entry(fault).or_default();
             *tried = count.max(*tried);
@@ -282,6 +286,7 @@ impl MomentTarget {
         MomentTarget {
             moment,
             is_own,
+            since: None,
             tried: BTreeMap::new(),
             misses: 0,
         }

@@ -76,6 +76,7 @@ impl<'a> Injection<'a> {
         let plan = FaultPlan {
             at: Duration::ZERO,
             after: None,
+            since: None,
             lasts: Duration::ZERO,
             targets: Targets::All,
             file: None,

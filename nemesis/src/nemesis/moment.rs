@@ -89,18 +89,36 @@ impl NemesisCore {
             return Err("the harness cannot intercept the syncs of nodes".to_owned());
         };
 
+        // The precursor waits until the count has begun, so that the very next call is not missed.
+        let mut precursors = Vec::new();
+        if let Some((action, file)) = &fault.plan.since {
+            let calls = AwaitedCalls::OnNames(*action, Some(file.clone()));
+            precursors.extend(disks.iter().map(|disk| disk.hold(calls.clone(), 1)));
+            if self.await_any(&precursors, fault).await.is_none() {
+                return Ok(None);
+            }
+        }
+
         let calls = match fault.event.at_call() {
             Some((call, _)) => AwaitedCalls::OnData(call_filter(fault.plan, call)),
             None => AwaitedCalls::OnNames(action, fault.plan.file.clone()),
         };
         let mut held = Vec::from_iter(disks.iter().map(|disk| disk.hold(calls.clone(), count)));
+        drop(precursors);
 
-        let (place, ()) = tokio::select! {
-            reached = first(held.iter().map(HeldCall::reached)) => reached,
-            _ = self.until(fault.last_call) => return Ok(None),
+        let Some(place) = self.await_any(&held, fault).await else {
+            return Ok(None);
         };
         self.lock().held.insert(fault.id, held.swap_remove(place));
         Ok(Some(nodes[place]))
+    }
+
+    /// The position of the first of these calls that comes in time.
+    async fn await_any(&self, calls: &[HeldCall], fault: AimedFault<'_>) -> Option<usize> {
+        tokio::select! {
+            (place, ()) = first(calls.iter().map(HeldCall::reached)) => Some(place),
+            _ = self.until(fault.last_call) => None,
+        }
     }
 
     /// The moment in words: `at its first write to wal/*, after 20 s away`.
@@ -122,6 +140,9 @@ impl NemesisCore {
             (TriggerEvent::Log(pattern), _) => format!("at {owner} log line `{pattern}`"),
             (event, None) => format!("when {event}"),
         };
+        if let Some((action, file)) = &fault.plan.since {
+            words += &format!(" since the {}", action.describe(Some(file.as_str())));
+        }
 
         let absence = self.lock().absences.get(&node).copied();
         if let Some(absence) = absence.filter(|it| it.ended + ABSENCE_LEAD >= since) {

@@ -13,7 +13,7 @@ use super::services::nodes_named;
 use super::{ScheduledFault, Targets, TriggerEvent};
 use crate::fault::{FaultOption, KindOptions};
 use crate::faults::Fault;
-use crate::vocabulary::{FaultKind, Node, Shape, Strength, Target, node_name};
+use crate::vocabulary::{FaultKind, FileAction, Node, Shape, Strength, Target, node_name};
 
 /// A fault that is possible in its cluster.
 pub(crate) struct CheckedFault {
@@ -28,6 +28,7 @@ pub(crate) struct CheckedFault {
 pub(crate) struct FaultPlan {
     pub at: Duration,
     pub after: Option<TriggerEvent>,
+    pub since: Option<(FileAction, Pattern)>,
     pub lasts: Duration,
     pub targets: Targets,
     /// The files whose calls count; all if not given.
@@ -70,6 +71,7 @@ pub(crate) fn validate(mut written: ScheduledFault, nodes: usize) -> Result<Chec
     let plan = FaultPlan {
         at: written.at,
         after: written.after,
+        since: read_precursor(&written)?,
         lasts: written.lasts,
         targets: written.targets.clone(),
         file,
@@ -126,6 +128,23 @@ fn read_file_pattern(written: &ScheduledFault) -> Result<Option<Pattern>, String
             "expected no `file` in a {kind} that does not wait for a call on files"
         ));
     }
+    parse_file_pattern(file).map(Some)
+}
+
+fn read_precursor(written: &ScheduledFault) -> Result<Option<(FileAction, Pattern)>, String> {
+    let Some(since) = &written.since else {
+        return Ok(None);
+    };
+    if written.waits_for_action().is_none() || !since.call.changes_names() {
+        return Err(
+            "expected `since` to be a create, rename or delete, and `after` to be a call on files"
+                .to_owned(),
+        );
+    }
+    Ok(Some((since.call, parse_file_pattern(&since.file)?)))
+}
+
+fn parse_file_pattern(file: &str) -> Result<Pattern, String> {
     if file.split('/').any(|part| part.is_empty() || part == "..") {
         return Err(format!(
             "expected `file` to name files in the node's data folder, such as \"wal/*\", found {file:?}"
@@ -133,7 +152,7 @@ fn read_file_pattern(written: &ScheduledFault) -> Result<Option<Pattern>, String
     }
 
     match Pattern::new(file) {
-        Ok(pattern) => Ok(Some(pattern)),
+        Ok(pattern) => Ok(pattern),
         Err(error) => Err(format!(
             "expected `file` to be a pattern such as \"wal/*\", found {file:?}: {error}"
         )),

@@ -91,6 +91,17 @@ impl TriggerEvent {
     }
 }
 
+/// A call that changes names, after which a fault begins to count its own calls. Written as
+/// `{"call": "create", "file": "snap/tmp*"}`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Precursor {
+    /// The kind of call.
+    pub call: FileAction,
+    /// A pattern for its file.
+    pub file: String,
+}
+
 /// The leader that a fault waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AwaitedLeader {

@@ -67,7 +67,7 @@ pub(crate) use check::FaultPlan;
 pub(crate) use check::validate;
 pub use draw::draw;
 pub use draw::stack::{EdgeOptions, ServiceOptions, StackOptions, draw_stack};
-pub use event::{AwaitedLeader, TriggerEvent};
+pub use event::{AwaitedLeader, Precursor, TriggerEvent};
 pub use final_fault::LastFault;
 pub(crate) use options::plural;
 pub use options::{DrawError, LASTS_MS_MIN, ScheduleOptions};
@@ -106,6 +106,9 @@ pub struct ScheduledFault {
     /// The event that it waits for from then on.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub after: Option<TriggerEvent>,
+    /// The call that must come before that event, if that is a call too.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub since: Option<Precursor>,
     /// How long it lasts.
     #[serde(rename = "for", with = "span")]
     pub lasts: Duration,
@@ -274,7 +277,12 @@ impl Schedule {
     /// The actions on files that faults wait for.
     pub fn awaited_actions(&self) -> impl Iterator<Item = FileAction> {
         let faults = self.faults.iter();
-        faults.filter_map(ScheduledFault::waits_for_action)
+        let precursors = faults
+            .clone()
+            .filter_map(|it| Some(it.since.as_ref()?.call));
+        faults
+            .filter_map(ScheduledFault::waits_for_action)
+            .chain(precursors)
     }
 
     /// The first sync or write that a fault waits for, if one does.
@@ -345,6 +353,7 @@ impl ScheduledFault {
         ScheduledFault {
             at,
             after: None,
+            since: None,
             lasts,
             fault,
             shape: None,
@@ -368,7 +377,7 @@ impl ScheduledFault {
 
     /// The names of its options that only some kinds of fault have.
     fn options(&self) -> Vec<String> {
-        const OF_ALL: [&str; 6] = ["at", "after", "for", "fault", "file", "targets"];
+        const OF_ALL: [&str; 7] = ["at", "after", "since", "for", "fault", "file", "targets"];
         let fields = serde_json::to_value(self).expect("a fault is plain data");
         let fields = fields.as_object().into_iter().flat_map(|all| all.keys());
         let own = fields.filter(|name| !OF_ALL.contains(&&***name));

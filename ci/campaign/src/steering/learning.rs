@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use tribunal_nemesis::{FaultKind, FaultReport, parse_node};
+use tribunal_nemesis::{FaultKind, FaultReport, FileAction, parse_node};
 use tribunal_plan::Plan;
 use tribunal_record::fault_times::{began, faults_during};
 use tribunal_report::moment_memory::{MomentMemory, MomentTarget, Tries};
@@ -151,16 +151,25 @@ fn add_situations(
 
         // After an aimed fault, a usual call could not be told from the same call before that fault.
         let unusual_from = start_of_unusual(&new).filter(|_| lead.first.is_none());
+        let precursor =
+            first_creation(&new).filter(|_| lead.outage.is_some() && lead.first.is_none());
         let situation = memory.situation_mut(&lead);
         for (moment, _) in new {
             situation.join_target(MomentTarget::new(moment, true));
         }
 
         // The call that does the harm may be a usual one in an unusual place, such as the write of a
-        // snapshot that was received. A fault hits the first call of a kind, so that must be in this place.
-        for (moment, sighting) in usual {
-            if moment.is_on_file() && unusual_from.is_some_and(|from| from <= sighting.first) {
-                situation.join_target(MomentTarget::new(moment, false));
+        // snapshot that was received. A node may also take a snapshot of its own as it starts, so a fault
+        // waits for the new file first. Without one, the first call of its kind must be in this place.
+        for (moment, sighting) in usual.into_iter().filter(|(it, _)| it.is_on_file()) {
+            let mut target = MomentTarget::new(moment, false);
+            if let Some((creation, at)) = &precursor
+                && *at <= sighting.last
+            {
+                target.since = Some(creation.clone());
+            }
+            if target.since.is_some() || unusual_from.is_some_and(|from| from <= sighting.first) {
+                situation.join_target(target);
             }
         }
     }
@@ -218,6 +227,14 @@ impl RoutinePlace<'_> {
     }
 }
 
+fn first_creation(moments: &[(Moment, Sighting)]) -> Option<(Moment, Duration)> {
+    let creations = moments
+        .iter()
+        .filter(|(it, _)| it.action == Some(FileAction::Create));
+    let (moment, sighting) = creations.min_by_key(|(_, sighting)| sighting.first)?;
+    Some((moment.clone(), sighting.first))
+}
+
 /// The time at which a node began to do something new, if these new moments show that it did.
 fn start_of_unusual(new: &[(Moment, Sighting)]) -> Option<Duration> {
     let (calls, lines): (Vec<_>, Vec<_>) = new.iter().partition(|(it, _)| it.is_on_file());
@@ -232,7 +249,6 @@ fn start_of_unusual(new: &[(Moment, Sighting)]) -> Option<Duration> {
 #[cfg(test)]
 mod tests {
     use serde_json::json;
-    use tribunal_nemesis::FileAction;
     use tribunal_report::moments::Outage;
     use tribunal_report::testing::{lead_at, line};
 
@@ -249,6 +265,7 @@ mod tests {
     fn window(lead: MomentLead, moments: &[Moment]) -> LeadSightings {
         let sightings = (0..).map(|seconds| Sighting {
             first: Duration::from_secs(seconds),
+            last: Duration::from_secs(seconds),
             count: 1,
         });
         LeadSightings {
@@ -404,5 +421,26 @@ mod tests {
 
         let counts = both.map(|it| memory.record_of(&it).map(|it| (it.count, it.occasions)));
         assert_eq!(counts, [Some((3, 1)), Some((2, 2))]);
+    }
+
+    #[test]
+    fn a_usual_call_before_and_after_a_new_file_is_awaited_after_it() {
+        let received = Moment {
+            action: Some(FileAction::Create),
+            ..line("received")
+        };
+        let mut catch_up = window(return_of("n2"), &[write("snapshot"), received.clone()]);
+        catch_up.moments.get_mut(&write("snapshot")).unwrap().last = Duration::from_secs(2);
+
+        let mut memory = MomentMemory::default();
+        add_situations(
+            &mut memory,
+            vec![window(lead_at("n1"), &[write("snapshot")]), catch_up],
+            |_| true,
+        );
+        let target = memory
+            .situation_mut(&return_of("n2"))
+            .target_mut(&write("snapshot"));
+        assert_eq!(target.unwrap().since, Some(received));
     }
 }

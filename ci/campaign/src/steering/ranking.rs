@@ -54,6 +54,8 @@ pub struct Attack {
     pub lead: MomentLead,
     /// Each with the number of its earlier tries in this situation.
     pub aims: Vec<(Aim, u64)>,
+    /// For some of their moments, the call that must come first.
+    pub precursors: BTreeMap<Moment, Moment>,
     /// The share of the situation's own moments that did not come the last time.
     pub miss_share: f64,
     score: f64,
@@ -144,7 +146,7 @@ impl PairRanker<'_> {
         let of_place = self.rarity_of_place(situation);
         let mut pairs = Vec::new();
         for target in situation.targets.iter().filter(|it| self.is_aimable(it)) {
-            let rarity = if target.is_own {
+            let rarity = if target.is_own || target.since.is_some() {
                 self.rarity(target)
             } else {
                 of_place
@@ -170,6 +172,11 @@ impl PairRanker<'_> {
         let attack = Attack {
             lead: situation.lead.clone(),
             aims: aims.collect(),
+            precursors: situation
+                .targets
+                .iter()
+                .filter_map(|it| Some((it.moment.clone(), it.since.clone()?)))
+                .collect(),
             miss_share: miss_share(situation),
             score: self.fault_weight * of_situation * of_pairs * rng.random_range(JITTER),
         };
@@ -208,6 +215,7 @@ impl PairRanker<'_> {
         let (fault, record) = (self.fault, self.memory.record_of(&target.moment));
         let novelty = match target.tried.get(&fault) {
             Some(count) => TRIED_HERE_WEIGHT / *count as f64,
+            None if target.since.is_some() => 1.0,
             None if record.is_some_and(|it| it.tried.contains_key(&fault)) => {
                 TRIED_ELSEWHERE_WEIGHT
             }
@@ -239,7 +247,9 @@ impl PairRanker<'_> {
 
     /// From 0 to 1, for a moment that came on only one occasion.
     fn rarity(&self, target: &MomentTarget) -> f64 {
-        let record = self.memory.record_of(&target.moment);
+        let record = self
+            .memory
+            .record_of(target.since.as_ref().unwrap_or(&target.moment));
         1.0 / record.map_or(1, |it| it.occasions.max(1)) as f64
     }
 

@@ -15,11 +15,11 @@ use std::time::Duration;
 use rand::RngExt;
 use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
-use tribunal_nemesis::schedule::{Schedule, ScheduledFault, Targets, TriggerEvent};
+use tribunal_nemesis::schedule::{Precursor, Schedule, ScheduledFault, Targets, TriggerEvent};
 use tribunal_nemesis::{Cut, FILE_KIND_PREFIX, FaultKind, Node, Shape, parse_node};
 use tribunal_plan::Plan;
 use tribunal_report::files::SCHEDULE;
-use tribunal_report::moments::{Aim, MomentLead, Outage};
+use tribunal_report::moments::{Aim, Moment, MomentLead, Outage};
 
 use super::pace::SteeringPace;
 use super::ranking::Attack;
@@ -118,7 +118,9 @@ pub fn attack(
         } else {
             waits_from
         };
-        faults.push(aimed_fault(usual, aim, tries, (node, at), rng)?);
+        let mut fault = aimed_fault(usual, aim, tries, (node, at), rng)?;
+        fault.since = attack.precursors.get(&aim.moment).and_then(as_precursor);
+        faults.push(fault);
     }
     checked(usual, faults, length)
 }
@@ -140,6 +142,13 @@ pub fn can_repeat(usual: &Plan, lead: &MomentLead, pace: SteeringPace) -> bool {
             .first
             .as_ref()
             .is_none_or(|aim| may_hit(&lead.node, aim.fault))
+}
+
+fn as_precursor(moment: &Moment) -> Option<Precursor> {
+    Some(Precursor {
+        call: moment.action?,
+        file: format!("{FILE_KIND_PREFIX}{}", moment.pattern),
+    })
 }
 
 fn aimed_fault(

@@ -40,6 +40,7 @@ pub struct LeadSightings {
 #[derive(Clone, Copy)]
 pub struct Sighting {
     pub first: Duration,
+    pub last: Duration,
     pub count: u64,
 }
 
@@ -73,9 +74,12 @@ pub fn collect(
                 .or_default();
             let unseen = Sighting {
                 first: at,
+                last: at,
                 count: 0,
             };
-            window.entry(moment.clone()).or_insert(unseen).count += 1;
+            let sighting = window.entry(moment.clone()).or_insert(unseen);
+            sighting.last = at;
+            sighting.count += 1;
         }
     }
 

@@ -143,7 +143,7 @@ impl ScenarioRun<'_> {
 
         let line = format!("{why}, so the load goes on with a {}", fault.fault);
         self.load.run().progress.print_line(&line);
-        (fault.after, fault.file) = (None, None);
+        (fault.after, fault.since, fault.file) = (None, None, None);
         let script = Script {
             steps: vec![Step::Hold(fault), wait],
             service: 0,
