@@ -101,7 +101,10 @@ fn a_shared_flag_has_the_same_syntax_everywhere() {
     }
 
     // The page explains each of these. `run` can turn off the `trace` of a campaign file.
-    assert_eq!(differing, ["--model", "--reads", "--strength", "--trace"]);
+    assert_eq!(
+        differing,
+        ["--model", "--reads", "--strength", "--to", "--trace"]
+    );
 }
 
 #[test]

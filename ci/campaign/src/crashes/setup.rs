@@ -303,7 +303,7 @@ mod tests {
         let refused = Vec::from_iter(refused.map(|workload| workload.name)).join(" ");
         assert_eq!(
             refused,
-            "g-set g-counter pn-counter echo lock watch local-reads suspects"
+            "jobs g-set g-counter pn-counter echo lock watch local-reads suspects"
         );
     }
 

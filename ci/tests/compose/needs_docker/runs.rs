@@ -251,7 +251,7 @@ fn mistakes_are_named_with_their_remedy() {
     let project = Project::new(
         r#"
         services:
-          app: { image: "${IMAGE}", command: "${PROGRAM:-sleep} 1000", restart: always, mem_limit: 1g }
+          app: { image: "${IMAGE}", command: "${PROGRAM:-sleep} 1000", restart: always, cpu_shares: 10 }
           agent: { image: "${IMAGE}", command: sleep 1000, network_mode: host }
         "#,
     );
@@ -279,7 +279,7 @@ fn mistakes_are_named_with_their_remedy() {
     let (code, _, said) = project.run("run compose.yaml --without agent", &[]);
     assert_eq!(code, 254, "{said}");
     assert_has(&said, &["name your tests"]);
-    assert_eq!(said.matches("mem_limit (app)").count(), 1, "{said}");
+    assert_eq!(said.matches("cpu_shares (app)").count(), 1, "{said}");
 }
 
 #[test]

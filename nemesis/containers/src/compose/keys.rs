@@ -270,15 +270,15 @@ mod tests {
     fn a_key_without_effect_is_named_once() {
         let project = json!({
             "services": {
-                "a": {"mem_limit": "5", "x-own": 1, "deploy": {"placement": {}}, "cap_add": ["sys_admin", "NET_ADMIN"]},
-                "b": {"mem_limit": "6", "profiles": ["p"], "restart": "always"},
+                "a": {"cpu_shares": "5", "x-own": 1, "deploy": {"placement": {}}, "cap_add": ["sys_admin", "NET_ADMIN"]},
+                "b": {"cpu_shares": "6", "profiles": ["p"], "restart": "always"},
             },
             "networks": {"default": {"name": "n", "ipam": {}}},
             "volumes": {"kept": {"name": "v", "external": true}},
         });
         assert_eq!(
             describe_idle_keys(&serde_json::from_value(project).unwrap()).unwrap(),
-            "without effect in a run: cap_add SYS_ADMIN (a), mem_limit (a, b), volumes.external (kept)"
+            "without effect in a run: cap_add SYS_ADMIN (a), cpu_shares (a, b), volumes.external (kept)"
         );
     }
 }

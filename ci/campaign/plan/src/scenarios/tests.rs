@@ -101,7 +101,11 @@ fn time_steps(steps: Vec<Step>, service: &ServiceLayout) -> Vec<ScheduledFault> 
 fn obstacles(plan: &Plan) -> Vec<String> {
     let layout = Layout::of(plan);
     let describe = |it: &Scenario| Some(format!("{}: {}", it.name, (it.attempts)(&layout).err()?));
-    SCRIPTED.iter().filter_map(describe).collect()
+    SCRIPTED
+        .iter()
+        .filter(|it| it.name != LAST_JOBS)
+        .filter_map(describe)
+        .collect()
 }
 
 #[test]
