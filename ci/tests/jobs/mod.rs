@@ -38,7 +38,7 @@ mod sweeps {
         limits.settle = "1s"
         settings.BUG = "none"
     "#;
-    const KILL: &str = r#"{"faults": [{"after": {"ok": 30}, "for": "100ms", "fault": "kill", "targets": ["n1"]}]}"#;
+    const KILL: &str = r#"{"faults": [{"after": {"ok": 150}, "for": "100ms", "fault": "kill", "targets": ["n1"]}]}"#;
 
     #[test]
     #[ignore = "waits for deadlines: run by .ci/run"]

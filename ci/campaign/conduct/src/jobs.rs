@@ -123,7 +123,7 @@ impl<'a> JobWatch<'a> {
                 "still waiting: {jobs} did not run yet; `limits.settle` allows {:?}",
                 self.settle
             ));
-            progress = self.await_all(self.settle).await?;
+            progress = self.await_redelivery().await?;
         }
 
         Ok(match progress {
@@ -146,6 +146,37 @@ impl<'a> JobWatch<'a> {
             .progress
             .print_line(&format!("waiting {time:?} for jobs that run again"));
         sleep(time).await;
+    }
+
+    /// A queue may deliver old jobs in batches, as Celery does. A batch of mere repeats is progress too.
+    async fn await_redelivery(&mut self) -> anyhow::Result<Progress> {
+        let mut repeats = self.count_repeats().await?;
+        for _ in 0..BACKLOG_FACTOR {
+            let progress = self.await_all(self.settle).await?;
+            if progress != Progress::Stopped {
+                return Ok(progress);
+            }
+
+            let before = std::mem::replace(&mut repeats, self.count_repeats().await?);
+            if repeats <= before {
+                return Ok(Progress::Stopped);
+            }
+        }
+        Ok(Progress::Slow)
+    }
+
+    /// `None` if a read fails.
+    async fn count_repeats(&mut self) -> anyhow::Result<Option<i64>> {
+        let reads = self.run.workload().final_reads();
+        let mut repeats = 0_i64;
+        for read in reads {
+            match self.perform(&read).await? {
+                Some(Value::Int(runs @ 1..)) => repeats = repeats.saturating_add(runs - 1),
+                Some(_) => {}
+                None => return Ok(None),
+            }
+        }
+        Ok(Some(repeats))
     }
 
     async fn probe_overdue(&mut self, limit: Duration) -> anyhow::Result<()> {

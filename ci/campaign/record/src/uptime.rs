@@ -67,8 +67,14 @@ impl LoadUptime {
 
         // Whoever sets the time may want a short run with many faults.
         let divisor = if plan.time.can_grow { 2 } else { 4 };
+        let mut planned = plan.time.length.0;
+        if plan.load.workload.has_jobs() {
+            // Their load ends with its last fault.
+            planned = planned.min(length(&load));
+        }
+
         let mut uptime = LoadUptime {
-            needed: SERVED_ENOUGH.min(plan.time.length.0 / divisor),
+            needed: SERVED_ENOUGH.min(planned / divisor),
             better_recovery: better_recovery(plan),
             ..LoadUptime::without_outages(length(&load))
         };

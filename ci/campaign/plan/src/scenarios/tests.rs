@@ -317,3 +317,20 @@ fn recovery_only_needs_no_command_in_the_manifest() {
     let tests = plan_of(&lines, json!({ "test": ["true"] })).find_tests();
     assert!(tests.unwrap().unwrap().shows_recovery_only);
 }
+
+#[test]
+fn the_last_jobs_meet_a_fault_of_the_worker() {
+    let background = ["beat", "worker"]
+        .map(|name| format!("service.{name} = {{ command = ['true'], depends-on = ['db'] }}"));
+    let plan = plan_of(&format!("{SERVICES}\n{}", background.join("\n")), json!({}));
+    let layout = Layout {
+        has_jobs: true,
+        ..Layout::of(&plan)
+    };
+
+    let (scenario, attempt) = plan_round(&layout, 1, 0).pop().unwrap();
+    assert_eq!(
+        (scenario, &*layout.services[attempt.service].name),
+        (LAST_JOBS, "worker")
+    );
+}
