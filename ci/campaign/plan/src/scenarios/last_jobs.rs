@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use tribunal_containers::stack::is_named_as_worker;
-use tribunal_nemesis::FaultKind::{Kill, LostAnswers, Pause};
+use tribunal_nemesis::FaultKind::{ClientCut, Kill, LostAnswers};
 use tribunal_nemesis::Strength;
 use tribunal_nemesis::schedule::Targets;
 
@@ -25,8 +25,8 @@ const LOSS: Strength = Strength::Percent(25);
 /// Shorter than the timeout after which a queue delivers a job again.
 const LOSS_TIME: Duration = Duration::from_secs(2);
 
-/// Clients submit a few jobs in this time.
-const PAUSE_TIME: Duration = Duration::from_millis(500);
+/// Clients submit a few jobs in this time, and a worker polls.
+const CUT_TIME: Duration = Duration::from_secs(1);
 
 /// A worker rests after an error, so a turn may lose only one response, and not each has a job.
 const LOSS_TURNS: usize = 4;
@@ -67,25 +67,26 @@ fn edges_of(layout: &Layout, caller: &ServiceLayout) -> Vec<Targets> {
 
 /// Nothing tells which of its dependencies is the broker.
 fn lose_responses(cast: &mut Cast<'_>) -> Vec<Step> {
-    // A worker that polls mostly gets empty responses. After a pause, the next one has jobs.
-    let has_pause = cast.turn.is_multiple_of(2) && cast.service().allows(Pause, 1);
-    let (mut steps, mut loss) = (Vec::new(), LOSS);
-    if has_pause {
-        steps.extend([
-            Step::Hold(take_away(Pause, &[cast.leader])),
-            Step::Outlast(PAUSE_TIME),
-        ]);
-        loss = Strength::Percent(100);
+    let edges = edges_of(cast.layout, cast.service());
+    let (mut steps, mut loss, mut cuts) = (Vec::new(), LOSS, 0);
+
+    // A worker that polls mostly gets empty responses. After a cut, the next one has jobs.
+    if cast.turn.is_multiple_of(2) && cast.layout.kinds.contains(&ClientCut) {
+        steps.extend(
+            edges
+                .iter()
+                .map(|edge| Step::Hold(fault_on(ClientCut, edge.clone()))),
+        );
+        steps.push(Step::Outlast(CUT_TIME));
+        (loss, cuts) = (Strength::Percent(100), edges.len());
     }
 
-    for edge in edges_of(cast.layout, cast.service()) {
+    for edge in edges {
         let mut fault = fault_on(LostAnswers, edge);
         fault.strength = Some(loss);
         steps.push(Step::Hold(fault));
     }
-    if has_pause {
-        steps.push(Step::Release(0));
-    }
+    steps.extend((0..cuts).map(Step::Release));
     steps.extend([Step::AwaitEffect(TRAFFIC_WITHIN), Step::Outlast(LOSS_TIME)]);
     steps
 }
