@@ -21,6 +21,10 @@ const REPEATS_FOR: Duration = Duration::from_millis(1500);
 /// Long enough for a caller to notice that its dependency is gone, and to answer its own clients.
 const NOTICE: Duration = Duration::from_millis(60);
 
+/// Workers connect again within the first time. A small suite, or its pause, ends within the second.
+const DOWN_TIME: Duration = Duration::from_secs(1);
+const REQUEST_WITHIN: Duration = Duration::from_secs(3);
+
 fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
     let mut attempts = Vec::new();
     for (position, service) in layout.services.iter().enumerate() {
@@ -55,6 +59,9 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
             );
         }
 
+        if service.allows(Kill, 1) && !service.is_cluster && !service.callers.is_empty() {
+            attempts.push(Attempt::new(Rank::Basic, position, Kill, stay_down));
+        }
         if service.allows(Kill, 1) && !callers_of(layout, position).is_empty() {
             let attempt = Attempt::new(Rank::Further, position, Kill, crash_with_callers);
             attempts.push(attempt.repeated_for(2 * REPEATS_FOR));
@@ -69,6 +76,25 @@ fn crash(cast: &mut Cast<'_>) -> Vec<Step> {
         fault.sync = Some(cast.rng.random_range(1..=4));
     }
     vec![Step::Reach(Goal::OpenWrite(None)), Step::Inject(fault)]
+}
+
+/// A quick restart is over before callers connect again. Some pools never recover from a refusal.
+fn stay_down(cast: &mut Cast<'_>) -> Vec<Step> {
+    // A caller that is busy may exit and be restarted, which hides what an idle one does.
+    let mut steps = vec![
+        Step::Linger(Goal::OpenRequestsEnd, 2 * REQUEST_WITHIN),
+        Step::Hold(take_away(Kill, &[cast.leader])),
+        Step::Outlast(DOWN_TIME),
+    ];
+
+    // The first request may only find a broken connection, and a suite may send one per execution.
+    for _ in 0..2 {
+        steps.extend(
+            [Goal::OpenWrite(None), Goal::OpenRequestsEnd]
+                .map(|goal| Step::Linger(goal, REQUEST_WITHIN)),
+        );
+    }
+    steps
 }
 
 /// No node is left that remembers what the others have acknowledged too early.
