@@ -22,14 +22,16 @@ pub const SCENARIO: Scenario = Scenario {
 /// A new connection takes several responses, and some must get as far as a job.
 const LOSS: Strength = Strength::Percent(25);
 
-/// Shorter than the timeout after which a queue delivers a job again.
 const LOSS_TIME: Duration = Duration::from_secs(2);
+
+/// The jobs that pile up in the last turn must be done before the lost one is due again, or they wake it up.
+const LAST_LOSS_TIME: Duration = Duration::from_millis(200);
 
 /// Clients submit a few jobs in this time, and a worker polls.
 const CUT_TIME: Duration = Duration::from_secs(1);
 
 /// A worker rests after an error, so a turn may lose only one response, and not each has a job.
-const LOSS_TURNS: usize = 4;
+const LOSS_TURNS: usize = 5;
 
 fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
     if !layout.has_jobs {
@@ -71,7 +73,7 @@ fn lose_responses(cast: &mut Cast<'_>) -> Vec<Step> {
     let (mut steps, mut loss, mut cuts) = (Vec::new(), LOSS, 0);
 
     // A worker that polls mostly gets empty responses. After a cut, the next one has jobs.
-    if cast.turn.is_multiple_of(2) && cast.layout.kinds.contains(&ClientCut) {
+    if cast.turn % 2 == 1 && cast.layout.kinds.contains(&ClientCut) {
         steps.extend(
             edges
                 .iter()
@@ -81,13 +83,18 @@ fn lose_responses(cast: &mut Cast<'_>) -> Vec<Step> {
         (loss, cuts) = (Strength::Percent(100), edges.len());
     }
 
+    let mut time = LOSS_TIME;
+    if cast.turn + 1 == LOSS_TURNS {
+        (loss, time) = (Strength::Percent(100), LAST_LOSS_TIME);
+    }
+
     for edge in edges {
         let mut fault = fault_on(LostAnswers, edge);
         fault.strength = Some(loss);
         steps.push(Step::Hold(fault));
     }
     steps.extend((0..cuts).map(Step::Release));
-    steps.extend([Step::AwaitEffect(TRAFFIC_WITHIN), Step::Outlast(LOSS_TIME)]);
+    steps.extend([Step::AwaitEffect(TRAFFIC_WITHIN), Step::Outlast(time)]);
     steps
 }
 
