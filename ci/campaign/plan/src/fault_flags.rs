@@ -56,7 +56,7 @@ pub struct FaultOptions {
     /// Mean duration of a fault; for one kind: 1s,partition:3s [default: half the interval]
     #[arg(long, value_name = "LIST", help_heading = "Faults")]
     pub fault_lasts: Option<Intervals>,
-    /// Inject one fault at a time, and leave the cluster this long to recover; the run then has no scripted scenarios
+    /// Pace faults for a cluster that takes this long to recover; some may still overlap, and the run has no scripted scenarios
     #[arg(long, value_name = "TIME", help_heading = "Faults", conflicts_with_all = ["fault_interval", "fault_lasts"])]
     pub recovery: Option<Time>,
     /// Maximum number of nodes that are down, paused, cut off or damaged at the same time [default: any number]
@@ -218,7 +218,7 @@ impl FaultOptions {
             && self.has_intervals()
         {
             refuse!(
-                "--recovery {recovery} injects one fault at a time, so --fault-interval and --fault-lasts \
+                "--recovery {recovery} sets the pace of faults, so --fault-interval and --fault-lasts \
                  do not apply; leave out one or the other"
             );
         }
