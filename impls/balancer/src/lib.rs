@@ -339,7 +339,7 @@ impl Protocol for Balancer {
                 .finds("a request stays with a suspected back end"),
             Profile::new("answers", bounds(2, 1, 2, 0))
                 .judging(IS_ANSWERED)
-                .finds("a client never receives an answer"),
+                .finds("a client never receives a response"),
         ]
     }
 

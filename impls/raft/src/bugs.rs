@@ -120,7 +120,7 @@ wrong_versions! {
             run_args: ALL_KILLED,
         }
         "fsync-error-retried" {
-            about: "a failed sync is retried, and the second result is trusted; not shown: the log on disk is part of the runtime, not of the protocol code; `sync-retried`, a wrong version of the runtime, makes this mistake",
+            about: "a failed sync is retried, and the second result is trusted; not shown: the log on disk is part of the runtime, not of the protocol code; `sync-retried`, a seeded bug of the runtime, makes this mistake",
             source: "fsyncgate; Rebello et al. (ATC 2020)",
             property: "Durability of Acknowledged Writes",
         }
@@ -208,7 +208,7 @@ wrong_versions! {
             check_args: "--profile members",
         }
         "no-directory-sync-for-snapshot" {
-            about: "after a snapshot file is renamed or deleted, its folder is not synced; not shown: the log on disk is part of the runtime, not of the protocol code; `folder-not-synced`, a wrong version of the runtime, makes this mistake",
+            about: "after a snapshot file is renamed or deleted, its folder is not synced; not shown: the log on disk is part of the runtime, not of the protocol code; `folder-not-synced`, a seeded bug of the runtime, makes this mistake",
             source: "ClickHouse/ClickHouse#111339; RedisLabs/redisraft#548",
             property: "Durability of Acknowledged Writes",
         }

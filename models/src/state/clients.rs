@@ -210,7 +210,7 @@ impl<R: Clone, O: Specification> History<R, O> {
     pub fn is_linearizable(&self) -> bool {
         match &self.judge {
             HistoryJudge::Short(judge) => judge.is_linearizable(),
-            HistoryJudge::Long(_) => panic!("a long history is not judged incrementally"),
+            HistoryJudge::Long(_) => panic!("a long history is not checked incrementally"),
         }
     }
 

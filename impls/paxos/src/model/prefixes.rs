@@ -29,7 +29,7 @@ pub(super) fn prefixes() -> Vec<Prefix<PaxosSystem>> {
         Prefix::new(
             "half-accepted",
             "n1 leads the first ballot and has proposed the first operation, which n2 has \
-             accepted: its answer is under way",
+             accepted: its response is in flight",
         )
         .with_needs(&[(Limit::Operations, 1)])
         .then(elected())

@@ -304,7 +304,7 @@ fn durability(system: &PaxosSystem, cluster: &Cluster<PaxosSystem>) -> Judgement
             .is_quorum_where(Phase::One, |node| !holds(node))
         {
             return Err(format!(
-                "a client received the answer for slot {slot}, but only {} of {} disks have it",
+                "a client received the response for slot {slot}, but only {} of {} disks have it",
                 cluster.nodes().filter(|node| holds(*node)).count(),
                 cluster.size()
             ));

@@ -109,7 +109,7 @@ pub(super) fn whole() -> Vec<Profile> {
         Profile::new("answers", asked)
             .behind("elected")
             .judging(IS_ANSWERED)
-            .finds("a client never receives an answer"),
+            .finds("a client never receives a response"),
         Profile::new("forgotten", asked)
             .behind("deposed")
             .judging(IS_ANSWERED)

@@ -290,7 +290,7 @@ fn durability(system: &RaftSystem, cluster: &Cluster<RaftSystem>) -> Judgement {
         let holders = disks.iter().filter(holds).take(needed).count();
         if holders < needed {
             return Err(format!(
-                "a client received the answer for index {index}, but only {holders} of {} disks have the entry",
+                "a client received the response for index {index}, but only {holders} of {} disks have the entry",
                 voters.len()
             ));
         }

@@ -199,7 +199,7 @@ impl TxnRecorder<'_, '_> {
             return;
         };
         if self.ghost.told.get(&operation) == Some(&!commit) {
-            let why = format!("{node} decides {txn} differently from the answer to its client");
+            let why = format!("{node} decides {txn} differently from the response to its client");
             self.report("AC2", why);
         }
         if commit {
@@ -267,7 +267,7 @@ impl TxnRecorder<'_, '_> {
         for txn in mine {
             let other = self.dissenters(txn, commit).next();
             if let Some(node) = other {
-                let why = format!("the answer differs from the decision of {node} on {txn}");
+                let why = format!("the response differs from the decision of {node} on {txn}");
                 self.report("AC2", why);
             }
             if commit {

@@ -23,7 +23,7 @@ pub(super) fn properties() -> Vec<Property<TwoPhaseSystem>> {
         ),
         Property::observed(
             "AC2",
-            "a decision is never reversed, and neither is the answer to the client",
+            "a decision is never reversed, and neither is the response to the client",
         ),
         Property::observed(
             "AC3",
@@ -111,7 +111,7 @@ pub(super) fn properties() -> Vec<Property<TwoPhaseSystem>> {
         ),
         property(
             "Serializability",
-            "some order of the transactions explains the answers to all clients",
+            "some order of the transactions explains the responses to all clients",
             Check::Serializable,
         ),
         property(

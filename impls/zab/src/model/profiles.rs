@@ -74,7 +74,7 @@ pub(super) fn whole() -> Vec<Profile> {
             .finds("a leader continues after it has run out of zxids"),
         Profile::new("answers", read(1))
             .judging(IS_ANSWERED)
-            .finds("a client never receives an answer"),
+            .finds("a client never receives a response"),
         Profile::new("catching-up", writes(1).with(Limit::Breaks, 1))
             .judging(CATCHES_UP)
             .finds("a node that missed messages never catches up"),

@@ -49,7 +49,7 @@ impl SuspectsClient {
         match timeout(limit, self.ask(node, address)).await {
             Ok(Ok(suspects)) => Completion::Ok(suspects),
             Ok(Err(error)) => Completion::Fail(error_chain(&error)),
-            Err(_) => Completion::Fail(format!("no answer within {limit:?}")),
+            Err(_) => Completion::Fail(format!("no response within {limit:?}")),
         }
     }
 
