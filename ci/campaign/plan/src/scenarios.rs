@@ -37,7 +37,7 @@ pub use self::observations::{Goal, Observations};
 pub use self::scope::OnlyRandom;
 pub use self::script::{Attempt, Cast, FileCall, Rank, Step, take_away};
 
-/// The kinds of fault that scripts use. All others come only at random.
+/// The kinds of fault that a scenario can need. All others depend on the random faults for their turn.
 pub const SCRIPTED_KINDS: [FaultKind; 8] = [
     FaultKind::Kill,
     FaultKind::Pause,

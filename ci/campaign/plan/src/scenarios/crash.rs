@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use rand::RngExt;
 use tribunal_nemesis::FaultKind::{Kill, PowerLoss};
-use tribunal_nemesis::schedule::TriggerEvent;
-use tribunal_nemesis::{FileAction, Node};
+use tribunal_nemesis::schedule::{Targets, TriggerEvent};
+use tribunal_nemesis::{DiskCall, DiskError, FaultKind, FileAction, Node};
 
-use super::script::CALLS_UNTIL_BUSY;
+use super::script::{CALLS_UNTIL_BUSY, fault_on};
 use super::{Attempt, Cast, Goal, Layout, Obstacle, Rank, Scenario, Step, take_away};
 
 pub const SCENARIO: Scenario = Scenario {
@@ -24,6 +24,20 @@ const NOTICE: Duration = Duration::from_millis(60);
 /// Workers connect again within the first time. A small suite, or its pause, ends within the second.
 const DOWN_TIME: Duration = Duration::from_secs(1);
 const REQUEST_WITHIN: Duration = Duration::from_secs(3);
+
+/// A store may check most of its writes, and miss only those of large records. A small server gets about
+/// ten errors in this time.
+const ERRORS_FOR: Duration = Duration::from_secs(8);
+
+/// A frequent call comes within this time, and a store that ignores its error acknowledges more writes.
+const ERROR_TIME: Duration = Duration::from_millis(400);
+
+/// The calls that fail take turns in this order. A store has more places that write than places that sync.
+const FAILING_CALLS: [(FileAction, DiskCall); 3] = [
+    (FileAction::Write, DiskCall::Write),
+    (FileAction::Sync, DiskCall::Sync),
+    (FileAction::Write, DiskCall::Write),
+];
 
 fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
     let mut attempts = Vec::new();
@@ -66,6 +80,11 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
             let attempt = Attempt::new(Rank::Further, position, Kill, crash_with_callers);
             attempts.push(attempt.repeated_for(2 * REPEATS_FOR));
         }
+
+        if service.allows(FaultKind::DiskError, 1) && service.can_aim() && !service.is_cluster {
+            let attempt = Attempt::new(Rank::Further, position, PowerLoss, crash_after_error);
+            attempts.push(attempt.repeated_for(ERRORS_FOR));
+        }
     }
     layout.require_any(attempts, Kill)
 }
@@ -76,6 +95,33 @@ fn crash(cast: &mut Cast<'_>) -> Vec<Step> {
         fault.sync = Some(cast.rng.random_range(1..=4));
     }
     vec![Step::Reach(Goal::OpenWrite(None)), Step::Inject(fault)]
+}
+
+/// One write fails, or all syncs do. A store that ignores the error still serves from its memory, so the
+/// power must fail before a checkpoint repairs the files.
+fn crash_after_error(cast: &mut Cast<'_>) -> Vec<Step> {
+    let mut calls = FAILING_CALLS.to_vec();
+    calls.retain(|(action, _)| cast.can_aim_at(*action));
+    if calls.is_empty() {
+        return Vec::new();
+    }
+
+    let node = cast.leader_or_next();
+    let (_, call) = calls[cast.turn % calls.len()];
+    let mut error = fault_on(FaultKind::DiskError, Targets::Nodes(vec![node]));
+    error.call = Some(call);
+    error.error = Some(match call {
+        // After a single failure, the next append would write the lost page again.
+        DiskCall::Sync => DiskError::Eio,
+        // Later writes must succeed, and land behind the gap.
+        _ => DiskError::EioOnce,
+    });
+
+    vec![
+        Step::Hold(error),
+        Step::Outlast(ERROR_TIME),
+        Step::Inject(take_away(PowerLoss, &[node])),
+    ]
 }
 
 /// A quick restart is over before callers connect again. Some pools never recover from a refusal.

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use tribunal_nemesis::FileAction;
 use tribunal_nemesis::schedule::{Schedule, ScheduledFault, TriggerEvent};
+use tribunal_nemesis::{DiskCall, DiskError, FileAction};
 
 use super::*;
 use crate::Plan;
@@ -248,6 +248,33 @@ fn a_store_crashes_at_the_rare_calls_that_it_has_made() {
         ),
     ];
     assert_eq!(aimed, expected);
+}
+
+#[test]
+fn a_lone_store_loses_power_after_a_failed_write_and_after_a_failed_sync() {
+    let failed_calls = |nodes: u8, faults: &str| {
+        let plan = plan_of(NODE, json!({ "nodes": nodes, "faults": faults }));
+        let mut calls = Vec::new();
+        for schedule in dry_runs(&plan) {
+            if let [error, crash] = &schedule.faults[..]
+                && error.fault == FaultKind::DiskError
+            {
+                assert_eq!(crash.fault, FaultKind::PowerLoss);
+                assert_eq!(schedule.find_overlap(nodes), None);
+                calls.extend(error.call.zip(error.error));
+            }
+        }
+        calls
+    };
+
+    let both = "disk-error,power-loss";
+    let expected = [
+        (DiskCall::Write, DiskError::EioOnce),
+        (DiskCall::Sync, DiskError::Eio),
+    ];
+    assert_eq!(failed_calls(1, both), expected);
+    assert_eq!(failed_calls(3, both), []);
+    assert_eq!(failed_calls(1, "power-loss"), []);
 }
 
 #[test]
