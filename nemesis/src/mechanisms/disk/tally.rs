@@ -21,6 +21,9 @@ const HEX_ID_MIN: usize = 8;
 /// A shorter word of both cases may be a name, such as `myDB`.
 const MIXED_ID_MIN: usize = 6;
 
+/// The length of the random part of a name from `mkstemp`, or from the crate `tempfile`.
+const TEMPORARY_ID_LENGTH: usize = 6;
+
 /// The calls of one kind on one kind of file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CallCount {
@@ -95,7 +98,8 @@ fn file_pattern(name: &str) -> String {
 fn fixed_start(word: &str) -> Option<&str> {
     let has_digit = word.bytes().any(|byte| byte.is_ascii_digit());
     let is_hex = word.bytes().all(|byte| byte.is_ascii_hexdigit());
-    if is_hex && (has_digit || word.len() >= HEX_ID_MIN) || has_random_case(word) {
+    let is_hex_id = is_hex && (has_digit || word.len() >= HEX_ID_MIN);
+    if is_hex_id || has_random_case(word) || is_temporary_name(word) {
         return None;
     }
 
@@ -114,6 +118,14 @@ fn has_random_case(word: &str) -> bool {
     word.len() >= MIXED_ID_MIN && has_small_letter && 4 * capitals > word.len()
 }
 
+/// The small letters of `tmp` hide the random case of the id behind them, as in `tmpoWwmQm`.
+fn is_temporary_name(word: &str) -> bool {
+    let Some(id) = word.strip_prefix("tmp") else {
+        return false;
+    };
+    id.len() == TEMPORARY_ID_LENGTH && id.bytes().any(|byte| byte.is_ascii_alphabetic())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -127,6 +139,9 @@ mod tests {
             ("550e8400-e29b-41d4-a716-446655440000/db", "*/db"),
             ("log.1a2b", "log.*"),
             (".tmpX9qZ", ".*"),
+            (".tmpoWwmQm", ".*"),
+            (".tmpOxXzq7", ".*"),
+            ("tmpfile", "tmpfile"),
             ("S-R3F-IIuPYPOJ/msgs", "S-*/msgs"),
             ("WiredTiger.wt/MANIFEST", "WiredTiger.wt/MANIFEST"),
             ("$G/a[b]*/données", "$G/a[[]b[]][*]/données"),
