@@ -6,8 +6,8 @@
 //!   long outage ┘   what led to them └─────────────<── new moments ──┘
 //! ```
 //!
-//! Before all that, a soak makes the run of `tribunal run`, and repeats it while it reaches scenarios
-//! that were missing.
+//! Before all that, a soak makes the run of `tribunal run`. Unless that has all kinds of fault, it is
+//! repeated while it reaches scenarios that were missing.
 //!
 //! Mallory (Meng et al., CCS 2023) and CrashFuzz (Gao et al., ICSE 2023) steer faults by feedback from
 //! an instrumented program. Here the feedback is the calls on files and the lines of logs.
@@ -383,6 +383,9 @@ impl Steering {
     }
 
     /// Ends the plain runs when no scenario is missing, or when the last run has added none.
+    ///
+    /// With `--faults all`, such a run takes minutes, and half of them go to random faults. A second one
+    /// would leave a short soak no time to aim, so the missing scenarios are left to blind runs.
     fn advance_opening(&mut self, scenarios: &[ScenarioReport]) {
         let Some(reached) = &mut self.opening else {
             return;
@@ -392,7 +395,8 @@ impl Steering {
         let before = reached.len();
         reached.extend(with(ScenarioResult::Reached).map(|it| it.name.clone()));
         let is_complete = with(ScenarioResult::NotReached).all(|it| reached.contains(&it.name));
-        if is_complete || reached.len() == before {
+        let is_too_long = self.swarm.usual().faults.has_all_kinds;
+        if is_complete || is_too_long || reached.len() == before {
             self.opening = None;
         }
     }
@@ -463,11 +467,15 @@ mod tests {
 
     use super::*;
 
+    fn steering_with(fields: serde_json::Value, out: &Path) -> Steering {
+        let options: UserOptions = serde_json::from_value(fields).unwrap();
+        let usual = Plan::resolve(&options).unwrap();
+        Steering::new(Swarm::new(options, usual).unwrap(), out, (1, 1)).unwrap()
+    }
+
     /// After its plain runs.
     fn steering_of_raft(out: &Path) -> Steering {
-        let options: UserOptions = serde_json::from_value(json!({ "system": "raft" })).unwrap();
-        let usual = Plan::resolve(&options).unwrap();
-        let mut steering = Steering::new(Swarm::new(options, usual).unwrap(), out, (1, 1)).unwrap();
+        let mut steering = steering_with(json!({ "system": "raft" }), out);
         assert!(steering.choose(1).plan.faults.has_scripts());
         steering.advance_opening(&[]);
         steering
@@ -496,6 +504,26 @@ mod tests {
             schedule.contains(r#""after":{"log":"became leader"}"#),
             "{schedule}"
         );
+    }
+
+    #[test]
+    fn the_plain_run_is_repeated_for_a_missing_scenario_unless_it_has_all_faults() {
+        let scenarios: Vec<ScenarioReport> = serde_json::from_value(json!([
+            { "name": "crash", "result": "reached", "times": 1 },
+            { "name": "failover", "result": "not reached", "times": 0 },
+        ]))
+        .unwrap();
+
+        for (faults, is_repeated) in [("kill,pause", true), ("all", false)] {
+            let out = tempfile::tempdir().unwrap();
+            let fields = json!({ "system": "raft", "faults": faults });
+            let mut steering = steering_with(fields, out.path());
+            assert!(steering.choose(1).plan.faults.has_scripts());
+
+            steering.advance_opening(&scenarios);
+            let second = steering.choose(2).plan;
+            assert_eq!(second.faults.has_scripts(), is_repeated, "{faults}");
+        }
     }
 
     #[test]
