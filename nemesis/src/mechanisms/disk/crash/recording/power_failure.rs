@@ -187,7 +187,17 @@ impl Recording {
         self.refresh(id, &path);
         self.save(id, &path, offset..offset + length);
 
-        let cut = rng.between(1, length - 1);
+        // An append can end at any byte, but an overwritten page arrives whole or not at all. A log that is
+        // allocated in advance relies on that to tell a torn record from a damaged one.
+        let mut end = offset + rng.between(1, length - 1);
+        if end < self.size(id) {
+            end -= end % PAGE;
+        }
+        if end <= offset {
+            return None;
+        }
+
+        let cut = end - offset;
         self.begin_call(0, String::new());
         self.add_pages(id, offset, &bytes[..cut as usize]);
         let rest = self.steps.len();

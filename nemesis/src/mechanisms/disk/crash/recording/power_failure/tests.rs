@@ -233,6 +233,12 @@ fn a_torn_write_leaves_its_beginning_unless_earlier_data_is_lost() {
 }
 
 #[test]
+fn an_overwrite_is_torn_only_between_pages() {
+    assert_eq!(disks("tear a 0 kl"), "a=xxyy");
+    assert_eq!(disks("tear a 1 klm"), "a=xkyy | a=xxyy");
+}
+
+#[test]
 fn a_file_that_another_program_has_changed_stays_and_is_reported() {
     let mut store = Store::after("write a 0 k");
     fs::write(store.data.join("a"), expand("llll")).unwrap();
