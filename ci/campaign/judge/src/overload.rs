@@ -24,8 +24,12 @@ pub fn excuse_missed(checks: &mut [Check], record: &RunRecord) {
         if check.verdict != Conclusion::Invalid {
             continue;
         }
-        let waited = time_waited(check, record);
-        if let Some(shortage) = waited.and_then(|time| record.machine.shortage(&time)) {
+        let waits = [
+            time_waited(check, record),
+            time_waited_in_load(check, record),
+        ];
+        let mut waits = waits.iter().flatten();
+        if let Some(shortage) = waits.find_map(|time| record.machine.shortage(time)) {
             excuse(check, shortage);
         }
     }
@@ -70,6 +74,18 @@ fn time_waited(check: &Check, record: &RunRecord) -> Option<Range<Instant>> {
         Waited::Through(phases) => timeline.time_of(phases.clone()),
         Waited::Between(times) => Some(timeline.origin + times.start..timeline.origin + times.end),
     }
+}
+
+/// If the check after a scenario has waited in vain for the cluster, the recovery gets only the rest of its
+/// limit. Most of that deadline has then passed during the load.
+fn time_waited_in_load(check: &Check, record: &RunRecord) -> Option<Range<Instant>> {
+    let Breakdown { symptom, time, .. } = record.course.breakdown.as_ref()?;
+    if check.kind != Some(FailureKind::NoRecovery) || *symptom != Symptom::NoService {
+        return None;
+    }
+
+    let origin = record.timeline.origin;
+    Some(origin + time.start..origin + time.end)
 }
 
 /// A history does not show that its final reads had a deadline to become right. The course does.

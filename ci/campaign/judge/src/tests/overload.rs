@@ -1,7 +1,7 @@
 //! A missed deadline is excused only by a shortage in the phase that waited for it.
 
 use serde_json::Value;
-use tribunal_record::course::Settlement;
+use tribunal_record::course::{Breakdown, Settlement, Symptom};
 use tribunal_record::digests::Digests;
 use tribunal_record::executions::{TestEnd, TestStage};
 use tribunal_report::anomaly::Anomaly;
@@ -70,6 +70,25 @@ fn each_deadline_has_its_phase() {
     let waited = Waited::Through(Phase::Load..=Phase::FinalReads);
     let unsuspected = Check::invalid("detection", "", Value::Null, String::new(), waited);
     assert_eq!(phases_excusing(&unsuspected, run()), PHASES[..6]);
+}
+
+#[test]
+fn an_outage_that_began_after_a_scenario_is_also_excused_by_a_shortage_then() {
+    let stuck_since_load = || {
+        stuck().with(|run| {
+            let timeline = &run.record.timeline;
+            let load = timeline.time_of(Phase::Load..=Phase::Load).unwrap();
+            run.record.course.breakdown = Some(Breakdown {
+                after: Some("crash"),
+                symptom: Symptom::NoService,
+                time: load.start - timeline.origin..load.end - timeline.origin,
+            });
+        })
+    };
+    assert_eq!(
+        excusing_phases(stuck_since_load),
+        [Phase::Load, Phase::Recovery]
+    );
 }
 
 #[test]
