@@ -5,7 +5,7 @@
 //! on none of them.
 //!
 //! Machines use no clocks, sockets, files, threads, randomness or unordered maps. The file
-//! `impls/clippy.toml` enforces this, here and in every system.
+//! `impls/clippy.toml` forbids those of the standard library, here and in every system.
 
 pub mod activity;
 pub mod bugs;
