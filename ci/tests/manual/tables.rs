@@ -177,7 +177,7 @@ impl Catalogue {
         let all = built.len();
         let only_run = all - checked;
         format!(
-            "  {all} seeded bugs, {published} of which come from published sources. `tribunal check` finds\n  \
+            "  {all} seeded bugs, {published} of which follow published descriptions. `tribunal check` finds\n  \
              {checked} of them, and `tribunal run` the other {only_run}. \
              [`tribunal list bugs`](docs/systems.md#seeded-bugs) lists them.\n"
         )
