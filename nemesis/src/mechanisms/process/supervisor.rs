@@ -356,9 +356,9 @@ impl Processes for Supervisor {
                     return Err(unconfirmed(node, "stopped"));
                 }
                 // Between vfork and exec, a process blocks its parent. If it is stopped there, the
-                // parent never stops. So stopped processes continue briefly, and the parent stops as
-                // soon as it can.
-                child.tree.resume();
+                // parent never stops. So such a child continues briefly, and the parent stops as soon
+                // as it can. The others stay stopped, because the delay may only be a slow sync.
+                child.tree.unblock_parents();
                 sleep(run_time).await;
                 run_time = (run_time * 2).min(RUN_TIME_MAX);
                 stop_wait = (stop_wait * 2).min(STOP_WAIT_MAX);

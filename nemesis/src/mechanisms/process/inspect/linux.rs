@@ -100,6 +100,14 @@ impl ProcessTree {
         stopped.for_each(|process| process.send(Signal::SIGCONT));
     }
 
+    /// Continues the processes that may keep their parent from stopping.
+    pub fn unblock_parents(&self) {
+        let is_halted = |process: &ProcStat| process.threads().all(|it| is_stopped(it.state));
+        for child in select_blocking_children(self.living(), is_halted) {
+            child.send(Signal::SIGCONT);
+        }
+    }
+
     pub fn census(&self) -> ThreadCounts {
         let mut census = ThreadCounts::default();
         for process in self.living() {
@@ -206,6 +214,16 @@ impl TreeState {
         let own = self.files.get(&process.identity());
         own.or_else(|| self.files.values().max()).copied()
     }
+}
+
+/// Selects the processes that have stopped while their parent has not.
+fn select_blocking_children(
+    members: Vec<ProcStat>,
+    is_halted: impl Fn(&ProcStat) -> bool,
+) -> Vec<ProcStat> {
+    let (mut halted, running): (Vec<_>, Vec<_>) = members.into_iter().partition(is_halted);
+    halted.retain(|child| running.iter().any(|parent| parent.pid == child.parent));
+    halted
 }
 
 /// Selects the node's processes by descent, group, mark or namespace.
@@ -393,6 +411,17 @@ mod tests {
         assert_eq!((found.state, found.group, found.started), ('T', 34, 120));
         assert_eq!(found.ticks, 15);
         assert_eq!(ProcStat::parse(""), None);
+    }
+
+    #[test]
+    fn a_process_that_is_slow_to_stop_lets_only_its_children_continue() {
+        let continued = |slow: u32| {
+            let members = vec![process(10, 1, 10), process(11, 10, 10), process(12, 11, 10)];
+            let children = select_blocking_children(members, |it| it.pid != slow);
+            Vec::from_iter(children.iter().map(|it| it.pid))
+        };
+        assert_eq!(continued(10), [11]);
+        assert!(continued(12).is_empty());
     }
 
     #[test]

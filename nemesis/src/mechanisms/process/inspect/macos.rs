@@ -47,6 +47,11 @@ impl ProcessTree {
         false
     }
 
+    /// The parents are not known here, so all stopped processes continue.
+    pub fn unblock_parents(&self) {
+        self.resume();
+    }
+
     pub fn resume(&self) {
         let stopped = self.living().filter(|&(_, status)| status == libc::SSTOP);
         for (pid, _) in stopped {
