@@ -229,7 +229,10 @@ impl Steering {
 
     pub fn choose(&mut self, seed: u64) -> ChosenRun {
         if self.opening.is_some() {
-            return ChosenRun::blind(self.swarm.plain(seed));
+            return ChosenRun {
+                intent: Intent::Opening,
+                ..ChosenRun::blind(self.swarm.plain(seed))
+            };
         }
 
         let steered = match self.next_turn() {
@@ -524,6 +527,19 @@ mod tests {
             let second = steering.choose(2).plan;
             assert_eq!(second.faults.has_scripts(), is_repeated, "{faults}");
         }
+    }
+
+    #[test]
+    fn the_leads_of_the_opening_run_are_not_repeated() {
+        let out = tempfile::tempdir().unwrap();
+        let mut steering = steering_with(json!({ "system": "raft" }), out.path());
+        let opening = steering.choose(1);
+        steering.advance_opening(&[]);
+        let blind = steering.choose(2);
+
+        let are_repeated = [opening, blind]
+            .map(|run| learning::is_worth_repeating(&run.intent, Conclusion::Valid));
+        assert_eq!(are_repeated, [false, true]);
     }
 
     #[test]

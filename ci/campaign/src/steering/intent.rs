@@ -5,6 +5,8 @@ use tribunal_report::moments::MomentLead;
 use super::ladder::Ladder;
 
 pub enum Intent {
+    /// The run of `tribunal run`, with which a soak begins.
+    Opening,
     Blind,
     Explore(Ladder),
     /// It repeats this lead.

@@ -35,13 +35,24 @@ pub fn learn(
         memory.restart_ms = ms;
     }
 
-    // Runs that repeat the faults of a failed one would mostly repeat its failure.
     let mut novel = Vec::new();
-    if report.verdict != Conclusion::Invalid || matches!(intent, Intent::Explore(_)) {
+    if is_worth_repeating(intent, report.verdict) {
         novel = add_situations(memory, windows, can_repeat);
     }
     memory.forget_excess();
     novel
+}
+
+/// Whether aimed runs should repeat the leads of this run.
+pub fn is_worth_repeating(intent: &Intent, verdict: Conclusion) -> bool {
+    match intent {
+        // The first lead to show a moment keeps it. Under the usual load and settings, a new segment comes
+        // by chance during one of many faults, and a repetition of that fault would wait for it in vain.
+        Intent::Opening => false,
+        Intent::Explore(_) => true,
+        // Runs that repeat the faults of a failed one would mostly repeat its failure.
+        Intent::Blind | Intent::Aim(_) => verdict != Conclusion::Invalid,
+    }
 }
 
 fn count_tries(memory: &mut MomentMemory, plan: &Plan, report: &RunReport, lead: &MomentLead) {
