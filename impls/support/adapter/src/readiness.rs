@@ -241,7 +241,7 @@ impl NodeProbe {
                 let text = std::fs::read(&log).unwrap_or_default();
                 let text = String::from_utf8_lossy(&text);
                 let own = &text[text.rfind(START_MARKER).unwrap_or(0)..];
-                let Some(line) = own.lines().rfind(|line| pattern.0.is_match(line)) else {
+                let Some(line) = find_line(own.lines(), pattern) else {
                     return Err(format!("no log line matches /{}/", pattern.0.as_str()));
                 };
                 return Ok(term_in(line, pattern));
@@ -258,6 +258,18 @@ impl NodeProbe {
         }
         Ok(None)
     }
+}
+
+/// Only a term needs the latest match. A node says early that it is ready, and matching the megabytes
+/// after that line would use up the probe's time.
+fn find_line<'a>(
+    mut lines: impl DoubleEndedIterator<Item = &'a str>,
+    pattern: &Pattern,
+) -> Option<&'a str> {
+    if pattern.has_group(ClaimKind::Leads.subject()) {
+        return lines.rfind(|line| pattern.is_match(line));
+    }
+    lines.find(|line| pattern.is_match(line))
 }
 
 fn term_in(line: &str, pattern: &Pattern) -> Option<u64> {
@@ -455,5 +467,17 @@ mod tests {
         let error = ready.ask(around(&plan, folder.path())).await.unwrap_err();
         assert!(error.contains("503 Not yet"), "{error}");
         server.join().unwrap();
+    }
+
+    #[test]
+    fn a_log_is_matched_only_up_to_its_ready_line_but_a_term_is_the_latest() {
+        let log = "ready\nleads 1\nleads 2\nerror";
+        let mut lines = log.lines();
+        let ready = Pattern::new("ready").unwrap();
+        assert_eq!(find_line(&mut lines, &ready), Some("ready"));
+        assert_eq!(lines.count(), 3);
+
+        let leads = Pattern::new(r"leads (?<term>\d+)").unwrap();
+        assert_eq!(find_line(log.lines(), &leads), Some("leads 2"));
     }
 }
