@@ -8,7 +8,7 @@ use std::time::SystemTime;
 use glob::Pattern;
 
 use super::container::{ContainerView, is_layered, outside_path};
-use super::tally::kind_of;
+use super::tally::is_of_kind;
 use crate::vocabulary::{DiskCall, FILE_KIND_PREFIX, FileAction};
 
 /// The unit that a disk writes completely or not at all.
@@ -248,7 +248,7 @@ fn is_named(path: &Path, pattern: Option<&Pattern>, folder: &Path) -> bool {
         return false;
     };
     if let Some(kind) = pattern.and_then(|it| it.as_str().strip_prefix(FILE_KIND_PREFIX)) {
-        return kind_of(name).is_some_and(|own| own == kind);
+        return is_of_kind(name, kind);
     }
 
     // The file name is enough, unless several files share it.

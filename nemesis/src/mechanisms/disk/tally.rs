@@ -67,18 +67,37 @@ impl CallTally {
 }
 
 /// The kind of a file in the data folder. `None` for the folder itself, and for a name that is no text.
-pub(super) fn kind_of(name: &Path) -> Option<String> {
+fn kind_of(name: &Path) -> Option<String> {
+    Some(file_pattern(text_of(name)?, TemporaryNames::Masked))
+}
+
+/// A saved schedule may spell out a name that only looks temporary, such as `tmpbackup`.
+pub(super) fn is_of_kind(name: &Path, kind: &str) -> bool {
+    let Some(name) = text_of(name) else {
+        return false;
+    };
+    file_pattern(name, TemporaryNames::Masked) == kind
+        || file_pattern(name, TemporaryNames::Kept) == kind
+}
+
+fn text_of(name: &Path) -> Option<&str> {
     let name = name.to_str().filter(|name| !name.is_empty())?;
     // Linux says so of a file that is still open.
-    Some(file_pattern(name.trim_end_matches(" (deleted)")))
+    Some(name.trim_end_matches(" (deleted)"))
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum TemporaryNames {
+    Masked,
+    Kept,
 }
 
 /// The pattern for a file and all others whose names differ only in numbers and ids.
-fn file_pattern(name: &str) -> String {
+fn file_pattern(name: &str, temporary: TemporaryNames) -> String {
     let mut pattern = String::new();
     for part in name.split_inclusive(|letter: char| !letter.is_alphanumeric()) {
         let word = part.trim_end_matches(|letter: char| !letter.is_alphanumeric());
-        match fixed_start(word) {
+        match fixed_start(word, temporary) {
             Some(start) if start == word => pattern += word,
             Some(start) => pattern.extend([start, "*"]),
             None => {
@@ -95,11 +114,12 @@ fn file_pattern(name: &str) -> String {
 }
 
 /// The part of a word that is no number and no id: `tmp` of `tmp4711`. `None` if there is no such part.
-fn fixed_start(word: &str) -> Option<&str> {
+fn fixed_start(word: &str, temporary: TemporaryNames) -> Option<&str> {
     let has_digit = word.bytes().any(|byte| byte.is_ascii_digit());
     let is_hex = word.bytes().all(|byte| byte.is_ascii_hexdigit());
     let is_hex_id = is_hex && (has_digit || word.len() >= HEX_ID_MIN);
-    if is_hex_id || has_random_case(word) || is_temporary_name(word) {
+    let is_temporary_id = temporary == TemporaryNames::Masked && is_temporary_name(word);
+    if is_hex_id || has_random_case(word) || is_temporary_id {
         return None;
     }
 
@@ -146,10 +166,17 @@ mod tests {
             ("WiredTiger.wt/MANIFEST", "WiredTiger.wt/MANIFEST"),
             ("$G/a[b]*/données", "$G/a[[]b[]][*]/données"),
         ] {
-            let pattern = file_pattern(name);
+            let pattern = file_pattern(name, TemporaryNames::Masked);
             assert_eq!(pattern, expected);
             assert!(Pattern::new(&pattern).unwrap().matches(name), "{name}");
         }
+    }
+
+    #[test]
+    fn a_kind_may_spell_out_a_name_that_looks_temporary() {
+        let kinds = ["*/*.log", "tmpbackup/*.log", "tmpbranch/*.log"];
+        let matched = kinds.map(|kind| is_of_kind(Path::new("tmpbackup/7.log"), kind));
+        assert_eq!(matched, [true, true, false]);
     }
 
     #[test]
