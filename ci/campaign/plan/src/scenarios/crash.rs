@@ -27,10 +27,10 @@ const REQUEST_WITHIN: Duration = Duration::from_secs(3);
 
 /// A store may check most of its writes, and miss only those of large records. A small server gets about
 /// ten errors in this time.
-const ERRORS_FOR: Duration = Duration::from_secs(8);
+const ERRORS_REPEAT_FOR: Duration = Duration::from_secs(8);
 
 /// A frequent call comes within this time, and a store that ignores its error acknowledges more writes.
-const ERROR_TIME: Duration = Duration::from_millis(400);
+const ERROR_UNTIL_CRASH: Duration = Duration::from_millis(400);
 
 /// The calls that fail take turns in this order. A store has more places that write than places that sync.
 const FAILING_CALLS: [(FileAction, DiskCall); 3] = [
@@ -83,7 +83,7 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
 
         if service.allows(FaultKind::DiskError, 1) && service.can_aim() && !service.is_cluster {
             let attempt = Attempt::new(Rank::Further, position, PowerLoss, crash_after_error);
-            attempts.push(attempt.repeated_for(ERRORS_FOR));
+            attempts.push(attempt.repeated_for(ERRORS_REPEAT_FOR));
         }
     }
     layout.require_any(attempts, Kill)
@@ -119,7 +119,7 @@ fn crash_after_error(cast: &mut Cast<'_>) -> Vec<Step> {
 
     vec![
         Step::Hold(error),
-        Step::Outlast(ERROR_TIME),
+        Step::Outlast(ERROR_UNTIL_CRASH),
         Step::Inject(take_away(PowerLoss, &[node])),
     ]
 }
