@@ -31,7 +31,7 @@ use super::{SoakArgs, cut_run, single};
 const FULL_RUNS_MAX: usize = 5;
 
 /// How often `soak` prints a sign of life without a terminal.
-const STATUS_INTERVAL: Duration = Duration::from_secs(600);
+const STATUS_INTERVAL: Duration = Duration::from_secs(60);
 
 /// How many consecutive harness failures end the series.
 const FAILURES_MAX: u32 = 3;
