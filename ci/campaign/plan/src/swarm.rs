@@ -59,6 +59,9 @@ const COMPANIONS: [(FaultKind, FaultKind); 2] = [
     (FaultKind::Damage, FaultKind::Kill),
 ];
 
+/// A slow cluster gets one damaged file in half a minute, and at first it has no old ones.
+const DAMAGE_LOAD_MIN: Duration = Duration::from_secs(75);
+
 // A value that stands twice is drawn twice as often.
 const SIZES: [Sizes; 4] = [Sizes::Small, Sizes::Mixed, Sizes::Mixed, Sizes::Large];
 const RATES: [f64; 4] = [DEFAULT_RATE, DEFAULT_RATE, 2_000.0, 10_000.0];
@@ -183,17 +186,22 @@ impl Swarm {
 
         // A short load may have no room for these faults.
         let resolved = self.resolve(self.workload_in(turn), faults, &settings, seed);
-        let plan = resolved.unwrap_or_else(|_| self.usual_with(seed));
+        let mut plan = resolved.unwrap_or_else(|_| self.usual_with(seed));
 
-        // Files that are no longer written exist only after much data, and damage matters most there.
-        let has_damage = plan.faults.kinds.0.contains(&FaultKind::Damage) && self.draws_faults();
-        let sizes = pick(&SIZES, &mut rng);
-        let shape = LoadShape {
-            sizes: if has_damage { Sizes::Large } else { sizes },
+        let mut shape = LoadShape {
+            sizes: pick(&SIZES, &mut rng),
             client_factor: pick(&CLIENT_FACTORS, &mut rng),
             rate: pick(&RATES, &mut rng),
             ops_per_key: pick(&OPS_PER_KEY, &mut rng),
         };
+
+        // Files that are no longer written exist only after much data, and damage matters most there.
+        // More clients would store less: with large values, their requests time out in the queues.
+        if plan.faults.kinds.0.contains(&FaultKind::Damage) && self.draws_faults() {
+            shape.sizes = Sizes::Large;
+            shape.client_factor = 1;
+            plan.time = plan.time.at_least(DAMAGE_LOAD_MIN);
+        }
         self.complete(plan, &settings, &shape)
     }
 
@@ -619,6 +627,20 @@ mod tests {
         let loads = (0..40).map(|seed| postgres.draw(seed, 0).plan.load);
         let keys = loads.filter(|it| it.ops_per_key == 20).map(|it| it.keys);
         assert_eq!(BTreeSet::from_iter(keys), [postgres.usual.load.keys].into());
+    }
+
+    #[test]
+    fn damage_gets_large_values_from_the_usual_clients_for_a_long_time() {
+        let nats = swarm(json!({ "system": "nats", "faults": "all" }));
+        let mut plans = Vec::from_iter((0..20).map(|seed| nats.draw(seed, seed as usize).plan));
+        plans.retain(|it| it.faults.kinds.0.contains(&FaultKind::Damage));
+        assert!(!plans.is_empty());
+
+        for plan in plans {
+            assert_eq!(plan.load.sizes, Sizes::Large);
+            assert_eq!(plan.load.concurrency, nats.usual.load.concurrency);
+            assert!(plan.time.length.0 >= DAMAGE_LOAD_MIN);
+        }
     }
 
     #[test]

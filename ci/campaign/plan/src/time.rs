@@ -48,7 +48,7 @@ impl LoadTime {
         }
         LoadTime {
             length: Time(self.length.0.max(least)),
-            least,
+            least: self.least.max(least),
             ..self
         }
     }
