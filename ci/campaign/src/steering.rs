@@ -22,10 +22,12 @@
 //! | `sightings` | the moments of a finished run, by what led to them |
 //! | `learning` | adds them to the memory |
 //! | `ranking` | the pairs of moment and fault that are most worth a try |
+//! | `drills` | common moments that need many kills: rollovers, and the syncs of a catch-up |
 //! | `ladder` | outages that grow longer until they show something new |
 //! | `overhead` | the time of runs outside their load, which decides how long a load is |
 //! | `intent`, `pace`, `schedules` | the purpose of a run, its times, and its faults |
 
+mod drills;
 mod intent;
 mod ladder;
 mod learning;
@@ -57,6 +59,7 @@ use tribunal_report::summary::system_label;
 use tribunal_terminal::exit::Conclusion;
 use tribunal_workload::Judge;
 
+use self::drills::{DrillKind, DrillQueue};
 use self::intent::Intent;
 use self::ladder::Ladder;
 use self::overhead::RunOverhead;
@@ -69,6 +72,8 @@ enum Turn {
     Blind,
     Explore,
     Aim,
+    /// Becomes a usual turn to aim if no such drill waits.
+    Drill(DrillKind),
 }
 
 /// The runs of a soak repeat this order. Blind runs have all that no moment leads to: the other kinds
@@ -79,10 +84,10 @@ const ROUND: [Turn; 10] = [
     Turn::Aim,
     Turn::Blind,
     Turn::Aim,
-    Turn::Aim,
+    Turn::Drill(DrillKind::Rollover),
     Turn::Blind,
+    Turn::Drill(DrillKind::CatchUp),
     Turn::Explore,
-    Turn::Aim,
     Turn::Aim,
 ];
 
@@ -116,7 +121,7 @@ pub struct Steering {
     file: PathBuf,
     /// The time of earlier soaks.
     seconds_before: f64,
-    /// The scenarios that the plain runs have reached; `None` once these runs are over.
+    /// The scenarios that the opening runs have reached; `None` once these runs are over.
     opening: Option<BTreeSet<String>>,
     /// The number of runs after these.
     runs: usize,
@@ -126,6 +131,7 @@ pub struct Steering {
     stale_turns: usize,
     /// The series of outages that is not over.
     ladder: Option<Ladder>,
+    drills: DrillQueue,
     interception: Interception,
     overhead: RunOverhead,
 }
@@ -211,6 +217,7 @@ impl Steering {
             explorations: 0,
             stale_turns: 0,
             ladder: None,
+            drills: DrillQueue::default(),
             overhead: RunOverhead::default(),
         })
     }
@@ -231,7 +238,7 @@ impl Steering {
         if self.opening.is_some() {
             return ChosenRun {
                 intent: Intent::Opening,
-                ..ChosenRun::blind(self.swarm.plain(seed))
+                ..ChosenRun::blind(self.swarm.opening(seed))
             };
         }
 
@@ -239,6 +246,7 @@ impl Steering {
             Turn::Blind => None,
             Turn::Explore => self.explore(seed).or_else(|| self.aim(seed)),
             Turn::Aim => self.aim(seed),
+            Turn::Drill(kind) => self.drill(seed, kind).or_else(|| self.aim(seed)),
         };
         self.runs += 1;
         steered.unwrap_or_else(|| self.draw_blind(seed))
@@ -253,6 +261,7 @@ impl Steering {
             _ if self.ladder.as_ref().is_some_and(|it| it.is_urgent) => Turn::Explore,
             Turn::Explore if self.explorations < due => Turn::Explore,
             Turn::Explore | Turn::Aim => Turn::Aim,
+            Turn::Drill(kind) => Turn::Drill(kind),
         }
     }
 
@@ -315,6 +324,15 @@ impl Steering {
             }
         }
         Some(run)
+    }
+
+    fn drill(&mut self, seed: u64, kind: DrillKind) -> Option<ChosenRun> {
+        let drill = self.drills.take(kind)?;
+        let lead = drill.lead.clone();
+
+        let mut rng = ChaCha8Rng::seed_from_u64(seed ^ STREAM);
+        let schedule = schedules::drill(self.swarm.usual(), drill, self.pace(), &mut rng)?;
+        self.steer(seed, &lead, schedule, Intent::Aim(lead.clone()))
     }
 
     /// `None` if the run is not possible, as after a change to the manifest.
@@ -385,7 +403,7 @@ impl Steering {
         )
     }
 
-    /// Ends the plain runs when no scenario is missing, or when the last run has added none.
+    /// Ends the opening runs when no scenario is missing, or when the last run has added none.
     ///
     /// With `--faults all`, such a run takes minutes, and half of them go to random faults. A second one
     /// would leave a short soak no time to aim, so the missing scenarios are left to blind runs.
@@ -432,6 +450,11 @@ impl Steering {
 
         memory.seconds = self.seconds_before + passed.as_secs_f64();
         let windows = sightings::collect(&run.plan, report, &run.load(), &run.intent);
+        // Only an exploration is sure to have the full load, and it mostly has the small thresholds.
+        if let Intent::Explore(ladder) = &run.intent {
+            self.drills.add(&windows, &ladder.lead().node);
+        }
+
         let can_repeat = |lead: &MomentLead| schedules::can_repeat(usual, lead, pace);
         let novel = learning::learn(memory, &run.plan, report, &run.intent, windows, can_repeat);
         if let Intent::Explore(ladder) = &run.intent {
@@ -476,7 +499,7 @@ mod tests {
         Steering::new(Swarm::new(options, usual).unwrap(), out, (1, 1)).unwrap()
     }
 
-    /// After its plain runs.
+    /// After its opening runs.
     fn steering_of_raft(out: &Path) -> Steering {
         let mut steering = steering_with(json!({ "system": "raft" }), out);
         assert!(steering.choose(1).plan.faults.has_scripts());
@@ -510,7 +533,7 @@ mod tests {
     }
 
     #[test]
-    fn the_plain_run_is_repeated_for_a_missing_scenario_unless_it_has_all_faults() {
+    fn the_opening_run_is_repeated_for_a_missing_scenario_unless_it_has_all_faults() {
         let scenarios: Vec<ScenarioReport> = serde_json::from_value(json!([
             { "name": "crash", "result": "reached", "times": 1 },
             { "name": "failover", "result": "not reached", "times": 0 },
@@ -527,19 +550,6 @@ mod tests {
             let second = steering.choose(2).plan;
             assert_eq!(second.faults.has_scripts(), is_repeated, "{faults}");
         }
-    }
-
-    #[test]
-    fn the_leads_of_the_opening_run_are_not_repeated() {
-        let out = tempfile::tempdir().unwrap();
-        let mut steering = steering_with(json!({ "system": "raft" }), out.path());
-        let opening = steering.choose(1);
-        steering.advance_opening(&[]);
-        let blind = steering.choose(2);
-
-        let are_repeated = [opening, blind]
-            .map(|run| learning::is_worth_repeating(&run.intent, Conclusion::Valid));
-        assert_eq!(are_repeated, [false, true]);
     }
 
     #[test]

@@ -172,7 +172,7 @@ impl Swarm {
     }
 
     /// The run that `tribunal run` makes with this seed.
-    pub fn plain(&self, seed: u64) -> DrawnPlan {
+    pub fn opening(&self, seed: u64) -> DrawnPlan {
         let plan = self.usual_with(seed).in_series(0);
         let choices = self.list_workload_and_faults(&plan);
         DrawnPlan { plan, choices }

@@ -35,23 +35,28 @@ pub fn learn(
         memory.restart_ms = ms;
     }
 
-    let mut novel = Vec::new();
-    if is_worth_repeating(intent, report.verdict) {
-        novel = add_situations(memory, windows, can_repeat);
-    }
+    let novel = keep_leads(memory, intent, report.verdict, windows, can_repeat);
     memory.forget_excess();
     novel
 }
 
-/// Whether aimed runs should repeat the leads of this run.
-pub fn is_worth_repeating(intent: &Intent, verdict: Conclusion) -> bool {
+/// Keeps the leads that aimed runs should repeat. Returns those that have shown new calls on files.
+fn keep_leads(
+    memory: &mut MomentMemory,
+    intent: &Intent,
+    verdict: Conclusion,
+    windows: Vec<LeadSightings>,
+    can_repeat: impl Fn(&MomentLead) -> bool,
+) -> Vec<MomentLead> {
     match intent {
         // The first lead to show a moment keeps it. Under the usual load and settings, a new segment comes
         // by chance during one of many faults, and a repetition of that fault would wait for it in vain.
-        Intent::Opening => false,
-        Intent::Explore(_) => true,
+        Intent::Opening => Vec::new(),
         // Runs that repeat the faults of a failed one would mostly repeat its failure.
-        Intent::Blind | Intent::Aim(_) => verdict != Conclusion::Invalid,
+        Intent::Blind | Intent::Aim(_) if verdict == Conclusion::Invalid => Vec::new(),
+        Intent::Blind | Intent::Aim(_) | Intent::Explore(_) => {
+            add_situations(memory, windows, can_repeat)
+        }
     }
 }
 
@@ -161,9 +166,11 @@ fn add_situations(
         }
 
         // After an aimed fault, a usual call could not be told from the same call before that fault.
-        let unusual_from = start_of_unusual(&new).filter(|_| lead.first.is_none());
-        let precursor =
-            first_creation(&new).filter(|_| lead.outage.is_some() && lead.first.is_none());
+        let (unusual_from, precursor) = match (&lead.first, &lead.outage) {
+            (Some(_), _) => (None, None),
+            (None, None) => (start_of_unusual(&new), None),
+            (None, Some(_)) => (start_of_unusual(&new), first_creation(&new)),
+        };
         let situation = memory.situation_mut(&lead);
         for (moment, _) in new {
             situation.join_target(MomentTarget::new(moment, true));
@@ -339,6 +346,20 @@ mod tests {
             "n4 is slow true",
         ];
         assert_eq!(targets_of(&memory), expected);
+    }
+
+    #[test]
+    fn the_leads_of_the_opening_run_and_of_a_failed_one_are_not_kept() {
+        for (intent, verdict, expected) in [
+            (Intent::Opening, Conclusion::Valid, 0),
+            (Intent::Blind, Conclusion::Invalid, 0),
+            (Intent::Blind, Conclusion::Valid, 1),
+        ] {
+            let mut memory = MomentMemory::default();
+            let windows = vec![window(return_of("n1"), &[write("log")])];
+            keep_leads(&mut memory, &intent, verdict, windows, |_| true);
+            assert_eq!(memory.situations.len(), expected);
+        }
     }
 
     #[test]

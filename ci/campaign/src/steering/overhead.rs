@@ -1,7 +1,7 @@
 //! The time that runs spend outside their load, and the length of a load that is worth it.
 //!
-//! Soaks of etcd and PostgreSQL are under load for 82 to 88 % of their time. One of NATS has only 53 %,
-//! because its final reads take half as long as the load.
+//! Not every system can be under load for most of a soak: the final reads of NATS take about half as long
+//! as its load.
 
 use std::time::Duration;
 

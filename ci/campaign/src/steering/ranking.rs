@@ -112,7 +112,7 @@ pub fn rank(
 }
 
 /// The kinds that may be aimed at a node. An aimed fault can end a node that is still starting.
-fn kinds_at(usual: &Plan, node: Node) -> Vec<FaultKind> {
+pub fn kinds_at(usual: &Plan, node: Node) -> Vec<FaultKind> {
     let services = usual.system.services_alone();
     let service = services.iter().find(|(it, _)| it.nodes().contains(&node));
     let system = service.map_or(&usual.system, |(_, alone)| alone);
