@@ -132,14 +132,16 @@ impl Ladder {
 
         // Small values give the most operations. If there were enough, it is bytes or time that lack.
         let mut load = self.load.clone();
-        if seconds > LAST_SECONDS.0 {
+        let lacks_operations = seconds > LAST_SECONDS.0;
+        if lacks_operations {
             load.sizes = Sizes::Small.to_string();
         }
         Some(Ladder {
             load,
             lengths: vec![seconds.clamp(LAST_SECONDS.0, LAST_SECONDS.1) as u16],
-            // The new calls may be only a new segment, so the long outage still comes, but later.
-            is_urgent: !has_new_return,
+            // The new calls may be only a new segment, so the long outage still comes. It can wait
+            // if the node has missed enough for a snapshot.
+            is_urgent: !has_new_return || lacks_operations,
             ..self.clone()
         })
     }
@@ -188,7 +190,8 @@ mod tests {
         };
 
         assert_eq!(last(200.0, false), Some((vec![50], "small".into(), true)));
-        assert_eq!(last(200.0, true), Some((vec![50], "small".into(), false)));
+        assert_eq!(last(200.0, true), Some((vec![50], "small".into(), true)));
+        assert_eq!(last(500.0, true), Some((vec![30], "mixed".into(), false)));
         assert_eq!(last(2_000.0, false), Some((vec![30], "mixed".into(), true)));
         assert_eq!(last(2_000.0, true), None);
     }
