@@ -631,14 +631,25 @@ mod tests {
 
     #[test]
     fn damage_gets_large_values_from_the_usual_clients_for_a_long_time() {
-        let nats = swarm(json!({ "system": "nats", "faults": "all" }));
-        let mut plans = Vec::from_iter((0..20).map(|seed| nats.draw(seed, seed as usize).plan));
+        let folder = tempfile::tempdir().unwrap();
+        let manifest = r#"
+            version = 1
+            name = "mine"
+            operations = ["read", "write"]
+            node = { command = ["sh"], ports = [7000], damage = ["*.log"] }
+            client = { command = ["sh"], large-values = true }
+            contract.damaged-nodes = "minority"
+        "#;
+        std::fs::write(folder.path().join("system.toml"), manifest).unwrap();
+
+        let mine = swarm(json!({ "system": folder.path(), "faults": "all" }));
+        let mut plans = Vec::from_iter((0..20).map(|seed| mine.draw(seed, seed as usize).plan));
         plans.retain(|it| it.faults.kinds.0.contains(&FaultKind::Damage));
         assert!(!plans.is_empty());
 
         for plan in plans {
             assert_eq!(plan.load.sizes, Sizes::Large);
-            assert_eq!(plan.load.concurrency, nats.usual.load.concurrency);
+            assert_eq!(plan.load.concurrency, mine.usual.load.concurrency);
             assert!(plan.time.length.0 >= DAMAGE_LOAD_MIN);
         }
     }
