@@ -76,8 +76,12 @@ pub(super) fn is_of_kind(name: &Path, kind: &str) -> bool {
     let Some(name) = text_of(name) else {
         return false;
     };
-    file_pattern(name, TemporaryNames::Masked) == kind
-        || file_pattern(name, TemporaryNames::Kept) == kind
+    if file_pattern(name, TemporaryNames::Masked) == kind {
+        return true;
+    }
+
+    // The node's call waits for this, and any other name would give the same pattern again.
+    name.contains("tmp") && file_pattern(name, TemporaryNames::Kept) == kind
 }
 
 fn text_of(name: &Path) -> Option<&str> {
