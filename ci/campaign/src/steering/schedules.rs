@@ -53,6 +53,9 @@ const SILENCED_FOR: Duration = Duration::from_secs(2);
 /// A pair that was tried before waits for one of this many calls.
 const REPEAT_ORDINAL_MAX: u64 = 4;
 
+/// A single kill at a moment is what a usual attack tries anyway.
+const DRILL_KILLS_MIN: u32 = 2;
+
 /// Before each round of a drill, the load and the replication must be under way again.
 const DRILL_REST: Duration = Duration::from_secs(3);
 
@@ -142,12 +145,16 @@ pub fn drill(
     pace: SteeringPace,
     rng: &mut ChaCha8Rng,
 ) -> Option<SteeredSchedule> {
-    let (node, outage) = (parse_node(&drill.lead.node)?, drill.lead.outage.as_ref());
+    let node = parse_node(&drill.lead.node)?;
+    if !kinds_at(usual, node).contains(&FaultKind::Kill) {
+        return None;
+    }
+
+    let outage = drill.lead.outage.as_ref();
     let away = outage.map_or(Duration::ZERO, Outage::length);
     let round = DRILL_REST + away + pace.recovery;
     let kills = pace.drill_kills(round);
-    // A usual attack tries each moment once.
-    if kills < 2 || !kinds_at(usual, node).contains(&FaultKind::Kill) {
+    if kills < DRILL_KILLS_MIN {
         return None;
     }
 
