@@ -553,6 +553,16 @@ mod tests {
     }
 
     #[test]
+    fn the_opening_run_is_told_from_a_blind_one() {
+        let out = tempfile::tempdir().unwrap();
+        let mut steering = steering_with(json!({ "system": "raft" }), out.path());
+        assert!(matches!(steering.choose(1).intent, Intent::Opening));
+
+        steering.advance_opening(&[]);
+        assert!(matches!(steering.choose(2).intent, Intent::Blind));
+    }
+
+    #[test]
     fn blind_runs_take_most_turns_when_every_pair_was_tried() {
         use tribunal_report::testing::{add, lead_at, line};
 
