@@ -161,8 +161,9 @@ impl ScheduleOptions {
     /// from each.
     pub fn time_for_turns(&self) -> Duration {
         let calm = self.calm_ms();
-        let kinds = self.in_turns().into_iter();
-        let turns: u64 = kinds.map(|kind| self.turns_of(kind)).sum();
+        let kinds = self.in_turns();
+        let rounds = kinds.iter().map(|kind| self.turns_of(*kind)).max();
+        let turns = rounds.unwrap_or(0) * kinds.len() as u64;
         let upgrades = usize::from(self.faults.contains(&FaultKind::Upgrade)) * self.nodes;
         Duration::from_millis(calm + turns.max(upgrades as u64) * self.whole_turn_ms())
     }
@@ -182,12 +183,12 @@ impl ScheduleOptions {
         own || self.lasts.is_some()
     }
 
-    /// The length of a turn in milliseconds, if faults take turns and there is time for it.
-    pub(super) fn turn_ms(&self) -> Option<u64> {
+    /// Whether the cluster recovers slowly, and the load has a turn for each kind of fault.
+    pub(super) fn has_turns(&self) -> bool {
         let room = (self.end().as_millis() as u64).saturating_sub(self.start_ms());
-        let each = room.checked_div(self.in_turns().len() as u64)?;
-        let turn = self.whole_turn_ms().min(each);
-        (!self.has_pace() && turn >= 6 * LASTS_MS_MIN).then_some(turn)
+        let each = room / self.in_turns().len().max(1) as u64;
+        // A short fault takes about a sixth of its turn.
+        !self.has_pace() && self.whole_turn_ms().min(each) >= 6 * LASTS_MS_MIN
     }
 
     /// A third each for the fault, the recovery and normal service.
@@ -201,18 +202,13 @@ impl ScheduleOptions {
     }
 
     /// The number of turns in which a kind of fault hits every node, within limits.
-    pub(super) fn turns_of(&self, kind: FaultKind) -> u64 {
+    fn turns_of(&self, kind: FaultKind) -> u64 {
         let most = match kind.has_option(FaultOption::Shape) {
             true => self.nodes / 2,
             false => self.budget.of(kind).min(self.nodes),
         };
         let turns = self.nodes.div_ceil(most.max(1)) as u64;
         turns.clamp(ROUNDS.0, ROUNDS.1)
-    }
-
-    /// Whether a kind of fault has a turn in this round, from 0.
-    pub(super) fn has_turn(&self, kind: FaultKind, round: u64) -> bool {
-        round < self.turns_of(kind) || round >= ROUNDS.1
     }
 }
 
@@ -222,7 +218,6 @@ pub(super) struct FaultPace {
     pub end: u64,
     pub interval: u64,
     pub lasts: u64,
-    pub guard: u64,
 }
 
 impl FaultPace {
@@ -273,13 +268,11 @@ impl FaultPace {
             return refuse("a mean interval between faults", limit, interval);
         }
 
-        let turn = options.turn_ms();
         Ok(FaultPace {
             start,
             end,
             interval,
             lasts,
-            guard: turn.map_or((duration / 20).min(500), |turn| turn / 3),
         })
     }
 

@@ -12,9 +12,8 @@ pub(super) struct NodeCoverage {
     /// The nodes that were not hit in this round.
     missed: BTreeSet<Node>,
     /// Whether later faults must hit the rest: in the first round, if there is time.
-    pub must_complete: bool,
+    must_complete: bool,
     pub faults_left: usize,
-    has_hit: bool,
 }
 
 impl NodeCoverage {
@@ -26,8 +25,13 @@ impl NodeCoverage {
             missed: (1..=nodes).collect(),
             must_complete: must_complete && most > 0,
             faults_left: 0,
-            has_hit: false,
         }
+    }
+
+    pub fn expect_faults(&mut self, count: usize) {
+        self.faults_left = count;
+        // A single fault would have to hit all nodes at once.
+        self.must_complete &= count > 1;
     }
 
     /// How many nodes the next fault must hit for the first time.
@@ -45,13 +49,7 @@ impl NodeCoverage {
         nodes.into_iter().partition(is_missed)
     }
 
-    /// Whether no fault has hit nodes by their names yet.
-    pub fn is_untouched(&self) -> bool {
-        !self.has_hit
-    }
-
     pub fn record_hit(&mut self, targets: &Targets) {
-        self.has_hit = true;
         match targets {
             Targets::Role(_) | Targets::LeaderOf(_) | Targets::RollingOf(_) | Targets::Edge(_) => {}
             Targets::All | Targets::Rolling => self.missed.clear(),

@@ -1,10 +1,12 @@
 use std::collections::BTreeMap;
 use std::path::Path;
+use std::time::Duration;
 
 use expect_test::expect;
 
 use super::*;
-use crate::vocabulary::{CrashChoice, Damage, Role, Strength};
+use crate::schedule::{LASTS_MS_MIN, ScheduledFault, Targets};
+use crate::vocabulary::{CrashChoice, Cut, Damage, Role, Shape, Strength, Target};
 
 /// The roles of a system that has a leader and nothing else.
 const LEADER: &[Role] = &[Role::Leader];

@@ -1,18 +1,15 @@
 //! Draws the steps of an upgrade. Each step changes the version of one node.
 
-use super::TimeSlot;
+use super::{KindDraw, TimeSlot};
 use crate::rng::FaultRng;
-use crate::schedule::options::{FaultPace, LASTS_MS_MIN, ScheduleOptions};
+use crate::schedule::options::{LASTS_MS_MIN, ScheduleOptions};
 use crate::vocabulary::{FaultKind, Node};
 
 /// Spreads the steps over the load, so that the cluster has both versions for most of it.
-pub(super) fn timeline(
-    kind: usize,
-    rng: &mut FaultRng,
-    options: &ScheduleOptions,
-    pace: FaultPace,
-) -> Vec<TimeSlot> {
-    let steps = draw_steps(rng, options);
+pub(super) fn timeline(index: usize, kind: &mut KindDraw) -> Vec<TimeSlot> {
+    let KindDraw { rng, pace, .. } = kind;
+    let options = &kind.place.options;
+    let steps = draw_steps(kind.nodes.clone(), rng, options);
     let share = (pace.end - pace.start) / steps.len() as u64;
 
     let mut slots = Vec::new();
@@ -25,7 +22,7 @@ pub(super) fn timeline(
         };
         let at = pace.start + number * share + rng.between(share / 4, share / 2);
         slots.push(TimeSlot {
-            kind,
+            kind: index,
             at: at.min(pace.end - lasts),
             lasts,
             sure: true,
@@ -35,9 +32,8 @@ pub(super) fn timeline(
     slots
 }
 
-/// Returns all nodes in a random order. With a way back, some of them are upgraded and return first.
-fn draw_steps(rng: &mut FaultRng, options: &ScheduleOptions) -> Vec<Node> {
-    let mut left: Vec<Node> = (1..=options.nodes as Node).collect();
+/// Returns the nodes in a random order. With a way back, some of them are upgraded and return first.
+fn draw_steps(mut left: Vec<Node>, rng: &mut FaultRng, options: &ScheduleOptions) -> Vec<Node> {
     let mut order = Vec::new();
     while !left.is_empty() {
         order.push(left.remove(rng.below(left.len() as u64) as usize));

@@ -3,6 +3,7 @@ use std::collections::BTreeSet;
 use tribunal_adapter::stack::{Duty, Stack};
 
 use super::*;
+use crate::schedule::{ScheduledFault, Targets};
 use crate::vocabulary::Role;
 
 const ON_SERVICES: [FaultKind; 3] = [FaultKind::Kill, FaultKind::Pause, FaultKind::Partition];
@@ -155,6 +156,54 @@ fn a_service_keeps_to_its_own_contract_and_has_its_own_leader() {
             .iter()
             .any(|it| it.targets == Targets::Nodes(vec![1, 2]))
     );
+}
+
+#[test]
+fn upgrades_damage_and_the_limit_for_all_nodes_hold_at_any_pace() {
+    let kinds = [FaultKind::Kill, FaultKind::Upgrade, FaultKind::Damage];
+    for seed in 0..90 {
+        let mut options = shop(120);
+        let of_services = options.services.iter_mut().map(|it| &mut it.options);
+        for options in of_services.chain([&mut options.common]) {
+            options.faults = kinds.to_vec();
+            options.budget.all = Some(1);
+            match seed % 3 {
+                0 => options.interval = Some(Duration::from_secs(3)),
+                1 => options.recovery = Duration::from_secs(3),
+                _ => {}
+            }
+        }
+        let faults = draw_stack(seed, &options).unwrap().faults;
+        assert!(
+            options.common.budget.exceeded(&faults, 6).is_empty(),
+            "{seed}"
+        );
+
+        let targets_of = |kind| -> Vec<String> {
+            let of_kind = faults.iter().filter(|it| it.fault == kind);
+            of_kind.map(|it| it.targets.to_string()).collect()
+        };
+        let upgraded = targets_of(FaultKind::Upgrade);
+        assert_eq!(upgraded.len(), 6, "{seed}");
+        assert_eq!(BTreeSet::from_iter(upgraded).len(), 6, "{seed}");
+        let damaged = BTreeSet::from_iter(targets_of(FaultKind::Damage));
+        assert!(damaged.len() <= options.services.len(), "{seed}");
+    }
+}
+
+#[test]
+fn a_short_load_loses_answers_on_every_edge_for_long() {
+    for seed in 0..30 {
+        let mut faults = draw_stack(seed, &shop(12)).unwrap().faults;
+        faults.retain(|it| it.fault == FaultKind::LostAnswers);
+        assert_eq!(faults.len(), 2, "{seed}");
+        assert!(
+            faults
+                .iter()
+                .all(|it| it.lasts > Duration::from_millis(700)),
+            "{seed}"
+        );
+    }
 }
 
 #[test]

@@ -1,0 +1,371 @@
+//! Draws the nodes and options of the faults of one kind at one place.
+//!
+//! A fault hits every node once before it hits one again. The sure fault takes all nodes, one after
+//! the other, if it can. Otherwise the first faults together take all, unless the budget or the time
+//! does not allow it.
+
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+use super::coverage::NodeCoverage;
+use super::{Place, Placement, TimeSlot};
+use crate::fault::{FaultOption, FaultScope};
+use crate::rng::{FaultRng, stream};
+use crate::schedule::budget::cut_off;
+use crate::schedule::options::{DrawError, FaultPace, LASTS_MS_MIN, ScheduleOptions};
+use crate::schedule::{ScheduledFault, Targets};
+use crate::vocabulary::{Cut, FaultKind, Node, Role, Shape, Target};
+
+/// The shortest fault on packets if time is scarce.
+const PACKETS_MS_MIN: u64 = 700;
+
+const TRIES: usize = 8;
+
+/// The time for each node of a fault that takes one after the other.
+const ROLLING_MS: u64 = 500;
+
+/// The most kinds of faults on nodes that each hit every node.
+const KINDS_FOR_ALL: usize = 3;
+
+/// Whom a fault hits: some nodes, or those on one side of a partition.
+#[derive(Clone, Copy)]
+enum HitKind {
+    Nodes(Target),
+    Side(Shape),
+}
+
+impl HitKind {
+    /// Everything that was asked for, or that the system supports.
+    fn allowed(fault: FaultKind, options: &ScheduleOptions) -> Vec<HitKind> {
+        let hits = |shapes: &[Shape], targets: &[Target]| -> Vec<HitKind> {
+            match fault.has_option(FaultOption::Shape) {
+                true => shapes.iter().copied().map(HitKind::Side).collect(),
+                false => targets.iter().copied().map(HitKind::Nodes).collect(),
+            }
+        };
+        let targets = options.targets.get(&fault).map_or(&[][..], Vec::as_slice);
+        let given = hits(&options.shapes, targets);
+        let mut all = hits(Shape::DEFAULT, fault.targets());
+        all.retain(|hit| Role::is_had(hit.role(), &options.roles));
+        if given.is_empty() { all } else { given }
+    }
+
+    fn name(self) -> &'static str {
+        match self {
+            HitKind::Nodes(target) => target.name(),
+            HitKind::Side(shape) => shape.name(),
+        }
+    }
+
+    fn role(self) -> Option<Role> {
+        match self {
+            HitKind::Nodes(target) => target.role(),
+            HitKind::Side(shape) => shape.role(),
+        }
+    }
+
+    fn sizes(self, options: &ScheduleOptions) -> Option<RangeInclusive<usize>> {
+        let nodes = options.nodes;
+        match self {
+            HitKind::Nodes(target) => target.sizes(nodes),
+            HitKind::Side(Shape::IsolateOne) if options.has_other_services => Some(1..=1),
+            HitKind::Side(shape) => shape.side_sizes(nodes),
+        }
+    }
+
+    /// The maximum number of nodes that it may name.
+    fn most_nodes(self, fault: FaultKind, options: &ScheduleOptions) -> usize {
+        let sizes = self.sizes(options);
+        let most = sizes.map_or(0, |sizes| *sizes.end());
+        most.min(options.budget.of(fault))
+    }
+
+    /// The minimum number of nodes that the others must do without.
+    fn least_nodes(self, fault: FaultKind, options: &ScheduleOptions) -> usize {
+        match self {
+            HitKind::Nodes(target) => options.budget.least(fault, target, options.nodes),
+            HitKind::Side(Shape::IsolateOne) if options.has_other_services => 1,
+            HitKind::Side(shape) => cut_off(shape, options.nodes),
+        }
+    }
+
+    /// Whether it names the nodes that the others must do without. The bridge keeps its links.
+    fn is_by_name(self) -> bool {
+        self.role().is_none() && !matches!(self, HitKind::Side(shape) if !shape.has_sides())
+    }
+
+    fn is_rolling(self) -> bool {
+        matches!(self, HitKind::Nodes(Target::Rolling))
+    }
+
+    /// Prefers roles, on which most guarantees depend. Rarely hits all, which stops all service.
+    fn weight(self) -> u64 {
+        match self {
+            _ if self.role().is_some() => 4,
+            HitKind::Nodes(Target::One | Target::Minority)
+            | HitKind::Side(Shape::MajorityMinority) => 3,
+            HitKind::Nodes(Target::All | Target::Rolling) => 1,
+            _ => 2,
+        }
+    }
+}
+
+pub(super) struct KindDraw<'a> {
+    pub place: &'a Place<'a>,
+    pub fault: FaultKind,
+    pub rng: FaultRng,
+    choices: Vec<HitKind>,
+    /// The nodes that it may hit.
+    pub nodes: Vec<Node>,
+    pub coverage: NodeCoverage,
+    pub pace: FaultPace,
+    pub takes_turns: bool,
+}
+
+impl<'a> KindDraw<'a> {
+    pub fn new(
+        fault: FaultKind,
+        seed: u64,
+        place: &'a Place,
+        common: &ScheduleOptions,
+        may_roll: bool,
+    ) -> Result<Self, DrawError> {
+        let options = &place.options;
+        let wants_turns = !place.allows_overlap() || fault.takes_turns() && options.has_turns();
+        let takes_turns = wants_turns && !common.has_pace();
+
+        // A rolling fault takes long, and the next fault would not wait for it.
+        let may_roll = may_roll && (!wants_turns || options.targets.contains_key(&fault));
+        let choices = Self::possible_hits(fault, options, may_roll)?;
+
+        let mut rng = FaultRng(stream(seed, &format!("nemesis/{fault}{}", place.name)));
+        let nodes = match place.service.and_then(|it| it.only.get(&fault)) {
+            Some(named) => named.clone(),
+            None if fault.def().is_exclusive => draw_damaged_nodes(&mut rng, options),
+            None => (1..=options.nodes as Node).collect(),
+        };
+
+        Ok(KindDraw {
+            place,
+            fault,
+            nodes,
+            rng,
+            coverage: Self::initial_coverage(fault, place, &choices),
+            choices,
+            pace: FaultPace::new(fault, common)?,
+            takes_turns,
+        })
+    }
+
+    /// The ways to choose targets that the options, the cluster's size and the budget allow.
+    fn possible_hits(
+        fault: FaultKind,
+        options: &ScheduleOptions,
+        may_roll: bool,
+    ) -> Result<Vec<HitKind>, DrawError> {
+        let nodes = options.nodes;
+        let mut choices = HitKind::allowed(fault, options);
+        let names: Vec<&str> = choices.iter().map(|hit| hit.name()).collect();
+        let allowed = names.join(", ");
+
+        let has_other_end = fault.is_on_links() && options.has_other_services;
+        let is_enough = has_other_end || nodes >= usize::from(fault.info().nodes_min);
+        choices.retain(|hit| is_enough && hit.sizes(options).is_some());
+        if choices.is_empty() {
+            return Err(DrawError::NoTarget {
+                fault,
+                nodes,
+                allowed,
+            });
+        }
+
+        let most = options.budget.of(fault);
+        choices.retain(|hit| hit.least_nodes(fault, options) <= most);
+        if choices.is_empty() {
+            return Err(DrawError::Budget {
+                fault,
+                most,
+                allowed,
+            });
+        }
+
+        // Whoever sets a length wants nodes to be away for that long.
+        let may_roll = may_roll && !options.has_length(fault);
+        if !may_roll && choices.iter().any(|hit| !hit.is_rolling()) {
+            choices.retain(|hit| !hit.is_rolling());
+        }
+        Ok(choices)
+    }
+
+    fn initial_coverage(fault: FaultKind, place: &Place, choices: &[HitKind]) -> NodeCoverage {
+        let options = &place.options;
+        let nodes = options.nodes;
+        let by_name = choices.iter().filter(|hit| hit.is_by_name());
+        let sizes = by_name.map(|hit| hit.most_nodes(fault, options));
+        let spares = sizes.filter(|size| 2 * size <= nodes.max(2));
+
+        // With more kinds or places, there is no room for every node, and roles would never be drawn.
+        let must_complete = match fault.info().strikes {
+            _ if !place.allows_overlap() => false,
+            // Moving faults of a given length would make more of them overlap.
+            _ if fault.def().is_exclusive || options.has_length(fault) => false,
+            FaultScope::Cluster => false,
+            FaultScope::Links => true,
+            _ => options.faults.iter().filter(|it| it.claims_nodes()).count() <= KINDS_FOR_ALL,
+        };
+        NodeCoverage::new(nodes, spares.max().unwrap_or(0), must_complete)
+    }
+
+    fn rolling(&self) -> Option<HitKind> {
+        self.choices.iter().copied().find(|hit| hit.is_rolling())
+    }
+
+    /// Makes a slot long enough for all nodes, one after the other.
+    pub fn lengthen(&self, slot: &mut TimeSlot) {
+        let FaultPace { start, end, .. } = self.pace;
+        let all = self.place.options.nodes as u64 * ROLLING_MS;
+        if self.rolling().is_some() && !self.place.options.has_length(self.fault) {
+            slot.lasts = slot.lasts.max(all.min((end - start) / 3));
+            slot.at = slot.at.min(end - slot.lasts);
+        }
+    }
+
+    /// Finds targets for a slot, if any are free at its time.
+    pub fn try_slot(&mut self, slot: TimeSlot, placed: &mut Placement<'a>) -> bool {
+        let rolling = self.rolling().filter(|_| slot.sure);
+        let mut tries = rolling.into_iter().map(Some).chain([None; TRIES]);
+        tries.any(|hit| self.try_at(slot, hit, placed))
+    }
+
+    /// Moves a fault, and shortens it, until it fits: if it is sure, or needed to hit every node.
+    pub fn find_room(&mut self, slot: TimeSlot, placed: &mut Placement<'a>) -> bool {
+        let is_needed = !self.takes_turns && self.fault.claims_nodes() && self.coverage.least() > 0;
+        if !slot.sure && !is_needed {
+            return false;
+        }
+
+        // Too few packets pass in the shortest time.
+        let shorter = match self.fault.is_on_packets() {
+            true => slot.lasts.min(PACKETS_MS_MIN),
+            false => LASTS_MS_MIN,
+        };
+        // The draw fails without a sure fault, so its search is finer.
+        let step = if slot.sure { 50 } else { 300 };
+        let lengths = [slot.lasts, shorter, LASTS_MS_MIN];
+        lengths.into_iter().any(|lasts| {
+            let mut starts = (self.pace.start..=self.pace.end - lasts).step_by(step);
+            starts.any(|at| self.try_at(TimeSlot { at, lasts, ..slot }, None, placed))
+        })
+    }
+
+    fn try_at(&mut self, slot: TimeSlot, hit: Option<HitKind>, placed: &mut Placement<'a>) -> bool {
+        if placed.excludes(self, slot) {
+            return false;
+        }
+
+        let hit = hit.unwrap_or_else(|| self.draw_hit(slot.sure));
+        let cut = self.draw_cut();
+        let Some(targets) = self.draw_nodes(hit, slot, placed) else {
+            return false;
+        };
+        let (at, lasts) = (slot.at, slot.lasts);
+        let (at, lasts) = (Duration::from_millis(at), Duration::from_millis(lasts));
+        let mut fault = ScheduledFault::new(self.fault, at, lasts, targets);
+        fault.cut = cut;
+        if let HitKind::Side(shape) = hit {
+            fault.shape = Some(shape);
+        }
+        fault.draw_options(&mut self.rng, &self.place.options);
+
+        if !placed.fits(self.place, slot, &fault) {
+            return false;
+        }
+        if hit.is_by_name() {
+            self.coverage.record_hit(&fault.targets);
+        }
+        fault.targets = self.place.targets_in_system(&fault, &mut self.rng);
+        placed.insert(self.place, slot, fault);
+        true
+    }
+
+    /// A sure fault avoids roles if it can name its nodes, and so does one that must hit some.
+    fn draw_hit(&mut self, sure: bool) -> HitKind {
+        let by_name = self.choices.iter().filter(|hit| hit.is_by_name());
+        let most = |hit: &HitKind| hit.most_nodes(self.fault, &self.place.options);
+        let largest = by_name.map(most).max().unwrap_or(0);
+        let least = self.coverage.least().min(largest);
+        let is_enough = |hit: &HitKind| match least {
+            0 => hit.role().is_none(),
+            _ => hit.is_by_name() && most(hit) >= least,
+        };
+        let is_choosy = (sure || least > 0) && self.choices.iter().any(is_enough);
+        let weigh = |hit: &HitKind| match is_choosy && !is_enough(hit) {
+            true => 0,
+            false => hit.weight(),
+        };
+        let weights: Vec<u64> = self.choices.iter().map(weigh).collect();
+        self.choices[self.rng.weighted(weights.into_iter())]
+    }
+
+    fn draw_cut(&mut self) -> Option<Cut> {
+        let cuts = match &*self.place.options.cuts {
+            [] => Cut::DEFAULT,
+            given => given,
+        };
+        // Half of the cuts should lose nothing.
+        let weigh = |cut: &Cut| if *cut == Cut::Hold { 2 } else { 1 };
+        let has_one = self.fault.has_option(FaultOption::Cut);
+        has_one.then(|| cuts[self.rng.weighted(cuts.iter().map(weigh))])
+    }
+
+    /// Draws nodes among those that are free, if there are enough.
+    fn draw_nodes(&mut self, hit: HitKind, slot: TimeSlot, placed: &Placement) -> Option<Targets> {
+        let nodes = self.place.options.nodes;
+        let sizes = hit.sizes(&self.place.options)?;
+        if let Some(role) = hit.role() {
+            return Some(Targets::Role(role));
+        }
+
+        let mut free: Vec<Node> = (1..=nodes as Node).collect();
+        if self.fault.claims_nodes() {
+            placed.keep_free(self.place, slot, &mut free);
+        }
+        free.retain(|node| slot.node.is_none_or(|only| only == *node));
+        free.retain(|node| self.nodes.contains(node));
+        match hit {
+            HitKind::Nodes(Target::All) if free.len() < nodes => return None,
+            HitKind::Nodes(Target::All) => return Some(Targets::All),
+            HitKind::Side(Shape::MajoritiesRing) => return Some(Targets::All),
+            _ if hit.is_rolling() && free.len() < nodes => return None,
+            _ if hit.is_rolling() => return Some(Targets::Rolling),
+            _ => {}
+        }
+
+        let most = free.len().min(self.place.options.budget.of(self.fault));
+        let largest = (*sizes.end()).min(most);
+        if largest < *sizes.start() {
+            return None;
+        }
+
+        // Nodes that this kind of fault has missed so far come first.
+        let (missed, others) = self.coverage.split(free);
+        let least = self.coverage.least().min(largest);
+        if missed.len() < least && !slot.sure {
+            return None;
+        }
+        let least = least.max(*sizes.start()) as u64;
+        let size = self.rng.between(least, largest as u64) as usize;
+        let again = size.saturating_sub(missed.len());
+        let mut nodes = self.rng.subset(missed, size);
+        nodes.extend(self.rng.subset(others, again));
+        nodes.sort_unstable();
+        Some(Targets::Nodes(nodes))
+    }
+}
+
+/// A random node, and those after it.
+fn draw_damaged_nodes(rng: &mut FaultRng, options: &ScheduleOptions) -> Vec<Node> {
+    let first = rng.between(1, options.nodes as u64) as usize;
+    let all = (1..=options.nodes as Node).cycle().skip(first - 1);
+    all.take(options.damaged_nodes.max(1)).collect()
+}
