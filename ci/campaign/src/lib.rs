@@ -15,7 +15,7 @@
 //! |---|---|
 //! | [`run`] | takes the four steps once |
 //! | [`steering`] | chooses the runs of a soak from the moments that it has seen |
-//! | [`shrink`] | searches for a smaller reproduction |
+//! | [`suspects`], [`replay`], [`shrink`] | bring a failure back, and search for a quicker way to it |
 //! | [`crashes`] | restarts the nodes on every disk that a crash of a short run could leave |
 //! | [`adapter_check`] | checks the description of a system with a short run |
 //! | [`scripted_cluster`], [`scripted_model`] | lead processes along a path of the model checker |
@@ -36,6 +36,8 @@ pub mod adapter_check;
 #[cfg(unix)]
 pub mod crashes;
 #[cfg(unix)]
+pub mod replay;
+#[cfg(unix)]
 pub mod run;
 #[cfg(unix)]
 pub mod scripted_cluster;
@@ -44,6 +46,8 @@ pub mod scripted_model;
 pub mod shrink;
 #[cfg(unix)]
 pub mod steering;
+#[cfg(unix)]
+pub mod suspects;
 
 #[cfg_attr(unix, path = "platform/unix.rs")]
 #[cfg_attr(windows, path = "platform/windows.rs")]

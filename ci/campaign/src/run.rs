@@ -122,7 +122,11 @@ pub async fn run(
 /// Creates the folder of a run, with all that a replay needs.
 fn create_folder(out: &Path, plan: &Plan, schedule: &Schedule) -> anyhow::Result<RunFolder> {
     let folder = RunFolder::create(out, plan)?;
-    folder.save_plan(plan, schedule)?;
+    match plan.faults.playlist {
+        // Its faults are only examples.
+        Some(_) => folder.save_plan(plan, &Schedule::default())?,
+        None => folder.save_plan(plan, schedule)?,
+    }
     if let Some(programs) = plan.load.workload.own {
         programs.keep_in(folder.absolute())?;
     }

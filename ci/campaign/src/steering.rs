@@ -106,7 +106,7 @@ const STREAM: u64 = 0x73_7465_6572;
 pub struct ChosenRun {
     pub plan: Plan,
     pub choices: Vec<Choice>,
-    /// Without one, the plan draws its own.
+    /// Without one, the plan has scripts or draws its own.
     pub schedule: Option<Schedule>,
     intent: Intent,
 }
@@ -331,8 +331,22 @@ impl Steering {
         let lead = drill.lead.clone();
 
         let mut rng = ChaCha8Rng::seed_from_u64(seed ^ STREAM);
-        let schedule = schedules::drill(self.swarm.usual(), drill, self.pace(), &mut rng)?;
-        self.steer(seed, &lead, schedule, Intent::Aim(lead.clone()))
+        let usual = self.swarm.usual();
+        let playlist = drill.write_scripts(usual, &mut rng)?;
+        let time = (!usual.time.can_grow).then_some(usual.time.length);
+
+        // Its load is that of a schedule with the same faults.
+        let outline = usual.with_playlist(playlist.clone(), time).load_schedule();
+        let alike = SteeredSchedule {
+            faults: outline.ok()?.faults,
+            length: usual.time.length.0,
+        };
+        let run = self.steer(seed, &lead, alike, Intent::Aim(lead.clone()))?;
+        Some(ChosenRun {
+            plan: run.plan.with_playlist(playlist, time),
+            schedule: None,
+            ..run
+        })
     }
 
     /// `None` if the run is not possible, as after a change to the manifest.

@@ -87,6 +87,7 @@ pub enum FailureKind {
     SuiteLeftover,
     NoContact,
     UnreadOutput,
+    UnreachedStep,
 }
 
 impl FailureKind {
@@ -143,6 +144,7 @@ impl fmt::Display for FailureKind {
             NoTestUnderFaults => "no execution that met a fault has a result",
             NoTestAfterHeal => "a test had no result after the heal",
             SuiteLeftover => "the suite may fail on its own leftovers",
+            UnreachedStep => "a step of a scenario was not reached",
             NoContact => "no command contacted a node",
             UnreadOutput => "a part of a log or of an SDK's output could not be read",
         })

@@ -45,6 +45,7 @@ pub mod outages;
 pub mod phase;
 pub mod rare_lines;
 pub mod roles;
+pub mod rounds;
 pub mod run;
 pub mod run_screen;
 pub mod run_text;

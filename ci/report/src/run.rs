@@ -18,6 +18,7 @@ use super::moments::NodeActivity;
 use super::note::NoteText;
 use super::phase::Phase;
 use super::roles::ProbedRole;
+use super::rounds::{FailedRound, RoundReport};
 use super::scenarios::ScenarioReport;
 use super::stack::{EdgeReport, ServiceReport};
 use super::tested_program::TestedProgram;
@@ -43,6 +44,9 @@ pub struct RunReport {
     pub run: PathBuf,
     /// Includes the name of a wrong version.
     pub system: String,
+    /// The folder of its description, if that is one of the user's.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub system_folder: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub bug: Option<String>,
     pub program: TestedProgram,
@@ -63,6 +67,11 @@ pub struct RunReport {
     pub faults: Vec<FaultReport>,
     /// Empty without faults, or with a schedule from a file.
     pub scenarios: Vec<ScenarioReport>,
+    /// Empty with a timed schedule.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub rounds: Vec<RoundReport>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failed_in: Option<FailedRound>,
     /// Sorted by epoch, if the nodes report who leads.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub leaders: Vec<Leadership>,

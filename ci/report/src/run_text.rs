@@ -166,6 +166,13 @@ pub fn verdict_with_reason(report: &RunReport) -> String {
 
 pub fn warnings(report: &RunReport) -> Vec<Warning> {
     let mut warnings = Vec::new();
+    if let Some(failed) = &report.failed_in {
+        warnings.push(Warning {
+            label: "in:      ",
+            text: NoteText::Whole(failed.says.clone()),
+            is_about_coverage: false,
+        });
+    }
     if !report.scenarios.is_empty() {
         warnings.push(Warning {
             label: "reached: ",

@@ -23,6 +23,7 @@ use super::files::{CRASHES, VERDICT};
 use super::hosts::Hosts;
 use super::phase::Phase;
 use super::roles::{ProbedRole, Roles};
+use super::rounds::{FailedRound, RoundReport};
 use super::run::{Leadership, MaintenanceSpan};
 use super::saved_path::SavedProperty;
 use super::scenarios::ScenarioReport;
@@ -67,6 +68,10 @@ pub struct SavedReport {
     pub workload: String,
     #[serde(deserialize_with = "or_default")]
     pub scenarios: Vec<ScenarioReport>,
+    #[serde(deserialize_with = "or_default")]
+    pub rounds: Vec<RoundReport>,
+    #[serde(deserialize_with = "or_default")]
+    pub failed_in: Option<FailedRound>,
     pub began_unix_ms: Option<u64>,
     /// Empty if no command can repeat the run.
     #[serde(deserialize_with = "or_default")]
@@ -276,6 +281,12 @@ impl SavedReport {
         self.phases.iter().find(|it| it.phase == Some(Phase::Load))
     }
 
+    /// In whole milliseconds.
+    pub fn load_time(&self) -> Option<Duration> {
+        let ms = (self.load_phase()?.seconds * 1000.0).ceil();
+        Some(Duration::from_millis(ms as u64))
+    }
+
     /// Returns the checkers of a run, or the files of `verify`, that have this verdict.
     pub fn checks_with(&self, verdict: Conclusion) -> impl Iterator<Item = &SavedCheck> {
         let checks = self.checks.iter().chain(&self.files);
@@ -290,9 +301,15 @@ impl SavedReport {
         }
 
         let mut refuted = self.checks_with(Conclusion::Invalid);
-        refuted
+        let mut text = refuted
             .find_map(SavedCheck::with_evidence)
-            .or_else(|| self.short_reason())
+            .or_else(|| self.short_reason())?;
+        text.extend(
+            self.failed_in
+                .as_ref()
+                .map(|it| format!("\nin {}", it.says)),
+        );
+        Some(text)
     }
 
     /// Returns the error, the reason for an unknown verdict, or the first violation.

@@ -13,18 +13,12 @@ use crate::inject::within;
 use crate::schedule::ScheduledFault;
 use crate::vocabulary::FaultKind;
 
-/// Longer than any run, and short enough for every timer.
-const ENDLESS: Duration = Duration::from_secs(365 * 24 * 60 * 60);
-
-/// How long the fault waits for a node with its role. An election takes less.
-const TARGET_TIMEOUT: Duration = Duration::from_secs(10);
-
 tokio::task_local! {
     /// The fault that this task carries out.
     static CURRENT: HeldFault;
 }
 
-/// A fault that was begun by [`Nemesis::hold`]. Clones share the same fault.
+/// A fault that was begun. Clones share the same fault.
 #[derive(Clone, Debug)]
 pub struct HeldFault(Arc<HoldState>);
 
@@ -47,39 +41,27 @@ enum Stage {
 struct OverGuard(HeldFault);
 
 impl Nemesis {
-    /// Begins a fault now, and heals it when it is released, whatever its `at` and `lasts` say. `id`
-    /// must not be that of an earlier fault.
-    pub fn hold(&self, mut fault: ScheduledFault, id: u64) -> HeldFault {
-        fault.lasts = ENDLESS;
-        if fault.fault == FaultKind::PowerLoss {
-            // The caller may have to cause the next sync, and waits for the fault first.
-            fault.sync = Some(0);
-        }
-        self.begin(fault, id, TARGET_TIMEOUT)
-    }
-
-    /// Like [`Nemesis::hold`], but the fault also ends after its own length. It waits for its event and
-    /// its targets for at most `wait`.
-    pub fn begin(&self, fault: ScheduledFault, id: u64, wait: Duration) -> HeldFault {
+    /// Carries out a fault in a task of its own. Its `at` counts from `origin`.
+    pub(super) fn spawn_fault(
+        &self,
+        id: u64,
+        fault: ScheduledFault,
+        origin: Instant,
+        latest: LatestStart,
+    ) -> HeldFault {
         let is_node_by_node = fault.targets.is_rolling() || fault.fault == FaultKind::Upgrade;
         let steps = if is_node_by_node {
             self.core.cluster.nodes().len() as u32
         } else {
             1
         };
+        let wait = latest.usual.saturating_duration_since(Instant::now());
         let held = HeldFault(Arc::new(HoldState {
             stage: watch::Sender::new(Stage::AwaitingTargets),
             is_released: watch::Sender::new(false),
-            install_limit: self.core.limits.all * steps,
+            install_limit: wait + self.core.limits.all * steps,
         }));
 
-        let now = Instant::now();
-        let latest = LatestStart {
-            usual: now + wait,
-            if_only: now + wait,
-        };
-        // Its `at` seeds what it draws, so it stays as a replay will have it.
-        let origin = now.checked_sub(fault.at).unwrap_or(now);
         let task = self.fault_task(id, fault, origin, latest);
 
         let guard = OverGuard(held.clone());
@@ -92,6 +74,13 @@ impl Nemesis {
 }
 
 impl HeldFault {
+    /// The length of a fault that waits for its release: longer than any run, and short enough for every
+    /// timer.
+    pub const ENDLESS: Duration = Duration::from_secs(365 * 24 * 60 * 60);
+
+    /// How long such a fault waits for a node with its role. An election takes less.
+    pub const TARGET_TIMEOUT: Duration = Duration::from_secs(10);
+
     /// Waits until the fault is in place, or over: it was skipped, or it ends by itself, as a transfer
     /// of leadership does. One that takes too long to install is released.
     pub async fn await_in_place(&self) {

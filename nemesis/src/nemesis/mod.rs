@@ -4,11 +4,11 @@
 //!
 //! | module | holds |
 //! |---|---|
-//! | `final_fault` | the fault that stays when all others are healed |
 //! | `gate` | suspends all faults for a while |
 //! | `held` | faults that last until their caller releases them |
 //! | `moment` | waits for a call on files, or a line of a log |
 //! | `roles` | finds the node with a role |
+//! | `start` | starts one fault, or those of a schedule |
 //! | `takeover` | lets a fault at its moment take a node that is still starting |
 //! | `trigger` | waits for the event of a fault |
 //!
@@ -17,7 +17,6 @@
 //! limit, and the report shows what was not observed in time.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -33,14 +32,14 @@ use crate::links::{Link, Probe};
 use crate::process::ProcessState;
 use crate::report::{FaultReport, Healing, LATE, Notice, Outcome, ROLE, SUSPENDED};
 use crate::schedule::services::nodes_named;
-use crate::schedule::{self, FaultWindow, Schedule, ScheduledFault, Targets};
+use crate::schedule::{self, ScheduledFault, Targets};
 use crate::vocabulary::{Edge, FaultKind, Node, Role, node_name};
 
-mod final_fault;
 mod gate;
 pub(crate) mod held;
 mod moment;
 mod roles;
+mod start;
 mod takeover;
 mod trigger;
 
@@ -198,45 +197,6 @@ impl Nemesis {
         }
     }
 
-    /// Carries out a schedule, whose times count from now, and returns when every fault is over.
-    /// Call this only once.
-    ///
-    /// The faults continue if the returned future is dropped. Only [`Nemesis::heal_all`] ends them
-    /// early.
-    pub fn run<'a>(&'a self, schedule: &'a Schedule) -> BoxFuture<'a, ()> {
-        let end = schedule.end();
-        self.run_within(schedule, FaultWindow { quiet: end, end })
-    }
-
-    /// Like [`Nemesis::run`], but a fault that has to wait for a leader can start late.
-    pub fn run_within<'a>(&'a self, plan: &'a Schedule, window: FaultWindow) -> BoxFuture<'a, ()> {
-        self.run_part(plan, 0..plan.faults.len(), Duration::ZERO, window)
-    }
-
-    /// Like [`Nemesis::run_within`], for the faults at these positions. `now` is the present time of
-    /// the schedule, so a caller can stop that time between two parts.
-    pub fn run_part<'a>(
-        &'a self,
-        plan: &'a Schedule,
-        part: Range<usize>,
-        now: Duration,
-        window: FaultWindow,
-    ) -> BoxFuture<'a, ()> {
-        Box::pin(async move {
-            let begin = Instant::now() - now;
-            self.set_seed(plan.seed);
-
-            for (id, fault) in part.clone().zip(&plan.faults[part]) {
-                let latest = LatestStart {
-                    usual: begin + plan.last_call(fault, window),
-                    if_only: begin + window.end.saturating_sub(fault.lasts / 2),
-                };
-                tokio::spawn(self.fault_task(id as u64, fault.clone(), begin, latest));
-            }
-            self.core.running.closed().await;
-        })
-    }
-
     /// The gate that suspends the faults of this nemesis.
     pub fn gate(&self) -> FaultGate {
         self.core.gate.clone()
@@ -245,14 +205,6 @@ impl Nemesis {
     /// Waits until every fault that was started is over.
     pub fn await_idle(&self) -> BoxFuture<'_, ()> {
         Box::pin(self.core.running.closed())
-    }
-
-    /// Carries out one more fault now, whatever its `at` says, and returns when every fault is over.
-    /// `id` must not be that of an earlier fault.
-    pub fn run_added(&self, fault: ScheduledFault, id: u64) -> BoxFuture<'_, ()> {
-        let wait = fault.lasts;
-        self.begin(fault, id, wait);
-        self.await_idle()
     }
 
     fn fault_task(

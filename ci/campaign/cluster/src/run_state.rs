@@ -13,13 +13,13 @@ use tribunal_histories::{Header, Kind, Recorder, Value, recorder};
 use tribunal_nemesis::{Edge, Node, Notice, node_name};
 use tribunal_plan::Plan;
 use tribunal_plan::folder::RunFolder;
-use tribunal_plan::scenarios::{Goal, Observations};
 use tribunal_record::ClientRecord;
 use tribunal_record::fault_exposure::FaultExposure;
 use tribunal_record::meter::{LoadMeter, NO_FAULT, OpSample};
 use tribunal_record::timeline::Timeline;
 use tribunal_report::phase::Phase;
 use tribunal_runtime::adapter::{Client, ClientOptions, Completion, Invocation, NodePlan, System};
+use tribunal_scripts::observations::{Goal, Observations};
 use tribunal_workload::{Padding, SCAN, TXN, UnreadWrites, Workload, WorkloadInfo};
 
 use super::client_gate::ClientGate;

@@ -194,18 +194,31 @@ impl ClusterStart<'_> {
 
         // Scenarios choose their targets during the run.
         let faults = &self.plan.faults;
-        let may_be_drawn = faults.is_drawn()
+        let may_be_drawn = faults.may_cut_any_power()
+            && !faults.is_on_demand
             && self
                 .plan
                 .kinds_for(node.node)
                 .contains(&FaultKind::PowerLoss);
-        if may_be_drawn && faults.has_scripts() {
+        if may_be_drawn && faults.has_steps() {
             return Some(FaultyDisk::new(node.data.clone(), DiskCall::Write).with_moments());
         }
-        let may_lose_power = may_be_drawn || self.schedule.may_cut_power(Some(node.node));
+
+        // A script may choose any node of a service.
+        let mut alike = node.node..=node.node;
+        if faults.playlist.is_some() {
+            alike = self.plan.system.services().service_of(node.node)?.nodes();
+        }
+        let may_lose_power = may_be_drawn
+            || alike
+                .clone()
+                .any(|it| self.schedule.may_cut_power(Some(it)));
 
         let counted = self.plan.series.counted_calls(node.node);
-        let calls = self.schedule.asks_of(node.node).max(counted);
+        let calls = alike
+            .filter_map(|it| self.schedule.asks_of(it))
+            .max()
+            .max(counted);
         let disk = if may_lose_power {
             FaultyDisk::new(node.data.clone(), calls.unwrap_or_default())
         } else {
@@ -213,7 +226,8 @@ impl ClusterStart<'_> {
         };
 
         let mut awaited = self.schedule.awaited_actions();
-        if counted.is_some() || awaited.any(FileAction::changes_names) {
+        if counted.is_some() || faults.playlist.is_some() || awaited.any(FileAction::changes_names)
+        {
             return Some(disk.with_moments());
         }
         Some(disk)

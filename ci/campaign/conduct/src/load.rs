@@ -12,6 +12,7 @@ use tribunal_cluster::workers::{LoadPace, Workers, join_all};
 use tribunal_nemesis::nemesis::Limits;
 use tribunal_nemesis::{Cluster, Nemesis, Notice};
 use tribunal_report::phase::Phase;
+use tribunal_scripts::timed::minority_down;
 use tribunal_terminal::exit::is_usage;
 use tribunal_terminal::interrupt::Interrupt;
 use tribunal_workload::ObjectKind;
@@ -20,7 +21,7 @@ use super::overtime::RunningLoad;
 use super::scenarios::ScenarioRun;
 use super::scenarios::journal::FaultJournal;
 use super::scenarios::tally::ScenarioTally;
-use super::{Conductor, flood, in_doubt, leaders, minority_loss, pressure};
+use super::{Conductor, flood, in_doubt, leaders, pressure};
 
 const PACE_STREAM: u64 = 0x7061_6365;
 
@@ -56,8 +57,10 @@ impl Conductor<'_> {
 
         live.run.enter_phase(Phase::Heal);
         self.heal(&mut tasks, interrupt).await?;
-        self.schedule = journal.finish(&tasks.nemesis, self.folder)?;
-        self.run_minority_down(&tasks.nemesis, interrupt).await?;
+        let journal = self
+            .run_minority_down(journal, &tasks.nemesis, interrupt)
+            .await?;
+        (self.schedule, self.course.rounds) = journal.finish(&tasks.nemesis, self.folder)?;
 
         if let Ok(error) = tasks.errors.try_recv() {
             return Err(error);
@@ -105,27 +108,32 @@ impl Conductor<'_> {
         }
     }
 
+    fn running_load<'a>(&'a self, nemesis: &'a Nemesis) -> RunningLoad<'a> {
+        RunningLoad {
+            plan: &self.plan,
+            folder: self.folder,
+            live: &self.running.live,
+            live_check: self.live_check,
+            nemesis,
+            tests: self.tests.as_deref(),
+            exits: &self.running.exits,
+            began: Instant::now(),
+        }
+    }
+
     /// Waits until the load has tested enough, or something ends it early.
     async fn await_load_end(
         &mut self,
         tasks: &mut LoadTasks,
         interrupt: &mut Interrupt,
     ) -> anyhow::Result<(FaultJournal, ScenarioTally)> {
+        let mut course = std::mem::take(&mut self.course);
         let live = &*self.running.live;
-        let (run, exits, course) = (&live.run, &self.running.exits, &mut self.course);
+        let (run, exits) = (&live.run, &self.running.exits);
         let flood = flood::await_flood(&self.plan.system, self.folder);
-        let load = RunningLoad {
-            plan: &self.plan,
-            folder: self.folder,
-            live,
-            live_check: self.live_check,
-            nemesis: &tasks.nemesis,
-            tests: self.tests.as_deref(),
-            exits,
-            began: Instant::now(),
-        };
+        let load = self.running_load(&tasks.nemesis);
 
-        let journal = FaultJournal::new(&self.plan, self.schedule.clone(), load.began);
+        let journal = FaultJournal::new(load, self.schedule.clone());
         let mut scenarios = ScenarioRun::new(load, journal);
 
         tokio::select! {
@@ -137,7 +145,7 @@ impl Conductor<'_> {
 
             // The run ends early.
             flood = flood => course.flood = Some(flood),
-            () = await_violation(load) => course.stopped = true,
+            is_final = await_violation(load, &mut course.violation_seen) => course.stopped = is_final,
             () = run.await_own_failure() => course.stopped = true,
             () = interrupt.wait() => course.interrupted = true,
             Err(error) = join_all(&mut tasks.drivers) => {
@@ -157,8 +165,17 @@ impl Conductor<'_> {
         if course.interrupted {
             course.uptime = Some(load.uptime());
         }
+        if scenarios.is_refuted {
+            course.violation_seen = Some(run.recorder.started().elapsed());
+        }
         course.breakdown = scenarios.breakdown;
-        Ok((scenarios.journal, scenarios.tally))
+        course.unreached = scenarios.unreached;
+        course.survivors = scenarios.survivors.result;
+
+        let (mut journal, tally) = (scenarios.journal, scenarios.tally);
+        journal.end_round(None);
+        self.course = course;
+        Ok((journal, tally))
     }
 
     /// Heals all faults. Open operations and tests may need that to come to their end.
@@ -212,38 +229,64 @@ impl Conductor<'_> {
     /// Breaks a few nodes again, if the schedule says so and the cluster is whole.
     async fn run_minority_down(
         &mut self,
+        journal: FaultJournal,
         nemesis: &Nemesis,
         interrupt: &mut Interrupt,
-    ) -> anyhow::Result<()> {
-        let Some(last) = &self.schedule.last else {
-            return Ok(());
+    ) -> anyhow::Result<FaultJournal> {
+        let script = match &journal.schedule.last {
+            Some(last) if self.course.can_take_more_faults() => minority_down(last),
+            _ => return Ok(journal),
         };
-        if !self.course.can_take_more_faults() {
-            return Ok(());
+
+        self.running.live.run.enter_phase(Phase::MinorityDown);
+        let faults_of_load = journal.len();
+        let mut scenarios = ScenarioRun::new(self.running_load(nemesis), journal);
+        if nemesis.resume().await {
+            tokio::select! {
+                played = scenarios.play_once(&script) => played?,
+                () = interrupt.wait() => {}
+            }
         }
 
-        let run = &self.running.live.run;
-        run.enter_phase(Phase::MinorityDown);
-        let id = self.schedule.faults.len() as u64;
-        let outlived = minority_loss::run(&self.plan, run, nemesis, (last, id), interrupt);
-        (self.course.survivors, self.course.healing) = outlived.await?;
-        Ok(())
+        // A schedule has this fault as its `last`.
+        let (mut journal, survivors) = (scenarios.journal, scenarios.survivors);
+        journal.end_round(None);
+        journal.schedule.faults.truncate(faults_of_load);
+
+        self.course.survivors = survivors.result;
+        self.course.healing = nemesis.heal_all().await;
+        if let Some(mut workers) = survivors.workers {
+            workers.stop();
+            workers.join().await?;
+        }
+        Ok(journal)
     }
 }
 
-/// Shows the first violation when it is seen. Returns only if the run is to stop there.
-async fn await_violation(load: RunningLoad<'_>) {
-    let what = tokio::select! {
-        place = load.live_check.await_violation() => format!("no order explains the history {place}"),
-        () = load.run().await_failed_test() => "a test or an assertion has failed".to_owned(),
+/// Shows the first violation when it is seen, and notes its time. Returns only if the load is to stop
+/// there, and says whether the rest of the run is skipped, too.
+async fn await_violation(load: RunningLoad<'_>, seen: &mut Option<Duration>) -> bool {
+    let place = tokio::select! {
+        place = load.live_check.await_violation() => Some(place),
+        () = load.run().await_failed_test() => None,
     };
+    *seen = Some(load.run().recorder.started().elapsed());
 
     let progress = &load.run().progress;
-    progress.print_line(&format!("violation: {what}"));
-    if !load.plan.checks.stop_on_invalid {
-        progress.print_line("the run goes on; Ctrl-C shows the counterexample now");
-        std::future::pending().await
+    progress.print_line(&match &place {
+        Some(place) => format!("violation: no order explains the history {place}"),
+        None => "violation: a test or an assertion has failed".to_owned(),
+    });
+    if load.plan.checks.stop_on_invalid {
+        return true;
     }
+    if load.plan.faults.playlist.is_some() {
+        // The first wrong read does not show its kind. The final reads do.
+        return place.is_none();
+    }
+
+    progress.print_line("the run goes on; Ctrl-C shows the counterexample now");
+    std::future::pending().await
 }
 
 /// The receiver gets errors from recording the notices of the nemesis.

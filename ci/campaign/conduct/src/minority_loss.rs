@@ -1,17 +1,18 @@
-//! After the other faults, breaks a few nodes and checks that the others serve without them.
-//! Healing everything first would hide the effect of a permanent fault.
+//! Checks that the other nodes serve while a few stay broken. Healing everything first would hide the
+//! effect of a permanent fault.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 use tribunal_cluster::run_state::RunState;
 use tribunal_cluster::workers::{LoadPace, Workers};
+use tribunal_nemesis::node_name;
 use tribunal_nemesis::schedule::LastFault;
-use tribunal_nemesis::{Healing, Nemesis, node_name};
-use tribunal_plan::Plan;
 use tribunal_record::course::MinorityLoss;
-use tribunal_terminal::interrupt::Interrupt;
+use tribunal_report::phase::Phase;
+use tribunal_scripts::player::Miss;
+
+use crate::overtime::RunningLoad;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -22,58 +23,77 @@ const RATE_MIN: f64 = 100.0;
 /// write. Waiting for a rare one would take too long.
 const OPERATION_KINDS: usize = 2;
 
-/// Breaks a few nodes, and waits until each of the others has answered and the most frequent
-/// operations take effect again. Then heals everything. No result if the fault had no effect.
-pub async fn run(
-    plan: &Plan,
-    run: &Arc<RunState>,
-    nemesis: &Nemesis,
-    (last, id): (&LastFault, u64),
-    interrupt: &mut Interrupt,
-) -> anyhow::Result<(Option<MinorityLoss>, Healing)> {
-    // With fewer clients than nodes, some nodes have none.
-    let asked = run
-        .client_plans()
-        .iter()
-        .enumerate()
-        .take(plan.load.concurrency.into());
-    let left = asked.filter(|(_, node)| !last.nodes().contains(&node.node));
-    let indices: Vec<usize> = left.map(|(index, _)| index).collect();
-    let operations = run.meter().most_frequent(OPERATION_KINDS);
-    if indices.is_empty() || !nemesis.strike_last(last, id).await {
-        return Ok((None, nemesis.heal_all().await));
+#[derive(Default)]
+pub struct SurvivorWatch {
+    pub result: Option<MinorityLoss>,
+    /// Its own clients, once those of the load are gone. Their requests may end only after the heal.
+    pub workers: Option<Workers>,
+}
+
+impl SurvivorWatch {
+    pub fn have_failed(&self) -> bool {
+        self.result
+            .as_ref()
+            .is_some_and(|it| !it.missing.is_empty())
     }
 
-    run.meter().forget_answers();
-    let pace = LoadPace {
-        seed: plan.seed ^ id,
-        rate: plan.load.rate.max(RATE_MIN),
-        patience: plan.load.patience.0,
-    };
-    let mut workers = Workers::spawn(run, &indices, pace);
+    /// Waits until each of the other nodes has answered, and the most frequent operations take effect
+    /// again.
+    pub async fn await_service(
+        &mut self,
+        load: RunningLoad<'_>,
+        last: LastFault,
+    ) -> Result<(), Miss> {
+        let (plan, run) = (load.plan, load.run());
 
-    let began = Instant::now();
-    // At least ten election timeouts.
-    let limit = plan.recovery_limit().max(5 * plan.system.blocked_after());
-    let missing = tokio::select! {
-        biased;
-        missing = await_answers(run, &indices, &operations, limit) => Some(missing),
-        () = interrupt.wait() => None,
-    };
-    let time = began.elapsed();
+        // With fewer clients than nodes, some nodes have none.
+        let asked = run
+            .client_plans()
+            .iter()
+            .enumerate()
+            .take(plan.load.concurrency.into());
+        let left = asked.filter(|(_, node)| !last.nodes().contains(&node.node));
+        let indices: Vec<usize> = left.map(|(index, _)| index).collect();
+        if indices.is_empty() {
+            return Err(Miss::NotApplicable("needs a higher --concurrency"));
+        }
 
-    // Requests to broken nodes may only end after the heal.
-    workers.stop();
-    let healing = nemesis.heal_all().await;
-    workers.join().await?;
+        let operations = run.meter().most_frequent(OPERATION_KINDS);
+        let is_in_load = run.timeline().phase() == Phase::Load;
+        let _burst = (is_in_load && plan.load.rate < RATE_MIN).then(|| run.gate.begin_burst());
+        if is_in_load {
+            // Responses from before the fault prove nothing.
+            sleep(plan.load.patience.0).await;
+        }
+        run.meter().forget_answers();
+        if !is_in_load {
+            let pace = LoadPace {
+                seed: plan.seed,
+                rate: plan.load.rate.max(RATE_MIN),
+                patience: plan.load.patience.0,
+            };
+            self.workers = Some(Workers::spawn(run, &indices, pace));
+        }
 
-    let survivors = missing.map(|missing| MinorityLoss {
-        last: last.clone(),
-        nodes: run.plans.len(),
-        time,
-        missing,
-    });
-    Ok((survivors, healing))
+        let began = run.recorder.started().elapsed();
+        // At least ten election timeouts.
+        let limit = plan.recovery_limit().max(5 * plan.system.blocked_after());
+        let missing = await_answers(run, &indices, &operations, limit).await;
+        self.workers.iter_mut().for_each(|it| it.stop());
+
+        let why = missing.join(", ");
+        self.result = Some(MinorityLoss {
+            last,
+            nodes: run.plans.len(),
+            began,
+            time: run.recorder.started().elapsed() - began,
+            missing,
+        });
+        if self.have_failed() {
+            return Err(Miss::Goal(why));
+        }
+        Ok(())
+    }
 }
 
 /// Waits until the nodes at these positions have answered, and these operations have taken effect.

@@ -1,43 +1,45 @@
 //! Takes a running load through its scenarios.
 //!
-//! ```text
-//!   ┌─> basic attempts ── random faults ── further ones ── spare ones ─┬── everything restarts
-//!   └───────────────────────── while time is left ─────────────────────┘
-//! ```
-//!
-//! After each turn of an attempt, the system must work again. If it does not, no later fault may cure
-//! it: the load ends, and the phases after the heal collect the evidence.
+//! After each round, the system must work again. If it does not, no later fault may cure it:
+//! the load ends, and the phases after the heal collect the evidence.
 //!
 //! | module | holds |
 //! |---|---|
-//! | `steps`, `casting` | one turn of an attempt, and what its script gets to know |
-//! | `random`, `parts` | the random faults, and the pace of a schedule |
+//! | `generated`, `casting` | the usual scenarios, and what their scripts get to know |
+//! | `listed`, `timed`, `make_up` | the scripts of a file, of a schedule, and for faults that tested too little |
+//! | `stage` | the load as the player sees it |
 //! | `health` | the check that the system works again |
 //! | `time_budget`, `failover_limits` | which attempts there is time for, and how long they wait |
-//! | `journal`, `tally` | the faults as they were carried out, and the result of each scenario |
+//! | `journal`, `tally` | the scripts and faults as they were played, and the result of each scenario |
 
 mod casting;
 mod failover_limits;
+mod generated;
 mod health;
 pub mod journal;
-mod parts;
-mod random;
-mod steps;
+mod listed;
+mod make_up;
+mod stage;
 pub mod tally;
 mod time_budget;
+mod timed;
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep};
-use tribunal_nemesis::FaultKind;
-use tribunal_plan::scenarios::{Attempt, Layout, RANDOM, Rank, plan_round};
+use tokio::time::sleep;
+use tribunal_nemesis::nemesis::HeldFault;
 use tribunal_record::course::Breakdown;
+use tribunal_scripts::Script;
+use tribunal_scripts::player::{self, MissedStep, NodeOrder, Stage};
+use tribunal_scripts::scenarios::{Attempt, Layout, Rank};
 
 use self::failover_limits::FailoverLimits;
 use self::health::{Depth, Health};
 use self::journal::FaultJournal;
-use self::tally::{Miss, ScenarioTally};
+use self::tally::ScenarioTally;
 use self::time_budget::TimeBudget;
+use super::minority_loss::SurvivorWatch;
 use super::overtime::RunningLoad;
 
 /// Before the first fault, the nodes must have data to lose, and must have shown their usual calls.
@@ -49,6 +51,14 @@ pub struct ScenarioRun<'a> {
     pub journal: FaultJournal,
     pub tally: ScenarioTally,
     pub breakdown: Option<Breakdown>,
+    pub survivors: SurvivorWatch,
+    /// Whether a check between rounds has found a violation in the history.
+    pub is_refuted: bool,
+    /// The reason why a script of the plan has not had its rounds.
+    pub unreached: Option<String>,
+    /// The time of the schedule at which the current round began, and its faults by id.
+    round_began: Duration,
+    handles: BTreeMap<u64, HeldFault>,
     layout: Layout,
     health: Health<'a>,
     budget: TimeBudget,
@@ -59,22 +69,20 @@ pub struct ScenarioRun<'a> {
     suite_offset: f64,
 }
 
-/// One attempt of a round. Its label seeds all its random choices, whatever the others have done.
-struct PlannedAttempt {
-    scenario: &'static str,
-    attempt: Attempt,
-    label: String,
-}
-
 impl<'a> ScenarioRun<'a> {
     pub fn new(load: RunningLoad<'a>, journal: FaultJournal) -> ScenarioRun<'a> {
         ScenarioRun {
-            layout: Layout::of(load.plan),
+            layout: load.plan.layout(),
             health: Health::new(load),
             budget: TimeBudget::new(load.plan, load.began),
             suite_offset: casting::first_offset(load.plan.seed),
             tally: ScenarioTally::default(),
             breakdown: None,
+            survivors: SurvivorWatch::default(),
+            is_refuted: false,
+            unreached: None,
+            round_began: Duration::ZERO,
+            handles: BTreeMap::new(),
             failovers: FailoverLimits::default(),
             unused: Vec::new(),
             journal,
@@ -85,12 +93,14 @@ impl<'a> ScenarioRun<'a> {
     /// Returns when the load can end.
     pub async fn run(&mut self) -> anyhow::Result<()> {
         let faults = &self.load.plan.faults;
-        if faults.has_scripts() {
-            self.run_rounds().await?;
-        } else {
-            self.run_whole_schedule().await?;
+        let mut has_ended = false;
+        match &faults.playlist {
+            Some(playlist) => self.run_listed(playlist).await?,
+            None if faults.has_scripts() => self.run_generated().await?,
+            None => has_ended = self.run_whole_schedule().await?,
         }
-        if self.breakdown.is_some() || faults.has_scripts() && self.has_lost_node() {
+        let has_verdict = self.breakdown.is_some() || self.is_refuted || self.unreached.is_some();
+        if has_verdict || faults.has_steps() && self.is_broken() {
             return Ok(());
         }
 
@@ -99,9 +109,11 @@ impl<'a> ScenarioRun<'a> {
             return Ok(());
         }
 
-        self.load.await_end().await;
+        if !has_ended {
+            self.load.await_end().await;
+        }
         if faults.is_drawn() {
-            self.pursue_effects().await?;
+            self.run_make_up_rounds().await?;
         }
         if faults.has_scripts() {
             self.run_ranks(0, &[Rank::Last]).await?;
@@ -109,178 +121,55 @@ impl<'a> ScenarioRun<'a> {
         Ok(())
     }
 
-    async fn run_rounds(&mut self) -> anyhow::Result<()> {
+    async fn warm_up(&mut self) {
         self.health.take_baseline().await;
         // Services have had their clients already, to show their edges.
-        if self.load.plan.load.pressure.0.is_zero() && !self.layout.is_composed() {
+        let plan = self.load.plan;
+        let has_had_clients = self.layout.is_composed() && plan.faults.is_drawn();
+        if plan.load.pressure.0.is_zero() && !has_had_clients {
             sleep(WARM_UP).await;
         }
-
-        // Kinds that no script has must not depend on the time that is left.
-        let drawn = self.journal.take_faults();
-        let is_random_first = self.load.plan.faults.has_unscripted_kinds();
-        if is_random_first {
-            self.run_random(drawn).await?;
-        }
-
-        for round in 0.. {
-            let faults_before = self.journal.len();
-            self.run_ranks(round, &[Rank::Basic]).await?;
-            if round > 0 || !is_random_first {
-                self.run_random_round(round).await?;
-            }
-            self.run_ranks(round, &[Rank::Further, Rank::Spare]).await?;
-
-            if self.journal.len() == faults_before {
-                break;
-            }
-        }
-        self.run_ranks(0, &[Rank::Closing]).await
     }
 
-    async fn run_random_round(&mut self, round: u64) -> anyhow::Result<()> {
-        if self.is_over() {
-            return Ok(());
-        }
-        match self.budget.time_for_random(round) {
-            Some(time) => {
-                let mut faults = self.load.plan.draw_round(round, time);
-                faults.retain(|it| it.fault != FaultKind::Clock || self.is_any_clock_read());
-                return self.run_random(faults).await;
-            }
-            None if round == 0 => self.tally.add(RANDOM, Err(Miss::NoTime)),
-            None => {}
-        }
-        Ok(())
+    /// Plays a generated script whose faults the judge looks at, whether the round counts or not.
+    pub async fn play_once(&mut self, script: &Script) -> anyhow::Result<()> {
+        let index = self.journal.save_script(script, self.load.folder)?;
+        let order = self.node_order(&script.name, 0);
+        self.play_round(script, index, &order).await.map(drop)
     }
 
-    async fn run_ranks(&mut self, round: u64, ranks: &[Rank]) -> anyhow::Result<()> {
-        let all = plan_round(&self.layout, self.load.plan.seed, round);
-        for (position, (scenario, attempt)) in all.into_iter().enumerate() {
-            if self.is_over() || !ranks.contains(&attempt.rank) || self.is_unused(&attempt) {
-                continue;
-            }
-
-            let label = format!("scenarios/{round}/{position}");
-            let rank = if round == 0 {
-                attempt.rank
-            } else {
-                Rank::Spare
-            };
-            self.run_attempt(
-                &PlannedAttempt {
-                    scenario,
-                    attempt,
-                    label,
-                },
-                rank,
-            )
-            .await?;
-        }
-        Ok(())
-    }
-
-    async fn run_attempt(&mut self, planned: &PlannedAttempt, rank: Rank) -> anyhow::Result<()> {
-        let PlannedAttempt {
-            scenario, attempt, ..
-        } = planned;
-        let (began, faults_before) = (Instant::now(), self.journal.len());
-
-        for turn in 0.. {
-            let is_repetition = turn >= attempt.turns;
-            if self.is_over() || is_repetition && began.elapsed() >= attempt.repeats_for {
-                break;
-            }
-
-            let mut result = Err(Miss::NoTime);
-            if self.budget.has_time_for(rank) {
-                result = self.run_turn(planned, turn).await?;
-            }
-            let is_last = matches!(result, Err(Miss::NoTime | Miss::NotApplicable(_)));
-
-            // Nobody was promised a spare attempt, or one more repetition.
-            if result.is_ok() || rank != Rank::Spare && !is_repetition {
-                self.tally.add(scenario, result);
-            }
-            if is_last {
-                break;
-            }
-
-            // Each of these turns has another target, which it could cure.
-            if turn + 1 < attempt.turns {
-                self.check(scenario, Depth::BackgroundWork).await?;
-            }
-        }
-
-        if self.journal.len() > faults_before && rank != Rank::Last {
-            self.check(scenario, Depth::BackgroundWork).await?;
-        }
-        Ok(())
-    }
-
-    async fn run_turn(
+    /// `index` is that of the script in the campaign file, if it is there.
+    async fn play_round(
         &mut self,
-        planned: &PlannedAttempt,
-        turn: usize,
-    ) -> anyhow::Result<Result<(), Miss>> {
-        let PlannedAttempt {
-            scenario, attempt, ..
-        } = planned;
-        let began = Instant::now();
-        self.load.run().progress.set_scenario(scenario);
-
-        let script = self.cast(planned, turn).await;
-        if script.steps.is_empty() {
-            return Ok(Err(Miss::NotApplicable("needs writes to {data}")));
-        }
-        let has_traffic = self.await_traffic(script.calm).await;
-        let mut result = self.play(script).await?;
-
-        let may_be_unused = attempt.kind == FaultKind::Clock || attempt.edge.is_some();
-        if may_be_unused && matches!(result, Err(Miss::NotApplicable(_))) {
-            self.unused.push(attempt.clone());
-        }
-        if !has_traffic {
-            result = result.and(Err(Miss::Goal("the test sent no request".to_owned())));
+        script: &Script,
+        index: Option<usize>,
+        order: &NodeOrder,
+    ) -> anyhow::Result<Result<(), MissedStep>> {
+        self.handles.clear();
+        self.round_began = self.journal.now();
+        if let Some(index) = index {
+            let round = self.journal.begin_round(script, index);
+            self.load
+                .run()
+                .progress
+                .set_scenario(&format!("{} #{round}", script.name));
         }
 
-        if attempt.rank != Rank::Last {
-            self.check(scenario, Depth::Service).await?;
-        }
-        self.budget.add_turn(began.elapsed());
+        let result = Box::pin(player::play(&script.steps, order, self)).await;
+        self.journal
+            .end_round(result.as_ref().err().map(|it| it.position));
+        self.journal.save_if_due(self.load.folder)?;
         Ok(result)
     }
 
-    async fn check(&mut self, after: &'static str, depth: Depth) -> anyhow::Result<()> {
-        if !self.is_over() {
+    async fn check(&mut self, after: &str, depth: Depth) -> anyhow::Result<()> {
+        if !self.is_broken() {
             self.breakdown = self.health.check(after, depth).await?;
         }
         Ok(())
     }
 
-    fn is_unused(&self, attempt: &Attempt) -> bool {
-        self.unused.iter().any(|other| match &other.edge {
-            Some(_) => other.edge == attempt.edge,
-            None => (other.service, other.kind) == (attempt.service, attempt.kind),
-        })
-    }
-
-    fn is_any_clock_read(&self) -> bool {
-        let unread = self.unused.iter().filter(|it| it.kind == FaultKind::Clock);
-        let all = self
-            .layout
-            .services
-            .iter()
-            .filter(|it| it.allows(FaultKind::Clock, 1));
-        unread.count() < all.count()
-    }
-
     fn has_lost_node(&self) -> bool {
         !self.load.exits.is_empty()
-    }
-
-    /// Whether more faults could only hide what has happened.
-    fn is_over(&self) -> bool {
-        self.breakdown.is_some() || self.has_lost_node()
     }
 }

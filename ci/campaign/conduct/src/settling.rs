@@ -153,6 +153,10 @@ mod tests {
     }
 
     impl LiveCheck for SlowWorker {
+        fn is_refuted_so_far(&self) -> BoxFuture<'_, bool> {
+            unreachable!("there are no rounds")
+        }
+
         fn follow(&self, _: &Header, _: &Recorder) {}
 
         fn await_violation(&self) -> BoxFuture<'_, String> {

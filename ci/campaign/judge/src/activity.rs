@@ -32,6 +32,12 @@ pub fn check(plan: &Plan, record: &RunRecord) -> Check {
             .as_ref()
             .and_then(outages::unexplained_failure),
     );
+    missing.extend(
+        course
+            .unreached
+            .iter()
+            .map(|why| FailureKind::UnreachedStep.because(why)),
+    );
     missing.extend(why_operations_had_no_effect(&plan.load, meter));
 
     // `--faults all` needs only one kind, and a series needs every kind only once in all its runs.
@@ -42,6 +48,10 @@ pub fn check(plan: &Plan, record: &RunRecord) -> Check {
     if plan.faults.is_default && effective > 0 {
         // The report of the scenarios names what has had no turn.
         needed.retain(|kind| faults.iter().any(|fault| fault.fault == *kind));
+    }
+    if plan.faults.playlist.is_some() {
+        // A round counts only if its faults took effect.
+        needed.clear();
     }
     let has_all = plan.faults.has_all_kinds;
     if plan.faults.is_on_demand {
@@ -120,7 +130,8 @@ fn why_incomplete(plan: &Plan, record: &RunRecord) -> Vec<Failure> {
     }
     // A node that has never come back explains a thin run, and other flags would not help.
     let is_down_for_good = !course.healing.unhealed.is_empty() && course.stuck.is_some();
-    if !course.stopped && !is_down_for_good {
+    let has_failed_round = plan.faults.playlist.is_some() && course.violation_seen.is_some();
+    if !course.stopped && !has_failed_round && !is_down_for_good {
         reasons.extend(thin::find_reasons(plan, record));
     }
     reasons

@@ -8,7 +8,6 @@ use tribunal_record::executions::{Execution, TestEnd};
 use tribunal_report::circumstances::{ChangedKey, Circumstances, NearbyFault};
 use tribunal_report::failure::FailureKind;
 use tribunal_report::node_logs::LogTime;
-use tribunal_report::phase::Phase;
 use tribunal_report::rare_lines::LogSearch;
 use tribunal_report::run::{Check, LIVENESS, RunReport, TESTS};
 use tribunal_report::stack::{EdgeReport, ServiceReport};
@@ -128,12 +127,7 @@ fn trail_in_record(check: &Check, record: &RunRecord, edges: &NodeEdges) -> Opti
 
             // The cause came before the wait for a recovery, and not at its end.
             if check.kind == Some(FailureKind::MinorityOutage) {
-                let time = record
-                    .timeline
-                    .time_of(Phase::MinorityDown..=Phase::MinorityDown)?;
-                let [from, until] =
-                    [time.start, time.end].map(|at| at.saturating_duration_since(origin));
-                return Some(Trail::before(from..until));
+                return Some(Trail::before(record.course.survivors.as_ref()?.waited()));
             }
             if let Some(breakdown) = &record.course.breakdown {
                 return Some(Trail::before(breakdown.time.start..breakdown.time.start));

@@ -46,6 +46,7 @@ mod own_tests;
 mod replicas;
 #[cfg(unix)]
 mod summary;
+mod suspects;
 #[cfg(unix)]
 mod termination;
 #[cfg(all(test, unix))]

@@ -16,7 +16,9 @@ use tribunal_checker::model::{Access, ModelSpec};
 use tribunal_checker::{Limits, Online, Spec};
 use tribunal_histories::{Event, Header, History, Kind, Recorder, Value};
 use tribunal_nemesis::BoxFuture;
+use tribunal_plan::Plan;
 use tribunal_plan::checks::CheckPlan;
+use tribunal_record::course::Course;
 use tribunal_record::live_check::{Backlog, LiveCheck};
 use tribunal_report::failure::FailureKind;
 use tribunal_report::run::{Check, LINEARIZABILITY, RunNote};
@@ -32,9 +34,14 @@ const FLUSH_INTERVAL: Duration = Duration::from_millis(10);
 /// The pause is also this many times as long as the last flush took.
 const FLUSH_BACKOFF: u32 = 20;
 
+/// The next round waits for the check of the history. A harder one is left to the end of the run.
+const BETWEEN_ROUNDS_MAX: Duration = Duration::from_secs(5);
+
 pub struct LiveChecker {
     /// The specification, if the operations need a valid order.
     spec: Option<Spec>,
+    /// Otherwise the checker, if no later event can take a violation back.
+    between_rounds: Option<Checker>,
     /// The user's model, if it has stale or eventual reads.
     lagging_model: Option<&'static ModelSpec>,
     history: PathBuf,
@@ -128,8 +135,19 @@ impl LiveChecker {
             Judge::History(Checker::Order(spec)) => Some(spec),
             _ => None,
         };
+        let between_rounds = match checks.judge {
+            Judge::History(
+                checker @ (Checker::Level(_)
+                | Checker::Bank { .. }
+                | Checker::Weaker { .. }
+                | Checker::UniqueIds
+                | Checker::Echo),
+            ) => Some(checker),
+            _ => None,
+        };
         LiveChecker {
             spec,
+            between_rounds,
             lagging_model: workload.own.and_then(|own| own.model_with_lagging_reads()),
             history,
             limits: checks.limits(),
@@ -179,6 +197,20 @@ impl LiveCheck for LiveChecker {
                 .map(LiveViolation::place)
                 .unwrap_or_default()
         })
+    }
+
+    fn is_refuted_so_far(&self) -> BoxFuture<'_, bool> {
+        let (checker, path) = (self.between_rounds, self.history.clone());
+        let mut limits = self.limits.clone();
+        limits.time = limits.time.min(Some(BETWEEN_ROUNDS_MAX));
+
+        // The check after the run reports any error.
+        let find_witness = move || {
+            let checker = checker?;
+            let history = History::open(&path).ok()?;
+            checker.judge(&history, None, None, limits).ok()?.witness
+        };
+        Box::pin(async { matches!(tokio::task::spawn_blocking(find_witness).await, Ok(Some(_))) })
     }
 
     fn find_backlog(
@@ -235,6 +267,16 @@ pub fn cross_check(live: &LiveResult, checks: &mut [Check]) {
             let reason = FailureKind::CheckerContradiction.because(why);
             *check = Check::unknown(LINEARIZABILITY, check.about.clone(), reason);
         }
+    }
+}
+
+/// Scripts end at a violation. If no check confirms it, their remaining rounds are missing.
+pub fn require_seen_violation(plan: &Plan, course: &Course, checks: &mut Vec<Check>) {
+    let has_ended_rounds = course.violation_seen.is_some() && plan.faults.playlist.is_some();
+    if has_ended_rounds && checks.iter().all(|it| it.verdict == Conclusion::Valid) {
+        let why = "a check during the run saw a violation, and the whole history has none";
+        let reason = FailureKind::CheckerContradiction.because(why);
+        checks.push(Check::unknown("rounds", "the rounds ended early", reason));
     }
 }
 

@@ -5,7 +5,6 @@
 
 use serde_json::json;
 use tribunal_nemesis::node_name;
-use tribunal_plan::scenarios::SCRIPTED_KINDS;
 use tribunal_plan::system::SystemPlan;
 use tribunal_record::RunRecord;
 use tribunal_record::course::{Breakdown, Course, MinorityLoss, MissedReads, NoRecovery, Symptom};
@@ -13,6 +12,7 @@ use tribunal_report::counts::OpCounts;
 use tribunal_report::failure::{FailureKind, Waited};
 use tribunal_report::phase::Phase;
 use tribunal_report::run::{Check, LIVENESS};
+use tribunal_scripts::scenarios::SCRIPTED_KINDS;
 use tribunal_terminal::output::joined;
 use tribunal_terminal::units::{HumanTime, plural};
 
@@ -123,7 +123,7 @@ fn check_minority(survivors: &MinorityLoss, course: &Course) -> Option<Check> {
         survivors.describe(" did not serve")
     ));
     let witness = json!({ "away": survivors.last, "why": survivors.missing });
-    let waited = Waited::During(Phase::MinorityDown);
+    let waited = Waited::Between(survivors.waited());
     let outage = Check::invalid(LIVENESS, about, witness, shown, waited).saying(says);
     Some(excuse_outage(outage, course))
 }

@@ -13,7 +13,6 @@ use tribunal_plan::CONCURRENCY_MAX;
 use tribunal_plan::Plan;
 use tribunal_plan::folder::messages;
 use tribunal_plan::load::DEFAULT_RATE;
-use tribunal_plan::scenarios::SCRIPTED_KINDS;
 use tribunal_record::RunRecord;
 use tribunal_record::course::Course;
 use tribunal_record::digests::Digests;
@@ -21,6 +20,7 @@ use tribunal_record::meter::LoadMeter;
 use tribunal_report::counts::ByOperation;
 use tribunal_report::note::NoteText;
 use tribunal_report::run::{PhaseReport, RunNote, ThinKind, ThinNote};
+use tribunal_scripts::scenarios::SCRIPTED_KINDS;
 use tribunal_terminal::output::joined;
 use tribunal_terminal::units::HumanTime;
 use tribunal_workload::WorkloadInfo;
@@ -42,7 +42,7 @@ pub fn collect(
 ) -> Vec<RunNote> {
     let mut notes = plan.system.unknown_operations();
     notes.extend(notes_on_the_end(plan, &record.course));
-    if !plan.faults.is_drawn() {
+    if !plan.faults.is_drawn() && !plan.faults.has_steps() {
         notes.extend(record.course.faults.iter().filter_map(late_fault_note));
     }
     notes.extend(unused_operations(plan.load.workload, &record.clients.meter));
@@ -69,7 +69,7 @@ pub fn collect(
 
     // Scenarios report their own misses, but not that a disk has had no test.
     let mut faults = record.course.faults.clone();
-    if plan.faults.has_scripts() {
+    if plan.faults.has_steps() {
         faults.retain(|it| {
             !SCRIPTED_KINDS.contains(&it.fault) || it.evidence.facts.contains_key(UNTESTED_DISKS)
         });
@@ -132,7 +132,7 @@ fn thin_notes(plan: &Plan, record: &RunRecord, load: Option<&PhaseReport>) -> Ve
     );
     for unmet in unmet_faults::notes(&record.clients.exposure, &record.course.faults) {
         // A node that a script has cut off is not meant to serve.
-        if plan.faults.has_scripts() && matches!(unmet.kind, ThinKind::NoSuccessUnder(_)) {
+        if plan.faults.has_steps() && matches!(unmet.kind, ThinKind::NoSuccessUnder(_)) {
             continue;
         }
         // These give no advice.

@@ -20,8 +20,11 @@ pub fn find_reasons(plan: &Plan, record: &RunRecord) -> Vec<Failure> {
     let (course, meter) = (&record.course, &record.clients.meter);
     let mut reasons = Vec::new();
 
-    // The faults of a steered run are short and late by design, and the soak has other runs.
-    let needs_success = !plan.load.workload.has_only_tests() && !plan.series.is_steered();
+    // The faults of a steered run are short and late by design, and the soak has other runs. A script
+    // says itself what must succeed.
+    let needs_success = !plan.load.workload.has_only_tests()
+        && !plan.series.is_steered()
+        && plan.faults.playlist.is_none();
     if needs_success && lacks_success_under_faults(&plan.system, record) {
         let hint = if plan.faults.is_drawn() {
             "try other --faults or --targets, or a higher --rate"

@@ -9,7 +9,7 @@ use tribunal_record::RunRecord;
 use tribunal_report::failure::FailureKind;
 use tribunal_report::roles::Roles;
 use tribunal_report::run::{Check, RunReport};
-use tribunal_terminal::exit::{is_usage, usage};
+use tribunal_terminal::exit::{Conclusion, is_usage, usage};
 use tribunal_terminal::output::shell_path;
 use tribunal_terminal::program;
 use tribunal_workload::Judge;
@@ -20,8 +20,8 @@ use super::history::{self, Refutation};
 use super::live::{self, LiveResult};
 use super::{
     activity, assertions, containers, contract, detection, invariants, jobs, leads, liveness,
-    node_ends, overload, own_check, own_tests, replicas, summary, termination, time_limit, traces,
-    user_orders,
+    node_ends, overload, own_check, own_tests, replicas, summary, suspects, termination,
+    time_limit, traces, user_orders,
 };
 
 /// A run's report, which is not in its folder yet.
@@ -64,19 +64,31 @@ pub async fn judge_run(
         overload::note_wait_for_reads(check, &record.course);
     }
     checks.extend(check_record(plan, record, folder).await?);
+    live::require_seen_violation(plan, &record.course, &mut checks);
 
     invariants::rank(&mut checks);
 
     // Some violations prove nothing against the system.
     overload::excuse_missed(&mut checks, record);
-    let unpromised =
-        contract::unpromised_kinds(&plan.system, &record.schedule, &record.course.faults);
+    let mut schedule = record.schedule.clone();
+    if plan.is_recorded_as_scripts() {
+        // A round waits for its trigger points, so their faults cannot overlap those of later rounds.
+        schedule.faults.iter_mut().for_each(|it| it.after = None);
+    }
+    let unpromised = contract::unpromised_kinds(&plan.system, &schedule, &record.course.faults);
     contract::excuse_violations(&mut checks, plan.system.name(), &unpromised);
 
     let mut report = summary::summarize(plan, record, live, folder, checks, unpromised);
     report.notes.extend(node_ends::trace_notes(&report, folder));
     let edges = NodeEdges::of(&plan.system.info, record);
     leads::add_to(&mut report, record, &edges, refutation.as_ref(), folder);
+    if report.verdict == Conclusion::Invalid {
+        let leads = report
+            .checks
+            .iter()
+            .find_map(|it| it.circumstances.as_ref());
+        report.failed_in = suspects::find_failed_round(&record.course, leads);
+    }
     Ok(Judgement { report, refutation })
 }
 

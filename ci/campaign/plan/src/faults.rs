@@ -12,6 +12,8 @@ use tribunal_nemesis::schedule::{
     Targets,
 };
 use tribunal_nemesis::{Cut, FaultKind, FaultOption, Target};
+use tribunal_scripts::Playlist;
+use tribunal_scripts::scenarios::SCRIPTED_KINDS;
 use tribunal_terminal::exit::usage;
 use tribunal_terminal::units::Time;
 use tribunal_workload::WorkloadInfo;
@@ -21,7 +23,7 @@ use super::fault_flags::{FaultOptions, FaultsArg, Intervals, PerFault, TargetArg
 use super::places::{self, Places};
 use super::refusals::require_whole_milliseconds;
 use super::roles::KnownRoles;
-use super::scenarios::{OnlyRandom, SCRIPTED_KINDS};
+use super::scenarios::{OnlyRandom, tables};
 use super::system::SystemPlan;
 use super::target_choice::TargetChoice;
 use super::types::{List, NetKind};
@@ -36,8 +38,11 @@ pub(super) const OPT_IN_KINDS: [FaultKind; 2] = [FaultKind::PowerLoss, FaultKind
 #[derive(Clone, Debug, PartialEq)]
 pub struct FaultPlan {
     pub kinds: List<FaultKind>,
-    /// The file with exactly the faults of the run. Without one, they are drawn from the seed.
+    /// The file with exactly the faults of the run. Without it or scripts, they are drawn.
     pub schedule_file: Option<PathBuf>,
+    /// The scripts with all faults of the run, and their file if they have one.
+    pub playlist: Option<Playlist>,
+    pub scenario_file: Option<PathBuf>,
     /// Whether the user asks for each fault during the run. `kinds` are those that may come.
     pub is_on_demand: bool,
     pub draw: FaultOptions,
@@ -50,7 +55,7 @@ pub struct FaultPlan {
     pub only_random: Option<OnlyRandom>,
     /// Whether clients ignore their rate while a fault waits for an event.
     pub has_bursts: bool,
-    /// Whether the campaign file asks for a check between faults, as that of a run with scenarios does.
+    /// Whether the campaign file asks for a check between faults, with `paced`.
     pub asks_for_pace: bool,
     /// Known after the start.
     pub observed: Option<ObservedStart>,
@@ -75,7 +80,11 @@ impl FaultPlan {
     ) -> anyhow::Result<FaultPlan> {
         let info = &setting.system.info;
         let asks_for_all = options.faults == Some(FaultsArg::All);
-        let kinds = requested_kinds(options, info);
+        let playlist = tables::read_playlist(options)?;
+        let kinds = match (&playlist, &options.faults) {
+            (Some(playlist), None) => List(playlist.kinds()),
+            _ => requested_kinds(options, info),
+        };
         let mut without_clock = BTreeMap::new();
         if kinds.0.contains(&FaultKind::Clock) {
             without_clock = places::find_services_without_clock(info);
@@ -88,12 +97,15 @@ impl FaultPlan {
             kinds,
             without_clock,
             schedule_file: options.schedule.clone(),
+            playlist,
+            scenario_file: options.scenario_file.clone(),
             is_on_demand: options.is_on_demand,
             draw: places::prefer_services(info, with_pace_of(workload, options, setting.time)),
             has_all_kinds: asks_for_all || options.all_faults.unwrap_or(false),
             is_beyond_contract: options.beyond_contract.unwrap_or(false),
             is_default: options.faults.is_none()
                 && options.schedule.is_none()
+                && options.scenario.is_empty()
                 && !options.is_on_demand,
             only_random: None,
             has_bursts: false,
@@ -125,7 +137,7 @@ impl FaultPlan {
 
         faults.has_bursts = options
             .bursts
-            .unwrap_or(faults.has_scripts() && !options.has_fixed_load());
+            .unwrap_or(faults.has_steps() && !options.has_fixed_load());
 
         // The faults that are left decide which flags make sense.
         if faults.is_drawn() {
@@ -135,11 +147,22 @@ impl FaultPlan {
     }
 
     pub fn is_drawn(&self) -> bool {
-        self.schedule_file.is_none() && !self.is_on_demand
+        self.schedule_file.is_none() && self.playlist.is_none() && !self.is_on_demand
     }
 
+    /// Whether the run generates the scripts of the usual scenarios.
     pub fn has_scripts(&self) -> bool {
         self.is_drawn() && self.only_random.is_none()
+    }
+
+    /// Whether it has those, or the scripts of a file. Their steps choose nodes during the run.
+    pub fn has_steps(&self) -> bool {
+        self.has_scripts() || self.playlist.is_some()
+    }
+
+    /// Whether power losses may come that no schedule has announced.
+    pub fn may_cut_any_power(&self) -> bool {
+        self.schedule_file.is_none() && self.kinds.0.contains(&FaultKind::PowerLoss)
     }
 
     pub fn has_unscripted_kinds(&self) -> bool {
@@ -555,7 +578,9 @@ fn with_pace_of(workload: &WorkloadInfo, options: &UserOptions, time: Duration) 
     let Some((interval, lasts)) = workload.defaults.faults else {
         return draw;
     };
-    let is_drawn = options.faults != Some(FaultsArg::NONE) && options.schedule.is_none();
+    let is_drawn = options.faults != Some(FaultsArg::NONE)
+        && options.schedule.is_none()
+        && options.scenario.is_empty();
     if !is_drawn || time < workload.defaults.time || draw.has_intervals() {
         return draw;
     }

@@ -1,15 +1,48 @@
 //! A plan as a campaign file. A run's folder keeps one, so that a replay does not depend on later
 //! defaults.
 
+use std::num::NonZero;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
+use tribunal_adapter::node_names::with_names;
 use tribunal_adapter::toml_fields;
 use tribunal_report::files::SCHEDULE;
+use tribunal_scripts::Playlist;
 use tribunal_terminal::units::Time;
 
-use super::fault_flags::FaultsArg;
+use super::checkout::working_folder;
+use super::fault_flags::{FaultOptions, FaultsArg};
+use super::scenarios::tables;
+use super::system::SystemPlan;
+use super::types::{List, NetKind};
 use super::{Plan, UserOptions};
+
+/// A short file leaves these out if they have their default. The others say what is tested.
+const KEYS_WITH_DEFAULTS: [&str; 22] = [
+    "faults",
+    "bursts",
+    "beyond-contract",
+    "net",
+    "txn-keys",
+    "reads",
+    "concurrency",
+    "patience",
+    "rate",
+    "pressure",
+    "sizes",
+    "keys",
+    "ops-per-key",
+    "timeout",
+    "retry",
+    "trace",
+    "maintenance",
+    "set",
+    "stop-on-invalid",
+    "check-timeout",
+    "check-memory",
+    "deadline",
+];
 
 impl Plan {
     /// Reads the plan that a run has recorded.
@@ -25,13 +58,78 @@ impl Plan {
         }
     }
 
-    /// A campaign file for exactly this run, with its schedule next to it.
-    pub fn to_toml(&self) -> anyhow::Result<String> {
-        let fields = toml_fields::write(&self.to_options());
-        let fields = fields.context("write the campaign as TOML")?;
-        Ok(format!(
-            "# One run, with nothing left open; `tribunal replay` runs it again.\n{fields}"
-        ))
+    /// A campaign file for exactly this run, in this folder.
+    pub fn to_toml(&self, folder: &Path) -> anyhow::Result<String> {
+        let heading = "# One run, with nothing left open; `tribunal replay` runs it again.\n";
+        Ok(heading.to_owned() + &self.write_options(folder)? + &self.write_scripts())
+    }
+
+    /// The same for a plan with scripts, but without the options that have their defaults.
+    pub fn to_short_toml(&self, folder: &Path) -> anyhow::Result<String> {
+        let all = self.to_options();
+        let main = UserOptions {
+            workload: all.workload,
+            test: all.test,
+            faults: Some(FaultsArg::NONE),
+            time: Some(self.time.length),
+            ..UserOptions::default()
+        };
+        let system = SystemPlan {
+            bug: None,
+            net: NetKind::Auto,
+            set: Vec::new(),
+            trace: false,
+            ..self.system.clone()
+        };
+        let mut usual = with_names(system.names(), || Plan::for_system(system, &main))?;
+        usual.faults.kinds = List(
+            self.faults
+                .playlist
+                .iter()
+                .flat_map(Playlist::kinds)
+                .collect(),
+        );
+
+        // Clients hurry only for a trigger point.
+        let mut defaults = usual.write_options(folder)?;
+        let mut steps = self.faults.playlist.iter().flat_map(Playlist::steps);
+        if steps.all(|step| step.fault().is_none_or(|it| it.after.is_none())) {
+            defaults += &format!("bursts = {}\n", self.faults.has_bursts);
+        }
+
+        let mut text = String::new();
+        for line in self.write_options(folder)?.lines() {
+            let key = line.split(" = ").next().unwrap_or_default();
+            if !KEYS_WITH_DEFAULTS.contains(&key) || defaults.lines().all(|it| it != line) {
+                text += &format!("{line}\n");
+            }
+        }
+        Ok(text + &self.write_scripts())
+    }
+
+    fn write_options(&self, folder: &Path) -> anyhow::Result<String> {
+        let mut options = self.to_options();
+        if let Some(playlist) = &self.faults.playlist {
+            options = UserOptions {
+                time: (!self.time.can_grow).then_some(self.time.length),
+                schedule: None,
+                paced: None,
+                draw: FaultOptions::default(),
+                bursts: Some(self.faults.has_bursts),
+                repeat: NonZero::new(playlist.repeat).filter(|it| it.get() > 1),
+                failed: playlist.failed,
+                ..options
+            };
+        }
+
+        let folder = folder.canonicalize().context("find the run's folder")?;
+        options.make_relative(&folder, &working_folder());
+        toml_fields::write(&options).context("write the campaign as TOML")
+    }
+
+    fn write_scripts(&self) -> String {
+        let scripts = self.faults.playlist.iter().flat_map(|it| &it.scripts);
+        with_names(self.system.names(), || scripts.map(tables::write).collect())
     }
 
     /// Options that leave nothing to a default.
@@ -88,6 +186,13 @@ impl Plan {
             stop_on_invalid: Some(checks.stop_on_invalid),
             check_timeout: Some(checks.timeout),
             check_memory: Some(checks.memory),
+
+            // These depend on the folder, or on scripts.
+            checkout: None,
+            scenario: Vec::new(),
+            scenario_file: None,
+            repeat: None,
+            failed: None,
         }
     }
 }

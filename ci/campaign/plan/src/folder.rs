@@ -3,7 +3,7 @@
 pub mod messages;
 
 use std::fs::{self, File};
-use std::io::{self, ErrorKind};
+use std::io::{self, ErrorKind, Write};
 #[cfg(unix)]
 use std::os::unix::fs::symlink;
 #[cfg(windows)]
@@ -18,6 +18,7 @@ use tribunal_nemesis::schedule::Schedule;
 use tribunal_report::files::{CAMPAIGN, HISTORY, LATEST, OUT, PATH, SCHEDULE, VERDICT};
 use tribunal_report::run::{RunNote, RunReport};
 use tribunal_report::saved::or_default;
+use tribunal_scripts::Script;
 use tribunal_terminal::exit::usage;
 use tribunal_terminal::missing_path;
 use tribunal_terminal::output::{pretty, shell_path, write_atomic};
@@ -27,6 +28,7 @@ use tribunal_workload::Judge;
 use crate::Plan;
 use crate::checks::apply_spec;
 use crate::node_counts::NodesArg;
+use crate::scenarios::tables;
 
 /// The ends of the names of runs.
 pub const BY_PATH: &str = "path";
@@ -45,8 +47,8 @@ const LISTED_MAX: usize = 8;
 /// ```text
 ///   tribunal-runs/
 ///     raft-0007-seed42/
-///       campaign.toml        all options, with the defaults filled in
-///       schedule.json        the faults; written before the first one
+///       campaign.toml        all options, and each script before it is played
+///       schedule.json        the faults with their times
 ///       history.jsonl        the events of clients and the nemesis
 ///       verdict.json         the output of `--format json`
 ///       report.html          the course of the run
@@ -106,7 +108,22 @@ impl RunFolder {
     }
 
     pub fn save_plan(&self, plan: &Plan, schedule: &Schedule) -> anyhow::Result<()> {
-        write(&self.absolute.join(CAMPAIGN), &plan.to_toml()?)?;
+        write(
+            &self.absolute.join(CAMPAIGN),
+            &plan.to_toml(&self.absolute)?,
+        )?;
+        self.save_schedule(plan, schedule)
+    }
+
+    /// Adds a script to a campaign file that has some. A night has too many to write them all each time.
+    pub fn append_script(&self, script: &Script) -> anyhow::Result<()> {
+        let path = self.absolute.join(CAMPAIGN);
+        let file = File::options().append(true).open(&path);
+        let written = file.and_then(|mut file| file.write_all(tables::write(script).as_bytes()));
+        written.with_context(|| format!("write {}", path.display()))
+    }
+
+    pub fn save_schedule(&self, plan: &Plan, schedule: &Schedule) -> anyhow::Result<()> {
         let faults = node_names::with_names(plan.system.names(), || schedule.to_json());
         write(&self.absolute.join(SCHEDULE), &faults)
     }

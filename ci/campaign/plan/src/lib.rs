@@ -6,12 +6,12 @@
 //! | [`system`], [`load`], [`faults`], [`time`], [`deadlines`], [`checks`], [`series`] | the parts of a plan |
 //! | [`variety`] | sizes, pressure and maintenance: their defaults, and where they cannot be |
 //! | [`contract`], [`roles`], [`support`] | what a system promises and can do; all else is refused |
-//! | [`scenarios`] | faults with a goal, from the shape and the contract of a system |
+//! | [`scenarios`] | the shape of a system for generated scripts, and the scripts of a file |
 //! | [`schedule`], [`test_plan`] | the random faults of a run or those of a file, and the commands of the user's tests |
-//! | [`fault_order`] | one fault that the user asks for during a run |
+//! | `fault_order` | one fault that the user asks for during a run |
 //! | [`edges`], [`places`] | among several services: who connects to whom, and where faults go |
 //! | [`swarm`] | the options that each run of a soak draws |
-//! | [`folder`], `file` | a run's folder, and the campaign file in it |
+//! | [`folder`], `file`, `checkout` | a run's folder, the campaign file in it, and the paths in that |
 //! | [`testing`] | plans for tests |
 
 #![allow(missing_docs, reason = "only the program uses this crate")]
@@ -21,12 +21,13 @@
 #[macro_use]
 extern crate tribunal_terminal;
 
+mod checkout;
 pub mod checks;
 pub mod contract;
 pub mod deadlines;
 pub mod edges;
 pub mod fault_flags;
-pub mod fault_order;
+mod fault_order;
 pub mod faults;
 mod file;
 pub mod folder;
@@ -60,12 +61,15 @@ use tribunal_adapter::service::Placement;
 use tribunal_adapter::template::Template;
 use tribunal_catalog::lookup;
 use tribunal_nemesis::netns::is_inside;
-use tribunal_nemesis::node_name;
 use tribunal_nemesis::schedule::Schedule;
+use tribunal_nemesis::{FaultKind, node_name};
 use tribunal_report::hosts::Hosts;
+use tribunal_scripts::Playlist;
+use tribunal_terminal::units::Time;
 
 use self::checks::CheckPlan;
 use self::deadlines::Deadlines;
+use self::fault_flags::FaultOptions;
 use self::faults::FaultPlan;
 use self::load::LoadPlan;
 pub use self::options::UserOptions;
@@ -73,6 +77,7 @@ use self::series::{DrawnParts, SeriesState};
 use self::system::SystemPlan;
 use self::test_plan::TestPlan;
 use self::time::LoadTime;
+use self::types::List;
 
 /// There is a link for every ordered pair of nodes.
 const NODES_MAX: u8 = 64;
@@ -154,9 +159,32 @@ impl Plan {
         }
     }
 
+    /// The plan with these scripts in place of its faults. With a `time`, they repeat until it is up.
+    pub fn with_playlist(&self, playlist: Playlist, time: Option<Time>) -> Plan {
+        // The nodes stay prepared for a power loss, because that changes their timing.
+        let mut kinds = playlist.kinds();
+        if self.faults.may_cut_any_power() && !kinds.contains(&FaultKind::PowerLoss) {
+            kinds.push(FaultKind::PowerLoss);
+        }
+
+        let mut plan = self.clone();
+        plan.time = time.map_or(LoadTime::FOR_ROUNDS, LoadTime::fixed);
+        plan.faults = FaultPlan {
+            kinds: List(kinds),
+            playlist: Some(playlist),
+            scenario_file: None,
+            schedule_file: None,
+            draw: FaultOptions::default(),
+            has_all_kinds: false,
+            ..plan.faults
+        };
+        plan
+    }
+
     /// Refuses what the system's adapter, or this machine, cannot do.
     pub fn check_support(&self, adapter: &dyn System, schedule: &Schedule) -> anyhow::Result<()> {
         support::check_use(self)?;
+        self.check_script_support(adapter)?;
         let kinds = self.faults.requested_kinds(schedule);
         support::check_faults(&self.system.info, adapter, &kinds)?;
         support::check_load(&self.system.info, &self.load)?;

@@ -319,14 +319,17 @@ pub(crate) fn has_template(info: &SystemInfo, typed: &[String]) -> bool {
     !has_command && (has_folder || info.has_templates())
 }
 
-/// A full path, so that the run can be repeated from any folder.
+/// A full path, because tests run in other folders than the harness.
 fn choose_test_directory(options: &UserOptions) -> Option<PathBuf> {
     let folder = match &options.test_directory {
         Some(folder) => folder,
         None if options.test.is_empty() => return None,
         None => Path::new("."),
     };
-    std::path::absolute(folder).ok()
+    folder
+        .canonicalize()
+        .or_else(|_| std::path::absolute(folder))
+        .ok()
 }
 
 fn unsupported_operations(info: &SystemInfo, workload: &WorkloadInfo) -> Vec<&'static str> {

@@ -1,22 +1,25 @@
 //! The options that the user gave, as flags or in a campaign file. Each has the same name in both.
 
 use std::error::Error;
+use std::num::NonZero;
 use std::path::{Path, PathBuf};
 
 use clap::{Arg, Args, Command};
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 use toml::de::DeTable;
-use tribunal_adapter::Manifest;
 use tribunal_adapter::toml_fields::{self, TomlError};
 use tribunal_catalog::declare_faults;
+use tribunal_scripts::playlist::RoundRate;
 use tribunal_terminal::exit::usage;
 use tribunal_terminal::output::joined;
 use tribunal_terminal::units::{Share, Size, Time, in_range};
 use tribunal_workload::Sizes;
 
+use super::checkout::{CampaignPaths, working_folder};
 use super::fault_flags::{FaultOptions, FaultsArg};
 use super::node_counts::NodesArg;
+use super::scenarios::tables::{ScenarioTable, find_idle_key};
 use super::types::{NetKind, SettingArg};
 use super::{CONCURRENCY_MAX, SEED_MAX};
 
@@ -26,6 +29,9 @@ use super::{CONCURRENCY_MAX, SEED_MAX};
 pub struct UserOptions {
     #[arg(skip)]
     pub system: Option<String>,
+    /// The root of the project that the other paths of a file lead into.
+    #[arg(skip)]
+    pub checkout: Option<PathBuf>,
     /// Run the system with a seeded bug (see `tribunal list bugs`)
     #[arg(long, value_name = "NAME")]
     pub bug: Option<String>,
@@ -178,6 +184,19 @@ pub struct UserOptions {
     /// How long nodes without a fault may take to serve. The other deadlines are shares of it.
     #[arg(skip)]
     pub deadline: Option<Time>,
+    /// The scripts of a file, and that file.
+    #[arg(skip)]
+    #[serde(skip_serializing)]
+    pub scenario: Vec<ScenarioTable>,
+    #[arg(skip)]
+    #[serde(skip)]
+    pub scenario_file: Option<PathBuf>,
+    /// The number of passes through them.
+    #[arg(skip)]
+    pub repeat: Option<NonZero<u32>>,
+    /// The share of their rounds in which `shrink` has seen them fail.
+    #[arg(skip)]
+    pub failed: Option<RoundRate>,
 }
 
 fn parse_positive(text: &str) -> Result<f64, String> {
@@ -201,15 +220,26 @@ impl UserOptions {
     pub fn read(path: &Path) -> anyhow::Result<UserOptions> {
         let text = std::fs::read_to_string(path)
             .map_err(|error| usage(format!("{}: {error}", path.display())))?;
-        declare_faults([path.as_os_str()]);
         let folder = path.parent().unwrap_or(Path::new(""));
-        UserOptions::parse(&text, folder).map_err(|mistake| usage(mistake.in_file(path, &text)))
+        let mut options = UserOptions::parse(&text, folder)
+            .map_err(|mistake| usage(mistake.in_file(path, &text)))?;
+        if !options.scenario.is_empty() {
+            options.scenario_file = Some(path.to_owned());
+        }
+        Ok(options)
     }
 
     /// Reads the options that a run has recorded. Those that are missing did not exist yet, so the run
     /// was without them.
     pub fn read_recorded(path: &Path) -> anyhow::Result<UserOptions> {
-        Ok(UserOptions::read(path)?.or(UserOptions {
+        let mut options = UserOptions::read(path)?;
+        options.relocate_missing(&working_folder());
+
+        // Scenarios are younger than all of these, and `shrink` leaves out defaults.
+        if !options.scenario.is_empty() {
+            return Ok(options);
+        }
+        Ok(options.or(UserOptions {
             pressure: Some(Time::default()),
             sizes: Some(Sizes::Small),
             maintenance: Some(false),
@@ -227,24 +257,38 @@ impl UserOptions {
             "test",
             "test-directory",
             "deadline",
+            "checkout",
+            "scenario",
+            "repeat",
+            "failed",
         ]);
         toml_fields::check_fields(&table, &Vec::from_iter(names))?;
+
+        // Other keys may name the system's own faults.
+        let paths = toml_fields::read::<CampaignPaths>(text)?.resolve(folder, &working_folder());
+        let system = paths.system.as_ref();
+        let beside_file = system.map(|name| folder.join(name));
+        declare_faults(
+            system
+                .map(AsRef::as_ref)
+                .into_iter()
+                .chain(beside_file.as_ref().map(AsRef::as_ref)),
+        );
 
         // Errors have no position in flattened fields, so those are read separately first.
         toml_fields::read::<FaultOptions>(text)?;
         let mut options: UserOptions = toml_fields::read(text)?;
         options.check_ranges(&table, &flags)?;
+        if let Some((key, why)) = find_idle_key(&options) {
+            return Err(TomlError {
+                what: why.to_owned(),
+                at: table.get(key).map(|value| value.span().start),
+            });
+        }
 
         options.schedule = options.schedule.map(|schedule| folder.join(schedule));
-        if !options.test.is_empty() {
-            let directory = options.test_directory.unwrap_or_else(|| ".".into());
-            options.test_directory = Some(folder.join(directory));
-        }
-        if let Some(system) = &mut options.system
-            && Manifest::is_file(system)
-        {
-            *system = folder.join(&*system).to_string_lossy().into_owned();
-        }
+        options.system = paths.system;
+        options.test_directory = paths.test_directory;
         Ok(options)
     }
 
@@ -257,6 +301,11 @@ impl UserOptions {
                     what: "expected `deadline` to be more than 0, such as \"30s\"".to_owned(),
                     at: Some(value.span().start),
                 });
+            }
+
+            // It is no flag, and its type has its range.
+            if name.get_ref() == "repeat" {
+                continue;
             }
 
             let number = match (fields.get(&**name.get_ref()), value.get_ref().as_float()) {
@@ -281,11 +330,15 @@ impl UserOptions {
         Ok(())
     }
 
-    /// Puts these flags over a file. They also override its schedule if they change how faults are
-    /// drawn, and its options for faults that they do not ask for.
+    /// Puts these flags over a file. They also override its schedule or scripts if they change how faults
+    /// are drawn, and its options for faults that they do not ask for.
     pub fn override_file(self, mut file: UserOptions) -> UserOptions {
         if self.faults.is_some() || self.draw != FaultOptions::default() {
             file.schedule = None;
+            file.scenario.clear();
+        }
+        if self.schedule.is_some() {
+            file.scenario.clear();
         }
 
         // `recovery` and an explicit pace exclude each other.
@@ -311,6 +364,11 @@ impl UserOptions {
     fn or(self, other: UserOptions) -> UserOptions {
         UserOptions {
             system: self.system.or(other.system),
+            checkout: self.checkout.or(other.checkout),
+            scenario: [self.scenario, other.scenario].concat(),
+            scenario_file: self.scenario_file.or(other.scenario_file),
+            repeat: self.repeat.or(other.repeat),
+            failed: self.failed.or(other.failed),
             bug: self.bug.or(other.bug),
             nodes: self.nodes.or(other.nodes),
             workload: self.workload.or(other.workload),

@@ -9,6 +9,7 @@ use tribunal_nemesis::schedule::{
 };
 use tribunal_nemesis::{FaultKind, Node, Role, ServiceEdge};
 use tribunal_report::files::{CAMPAIGN, SCHEDULE};
+use tribunal_scripts::scenarios::Obstacle;
 use tribunal_terminal::exit::usage;
 use tribunal_terminal::units::Time;
 use tribunal_workload::Judge;
@@ -17,7 +18,6 @@ use super::Plan;
 use super::edges::ObservedStart;
 use super::faults::DrawSetting;
 use super::roles::KnownRoles;
-use super::scenarios::{Layout, Obstacle};
 use super::time::LoadTime;
 
 /// A start that takes longer than the usual gap between two random faults.
@@ -28,12 +28,15 @@ const USUAL_FAULT: Duration = Duration::from_secs(2);
 const STRETCH_MAX: u32 = 4;
 
 impl Plan {
-    /// The faults of the file, or else the random ones. Scripts add theirs during the run.
+    /// The faults of the file, examples of those in its scripts, or else the random ones.
     pub fn load_schedule(&self) -> anyhow::Result<Schedule> {
         with_names(self.system.names(), || self.read_or_draw_schedule())
     }
 
     fn read_or_draw_schedule(&self) -> anyhow::Result<Schedule> {
+        if let Some(playlist) = &self.faults.playlist {
+            return self.outline_faults(playlist);
+        }
         if let Some(path) = &self.faults.schedule_file {
             return self.read_schedule(path);
         }
@@ -75,14 +78,18 @@ impl Plan {
     /// The fault of the scenario `minority-down`.
     pub fn minority_fault(&self) -> Result<LastFault, Obstacle> {
         let Some(last) = self.faults.draw_last_fault(&self.system, self.seed) else {
-            let layout = Layout::of(self);
+            let layout = self.layout();
             layout.clusters(3)?;
             if layout.services.iter().all(|it| !it.promises_failover()) {
                 return Err(Obstacle::Needs("`contract.serves-without`"));
             }
             return Err(layout.obstacle_for(FaultKind::Pause));
         };
+        self.check_survivors_are_judged()?;
+        Ok(last)
+    }
 
+    pub(crate) fn check_survivors_are_judged(&self) -> Result<(), Obstacle> {
         // These have no clients that could tell whether the other nodes serve.
         if matches!(self.checks.judge, Judge::Detection | Judge::Tests) {
             return Err(Obstacle::WORKLOAD);
@@ -91,12 +98,17 @@ impl Plan {
         if self.system.info.is_built_in() && !self.system.set.is_empty() {
             return Err(Obstacle::Needs("a run without --set"));
         }
-        Ok(last)
+        Ok(())
     }
 
     /// Whether the next fault waits until the system works again.
     pub fn is_paced(&self) -> bool {
-        self.faults.has_scripts() || self.faults.asks_for_pace || self.has_slow_pace()
+        self.faults.has_steps() || self.faults.asks_for_pace || self.has_slow_pace()
+    }
+
+    /// Whether its campaign file lists scripts. Otherwise times say all, and the file names a schedule.
+    pub fn is_recorded_as_scripts(&self) -> bool {
+        self.faults.schedule_file.is_none() && self.is_paced()
     }
 
     /// Whether the system has started slowly, and the user has set no pace.

@@ -1,5 +1,6 @@
 //! The part of a plan that says which system runs, and with which nodes.
 
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,8 +21,7 @@ use super::types::{NetKind, SettingArg};
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct SystemPlan {
-    /// The system's name, or the full path of its manifest, so that a run can be repeated from any
-    /// folder.
+    /// The system's name, or the full path of its manifest.
     pub source: String,
     pub info: SystemInfo,
     pub bug: Option<String>,
@@ -90,6 +90,11 @@ impl SystemPlan {
 
     pub fn name(&self) -> &str {
         &self.info.name
+    }
+
+    /// The folder of its description, if that is one of the user's.
+    pub fn folder(&self) -> Option<&Path> {
+        self.info.file().filter(|it| it.is_absolute())?.parent()
     }
 
     /// Its services. A manifest with `[node]` and a built-in system have one.

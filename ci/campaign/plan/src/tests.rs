@@ -19,7 +19,7 @@ fn a_campaign_is_read_back_as_it_was_written() {
         json!({ "system": "mvcc", "faults": "none", "zipf": true, "rate": 0.5 }),
     ] {
         let mut written = resolved(fields).unwrap();
-        std::fs::write(&path, written.to_toml().unwrap()).unwrap();
+        std::fs::write(&path, written.to_toml(folder.path()).unwrap()).unwrap();
         written.faults.asks_for_pace = written.is_paced();
         written.faults.schedule_file = Some(folder.path().join("schedule.json"));
         // What was written says how long it lasts, and names its faults.

@@ -20,17 +20,28 @@ pub struct LoadTime {
 }
 
 impl LoadTime {
+    /// The rounds of scripts decide the length. However quick they are, clients need a second to meet.
+    pub const FOR_ROUNDS: LoadTime = LoadTime {
+        length: Time(Duration::from_secs(1)),
+        can_grow: true,
+        least: Duration::ZERO,
+    };
+
     /// The time that the user or the workload asks for.
     pub fn requested(options: &UserOptions, workload: &WorkloadInfo) -> anyhow::Result<LoadTime> {
-        let Some(length) = options.time else {
-            return Ok(LoadTime::usual(workload));
-        };
-        require_positive("--time", length)?;
-        Ok(LoadTime {
+        match options.time {
+            Some(length) => require_positive("--time", length).map(|()| LoadTime::fixed(length)),
+            None if options.scenario.is_empty() => Ok(LoadTime::usual(workload)),
+            None => Ok(LoadTime::FOR_ROUNDS),
+        }
+    }
+
+    pub fn fixed(length: Time) -> LoadTime {
+        LoadTime {
             length,
             can_grow: false,
             least: Duration::ZERO,
-        })
+        }
     }
 
     pub fn usual(workload: &WorkloadInfo) -> LoadTime {

@@ -7,6 +7,7 @@ use std::time::Duration;
 use tribunal_nemesis::process::ExitEvent;
 use tribunal_nemesis::schedule::LastFault;
 use tribunal_nemesis::{FaultReport, Healing, node_name};
+use tribunal_report::rounds::RoundReport;
 use tribunal_report::scenarios::ScenarioReport;
 use tribunal_runtime::adapter::NodeNumber;
 use tribunal_terminal::output::joined;
@@ -27,6 +28,11 @@ pub struct Course {
     // The load.
     pub faults: Vec<FaultReport>,
     pub scenarios: Vec<ScenarioReport>,
+    pub rounds: Vec<RoundReport>,
+    /// The reason why a script of the plan has not had its rounds.
+    pub unreached: Option<String>,
+    /// The time of the history at which a check during the load first saw a violation.
+    pub violation_seen: Option<Duration>,
     /// Set if the system did not work again after a scenario, which ended the load.
     pub breakdown: Option<Breakdown>,
     /// How long the cluster served, unless a violation or a flood ended the load.
@@ -108,7 +114,7 @@ impl Course {
 #[derive(Clone, Debug)]
 pub struct Breakdown {
     /// The name of the scenario that had ended, if any.
-    pub after: Option<&'static str>,
+    pub after: Option<String>,
     pub symptom: Symptom,
     /// The time of the history in which the check waited for it to end.
     pub time: Range<Duration>,
@@ -142,7 +148,7 @@ impl Breakdown {
             Symptom::NoFailover => "the remaining nodes acknowledged no write",
         };
         let time = HumanTime(length(&self.time));
-        match self.after {
+        match &self.after {
             Some(scenario) => format!("{what} for {time} after the scenario {scenario}"),
             None => format!("{what} for {time} after a fault"),
         }
@@ -183,6 +189,8 @@ pub struct MinorityLoss {
     pub last: LastFault,
     /// The number of all nodes.
     pub nodes: usize,
+    /// The time of the history at which the wait began.
+    pub began: Duration,
     /// The time until all of them had answered, or until the limit.
     pub time: Duration,
     /// What did not work until the end; empty if they serve.
@@ -190,6 +198,10 @@ pub struct MinorityLoss {
 }
 
 impl MinorityLoss {
+    pub fn waited(&self) -> Range<Duration> {
+        self.began..self.began + self.time
+    }
+
     /// Describes them: `3 of 5 nodes after n1 was killed`.
     pub fn describe(&self, did: &str) -> String {
         let how = self.last.fault.info().nodes_were;

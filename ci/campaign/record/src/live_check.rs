@@ -13,6 +13,9 @@ pub trait LiveCheck: Send + Sync {
     /// words.
     fn await_violation(&self) -> BoxFuture<'_, String>;
 
+    /// Checks the whole history so far, if its checker cannot follow events and needs no final reads.
+    fn is_refuted_so_far(&self) -> BoxFuture<'_, bool>;
+
     /// Finds the stale and eventual reads that are not right yet. If there are `suspects`, the other
     /// keys are not checked.
     fn find_backlog(

@@ -102,7 +102,7 @@ impl TrialCluster {
             requests: self.requests.clone(),
         };
         write(&folder.join(KEPT), &serde_json::to_string_pretty(&kept)?)?;
-        write(&folder.join(OPTIONS), &self.plan.to_toml()?)?;
+        write(&folder.join(OPTIONS), &self.plan.to_toml(&folder)?)?;
 
         // A container starts only within a run.
         for (plan, copy) in plans.iter().zip(&copies).filter(|_| !has_containers) {

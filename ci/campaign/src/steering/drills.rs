@@ -5,11 +5,21 @@
 //! since their kills may meet other timing.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
+use std::time::Duration;
 
-use tribunal_nemesis::{FaultKind, FileAction, Node};
+use rand::RngExt;
+use rand::seq::SliceRandom;
+use rand_chacha::ChaCha8Rng;
+use tribunal_nemesis::{FILE_KIND_PREFIX, FaultKind, FileAction, Node, parse_node};
+use tribunal_plan::Plan;
 use tribunal_report::moments::{Moment, MomentLead, Outage};
+use tribunal_scripts::scenarios::generated_step;
+use tribunal_scripts::step::quote;
+use tribunal_scripts::{Playlist, Script};
 use tribunal_workload::Sizes;
 
+use super::ranking::kinds_at;
 use super::sightings::LeadSightings;
 
 /// A file that appears only once may belong to the start of the load.
@@ -17,6 +27,21 @@ const ROLLOVER_SIGHTINGS_MIN: u64 = 2;
 
 /// The backlog must take longer to apply than a store waits between flushes: 100 ms, for etcd.
 const BACKLOG_SECONDS: u16 = 5;
+
+/// A kill must leave a flush from within the catch-up, and a flush may take two syncs: data, then header.
+const CATCH_UP_ORDINALS: RangeInclusive<u64> = 2..=3;
+
+/// One in four kills at the right call showed etcd-io/etcd#13766.
+const KILLS: usize = 12;
+
+/// The check after a round does not see whether a standby streams again.
+const REST: &str = "sleep 3s";
+
+/// Under full load, even a large segment is full by then.
+const CALL_WITHIN: &str = "10s";
+
+/// A shorter load has no room for a second kill, and a usual attack tries a single one anyway.
+const LOAD_MIN: Duration = Duration::from_secs(20);
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum DrillKind {
@@ -39,6 +64,50 @@ pub struct Drill {
 pub struct DrillQueue {
     waiting: Vec<Drill>,
     known: BTreeSet<(Node, Moment)>,
+}
+
+impl Drill {
+    /// One script for each kill, which take the moments in turn. `None` if this soak cannot have them.
+    pub fn write_scripts(mut self, usual: &Plan, rng: &mut ChaCha8Rng) -> Option<Playlist> {
+        let node = parse_node(&self.lead.node)?;
+        let can_go = |outage: &Outage| usual.kinds_for(node).contains(&outage.fault);
+        let has_faults =
+            kinds_at(usual, node).contains(&FaultKind::Kill) && self.lead.outage.iter().all(can_go);
+        if !has_faults || !usual.time.can_grow && usual.time.length.0 < LOAD_MIN {
+            return None;
+        }
+
+        // There may be more moments than kills.
+        self.moments.shuffle(rng);
+        let moments = self.moments.iter().cycle().take(KILLS);
+        let scripts = moments.map(|moment| self.write_script(moment, rng));
+        scripts.collect::<Option<_>>().map(Playlist::new)
+    }
+
+    fn write_script(&self, moment: &Moment, rng: &mut ChaCha8Rng) -> Option<Script> {
+        let (node, call) = (&self.lead.node, moment.action?);
+        let files = quote(&format!("{FILE_KIND_PREFIX}{}", moment.pattern));
+        let kill =
+            format!("kill {node} --file {files} --within {CALL_WITHIN} --for 200ms --after {call}");
+
+        let (name, steps): (_, &[&str]) = match self.kind {
+            DrillKind::Rollover => ("rollover", &[REST, &kill]),
+            DrillKind::CatchUp => (
+                "catch-up",
+                &[
+                    REST,
+                    &format!("partition {node} --cut reset"),
+                    &format!("hold {BACKLOG_SECONDS}s"),
+                    &format!("{kill}:{} --at 0s", rng.random_range(CATCH_UP_ORDINALS)),
+                    "heal",
+                ],
+            ),
+        };
+        Some(Script::generated(
+            name,
+            steps.iter().copied().map(generated_step).collect(),
+        ))
+    }
 }
 
 impl DrillQueue {
@@ -186,6 +255,53 @@ mod tests {
             }
         }
         all
+    }
+
+    fn drilled(kind: DrillKind, options: serde_json::Value) -> Option<Vec<String>> {
+        let usual = tribunal_plan::testing::resolved(options).unwrap();
+        let flush = Moment {
+            action: Some(FileAction::Sync),
+            ..tribunal_report::testing::line("db")
+        };
+        let drill = Drill {
+            kind,
+            lead: kind.lead_like(&tribunal_report::testing::lead_at("n3")),
+            moments: vec![flush],
+        };
+
+        let playlist = drill.write_scripts(&usual, &mut rand::SeedableRng::seed_from_u64(1))?;
+        let faults = usual
+            .with_playlist(playlist, None)
+            .load_schedule()
+            .unwrap()
+            .faults;
+        Some(
+            faults
+                .iter()
+                .map(|it| format!("{} {}", it.fault, it.targets))
+                .collect(),
+        )
+    }
+
+    #[test]
+    fn a_drill_repeats_its_lead_before_each_kill_and_keeps_to_the_flags() {
+        use serde_json::json;
+
+        let rollovers = drilled(DrillKind::Rollover, json!({ "system": "raft" }));
+        assert_eq!(rollovers.unwrap(), ["kill n3"; 12]);
+
+        let catch_ups = |options| drilled(DrillKind::CatchUp, options);
+        assert_eq!(
+            catch_ups(json!({ "system": "raft", "time": "25s" })).unwrap(),
+            ["partition n3", "kill n3"].repeat(12)
+        );
+        assert_eq!(catch_ups(json!({ "system": "raft", "time": "15s" })), None);
+        for faults in ["kill", "partition"] {
+            assert_eq!(
+                catch_ups(json!({ "system": "raft", "faults": faults })),
+                None
+            );
+        }
     }
 
     #[test]

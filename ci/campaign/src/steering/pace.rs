@@ -11,9 +11,6 @@ const REJOIN: Duration = Duration::from_millis(1_500);
 const ATTACK_TIME: Duration = Duration::from_secs(30);
 const AIMS_MAX: usize = 12;
 
-/// A drill gets more time: one in four kills at the right call showed etcd-io/etcd#13766.
-const DRILL_TIME: Duration = Duration::from_secs(120);
-
 /// The least time between the end of an outage and the end of the load.
 const CALM_END: Duration = Duration::from_secs(1);
 
@@ -42,14 +39,6 @@ impl SteeringPace {
         let free_time = ATTACK_TIME.max(self.least_load).max(outage);
         let time = self.fixed_load.map_or(free_time, |load| load / 2);
         (time.div_duration_f64(self.recovery) as usize).clamp(2, AIMS_MAX)
-    }
-
-    /// The number of kills in a drill, if each takes this time.
-    pub fn drill_kills(self, round: Duration) -> u32 {
-        let time = self
-            .fixed_load
-            .map_or(DRILL_TIME, |load| load.saturating_sub(CALM_END));
-        (time.div_duration_f64(round) as u32).min(AIMS_MAX as u32)
     }
 
     pub fn has_room_until(self, end: Duration) -> bool {

@@ -4,7 +4,6 @@
 //!   explore   load ── away ── back ── away for longer ── back ── …
 //!   attack    load ── away ── back ─┬─ kill at moment A ── restart ─┬─ kill at moment B ── …
 //!                                   '── all aimed faults wait ──────'
-//!   drill     load ── away, if it needs that ── kill at moment A ── restart ── the same again ── …
 //! ```
 //!
 //! A node that is ended while it catches up must begin again. So one outage serves several aimed
@@ -15,7 +14,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use rand::RngExt;
-use rand::seq::{IndexedRandom, SliceRandom};
+use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
 use tribunal_nemesis::schedule::{Precursor, Schedule, ScheduledFault, Targets, TriggerEvent};
 use tribunal_nemesis::{Cut, FILE_KIND_PREFIX, FaultKind, Node, Shape, parse_node};
@@ -23,9 +22,8 @@ use tribunal_plan::Plan;
 use tribunal_report::files::SCHEDULE;
 use tribunal_report::moments::{Aim, Moment, MomentLead, Outage};
 
-use super::drills::{Drill, DrillKind};
 use super::pace::SteeringPace;
-use super::ranking::{Attack, kinds_at};
+use super::ranking::Attack;
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -52,15 +50,6 @@ const SILENCED_FOR: Duration = Duration::from_secs(2);
 
 /// A pair that was tried before waits for one of this many calls.
 const REPEAT_ORDINAL_MAX: u64 = 4;
-
-/// A single kill at a moment is what a usual attack tries anyway.
-const DRILL_KILLS_MIN: u32 = 2;
-
-/// Before each round of a drill, the load and the replication must be under way again.
-const DRILL_REST: Duration = Duration::from_secs(3);
-
-/// A kill must leave a flush from within the catch-up, and a flush may take two syncs: data, then header.
-const CATCH_UP_ORDINALS: RangeInclusive<u64> = 2..=3;
 
 /// The leader changes this often at the end of an outage, if there is time.
 const LEADER_CHANGES: u32 = 3;
@@ -136,49 +125,6 @@ pub fn attack(
         faults.push(fault);
     }
     checked(usual, faults, length)
-}
-
-/// Repeats a lead before each kill, and takes its moments in turn. `None` if the run is not possible.
-pub fn drill(
-    usual: &Plan,
-    mut drill: Drill,
-    pace: SteeringPace,
-    rng: &mut ChaCha8Rng,
-) -> Option<SteeredSchedule> {
-    let node = parse_node(&drill.lead.node)?;
-    if !kinds_at(usual, node).contains(&FaultKind::Kill) {
-        return None;
-    }
-
-    let outage = drill.lead.outage.as_ref();
-    let away = outage.map_or(Duration::ZERO, Outage::length);
-    let round = DRILL_REST + away + pace.recovery;
-    let kills = pace.drill_kills(round);
-    if kills < DRILL_KILLS_MIN {
-        return None;
-    }
-
-    let ordinals = match drill.kind {
-        DrillKind::Rollover => 1..=1,
-        DrillKind::CatchUp => CATCH_UP_ORDINALS,
-    };
-    // There may be more moments than kills.
-    drill.moments.shuffle(rng);
-
-    let mut faults = Vec::new();
-    for (place, moment) in (0..kills).zip(drill.moments.into_iter().cycle()) {
-        let at = DRILL_REST + round * place;
-        if let Some(outage) = outage {
-            faults.extend(keep_away(usual, outage, at, away)?);
-        }
-        let aim = Aim {
-            moment,
-            fault: FaultKind::Kill,
-        };
-        let kill = aimed_fault(usual, &aim, ordinals.clone(), (node, at + away), rng)?;
-        faults.push(kill);
-    }
-    checked(usual, faults, pace.load_for(round * kills + CATCH_UP))
 }
 
 /// Whether this soak can repeat a lead. An earlier one may have had more nodes, faults or time.
@@ -346,48 +292,6 @@ mod tests {
         let faults =
             faults.map(|it| format!("{} {}-{}", it.targets, it.at.as_secs(), it.end().as_secs()));
         Some(Vec::from_iter(faults).join(", "))
-    }
-
-    fn drilled(kind: DrillKind, options: Value) -> Option<Vec<String>> {
-        use rand::SeedableRng;
-        use tribunal_nemesis::FileAction;
-        use tribunal_report::testing::{lead_at, line};
-
-        let usual = resolved(options).unwrap();
-        let pace = SteeringPace::new(&usual, Duration::from_millis(500), Duration::ZERO);
-        let flush = Moment {
-            action: Some(FileAction::Sync),
-            ..line("db")
-        };
-        let planned = Drill {
-            kind,
-            lead: kind.lead_like(&lead_at("n3")),
-            moments: vec![flush],
-        };
-
-        let faults = drill(&usual, planned, pace, &mut ChaCha8Rng::seed_from_u64(1))?.faults;
-        let faults = faults.iter().map(|it| format!("{} {:?}", it.fault, it.at));
-        Some(faults.collect())
-    }
-
-    #[test]
-    fn a_drill_repeats_its_lead_before_each_kill_and_keeps_to_the_flags() {
-        let rollovers = drilled(DrillKind::Rollover, json!({ "system": "raft" })).unwrap();
-        assert_eq!(rollovers.len(), 12);
-        assert_eq!(rollovers[..2], ["kill 3s", "kill 8s"]);
-
-        let catch_ups = |options| drilled(DrillKind::CatchUp, options);
-        assert_eq!(
-            catch_ups(json!({ "system": "raft", "time": "25s" })).unwrap(),
-            ["partition 3s", "kill 8s", "partition 13s", "kill 18s"]
-        );
-        assert_eq!(catch_ups(json!({ "system": "raft", "time": "15s" })), None);
-        for faults in ["kill", "partition"] {
-            assert_eq!(
-                catch_ups(json!({ "system": "raft", "faults": faults })),
-                None
-            );
-        }
     }
 
     #[test]

@@ -50,8 +50,11 @@ function leaderLane(node) {
 
 const maintenanceLane = ({ name }) => `maintenance: ${name}`;
 
+const rounds = verdict.rounds ?? [];
+
 const faultLanes = gathered.faults.flatMap(lanesOf);
 const lanes = [...new Set([
+  ...(rounds.length > 0 ? ['scenario'] : []),
   ...gathered.leaders.map(({ node }) => leaderLane(node)),
   ...namedNodes,
   ...faultLanes.filter(isEdge).sort(),
@@ -162,7 +165,30 @@ function drawLanes() {
     const name = [...withTerm, withHost(node), node].find(words => paint.measureText(words).width + 4 < right - left);
     if (name) text(name, left + 3, top + 10, colours.ink);
   }
+  drawRounds();
   drawMaintenance();
+}
+
+// The round of the violation has a frame, and one that missed a wait is pale.
+function drawRounds() {
+  const top = 2;
+  const failed = rounds[verdict.failed_in?.suspects[0]];
+  for (const round of rounds) {
+    const left = Math.max(x(round.from_ms), LEFT);
+    const wide = Math.min(x(round.until_ms), width()) - left;
+    if (wide < 0) continue;
+
+    paint.fillStyle = `hsl(210 25% 55% / ${round.missed_step ? 0.15 : 0.45})`;
+    paint.fillRect(left, top, Math.max(wide, 1), LANE - 3);
+    if (round === failed) {
+      paint.strokeStyle = colours.ink;
+      paint.strokeRect(left, top, wide, LANE - 3);
+    }
+
+    const names = [`${round.scenario}, round ${round.round}`, round.scenario];
+    const name = names.find(words => paint.measureText(words).width + 4 < wide);
+    if (name) text(name, left + 3, top + 10, colours.ink);
+  }
 }
 
 // A command that failed has the colour of an unknown outcome.

@@ -52,6 +52,7 @@ byId('why').append(...quoting(broken.length > 0 ? broken.map(check => check.says
   : verdict.reason ?? `${verdict.operations?.ok ?? count} operations took effect, and no check failed`));
 
 for (const [name, value] of [
+  ['failed in', verdict.failed_in?.says],
   ['program', verdict.program?.path ?? undefined],
   ['version', verdict.program && !verdict.program.images ? verdict.program.version ?? 'unknown' : undefined],
   ...(verdict.program?.images ?? []).map(image => [`image of ${image.service}`, `${image.name} ${image.id.slice(7, 19)}`]),
@@ -143,6 +144,12 @@ if (idle.length > 0) {
   })));
 }
 
+const failedRound = rounds[verdict.failed_in?.suspects[0]];
+table(byId('faults'), 'The round of the violation', ['step', 'at', 'does'], (failedRound?.steps ?? []).map(({ says, from_ms: from }, position) => ({
+  cells: [String(position + 1), from === null ? 'not reached' : lengthOf(from), says],
+  from: failedRound.from_ms,
+  until: failedRound.until_ms,
+})));
 table(byId('faults'), 'Scenarios', ['scenario', 'result', 'times', 'reason'], (verdict.scenarios ?? []).map(scenario => ({
   cells: [
     scenario.name,

@@ -161,7 +161,7 @@ pub struct ReplayArgs {
     /// Folder for the results of runs [default: the folder that holds RUN]
     #[arg(long, short, value_name = "DIR")]
     pub out: Option<PathBuf>,
-    /// Run it N times: a failure may depend on timing that no seed controls
+    /// Run it N times, and count the runs that fail
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = in_range(1..=u32::MAX))]
     pub times: u32,
 }

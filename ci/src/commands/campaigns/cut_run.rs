@@ -52,7 +52,10 @@ pub fn describe(plan: &Plan, report: Option<&RunReport>, spent: Duration) -> Cut
 fn time_after_start(plan: &Plan, report: &RunReport, spent: Duration) -> Duration {
     // A slow start extends the load, which only the run's folder shows.
     let recorded = read_plan(&report.run, "soak").ok();
-    let plan = recorded.as_ref().unwrap_or(plan);
+    let plan = recorded
+        .as_ref()
+        .filter(|it| it.time.length.0 > plan.time.length.0)
+        .unwrap_or(plan);
 
     let phases = report.phases.iter().filter(|it| it.phase > Phase::Start);
     let after_start: f64 = phases.map(|it| it.seconds).sum();

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | [`args`] | the flags of all of them |
 //! | [`run`] | `run`, `soak` and `replay` |
+//! | [`mod@replay`] | the runs of `replay` for a failure, and its answer |
 //! | [`single`], [`series`] | one run with its pages; seed after seed |
 //! | [`cut_run`] | the run of a soak that `--for` has cut short |
 //! | [`shrink`], [`crashes`], [`adapter_check`] | the commands of these names |
@@ -23,6 +24,8 @@ mod crashes;
 mod cut_run;
 #[cfg(unix)]
 mod path_replay;
+#[cfg(unix)]
+mod replay;
 #[cfg(unix)]
 mod run;
 #[cfg(unix)]

@@ -4,6 +4,7 @@ use std::path::Path;
 use std::time::Instant;
 
 use tribunal_campaign::crashes::KEPT;
+use tribunal_campaign::replay::plan_runs;
 use tribunal_campaign::run::FaultSource;
 use tribunal_campaign::{block_on, read_plan};
 use tribunal_cluster::prepare_machine;
@@ -18,12 +19,16 @@ use tribunal_terminal::interrupt::Interrupt;
 use tribunal_terminal::output::{self, Detail, OutputFormat};
 use tribunal_terminal::program;
 
+use super::replay::{ReplayReport, run_until_failure};
 use super::series::{self, RunSeries};
 use super::{ReplayArgs, RunArgs, SoakArgs, crashes, path_replay, single};
 
 pub fn run(args: RunArgs, format: OutputFormat, detail: Detail) -> anyhow::Result<Conclusion> {
     let began = Instant::now();
     let plan = prepare_machine(args.common.campaign()?, args.leave_running)?;
+    if args.common.campaign.is_some() {
+        single::print_system_folder(&plan);
+    }
     let out = &args.common.out;
     if args.seed_count == 1 {
         return run_and_show(&plan, out, args.leave_running, format, detail, began);
@@ -70,22 +75,35 @@ pub fn replay(
         return crashes::replay(&args, format);
     }
     let plan = prepare_machine(read_plan(&args.run, "replay")?, false)?;
+    single::print_system_folder(&plan);
     note_changed_images(&plan, &args.run);
     let out = folder::out_for(args.out.clone(), &args.run);
-    let verdict = match args.times {
-        1 => run_and_show(&plan, &out, false, format, detail, began)?,
-        times => run_series(&plan, &out, (times, 0), format)?,
-    };
-    let before = SavedReport::of_run(&args.run).and_then(|report| report.verdict);
-    let may_refute = || Ok::<_, anyhow::Error>(plan.system.is_promised(&plan.load_schedule()?));
-    if before == Some(Conclusion::Invalid) && verdict != Conclusion::Invalid && may_refute()? {
-        let (run, program) = (output::shell_path(&args.run), program::name());
-        eprintln!(
-            "note: the original run was invalid, and this one is not; `{program} verify {run}` shows the \
-             evidence, and `{program} replay {run} --times 20` tries more often"
-        );
+
+    let failure =
+        SavedReport::of_run(&args.run).filter(|it| it.verdict == Some(Conclusion::Invalid));
+    let plans = failure.map(|it| plan_runs(&plan, &it)).transpose()?;
+    match (plans, args.times) {
+        (None, 1) => run_and_show(&plan, &out, false, format, detail, began),
+        (None, times) => run_series(&plan, &out, (times, 0), format),
+        (Some(plans), 1) => block_on(async {
+            let replay = run_until_failure(&plans, &out, listen_for_interrupt()?, began).await?;
+            output::emit(format, &replay, || show_replay(&replay, detail))?;
+            Ok(replay.report.verdict)
+        })?,
+        (Some(plans), times) => run_series(&plans[0], &out, (times, 0), format),
     }
-    Ok(verdict)
+}
+
+fn show_replay(replay: &ReplayReport, detail: Detail) -> String {
+    let mut lines = vec![show(&replay.report, detail), String::new()];
+    let folder = replay.report.system_folder.as_ref();
+    lines.extend(folder.map(|folder| format!("system:  {folder}")));
+    lines.extend(output::wrap_beside(
+        "replay:  ",
+        &replay.replayed.says,
+        output::summary_width(),
+    ));
+    lines.join("\n")
 }
 
 /// Says which images are not those of the original run.

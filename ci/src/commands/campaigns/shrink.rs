@@ -8,63 +8,56 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use anyhow::Context;
 use tribunal_campaign::run::FaultSource;
-use tribunal_campaign::shrink::plan::ShrinkPlan;
-use tribunal_campaign::shrink::search::{
-    self, FailRate, MARGIN, PlanOutcome, PlanRunner, SmallestPlan,
-};
+use tribunal_campaign::shrink::candidates::{first_tries, with_scripts};
+use tribunal_campaign::shrink::search::{self, PlanOutcome, PlanRunner, SmallestPlan};
+use tribunal_campaign::shrink::tally::RunTally;
+use tribunal_campaign::suspects::FailedScripts;
 use tribunal_campaign::{block_on, read_plan};
-use tribunal_checker::checkers::Checker;
 use tribunal_cluster::prepare_machine;
 use tribunal_cluster::progress::RunProgress;
+use tribunal_histories::escape::in_line;
 use tribunal_nemesis::netns::is_inside;
 use tribunal_plan::Plan;
 use tribunal_plan::folder::{self, resolve_link, write};
 use tribunal_plan::types::NetKind;
 use tribunal_report::files::{CAMPAIGN, LATEST, VERDICT};
-use tribunal_report::run::{
-    ASSERTIONS, INVARIANTS, LINEARIZABILITY, LIVENESS, LOG, RunReport, TESTS,
-};
+use tribunal_report::rounds::count_met;
+use tribunal_report::run::RunReport;
 use tribunal_report::saved::SavedReport;
 use tribunal_terminal::exit::{Conclusion, UsageError, usage};
 use tribunal_terminal::interrupt::Interrupt;
 use tribunal_terminal::output::{self, CliOutput, Detail, OutputFormat, shell_path, shell_word};
 use tribunal_terminal::program;
-use tribunal_terminal::units::{HumanTime, Time};
-use tribunal_workload::Judge;
+use tribunal_terminal::units::{HumanTime, Time, whole_millis};
 
-use self::report::{NotReproduced, OtherFinding, ShrinkReport, ShrinkSummary};
+use self::report::{
+    NotReproduced, OtherFinding, PlanSize, ShrinkReport, ShrinkSummary, SuiteAdvice,
+};
 use self::target::Target;
 use super::{ShrinkArgs, single};
 
-/// The estimated time of a run besides its load, until one was measured.
+/// The estimated time of a run besides its rounds, until one was measured.
 const RUN_OVERHEAD: Duration = Duration::from_secs(2);
 
 pub fn run(args: &ShrinkArgs, format: OutputFormat, detail: Detail) -> anyhow::Result<Conclusion> {
     let began = Instant::now();
     let recorded = read_plan(&args.run, "shrink")?;
-    let (target, load) = failed_check(&args.run, &recorded.system.source)?;
-    let checker = target.checker.as_str();
+    let (target, original) = failed_check(&args.run, &recorded.system.source)?;
     let mut whole = prepare_machine(recorded, false)?;
-    if is_inside() {
+    single::print_system_folder(&whole);
+    if is_inside() && !whole.system.info.shares_ports() {
         // Without the fault that needs the switch, nodes would be connected in another way.
         whole.system.net = NetKind::Switch;
     }
-    let mut before = ShrinkPlan::new(&whole, whole.load_schedule()?);
-    if let Some(stopped) = load.map(|load| load + MARGIN)
-        && stopped < before.time
-    {
-        // The original run ended before later faults began.
-        before = before.within(Duration::ZERO, stopped);
-    }
-    // Only liveness is checked after the heal.
-    before.last = before.last.filter(|_| checker == LIVENESS);
-    let is_order = matches!(whole.checks.judge, Judge::History(Checker::Order(_)));
-    let is_watched = [TESTS, LOG, ASSERTIONS, INVARIANTS].contains(&checker);
-    whole.checks.stop_on_invalid |= is_order && checker == LINEARIZABILITY || is_watched;
     // The first wrong read does not show its kind. Later reads and probes do.
-    whole.checks.stop_on_invalid &= target.kind.is_none();
+    whole.checks.stop_on_invalid = false;
+
+    let load = original.load_time().unwrap_or(whole.time.length.0);
+    let failed = FailedScripts::of(&whole, &original)?;
+    let before = PlanSize::of(&with_scripts(&whole, failed.all.clone()), load);
+    let plans = first_tries(&whole, failed, load);
+
     let out = folder::out_for(args.out.clone(), &args.run);
     // Resolve `latest` now, because new runs will change it.
     let from = resolve_link(&args.run);
@@ -75,10 +68,9 @@ pub fn run(args: &ShrinkArgs, format: OutputFormat, detail: Detail) -> anyhow::R
     let limit = args.time_limit;
     eprintln!("{}: the check {target} failed; {before}", from.display());
     eprintln!(
-        "looking for a smaller campaign that still fails, for at most {limit}; Ctrl-C keeps the smallest so far"
+        "looking for a short script that fails soon, for at most {limit}; Ctrl-C keeps the smallest so far"
     );
     let mut runs = ShrinkRunner {
-        whole,
         out,
         target,
         interrupt,
@@ -86,7 +78,7 @@ pub fn run(args: &ShrinkArgs, format: OutputFormat, detail: Detail) -> anyhow::R
         limit: limit.0,
         overhead: RUN_OVERHEAD,
         failing: None,
-        step: "the same again",
+        step: "the suspects",
         before_step: (0, 0),
         count: 0,
         failed: None,
@@ -95,35 +87,35 @@ pub fn run(args: &ShrinkArgs, format: OutputFormat, detail: Detail) -> anyhow::R
         refused: None,
         is_time_up: false,
     };
-    let tally = match search::find_smallest(&mut runs, before.clone(), args.tries) {
-        Ok(found) => {
-            let shrunk = runs.finish(from, before, found)?;
-            output::emit(format, &shrunk, || shrunk.show(detail))?;
-            return Ok(Conclusion::Invalid);
-        }
-        Err(tally) => tally,
-    };
+    if let Some(found) = search::find_smallest(&mut runs, &plans, args.tries) {
+        let shrunk = runs.finish(from, before, found)?;
+        output::emit(format, &shrunk, || shrunk.show(detail))?;
+        return Ok(Conclusion::Invalid);
+    }
+
     if let Some(latest) = latest {
         folder::point_latest(&runs.out, &latest);
     }
-    if let Some(error) = runs.refused {
+    if let Some(error) = runs.refused
+        && runs.count == 0
+    {
         return Err(error);
     }
     let not_again = NotReproduced {
         run: from,
-        tries: tally.runs,
+        tries: runs.count,
     };
     let reason = match runs.interrupt.is_set() {
         true => format!("interrupted before the check {} failed again", runs.target),
-        false => not_again.reason(&runs.target.to_string(), args),
+        false => not_again.reason(&runs.target.to_string(), args, runs.is_time_up),
     };
     let shown = format!("verdict: unknown: {reason}");
     let (verdict, time) = (Conclusion::Unknown, began.elapsed());
     CliOutput::new("shrink", verdict, Some(reason), time, not_again).print(format, |_| shown)
 }
 
-/// The first checker that refuted a run, and the length of the load.
-fn failed_check(run: &Path, system: &str) -> anyhow::Result<(Target, Option<Duration>)> {
+/// The first checker that refuted a run, and its report.
+fn failed_check(run: &Path, system: &str) -> anyhow::Result<(Target, SavedReport)> {
     let (shown, program) = (shell_path(run), program::name());
     let file = run.join(VERDICT);
     let text = fs::read_to_string(&file).map_err(|error| {
@@ -134,8 +126,7 @@ fn failed_check(run: &Path, system: &str) -> anyhow::Result<(Target, Option<Dura
     })?;
     let report: SavedReport = serde_json::from_str(&text)
         .map_err(|error| usage(format!("{}: {error}", file.display())))?;
-    let mut refuted = report.checks_with(Conclusion::Invalid);
-    let Some(target) = refuted.find_map(Target::of) else {
+    let Some(target) = report.checks_with(Conclusion::Invalid).find_map(Target::of) else {
         let verdict = report.verdict.map_or("not there", Conclusion::word);
         refuse!(
             "{}: expected a run that failed, and its verdict is {verdict}; `{program} soak {}` \
@@ -144,20 +135,17 @@ fn failed_check(run: &Path, system: &str) -> anyhow::Result<(Target, Option<Dura
             shell_word(system)
         );
     };
-    let seconds = report.load_phase().map(|load| load.seconds);
-    let load = seconds.map(|seconds| Duration::from_millis((seconds * 1000.0).ceil() as u64));
-    Ok((target, load))
+    Ok((target, report))
 }
 
 /// Runs plans, and keeps the folders of failed runs as long as they may be needed.
 struct ShrinkRunner {
-    whole: Plan,
     out: PathBuf,
     target: Target,
     interrupt: Interrupt,
     began: Instant,
     limit: Duration,
-    /// The time of the last run besides its load.
+    /// The time of the last run besides its rounds.
     overhead: Duration,
     /// The time of the last failing run, which may have ended early.
     failing: Option<Duration>,
@@ -177,42 +165,102 @@ struct ShrinkRunner {
 }
 
 impl PlanRunner for ShrinkRunner {
-    fn run(&mut self, plan: &ShrinkPlan, spare: u32) -> PlanOutcome {
-        let whole = plan.time + self.overhead;
-        let each = self.failing.map_or(whole, |failing| failing.min(whole));
-        let needed = whole + each.saturating_mul(spare);
-        let left = self.limit.saturating_sub(self.began.elapsed());
-        if self.interrupt.is_set() || needed > left {
-            self.is_time_up |= needed > left;
+    fn run(&mut self, plan: &Plan, spare: u32) -> PlanOutcome {
+        let Some(time) = self.time_for(plan, spare) else {
+            self.is_time_up |= !self.interrupt.is_set();
             return PlanOutcome::TimeUp;
-        }
-        let report = match self.execute(plan) {
+        };
+        let report = match self.execute(plan, time) {
             Ok(report) => report,
             Err(error) => {
                 if error.downcast_ref::<UsageError>().is_none() {
                     eprintln!("a run could not be finished, and does not count: {error:#}");
                 }
                 self.refused = Some(error);
-                return PlanOutcome::Refused;
+                return PlanOutcome::NoTest;
             }
         };
         self.count += 1;
-        let load = report.load_phase();
-        let load = Duration::from_secs_f64(load.map_or(0.0, |load| load.seconds));
+        let mut tally = tally_rounds(&report);
         let took = Duration::from_secs_f64(report.seconds);
-        self.overhead = took.saturating_sub(load);
-        if report
-            .checks
-            .iter()
-            .any(|check| self.target.is_met_by(check))
-        {
+        self.overhead = took.saturating_sub(tally.time);
+
+        if self.has_target(&report) {
+            tally.fails = 1;
+            tally.early_fails = report.rounds.is_empty().into();
             self.failing = Some(took);
             match self.failed {
                 None => self.failed = Some(report),
                 Some(_) => self.discard(&report),
             }
-            return PlanOutcome::Fails(load);
+            return PlanOutcome::Ran(tally);
         }
+
+        let verdict = report.verdict;
+        self.keep_other_finding(report);
+        // A load that was cut short proves nothing against its plan.
+        self.is_time_up |= time < plan.time.length.0;
+        match verdict {
+            _ if self.interrupt.is_set() || time < plan.time.length.0 => PlanOutcome::TimeUp,
+            Conclusion::Unknown => PlanOutcome::NoTest,
+            Conclusion::Valid | Conclusion::Invalid => PlanOutcome::Ran(tally),
+        }
+    }
+
+    fn begin_step(&mut self, name: &'static str) {
+        let (runs, kept) = self.before_step;
+        if self.count > runs && self.kept.len() == kept {
+            let runs = self.count - runs;
+            self.print_step(&format!("nothing smaller fails as soon; runs: {runs}"));
+        }
+        self.before_step = (self.count, self.kept.len());
+        self.step = name;
+    }
+
+    fn on_decision(&mut self, plan: &Plan, tally: RunTally, is_kept: bool) {
+        let Some(report) = self.failed.take() else {
+            return;
+        };
+        if !is_kept {
+            return self.discard(&report);
+        }
+        self.kept.push(report);
+        let size = PlanSize::of(plan, tally.time_to_fail());
+        self.print_step(&format!("{size}; failed in {} rounds", tally.rate()));
+    }
+}
+
+impl ShrinkRunner {
+    /// The load that a plan can have if `spare` failing runs must follow. These get at most a third of
+    /// the limit. `None` if the rest is too short for a failure.
+    fn time_for(&self, plan: &Plan, spare: u32) -> Option<Duration> {
+        let failing = self.failing.unwrap_or(self.overhead);
+        let reserve = failing.saturating_mul(spare).min(self.limit / 3);
+        let left = self.limit.checked_sub(self.began.elapsed() + reserve)?;
+        if self.interrupt.is_set() || left <= failing.max(self.overhead) {
+            return None;
+        }
+        Some(plan.time.length.0.min(whole_millis(left - self.overhead)))
+    }
+
+    /// A run that stops at its first violation may show another kind than the worst one of a long run. If
+    /// the suspects do, any kind of this checker counts.
+    fn has_target(&mut self, report: &RunReport) -> bool {
+        if report.checks.iter().any(|it| self.target.is_met_by(it)) {
+            return true;
+        }
+        if !self.kept.is_empty() || !has_failed(report, &self.target.checker) {
+            return false;
+        }
+        self.target.kind = None;
+        eprintln!(
+            "  the first violation is of another kind, so any failure of {} counts",
+            self.target
+        );
+        true
+    }
+
+    fn keep_other_finding(&mut self, report: RunReport) {
         match report.first_check(Conclusion::Invalid).map(|it| it.checker) {
             Some(other) if !self.others.iter().any(|known| has_failed(known, other)) => {
                 let run = report.run.display();
@@ -228,35 +276,8 @@ impl PlanRunner for ShrinkRunner {
             }
             _ => self.discard(&report),
         }
-        match self.interrupt.is_set() {
-            true => PlanOutcome::TimeUp,
-            false => PlanOutcome::Passes,
-        }
     }
 
-    fn begin_step(&mut self, name: &'static str) {
-        let (runs, kept) = self.before_step;
-        if self.count > runs && self.kept.len() == kept {
-            let runs = self.count - runs;
-            self.print_step(&format!("nothing smaller fails; runs: {runs}"));
-        }
-        self.before_step = (self.count, self.kept.len());
-        self.step = name;
-    }
-
-    fn on_decision(&mut self, plan: &ShrinkPlan, tally: FailRate, kept: bool) {
-        let Some(report) = self.failed.take() else {
-            return;
-        };
-        if !kept {
-            return self.discard(&report);
-        }
-        self.kept.push(report);
-        self.print_step(&format!("{plan}; failed in {tally}"));
-    }
-}
-
-impl ShrinkRunner {
     /// Prints the result of a step, and the elapsed share of the time.
     fn print_step(&self, what: &str) {
         let passed = HumanTime(self.began.elapsed()).to_string();
@@ -267,39 +288,36 @@ impl ShrinkRunner {
         folder::remove(&self.out, &report.run);
     }
 
-    fn execute(&self, plan: &ShrinkPlan) -> anyhow::Result<RunReport> {
-        let (smaller, schedule) = plan.apply_to(&self.whole)?;
+    fn execute(&self, plan: &Plan, time: Duration) -> anyhow::Result<RunReport> {
+        let mut smaller = plan.clone();
+        smaller.time.length = Time(time);
         let place = format!("{}, run {}", self.step, self.count + 1);
         let progress = RunProgress::new(Instant::now(), Some(place));
         let (out, interrupt) = (&self.out, self.interrupt.clone());
-        let run = single::run(
-            &smaller,
-            FaultSource::Schedule(schedule),
-            out,
-            false,
-            interrupt,
-            progress,
-        );
+        let run = single::run(&smaller, FaultSource::Plan, out, false, interrupt, progress);
         Ok(block_on(run)??.0)
     }
 
-    /// Keeps only the folder of the smallest run, and adds how often it fails.
+    /// Keeps only the folder of the smallest run, and makes its campaign file a test.
     fn finish(
         mut self,
         from: PathBuf,
-        before: ShrinkPlan,
+        before: PlanSize,
         found: SmallestPlan,
     ) -> anyhow::Result<ShrinkReport> {
         let mut report = self.kept.swap_remove(found.number);
         let others = self.kept.iter().chain(&self.failed);
         others.for_each(|other| self.discard(other));
         folder::point_latest(&self.out, &report.run);
-        let file = report.run.join(CAMPAIGN);
-        let text = fs::read_to_string(&file).context("read the smallest campaign")?;
-        let name = from.file_name().unwrap_or_default().to_string_lossy();
+
         let tally = found.tally;
-        let text = format!("# {name} made smaller. It failed in {tally}.\n{text}");
-        write(&file, &text)?;
+        let test = tally.make_test(&found.plan);
+        let name = in_line(&from.file_name().unwrap_or_default().to_string_lossy());
+        let heading = format!("# From {name}, with enough rounds to fail 99 times in 100.\n");
+        let campaign = heading + &test.to_short_toml(&report.run)?;
+        let file = report.run.join(CAMPAIGN);
+        write(&file, &campaign)?;
+
         report.command = "shrink";
         let others = self.others.iter().filter_map(|other| {
             Some(OtherFinding {
@@ -312,17 +330,39 @@ impl ShrinkRunner {
                 from,
                 checker: self.target.checker,
                 kind: self.target.kind,
-                tally,
+                fails: tally.fails,
+                runs: tally.runs,
+                failed_rounds: tally.rate(),
+                test: SuiteAdvice::new(&test, &file, tally.rounds_needed() * tally.round_time()),
                 again: format!("{} run --campaign {}", program::name(), shell_path(&file)),
                 before,
-                after: found.plan,
+                after: PlanSize::of(&test, tally.time_to_fail()),
                 tried: self.count,
                 seconds: self.began.elapsed().as_secs_f64(),
                 others: others.collect(),
             },
             report,
+            campaign,
             ended_by: self.is_time_up.then_some(Time(self.limit)),
         })
+    }
+}
+
+/// The tally of one run, without its verdict.
+fn tally_rounds(report: &RunReport) -> RunTally {
+    let rounds = &report.rounds;
+    let from_ms = rounds.first().map_or(0, |it| it.from_ms);
+    let until_ms = rounds.last().map_or(0, |it| it.until_ms);
+
+    // The failure itself may have kept the last round from its goal.
+    let earlier = &rounds[..rounds.len().saturating_sub(1)];
+    let missed = earlier.len() - count_met(earlier);
+    RunTally {
+        runs: 1,
+        rounds: (rounds.len() - missed) as u32,
+        missed_rounds: missed as u32,
+        time: Duration::from_millis(until_ms - from_ms),
+        ..RunTally::default()
     }
 }
 

@@ -55,6 +55,13 @@ pub async fn run(
     Ok((report, running))
 }
 
+/// Says which checkout a campaign file has led to.
+pub fn print_system_folder(plan: &Plan) {
+    if let Some(folder) = plan.system.folder() {
+        eprintln!("testing {} in {}", plan.system.name(), folder.display());
+    }
+}
+
 /// The report of a run for the terminal.
 pub fn show(report: &RunReport, detail: Detail) -> String {
     match detail {

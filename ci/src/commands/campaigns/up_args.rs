@@ -7,10 +7,10 @@ use clap::Args;
 use tribunal_plan::SEED_MAX;
 use tribunal_plan::UserOptions;
 use tribunal_plan::fault_flags::FaultsArg;
-use tribunal_plan::fault_order::FaultOrder;
 use tribunal_plan::node_counts::NodesArg;
 use tribunal_plan::types::{NetKind, SettingArg};
 use tribunal_report::files::OUT;
+use tribunal_scripts::fault_order::FaultOrder;
 use tribunal_terminal::units::{Time, in_range};
 
 /// `tribunal up`.

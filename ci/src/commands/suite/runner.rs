@@ -7,6 +7,7 @@ use std::time::Instant;
 
 use serde::{Serialize, Serializer};
 use tribunal_plan::folder;
+use tribunal_report::files::CAMPAIGN;
 use tribunal_report::junit::TestCase;
 use tribunal_report::saved::SavedReport;
 use tribunal_report::scenarios::{self, ScenarioReport};
@@ -402,6 +403,10 @@ impl<'a> SeedResults<'a> {
         };
         if args.shrink.is_some() && self.entry.expected == Conclusion::Invalid {
             result.failing = self.quickest.map(|(_, run)| FailingRun { run, is_kept });
+        } else if args.shrink.is_some() && result.verdict == Ending::Verdict(Conclusion::Invalid) {
+            // `crashes` and the paths of models leave folders too, but no campaign.
+            let run = result.run.clone().filter(|it| it.join(CAMPAIGN).exists());
+            result.failing = run.map(|run| FailingRun { run, is_kept });
         }
         if is_kept {
             return;

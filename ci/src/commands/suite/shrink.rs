@@ -110,7 +110,7 @@ impl fmt::Display for ShrinkOutcome {
 pub async fn shrink_all(items: &mut [EntryResult], limit: Time, out: &Path, interrupt: &Interrupt) {
     let count = items.iter().filter(|item| item.failing.is_some()).count();
     if count == 0 {
-        eprintln!("nothing to shrink: no entry that expects `invalid` had a failing run");
+        eprintln!("nothing to shrink: no entry had a failing run");
     }
     let mut number = 0;
     for item in items {

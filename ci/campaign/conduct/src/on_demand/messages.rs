@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
-use tribunal_plan::fault_order::FaultOrder;
+use tribunal_scripts::fault_order::FaultOrder;
 
 #[derive(Debug, Deserialize, Serialize)]
 pub enum Request {

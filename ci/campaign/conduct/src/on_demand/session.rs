@@ -20,10 +20,11 @@ use tribunal_nemesis::process::ExitEvent;
 use tribunal_nemesis::schedule::{Schedule, ScheduledFault};
 use tribunal_nemesis::{Nemesis, node_name};
 use tribunal_plan::Plan;
-use tribunal_plan::fault_order::{FaultOrder, parse_nodes};
 use tribunal_plan::folder::RunFolder;
 use tribunal_record::course::UserOrders;
 use tribunal_report::files::REPORT;
+use tribunal_scripts::fault_order::{FaultOrder, parse_nodes};
+use tribunal_terminal::exit::usage;
 use tribunal_terminal::program;
 use tribunal_terminal::units::whole_millis;
 
@@ -159,14 +160,14 @@ impl Session {
     }
 
     async fn inject(&self, order: &FaultOrder) -> anyhow::Result<Reply> {
-        let scheduled = order.resolve(&self.plan, &*self.live.run.system)?;
+        let scheduled = self.plan.resolve_order(order, &*self.live.run.system)?;
         self.check_network(&scheduled)?;
         let fault = self.begin(scheduled, order.is_optional)?;
         fault.held.await_in_place().await;
 
         if let Some(lasts) = order.lasts {
             // Another command may heal it sooner.
-            let _ = timeout(lasts.0, fault.held.await_end()).await;
+            let _ = timeout(lasts, fault.held.await_end()).await;
             fault.held.release();
             fault.held.await_end().await;
         }
@@ -290,7 +291,7 @@ impl Session {
             );
         }
 
-        let (named, plans) = (parse_nodes(target)?, &self.live.run.plans);
+        let (named, plans) = (parse_nodes(target).map_err(usage)?, &self.live.run.plans);
         let Some(node) = plans.iter().find(|it| named.contains(&it.node)) else {
             let known = Vec::from_iter(plans.iter().map(|it| node_name(it.node))).join(", ");
             refuse!("there is no node {target}; there are {known}");

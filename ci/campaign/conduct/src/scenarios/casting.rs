@@ -1,4 +1,4 @@
-//! What comes before the steps of a turn: who has which role, and the moment to begin.
+//! What comes before the steps of a turn: what its script gets to know, and the moment to begin.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -8,13 +8,15 @@ use rand::RngExt;
 use rand::seq::SliceRandom;
 use tokio::time::{Instant, sleep};
 use tribunal_nemesis::links::Link;
-use tribunal_nemesis::schedule::stream;
-use tribunal_nemesis::{Cluster, Node};
-use tribunal_plan::scenarios::{Cast, FileCall, ServiceLayout, Step};
+use tribunal_nemesis::schedule::{ScheduledFault, Targets, stream};
+use tribunal_nemesis::{Cluster, FILE_KIND_PREFIX};
 use tribunal_record::fault_times::fault_window;
 use tribunal_report::phase::Phase;
+use tribunal_scripts::Step;
+use tribunal_scripts::player::{NodeOrder, await_leader};
+use tribunal_scripts::scenarios::{Attempt, FileCall, ScriptWriter, ServiceLayout};
 
-use super::{PlannedAttempt, ScenarioRun};
+use super::ScenarioRun;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
@@ -23,7 +25,6 @@ const CALM_MS: Range<u64> = 60..160;
 
 /// The system has just served, so only its probe can be behind.
 const LEADER_WITHIN: Duration = Duration::from_secs(2);
-const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A small cluster has its leader so long after a heal, even after a split vote.
 const ELECTION: Duration = Duration::from_secs(2);
@@ -38,62 +39,65 @@ const FREQUENT_PER_SECOND: f64 = 3.0;
 /// Steps of the golden ratio spread any number of faults evenly over a suite.
 const OFFSET_STEP: f64 = 0.618_034;
 
-/// The steps of one turn.
-pub struct Script {
-    pub steps: Vec<Step>,
-    pub service: usize,
-    /// The node that has reported to lead.
-    pub leader: Option<Node>,
-    /// The time without faults before the first step.
-    pub calm: Duration,
-}
-
 pub fn first_offset(seed: u64) -> f64 {
     stream(seed, "scenarios/offset").random()
 }
 
 impl ScenarioRun<'_> {
-    pub(super) async fn cast(&self, planned: &PlannedAttempt, turn: usize) -> Script {
-        let PlannedAttempt { attempt, label, .. } = planned;
-        let seed = self.load.plan.seed;
-
-        let mut nodes = self.layout.services[attempt.service].nodes.clone();
-        nodes.shuffle(&mut stream(seed, label));
-        let first = turn % nodes.len();
-        nodes.rotate_left(first);
-
-        let leader = self.find_leader(attempt.service, &nodes).await;
-        let mut cast = Cast {
+    pub(super) async fn write_steps(
+        &self,
+        attempt: &Attempt,
+        label: &str,
+        turn: usize,
+    ) -> Vec<Step> {
+        let service = &self.layout.services[attempt.service];
+        let has_probe = service.leader.is_some() && service.is_cluster;
+        let writer = ScriptWriter {
             layout: &self.layout,
             attempt,
             turn,
-            leader: leader.unwrap_or(nodes[0]),
-            calls: self.file_calls(&self.layout.services[attempt.service]),
-            nodes,
-            rng: stream(seed, &format!("{label}/{turn}")),
+            has_leader: has_probe
+                && await_leader(self, &service.nodes, LEADER_WITHIN)
+                    .await
+                    .is_some(),
+            calls: self.file_calls(service),
+            rng: stream(self.load.plan.seed, &format!("{label}/{turn}")),
+            steps: Vec::new(),
         };
-        Script {
-            calm: Duration::from_millis(cast.rng.random_range(CALM_MS)),
-            steps: (attempt.script)(&mut cast),
-            service: attempt.service,
-            leader,
-        }
+        writer.write()
     }
 
-    pub(super) async fn find_leader(&self, service: usize, among: &[Node]) -> Option<Node> {
-        let service = &self.layout.services[service];
-        if service.leader.is_none() || !service.is_cluster {
+    pub(super) fn node_order(&self, label: &str, turn: usize) -> NodeOrder {
+        let mut nodes = self.load.live.nodes();
+        nodes.shuffle(&mut stream(self.load.plan.seed, label));
+        NodeOrder { nodes, turn }
+    }
+
+    /// The time without faults before the first step.
+    pub(super) fn draw_calm(&self, label: &str, turn: usize) -> Duration {
+        let mut rng = stream(self.load.plan.seed, &format!("{label}/{turn}/calm"));
+        Duration::from_millis(rng.random_range(CALM_MS))
+    }
+
+    /// The rarest files with the call that a fault waits for, if its own have only been awaited in vain.
+    pub(super) fn find_other_files(&self, fault: &ScheduledFault) -> Option<String> {
+        let mut earlier = self.load.nemesis.reports();
+        earlier.retain(|it| (it.after, &it.file) == (fault.after, &fault.file));
+        if earlier.is_empty() || !earlier.iter().all(|it| it.has_missed_moment()) {
             return None;
         }
 
-        let deadline = Instant::now() + LEADER_WITHIN;
-        while Instant::now() < deadline {
-            if let Some(leader) = self.load.live.leader_among(among).await {
-                return Some(leader.node);
-            }
-            sleep(LEADER_POLL_INTERVAL).await;
+        let (Targets::Nodes(nodes), (action, _)) = (&fault.targets, fault.after?.at_action()?)
+        else {
+            return None;
+        };
+        let calls = self.file_calls(&self.layout.services[self.layout.service_of(nodes)]);
+        let rare = calls.iter().filter(|it| it.is_worth_a_crash(action));
+        let patterns = Vec::from_iter(rare.map(|it| format!("{FILE_KIND_PREFIX}{}", it.files)));
+        if patterns.contains(fault.file.as_ref()?) {
+            return None;
         }
-        None
+        patterns.into_iter().next()
     }
 
     /// The calls of a start or an election are left out: waiting does not bring them back.

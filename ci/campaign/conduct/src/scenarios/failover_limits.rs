@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use tribunal_plan::Plan;
-use tribunal_plan::scenarios::Layout;
+use tribunal_scripts::scenarios::Layout;
 
 /// How long a failover may take that the system does not promise: if its nodes report a leader, and if
 /// nothing suggests that it has any.
@@ -82,7 +82,7 @@ mod tests {
         let plan = planned("raft", 1);
         let seconds = |limits: &FailoverLimits| {
             [Failover::Required(0), Failover::Optional(0)]
-                .map(|it| limits.limit(it, &plan, &Layout::of(&plan)).as_secs())
+                .map(|it| limits.limit(it, &plan, &plan.layout()).as_secs())
         };
 
         let mut limits = FailoverLimits::default();

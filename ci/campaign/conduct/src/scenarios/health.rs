@@ -10,9 +10,9 @@ use tribunal_adapter::BoxFuture;
 use tribunal_cluster::readiness;
 use tribunal_cluster::run_state::RunState;
 use tribunal_nemesis::{Node, node_name};
-use tribunal_plan::scenarios::Goal;
 use tribunal_record::course::{Breakdown, Symptom};
 use tribunal_record::followers::is_follower_refusal;
+use tribunal_scripts::observations::Goal;
 
 use crate::digests;
 use crate::jobs::JobWatch;
@@ -77,11 +77,7 @@ impl<'a> Health<'a> {
     }
 
     /// `None` if the system works, or if a node has crashed, which decides the verdict anyway.
-    pub async fn check(
-        &mut self,
-        after: &'static str,
-        depth: Depth,
-    ) -> anyhow::Result<Option<Breakdown>> {
+    pub async fn check(&mut self, after: &str, depth: Depth) -> anyhow::Result<Option<Breakdown>> {
         let (origin, exits) = (self.load.run().recorder.started(), self.load.exits);
         let began = origin.elapsed();
         let crash = async {
@@ -98,8 +94,8 @@ impl<'a> Health<'a> {
                 () = crash => None,
             },
         };
-        let after = if self.load.plan.faults.is_drawn() {
-            Some(after)
+        let after = if self.load.plan.faults.schedule_file.is_none() {
+            Some(after.to_owned())
         } else {
             None
         };

@@ -1,6 +1,7 @@
-//! The faults of a load as they were carried out. They are an ordinary schedule, which a replay repeats.
+//! The record of a load. `campaign.toml` gets each script before it is played, and `schedule.json` gets
+//! the faults as they were carried out.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use tokio::time::Instant;
@@ -8,27 +9,47 @@ use tribunal_nemesis::Nemesis;
 use tribunal_nemesis::schedule::{Schedule, ScheduledFault};
 use tribunal_plan::Plan;
 use tribunal_plan::folder::RunFolder;
+use tribunal_report::rounds::{RoundReport, StepReport};
+use tribunal_scripts::{Playlist, Script};
 use tribunal_terminal::units::{Time, whole_millis};
 
-/// The whole file is written each time, so quick turns share one write.
+use crate::overtime::RunningLoad;
+
+/// The whole schedule is written each time, so quick rounds share one write.
 const SAVE_INTERVAL: Duration = Duration::from_secs(1);
 
 pub struct FaultJournal {
+    /// The faults that were drawn or read before the load.
+    pub planned: Vec<ScheduledFault>,
     pub schedule: Schedule,
     plan: Plan,
-    /// The positions of the faults whose length is not known yet, each with its wait for a call.
-    held: BTreeMap<usize, Duration>,
+    generated: Vec<Script>,
+    rounds: Vec<RoundReport>,
+    open_round: Option<RoundReport>,
+    /// For each step of that round, the time that `--at` gives it.
+    step_times: Vec<Option<Duration>>,
+    rounds_by_scenario: BTreeMap<String, u32>,
+    /// The faults whose length is not known yet.
+    held: BTreeSet<u64>,
     began: Instant,
+    history_began: Instant,
     saved: Option<Instant>,
 }
 
 impl FaultJournal {
-    pub fn new(plan: &Plan, schedule: Schedule, began: Instant) -> FaultJournal {
+    pub fn new(load: RunningLoad<'_>, mut schedule: Schedule) -> FaultJournal {
         FaultJournal {
+            planned: std::mem::take(&mut schedule.faults),
             schedule,
-            plan: plan.clone(),
-            held: BTreeMap::new(),
-            began,
+            plan: load.plan.clone(),
+            generated: Vec::new(),
+            rounds: Vec::new(),
+            open_round: None,
+            step_times: Vec::new(),
+            rounds_by_scenario: BTreeMap::new(),
+            held: BTreeSet::new(),
+            began: load.began,
+            history_began: load.run().recorder.started().into(),
             saved: None,
         }
     }
@@ -42,49 +63,115 @@ impl FaultJournal {
         whole_millis(self.began.elapsed())
     }
 
-    pub fn take_faults(&mut self) -> Vec<ScheduledFault> {
-        std::mem::take(&mut self.schedule.faults)
+    /// Adds a generated script to the campaign file. Returns its index, unless the file has a schedule
+    /// or scripts of its own.
+    pub fn save_script(
+        &mut self,
+        script: &Script,
+        folder: &RunFolder,
+    ) -> anyhow::Result<Option<usize>> {
+        if !self.plan.faults.is_drawn() || !self.plan.is_recorded_as_scripts() {
+            return Ok(None);
+        }
+
+        let is_first = self.generated.is_empty();
+        match self.generated.last_mut() {
+            Some(last) if (&last.name, &last.steps) == (&script.name, &script.steps) => {
+                last.rounds += 1;
+            }
+            _ => self.generated.push(script.clone()),
+        }
+
+        if is_first {
+            folder.save_plan(&self.recorded_plan(), &self.schedule)?;
+        } else {
+            folder.append_script(script)?;
+        }
+        Ok(Some(self.generated.len() - 1))
     }
 
-    /// Adds a fault that begins now, and returns its id.
+    /// `index` is that of the script in the campaign file. Returns the number of the round.
+    pub fn begin_round(&mut self, script: &Script, index: usize) -> u32 {
+        let from_ms = self.history_ms();
+        let count = self.rounds_by_scenario.entry(script.name.clone());
+        let round = *count.and_modify(|count| *count += 1).or_insert(1);
+
+        let steps = script.steps.iter();
+        self.step_times = steps.clone().map(|step| step.fault()?.at).collect();
+        let steps = steps.map(|step| StepReport {
+            says: step.to_string(),
+            from_ms: None,
+        });
+        self.open_round = Some(RoundReport {
+            scenario: script.name.clone(),
+            script: index + 1,
+            round,
+            from_ms,
+            faults: self.len() as u64..self.len() as u64,
+            steps: steps.collect(),
+            ..RoundReport::default()
+        });
+        round
+    }
+
+    pub fn note_step(&mut self, position: usize) {
+        let now_ms = self.history_ms();
+        if let Some(round) = &mut self.open_round {
+            let due_ms = self.step_times[position].unwrap_or_default().as_millis() as u64;
+            round.steps[position].from_ms = Some(now_ms.max(round.from_ms + due_ms));
+        }
+    }
+
+    /// Also ends a round that was cut short, and does nothing between rounds.
+    pub fn end_round(&mut self, missed_position: Option<usize>) {
+        for id in self.held.clone() {
+            self.note_release(id);
+        }
+        if let Some(mut round) = self.open_round.take() {
+            round.until_ms = self.history_ms();
+            round.faults.end = self.len() as u64;
+            round.missed_step = missed_position.map(|position| position + 1);
+            self.rounds.push(round);
+        }
+    }
+
+    /// Returns the id of the fault.
     pub fn add(&mut self, fault: ScheduledFault, is_held: bool) -> u64 {
-        let position = self.len();
+        let id = self.len() as u64;
         if is_held {
-            self.held.insert(position, Duration::ZERO);
+            self.held.insert(id);
         }
-
-        // A replay fills in the defaults, and must write the same file.
-        let checked = fault.clone().checked(self.plan.system.nodes.into());
-        self.schedule.faults.push(checked.unwrap_or(fault));
-        position as u64
+        self.schedule.faults.push(fault);
+        id
     }
 
-    /// If a held fault has waited for a call, that time counts as part of it. So it overlaps the same
-    /// faults in a replay.
-    pub fn note_in_place(&mut self, id: u64) {
-        let fault = &self.schedule.faults[id as usize];
-        if fault.after.is_some() {
-            self.held
-                .insert(id as usize, self.now().saturating_sub(fault.at));
+    pub fn note_release(&mut self, id: u64) {
+        let now = self.now();
+        if self.held.remove(&id) {
+            let fault = &mut self.schedule.faults[id as usize];
+            fault.lasts = now - fault.at;
         }
     }
 
-    /// Delays the faults from this position on.
-    pub fn postpone(&mut self, first: usize, delay: Duration) {
-        for fault in &mut self.schedule.faults[first..] {
-            fault.at += delay;
-        }
-    }
-
-    pub fn save_if_due(&mut self, nemesis: &Nemesis, folder: &RunFolder) -> anyhow::Result<()> {
-        if self.saved.is_some_and(|at| at.elapsed() < SAVE_INTERVAL) {
+    pub fn save_if_due(&mut self, folder: &RunFolder) -> anyhow::Result<()> {
+        let is_due = self.saved.is_none_or(|at| at.elapsed() >= SAVE_INTERVAL);
+        if !is_due || !self.plan.is_recorded_as_scripts() {
             return Ok(());
         }
-        self.save(nemesis, folder)
+        self.saved = Some(Instant::now());
+        folder.save_schedule(&self.plan, &self.schedule)
     }
 
-    /// Saves the schedule of a load whose faults are all healed, and returns it.
-    pub fn finish(mut self, nemesis: &Nemesis, folder: &RunFolder) -> anyhow::Result<Schedule> {
+    /// Saves the record of a load whose faults are all healed, and returns it.
+    pub fn finish(
+        mut self,
+        nemesis: &Nemesis,
+        folder: &RunFolder,
+    ) -> anyhow::Result<(Schedule, Vec<RoundReport>)> {
+        if self.schedule.faults.is_empty() && !self.plan.is_recorded_as_scripts() {
+            self.schedule.faults = std::mem::take(&mut self.planned);
+        }
+
         // A kind that has no effect on this system must not make the replay unknown.
         let reports = nemesis.reports();
         let mut in_vain = self.schedule.kinds();
@@ -94,32 +181,29 @@ impl FaultJournal {
             .iter()
             .any(|kind| faults.is_optional(*kind, &self.plan.system.info));
 
-        self.save(nemesis, folder)?;
-        Ok(self.schedule)
+        // A schedule from a file stays as it was written.
+        if self.plan.faults.schedule_file.is_none() {
+            folder.save_plan(&self.recorded_plan(), &self.schedule)?;
+        }
+        Ok((self.schedule, self.rounds))
     }
 
-    fn save(&mut self, nemesis: &Nemesis, folder: &RunFolder) -> anyhow::Result<()> {
-        // A schedule from a file stays as it was written.
-        if !self.plan.faults.is_drawn() {
-            return Ok(());
-        }
-
-        for (position, wait) in std::mem::take(&mut self.held) {
-            match nemesis
-                .report(position as u64)
-                .and_then(|it| it.time_until_heal())
-            {
-                Some(time) => self.schedule.faults[position].lasts = whole_millis(wait + time),
-                None => drop(self.held.insert(position, wait)),
-            }
+    fn recorded_plan(&self) -> Plan {
+        if !self.generated.is_empty() {
+            let playlist = Playlist::new(self.generated.clone());
+            return self.plan.with_playlist(playlist, None);
         }
 
         // Clients go on for a moment after the last fault, as they did here.
+        let mut plan = self.plan.clone();
         let end = self.schedule.end();
-        if end > self.plan.time.length.0 {
-            self.plan.time.length = Time(Duration::from_secs(end.as_secs() + 2));
+        if end > plan.time.length.0 && plan.faults.is_drawn() {
+            plan.time.length = Time(Duration::from_secs(end.as_secs() + 2));
         }
-        self.saved = Some(Instant::now());
-        folder.save_plan(&self.plan, &self.schedule)
+        plan
+    }
+
+    fn history_ms(&self) -> u64 {
+        self.history_began.elapsed().as_millis() as u64
     }
 }

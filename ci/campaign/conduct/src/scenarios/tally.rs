@@ -1,27 +1,18 @@
 //! The result of each scenario, from the turns that it has had.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use tribunal_plan::Plan;
-use tribunal_plan::scenarios::{LAST_JOBS, Layout, MINORITY_DOWN, OnlyRandom, RANDOM, SCRIPTED};
+use tribunal_plan::scenarios::OnlyRandom;
 use tribunal_record::course::Course;
 use tribunal_report::scenarios::{ScenarioReport, ScenarioResult};
+use tribunal_scripts::player::Miss;
+use tribunal_scripts::scenarios::{LAST_JOBS, MINORITY_DOWN, RANDOM, SCRIPTED};
 
 const ENDED_EARLY: &str = "the run ended early";
 
-/// The reason why a turn did not reach its goal.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Miss {
-    Goal(String),
-    /// Without a probe, the one node that nobody replaces is the leader. Turns at others prove nothing.
-    AtLeader(String),
-    NoTime,
-    /// The run has shown that the system has nothing for this fault to hit.
-    NotApplicable(&'static str),
-}
-
 #[derive(Default)]
-pub struct ScenarioTally(BTreeMap<&'static str, Turns>);
+pub struct ScenarioTally(BTreeMap<String, Turns>);
 
 #[derive(Clone, Default)]
 struct Turns {
@@ -32,28 +23,33 @@ struct Turns {
 }
 
 impl ScenarioTally {
-    pub fn add(&mut self, scenario: &'static str, result: Result<(), Miss>) {
-        let turns = self.0.entry(scenario).or_default();
-        let (reason, why) = match result {
-            Ok(()) => {
-                turns.reached += 1;
-                return;
-            }
-            Err(Miss::Goal(why)) => (&mut turns.first_miss, why),
-            Err(Miss::AtLeader(why)) => (&mut turns.miss_at_leader, why),
-            Err(Miss::NoTime) => (&mut turns.first_miss, OnlyRandom::ShortTime.to_string()),
-            Err(Miss::NotApplicable(why)) => (&mut turns.not_applicable, why.to_owned()),
+    pub fn add(&mut self, scenario: &str, result: Result<(), Miss>) {
+        let turns = self.0.entry(scenario.to_owned()).or_default();
+        let Err(miss) = result else {
+            turns.reached += 1;
+            return;
         };
-        reason.get_or_insert(why);
+        let reason = match miss {
+            Miss::Goal(_) | Miss::NoTime => &mut turns.first_miss,
+            Miss::AtLeader(_) => &mut turns.miss_at_leader,
+            Miss::NotApplicable(_) => &mut turns.not_applicable,
+        };
+        reason.get_or_insert(miss.reason().to_owned());
     }
 
     /// Empty for a run without faults, or with a schedule from a file.
     pub fn into_reports(mut self, plan: &Plan, course: &Course) -> Vec<ScenarioReport> {
+        if let Some(playlist) = &plan.faults.playlist {
+            let mut known = BTreeSet::new();
+            let names = playlist.scripts.iter().map(|it| &it.name);
+            let distinct = names.filter(|name| known.insert(*name));
+            return distinct.map(|name| self.report(name)).collect();
+        }
         if !plan.faults.is_drawn() || plan.faults.kinds.0.is_empty() {
             return Vec::new();
         }
 
-        let layout = Layout::of(plan);
+        let layout = plan.layout();
         for scenario in &SCRIPTED {
             match ((scenario.attempts)(&layout), plan.faults.only_random) {
                 (Err(obstacle), _) => self.rule_out(scenario.name, obstacle),
@@ -90,8 +86,11 @@ impl ScenarioTally {
         names.map(|name| self.report(name)).collect()
     }
 
-    fn rule_out(&mut self, scenario: &'static str, why: impl ToString) {
-        self.0.entry(scenario).or_default().not_applicable = Some(why.to_string());
+    fn rule_out(&mut self, scenario: &str, why: impl ToString) {
+        self.0
+            .entry(scenario.to_owned())
+            .or_default()
+            .not_applicable = Some(why.to_string());
     }
 
     fn report(&self, name: &str) -> ScenarioReport {

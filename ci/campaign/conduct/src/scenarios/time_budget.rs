@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 use tribunal_plan::Plan;
-use tribunal_plan::scenarios::Rank;
+use tribunal_scripts::scenarios::Rank;
 
 /// Without `--time`, the first round may last so long. With the start and the final reads of a slow
 /// system, the run then ends within three minutes.

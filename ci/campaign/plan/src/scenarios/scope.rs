@@ -4,9 +4,9 @@ use std::fmt;
 use std::time::Duration;
 
 use tribunal_nemesis::FaultKind;
+use tribunal_scripts::scenarios::SCRIPTED_KINDS;
 use tribunal_workload::WorkloadInfo;
 
-use super::SCRIPTED_KINDS;
 use crate::UserOptions;
 use crate::fault_flags::FaultOptions;
 use crate::faults::DrawSetting;

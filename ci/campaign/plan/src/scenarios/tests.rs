@@ -1,18 +1,19 @@
 //! Scenarios follow from shape and contract. `tests/schedules.rs` tries them on generated systems.
 
-use std::time::Duration;
-
 use serde_json::{Value, json};
-use tribunal_nemesis::schedule::{Schedule, ScheduledFault, TriggerEvent};
-use tribunal_nemesis::{DiskCall, DiskError, FileAction};
+use tribunal_nemesis::schedule::{Schedule, TriggerEvent, stream};
+use tribunal_nemesis::{DiskCall, DiskError, FaultKind, FileAction};
+use tribunal_scripts::Step;
+use tribunal_scripts::scenarios::*;
 
 use super::*;
 use crate::Plan;
+use crate::UserOptions;
 use crate::edges::ObservedStart;
 use crate::testing::{planned, resolved};
 
-const SECOND: Duration = Duration::from_secs(1);
-
+const HEAD: &str =
+    "version = 1\nname = 'mine'\noperations = ['read', 'write']\nclient.command = ['true']";
 const NODE: &str = "node = { command = ['true'], ports = [7000] }\n";
 const SERVICES: &str = "
     service.app = { command = ['true'], ports = [7000], depends-on = ['db'] }
@@ -20,18 +21,16 @@ const SERVICES: &str = "
 
 fn plan_of(lines: &str, mut fields: Value) -> Plan {
     let folder = tempfile::tempdir().unwrap();
-    let head =
-        "version = 1\nname = 'mine'\noperations = ['read', 'write']\nclient.command = ['true']";
     std::fs::write(
         folder.path().join("system.toml"),
-        format!("{head}\n{lines}"),
+        format!("{HEAD}\n{lines}"),
     )
     .unwrap();
     (fields["system"], fields["seed"]) = (json!(folder.path()), json!(1));
     resolved(fields).unwrap()
 }
 
-/// The steps at a service whose first node leads, and writes a log and now and then a snapshot.
+/// The steps at a service that writes a log and now and then a snapshot.
 fn steps_of(layout: &Layout, attempt: &Attempt, turn: usize) -> Vec<Step> {
     let call = |action, files: &str| FileCall {
         action,
@@ -39,13 +38,12 @@ fn steps_of(layout: &Layout, attempt: &Attempt, turn: usize) -> Vec<Step> {
         is_rare: files != "log",
         is_frequent: files == "log",
     };
-    let nodes = layout.services[attempt.service].nodes.clone();
-    (attempt.script)(&mut Cast {
+    let writer = ScriptWriter {
         layout,
         attempt,
         turn,
-        leader: nodes[0],
-        nodes,
+        has_leader: layout.services[attempt.service].leader.is_some(),
+        steps: Vec::new(),
         calls: vec![
             call(FileAction::Write, "snapshot.new"),
             call(FileAction::Rename, "snapshot"),
@@ -53,23 +51,22 @@ fn steps_of(layout: &Layout, attempt: &Attempt, turn: usize) -> Vec<Step> {
             call(FileAction::Sync, "log"),
         ],
         rng: stream(1, "test"),
-    })
+    };
+    writer.write()
 }
 
-/// The faults of every script of a plan, if each step takes a second.
+/// The faults of every script of a plan. Each is checked as if it were read from the run's file.
 pub fn dry_runs(plan: &Plan) -> Vec<Schedule> {
-    let layout = Layout::of(plan);
+    let layout = plan.layout();
     let mut schedules = Vec::new();
     for (_, attempt) in plan_round(&layout, plan.seed, 0) {
         for turn in 0..2 {
-            let faults = time_steps(
-                steps_of(&layout, &attempt, turn),
-                &layout.services[attempt.service],
-            );
-            for fault in &faults {
-                assert!(plan.faults.kinds.0.contains(&fault.fault), "{fault:?}");
-                fault.clone().checked(plan.system.nodes.into()).unwrap();
+            let steps = steps_of(&layout, &attempt, turn);
+            for step in &steps {
+                assert_eq!(step.to_string().parse().as_ref(), Ok(step));
             }
+            let outline = plan.check_steps(&steps).unwrap();
+            let faults = outline.faults.into_iter().map(|(_, it)| it).collect();
             schedules.push(Schedule {
                 faults,
                 ..Schedule::default()
@@ -79,27 +76,8 @@ pub fn dry_runs(plan: &Plan) -> Vec<Schedule> {
     schedules
 }
 
-fn time_steps(steps: Vec<Step>, service: &ServiceLayout) -> Vec<ScheduledFault> {
-    let mut faults: Vec<ScheduledFault> = Vec::new();
-    let end = SECOND * steps.len() as u32;
-    for (at, step) in (0..).map(|second| SECOND * second).zip(steps) {
-        let (fault, lasts) = match step {
-            Step::Inject(fault) | Step::Arm(fault) => (fault, SECOND / 2),
-            Step::Hold(fault) => (fault, end - at),
-            Step::HoldSuccessor(kind) => (take_away(kind, &service.nodes[1..2]), end - at),
-            Step::Release(position) => {
-                faults[position].lasts = at - faults[position].at;
-                continue;
-            }
-            _ => continue,
-        };
-        faults.push(ScheduledFault { at, lasts, ..fault });
-    }
-    faults
-}
-
 fn obstacles(plan: &Plan) -> Vec<String> {
-    let layout = Layout::of(plan);
+    let layout = plan.layout();
     let describe = |it: &Scenario| Some(format!("{}: {}", it.name, (it.attempts)(&layout).err()?));
     SCRIPTED
         .iter()
@@ -151,7 +129,7 @@ fn a_scenario_that_is_not_tried_says_what_it_needs() {
 
 #[test]
 fn the_seed_fixes_the_order_and_the_restart_comes_last() {
-    let layout = Layout::of(&planned("raft", 1));
+    let layout = planned("raft", 1).layout();
     let order = |seed| {
         Vec::from_iter(
             plan_round(&layout, seed, 0)
@@ -190,19 +168,11 @@ fn an_election_is_interrupted_only_with_its_line_and_within_the_contract() {
         );
         let layout = Layout {
             has_switch: true,
-            ..Layout::of(&plan)
+            ..plan.layout()
         };
-        let attempts = (failover::SCENARIO.attempts)(&layout).unwrap();
-        let mut steps = attempts.iter().flat_map(|it| steps_of(&layout, it, 0));
-        steps.any(|step| {
-            matches!(
-                step,
-                Step::Hold(ScheduledFault {
-                    after: Some(TriggerEvent::Log(_)),
-                    ..
-                })
-            )
-        })
+        let attempts = plan_round(&layout, 1, 0);
+        let mut steps = attempts.iter().flat_map(|(_, it)| steps_of(&layout, it, 0));
+        steps.any(|step| step.to_string().contains("--after 'log:"))
     };
 
     let leads = r"log-means.leads = 'term (?<term>\d+)'";
@@ -223,7 +193,9 @@ fn only_an_edge_in_use_gets_faults() {
             calls: calls.iter().copied().collect(),
             ..ObservedStart::default()
         };
-        let layout = Layout::of(&plan_of(SERVICES, json!({})).with_observed(observed));
+        let layout = plan_of(SERVICES, json!({}))
+            .with_observed(observed)
+            .layout();
         Vec::from_iter(layout.edges.iter().map(|it| it.targets.to_string()))
     };
     assert_eq!(edges(&[(1, 2)]), ["app->db"]);
@@ -300,43 +272,6 @@ fn a_setting_does_not_excuse_a_manifest_from_serving_without_a_minority() {
 }
 
 #[test]
-fn a_failover_needs_a_new_write_that_another_node_has_acknowledged() {
-    let mut seen = Observations::default();
-    seen.on_invocation(2, true);
-    seen.restart(SECOND);
-    assert!(seen.has_reached(Goal::OpenWrite(Some(2)), &[]));
-    assert!(!seen.has_reached(Goal::OpenWrite(Some(1)), &[]));
-    seen.on_completion(2, true, Duration::ZERO, Some(2));
-
-    // A read, a failure, and a write that was redirected to the old leader.
-    for (is_write, acknowledged_by) in [(false, Some(2)), (true, None), (true, Some(1))] {
-        seen.on_invocation(2, is_write);
-        seen.on_completion(2, is_write, SECOND, acknowledged_by);
-    }
-    assert!(!seen.has_reached(Goal::Writes(1), &[1]));
-    assert!(!seen.has_reached(Goal::RequestsAt(1, 1), &[1]));
-
-    seen.on_invocation(1, true);
-    seen.on_completion(1, true, SECOND, Some(3));
-    assert!(seen.has_reached(Goal::Writes(1), &[1]));
-    assert!(seen.has_reached(Goal::RequestsAt(1, 1), &[1]));
-}
-
-#[test]
-fn requests_that_do_not_wait_for_a_dependency_do_not_end_its_stall() {
-    let mut seen = Observations::default();
-    seen.on_invocation(1, true);
-    seen.restart(SECOND);
-
-    seen.on_invocation(1, false);
-    seen.on_completion(1, false, SECOND, Some(1));
-    assert!(!seen.has_reached(Goal::OpenRequestsEnd, &[]));
-
-    seen.on_completion(1, true, Duration::ZERO, None);
-    assert!(seen.has_reached(Goal::OpenRequestsEnd, &[]));
-}
-
-#[test]
 fn recovery_only_needs_no_command_in_the_manifest() {
     let lines = format!("{NODE}test.recovery-only = true");
     assert!(!plan_of(&lines, json!({})).load.has_tests);
@@ -352,7 +287,7 @@ fn the_last_jobs_meet_a_fault_of_the_worker() {
     let plan = plan_of(&format!("{SERVICES}\n{}", background.join("\n")), json!({}));
     let layout = Layout {
         has_jobs: true,
-        ..Layout::of(&plan)
+        ..plan.layout()
     };
 
     let (scenario, attempt) = plan_round(&layout, 1, 0).pop().unwrap();
@@ -360,4 +295,56 @@ fn the_last_jobs_meet_a_fault_of_the_worker() {
         (scenario, &*layout.services[attempt.service].name),
         (LAST_JOBS, "worker")
     );
+}
+
+/// The error for a campaign file with these keys, whose steps begin in line 5.
+fn refusal_of(keys: &str, steps: &[&str]) -> String {
+    let folder = tempfile::tempdir().unwrap();
+    let manifest = format!("{HEAD}\n{NODE}contract.stands.kill = 'minority'");
+    std::fs::write(folder.path().join("system.toml"), manifest).unwrap();
+    let file = folder.path().join("mine.toml");
+    let text = format!("system = './'\n{keys}\n[[scenario]]\nsteps = {steps:#?}\nname = 'mine'");
+    std::fs::write(&file, text).unwrap();
+
+    let checked = UserOptions::read(&file).and_then(|it| Plan::resolve(&it)?.load_schedule());
+    checked.err().map(|it| it.to_string()).unwrap_or_default()
+}
+
+#[test]
+fn a_wrong_step_gets_its_line_and_the_contract_applies() {
+    let two_down = ["a = any", "kill a", "b = any", "pause b"];
+    for (keys, steps, line, remedy) in [
+        ("", &["kill n1", "kil n2"][..], 6, "did you mean kill"),
+        ("", &["sleep 1s", "kill leader"], 6, "`leader` probe"),
+        ("", &two_down, 8, "--beyond-contract"),
+        ("", &["pause n1", "await survivors"], 6, "serves-without"),
+        ("", &[], 4, "expected a step"),
+        ("faults = ['kill']", &["pause n1"], 5, "add pause"),
+        ("targets = 'one'", &["pause n1"], 3, "remove"),
+    ] {
+        let error = refusal_of(keys, steps);
+        assert!(error.contains(&format!("mine.toml:{line}:")), "{error}");
+        assert!(error.contains(remedy), "{error}");
+    }
+
+    assert_eq!(refusal_of("beyond-contract = true", &two_down), "");
+    assert_eq!(
+        refusal_of("", &["kill n1 --after write", "heal", "kill n2"]),
+        ""
+    );
+}
+
+#[test]
+fn a_short_file_has_the_same_plan_without_its_defaults() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("short.toml");
+    let scenario = json!([{ "name": "it's", "rounds": 8, "steps": ["kill leader --after sync"] }]);
+    let fields = json!({ "system": "raft", "seed": 1, "rate": 9, "repeat": 2, "failed": "7 of 36", "scenario": scenario });
+    let mut plan = resolved(fields).unwrap();
+
+    let text = plan.to_short_toml(folder.path()).unwrap();
+    assert!(!text.contains("timeout"), "{text}");
+    std::fs::write(&file, text).unwrap();
+    plan.faults.scenario_file = Some(file.clone());
+    assert_eq!(Plan::read_recorded(&file).unwrap(), plan);
 }

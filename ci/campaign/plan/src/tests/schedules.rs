@@ -13,6 +13,8 @@ use tribunal_adapter::node_names::{node_name, with_names};
 use tribunal_nemesis::FaultKind;
 use tribunal_nemesis::schedule::{Schedule, Targets};
 use tribunal_report::files::CAMPAIGN;
+use tribunal_scripts::outline::Outline;
+use tribunal_scripts::timed::script_of;
 use tribunal_terminal::exit::is_usage;
 
 use crate::folder::RunFolder;
@@ -195,6 +197,18 @@ fn assert_few_are_stopped(service: &ServiceShape, max_faulty: Option<u8>, schedu
     }
 }
 
+fn assert_survives_as_steps(schedule: &Schedule, nodes: u8) {
+    let script = script_of(&schedule.faults, Default::default());
+    let steps = Vec::from_iter(
+        script
+            .steps
+            .iter()
+            .map(|it| it.to_string().parse().unwrap()),
+    );
+    let faults = Outline::of(&steps, nodes).unwrap().faults.into_iter();
+    assert_eq!(Vec::from_iter(faults.map(|(_, it)| it)), schedule.faults);
+}
+
 fn assert_is_read_back(plan: &Plan, schedule: &Schedule, out: &Path) {
     let folder = RunFolder::create(out, plan).unwrap();
     folder.save_plan(plan, schedule).unwrap();
@@ -202,7 +216,7 @@ fn assert_is_read_back(plan: &Plan, schedule: &Schedule, out: &Path) {
     let options = UserOptions::read(&folder.absolute().join(CAMPAIGN)).unwrap();
     let replayed = Plan::resolve(&options).unwrap();
     assert_eq!(&replayed.load_schedule().unwrap(), schedule);
-    assert_eq!(replayed.to_toml().unwrap(), plan.to_toml().unwrap());
+    assert_eq!(replayed.to_toml(out).unwrap(), plan.to_toml(out).unwrap());
 }
 
 #[test]
@@ -227,6 +241,7 @@ fn every_schedule_is_within_the_contract_has_no_overlap_and_is_read_back() {
         with_names(plan.system.names(), || {
             assert!(plan.system.is_promised(&schedule), "{}", schedule.to_json());
             assert_eq!(schedule.find_overlap(plan.system.nodes), None);
+            assert_survives_as_steps(&schedule, plan.system.nodes);
             for script in dry_runs(&plan) {
                 assert!(plan.system.is_promised(&script), "{}", script.to_json());
             }

@@ -1,17 +1,25 @@
 //! The output of `tribunal shrink`.
 
-use std::fmt::Write;
-use std::path::PathBuf;
+use std::fmt::{self, Write};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use serde::Serialize;
-use tribunal_campaign::shrink::plan::ShrinkPlan;
-use tribunal_campaign::shrink::search::FailRate;
+use tribunal_campaign::shrink::candidates::scripts_of;
+use tribunal_plan::Plan;
 use tribunal_report::run::RunReport;
+use tribunal_scripts::Step;
+use tribunal_scripts::playlist::RoundRate;
 use tribunal_terminal::output::{Detail, shell_path};
 use tribunal_terminal::program;
 use tribunal_terminal::units::{Time, plural};
+use tribunal_workload::Sizes;
 
 use crate::commands::campaigns::{ShrinkArgs, single};
+
+/// The default `timeout` of a suite's entry, and the margin for a slower host.
+const SUITE_TIMEOUT: Duration = Duration::from_secs(600);
+const SLOW_HOST_FACTOR: u32 = 3;
 
 /// The smallest failing run, and what was reduced.
 #[derive(Serialize)]
@@ -22,6 +30,9 @@ pub struct ShrinkReport {
     /// The time limit, if it ended the search.
     #[serde(skip)]
     pub ended_by: Option<Time>,
+    /// The text of its campaign file.
+    #[serde(skip)]
+    pub campaign: String,
 }
 
 #[derive(Serialize)]
@@ -31,14 +42,118 @@ pub struct ShrinkSummary {
     /// The kind of anomaly that was kept.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub kind: Option<String>,
+    pub fails: u32,
+    pub runs: u32,
+    pub failed_rounds: RoundRate,
     #[serde(flatten)]
-    pub tally: FailRate,
+    pub test: SuiteAdvice,
     pub again: String,
-    pub before: ShrinkPlan,
-    pub after: ShrinkPlan,
+    pub before: PlanSize,
+    pub after: PlanSize,
     pub tried: u32,
     pub seconds: f64,
     pub others: Vec<OtherFinding>,
+}
+
+/// The command that copies the file into the project, and the entry of a suite that runs the copy.
+#[derive(Serialize)]
+pub struct SuiteAdvice {
+    copy: String,
+    entry: String,
+}
+
+#[derive(Serialize)]
+pub struct PlanSize {
+    /// The load until the failure.
+    seconds: f64,
+    scenarios: usize,
+    steps: usize,
+    faults: usize,
+    nodes: u8,
+    clients: u16,
+    keys: u16,
+    rate: f64,
+    pressure_seconds: f64,
+    sizes: Sizes,
+    maintenance: bool,
+}
+
+impl SuiteAdvice {
+    /// `time` is that of all rounds.
+    pub fn new(plan: &Plan, file: &Path, time: Duration) -> SuiteAdvice {
+        let scenario = scripts_of(plan).last().map_or("", |it| &it.name);
+        let name = format!("{}-{scenario}", plan.system.name());
+        let stem = name.replace(|letter: char| !letter.is_alphanumeric(), "-");
+
+        // An earlier test must not be overwritten.
+        let mut name = stem.clone();
+        for number in 2.. {
+            if !Path::new(&format!("{name}.toml")).exists() {
+                break;
+            }
+            name = format!("{stem}-{number}");
+        }
+
+        // A copy finds its system only within a checkout.
+        let mut command = vec!["run".to_owned()];
+        command.extend(plan.system.path_outside_checkout());
+        command.extend(["--campaign".to_owned(), format!("{name}.toml")]);
+        let command = toml::Value::from(command);
+
+        let mut entry = format!("[[entry]]\nname = \"{name}\"\ncommand = {command}");
+        let timeout = SLOW_HOST_FACTOR * time;
+        if timeout > SUITE_TIMEOUT {
+            let _ = write!(entry, "\ntimeout = \"{}m\"", timeout.as_secs().div_ceil(60));
+        }
+        SuiteAdvice {
+            copy: format!("cp {} {name}.toml", shell_path(file)),
+            entry,
+        }
+    }
+}
+
+impl PlanSize {
+    pub fn of(plan: &Plan, time: Duration) -> PlanSize {
+        let (scripts, load) = (scripts_of(plan), &plan.load);
+        let steps = || scripts.iter().flat_map(|it| &it.steps);
+        PlanSize {
+            seconds: time.as_secs_f64(),
+            scenarios: scripts.len(),
+            steps: steps().count(),
+            faults: steps().filter_map(Step::fault).count(),
+            nodes: plan.system.nodes,
+            clients: load.concurrency,
+            keys: load.keys,
+            rate: load.rate,
+            pressure_seconds: load.pressure.0.as_secs_f64(),
+            sizes: load.sizes,
+            maintenance: load.maintenance,
+        }
+    }
+}
+
+impl fmt::Display for PlanSize {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for (count, noun) in [
+            (self.scenarios, "scenario"),
+            (self.steps, "step"),
+            (self.faults, "fault"),
+        ] {
+            write!(f, "{}, ", plural(count as u64, noun))?;
+        }
+        write!(f, "{}, {:.1} s", plural(self.nodes, "node"), self.seconds)?;
+
+        if self.pressure_seconds > 0.0 {
+            write!(f, ", {:.1} s of contention", self.pressure_seconds)?;
+        }
+        if self.sizes != Sizes::Small {
+            write!(f, ", {} sizes", self.sizes)?;
+        }
+        if self.maintenance {
+            write!(f, ", maintenance")?;
+        }
+        Ok(())
+    }
 }
 
 /// A run that violated another checker.
@@ -51,9 +166,13 @@ pub struct OtherFinding {
 impl ShrinkReport {
     pub fn show(&self, detail: Detail) -> String {
         let it = &self.shrunk;
-        let (tally, before, after, again) = (it.tally, &it.before, &it.after, &it.again);
+        let (before, after, again) = (&it.before, &it.after, &it.again);
         let mut text = single::show(&self.report, detail);
-        let _ = write!(text, "\n\nbefore:  {before}\nafter:   {after}");
+        let _ = write!(text, "\n\n{}", self.campaign);
+        if let Some(folder) = &self.report.system_folder {
+            let _ = write!(text, "\nsystem:  {folder}");
+        }
+        let _ = write!(text, "\nbefore:  {before}\nafter:   {after}");
         for OtherFinding { checker, run } in &it.others {
             let run = run.display();
             let _ = write!(text, "\nother:   the check {checker} failed in {run}");
@@ -65,7 +184,17 @@ impl ShrinkReport {
                 "\nnote:    the time was up; --time-limit {more} may find a smaller run"
             );
         }
-        let _ = write!(text, "\nfailed:  in {tally} of\n         {again}");
+
+        let (rounds, fails, runs) = (it.failed_rounds, it.fails, plural(it.runs, "run"));
+        let _ = write!(
+            text,
+            "\nfailed:  in {rounds} rounds, and {fails} of {runs}\n         {again}"
+        );
+        let SuiteAdvice { copy, entry } = &it.test;
+        let _ = write!(
+            text,
+            "\nkeep:    {copy}\n         and add this to your suite:\n\n{entry}"
+        );
         text
     }
 }
@@ -78,11 +207,12 @@ pub struct NotReproduced {
 }
 
 impl NotReproduced {
-    pub fn reason(&self, checker: &str, args: &ShrinkArgs) -> String {
+    pub fn reason(&self, checker: &str, args: &ShrinkArgs, is_time_up: bool) -> String {
         let (run, program, limit) = (shell_path(&self.run), program::name(), args.time_limit);
-        let more = match self.tries == args.tries {
-            true => format!("--tries {}", 4 * args.tries),
-            false => format!("--time-limit {}", Time(4 * limit.0)),
+        let more = if is_time_up {
+            format!("--time-limit {}", Time(4 * limit.0))
+        } else {
+            format!("--tries {}", 4 * args.tries)
         };
         let again = format!("try `{program} shrink {run} {more}`");
         let runs = match self.tries {

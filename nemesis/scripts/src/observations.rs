@@ -21,8 +21,10 @@ pub enum Goal {
 impl Goal {
     pub fn describe_miss(self) -> String {
         match self {
-            Goal::Writes(_) => "no write succeeded".to_owned(),
-            Goal::RequestsAt(node, _) => format!("no client asked {}", node_name(node)),
+            Goal::Writes(1) => "no write succeeded".to_owned(),
+            Goal::Writes(count) => format!("fewer than {count} writes succeeded"),
+            Goal::RequestsAt(node, 1) => format!("no client asked {}", node_name(node)),
+            Goal::RequestsAt(node, _) => format!("too few clients asked {}", node_name(node)),
             Goal::OpenWrite(Some(node)) => format!("no client wrote to {}", node_name(node)),
             Goal::OpenWrite(None) => "no client wrote".to_owned(),
             Goal::OpenRequestsEnd => "no caller gave up".to_owned(),
@@ -113,5 +115,49 @@ impl Observations {
             Goal::OpenRequestsEnd => 2 * self.earlier_ends >= self.earlier_requests,
             Goal::AnySuccess => self.by_node.values().any(|it| it.successes > 0),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SECOND: Duration = Duration::from_secs(1);
+
+    #[test]
+    fn a_failover_needs_a_new_write_that_another_node_has_acknowledged() {
+        let mut seen = Observations::default();
+        seen.on_invocation(2, true);
+        seen.restart(SECOND);
+        assert!(seen.has_reached(Goal::OpenWrite(Some(2)), &[]));
+        assert!(!seen.has_reached(Goal::OpenWrite(Some(1)), &[]));
+        seen.on_completion(2, true, Duration::ZERO, Some(2));
+
+        // A read, a failure, and a write that was redirected to the old leader.
+        for (is_write, acknowledged_by) in [(false, Some(2)), (true, None), (true, Some(1))] {
+            seen.on_invocation(2, is_write);
+            seen.on_completion(2, is_write, SECOND, acknowledged_by);
+        }
+        assert!(!seen.has_reached(Goal::Writes(1), &[1]));
+        assert!(!seen.has_reached(Goal::RequestsAt(1, 1), &[1]));
+
+        seen.on_invocation(1, true);
+        seen.on_completion(1, true, SECOND, Some(3));
+        assert!(seen.has_reached(Goal::Writes(1), &[1]));
+        assert!(seen.has_reached(Goal::RequestsAt(1, 1), &[1]));
+    }
+
+    #[test]
+    fn requests_that_do_not_wait_for_a_dependency_do_not_end_its_stall() {
+        let mut seen = Observations::default();
+        seen.on_invocation(1, true);
+        seen.restart(SECOND);
+
+        seen.on_invocation(1, false);
+        seen.on_completion(1, false, SECOND, Some(1));
+        assert!(!seen.has_reached(Goal::OpenRequestsEnd, &[]));
+
+        seen.on_completion(1, true, Duration::ZERO, None);
+        assert!(seen.has_reached(Goal::OpenRequestsEnd, &[]));
     }
 }

@@ -6,11 +6,8 @@ use std::time::Duration;
 
 use rand::RngExt;
 use tribunal_nemesis::FaultKind::{LateAnswers, LostAnswers, Partition};
-use tribunal_nemesis::Strength;
-use tribunal_nemesis::schedule::ScheduledFault;
 
-use super::script::{disconnect, fault_on};
-use super::{Attempt, Cast, Goal, Layout, Obstacle, Rank, Scenario, Step};
+use super::{Attempt, Layout, Obstacle, Rank, Scenario, ScriptWriter};
 
 pub const SCENARIO: Scenario = Scenario {
     name: "connections",
@@ -19,18 +16,18 @@ pub const SCENARIO: Scenario = Scenario {
 
 /// Few responses matter, such as that to COMMIT, and a program rests after each error. Most must pass, or
 /// no retry would get through.
-const LOSS_TIME: Duration = Duration::from_millis(2500);
-const LOSS: Strength = Strength::Percent(12);
+const LOSS_TIME: &str = "2.5s";
+const LOSS: &str = "12%";
 
 /// Long enough for other requests to overtake a response, and below the usual timeouts.
-const DELAY_TIME: Duration = Duration::from_secs(1);
+const DELAY_TIME: &str = "1s";
 const DELAY_MS: RangeInclusive<u32> = 30..=120;
 
 /// An edge without traffic in this time is not in use.
-pub(super) const TRAFFIC_WITHIN: Duration = Duration::from_secs(3);
+pub(super) const TRAFFIC_WITHIN: &str = "3s";
 
 /// A reset is over before anybody holds an election.
-const RESET_TIME: Duration = Duration::from_millis(20);
+const RESET_TIME: &str = "20ms";
 const RESETS_FOR: Duration = Duration::from_secs(1);
 
 fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
@@ -60,32 +57,32 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
 }
 
 /// An edge with little traffic loses every response, or it might lose none.
-fn lose_responses(cast: &mut Cast<'_>) -> Vec<Step> {
-    vec![
-        Step::Hold(on_edge(cast, LOSS)),
-        Step::Escalate(LOSS_TIME, on_edge(cast, Strength::Percent(100))),
-        Step::AwaitEffect(TRAFFIC_WITHIN),
-        Step::Outlast(LOSS_TIME),
-    ]
+fn lose_responses(script: &mut ScriptWriter<'_>) {
+    let edge = script.edge();
+    steps!(
+        script,
+        "lost-answers {edge} --strength {LOSS}",
+        "await effect --within {TRAFFIC_WITHIN} --escalate 100%",
+        "hold {LOSS_TIME}"
+    );
 }
 
-fn delay_responses(cast: &mut Cast<'_>) -> Vec<Step> {
-    let delay = Strength::Late(cast.rng.random_range(DELAY_MS));
-    vec![
-        Step::Hold(on_edge(cast, delay)),
-        Step::AwaitEffect(TRAFFIC_WITHIN),
-        Step::Outlast(DELAY_TIME),
-    ]
+fn delay_responses(script: &mut ScriptWriter<'_>) {
+    let edge = script.edge();
+    let delay = script.rng.random_range(DELAY_MS);
+    steps!(
+        script,
+        "late-answers {edge} --strength {delay}ms",
+        "await effect --within {TRAFFIC_WITHIN}",
+        "hold {DELAY_TIME}"
+    );
 }
 
-fn on_edge(cast: &Cast<'_>, strength: Strength) -> ScheduledFault {
-    let mut fault = fault_on(cast.attempt.kind, cast.edge());
-    fault.strength = Some(strength);
-    fault
-}
-
-fn reset(cast: &mut Cast<'_>) -> Vec<Step> {
-    let mut fault = disconnect(Partition, &[cast.leader_or_next()]);
-    fault.lasts = RESET_TIME;
-    vec![Step::Reach(Goal::OpenWrite(None)), Step::Inject(fault)]
+fn reset(script: &mut ScriptWriter<'_>) {
+    let victim = script.name_victim();
+    steps!(
+        script,
+        "await open-write",
+        "partition {victim} --cut reset --for {RESET_TIME}"
+    );
 }

@@ -4,11 +4,10 @@ use std::time::Duration;
 
 use rand::RngExt;
 use tribunal_nemesis::FaultKind::{Kill, PowerLoss};
-use tribunal_nemesis::schedule::{Targets, TriggerEvent};
-use tribunal_nemesis::{DiskCall, DiskError, FaultKind, FileAction, Node};
+use tribunal_nemesis::{DiskError, FaultKind, FileAction};
 
-use super::script::{CALLS_UNTIL_BUSY, fault_on};
-use super::{Attempt, Cast, Goal, Layout, Obstacle, Rank, Scenario, Step, take_away};
+use super::writer::CALLS_UNTIL_BUSY;
+use super::{Attempt, Layout, Obstacle, Rank, Scenario, ScriptWriter, ServiceLayout};
 
 pub const SCENARIO: Scenario = Scenario {
     name: "crash",
@@ -19,25 +18,24 @@ pub const SCENARIO: Scenario = Scenario {
 const REPEATS_FOR: Duration = Duration::from_millis(1500);
 
 /// Long enough for a caller to notice that its dependency is gone, and to answer its own clients.
-const NOTICE: Duration = Duration::from_millis(60);
+const NOTICE: &str = "60ms";
 
 /// Workers connect again within the first time. A small suite, or its pause, ends within the second.
-const DOWN_TIME: Duration = Duration::from_secs(1);
-const REQUEST_WITHIN: Duration = Duration::from_secs(3);
+const DOWN_TIME: &str = "1s";
+const REQUEST_WITHIN: &str = "3s";
+
+/// The rest of such a suite, and its pause.
+const IDLE_WITHIN: &str = "6s";
 
 /// A store may check most of its writes, and miss only those of large records. A small server gets about
 /// ten errors in this time.
 const ERRORS_REPEAT_FOR: Duration = Duration::from_secs(8);
 
 /// A frequent call comes within this time, and a store that ignores its error acknowledges more writes.
-const ERROR_UNTIL_CRASH: Duration = Duration::from_millis(400);
+const ERROR_UNTIL_CRASH: &str = "400ms";
 
 /// The calls that fail take turns in this order. A store has more places that write than places that sync.
-const FAILING_CALLS: [(FileAction, DiskCall); 3] = [
-    (FileAction::Write, DiskCall::Write),
-    (FileAction::Sync, DiskCall::Sync),
-    (FileAction::Write, DiskCall::Write),
-];
+const FAILING_CALLS: [FileAction; 3] = [FileAction::Write, FileAction::Sync, FileAction::Write];
 
 fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
     let mut attempts = Vec::new();
@@ -89,91 +87,97 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
     layout.require_any(attempts, Kill)
 }
 
-fn crash(cast: &mut Cast<'_>) -> Vec<Step> {
-    let mut fault = take_away(cast.attempt.kind, &[cast.leader_or_next()]);
-    if fault.fault == PowerLoss {
-        fault.sync = Some(cast.rng.random_range(1..=4));
-    }
-    vec![Step::Reach(Goal::OpenWrite(None)), Step::Inject(fault)]
+fn crash(script: &mut ScriptWriter<'_>) {
+    let victim = script.name_victim();
+    let sync = script.rng.random_range(1..=4);
+    steps!(script, "await open-write");
+    script.crash(script.attempt.kind, &victim, sync);
 }
 
 /// One write fails, or all syncs do. A store that ignores the error still serves from its memory, so the
 /// power must fail before a checkpoint repairs the files.
-fn crash_after_error(cast: &mut Cast<'_>) -> Vec<Step> {
+fn crash_after_error(script: &mut ScriptWriter<'_>) {
     let mut calls = FAILING_CALLS.to_vec();
-    calls.retain(|(action, _)| cast.can_aim_at(*action));
+    calls.retain(|call| script.can_aim_at(*call));
     if calls.is_empty() {
-        return Vec::new();
+        return;
     }
 
-    let node = cast.leader_or_next();
-    let (_, call) = calls[cast.turn % calls.len()];
-    let mut error = fault_on(FaultKind::DiskError, Targets::Nodes(vec![node]));
-    error.call = Some(call);
-    error.error = Some(match call {
+    let call = calls[script.turn % calls.len()];
+    let error = match call {
         // After a single failure, the next append would write the lost page again.
-        DiskCall::Sync => DiskError::Eio,
+        FileAction::Sync => DiskError::Eio,
         // Later writes must succeed, and land behind the gap.
         _ => DiskError::EioOnce,
-    });
+    };
 
-    vec![
-        Step::Hold(error),
-        Step::Outlast(ERROR_UNTIL_CRASH),
-        Step::Inject(take_away(PowerLoss, &[node])),
-    ]
+    let victim = script.name_victim();
+    steps!(
+        script,
+        "disk-error {victim} --call {call} --error {error}",
+        "hold {ERROR_UNTIL_CRASH}"
+    );
+    script.crash(PowerLoss, &victim, 1);
 }
 
 /// A quick restart is over before callers connect again. Some pools never recover from a refusal.
-fn stay_down(cast: &mut Cast<'_>) -> Vec<Step> {
+fn stay_down(script: &mut ScriptWriter<'_>) {
     // A caller that is busy may exit and be restarted, which hides what an idle one does.
-    let mut steps = vec![
-        Step::Linger(Goal::OpenRequestsEnd, 2 * REQUEST_WITHIN),
-        Step::Hold(take_away(Kill, &[cast.leader])),
-        Step::Outlast(DOWN_TIME),
-    ];
+    let victim = script.name_leader("victim");
+    steps!(
+        script,
+        "await responses --within {IDLE_WITHIN} --optional",
+        "kill {victim}",
+        "hold {DOWN_TIME}"
+    );
 
     // The first request may only find a broken connection, and a suite may send one per execution.
     for _ in 0..2 {
-        steps.extend(
-            [Goal::OpenWrite(None), Goal::OpenRequestsEnd]
-                .map(|goal| Step::Linger(goal, REQUEST_WITHIN)),
+        steps!(
+            script,
+            "await open-write --within {REQUEST_WITHIN} --optional",
+            "await responses --within {REQUEST_WITHIN} --optional"
         );
     }
-    steps
 }
 
 /// No node is left that remembers what the others have acknowledged too early.
-fn crash_together(cast: &mut Cast<'_>) -> Vec<Step> {
-    vec![
-        Step::Reach(Goal::OpenWrite(None)),
-        Step::Inject(take_away(cast.attempt.kind, &cast.nodes)),
-    ]
+fn crash_together(script: &mut ScriptWriter<'_>) {
+    steps!(script, "await open-write");
+    script.crash(script.attempt.kind, script.all_of(script.service()), 1);
 }
 
 /// The callers crash while they owe a message to a dependency that is down. Only their disks remember it.
-fn crash_with_callers(cast: &mut Cast<'_>) -> Vec<Step> {
-    let mut callers = callers_of(cast.layout, cast.attempt.service);
-    callers.retain(|node| *node != cast.leader_or_next());
+fn crash_with_callers(script: &mut ScriptWriter<'_>) {
+    let victim = script.name_victim();
+    let mut callers = Vec::new();
+    for caller in callers_of(script.layout, script.attempt.service) {
+        callers.push(if caller.name == script.service().name {
+            script.name("others", "all", &[&victim])
+        } else {
+            caller.name.clone()
+        });
+    }
+    let callers = callers.join(",");
 
     // At a write, the dependency has a request that it is about to forget.
-    let mut crash = take_away(Kill, &[cast.leader_or_next()]);
-    if cast.can_aim_at(FileAction::Write) {
-        crash.after = Some(TriggerEvent::Write(
-            cast.rng.random_range(1..=CALLS_UNTIL_BUSY),
-        ));
+    let mut trigger = String::new();
+    if script.can_aim_at(FileAction::Write) {
+        let ordinal = script.rng.random_range(1..=CALLS_UNTIL_BUSY);
+        trigger = format!("--after write:{ordinal}");
     }
-    vec![
-        Step::Reach(Goal::OpenWrite(None)),
-        Step::Hold(crash),
-        Step::Outlast(NOTICE),
-        Step::Hold(take_away(Kill, &callers)),
-    ]
+    steps!(
+        script,
+        "await open-write",
+        "kill {victim} {trigger}",
+        "hold {NOTICE}",
+        "kill {callers}"
+    );
 }
 
-/// The nodes of the services that call this one, if they may all crash. In a cluster without a known
+/// The services that call this one, if they may all crash. In a cluster without a known
 /// leader, any node may call any other.
-fn callers_of(layout: &Layout, position: usize) -> Vec<Node> {
+fn callers_of(layout: &Layout, position: usize) -> Vec<&ServiceLayout> {
     let service = &layout.services[position];
     let mut names = service.callers.clone();
     if service.is_cluster_without_probe() {
@@ -181,6 +185,5 @@ fn callers_of(layout: &Layout, position: usize) -> Vec<Node> {
     }
 
     let callers = layout.services.iter().filter(|it| names.contains(&it.name));
-    let mortal = callers.filter(|it| it.allows_on_all(Kill));
-    mortal.flat_map(|it| it.nodes.clone()).collect()
+    callers.filter(|it| it.allows_on_all(Kill)).collect()
 }

@@ -7,12 +7,11 @@
 use std::time::Duration;
 
 use tribunal_nemesis::FaultKind::{Delay, Kill, Partition, Pause};
-use tribunal_nemesis::Strength;
-use tribunal_nemesis::schedule::TriggerEvent;
 
-use super::layout::ServiceLayout;
-use super::script::{MORE_WRITES, SMALL_CLUSTER, fault_on};
-use super::{Attempt, Cast, Goal, Layout, Obstacle, Rank, Scenario, Step, take_away};
+use super::attempt::SMALL_CLUSTER;
+use super::writer::MORE_WRITES;
+use super::{Attempt, Layout, Obstacle, Rank, Scenario, ScriptWriter, ServiceLayout};
+use crate::step::quote;
 
 pub const SCENARIO: Scenario = Scenario {
     name: "failover",
@@ -21,15 +20,18 @@ pub const SCENARIO: Scenario = Scenario {
 
 /// Not every read is for a key that has changed. Clients that get no response send few requests.
 const REQUESTS: u64 = 20;
-const REQUESTS_WITHIN: Duration = Duration::from_millis(300);
+const REQUESTS_WITHIN: &str = "300ms";
 
 /// Even after a quick failover, the old leader must get the time to give up on its peers and to go on
 /// alone. The usual timeouts for that are one to three seconds.
-const ISOLATION: Duration = Duration::from_millis(3500);
+const ISOLATION: &str = "3.5s";
 
 /// Long enough to kill the voters before the winner's first entry reaches them, with which they would
 /// refuse the old leader anyway. Short enough to split few votes.
-const ELECTION_DELAY: Strength = Strength::Late(30);
+const ELECTION_DELAY: &str = "30ms";
+
+/// With this share of an election, a node times out first, but only after the others are back.
+const HEAD_START: &str = "20%";
 
 /// Only some turns get the old leader into the same term. A small store has six in this time.
 const INTERRUPTS_FOR: Duration = Duration::from_secs(10);
@@ -41,7 +43,7 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
             .into_iter()
             .filter(|it| service.allows(*it, 1));
         for (kind, rank) in kinds.zip([Rank::Basic, Rank::Further, Rank::Spare]) {
-            attempts.push(Attempt::new(rank, position, kind, script).for_any_leader(service));
+            attempts.push(Attempt::new(rank, position, kind, fail_over).for_any_leader(service));
         }
 
         if layout.has_switch && can_interrupt_election(service) {
@@ -63,40 +65,46 @@ fn can_interrupt_election(service: &ServiceLayout) -> bool {
     allows_faults && service.election_line.is_some() && service.nodes.len() >= SMALL_CLUSTER
 }
 
-fn script(cast: &mut Cast<'_>) -> Vec<Step> {
-    let mut steps = vec![
-        Step::Hold(take_away(cast.attempt.kind, &[cast.leader])),
-        Step::AwaitFailover,
-        MORE_WRITES,
-    ];
-    if cast.sees_requests() {
-        steps.push(Step::Reach(Goal::RequestsAt(cast.leader, 1)));
-        steps.push(Step::Linger(
-            Goal::RequestsAt(cast.leader, REQUESTS),
-            REQUESTS_WITHIN,
-        ));
+fn fail_over(script: &mut ScriptWriter<'_>) {
+    let kind = script.attempt.kind;
+    let old = script.name_leader("old");
+    steps!(
+        script,
+        "{kind} {old}",
+        "await failover",
+        "await {MORE_WRITES}"
+    );
+
+    if script.sees_requests() {
+        steps!(
+            script,
+            "await 1 request at {old}",
+            "await {REQUESTS} requests at {old} --within {REQUESTS_WITHIN} --optional"
+        );
     }
-    if cast.attempt.kind == Partition && cast.turn < SMALL_CLUSTER {
-        steps.push(Step::Outlast(ISOLATION));
+    if kind == Partition && script.turn < SMALL_CLUSTER {
+        steps!(script, "hold {ISOLATION}");
     }
-    steps
 }
 
-fn interrupt_election(cast: &mut Cast<'_>) -> Vec<Step> {
-    let mut kill_voters = take_away(Kill, &cast.followers());
-    kill_voters.after = cast.service().election_line.map(TriggerEvent::Log);
-    let mut delay = fault_on(Delay, kill_voters.targets.clone());
-    delay.strength = Some(ELECTION_DELAY);
+fn interrupt_election(script: &mut ScriptWriter<'_>) {
+    let Some(line) = script.service().election_line else {
+        return;
+    };
+    let is_won = quote(&format!("log:{line}"));
 
-    vec![
-        Step::Hold(delay),
-        Step::Hold(take_away(Kill, &[cast.leader])),
-        Step::Hold(kill_voters),
-        Step::Release(0),
+    let old = script.name_leader("old");
+    let voters = script.name("voters", "all", &[&old]);
+    steps!(
+        script,
+        "delay {voters} --strength {ELECTION_DELAY}",
+        "kill {old}",
+        "kill {voters} --after {is_won}",
+        "heal delay {voters}",
         // The old leader has the longest log, and has not heard of the new term.
-        Step::Release(1),
-        Step::HeadStart(1),
-        Step::Release(2),
-        Step::AwaitService,
-    ]
+        "heal {old}",
+        "sleep {HEAD_START} of {old}",
+        "heal {voters}",
+        "await failover --optional",
+    );
 }

@@ -1,18 +1,11 @@
 //! A fault hits the workers, and then no more jobs come. Some queues look for abandoned jobs only when
 //! another one arrives or a worker starts, which a steady load and later faults would hide.
 
-use std::time::Duration;
-
-use tribunal_containers::stack::is_named_as_worker;
 use tribunal_nemesis::FaultKind::{ClientCut, Kill, LostAnswers};
-use tribunal_nemesis::Strength;
 use tribunal_nemesis::schedule::Targets;
 
 use super::connections::TRAFFIC_WITHIN;
-use super::script::fault_on;
-use super::{
-    Attempt, Cast, Goal, Layout, Obstacle, Rank, Scenario, ServiceLayout, Step, take_away,
-};
+use super::{Attempt, Layout, Obstacle, Rank, Scenario, ScriptWriter, ServiceLayout};
 
 pub const SCENARIO: Scenario = Scenario {
     name: "last-jobs",
@@ -20,15 +13,15 @@ pub const SCENARIO: Scenario = Scenario {
 };
 
 /// A new connection takes several responses, and some must get as far as a job.
-const LOSS: Strength = Strength::Percent(25);
+const LOSS: &str = "25%";
 
-const LOSS_TIME: Duration = Duration::from_secs(2);
+const LOSS_TIME: &str = "2s";
 
 /// The jobs that pile up in the last turn must be done before the lost one is due again, or they wake it up.
-const LAST_LOSS_TIME: Duration = Duration::from_millis(200);
+const LAST_LOSS_TIME: &str = "200ms";
 
 /// Clients submit a few jobs in this time, and a worker polls.
-const CUT_TIME: Duration = Duration::from_secs(1);
+const CUT_TIME: &str = "1s";
 
 /// A worker rests after an error, so a turn may lose only one response, and not each has a job.
 const LOSS_TURNS: usize = 5;
@@ -42,7 +35,7 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
     let mut workers = Vec::from_iter(layout.services.iter().enumerate());
     workers.retain(|(_, it)| it.has_clients || it.callers.is_empty());
     // Only their names tell workers from schedulers and monitors.
-    workers.sort_by_key(|(_, it)| (it.has_clients, !is_named_as_worker(&it.name)));
+    workers.sort_by_key(|(_, it)| (it.has_clients, !it.is_named_as_worker));
 
     let losses = workers
         .iter()
@@ -68,39 +61,38 @@ fn edges_of(layout: &Layout, caller: &ServiceLayout) -> Vec<Targets> {
 }
 
 /// Nothing tells which of its dependencies is the broker.
-fn lose_responses(cast: &mut Cast<'_>) -> Vec<Step> {
-    let edges = edges_of(cast.layout, cast.service());
-    let (mut steps, mut loss, mut cuts) = (Vec::new(), LOSS, 0);
+fn lose_responses(script: &mut ScriptWriter<'_>) {
+    let edges = edges_of(script.layout, script.service());
 
     // A worker that polls mostly gets empty responses. After a cut, the next one has jobs.
-    if cast.turn % 2 == 1 && cast.layout.kinds.contains(&ClientCut) {
-        steps.extend(
-            edges
-                .iter()
-                .map(|edge| Step::Hold(fault_on(ClientCut, edge.clone()))),
-        );
-        steps.push(Step::Outlast(CUT_TIME));
-        (loss, cuts) = (Strength::Percent(100), edges.len());
+    let has_cuts = script.turn % 2 == 1 && script.layout.kinds.contains(&ClientCut);
+    if has_cuts {
+        for edge in &edges {
+            steps!(script, "client-cut {edge}");
+        }
+        steps!(script, "hold {CUT_TIME}");
     }
 
-    let mut time = LOSS_TIME;
-    if cast.turn + 1 == LOSS_TURNS {
-        (loss, time) = (Strength::Percent(100), LAST_LOSS_TIME);
+    let is_last = script.turn + 1 == LOSS_TURNS;
+    let loss = if has_cuts || is_last { "100%" } else { LOSS };
+    for edge in &edges {
+        steps!(script, "lost-answers {edge} --strength {loss}");
+    }
+    if has_cuts {
+        for edge in &edges {
+            steps!(script, "heal client-cut {edge}");
+        }
     }
 
-    for edge in edges {
-        let mut fault = fault_on(LostAnswers, edge);
-        fault.strength = Some(loss);
-        steps.push(Step::Hold(fault));
-    }
-    steps.extend((0..cuts).map(Step::Release));
-    steps.extend([Step::AwaitEffect(TRAFFIC_WITHIN), Step::Outlast(time)]);
-    steps
+    let time = if is_last { LAST_LOSS_TIME } else { LOSS_TIME };
+    steps!(
+        script,
+        "await effect --within {TRAFFIC_WITHIN}",
+        "hold {time}"
+    );
 }
 
-fn kill(cast: &mut Cast<'_>) -> Vec<Step> {
-    vec![
-        Step::Reach(Goal::Writes(1)),
-        Step::Inject(take_away(Kill, &[cast.leader])),
-    ]
+fn kill(script: &mut ScriptWriter<'_>) {
+    let victim = script.name_leader("victim");
+    steps!(script, "await 1 write", "kill {victim} --for 0s");
 }

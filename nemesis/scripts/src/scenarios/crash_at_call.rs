@@ -7,9 +7,10 @@ use rand::RngExt;
 use tribunal_nemesis::FILE_KIND_PREFIX;
 use tribunal_nemesis::FaultKind::{Kill, PowerLoss};
 use tribunal_nemesis::FileAction::{self, Create, Delete, Rename, Write};
-use tribunal_nemesis::schedule::{ScheduledFault, TriggerEvent};
 
-use super::{Attempt, Cast, FileCall, Layout, Obstacle, Rank, Scenario, Step, take_away};
+use super::writer::POWER_OFF;
+use super::{Attempt, Layout, Obstacle, Rank, Scenario, ScriptWriter};
+use crate::step::quote;
 
 pub const SCENARIO: Scenario = Scenario {
     name: "crash-at-call",
@@ -58,59 +59,64 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
     layout.require_any(attempts, PowerLoss)
 }
 
-fn tear_write(cast: &mut Cast<'_>) -> Vec<Step> {
-    if cast.calls.iter().all(|call| call.action != Write) {
-        return Vec::new();
+fn tear_write(script: &mut ScriptWriter<'_>) {
+    if script.calls.iter().all(|call| call.action != Write) {
+        return;
     }
-    let ordinal = cast.rng.random_range(1..=5);
-    let mut fault = take_away(PowerLoss, &cast.nodes[..1]);
-    fault.after = Some(TriggerEvent::Write(ordinal));
-    vec![Step::Inject(fault)]
+    let victim = script.name("victim", "any", &[]);
+    let ordinal = script.rng.random_range(1..=5);
+    steps!(
+        script,
+        "power-loss {victim} --after write:{ordinal} --for {POWER_OFF}"
+    );
 }
 
-fn at_rare_call(cast: &mut Cast<'_>) -> Vec<Step> {
-    let mut faults = Vec::new();
+fn at_rare_call(script: &mut ScriptWriter<'_>) {
+    let mut crashes = Vec::new();
     for (action, syncs_later) in AT_RARE_CALLS {
-        let is_worth_it =
-            |call: &&FileCall| call.action == action && (call.is_rare || action.changes_names());
-        if let Some(call) = cast.calls.iter().find(is_worth_it) {
-            let mut fault = crash_at(cast, action, syncs_later);
-            fault.file = Some(format!("{FILE_KIND_PREFIX}{}", call.files));
-            faults.push(fault);
+        if let Some(call) = script.calls.iter().find(|it| it.is_worth_a_crash(action)) {
+            let files = quote(&format!("{FILE_KIND_PREFIX}{}", call.files));
+            crashes.push((format!("{action} --file {files} --or-rarest"), syncs_later));
         }
     }
 
     // A lone store has time to wait for its first snapshot.
-    let is_alone = !cast.layout.is_composed() && cast.nodes.len() == 1;
-    if faults.is_empty() && is_alone && cast.turn == 0 && !cast.calls.is_empty() {
-        faults.push(crash_at(cast, Create, AFTERWARDS));
+    let is_alone = !script.layout.is_composed() && script.service().nodes.len() == 1;
+    if crashes.is_empty() && is_alone && script.turn == 0 && !script.calls.is_empty() {
+        crashes.push((Create.to_string(), AFTERWARDS));
     }
-    if faults.is_empty() {
-        return Vec::new();
+    if crashes.is_empty() {
+        return;
     }
-    vec![Step::Inject(faults.swap_remove(cast.turn % faults.len()))]
+
+    let victim = script.name("victim", "any", &[]);
+    let (call, syncs_later) = &crashes[script.turn % crashes.len()];
+    match syncs_later {
+        // A kill keeps all earlier calls, such as one that has emptied the file.
+        None if script.service().allows(Kill, 1) => {
+            steps!(script, "kill {victim} --after {call} --for 0s")
+        }
+        None => steps!(
+            script,
+            "power-loss {victim} --after {call} --for {POWER_OFF}"
+        ),
+        Some(sync) => steps!(
+            script,
+            "power-loss {victim} --after {call} --sync {sync} --for {POWER_OFF}"
+        ),
+    }
 }
 
 /// A recovery that rewrites its files must survive a crash, too.
-fn in_recovery(cast: &mut Cast<'_>) -> Vec<Step> {
-    if cast.calls.iter().all(|call| call.action != Write) {
-        return Vec::new();
+fn in_recovery(script: &mut ScriptWriter<'_>) {
+    if script.calls.iter().all(|call| call.action != Write) {
+        return;
     }
-    vec![
-        Step::Hold(take_away(Kill, &cast.nodes[..1])),
-        Step::Arm(crash_at(cast, Write, None)),
-        Step::Release(0),
-    ]
-}
-
-fn crash_at(cast: &Cast<'_>, action: FileAction, syncs_later: Option<u64>) -> ScheduledFault {
-    // A kill keeps all earlier calls, such as one that has emptied the file.
-    let kind = match syncs_later {
-        None if cast.service().allows(Kill, 1) => Kill,
-        _ => PowerLoss,
-    };
-    let mut fault = take_away(kind, &cast.nodes[..1]);
-    fault.after = Some(TriggerEvent::of_action(action, 1));
-    fault.sync = syncs_later;
-    fault
+    let victim = script.name("victim", "any", &[]);
+    steps!(
+        script,
+        "kill {victim}",
+        "kill {victim} --after write --for 0s --at 0s",
+        "heal {victim}"
+    );
 }

@@ -2,13 +2,11 @@
 //! these writes (Raft paper, §5.4.1). The nodes that must lead instead have just caught up themselves, so
 //! whatever a transfer of state has lost becomes visible.
 
-use std::time::Duration;
-
 use tribunal_adapter::Extent;
 use tribunal_nemesis::FaultKind::{self, Kill, Partition, Pause};
 
-use super::script::{MORE_WRITES, disconnect};
-use super::{Attempt, Cast, Layout, Obstacle, Rank, Scenario, ServiceLayout, Step, take_away};
+use super::writer::MORE_WRITES;
+use super::{Attempt, Layout, Obstacle, Rank, Scenario, ScriptWriter, ServiceLayout};
 
 pub const SCENARIO: Scenario = Scenario {
     name: "stale-node",
@@ -16,7 +14,7 @@ pub const SCENARIO: Scenario = Scenario {
 };
 
 /// A node that is cut off for so long is usually a candidate already, and so asks for votes first.
-const ABSENCE: Duration = Duration::from_secs(1);
+const ABSENCE: &str = "1s";
 
 /// A killed leader goes at once, and sends nothing that was held.
 const LEADER_GOES: [FaultKind; 3] = [Kill, Pause, Partition];
@@ -31,50 +29,51 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
             .into_iter()
             .filter(|it| service.allows(*it, 2));
         for (kind, rank) in kinds.zip([Rank::Basic, Rank::Spare]) {
-            attempts.push(Attempt::new(rank, position, kind, script).for_likely_leader(service));
+            attempts
+                .push(Attempt::new(rank, position, kind, miss_writes).for_likely_leader(service));
         }
     }
     layout.require_any(attempts, Partition)
 }
 
-fn script(cast: &mut Cast<'_>) -> Vec<Step> {
-    let (service, kind) = (cast.service(), cast.attempt.kind);
-    let followers = cast.followers();
-    let (stale, heirs) = followers.split_at(count_stale(service, kind));
-    let goes = service
-        .first_allowed(&LEADER_GOES, stale.len() + 1)
-        .unwrap_or(kind);
+fn miss_writes(script: &mut ScriptWriter<'_>) {
+    let (service, kind) = (script.service(), script.attempt.kind);
+    let count = count_stale(service, kind);
+    let some = format!("any {count}");
+    let mut leader = script.name_leader("first");
+    let stale = script.name("stale", &some, &[&leader]);
 
     // The heirs are still starting when the stale nodes leave.
-    let may_both_go = [Kill, kind]
-        .iter()
-        .all(|it| service.allows(*it, 2 * stale.len()));
-    let mut steps = Vec::new();
-    let mut stale_fault = 0;
-    if service.leader.is_some() && service.promises_failover() && may_both_go {
-        steps.extend([
-            Step::Hold(take_away(Kill, &heirs[..stale.len()])),
-            Step::Outlast(ABSENCE),
-            Step::Release(0),
-        ]);
-        stale_fault += 1;
+    let may_both_go = [Kill, kind].iter().all(|it| service.allows(*it, 2 * count));
+    if script.has_leader && service.promises_failover() && may_both_go {
+        let heirs = script.name("heirs", &some, &[&leader, &stale]);
+        steps!(script, "kill {heirs}", "hold {ABSENCE}", "heal {heirs}");
     }
 
-    let leader_goes = match service.leader {
-        Some(_) => Step::HoldSuccessor(goes),
-        None => Step::Hold(take_away(goes, &[cast.leader])),
-    };
-    steps.extend([
-        Step::Hold(disconnect(kind, stale)),
-        Step::AwaitFailover,
-        MORE_WRITES,
-        Step::Outlast(ABSENCE),
-        leader_goes,
-        Step::Release(stale_fault),
-        Step::AwaitService,
-        MORE_WRITES,
-    ]);
-    steps
+    // Data that was only held would arrive after the heal.
+    let cut = if kind == Partition { "--cut reset" } else { "" };
+    steps!(
+        script,
+        "{kind} {stale} {cut}",
+        "await failover",
+        "await {MORE_WRITES}",
+        "hold {ABSENCE}"
+    );
+
+    // There may have been an election meanwhile.
+    if script.has_leader {
+        leader = script.name_leader("old");
+    }
+    let goes = service
+        .first_allowed(&LEADER_GOES, count + 1)
+        .unwrap_or(kind);
+    steps!(
+        script,
+        "{goes} {leader}",
+        "heal {stale}",
+        "await failover --optional",
+        "await {MORE_WRITES}"
+    );
 }
 
 /// As many nodes as the service can do without. The contract must leave room for the leader.

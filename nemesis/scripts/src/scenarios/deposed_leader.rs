@@ -3,8 +3,8 @@
 
 use tribunal_nemesis::FaultKind::{Kill, Partition, Pause};
 
-use super::script::{MORE_WRITES, disconnect};
-use super::{Attempt, Cast, Goal, Layout, Obstacle, Rank, Scenario, Step, take_away};
+use super::writer::MORE_WRITES;
+use super::{Attempt, Layout, Obstacle, Rank, Scenario, ScriptWriter};
 
 pub const SCENARIO: Scenario = Scenario {
     name: "deposed-leader",
@@ -36,52 +36,53 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
     layout.require_any(attempts, Partition)
 }
 
-fn without_restart(cast: &mut Cast<'_>) -> Vec<Step> {
-    [depose(cast), replace_successor(cast, 0)].concat()
+fn without_restart(script: &mut ScriptWriter<'_>) {
+    let old = depose(script);
+    replace_successor(script, &old);
 }
 
-fn with_restart(cast: &mut Cast<'_>) -> Vec<Step> {
-    let service = cast.service();
-    let mut steps = depose(cast);
-    steps.push(Step::Hold(take_away(Kill, &[cast.leader])));
-    steps.push(Step::Release(0));
+fn with_restart(script: &mut ScriptWriter<'_>) {
+    let service = script.service();
+    let old = depose(script);
+    steps!(script, "kill {old}", "heal partition {old}");
 
     // The others then have only their disks to rank themselves above the old leader.
     let may_all_go = [Kill, Partition]
         .iter()
         .all(|kind| service.allows_on_all(*kind));
     if service.promises_failover() && may_all_go {
-        steps.push(Step::Inject(take_away(Kill, &cast.followers())));
+        let others = script.name("others", "all", &[&old]);
+        steps!(script, "kill {others} --for 0s");
     }
 
-    steps.extend(replace_successor(cast, 1));
-    steps
+    replace_successor(script, &old);
 }
 
-fn depose(cast: &Cast<'_>) -> Vec<Step> {
-    let asked = if cast.sees_requests() {
-        Some(cast.leader)
+/// Returns the name of the leader.
+fn depose(script: &mut ScriptWriter<'_>) -> String {
+    let old = script.name_leader("old");
+    steps!(script, "partition {old} --cut reset");
+    if script.sees_requests() {
+        steps!(script, "await open-write at {old}");
     } else {
-        None
-    };
-    vec![
-        Step::Hold(disconnect(Partition, &[cast.leader])),
-        Step::Reach(Goal::OpenWrite(asked)),
-    ]
+        steps!(script, "await open-write");
+    }
+    old
 }
 
-/// `absence` is the position of the fault that keeps the old leader away.
-fn replace_successor(cast: &Cast<'_>, absence: usize) -> Vec<Step> {
-    let goes = cast
+fn replace_successor(script: &mut ScriptWriter<'_>, old: &str) {
+    steps!(script, "await failover", "await {MORE_WRITES}");
+
+    let new = script.name_leader("new");
+    let goes = script
         .service()
         .first_allowed(&[Kill, Pause], 2)
         .unwrap_or(Partition);
-    vec![
-        Step::AwaitFailover,
-        MORE_WRITES,
-        Step::HoldSuccessor(goes),
-        Step::Release(absence),
-        Step::AwaitService,
-        MORE_WRITES,
-    ]
+    steps!(
+        script,
+        "{goes} {new}",
+        "heal {old}",
+        "await failover --optional",
+        "await {MORE_WRITES}"
+    );
 }

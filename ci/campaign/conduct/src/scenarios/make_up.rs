@@ -1,69 +1,26 @@
-//! The scenario of random, overlapping faults. Its goal is that every kind takes effect, and that an
-//! operation succeeds under a fault.
-
-use std::time::Duration;
+//! Scripts that make up for random faults that have tested too little. Every kind must take effect, and
+//! an operation must succeed under a fault.
 
 use tribunal_nemesis::schedule::{ScheduledFault, Targets};
-use tribunal_nemesis::{BoxFuture, FaultKind, FaultReport};
-use tribunal_plan::scenarios::{Goal, RANDOM, Step};
+use tribunal_nemesis::{FaultKind, FaultReport};
 use tribunal_record::untested;
+use tribunal_scripts::Script;
+use tribunal_scripts::fault_step::FaultStep;
+use tribunal_scripts::player::Stage;
+use tribunal_scripts::scenarios::{RANDOM, generated_step};
 
 use super::ScenarioRun;
-use super::casting::Script;
 use super::health::Depth;
-use super::tally::require_effect;
 
 /// Outlasts an election on a busy machine, and the timeout of an operation.
-const GOAL_WITHIN: Duration = Duration::from_secs(8);
+const GOAL_WITHIN: &str = "8s";
 
 /// Under one fault, the system may have no way to serve.
 const TRIES: usize = 2;
 
 impl ScenarioRun<'_> {
-    /// Carries out the schedule of a load that has no scripts.
-    pub(super) async fn run_whole_schedule(&mut self) -> anyhow::Result<()> {
-        let plan = self.load.plan;
-        if self.layout.has_jobs {
-            return self.run_in_parts(0).await;
-        }
-        if plan.is_paced() {
-            self.health.take_baseline().await;
-            self.run_in_parts(0).await?;
-            return self.check(RANDOM, Depth::Service).await;
-        }
-        if self.load.tests.is_some_and(|it| it.shows_recovery_only()) {
-            return self.run_in_parts(0).await;
-        }
-
-        // The heal at the end of the load ends whatever is late.
-        let (nemesis, schedule, window) = (
-            self.load.nemesis.clone(),
-            self.journal.schedule.clone(),
-            plan.fault_window(),
-        );
-        let carry_out = async move { nemesis.run_within(&schedule, window).await };
-        tokio::spawn(Box::pin(carry_out) as BoxFuture<'static, ()>);
-        Ok(())
-    }
-
-    /// Carries out these faults between scripts. Their times count from now.
-    pub(super) async fn run_random(&mut self, faults: Vec<ScheduledFault>) -> anyhow::Result<()> {
-        self.load.run().progress.set_scenario(RANDOM);
-        let first = self.journal.len();
-        self.journal.schedule.faults.extend(faults);
-        self.journal.postpone(first, self.journal.now());
-        self.run_in_parts(first).await?;
-
-        let mut reports =
-            (first..self.journal.len()).filter_map(|id| self.load.nemesis.report(id as u64));
-        self.tally
-            .add(RANDOM, require_effect(reports.any(|it| it.effective)));
-        self.check(RANDOM, Depth::Service).await?;
-        self.check(RANDOM, Depth::BackgroundWork).await
-    }
-
     /// Repeats faults that were too short for the goal or had no turn, and holds each until it is reached.
-    pub(super) async fn pursue_effects(&mut self) -> anyhow::Result<()> {
+    pub(super) async fn run_make_up_rounds(&mut self) -> anyhow::Result<()> {
         let plan = self.load.plan;
         if !self.load.can_gain_from_time() {
             return Ok(());
@@ -75,20 +32,15 @@ impl ScenarioRun<'_> {
         {
             for turn in 0..TRIES {
                 if let Some(fault) = self.fault_without_effect(kind, turn) {
-                    self.repeat(
-                        fault,
-                        Step::AwaitEffect(GOAL_WITHIN),
-                        &format!("no {kind} took effect"),
-                    )
-                    .await?;
+                    self.repeat(fault, "effect", &format!("no {kind} took effect"))
+                        .await?;
                 }
             }
         }
 
         for turn in 0..TRIES {
             if let Some(fault) = self.fault_without_success(turn) {
-                let wait = Step::Linger(Goal::AnySuccess, GOAL_WITHIN);
-                self.repeat(fault, wait, "no operation took effect under any fault")
+                self.repeat(fault, "success", "no operation took effect under any fault")
                     .await?;
             }
         }
@@ -132,26 +84,20 @@ impl ScenarioRun<'_> {
     async fn repeat(
         &mut self,
         mut fault: ScheduledFault,
-        wait: Step,
+        condition: &str,
         why: &str,
     ) -> anyhow::Result<()> {
         self.load.nemesis.await_idle().await;
         self.check(RANDOM, Depth::Service).await?;
-        if self.is_over() {
+        if self.is_broken() {
             return Ok(());
         }
 
         let line = format!("{why}, so the load goes on with a {}", fault.fault);
         self.load.run().progress.print_line(&line);
         (fault.after, fault.since, fault.file) = (None, None, None);
-        let script = Script {
-            steps: vec![Step::Hold(fault), wait],
-            service: 0,
-            leader: None,
-            calm: Duration::ZERO,
-        };
-
-        // The judge reports what is still missing.
-        self.play(script).await.map(drop)
+        let wait = generated_step(&format!("await {condition} --within {GOAL_WITHIN}"));
+        let steps = vec![FaultStep::held(&fault).into(), wait];
+        self.play_once(&Script::generated(RANDOM, steps)).await
     }
 }

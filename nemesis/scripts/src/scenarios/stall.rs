@@ -1,15 +1,12 @@
 //! A dependency stalls beyond the timeouts of its callers, and then goes on with what they had sent. For
 //! the leader of a cluster, that dependency is its quorum.
 
-use std::time::Duration;
-
 use tribunal_nemesis::FaultKind::{ClientCut, Pause};
 use tribunal_nemesis::FileAction;
-use tribunal_nemesis::schedule::TriggerEvent;
 
 use super::connections::TRAFFIC_WITHIN;
-use super::script::{CALLS_UNTIL_BUSY, fault_on};
-use super::{Attempt, Cast, Goal, Layout, Obstacle, Rank, Scenario, Step, take_away};
+use super::writer::CALLS_UNTIL_BUSY;
+use super::{Attempt, Layout, Obstacle, Rank, Scenario, ScriptWriter};
 
 pub const SCENARIO: Scenario = Scenario {
     name: "stall",
@@ -17,16 +14,16 @@ pub const SCENARIO: Scenario = Scenario {
 };
 
 /// No client sees the timeouts and leases between services. The usual ones are one or two seconds.
-const STALL_MIN: Duration = Duration::from_millis(2500);
+const STALL_MIN: &str = "2.5s";
 
 /// Requests that do not need the dependency have ended by then, and others are waiting for it.
-const REQUESTS_QUEUE_UP: Step = Step::Outlast(Duration::from_millis(200));
+const QUEUE_UP_TIME: &str = "200ms";
 
 /// Outlasts the default timeout of clients.
-const CALLERS_GIVE_UP: Step = Step::Linger(Goal::OpenRequestsEnd, Duration::from_millis(5500));
+const CALLERS_GIVE_UP: &str = "responses --within 5.5s --optional";
 
 /// Requests within a cluster have timed out by then, and their retries are waiting.
-const QUORUM_STALL: Duration = Duration::from_millis(1800);
+const QUORUM_STALL: &str = "1.8s";
 
 fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
     let mut attempts = Vec::new();
@@ -61,48 +58,54 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
     layout.require_any(attempts, Pause)
 }
 
-fn stall_node(cast: &mut Cast<'_>) -> Vec<Step> {
+fn stall_node(script: &mut ScriptWriter<'_>) {
+    let victim = script.name_leader("victim");
+    steps!(script, "await open-write");
+
     // At a sync, the node has decided something that nobody else knows yet.
-    let mut fault = take_away(Pause, &[cast.leader]);
-    if cast.can_aim_at(FileAction::Sync) {
-        fault.after = Some(TriggerEvent::Sync(CALLS_UNTIL_BUSY));
+    if script.can_aim_at(FileAction::Sync) {
+        steps!(script, "pause {victim} --after sync:{CALLS_UNTIL_BUSY}");
+    } else {
+        steps!(script, "pause {victim}");
     }
 
     // A service that stalls between clients and its dependencies is meant to lose its locks and leases
     // there. Its clients should still get their responses: an unknown outcome proves nothing.
-    let is_front = cast.sees_requests() && cast.layout.is_composed();
-    let mut steps = vec![Step::Reach(Goal::OpenWrite(None)), Step::Hold(fault)];
+    let is_front = script.sees_requests() && script.layout.is_composed();
     if !is_front {
-        steps.extend([REQUESTS_QUEUE_UP, CALLERS_GIVE_UP]);
+        steps!(script, "hold {QUEUE_UP_TIME}", "await {CALLERS_GIVE_UP}");
     }
-    steps.push(Step::Outlast(STALL_MIN));
-    steps
+    steps!(script, "hold {STALL_MIN}");
 }
 
-fn stall_edge(cast: &mut Cast<'_>) -> Vec<Step> {
-    vec![
-        Step::Hold(fault_on(ClientCut, cast.edge())),
-        Step::AwaitEffect(TRAFFIC_WITHIN),
-        REQUESTS_QUEUE_UP,
-        CALLERS_GIVE_UP,
-        Step::Outlast(STALL_MIN),
-    ]
+fn stall_edge(script: &mut ScriptWriter<'_>) {
+    let edge = script.edge();
+    steps!(
+        script,
+        "client-cut {edge}",
+        "await effect --within {TRAFFIC_WITHIN}",
+        "hold {QUEUE_UP_TIME}",
+        "await {CALLERS_GIVE_UP}",
+        "hold {STALL_MIN}"
+    );
 }
 
 /// Only a bare majority returns at first. It needs the leader, so the writes that have timed out there
 /// take effect after all.
-fn stall_quorum(cast: &mut Cast<'_>) -> Vec<Step> {
-    let followers = cast.followers();
-    let (needed, spare) = followers.split_at(cast.nodes.len() / 2);
+fn stall_quorum(script: &mut ScriptWriter<'_>) {
+    let nodes = script.service().nodes.len();
+    let head = script.name_leader("head");
+    let needed = script.name("needed", &format!("any {}", nodes / 2), &[&head]);
+    steps!(script, "pause {needed}");
 
-    let mut steps = vec![Step::Hold(take_away(Pause, needed))];
-    if !spare.is_empty() {
-        steps.push(Step::Hold(take_away(Pause, spare)));
+    if nodes > nodes / 2 + 1 {
+        let spare = script.name("spare", "all", &[&head, &needed]);
+        steps!(script, "pause {spare}");
     }
-    steps.extend([
-        Step::Outlast(QUORUM_STALL),
-        Step::Release(0),
-        Step::AwaitService,
-    ]);
-    steps
+    steps!(
+        script,
+        "hold {QUORUM_STALL}",
+        "heal {needed}",
+        "await failover --optional"
+    );
 }

@@ -1,0 +1,224 @@
+//! A running load as the stage of the player.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use tokio::time::Instant;
+use tribunal_nemesis::nemesis::HeldFault;
+use tribunal_nemesis::schedule::{FaultWindow, Schedule, ScheduledFault};
+use tribunal_nemesis::{Cluster, FaultKind, FaultReport, Node, Outcome, node_name};
+use tribunal_record::course::{Breakdown, Symptom};
+use tribunal_scripts::fault_step::FaultStep;
+use tribunal_scripts::observations::Goal;
+use tribunal_scripts::player::{Miss, Stage};
+use tribunal_scripts::wait::Wait;
+use tribunal_terminal::output::joined;
+
+use super::ScenarioRun;
+use super::failover_limits::Failover;
+use super::health::have_writes_stopped;
+
+/// How long a fault with a length waits for its call, or for its nodes.
+const MOMENT_WITHIN: Duration = Duration::from_secs(4);
+
+/// A client that has timed out sends its next request within this time.
+const NEXT_REQUEST_WITHIN: Duration = Duration::from_secs(1);
+
+impl Stage for ScenarioRun<'_> {
+    fn note_step(&mut self, position: usize) {
+        self.journal.note_step(position);
+    }
+
+    fn is_broken(&self) -> bool {
+        self.breakdown.is_some() || self.has_lost_node() || self.survivors.have_failed()
+    }
+
+    fn recovery_limit(&self) -> Duration {
+        self.load.plan.recovery_limit()
+    }
+
+    fn request_limit(&self) -> Duration {
+        self.load.plan.load.timeout.0 + NEXT_REQUEST_WITHIN
+    }
+
+    async fn leader_among(&self, nodes: &[Node]) -> Option<Node> {
+        Some(self.load.live.leader_among(nodes).await?.node)
+    }
+
+    fn allows(&self, faults: Vec<ScheduledFault>) -> bool {
+        let mut together = Schedule {
+            faults,
+            ..Schedule::default()
+        };
+        for fault in &mut together.faults {
+            fault.at = Duration::ZERO;
+            fault.lasts = fault.lasts.max(Duration::from_millis(1));
+        }
+        let plan = self.load.plan;
+        plan.faults.is_beyond_contract || plan.system.is_promised(&together)
+    }
+
+    fn start(&mut self, mut fault: ScheduledFault, step: &FaultStep) -> u64 {
+        fault.at = self.journal.now();
+        if step.can_change_file {
+            fault.file = self.find_other_files(&fault).or(fault.file);
+        }
+        let id = self.journal.add(fault.clone(), step.is_held());
+
+        let mut usual_wait = MOMENT_WITHIN;
+        if step.is_held() {
+            fault.lasts = HeldFault::ENDLESS;
+            usual_wait = HeldFault::TARGET_TIMEOUT;
+        }
+        let wait = step.within.unwrap_or(usual_wait);
+        let handle = self.load.nemesis.begin(fault, id, wait);
+        self.handles.insert(id, handle);
+        id
+    }
+
+    fn start_timed(&mut self, faults: Vec<ScheduledFault>, within: Option<Duration>) -> Range<u64> {
+        let plan = self.load.plan;
+        let (first, now) = (self.journal.len(), self.journal.now());
+        let mut end = now;
+        for mut fault in faults {
+            fault.at += self.round_began;
+            if plan.is_recorded_as_scripts() {
+                fault.at = fault.at.max(now);
+            }
+            end = end.max(fault.end());
+            self.journal.add(fault, false);
+        }
+
+        // Without checks in between, a fault may wait until the load ends.
+        let mut window = plan.fault_window();
+        if plan.is_paced() || end > window.quiet {
+            let quiet = end + within.unwrap_or(MOMENT_WITHIN);
+            let end = quiet + plan.deadlines.overtime();
+            window = FaultWindow { quiet, end };
+        }
+
+        let (schedule, part) = (&self.journal.schedule, first..self.journal.len());
+        let ids = first as u64..part.end as u64;
+        let handles = self.load.nemesis.begin_part(schedule, part, now, window);
+        self.handles.extend(ids.clone().zip(handles));
+        ids
+    }
+
+    fn release(&mut self, id: u64) {
+        self.journal.note_release(id);
+        self.handles[&id].release();
+    }
+
+    async fn await_in_place(&self, id: u64) {
+        self.handles[&id].await_in_place().await;
+    }
+
+    async fn await_end(&self, id: u64) {
+        self.handles[&id].await_end().await;
+    }
+
+    fn has_ended(&self, id: u64) -> bool {
+        self.handles[&id].is_over()
+    }
+
+    fn report(&self, id: u64) -> Option<FaultReport> {
+        self.load.nemesis.report(id)
+    }
+
+    fn explain_no_effect(&self, report: &FaultReport) -> Miss {
+        let is_installed = report.outcome == Outcome::Installed;
+        let is_between_services = report.fault == FaultKind::Partition && self.layout.is_composed();
+        if let (Some(_), Some(reason)) = (&self.load.plan.faults.playlist, &report.reason) {
+            Miss::Goal(reason.clone())
+        } else if report.has_missed_moment() {
+            Miss::NotApplicable("needs frequent calls on files")
+        } else if is_installed && report.fault == FaultKind::Clock {
+            Miss::NotApplicable("needs a node that reads its clock")
+        } else if is_installed && (report.fault.is_on_clients() || is_between_services) {
+            Miss::NotApplicable("needs an edge in use")
+        } else {
+            Miss::Goal(format!("a {} had no effect", report.fault))
+        }
+    }
+
+    async fn await_goal(&self, goal: Goal, away: &[Node], limit: Duration) -> bool {
+        self.load.run().await_goal(goal, away, limit).await
+    }
+
+    async fn await_failover(
+        &mut self,
+        wait: &Wait,
+        away: &[Node],
+        only_fault: Option<&ScheduledFault>,
+    ) -> Result<(), Miss> {
+        let (goal, began) = (Goal::Writes(1), Instant::now());
+        let service = self.layout.service_of(away);
+        let failover = if wait.is_optional {
+            Failover::Optional(service)
+        } else {
+            Failover::Required(service)
+        };
+        let usual = self.failovers.limit(failover, self.load.plan, &self.layout);
+        let wanted = wait.within.unwrap_or(usual);
+        let mut limit = wanted;
+        if self.load.plan.faults.is_drawn() {
+            limit = limit.min(self.budget.end().saturating_duration_since(began));
+        }
+
+        if self.await_goal(goal, away, limit).await {
+            self.failovers.add_success(began.elapsed());
+            return Ok(());
+        }
+        if limit < wanted {
+            return Err(Miss::NoTime);
+        }
+
+        // After several faults, another node may still have been starting.
+        self.failovers.add_miss(failover);
+        if let Some(fault) = only_fault
+            && !wait.is_optional
+            && limit >= usual
+            && have_writes_stopped(self.load.run(), away)
+        {
+            self.refer_to_minority_down(fault, limit);
+        }
+
+        let mut why = goal.describe_miss();
+        if !away.is_empty() {
+            why += " without ";
+            why += &joined(away.iter().copied().map(node_name), " and ");
+        }
+        Err(match self.layout.services[service].leader {
+            None if self.load.plan.faults.is_drawn() => Miss::AtLeader(why),
+            _ => Miss::Goal(why),
+        })
+    }
+
+    async fn await_survivors(&mut self, fault: &ScheduledFault) -> Result<(), Miss> {
+        // The judge knows if a schedule has gone beyond the contract.
+        let last = self.journal.schedule.last.clone();
+        match last.or_else(|| self.load.plan.promised_survival(fault)) {
+            Some(last) => self.survivors.await_service(self.load, last).await,
+            None => Err(Miss::NotApplicable("needs nodes that it can spare")),
+        }
+    }
+}
+
+impl ScenarioRun<'_> {
+    /// If the system has promised this failover, `minority-down` takes the same nodes away once more,
+    /// and judges it.
+    fn refer_to_minority_down(&mut self, fault: &ScheduledFault, waited: Duration) {
+        let (plan, schedule) = (self.load.plan, &mut self.journal.schedule);
+        if let Some(last) = plan.promised_survival(fault)
+            && (schedule.last.is_some() || plan.faults.playlist.is_some())
+        {
+            schedule.last = Some(last);
+            let now = self.load.run().recorder.started().elapsed();
+            self.breakdown = Some(Breakdown {
+                after: None,
+                symptom: Symptom::NoFailover,
+                time: now.saturating_sub(waited)..now,
+            });
+        }
+    }
+}

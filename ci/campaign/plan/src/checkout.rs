@@ -1,0 +1,214 @@
+//! The paths in a campaign file, which must still be right in another clone.
+//!
+//! They are relative to the file. But files get copied, and runs get downloaded. So `checkout` says
+//! where the project began, and paths below it are first looked for in the checkout at hand.
+
+use std::path::{Path, PathBuf};
+
+use serde::Deserialize;
+use tribunal_adapter::Manifest;
+
+use crate::UserOptions;
+use crate::system::SystemPlan;
+
+const GIT_FOLDER: &str = ".git";
+
+/// The keys of a campaign file that say where things are.
+#[derive(Debug, Default, Deserialize)]
+#[serde(rename_all = "kebab-case", default)]
+pub(crate) struct CampaignPaths {
+    checkout: Option<PathBuf>,
+    pub system: Option<String>,
+    pub test_directory: Option<PathBuf>,
+    test: Vec<String>,
+}
+
+impl UserOptions {
+    /// Makes full paths relative to the folder of a file. `current` is the working folder.
+    pub(crate) fn make_relative(&mut self, folder: &Path, current: &Path) {
+        let root = git_root(current).unwrap_or(current);
+        let checkout = relative(root, folder);
+
+        let system = self.system.as_deref().filter(|it| Manifest::is_file(it));
+        let paths = [system.map(PathBuf::from), self.test_directory.clone()];
+        let has_checkout = paths.iter().flatten().any(|it| it.starts_with(root));
+        let [system, tests] = paths.map(|path| {
+            path.map(|path| match path.strip_prefix(root) {
+                Ok(inner) => checkout.join(inner),
+                Err(_) => relative(&path, folder),
+            })
+        });
+
+        self.system = system.map(into_text).or(self.system.take());
+        self.test_directory = tests;
+        self.checkout = has_checkout.then_some(checkout);
+    }
+
+    /// Looks in the working folder for the paths of a recorded run that lead nowhere, such as the full
+    /// paths that earlier versions wrote on another host.
+    pub(crate) fn relocate_missing(&mut self, current: &Path) {
+        if let Some(system) = self.system.as_mut().filter(|it| Manifest::is_file(it))
+            && let Some(found) = find_by_ending(Path::new(system), current)
+        {
+            *system = into_text(found);
+        }
+        if let Some(folder) = self.test_directory.as_mut().filter(|it| !it.exists()) {
+            *folder = find_by_ending(folder, current).unwrap_or_else(|| current.to_owned());
+        }
+    }
+}
+
+impl SystemPlan {
+    /// The way from the working folder to its file, if that is no part of the checkout at hand.
+    pub fn path_outside_checkout(&self) -> Option<String> {
+        let current = working_folder();
+        if self
+            .folder()?
+            .starts_with(git_root(&current).unwrap_or(&current))
+        {
+            return None;
+        }
+        Some(into_text(relative(Path::new(&self.source), &current)))
+    }
+}
+
+impl CampaignPaths {
+    /// Resolves the paths of a file in this folder.
+    pub fn resolve(mut self, folder: &Path, current: &Path) -> CampaignPaths {
+        let root = self.find_checkout(folder, current);
+        let resolve = |path: &Path| match (&root, self.within_checkout(path)) {
+            (Some(root), Some(inner)) => root.join(inner),
+            _ => folder.join(path),
+        };
+
+        let system = self.system_file().map(resolve).map(into_text);
+        if !self.test.is_empty() {
+            let written = self.test_directory.as_deref().unwrap_or(Path::new("."));
+            self.test_directory = Some(resolve(written));
+        }
+        self.system = system.or(self.system);
+        self
+    }
+
+    fn find_checkout(&self, folder: &Path, current: &Path) -> Option<PathBuf> {
+        let folder = current.join(folder).canonicalize().ok()?;
+        let written = folder.join(self.checkout.as_ref()?);
+
+        let at_hand = [git_root(current), Some(current), git_root(&folder)];
+        let roots = at_hand.into_iter().flatten().chain([&*written]);
+        let mut roots = roots.chain(folder.ancestors());
+        roots.find(|it| self.is_checkout(it))?.canonicalize().ok()
+    }
+
+    /// Whether a folder has the system, or else the test.
+    fn is_checkout(&self, root: &Path) -> bool {
+        let below_root = |path| Some(root.join(self.within_checkout(path)?));
+        if let Some(system) = self.system_file().and_then(below_root) {
+            return system.exists();
+        }
+
+        let Some(tests) = self.test_directory.as_deref().and_then(below_root) else {
+            return false;
+        };
+        let is_file_of_test =
+            |word: &String| Path::new(word).is_relative() && tests.join(word).exists();
+        self.test.iter().any(is_file_of_test) || tests.exists() && root.join(GIT_FOLDER).exists()
+    }
+
+    fn system_file(&self) -> Option<&Path> {
+        let system = self.system.as_deref();
+        system.filter(|it| Manifest::is_file(it)).map(Path::new)
+    }
+
+    fn within_checkout<'a>(&self, path: &'a Path) -> Option<&'a Path> {
+        path.strip_prefix(self.checkout.as_ref()?).ok()
+    }
+}
+
+/// Empty if it has been removed.
+pub(crate) fn working_folder() -> PathBuf {
+    std::env::current_dir().unwrap_or_default()
+}
+
+fn git_root(folder: &Path) -> Option<&Path> {
+    folder.ancestors().find(|it| it.join(GIT_FOLDER).exists())
+}
+
+/// The result begins with a dot, so that it is not taken for the name of a system.
+fn relative(path: &Path, folder: &Path) -> PathBuf {
+    match pathdiff::diff_paths(path, folder) {
+        Some(way) if way.starts_with("..") => way,
+        Some(way) => Path::new(".").join(way),
+        None => path.to_owned(),
+    }
+}
+
+/// The path itself, or its longest ending that exists below the working folder.
+fn find_by_ending(path: &Path, current: &Path) -> Option<PathBuf> {
+    let ending = |skipped| current.join(PathBuf::from_iter(path.iter().skip(skipped)));
+    (0..path.iter().count()).map(ending).find(|it| it.exists())
+}
+
+fn into_text(path: PathBuf) -> String {
+    path.to_string_lossy().into_owned()
+}
+
+#[cfg(all(test, unix))]
+mod tests {
+    use std::fs;
+
+    use super::*;
+
+    /// Two clones `a` and `b`, and a folder for downloads.
+    fn clones() -> (tempfile::TempDir, PathBuf) {
+        let folder = tempfile::tempdir().unwrap();
+        let home = folder.path().canonicalize().unwrap();
+        for clone in ["a", "b"].map(|it| home.join(it)) {
+            for inner in [".git", "kv", "runs/1", "tests", "../downloads"] {
+                fs::create_dir_all(clone.join(inner)).unwrap();
+            }
+            fs::write(clone.join("kv/system.toml"), "").unwrap();
+        }
+        (folder, home)
+    }
+
+    fn options_in(clone: &Path) -> UserOptions {
+        UserOptions {
+            system: Some(into_text(clone.join("kv/system.toml"))),
+            test: vec!["make".to_owned()],
+            test_directory: Some(clone.join("tests")),
+            ..UserOptions::default()
+        }
+    }
+
+    #[test]
+    fn a_file_tests_the_checkout_at_hand_wherever_it_is() {
+        let (_folder, home) = clones();
+        let mut options = options_in(&home.join("a"));
+        options.make_relative(&home.join("a/runs/1"), &home.join("a/tests"));
+        assert_eq!(options.system.as_deref(), Some("../../kv/system.toml"));
+
+        for (file_in, typed_in, tested) in [
+            ("a/runs/1", "downloads", "a"),
+            ("a/runs/1", "b", "b"),
+            ("downloads", "b/tests", "b"),
+            ("b/tests", "downloads", "b"),
+        ] {
+            let paths: CampaignPaths = serde_json::from_value(serde_json::json!(options)).unwrap();
+            let found = paths.resolve(&home.join(file_in), &home.join(typed_in));
+            let expected = options_in(&home.join(tested));
+            assert_eq!(found.system, expected.system, "{file_in} {typed_in}");
+            assert_eq!(found.test_directory, expected.test_directory);
+        }
+    }
+
+    #[test]
+    fn a_full_path_changes_only_if_it_leads_nowhere() {
+        let (_folder, home) = clones();
+        for (recorded, tested) in [("a", "a"), ("gone", "b")] {
+            let mut options = options_in(&home.join(recorded));
+            options.relocate_missing(&home.join("b"));
+            assert_eq!(options, options_in(&home.join(tested)));
+        }
+    }
+}

@@ -1,0 +1,150 @@
+//! Refuses a step that this system cannot take, or that its contract excludes.
+
+use tribunal_adapter::System;
+use tribunal_nemesis::schedule::{LastFault, Schedule, ScheduledFault, TriggerEvent};
+use tribunal_nemesis::{Node, node_name};
+use tribunal_scripts::outline::{Outline, WrongStep};
+use tribunal_scripts::{Playlist, Step};
+
+use super::tables;
+use crate::fault_order::{check_clocks, check_role};
+use crate::roles::KnownRoles;
+use crate::{Plan, support};
+
+impl Plan {
+    /// The faults that the scripts may have. Their nodes and times are only examples.
+    pub(crate) fn outline_faults(&self, playlist: &Playlist) -> anyhow::Result<Schedule> {
+        let mut schedule = Schedule {
+            seed: self.seed,
+            ..Schedule::default()
+        };
+        self.check_each_script(playlist, |steps| {
+            let faults = self.check_steps(steps)?.faults.into_iter();
+            schedule.faults.extend(faults.map(|(_, fault)| fault));
+            Ok(())
+        })?;
+        Ok(schedule)
+    }
+
+    /// Refuses the first step whose kind of fault the adapter or this host cannot inject.
+    pub(crate) fn check_script_support(&self, adapter: &dyn System) -> anyhow::Result<()> {
+        let Some(playlist) = &self.faults.playlist else {
+            return Ok(());
+        };
+        for kind in playlist.kinds() {
+            if let Err(error) = support::check_faults(&self.system.info, adapter, &[kind]) {
+                let has_kind = |step: &Step| step.fault().is_some_and(|it| it.kind() == kind);
+                self.check_each_script(playlist, |steps| match steps.iter().position(has_kind) {
+                    Some(position) => Err(wrong_step(position, &error)),
+                    None => Ok(()),
+                })?;
+            }
+        }
+        Ok(())
+    }
+
+    fn check_each_script(
+        &self,
+        playlist: &Playlist,
+        mut check: impl FnMut(&[Step]) -> Result<(), WrongStep>,
+    ) -> anyhow::Result<()> {
+        let file = self.faults.scenario_file.as_deref();
+        for (index, script) in playlist.scripts.iter().enumerate() {
+            check(&script.steps).map_err(|it| tables::refusal(file, index, &script.name, it))?;
+        }
+        Ok(())
+    }
+
+    pub(crate) fn check_steps(&self, steps: &[Step]) -> Result<Outline, WrongStep> {
+        let outline = Outline::of(steps, self.system.nodes)?;
+        check_all(&outline.leaders, |node| self.require_leader(*node))?;
+        check_all(&outline.asked_nodes, |node| self.require_clients(*node))?;
+        check_all(&outline.faults, |fault| self.check_fault(fault))?;
+        check_all(&outline.survived, |fault| self.require_promise(fault))?;
+
+        let mut schedule = Schedule::default();
+        for (position, fault) in &outline.faults {
+            // Later steps wait for a trigger point, so its fault cannot overlap theirs.
+            let after = fault.after.filter(|_| steps[*position].is_timed());
+            schedule.faults.push(ScheduledFault {
+                after,
+                ..fault.clone()
+            });
+        }
+        match self.system.find_unpromised(&schedule.faults) {
+            Some((index, error)) if !self.faults.is_beyond_contract => {
+                Err(wrong_step(outline.faults[index].0, &error))
+            }
+            _ => Ok(outline),
+        }
+    }
+
+    fn require_leader(&self, node: Node) -> anyhow::Result<()> {
+        if self.leader_of(node).is_none() {
+            refuse!("these nodes report no leader; write `NAME = any`, or add a `leader` probe");
+        }
+        Ok(())
+    }
+
+    fn require_clients(&self, node: Node) -> anyhow::Result<()> {
+        if node > self.system.client_nodes() || self.load.workload.has_only_tests() {
+            let node = node_name(node);
+            refuse!("no client of a workload asks {node}; wait without `at`");
+        }
+        Ok(())
+    }
+
+    fn check_fault(&self, fault: &ScheduledFault) -> anyhow::Result<()> {
+        let (kind, allowed) = (fault.fault, &self.faults.kinds);
+        if !allowed.0.contains(&kind) {
+            refuse!("`faults` allows only {allowed}; add {kind}, or remove that key");
+        }
+        if let Some(role) = fault.after.and_then(TriggerEvent::role)
+            && !KnownRoles::of(&self.system.info).roles.contains(&role)
+        {
+            refuse!("no node reports the role {role}; try `await 25 writes` before this step");
+        }
+        check_role(&fault.targets, self)?;
+        check_clocks(fault, self)
+    }
+
+    fn require_promise(&self, fault: &ScheduledFault) -> anyhow::Result<()> {
+        if self.promised_survival(fault).is_none() {
+            refuse!(
+                "expected a workload, and a kill, pause or partition of nodes that `serves-without` \
+                 can spare; try `await failover`"
+            );
+        }
+        Ok(())
+    }
+
+    /// This fault as the `last` of a schedule, if the other nodes must serve under it.
+    pub fn promised_survival(&self, fault: &ScheduledFault) -> Option<LastFault> {
+        let last = LastFault {
+            fault: fault.fault,
+            targets: fault.targets.clone(),
+        };
+        // A cut in one direction, or of some links, leaves its node in the cluster.
+        let is_clean = tribunal_nemesis::FaultKind::DEFAULT.contains(&fault.fault)
+            && fault.shape.is_none_or(|it| it.has_sides())
+            && fault.cut.is_none_or(|it| it.ways() == (true, true));
+
+        let is_promised = !last.nodes().is_empty() && self.system.must_serve(&last);
+        (is_clean && is_promised && self.check_survivors_are_judged().is_ok()).then_some(last)
+    }
+}
+
+fn check_all<T>(
+    needs: &[(usize, T)],
+    check: impl Fn(&T) -> anyhow::Result<()>,
+) -> Result<(), WrongStep> {
+    for (position, need) in needs {
+        check(need).map_err(|error| wrong_step(*position, &error))?;
+    }
+    Ok(())
+}
+
+fn wrong_step(position: usize, error: &anyhow::Error) -> WrongStep {
+    let why = error.to_string();
+    WrongStep { position, why }
+}

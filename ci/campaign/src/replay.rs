@@ -1,0 +1,110 @@
+//! The runs with which `replay` tries to bring a failure back. They end at the first violation.
+
+use std::time::Duration;
+
+use tribunal_plan::Plan;
+use tribunal_report::saved::SavedReport;
+use tribunal_scripts::{Playlist, Script};
+
+use crate::suspects::{FailedScripts, Suspect};
+
+/// With the right roles, the rarest textbook bugs show in one round of five. So many rounds miss those
+/// once in a hundred times.
+const USUAL_ROUNDS: u32 = 20;
+
+/// A quick script fills this time, because a crash must hit a short moment.
+const LOOP_TIME_MIN: Duration = Duration::from_secs(20);
+
+/// A slow script gets fewer rounds, so that a fixed system has its answer within minutes.
+const LOOP_TIME_MAX: Duration = Duration::from_secs(120);
+const ROUNDS_MIN: u32 = 3;
+
+/// Without a suspect, the whole run is repeated on new nodes, at most so often.
+const WHOLE_RUNS_MAX: usize = 5;
+
+pub fn plan_runs(plan: &Plan, failure: &SavedReport) -> anyhow::Result<Vec<Plan>> {
+    let suspects = match &plan.faults.playlist {
+        // `shrink` has given it enough rounds.
+        Some(playlist) if playlist.failed.is_some() => return Ok(vec![plan.clone()]),
+        Some(_) => FailedScripts::of(plan, failure)?.suspects,
+        // The replay of a timed schedule has exactly its faults.
+        None => Vec::new(),
+    };
+    if suspects.is_empty() {
+        let fitting = LOOP_TIME_MAX.as_secs_f64() / failure.seconds.unwrap_or(f64::INFINITY);
+        let count = (fitting.ceil() as usize).clamp(1, WHOLE_RUNS_MAX);
+        return Ok(vec![plan.clone(); count]);
+    }
+
+    let loops = suspects.iter().enumerate().map(loop_of);
+    let first = plan.with_playlist(Playlist::new(loops.collect()), None);
+    Ok(vec![first, plan.clone()])
+}
+
+/// Only the likeliest suspect decides whether the replay has reached its goal.
+fn loop_of((rank, suspect): (usize, &Suspect)) -> Script {
+    let mut script = suspect.script.clone();
+    script.rounds = suspect.rounds_in(LOOP_TIME_MIN).max(ROUNDS_MIN);
+    if rank == 0 {
+        let usual = USUAL_ROUNDS.min(suspect.rounds_in(LOOP_TIME_MAX));
+        script.rounds = script.rounds.max(usual);
+    } else {
+        script.is_optional = true;
+    }
+    script
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+    use tribunal_plan::testing::resolved;
+
+    use super::*;
+
+    /// The scripts of each run, after a failure in the second of two rounds.
+    fn planned(failed: Value, missed_step: Value) -> Vec<String> {
+        let plan = json!({"system": "raft", "failed": failed, "scenario": [
+            {"name": "random", "optional": true, "steps": ["kill n2 --for 0s --at 0s"]},
+            {"name": "slow", "optional": true, "steps": ["pause leader", "await failover", "heal"]},
+        ]});
+        let steps = [Some(1), Some(2), None].map(|ms| json!({"says": "", "from_ms": ms}));
+        let failure = json!({
+            "failed_in": {"suspects": [1, 0]},
+            "leaders": [{"node": "n2", "epoch": 1, "from_ms": 0}],
+            "rounds": [
+                {"scenario": "random", "script": 1, "until_ms": 300},
+                {"scenario": "slow", "script": 2, "until_ms": 3800, "missed_step": missed_step, "steps": steps},
+            ],
+        });
+
+        let failure = serde_json::from_value(failure).unwrap();
+        let mut described = Vec::new();
+        for run in plan_runs(&resolved(plan).unwrap(), &failure).unwrap() {
+            for script in run.faults.playlist.unwrap().scripts {
+                let mark = if script.is_optional { "?" } else { "" };
+                let last = script.steps.last().unwrap();
+                described.push(format!("{}{mark} {last}", script.rounds));
+            }
+        }
+        described
+    }
+
+    const WHOLE: [&str; 2] = ["1? kill n2 --for 0s --at 0s", "1? heal"];
+
+    #[test]
+    fn the_suspects_are_looped_in_their_roles_before_the_whole_list() {
+        let loops = ["20 heal", "40? kill old --for 0s --at 0s"];
+        assert_eq!(planned(Value::Null, Value::Null), [loops, WHOLE].concat());
+    }
+
+    #[test]
+    fn a_wait_that_the_failure_did_not_need_cannot_make_the_replay_unknown() {
+        let scripts = planned(Value::Null, json!(2));
+        assert_eq!(scripts[0], "20 await failover --optional");
+    }
+
+    #[test]
+    fn a_shrunk_failure_has_its_own_rounds() {
+        assert_eq!(planned(json!("7 of 36"), Value::Null), WHOLE);
+    }
+}

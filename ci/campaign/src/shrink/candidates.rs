@@ -1,0 +1,204 @@
+//! The plans with which the search begins, and the ways to reduce one.
+//!
+//! Each has a list of scripts, which it repeats until it fails or its time is up.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use tribunal_nemesis::{Node, node_name};
+use tribunal_plan::Plan;
+use tribunal_plan::types::List;
+use tribunal_scripts::names::NodeChoice;
+use tribunal_scripts::outline::Outline;
+use tribunal_scripts::timed::rename_target;
+use tribunal_scripts::wait::Condition;
+use tribunal_scripts::{Playlist, Script, Step};
+use tribunal_terminal::units::Time;
+use tribunal_workload::Sizes;
+
+use crate::suspects::FailedScripts;
+
+/// The rounds in a first try of the likeliest suspect, and of the others. Twelve show nine in ten of the
+/// bugs that one round in five has.
+const FIRST_ROUNDS: u32 = 12;
+const FURTHER_ROUNDS: u32 = 4;
+
+/// Quick scripts get more rounds, which cost less than another start of the nodes.
+const FIRST_TRY_MIN: Duration = Duration::from_secs(10);
+
+/// A round without faults, in which clients have time to interact.
+const CALM_ROUND: Duration = Duration::from_secs(1);
+
+/// The smallest cluster that has a minority.
+const FEW_NODES: Node = 3;
+
+/// Ways to leave out what a failure may not need.
+pub const SIMPLIFICATIONS: [fn(&mut Plan); 4] = [
+    |plan| plan.load.pressure = Time::default(),
+    |plan| plan.load.sizes = Sizes::Small,
+    |plan| plan.load.maintenance = false,
+    // A run that may cut the power intercepts all writes, which changes its timing.
+    |plan| plan.faults.kinds = List(Playlist::new(scripts_of(plan).to_vec()).kinds()),
+];
+
+/// Each suspect alone, then the suspects in their order, and last all scripts for the original `load`.
+pub fn first_tries(plan: &Plan, mut failed: FailedScripts, load: Duration) -> Vec<Plan> {
+    let mut tries = Vec::new();
+    let mut rounds = FIRST_ROUNDS;
+    for suspect in &failed.suspects {
+        tries.push((vec![suspect.script.clone()], rounds * suspect.round_time));
+        rounds = FURTHER_ROUNDS;
+    }
+
+    if failed.suspects.len() != 1 {
+        failed.suspects.sort_by_key(|it| it.began_ms);
+        let pass: Duration = failed.suspects.iter().map(|it| it.round_time).sum();
+        let scripts = failed.suspects.into_iter().map(|it| it.script);
+        tries.push((scripts.collect(), FURTHER_ROUNDS * pass));
+    }
+    tries.push((failed.all, load));
+
+    let mut plans = Vec::new();
+    for (scripts, time) in tries {
+        let mut next = with_scripts(plan, scripts);
+        next.time.length = Time(time.max(FIRST_TRY_MIN));
+        plans.push(next);
+    }
+    plans
+}
+
+pub fn scripts_of(plan: &Plan) -> &[Script] {
+    let playlist = plan.faults.playlist.as_ref();
+    playlist.map_or(&[], |it| &it.scripts)
+}
+
+pub fn with_scripts(plan: &Plan, mut scripts: Vec<Script>) -> Plan {
+    scripts.retain(|script| !script.steps.is_empty());
+    if scripts.is_empty() {
+        scripts.push(Script::generated("load", vec![Step::Sleep(CALM_ROUND)]));
+    }
+    if let [only] = &mut scripts[..] {
+        only.rounds = 1;
+        only.is_optional = !only.can_be_repeated();
+    }
+    plan.with_playlist(Playlist::new(scripts), Some(plan.time.length))
+}
+
+pub fn without_scripts(plan: &Plan, group: Range<usize>) -> Plan {
+    let mut scripts = scripts_of(plan).to_vec();
+    scripts.drain(group);
+    with_scripts(plan, scripts)
+}
+
+/// The steps that may be dropped, each as the index of its script and its position.
+///
+/// A heal goes only with its fault. So no wait ever has more nodes away than it had, and a fixed system
+/// can still meet it. A failover is always awaited, or the test would depend on the speed of its host.
+pub fn droppable_steps(plan: &Plan) -> Vec<(usize, usize)> {
+    let mut places = Vec::new();
+    for (index, script) in scripts_of(plan).iter().enumerate() {
+        for (position, step) in script.steps.iter().enumerate() {
+            if !matches!(step, Step::Name(_) | Step::Heal(_)) && !awaits_failover(step) {
+                places.push((index, position));
+            }
+        }
+    }
+    places
+}
+
+/// The same in groups: each fault with the waits that follow it.
+pub fn droppable_faults(plan: &Plan) -> Vec<Vec<(usize, usize)>> {
+    let scripts = scripts_of(plan);
+    let places = droppable_steps(plan);
+    let groups = places.chunk_by(|(earlier, _), (index, position)| {
+        earlier == index && scripts[*index].steps[*position].fault().is_none()
+    });
+    groups.map(<[_]>::to_vec).collect()
+}
+
+/// The places must be in order.
+pub fn without_steps(plan: &Plan, places: &[(usize, usize)]) -> Plan {
+    let mut scripts = scripts_of(plan).to_vec();
+    for (index, position) in places.iter().rev() {
+        scripts[*index].steps.remove(*position);
+    }
+
+    for Script { steps, .. } in &mut scripts {
+        while let Some(position) = find_idle_step(steps, plan.system.nodes) {
+            match steps[position].clone() {
+                // Some of its targets may still have their fault.
+                Step::Heal(filter) if let Some(rest) = filter.narrowed_to(&steps[..position]) => {
+                    steps[position] = Step::Heal(rest);
+                }
+                _ => drop(steps.remove(position)),
+            }
+        }
+        start_timed_faults_early(steps);
+    }
+    with_scripts(plan, scripts)
+}
+
+/// A step that has lost its purpose with another one.
+fn find_idle_step(steps: &[Step], nodes: Node) -> Option<usize> {
+    if let Err(wrong) = Outline::of(steps, nodes) {
+        return Some(wrong.position);
+    }
+
+    (0..steps.len()).find(|position| {
+        let (earlier, later) = (&steps[..*position], &steps[position + 1..]);
+        match &steps[*position] {
+            Step::Name(naming) => later.iter().all(|it| !it.mentions(&naming.name)),
+            Step::Heal(_) => later.is_empty(),
+            step if awaits_failover(step) => {
+                let mut since_last = earlier.iter().rev().take_while(|it| !awaits_failover(it));
+                !since_last.any(|it| matches!(it, Step::Start(_) | Step::Heal(_)))
+            }
+            _ => false,
+        }
+    })
+}
+
+fn start_timed_faults_early(steps: &mut [Step]) {
+    let times = steps.iter().filter_map(Step::fault).map(|it| it.at);
+    let first = times.min().flatten().unwrap_or_default();
+    for fault in steps.iter_mut().filter_map(Step::fault_mut) {
+        fault.at = fault.at.map(|at| at - first);
+    }
+}
+
+fn awaits_failover(step: &Step) -> bool {
+    matches!(step, Step::Await(wait) if wait.condition == Condition::Failover)
+}
+
+/// `None` for services, whose nodes stay as they are.
+pub fn with_few_nodes(plan: &Plan) -> Option<Plan> {
+    let info = &plan.system.info;
+    if plan.system.nodes <= FEW_NODES || info.stack().is_some() || info.is_remote() {
+        return None;
+    }
+
+    let mut scripts = scripts_of(plan).to_vec();
+    for Script { steps, .. } in &mut scripts {
+        for gone in FEW_NODES + 1..=plan.system.nodes {
+            let heir = (gone - 1) % FEW_NODES + 1;
+            rename_target(steps, &node_name(gone), &node_name(heir));
+        }
+        for step in steps.iter_mut() {
+            if let Step::Name(naming) = step
+                && let NodeChoice::Any(count) = &mut naming.choice
+            {
+                *count = 1;
+            }
+        }
+
+        // Without a majority, a fixed system would never meet its waits.
+        if Outline::of(steps, FEW_NODES).ok()?.most_away_in_a_wait > 1 {
+            return None;
+        }
+    }
+
+    let mut smaller = with_scripts(plan, scripts);
+    smaller.system.nodes = FEW_NODES;
+    smaller.system.check_settings().ok()?;
+    Some(smaller)
+}

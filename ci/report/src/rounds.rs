@@ -1,0 +1,71 @@
+//! The rounds of a run's scripts, and the one in which it failed. Times count from the history's start.
+
+use std::ops::Range;
+
+use serde::{Deserialize, Serialize};
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct RoundReport {
+    pub scenario: String,
+    /// The number of its `[[scenario]]` in `campaign.toml`, from 1.
+    pub script: usize,
+    /// Its number among the rounds of its scenario, from 1.
+    pub round: u32,
+    pub from_ms: u64,
+    pub until_ms: u64,
+    /// The ids of its faults.
+    pub faults: Range<u64>,
+    pub steps: Vec<StepReport>,
+    /// The number of the step because of which it does not count, from 1.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub missed_step: Option<usize>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StepReport {
+    pub says: String,
+    /// `None` if the round ended before it.
+    pub from_ms: Option<u64>,
+}
+
+/// The round with the likeliest cause of a violation, and the step at which the violation showed.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct FailedRound {
+    pub scenario: String,
+    pub round: u32,
+    pub step: usize,
+    pub says: String,
+    /// The indices of the rounds that may have caused it, beginning with this one.
+    pub suspects: Vec<usize>,
+}
+
+impl FailedRound {
+    /// `None` without suspects.
+    pub fn at(at_ms: u64, suspects: Vec<usize>, rounds: &[RoundReport]) -> Option<FailedRound> {
+        let played = &rounds[*suspects.first()?];
+        let has_begun = |step: &StepReport| step.from_ms.is_some_and(|from| from <= at_ms);
+        let position = played.steps.iter().rposition(has_begun).unwrap_or(0);
+
+        let (scenario, round, step) = (played.scenario.clone(), played.round, position + 1);
+        let when = if at_ms > played.until_ms {
+            "after step"
+        } else {
+            "step"
+        };
+        let words = &played.steps.get(position)?.says;
+        Some(FailedRound {
+            says: format!("scenario {scenario}, round {round}, {when} {step} (`{words}`)"),
+            scenario,
+            round,
+            step,
+            suspects,
+        })
+    }
+}
+
+/// The number of rounds that met their waits.
+pub fn count_met(rounds: &[RoundReport]) -> usize {
+    rounds.iter().filter(|it| it.missed_step.is_none()).count()
+}

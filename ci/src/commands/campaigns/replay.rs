@@ -1,0 +1,112 @@
+//! `tribunal replay` of a failed run: answers whether the failure is gone.
+
+use std::path::Path;
+use std::time::Instant;
+
+use serde::Serialize;
+use tribunal_campaign::run::FaultSource;
+use tribunal_cluster::progress::RunProgress;
+use tribunal_plan::{Plan, folder};
+use tribunal_report::rounds::count_met;
+use tribunal_report::run::RunReport;
+use tribunal_scripts::playlist::RoundRate;
+use tribunal_terminal::exit::Conclusion;
+use tribunal_terminal::interrupt::Interrupt;
+use tribunal_terminal::output::joined;
+use tribunal_terminal::units::plural;
+
+use super::single;
+
+/// More scripts than this are the whole list of a run, and not its suspects.
+const NAMED_SCRIPTS_MAX: usize = 3;
+
+/// The report of the run that decides the answer.
+#[derive(Serialize)]
+pub struct ReplayReport {
+    #[serde(flatten)]
+    pub report: RunReport,
+    pub replayed: ReplayAnswer,
+}
+
+#[derive(Serialize)]
+pub struct ReplayAnswer {
+    pub says: String,
+    /// The round that failed, or else the number of those that count, in all runs together.
+    rounds: usize,
+    used_to_fail: Option<RoundRate>,
+}
+
+/// Runs these plans until one fails.
+pub async fn run_until_failure(
+    plans: &[Plan],
+    out: &Path,
+    interrupt: Interrupt,
+    began: Instant,
+) -> anyhow::Result<ReplayReport> {
+    let mut deciding: Option<RunReport> = None;
+    let mut rounds = 0;
+    for (number, plan) in (1..).zip(plans) {
+        eprintln!("run {number} of at most {}: {}", plans.len(), summary(plan));
+        let progress = RunProgress::new(Instant::now(), None);
+        let stop = interrupt.clone();
+        let (report, _) = single::run(plan, FaultSource::Plan, out, false, stop, progress).await?;
+
+        rounds += count_rounds(plan, &report);
+        let verdict = report.verdict;
+        if deciding.as_ref().is_none_or(|it| it.verdict < verdict) {
+            deciding = Some(report);
+        }
+        // After Ctrl-C between two runs, the next one ends at once, and is not valid.
+        if verdict == Conclusion::Invalid || verdict == Conclusion::Unknown && interrupt.is_set() {
+            break;
+        }
+    }
+
+    let mut report = deciding.expect("a replay has at least one run");
+    folder::point_latest(out, &report.run);
+    report.seconds = began.elapsed().as_secs_f64();
+
+    let used_to_fail = plans[0].faults.playlist.as_ref().and_then(|it| it.failed);
+    let replayed = ReplayAnswer {
+        says: answer(&report, rounds, used_to_fail),
+        rounds,
+        used_to_fail,
+    };
+    Ok(ReplayReport { report, replayed })
+}
+
+fn summary(plan: &Plan) -> String {
+    match plan.faults.playlist.as_ref().map(|it| &it.scripts) {
+        None => "the whole schedule, as one round".to_owned(),
+        Some(all) if all.len() > NAMED_SCRIPTS_MAX => "all scenarios, in their order".to_owned(),
+        Some(few) => joined(
+            few.iter().map(|it| format!("{} {}×", it.name, it.rounds)),
+            ", ",
+        ),
+    }
+}
+
+fn count_rounds(plan: &Plan, report: &RunReport) -> usize {
+    match (&plan.faults.playlist, &report.failed_in) {
+        (None, _) => 1,
+        (_, Some(failed)) => failed.suspects[0] + 1,
+        (_, None) => count_met(&report.rounds),
+    }
+}
+
+fn answer(report: &RunReport, rounds: usize, used_to_fail: Option<RoundRate>) -> String {
+    let all = plural(rounds as u64, "round");
+    match (report.verdict, used_to_fail) {
+        (Conclusion::Invalid, _) if rounds == 0 => "failed again before round 1".to_owned(),
+        (Conclusion::Invalid, _) => format!("failed again in round {rounds}"),
+        (Conclusion::Valid, Some(rate)) => format!("not in {all}; it used to fail in {rate}"),
+        (Conclusion::Valid, None) => format!(
+            "not in {all}; its rate was never measured, so a rare failure may remain (`shrink` \
+             measures it while the bug is in place)"
+        ),
+        (Conclusion::Unknown, _) => {
+            let check = report.first_check(Conclusion::Unknown);
+            check.and_then(|it| it.reason.clone()).unwrap_or_default()
+        }
+    }
+}

@@ -1,0 +1,218 @@
+//! The words of `tribunal fault`, and the fault that they describe.
+
+use std::time::Duration;
+
+use clap::Args;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use tribunal_adapter::node_names::declared_stack;
+use tribunal_adapter::span::parse_exact;
+use tribunal_nemesis::fault::UnknownWord;
+use tribunal_nemesis::schedule::{NodePair, ScheduledFault, Targets};
+use tribunal_nemesis::{
+    BytePattern, ClockChange, Cut, Damage, DiskCall, DiskError, FaultKind, Node, Role, ServiceEdge,
+    Shape, Strength,
+};
+
+/// The kind and the targets stay text, because only the run knows its services and its own faults.
+#[derive(Args, Clone, Debug, PartialEq, Deserialize, Serialize)]
+pub struct FaultOrder {
+    /// The kind of fault (see `tribunal list faults`) [default: list the faults so far]
+    #[arg(value_name = "FAULT", requires = "target")]
+    pub kind: Option<String>,
+    /// A service or a node, several with commas, all, rolling, or a role such as leader or db.leader
+    pub target: Option<String>,
+    /// The other end of a partition, or the service that responds to TARGET in a fault on clients
+    pub peer: Option<String>,
+    /// Heal it after this time, and wait for that [default: it stays until `tribunal heal`]
+    #[arg(long = "for", value_name = "TIME", value_parser = parse_time, requires = "kind")]
+    pub lasts: Option<Duration>,
+    /// The run stays valid if the fault is injected, and nothing meets it
+    #[arg(long = "optional", requires = "kind")]
+    pub is_optional: bool,
+    /// Strength of a fault on packets, responses, syncs or processors: 80ms, 20%, 100kB/s
+    #[arg(long, requires = "kind")]
+    pub strength: Option<Strength>,
+    /// Lose or delay only the responses to requests that contain this text; \xNN is any byte
+    #[arg(long, value_name = "TEXT", requires = "kind")]
+    pub to: Option<BytePattern>,
+    /// Lose or delay only so many responses [default: all until the heal]
+    #[arg(long, value_name = "N", requires = "kind")]
+    pub times: Option<u64>,
+    /// How a partition cuts its links: hold, reset, mute, deaf, out or in [default: hold]
+    #[arg(long, requires = "kind")]
+    pub cut: Option<Cut>,
+    /// The shape of a partition, such as bridge [default: TARGET is one side]
+    #[arg(long, requires = "kind")]
+    pub shape: Option<Shape>,
+    /// The change to a clock, such as 'jump +90s'
+    #[arg(long, value_name = "CHANGE", requires = "kind")]
+    pub clock: Option<ClockChange>,
+    /// The error of a disk-error: eio, enospc, eio-once or enospc-once [default: eio]
+    #[arg(long, requires = "kind")]
+    pub error: Option<DiskError>,
+    /// The calls that fail in a disk-error: sync or write [default: sync]
+    #[arg(long, requires = "kind")]
+    pub call: Option<DiskCall>,
+    /// The files whose calls fail or wait, such as 'wal/*' [default: all]
+    #[arg(long, value_name = "PATTERN", requires = "kind")]
+    pub file: Option<String>,
+    /// The damage to a file: flip, cut, delete or wipe [default: flip]
+    #[arg(long, requires = "kind")]
+    pub damage: Option<Damage>,
+    /// Kill only the first process of each node
+    #[arg(long = "main-process", requires = "kind")]
+    pub is_main_only: bool,
+}
+
+impl FaultOrder {
+    pub(crate) fn of(fault: &ScheduledFault) -> FaultOrder {
+        FaultOrder {
+            kind: Some(fault.fault.to_string()),
+            target: Some(fault.targets.to_string()),
+            peer: None,
+            lasts: Some(fault.lasts),
+            is_optional: false,
+            strength: fault.strength,
+            to: fault.to.clone(),
+            times: fault.times,
+            cut: fault.cut,
+            shape: fault.shape,
+            clock: fault.clock,
+            error: fault.error,
+            call: fault.call,
+            file: fault.file.clone(),
+            damage: fault.damage,
+            is_main_only: fault.main_process,
+        }
+    }
+
+    /// The fault without its times, and not yet checked. If there are `links`, a partition cuts those.
+    pub fn to_fault(&self, links: &[NodePair], nodes: Node) -> Result<ScheduledFault, String> {
+        let kind = parse_kind(self.kind.as_deref().unwrap_or_default())?;
+        let mut fault = ScheduledFault {
+            shape: self.shape,
+            cut: self.cut,
+            links: links.to_vec(),
+            strength: self.strength,
+            to: self.to.clone(),
+            times: self.times,
+            clock: self.clock,
+            error: self.error,
+            call: self.call,
+            file: self.file.clone(),
+            damage: self.damage,
+            main_process: self.is_main_only,
+            // A replay must not wait for a sync either.
+            sync: (kind == FaultKind::PowerLoss).then_some(0),
+            ..ScheduledFault::new(kind, Duration::ZERO, Duration::ZERO, Targets::All)
+        };
+        if links.is_empty() {
+            self.aim(&mut fault, nodes)?;
+        }
+        Ok(fault)
+    }
+
+    fn aim(&self, fault: &mut ScheduledFault, nodes: Node) -> Result<(), String> {
+        let (kind, target) = (fault.fault, self.target.as_deref().unwrap_or_default());
+        match &self.peer {
+            None => fault.targets = parse_targets(target)?,
+            Some(_) if kind.is_on_clients() && declared_stack().is_none() => {
+                return Err(format!(
+                    "a {kind} has two ends only between services; name one node for the links to its \
+                 clients, or use `partition` or `delay` between nodes"
+                ));
+            }
+            Some(peer) if kind.is_on_clients() => {
+                fault.targets = Targets::Edge(ServiceEdge::new(target, peer));
+            }
+            Some(peer) if kind == FaultKind::Partition => {
+                fault.links = links_between(target, peer)?;
+                return Ok(());
+            }
+            Some(peer) => {
+                return Err(format!(
+                    "only a partition and the faults on clients have two ends; to hit both, write \
+                 {target},{peer}"
+                ));
+            }
+        }
+
+        if kind == FaultKind::Partition && fault.shape.is_none() {
+            if fault.targets == Targets::All
+                || fault.targets == Targets::Nodes((1..=nodes).collect())
+            {
+                return Err(format!(
+                    "a partition of {target} leaves no node on the other side; `client-cut` cuts nodes \
+                     off from their clients"
+                ));
+            }
+            fault.shape = shape_with_side(&fault.targets, nodes);
+        }
+        Ok(())
+    }
+}
+
+/// The plugin for pytest has other words for some faults.
+pub fn parse_kind(word: &str) -> Result<FaultKind, String> {
+    word.parse().map_err(|mut error: UnknownWord| {
+        error.nearest = match word {
+            "cut" => Some(FaultKind::ClientCut.name()),
+            "isolate" => Some(FaultKind::Partition.name()),
+            _ => error.nearest,
+        };
+        error.to_string()
+    })
+}
+
+/// Takes the words of a schedule's `targets`, and commas in place of its list.
+pub(crate) fn parse_targets(word: &str) -> Result<Targets, String> {
+    let is_one_word = ["all", "rolling"].contains(&word)
+        || word.parse::<Role>().is_ok()
+        || word.contains('.')
+        || word.contains(ServiceEdge::ARROW);
+    let written = if is_one_word {
+        json!(word)
+    } else {
+        json!(Vec::from_iter(word.split(',')))
+    };
+    serde_json::from_value(written).map_err(|error| error.to_string())
+}
+
+/// The nodes that these names stand for.
+pub fn parse_nodes(word: &str) -> Result<Vec<Node>, String> {
+    match parse_targets(word)? {
+        Targets::Nodes(nodes) => Ok(nodes),
+        _ => Err(format!(
+            "expected the name of a node or a service, not `{word}`"
+        )),
+    }
+}
+
+fn links_between(one_end: &str, other_end: &str) -> Result<Vec<NodePair>, String> {
+    let (ones, others) = (parse_nodes(one_end)?, parse_nodes(other_end)?);
+    if ones.iter().any(|node| others.contains(node)) {
+        return Err(format!(
+            "{one_end} and {other_end} have a node in common, so they cannot be cut apart"
+        ));
+    }
+
+    let pairs_of = |one: &Node| Vec::from_iter(others.iter().map(|other| NodePair(*one, *other)));
+    Ok(ones.iter().flat_map(pairs_of).collect())
+}
+
+fn shape_with_side(side: &Targets, nodes: Node) -> Option<Shape> {
+    match side {
+        Targets::Role(Role::Leader) | Targets::LeaderOf(_) => Some(Shape::IsolateLeader),
+        Targets::Role(Role::Coordinator) => Some(Shape::IsolateCoordinator),
+        Targets::Nodes(side) if side.len() == 1 => Some(Shape::IsolateOne),
+        Targets::Nodes(side) if 2 * side.len() == usize::from(nodes) => Some(Shape::Halves),
+        Targets::Nodes(_) => Some(Shape::MajorityMinority),
+        _ => None,
+    }
+}
+
+pub(crate) fn parse_time(text: &str) -> Result<Duration, String> {
+    parse_exact(text)
+        .ok_or_else(|| format!("expected a duration such as 500ms, 20s, 5m or 1h, not `{text}`"))
+}

@@ -1,0 +1,199 @@
+//! The step that starts a fault: the words of `tribunal fault`, and those that only a script can have.
+
+use std::fmt;
+use std::time::Duration;
+
+use clap::Parser;
+use serde_json::{Value, json};
+use tribunal_nemesis::schedule::{NodePair, Precursor, ScheduledFault, Seconds, TriggerEvent};
+use tribunal_nemesis::{CrashChoice, CrashPlace, FaultKind, Node, node_name};
+
+use crate::fault_order::{FaultOrder, parse_kind, parse_time};
+use crate::step::{parse_flags, write_option};
+
+/// The fields without a comment are those of a [`ScheduledFault`].
+#[derive(Parser, Clone, Debug, PartialEq)]
+#[command(no_binary_name = true, disable_help_flag = true)]
+pub struct FaultStep {
+    #[command(flatten)]
+    pub order: FaultOrder,
+    /// The time of the round at which it starts. The script goes on meanwhile.
+    #[arg(long, value_parser = parse_time, requires = "lasts")]
+    pub at: Option<Duration>,
+    #[arg(long, value_parser = parse_trigger)]
+    pub after: Option<TriggerEvent>,
+    /// The time for which it waits for its trigger point.
+    #[arg(long, value_parser = parse_time, requires = "after")]
+    pub within: Option<Duration>,
+    /// Whether the rarest files stand in for a `--file` that has never had its call, as after a fix that
+    /// adds a temporary file.
+    #[arg(long = "or-rarest", requires_all = ["after", "file"], conflicts_with = "at")]
+    pub can_change_file: bool,
+    #[arg(long, value_parser = parse_precursor)]
+    since: Option<Precursor>,
+    #[arg(long, requires = "lasts")]
+    sync: Option<u64>,
+    #[arg(long)]
+    quiet: bool,
+    #[arg(long)]
+    crash: Option<CrashChoice>,
+    #[arg(long, value_parser = parse_time, requires = "crash")]
+    lag: Option<Duration>,
+    #[arg(long = "link", value_parser = parse_link, conflicts_with = "peer")]
+    pub links: Vec<NodePair>,
+}
+
+impl FaultStep {
+    pub(crate) fn parse(words: &[&str]) -> Result<FaultStep, String> {
+        let step: FaultStep = parse_flags(words)?;
+        parse_kind(step.order.kind.as_deref().unwrap_or_default())?;
+        Ok(step)
+    }
+
+    /// The step for a fault of a schedule, with its time and its length.
+    pub fn timed(fault: &ScheduledFault) -> FaultStep {
+        let crash = fault.crash.as_ref();
+        FaultStep {
+            order: FaultOrder::of(fault),
+            at: Some(fault.at),
+            after: fault.after,
+            within: None,
+            can_change_file: false,
+            since: fault.since.clone(),
+            sync: fault.sync,
+            quiet: fault.quiet,
+            crash: crash.map(|place| CrashChoice {
+                output: place.after.clone(),
+                ordinal: Some(place.ordinal),
+            }),
+            lag: crash.map(|place| place.lag).filter(|lag| !lag.is_zero()),
+            links: fault.links.clone(),
+        }
+    }
+
+    /// The same for a fault that starts at once, and stays until its heal.
+    pub fn held(fault: &ScheduledFault) -> FaultStep {
+        let mut step = FaultStep::timed(fault);
+        step.at = None;
+        step.sync = None;
+        step.order.lasts = None;
+        step
+    }
+
+    pub fn kind(&self) -> FaultKind {
+        let word = self.order.kind.as_deref().unwrap_or_default();
+        parse_kind(word).expect("a step is only made for a known kind")
+    }
+
+    pub fn target(&self) -> &str {
+        self.order.target.as_deref().unwrap_or_default()
+    }
+
+    pub fn is_held(&self) -> bool {
+        self.order.lasts.is_none()
+    }
+
+    /// Its targets must no longer have the names of a round.
+    pub(crate) fn to_fault(&self, nodes: Node) -> Result<ScheduledFault, String> {
+        let mut fault = self.order.to_fault(&self.links, nodes)?;
+        fault.at = self.at.unwrap_or_default();
+        fault.lasts = self.order.lasts.unwrap_or_default();
+        fault.after = self.after;
+        fault.since = self.since.clone();
+        fault.quiet = self.quiet;
+        fault.crash = self.crash.clone().map(|choice| CrashPlace {
+            after: choice.output,
+            ordinal: choice.ordinal.unwrap_or(1),
+            lag: self.lag.unwrap_or_default(),
+        });
+
+        // At a trigger point, the power fails within a call, and may tear it.
+        if self.sync.is_some() || self.after.is_some() && !self.is_held() {
+            fault.sync = self.sync;
+        }
+        fault.checked(nodes.into())
+    }
+}
+
+impl fmt::Display for FaultStep {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let order = &self.order;
+        write!(f, "{} {}", self.kind(), self.target())?;
+        write_option(f, "", &order.peer)?;
+
+        // Its effect.
+        write_option(f, "--shape", &order.shape)?;
+        for NodePair(one, other) in &self.links {
+            write!(f, " --link {},{}", node_name(*one), node_name(*other))?;
+        }
+        write_option(f, "--cut", &order.cut)?;
+        write_option(f, "--strength", &order.strength)?;
+        write_option(f, "--to", &order.to)?;
+        write_option(f, "--times", &order.times)?;
+        write_option(f, "--clock", &order.clock)?;
+        write_option(f, "--error", &order.error)?;
+        write_option(f, "--call", &order.call)?;
+        write_option(f, "--damage", &order.damage)?;
+        write_option(f, "--crash", &self.crash)?;
+        write_option(f, "--lag", &self.lag.map(Seconds))?;
+
+        // Its time.
+        write_option(f, "--after", &self.after.map(trigger_word))?;
+        write_option(f, "--file", &order.file)?;
+        write_option(f, "--since", &self.since.as_ref().map(precursor_word))?;
+        write_option(f, "--within", &self.within.map(Seconds))?;
+        write_option(f, "--sync", &self.sync)?;
+        write_option(f, "--for", &order.lasts.map(Seconds))?;
+        write_option(f, "--at", &self.at.map(Seconds))?;
+
+        for (flag, is_set) in [
+            (" --or-rarest", self.can_change_file),
+            (" --quiet", self.quiet),
+            (" --main-process", order.is_main_only),
+            (" --optional", order.is_optional),
+        ] {
+            if is_set {
+                f.write_str(flag)?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// `write:3` stands for a schedule's `{"write": 3}`.
+fn parse_trigger(word: &str) -> Result<TriggerEvent, String> {
+    let event = match word.split_once(':') {
+        None => json!({ word: 1 }),
+        Some(("log", pattern)) => json!({ "log": pattern }),
+        Some((name, count)) if let Ok(count) = count.parse::<u64>() => json!({ name: count }),
+        Some((name, text)) => json!({ name: text }),
+    };
+    serde_json::from_value(event).map_err(|why| format!("{why}, as in write:3 or 'log:elected'"))
+}
+
+fn trigger_word(event: TriggerEvent) -> String {
+    let event = json!(event);
+    match event.as_object().and_then(|fields| fields.iter().next()) {
+        Some((name, Value::String(text))) => format!("{name}:{text}"),
+        Some((name, count)) => format!("{name}:{count}"),
+        None => unreachable!("each event is an object with one field"),
+    }
+}
+
+fn parse_precursor(word: &str) -> Result<Precursor, String> {
+    let expected = "expected a call and its files, such as create:snap/*";
+    let (call, file) = word.split_once(':').ok_or(expected)?;
+    Ok(Precursor {
+        call: call.parse().or(Err(expected))?,
+        file: file.to_owned(),
+    })
+}
+
+fn precursor_word(precursor: &Precursor) -> String {
+    format!("{}:{}", precursor.call, precursor.file)
+}
+
+fn parse_link(word: &str) -> Result<NodePair, String> {
+    let (one, other) = word.split_once(',').ok_or("expected two nodes: n1,n2")?;
+    NodePair::try_from([one.to_owned(), other.to_owned()])
+}

@@ -1,0 +1,33 @@
+//! Scripts say which fault comes when, in roles and conditions. Names and times would not survive
+//! another election.
+//!
+//! ```text
+//!   scenarios ────────┐
+//!   timed schedules ──┼──> Script ── play ──> Stage: a cluster, its nemesis and its clients
+//!   campaign files ───┘
+//! ```
+//!
+//! | module | holds |
+//! |---|---|
+//! | [`step`], [`fault_step`], [`fault_order`], [`wait`], [`names`] | the steps, and their words |
+//! | [`playlist`] | the scripts of a run, and how often each is played |
+//! | [`outline`] | the check of a script before any node starts |
+//! | [`player`], [`observations`] | one round of a script, and the events that it waits for |
+//! | [`scenarios`], [`timed`] | the generators of scripts |
+
+#![allow(missing_docs, reason = "only the program uses this crate")]
+
+pub mod fault_order;
+pub mod fault_step;
+pub mod names;
+pub mod observations;
+pub mod outline;
+pub mod player;
+pub mod playlist;
+pub mod scenarios;
+pub mod step;
+pub mod timed;
+pub mod wait;
+
+pub use self::playlist::{Playlist, Script};
+pub use self::step::Step;

@@ -1,0 +1,156 @@
+//! The scripts of a run, and how often each is played.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::str::FromStr;
+
+use tribunal_nemesis::FaultKind;
+
+use crate::Step;
+use crate::scenarios::{MINORITY_DOWN, RANDOM};
+
+/// A script is given up after so many rounds that did not count, and two more for each that did. One that
+/// meets its waits in two rounds of three gets there in fewer than one of 100 runs.
+const MISSES_MAX: u32 = 5;
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct Script {
+    /// The name of its scenario.
+    pub name: String,
+    pub rounds: u32,
+    /// Whether a round that misses a wait is not repeated, and leaves the verdict alone.
+    pub is_optional: bool,
+    pub steps: Vec<Step>,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct Playlist {
+    pub scripts: Vec<Script>,
+    /// The number of passes through all scripts.
+    pub repeat: u32,
+    /// Set if `shrink` has measured it.
+    pub failed: Option<RoundRate>,
+}
+
+/// `7 of 36`: the rounds that showed a violation, among all that were played.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct RoundRate {
+    pub fails: u32,
+    pub rounds: u32,
+}
+
+/// The rounds of one script in one pass.
+#[derive(Default)]
+pub struct RoundCount {
+    counted: u32,
+    misses: u32,
+}
+
+impl Script {
+    /// One round that a generator has written. It may not fit the system, so it is optional.
+    pub fn generated(name: &str, steps: Vec<Step>) -> Script {
+        Script {
+            name: name.to_owned(),
+            rounds: 1,
+            is_optional: true,
+            steps,
+        }
+    }
+
+    /// Whether its nodes come from a timed schedule, and not from their roles.
+    pub fn has_drawn_nodes(&self) -> bool {
+        [RANDOM, MINORITY_DOWN].contains(&&*self.name)
+    }
+
+    /// An upgrade may have no way back.
+    pub fn can_be_repeated(&self) -> bool {
+        let mut faults = self.steps.iter().filter_map(Step::fault);
+        faults.all(|it| it.kind() != FaultKind::Upgrade)
+    }
+}
+
+impl Playlist {
+    pub fn new(scripts: Vec<Script>) -> Playlist {
+        Playlist {
+            scripts,
+            repeat: 1,
+            failed: None,
+        }
+    }
+
+    pub fn steps(&self) -> impl Iterator<Item = &Step> {
+        self.scripts.iter().flat_map(|script| &script.steps)
+    }
+
+    pub fn kinds(&self) -> Vec<FaultKind> {
+        let kinds = self.steps().filter_map(|step| Some(step.fault()?.kind()));
+        BTreeSet::from_iter(kinds).into_iter().collect()
+    }
+}
+
+impl RoundCount {
+    pub fn needs_more(&self, script: &Script) -> bool {
+        self.counted < script.rounds && !self.has_given_up()
+    }
+
+    pub fn has_given_up(&self) -> bool {
+        self.misses >= MISSES_MAX + 2 * self.counted
+    }
+
+    pub fn add(&mut self, script: &Script, is_met: bool) {
+        if is_met || script.is_optional {
+            self.counted += 1;
+        } else {
+            self.misses += 1;
+        }
+    }
+}
+
+tribunal_nemesis::as_typed!(RoundRate);
+
+impl fmt::Display for RoundRate {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} of {}", self.fails, self.rounds)
+    }
+}
+
+impl FromStr for RoundRate {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<RoundRate, Self::Err> {
+        let (fails, rounds) = text.split_once(" of ").unwrap_or_default();
+        match (fails.parse(), rounds.parse()) {
+            (Ok(fails), Ok(rounds)) => Ok(RoundRate { fails, rounds }),
+            _ => Err("expected a share of rounds, such as \"7 of 36\""),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The number of rounds that a script of three gets, if they meet their waits in this pattern.
+    fn count_played(is_optional: bool, pattern: &[bool]) -> usize {
+        let script = Script {
+            rounds: 3,
+            is_optional,
+            ..Script::generated("test", Vec::new())
+        };
+        let mut count = RoundCount::default();
+        let mut played = 0;
+        while count.needs_more(&script) {
+            count.add(&script, pattern[played % pattern.len()]);
+            played += 1;
+        }
+        played
+    }
+
+    #[test]
+    fn a_round_that_misses_a_wait_is_repeated_but_not_forever() {
+        assert_eq!(count_played(false, &[true]), 3);
+        assert_eq!(count_played(false, &[false, false, true]), 9);
+        assert_eq!(count_played(false, &[false]), 5);
+        assert_eq!(count_played(true, &[false]), 3);
+    }
+}

@@ -1,0 +1,92 @@
+//! The scenarios of a run: faults with a goal that the harness observes, as in etcd's robustness tests.
+//!
+//! A scenario turns the [`Layout`] of a system into [`Attempt`]s. When its turn comes, an attempt writes
+//! the steps of a script with a [`ScriptWriter`]. Nothing here does I/O.
+//!
+//! | module | holds |
+//! |---|---|
+//! | `layout` | the services and edges of a system, with the faults that each may get |
+//! | `attempt`, `writer` | a scenario at one place, and what it knows when it writes its steps |
+//! | the others | one scenario each |
+
+/// Adds steps to a [`ScriptWriter`]. Each is a format string.
+macro_rules! steps {
+    ($script:ident, $($text:literal),+ $(,)?) => {{
+        $($script.add(&format!($text));)+
+    }};
+}
+
+mod attempt;
+mod clock_jump;
+mod connections;
+mod crash;
+mod crash_at_call;
+mod deposed_leader;
+mod failover;
+mod last_jobs;
+mod layout;
+mod restart_all;
+mod stale_node;
+mod stall;
+mod writer;
+
+use rand::seq::SliceRandom;
+use tribunal_nemesis::FaultKind;
+use tribunal_nemesis::schedule::stream;
+
+pub use self::attempt::{Attempt, Rank};
+pub use self::layout::{EdgeLayout, Layout, Obstacle, ServiceLayout};
+pub use self::writer::{FileCall, ScriptWriter, generated_step};
+
+/// The kinds of fault that a scenario can need. All others depend on the random faults for their turn.
+pub const SCRIPTED_KINDS: [FaultKind; 8] = [
+    FaultKind::Kill,
+    FaultKind::Pause,
+    FaultKind::Partition,
+    FaultKind::PowerLoss,
+    FaultKind::Clock,
+    FaultKind::LostAnswers,
+    FaultKind::LateAnswers,
+    FaultKind::ClientCut,
+];
+
+/// The two scenarios that a schedule describes, in `faults` and in `last`.
+pub const RANDOM: &str = "random";
+pub const MINORITY_DOWN: &str = "minority-down";
+
+/// The scenario that only the workload `jobs` has.
+pub const LAST_JOBS: &str = last_jobs::SCENARIO.name;
+
+pub struct Scenario {
+    pub name: &'static str,
+    /// Returns at least one attempt, or the reason why there is none.
+    pub attempts: fn(&Layout) -> Result<Vec<Attempt>, Obstacle>,
+}
+
+/// In the order of the report.
+pub const SCRIPTED: [Scenario; 10] = [
+    crash::SCENARIO,
+    crash_at_call::SCENARIO,
+    failover::SCENARIO,
+    stale_node::SCENARIO,
+    deposed_leader::SCENARIO,
+    connections::SCENARIO,
+    stall::SCENARIO,
+    clock_jump::SCENARIO,
+    restart_all::SCENARIO,
+    last_jobs::SCENARIO,
+];
+
+/// The attempts of one round, each with the name of its scenario. The seed orders those of one rank.
+pub fn plan_round(layout: &Layout, seed: u64, round: u64) -> Vec<(&'static str, Attempt)> {
+    let mut attempts = Vec::new();
+    for scenario in &SCRIPTED {
+        for attempt in (scenario.attempts)(layout).unwrap_or_default() {
+            attempts.push((scenario.name, attempt));
+        }
+    }
+
+    attempts.shuffle(&mut stream(seed, &format!("scenarios/round/{round}")));
+    attempts.sort_by_key(|(_, attempt)| attempt.rank);
+    attempts
+}

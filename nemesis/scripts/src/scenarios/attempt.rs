@@ -1,0 +1,84 @@
+//! An attempt at a scenario: its place, its rank and its number of turns.
+
+use std::time::Duration;
+
+use tribunal_nemesis::FaultKind;
+use tribunal_nemesis::schedule::Targets;
+
+use super::{ScriptWriter, ServiceLayout};
+
+/// The default size of a third-party cluster.
+pub(super) const SMALL_CLUSTER: usize = 3;
+
+/// The order of attempts. If time runs out, the last ones are left out.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Rank {
+    /// The plainest form of a scenario.
+    Basic,
+    Further,
+    /// Only if the load has time left.
+    Spare,
+    /// At the end of the load, so that the final reads follow it.
+    Closing,
+    /// After that, and without any more requests.
+    Last,
+}
+
+/// A scenario at one place.
+#[derive(Clone, Debug)]
+pub struct Attempt {
+    pub rank: Rank,
+    /// The position of its service in the layout.
+    pub service: usize,
+    /// The connections that it hits, if it hits no nodes.
+    pub edge: Option<Targets>,
+    pub kind: FaultKind,
+    /// The script runs at least so often, and then again until so much time has passed.
+    pub turns: usize,
+    pub repeats_for: Duration,
+    /// No steps mean that there is nothing more to try.
+    pub script: fn(&mut ScriptWriter<'_>),
+}
+
+impl Attempt {
+    pub(super) fn new(
+        rank: Rank,
+        service: usize,
+        kind: FaultKind,
+        script: fn(&mut ScriptWriter<'_>),
+    ) -> Attempt {
+        Attempt {
+            rank,
+            service,
+            edge: None,
+            kind,
+            turns: 1,
+            repeats_for: Duration::ZERO,
+            script,
+        }
+    }
+
+    pub(super) fn repeated_for(self, repeats_for: Duration) -> Attempt {
+        Attempt {
+            repeats_for,
+            ..self
+        }
+    }
+
+    /// Without a probe, any node may be the leader.
+    pub(super) fn for_any_leader(self, service: &ServiceLayout) -> Attempt {
+        let turns = match service.leader {
+            Some(_) => 1,
+            None => service.nodes.len(),
+        };
+        Attempt { turns, ..self }
+    }
+
+    /// The same for a long script. A large cluster that promises no failover probably has no leader.
+    pub(super) fn for_likely_leader(self, service: &ServiceLayout) -> Attempt {
+        if service.promises_failover() || service.nodes.len() <= SMALL_CLUSTER {
+            return self.for_any_leader(service);
+        }
+        self
+    }
+}

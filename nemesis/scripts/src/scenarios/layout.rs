@@ -1,0 +1,157 @@
+//! The shape and the contract of a system, as far as scenarios depend on them.
+
+use std::fmt;
+
+use tribunal_nemesis::schedule::{Budget, Targets};
+use tribunal_nemesis::{FaultKind, LogPattern, Node};
+
+#[derive(Clone, Debug)]
+pub struct Layout {
+    pub services: Vec<ServiceLayout>,
+    pub edges: Vec<EdgeLayout>,
+    /// The kinds of fault of the run.
+    pub kinds: Vec<FaultKind>,
+    /// Whether the harness sees single operations, and not only the results of a test suite.
+    pub has_workload: bool,
+    pub has_jobs: bool,
+    /// Whether faults can hit single packets.
+    pub has_switch: bool,
+}
+
+#[derive(Clone, Debug)]
+pub struct ServiceLayout {
+    pub name: String,
+    pub nodes: Vec<Node>,
+    /// The kinds of fault that it may get.
+    pub kinds: Vec<FaultKind>,
+    pub budget: Budget,
+    pub has_clients: bool,
+    pub is_named_as_worker: bool,
+    /// Whether its nodes work together, unlike the copies of a web server.
+    pub is_cluster: bool,
+    /// The services that connect to it.
+    pub callers: Vec<String>,
+    /// Its leader in a schedule, if its nodes report one.
+    pub leader: Option<Targets>,
+    /// The line in which a node says that it has won an election.
+    pub election_line: Option<LogPattern>,
+    /// The number of nodes that may be away while it still promises to serve.
+    pub spare_nodes: usize,
+}
+
+/// The connections to a service, from another one or from the clients.
+#[derive(Clone, Debug)]
+pub struct EdgeLayout {
+    /// The position of the service that answers.
+    pub service: usize,
+    pub targets: Targets,
+    pub kinds: Vec<FaultKind>,
+}
+
+/// The reason why a scenario is not tried.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Obstacle {
+    /// The system or the run lacks this.
+    Needs(&'static str),
+    /// The run lacks this kind of fault.
+    NeedsFault(FaultKind),
+}
+
+impl Obstacle {
+    pub const WORKLOAD: Obstacle = Obstacle::Needs("a --workload");
+    pub const CONTRACT: Obstacle = Obstacle::Needs("a contract that allows it");
+}
+
+impl fmt::Display for Obstacle {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Obstacle::Needs(what) => write!(f, "needs {what}"),
+            Obstacle::NeedsFault(kind) => write!(f, "--faults {kind}"),
+        }
+    }
+}
+
+impl Layout {
+    pub fn is_composed(&self) -> bool {
+        self.services.len() > 1
+    }
+
+    /// The position of the service with the last of these nodes; without any, of the first service.
+    pub fn service_of(&self, nodes: &[Node]) -> usize {
+        let has_last =
+            |it: &ServiceLayout| nodes.last().is_some_and(|node| it.nodes.contains(node));
+        self.services.iter().position(has_last).unwrap_or(0)
+    }
+
+    /// The clusters of at least this size, with their positions.
+    pub fn clusters(&self, least: usize) -> Result<Vec<(usize, &ServiceLayout)>, Obstacle> {
+        let mut clusters = Vec::from_iter(self.services.iter().enumerate());
+        clusters.retain(|(_, service)| service.is_cluster);
+        if clusters.is_empty() {
+            return Err(Obstacle::Needs("a cluster"));
+        }
+
+        clusters.retain(|(_, service)| service.nodes.len() >= least);
+        if clusters.is_empty() {
+            return Err(Obstacle::Needs("more --nodes"));
+        }
+        Ok(clusters)
+    }
+
+    pub(super) fn require_workload(&self) -> Result<(), Obstacle> {
+        if self.has_workload {
+            return Ok(());
+        }
+        Err(Obstacle::WORKLOAD)
+    }
+
+    /// Passes on the attempts of a scenario, or explains why it has none without this kind of fault.
+    pub(super) fn require_any<T>(
+        &self,
+        attempts: Vec<T>,
+        kind: FaultKind,
+    ) -> Result<Vec<T>, Obstacle> {
+        if attempts.is_empty() {
+            return Err(self.obstacle_for(kind));
+        }
+        Ok(attempts)
+    }
+
+    pub fn obstacle_for(&self, kind: FaultKind) -> Obstacle {
+        let is_excluded = self.services.iter().all(|it| it.budget.of(kind) == 0);
+        if self.kinds.contains(&kind) || is_excluded {
+            return Obstacle::CONTRACT;
+        }
+        Obstacle::NeedsFault(kind)
+    }
+}
+
+impl ServiceLayout {
+    pub(super) fn is_cluster_without_probe(&self) -> bool {
+        self.is_cluster && self.leader.is_none()
+    }
+
+    pub fn promises_failover(&self) -> bool {
+        self.spare_nodes > 0
+    }
+
+    /// Whether it may get this fault while so many of its nodes are away, the targets included.
+    pub fn allows(&self, kind: FaultKind, away: usize) -> bool {
+        self.kinds.contains(&kind) && away <= self.budget.of(kind)
+    }
+
+    pub fn allows_on_all(&self, kind: FaultKind) -> bool {
+        self.allows(kind, self.nodes.len())
+    }
+
+    pub(super) fn first_allowed(&self, kinds: &[FaultKind], away: usize) -> Option<FaultKind> {
+        kinds.iter().copied().find(|kind| self.allows(*kind, away))
+    }
+
+    /// Whether faults can wait for its calls on files. These are intercepted where the power may fail.
+    /// In a schedule such a fault may meet any other, so the contract must set no limit.
+    pub(super) fn can_aim(&self) -> bool {
+        let is_unlimited = |kind: &FaultKind| self.allows_on_all(*kind);
+        self.kinds.contains(&FaultKind::PowerLoss) && self.kinds.iter().all(is_unlimited)
+    }
+}

@@ -1,0 +1,138 @@
+//! All that a scenario knows when it writes the steps of a turn.
+
+use rand_chacha::ChaCha8Rng;
+use tribunal_nemesis::schedule::Targets;
+use tribunal_nemesis::{FaultKind, FileAction};
+
+use super::{Attempt, Layout, ServiceLayout};
+use crate::Step;
+use crate::names::is_taken;
+
+/// A power loss waits half of this for its sync. A node under load makes several in that time.
+pub(super) const POWER_OFF: &str = "160ms";
+
+/// So many writes change every key that is in use, several times. A slow load gets a second for them.
+pub(super) const MORE_WRITES: &str = "25 writes --within 1s --optional";
+
+/// Clients hurry while a fault waits for a call. After so many calls, several requests are under way.
+pub(super) const CALLS_UNTIL_BUSY: u64 = 6;
+
+pub struct ScriptWriter<'a> {
+    pub layout: &'a Layout,
+    pub attempt: &'a Attempt,
+    /// Counts the repetitions of the attempt, from 0.
+    pub turn: usize,
+    /// Whether a node of the service has just reported that it leads.
+    pub has_leader: bool,
+    /// The calls that the service has made on its files while it served, the rarest first.
+    pub calls: Vec<FileCall>,
+    pub rng: ChaCha8Rng,
+    pub steps: Vec<Step>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FileCall {
+    pub action: FileAction,
+    /// A pattern, such as `wal/*`.
+    pub files: String,
+    /// Whether it is far less frequent than the most frequent call, as those of a snapshot are.
+    pub is_rare: bool,
+    /// Whether it comes many times a second.
+    pub is_frequent: bool,
+}
+
+impl FileCall {
+    pub fn is_worth_a_crash(&self, action: FileAction) -> bool {
+        self.action == action && (self.is_rare || action.changes_names())
+    }
+}
+
+impl<'a> ScriptWriter<'a> {
+    /// Lets the attempt write its steps.
+    pub fn write(mut self) -> Vec<Step> {
+        (self.attempt.script)(&mut self);
+        self.steps
+    }
+
+    pub(super) fn add(&mut self, text: &str) {
+        self.steps.push(generated_step(text));
+    }
+
+    pub(super) fn service(&self) -> &'a ServiceLayout {
+        &self.layout.services[self.attempt.service]
+    }
+
+    /// Names some nodes of the service, and returns the word for them. An only node needs no name.
+    pub(super) fn name(&mut self, name: &str, choice: &str, except: &[&str]) -> String {
+        let service = self.service();
+        if service.nodes.len() == 1 {
+            return Targets::Nodes(service.nodes.clone()).to_string();
+        }
+
+        let mut name = name.to_owned();
+        while is_taken(&name) {
+            name.push('_');
+        }
+        let mut text = format!("{name} = {choice}");
+        if self.layout.is_composed() {
+            text += &format!(" of {}", service.name);
+        }
+        if !except.is_empty() {
+            text += &format!(" except {}", except.join(","));
+        }
+        self.add(&text);
+        name
+    }
+
+    /// Without a known leader, each turn tries another node.
+    pub(super) fn name_leader(&mut self, name: &str) -> String {
+        self.name(name, if self.has_leader { "leader" } else { "any" }, &[])
+    }
+
+    /// The leader in every second turn, and in between each node.
+    pub(super) fn name_victim(&mut self) -> String {
+        if self.turn.is_multiple_of(2) {
+            return self.name_leader("victim");
+        }
+        self.name("victim", "any", &[])
+    }
+
+    /// The word for all nodes of a service.
+    pub(super) fn all_of(&self, service: &'a ServiceLayout) -> &'a str {
+        if self.layout.is_composed() {
+            return &service.name;
+        }
+        "all"
+    }
+
+    /// The connections of the attempt; by default, those of the clients.
+    pub(super) fn edge(&self) -> Targets {
+        let of_clients = || Targets::Nodes(self.service().nodes.clone());
+        self.attempt.edge.clone().unwrap_or_else(of_clients)
+    }
+
+    /// Whether a fault can wait for this action, and will not wait long.
+    pub(super) fn can_aim_at(&self, action: FileAction) -> bool {
+        let is_frequent = |call: &FileCall| call.action == action && call.is_frequent;
+        self.service().can_aim() && self.calls.iter().any(is_frequent)
+    }
+
+    /// Whether the harness sees the requests that the nodes of the service get.
+    pub(super) fn sees_requests(&self) -> bool {
+        self.service().has_clients && self.layout.has_workload
+    }
+
+    /// A kill, or a power loss at this sync, as short as it can be.
+    pub(super) fn crash(&mut self, kind: FaultKind, nodes: &str, sync: u64) {
+        match kind {
+            FaultKind::PowerLoss => steps!(self, "{kind} {nodes} --sync {sync} --for {POWER_OFF}"),
+            _ => steps!(self, "{kind} {nodes} --for 0s"),
+        }
+    }
+}
+
+/// A step whose words are ours, so that a mistake in them is a bug.
+pub fn generated_step(text: &str) -> Step {
+    text.parse()
+        .unwrap_or_else(|why| panic!("generated the step `{text}`: {why}"))
+}

@@ -1,0 +1,170 @@
+//! A timed schedule as scripts.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use tribunal_nemesis::schedule::{LastFault, ScheduledFault, TriggerEvent};
+use tribunal_nemesis::{FaultOption, Node, node_name};
+
+use crate::fault_step::FaultStep;
+use crate::names::is_taken;
+use crate::scenarios::{MINORITY_DOWN, RANDOM, SCRIPTED_KINDS, generated_step};
+use crate::{Script, Step};
+
+/// The faults of different services overlap. After this time, a part ends even if they still do.
+const PART_TIME: Duration = Duration::from_secs(4);
+
+/// These faults, in a round that begins at `from` in their schedule.
+pub fn script_of(faults: &[ScheduledFault], from: Duration) -> Script {
+    let mut steps = Vec::new();
+    for fault in faults {
+        let mut step = FaultStep::timed(fault);
+        step.at = Some(fault.at - from);
+        steps.push(step.into());
+    }
+    Script::generated(RANDOM, steps)
+}
+
+/// The `last` of a schedule.
+pub fn minority_down(last: &LastFault) -> Script {
+    let mut fault = format!("{} {}", last.fault, last.targets);
+    if last.fault.has_option(FaultOption::Quiet) {
+        fault += " --quiet";
+    }
+    let steps = [&fault, "await survivors"].map(generated_step);
+    Script::generated(MINORITY_DOWN, steps.into())
+}
+
+/// Divides a schedule wherever no fault is in place.
+pub fn split_at_heals(faults: &[ScheduledFault]) -> Vec<Range<usize>> {
+    split(faults, |fault, part| part.end < fault.at)
+}
+
+/// Divides a schedule into short parts. Each lasts at least as long as the user's suite, so that faults
+/// take a fair share of the run.
+pub fn split_evenly(faults: &[ScheduledFault], suite_time: Duration) -> Vec<Range<usize>> {
+    split(faults, |fault, part| {
+        let span = fault.at - part.start;
+        // A power loss can be meant to meet an error of the disk.
+        let is_long = span >= PART_TIME && !fault.fault.is_on_disks();
+        // The fault before it leads to its moment.
+        let is_aimed = fault.after.is_some_and(TriggerEvent::is_moment);
+        !is_aimed && span >= suite_time && (part.end <= fault.at || is_long)
+    })
+}
+
+/// `begins_part` gets a fault, and the time of the part before it.
+fn split(
+    faults: &[ScheduledFault],
+    begins_part: impl Fn(&ScheduledFault, Range<Duration>) -> bool,
+) -> Vec<Range<usize>> {
+    let mut parts: Vec<Range<usize>> = Vec::new();
+    let mut end = Duration::ZERO;
+    for (index, fault) in faults.iter().enumerate() {
+        match parts.last_mut() {
+            Some(part) if !begins_part(fault, faults[part.start].at..end) => {
+                part.end += 1;
+                end = end.max(fault.end());
+            }
+            _ => {
+                parts.push(index..index + 1);
+                end = fault.end();
+            }
+        }
+    }
+    parts
+}
+
+/// Replaces the nodes of a cluster by the roles that they had while `leader` led. `None` if the script
+/// has roles already, or depends on its nodes, as damage and upgrades do.
+pub fn with_roles(script: &Script, leader: Node, node_count: Node) -> Option<Script> {
+    let can_move = |step: &Step| match step {
+        Step::Start(fault) => SCRIPTED_KINDS.contains(&fault.kind()) && fault.links.is_empty(),
+        Step::Await(wait) => wait.at.is_none(),
+        _ => false,
+    };
+    let is_mentioned = |node: &Node| script.steps.iter().any(|it| it.mentions(&node_name(*node)));
+    let mut nodes = Vec::from_iter((1..=node_count).filter(is_mentioned));
+    if nodes.is_empty() || !script.steps.iter().all(can_move) {
+        return None;
+    }
+    nodes.retain(|node| *node != leader);
+    nodes.insert(0, leader);
+
+    let mut renamed = script.clone();
+    let mut names = Vec::new();
+    for (index, node) in nodes.into_iter().enumerate() {
+        let (name, choice) = match index {
+            0 => ("old".to_owned(), "leader".to_owned()),
+            _ => (
+                format!("follower{index}"),
+                format!("any except {}", names.join(",")),
+            ),
+        };
+        if is_taken(&name) {
+            return None;
+        }
+        rename_target(&mut renamed.steps, &node_name(node), &name);
+        let naming = generated_step(&format!("{name} = {choice}"));
+        renamed.steps.insert(index, naming);
+        names.push(name);
+    }
+    Some(renamed)
+}
+
+pub fn rename_target(steps: &mut [Step], from: &str, to: &str) {
+    for fault in steps.iter_mut().filter_map(Step::fault_mut) {
+        let ends = [&mut fault.order.target, &mut fault.order.peer];
+        for list in ends.into_iter().flatten() {
+            let words = list.split(',').map(|it| if it == from { to } else { it });
+            *list = Vec::from_iter(words).join(",");
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tribunal_nemesis::FaultKind;
+    use tribunal_nemesis::schedule::Targets;
+
+    use super::*;
+
+    fn kills(starts: &[u64], lasts: u64) -> Vec<ScheduledFault> {
+        let fault = |at: &u64| {
+            let [at, lasts] = [*at, lasts].map(Duration::from_secs);
+            ScheduledFault::new(FaultKind::Kill, at, lasts, Targets::Nodes(vec![1, 3]))
+        };
+        starts.iter().map(fault).collect()
+    }
+
+    fn parts(starts: &[u64], lasts: u64, suite_seconds: u64) -> Vec<Range<usize>> {
+        split_evenly(&kills(starts, lasts), Duration::from_secs(suite_seconds))
+    }
+
+    #[test]
+    fn a_paced_file_is_checked_only_where_every_fault_was_healed() {
+        assert_eq!(split_at_heals(&kills(&[0, 8, 16, 30], 9)), [0..3, 3..4]);
+        assert_eq!(split_at_heals(&kills(&[1, 1, 2], 0)), [0..2, 2..3]);
+    }
+
+    #[test]
+    fn a_part_ends_with_a_heal_and_outlasts_the_suite() {
+        assert_eq!(parts(&[0, 2, 4, 6], 1, 1), [0..1, 1..2, 2..3, 3..4]);
+        assert_eq!(parts(&[0, 2, 4, 6], 1, 3), [0..2, 2..4]);
+        assert_eq!(parts(&[0, 2, 4, 6, 8], 3, 1), [0..2, 2..4, 4..5]);
+    }
+
+    #[test]
+    fn nodes_become_the_roles_that_they_had() {
+        let script = script_of(&kills(&[7], 1), Duration::from_secs(5));
+        let steps = with_roles(&script, 3, 5).unwrap().steps;
+        assert_eq!(
+            Vec::from_iter(steps.iter().map(Step::to_string)),
+            [
+                "old = leader",
+                "follower1 = any except old",
+                "kill follower1,old --for 1s --at 2s"
+            ]
+        );
+    }
+}

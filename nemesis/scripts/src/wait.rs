@@ -1,0 +1,125 @@
+//! The step that waits for a condition.
+
+use std::fmt;
+use std::num::NonZero;
+use std::time::Duration;
+
+use clap::Parser;
+use tribunal_nemesis::Strength;
+use tribunal_nemesis::schedule::Seconds;
+
+use crate::fault_order::parse_time;
+use crate::step::{parse_flags, write_option};
+
+const EXPECTED: &str = "expected `25 writes [at NODES]`, `3 requests at NODE`, `open-write [at NODE]`, \
+                        `responses`, `success`, `failover`, `survivors` or `effect` after `await`";
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct Wait {
+    pub condition: Condition,
+    /// The nodes whose operations count.
+    pub at: Option<String>,
+    /// Without a limit, the stage knows one that fits its system.
+    pub within: Option<Duration>,
+    /// Whether the round goes on, and counts, without the condition.
+    pub is_optional: bool,
+    /// The strength with which the latest fault is started again if it has had no effect.
+    pub escalate: Option<Strength>,
+}
+
+/// All but the last three are a [`Goal`](crate::observations::Goal) of the clients.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Condition {
+    Writes(u64),
+    Requests(u64),
+    OpenWrite,
+    Responses,
+    Success,
+    /// The nodes that are left acknowledge a write.
+    Failover,
+    /// Each node that is left serves, as the contract promises.
+    Survivors,
+    /// The latest fault has taken effect.
+    Effect,
+}
+
+#[derive(Parser)]
+#[command(no_binary_name = true, disable_help_flag = true)]
+struct WaitWords {
+    condition: Vec<String>,
+    #[arg(long, value_parser = parse_time)]
+    within: Option<Duration>,
+    #[arg(long)]
+    optional: bool,
+    #[arg(long)]
+    escalate: Option<Strength>,
+}
+
+impl Wait {
+    pub(crate) fn parse(words: &[&str]) -> Result<Wait, String> {
+        let given: WaitWords = parse_flags(words)?;
+        let words = Vec::from_iter(given.condition.iter().map(String::as_str));
+        let (words, at) = match &words[..] {
+            [rest @ .., "at", nodes] => (rest, Some(nodes.to_string())),
+            all => (all, None),
+        };
+
+        let condition = Condition::parse(words, at.is_some()).ok_or(EXPECTED)?;
+        if given.escalate.is_some() && condition != Condition::Effect {
+            return Err("only `await effect` takes --escalate".to_owned());
+        }
+        if condition == Condition::Survivors && (given.optional || given.within.is_some()) {
+            return Err("`await survivors` takes no flags; its limit is `limits.recovery`".into());
+        }
+
+        Ok(Wait {
+            condition,
+            at,
+            within: given.within,
+            is_optional: given.optional,
+            escalate: given.escalate,
+        })
+    }
+}
+
+impl Condition {
+    fn parse(words: &[&str], has_nodes: bool) -> Option<Condition> {
+        let count = |word: &str| word.parse().ok().map(NonZero::get);
+        Some(match (words, has_nodes) {
+            ([number, "write" | "writes"], _) => Condition::Writes(count(number)?),
+            ([number, "request" | "requests"], true) => Condition::Requests(count(number)?),
+            (["open-write"], _) => Condition::OpenWrite,
+            (["responses"], false) => Condition::Responses,
+            (["success"], false) => Condition::Success,
+            (["failover"], false) => Condition::Failover,
+            (["survivors"], false) => Condition::Survivors,
+            (["effect"], false) => Condition::Effect,
+            _ => return None,
+        })
+    }
+}
+
+impl fmt::Display for Wait {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.condition {
+            Condition::Writes(1) => f.write_str("1 write"),
+            Condition::Writes(count) => write!(f, "{count} writes"),
+            Condition::Requests(1) => f.write_str("1 request"),
+            Condition::Requests(count) => write!(f, "{count} requests"),
+            Condition::OpenWrite => f.write_str("open-write"),
+            Condition::Responses => f.write_str("responses"),
+            Condition::Success => f.write_str("success"),
+            Condition::Failover => f.write_str("failover"),
+            Condition::Survivors => f.write_str("survivors"),
+            Condition::Effect => f.write_str("effect"),
+        }?;
+
+        write_option(f, "at", &self.at)?;
+        write_option(f, "--within", &self.within.map(Seconds))?;
+        write_option(f, "--escalate", &self.escalate)?;
+        if self.is_optional {
+            f.write_str(" --optional")?;
+        }
+        Ok(())
+    }
+}

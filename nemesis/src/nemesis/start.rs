@@ -1,0 +1,116 @@
+//! The start of faults. All ways to start one only choose its times, and lead to `spawn_fault`.
+
+use std::ops::Range;
+use std::time::{Duration, Instant};
+
+use super::{HeldFault, LatestStart, Nemesis, POLL_INTERVAL};
+use crate::cluster::BoxFuture;
+use crate::inject::RetryUntil;
+use crate::schedule::{FaultWindow, LastFault, Schedule, ScheduledFault};
+use crate::vocabulary::FaultKind;
+
+impl Nemesis {
+    /// Begins a fault now, whatever its `at` says. It ends after its length, or when it is released. It
+    /// waits for its event and its targets for at most `wait`. `id` must not be that of an earlier fault.
+    pub fn begin(&self, fault: ScheduledFault, id: u64, wait: Duration) -> HeldFault {
+        let now = Instant::now();
+        let latest = LatestStart {
+            usual: now + wait,
+            if_only: now + wait,
+        };
+        // Its `at` seeds what it draws, so it stays as a replay will have it.
+        let origin = now.checked_sub(fault.at).unwrap_or(now);
+        self.spawn_fault(id, fault, origin, latest)
+    }
+
+    /// Begins the faults at these positions, each at its time. `now` is the present time of the schedule.
+    pub fn begin_part(
+        &self,
+        plan: &Schedule,
+        part: Range<usize>,
+        now: Duration,
+        window: FaultWindow,
+    ) -> Vec<HeldFault> {
+        let origin = Instant::now() - now;
+        self.set_seed(plan.seed);
+
+        let mut begun = Vec::new();
+        for (id, fault) in part.clone().zip(&plan.faults[part]) {
+            let latest = LatestStart {
+                usual: origin + plan.last_call(fault, window),
+                if_only: origin + window.end.saturating_sub(fault.lasts / 2),
+            };
+            begun.push(self.spawn_fault(id as u64, fault.clone(), origin, latest));
+        }
+        begun
+    }
+
+    /// Allows faults again after [`Nemesis::heal_all`]. Returns whether the cluster is whole.
+    pub async fn resume(&self) -> bool {
+        self.core.stop.send_replace(false);
+        let by = RetryUntil::Heal(Instant::now() + self.core.limits.ready);
+        let is_whole = || self.core.cluster.may_damage();
+        self.core.retry(by, is_whole).await.is_ok()
+    }
+
+    /// Like [`Nemesis::begin`], but the fault stays until its release, whatever its `lasts` says.
+    pub fn hold(&self, mut fault: ScheduledFault, id: u64) -> HeldFault {
+        fault.lasts = HeldFault::ENDLESS;
+        if fault.fault == FaultKind::PowerLoss {
+            // The caller may have to cause the next sync, and waits for the fault first.
+            fault.sync = Some(0);
+        }
+        self.begin(fault, id, HeldFault::TARGET_TIMEOUT)
+    }
+
+    /// Carries out a schedule, whose times count from now, and returns when every fault is over.
+    /// Call this only once.
+    ///
+    /// The faults continue if the returned future is dropped. Only [`Nemesis::heal_all`] ends them
+    /// early.
+    pub fn run<'a>(&'a self, schedule: &'a Schedule) -> BoxFuture<'a, ()> {
+        let end = schedule.end();
+        self.run_within(schedule, FaultWindow { quiet: end, end })
+    }
+
+    /// Like [`Nemesis::run`], but a fault that has to wait for a leader can start late.
+    pub fn run_within<'a>(&'a self, plan: &'a Schedule, window: FaultWindow) -> BoxFuture<'a, ()> {
+        self.run_part(plan, 0..plan.faults.len(), Duration::ZERO, window)
+    }
+
+    /// Like [`Nemesis::begin_part`], but returns when every fault is over.
+    pub fn run_part<'a>(
+        &'a self,
+        plan: &'a Schedule,
+        part: Range<usize>,
+        now: Duration,
+        window: FaultWindow,
+    ) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            self.begin_part(plan, part, now, window);
+            self.await_idle().await;
+        })
+    }
+
+    /// Like [`Nemesis::begin`], but returns when every fault is over.
+    pub fn run_added(&self, fault: ScheduledFault, id: u64) -> BoxFuture<'_, ()> {
+        let wait = fault.lasts;
+        self.begin(fault, id, wait);
+        self.await_idle()
+    }
+
+    /// Holds the last fault after [`Nemesis::heal_all`], and returns whether it took effect.
+    pub fn strike_last<'a>(&'a self, last: &'a LastFault, id: u64) -> BoxFuture<'a, bool> {
+        Box::pin(async move {
+            if !self.resume().await {
+                return false;
+            }
+            let held = self.hold(last.scheduled(), id);
+            let has_effect = || self.report(id).is_some_and(|it| it.effective);
+            while !has_effect() && !held.is_over() {
+                tokio::time::sleep(POLL_INTERVAL).await;
+            }
+            has_effect()
+        })
+    }
+}
