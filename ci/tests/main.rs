@@ -28,6 +28,7 @@ mod printed_states;
 mod raft_stores;
 mod replay;
 mod scenarios;
+mod scripts;
 mod serve;
 mod service_disks;
 mod services;

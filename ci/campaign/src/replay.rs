@@ -6,6 +6,7 @@ use tribunal_plan::Plan;
 use tribunal_report::saved::SavedReport;
 use tribunal_scripts::{Playlist, Script};
 
+use crate::shrink::candidates::scripts_of;
 use crate::suspects::{FailedScripts, Suspect};
 
 /// With the right roles, the rarest textbook bugs show in one round of five. So many rounds miss those
@@ -19,13 +20,18 @@ const LOOP_TIME_MIN: Duration = Duration::from_secs(20);
 const LOOP_TIME_MAX: Duration = Duration::from_secs(120);
 const ROUNDS_MIN: u32 = 3;
 
-/// Without a suspect, the whole run is repeated on new nodes, at most so often.
+/// Where rounds do not help, a run is repeated on new nodes, at most so often.
 const WHOLE_RUNS_MAX: usize = 5;
 
 pub fn plan_runs(plan: &Plan, failure: &SavedReport) -> anyhow::Result<Vec<Plan>> {
     let suspects = match &plan.faults.playlist {
         // `shrink` has given it enough rounds.
-        Some(playlist) if playlist.failed.is_some() => return Ok(vec![plan.clone()]),
+        Some(playlist)
+            if playlist.failed.is_some()
+                && playlist.scripts.iter().all(Script::can_be_repeated) =>
+        {
+            return Ok(vec![plan.clone()]);
+        }
         Some(_) => FailedScripts::of(plan, failure)?.suspects,
         // The replay of a timed schedule has exactly its faults.
         None => Vec::new(),
@@ -36,9 +42,24 @@ pub fn plan_runs(plan: &Plan, failure: &SavedReport) -> anyhow::Result<Vec<Plan>
         return Ok(vec![plan.clone(); count]);
     }
 
+    if !suspects[0].script.can_be_repeated() {
+        let alone = plan.with_playlist(Playlist::new(vec![suspects[0].script.clone()]), None);
+        return Ok([vec![alone; WHOLE_RUNS_MAX], vec![plan.clone()]].concat());
+    }
+
     let loops = suspects.iter().enumerate().map(loop_of);
     let first = plan.with_playlist(Playlist::new(loops.collect()), None);
     Ok(vec![first, plan.clone()])
+}
+
+/// One run with the scripts of the first and the last of these, for a series that counts its failures.
+pub fn join_runs(runs: &[Plan]) -> Plan {
+    let (first, last) = (&runs[0], &runs[runs.len() - 1]);
+    if first == last {
+        return first.clone();
+    }
+    let scripts = [scripts_of(first), scripts_of(last)].concat();
+    last.with_playlist(Playlist::new(scripts), None)
 }
 
 /// Only the likeliest suspect decides whether the replay has reached its goal.

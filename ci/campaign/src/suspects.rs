@@ -18,6 +18,9 @@ const SUSPECTS_MAX: usize = 3;
 /// The calm before a round, and the check after it, on a small system.
 const BETWEEN_ROUNDS: Duration = Duration::from_millis(200);
 
+/// A run gives a snapshot a few seconds, and goes on. A round that must count gives it this time.
+const RARE_CALL_WITHIN: Duration = Duration::from_secs(20);
+
 pub struct FailedScripts {
     pub all: Vec<Script>,
     /// The likeliest comes first.
@@ -34,7 +37,7 @@ pub struct Suspect {
 impl FailedScripts {
     pub fn of(plan: &Plan, report: &SavedReport) -> anyhow::Result<FailedScripts> {
         let mut found = match &plan.faults.playlist {
-            Some(playlist) => FailedScripts::of_rounds(&playlist.scripts, report),
+            Some(playlist) => FailedScripts::of_rounds(&playlist.scripts, plan, report),
             None => FailedScripts::of_schedule(plan, report)?,
         };
 
@@ -45,15 +48,22 @@ impl FailedScripts {
             }
             suspect.script.is_optional = !suspect.script.can_be_repeated();
             suspect.script.rounds = 1;
+            wait_longer_for_rare_calls(&mut suspect.script);
         }
         Ok(found)
     }
 
-    fn of_rounds(scripts: &[Script], report: &SavedReport) -> FailedScripts {
+    fn of_rounds(scripts: &[Script], plan: &Plan, report: &SavedReport) -> FailedScripts {
         let mut found = FailedScripts {
             all: scripts.to_vec(),
             suspects: Vec::new(),
         };
+        let is_promised = plan
+            .layout()
+            .services
+            .iter()
+            .any(|it| it.promises_failover());
+
         let indices = report.failed_in.iter().flat_map(|it| &it.suspects);
         for round in indices.filter_map(|index| report.rounds.get(*index)) {
             // The user may have edited the file since.
@@ -61,9 +71,19 @@ impl FailedScripts {
             let Some(mut script) = script.filter(|it| it.name == round.scenario).cloned() else {
                 continue;
             };
-            if !is_outage(report) {
-                accept_miss(&mut script, round);
+
+            // A fixed system can meet the waits that this one has met, so the likeliest script must.
+            let mut own_rounds = report.rounds.iter().filter(|it| it.script == round.script);
+            if own_rounds.any(RoundReport::is_met) {
+                found.all[round.script - 1].is_optional &= !found.suspects.is_empty();
+            } else if script.is_optional {
+                accept_miss(
+                    &mut script,
+                    round,
+                    is_promised && (round.cut_short || is_outage(report)),
+                );
             }
+
             let time = Duration::from_millis(round.until_ms.saturating_sub(round.from_ms));
             found.add(script, time, round.from_ms);
         }
@@ -141,22 +161,33 @@ impl Suspect {
     }
 }
 
+fn wait_longer_for_rare_calls(script: &mut Script) {
+    for fault in script.steps.iter_mut().filter_map(Step::fault_mut) {
+        let is_rare = fault.can_change_file || fault.after.is_some_and(|it| it.changes_names());
+        if is_rare && !fault.order.is_optional {
+            fault.within.get_or_insert(RARE_CALL_WITHIN);
+        }
+    }
+}
+
 fn is_outage(report: &SavedReport) -> bool {
     let first = report.checks_with(Conclusion::Invalid).next();
     first.is_some_and(|it| it.checker.as_deref() == Some(LIVENESS))
 }
 
-/// The failure did not need a step that its round has missed, so no later round must meet it.
-fn accept_miss(script: &mut Script, round: &RoundReport) {
-    let Some(number @ 1..) = round.missed_step else {
-        return;
-    };
-    let begun = round.steps.iter().filter(|it| it.from_ms.is_some());
-    script.steps.truncate(begun.count().max(1));
-    for step in script.steps.iter_mut().skip(number - 1) {
+/// The failure did not need a step that its round has not completed, so no later round must.
+fn accept_miss(script: &mut Script, round: &RoundReport, needs_failovers: bool) {
+    let begun = round.steps.iter().filter(|it| it.from_ms.is_some()).count();
+    if !round.cut_short {
+        script.steps.truncate(begun.max(1));
+    }
+
+    let completed = round.missed_step.unwrap_or(begun).saturating_sub(1);
+    for step in script.steps.iter_mut().skip(completed) {
         match step {
+            Step::Await(wait) if wait.condition == Condition::Failover && needs_failovers => {}
             Step::Await(wait) => wait.is_optional = wait.condition != Condition::Survivors,
-            Step::Start(fault) => fault.order.is_optional = true,
+            Step::Start(fault) => fault.order.is_optional |= !round.cut_short,
             _ => {}
         }
     }

@@ -20,6 +20,9 @@ pub struct RoundReport {
     /// The number of the step because of which it does not count, from 1.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub missed_step: Option<usize>,
+    /// Whether the load ended within it, so that nobody knows if it would have met its waits.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub cut_short: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -39,6 +42,12 @@ pub struct FailedRound {
     pub says: String,
     /// The indices of the rounds that may have caused it, beginning with this one.
     pub suspects: Vec<usize>,
+}
+
+impl RoundReport {
+    pub fn is_met(&self) -> bool {
+        self.missed_step.is_none() && !self.cut_short
+    }
 }
 
 impl FailedRound {
@@ -67,5 +76,5 @@ impl FailedRound {
 
 /// The number of rounds that met their waits.
 pub fn count_met(rounds: &[RoundReport]) -> usize {
-    rounds.iter().filter(|it| it.missed_step.is_none()).count()
+    rounds.iter().filter(|it| it.is_met()).count()
 }

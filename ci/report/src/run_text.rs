@@ -173,10 +173,11 @@ pub fn warnings(report: &RunReport) -> Vec<Warning> {
             is_about_coverage: false,
         });
     }
-    if !report.scenarios.is_empty() {
+    let reached = scenarios::summarize(&report.scenarios);
+    if !reached.is_empty() {
         warnings.push(Warning {
             label: "reached: ",
-            text: NoteText::Whole(scenarios::summarize(&report.scenarios)),
+            text: NoteText::Whole(reached),
             is_about_coverage: true,
         });
     }

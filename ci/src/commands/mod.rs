@@ -98,9 +98,9 @@ enum CliCommand {
     List(list::ListArgs),
     /// Check recorded histories: files, or the folders of runs
     Verify(Box<verify::VerifyArgs>),
-    /// Repeat a run from its folder: same seed, same faults
+    /// Repeat a run from its folder, to see if its failure is fixed
     Replay(campaigns::ReplayArgs),
-    /// Find the smallest run that still fails: fewer faults, less time
+    /// Reduce a failure to a short script that fails soon
     Shrink(campaigns::ShrinkArgs),
     /// Run seed after seed until the time is up, and group the failures
     Soak(Box<campaigns::SoakArgs>),

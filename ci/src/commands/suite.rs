@@ -74,7 +74,7 @@ pub struct SuiteArgs {
     /// Start no more entries after N have failed
     #[arg(long, value_name = "N", value_parser = in_range(1..=u32::MAX))]
     pub max_fail: Option<u32>,
-    /// At the end, shrink the quickest failing run of each entry that expects `invalid`, for at
+    /// At the end, shrink a failing run of each entry that has one, expected or not, for at
     /// most TIME each [default: 5m]
     #[arg(long, value_name = "TIME", num_args = 0..=1, require_equals = true, default_missing_value = "5m")]
     pub shrink: Option<Time>,

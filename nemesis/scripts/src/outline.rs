@@ -5,8 +5,8 @@
 
 use std::time::Duration;
 
-use tribunal_nemesis::Node;
 use tribunal_nemesis::schedule::{ScheduledFault, Targets};
+use tribunal_nemesis::{FaultKind, Node};
 
 use crate::Step;
 use crate::fault_order::parse_nodes;
@@ -115,9 +115,12 @@ impl<'a> DryRun<'a> {
         }
         let mut fault = names.fault(step)?;
 
-        // A later step may free the nodes of a timed fault.
+        // A later step may free the nodes of a timed fault. Slow links or a wrong clock leave a node free.
         let is_in_the_way = |(_, other): &&(usize, ScheduledFault)| {
-            step.at.is_none() && fault.conflicts_with(other, self.node_count)
+            let leaves_node_free = other.fault.is_on_packets() || other.fault == FaultKind::Clock;
+            step.at.is_none()
+                && !(leaves_node_free && fault.fault.info().takes_nodes_away)
+                && fault.conflicts_with(other, self.node_count)
         };
         if let Some((earlier, other)) = self.held_faults().find(is_in_the_way) {
             let (kind, number) = (other.fault, earlier + 1);
@@ -172,8 +175,9 @@ impl<'a> DryRun<'a> {
             self.names.fault(&latest)?;
         }
         if wait.condition == Condition::Survivors {
-            let [(index, _)] = self.held[..] else {
-                return Err("expected exactly one fault in place, such as `pause n1`".to_owned());
+            let has_timed = self.steps[..position].iter().any(Step::is_timed);
+            let (&[(index, _)], false) = (&self.held[..], has_timed) else {
+                return Err("expected exactly one fault in place, and none with --at".to_owned());
             };
             let (_, fault) = self.outline.faults[index].clone();
             self.outline.survived.push((position, fault));
@@ -184,7 +188,8 @@ impl<'a> DryRun<'a> {
     fn find_latest(&self, position: usize, filter: &FaultFilter) -> Result<&FaultStep, String> {
         let mut earlier = self.steps[..position].iter().filter_map(Step::fault);
         let latest = earlier.rfind(|step| filter.selects(step));
-        latest.ok_or_else(|| "expected its fault in an earlier step".to_owned())
+        let begun = latest.filter(|step| step.at.is_none());
+        begun.ok_or_else(|| "expected its fault in an earlier step, without --at".to_owned())
     }
 
     fn note_needed_wait(&mut self) {
@@ -232,6 +237,12 @@ mod tests {
             ("a = all; await 1 request at a", 1, "one node"),
             ("kill n1; await effect --escalate 5%", 1, "strength"),
             ("await survivors", 0, "one fault"),
+            (
+                "kill n2 --for 9s --at 0s; kill n1; await survivors",
+                2,
+                "--at",
+            ),
+            ("kill n2 --for 9s --at 5s; await effect", 1, "--at"),
         ] {
             let steps = Vec::from_iter(script.split(';').map(|it| it.parse().unwrap()));
             let wrong = Outline::of(&steps, 3).unwrap_err();

@@ -7,8 +7,8 @@ mod tests;
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep, sleep_until, timeout};
-use tribunal_nemesis::schedule::ScheduledFault;
-use tribunal_nemesis::{Node, Outcome};
+use tribunal_nemesis::schedule::{ScheduledFault, Targets};
+use tribunal_nemesis::{Node, Outcome, parse_node};
 
 pub use self::stage::{Miss, Stage};
 use crate::Step;
@@ -357,8 +357,19 @@ impl<'a, S: Stage> Round<'a, S> {
     }
 
     fn away(&self) -> Vec<Node> {
-        let held = self.held();
-        held.flat_map(|it| nodes_taken_by(&it.fault)).collect()
+        // Only the report knows the node of a role, and that a skipped fault has taken none.
+        let mut away = Vec::new();
+        for held in self.held() {
+            let names = self
+                .stage
+                .report(held.id)
+                .into_iter()
+                .flat_map(|it| it.targets);
+            let mut fault = held.fault.clone();
+            fault.targets = Targets::Nodes(names.filter_map(|it| parse_node(&it)).collect());
+            away.extend(nodes_taken_by(&fault));
+        }
+        away
     }
 
     fn latest(&self, filter: &FaultFilter) -> &StartedFault<'a> {

@@ -7,7 +7,7 @@ use std::str::FromStr;
 use tribunal_nemesis::FaultKind;
 
 use crate::Step;
-use crate::scenarios::{MINORITY_DOWN, RANDOM};
+use crate::scenarios::{LAST_JOBS, MINORITY_DOWN, RANDOM};
 
 /// A script is given up after so many rounds that did not count, and two more for each that did. One that
 /// meets its waits in two rounds of three gets there in fewer than one of 100 runs.
@@ -62,10 +62,11 @@ impl Script {
         [RANDOM, MINORITY_DOWN].contains(&&*self.name)
     }
 
-    /// An upgrade may have no way back.
+    /// Whether each round is a new try. An upgrade may have no way back, and the next round would wake up
+    /// a queue that has lost its last jobs.
     pub fn can_be_repeated(&self) -> bool {
         let mut faults = self.steps.iter().filter_map(Step::fault);
-        faults.all(|it| it.kind() != FaultKind::Upgrade)
+        self.name != LAST_JOBS && faults.all(|it| it.kind() != FaultKind::Upgrade)
     }
 }
 

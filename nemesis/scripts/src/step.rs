@@ -248,7 +248,7 @@ mod tests {
         for (text, remedy) in [
             ("kil leader", "did you mean kill"),
             ("wait 25 writes", "`await`"),
-            ("await 25 reads", "`25 writes`"),
+            ("await 25 reads", "`25 writes [at NODES]`"),
             ("await 3 requests", "`3 requests at NODE`"),
             ("await failover --escalate 5%", "`await effect`"),
             ("kill", "<TARGET>"),

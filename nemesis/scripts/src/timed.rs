@@ -14,6 +14,9 @@ use crate::{Script, Step};
 /// The faults of different services overlap. After this time, a part ends even if they still do.
 const PART_TIME: Duration = Duration::from_secs(4);
 
+/// In a recorded schedule, the steps of a script follow each other sooner than this, and scripts later.
+const STEP_GAP_MAX: Duration = Duration::from_millis(50);
+
 /// These faults, in a round that begins at `from` in their schedule.
 pub fn script_of(faults: &[ScheduledFault], from: Duration) -> Script {
     let mut steps = Vec::new();
@@ -35,9 +38,9 @@ pub fn minority_down(last: &LastFault) -> Script {
     Script::generated(MINORITY_DOWN, steps.into())
 }
 
-/// Divides a schedule wherever no fault is in place.
+/// Divides the schedule of a file with `paced` into the scripts that it was recorded from.
 pub fn split_at_heals(faults: &[ScheduledFault]) -> Vec<Range<usize>> {
-    split(faults, |fault, part| part.end < fault.at)
+    split(faults, |fault, part| part.end + STEP_GAP_MAX <= fault.at)
 }
 
 /// Divides a schedule into short parts. Each lasts at least as long as the user's suite, so that faults

@@ -41,7 +41,7 @@ impl Conductor<'_> {
         let live = Arc::clone(&self.running.live);
         self.leaders = leaders::spawn_poller(&live).await;
         tokio::select! {
-            applied = pressure::apply(&self.plan.load, self.plan.seed, &live.run) => applied?,
+            applied = pressure::apply(&self.plan, &live.run, self.live_check) => applied?,
             () = interrupt.wait() => {}
         }
         tokio::select! {
@@ -173,7 +173,7 @@ impl Conductor<'_> {
         course.survivors = scenarios.survivors.result;
 
         let (mut journal, tally) = (scenarios.journal, scenarios.tally);
-        journal.end_round(None);
+        journal.cut_round_short();
         self.course = course;
         Ok((journal, tally))
     }
@@ -250,7 +250,7 @@ impl Conductor<'_> {
 
         // A schedule has this fault as its `last`.
         let (mut journal, survivors) = (scenarios.journal, scenarios.survivors);
-        journal.end_round(None);
+        journal.cut_round_short();
         journal.schedule.faults.truncate(faults_of_load);
 
         self.course.survivors = survivors.result;

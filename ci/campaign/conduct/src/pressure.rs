@@ -5,11 +5,17 @@ use std::sync::Arc;
 use tokio::time::sleep;
 use tribunal_cluster::run_state::RunState;
 use tribunal_cluster::workers::{LoadPace, Workers};
-use tribunal_plan::load::LoadPlan;
+use tribunal_plan::Plan;
+use tribunal_record::live_check::LiveCheck;
 use tribunal_report::phase::Phase;
 
 /// Returns when the last operation has ended.
-pub async fn apply(load: &LoadPlan, seed: u64, run: &Arc<RunState>) -> anyhow::Result<()> {
+pub async fn apply(
+    plan: &Plan,
+    run: &Arc<RunState>,
+    live_check: &dyn LiveCheck,
+) -> anyhow::Result<()> {
+    let load = &plan.load;
     if load.pressure.0.is_zero() {
         return Ok(());
     }
@@ -17,7 +23,7 @@ pub async fn apply(load: &LoadPlan, seed: u64, run: &Arc<RunState>) -> anyhow::R
 
     // Clients wait for their answers: more of them would only lengthen the queues of a busy node.
     let pace = LoadPace {
-        seed,
+        seed: plan.seed,
         rate: f64::INFINITY,
         patience: load.timeout.0,
     };
@@ -27,6 +33,7 @@ pub async fn apply(load: &LoadPlan, seed: u64, run: &Arc<RunState>) -> anyhow::R
         () = sleep(load.pressure.0) => {}
         // The load then ends the run at once.
         () = run.await_own_failure() => {}
+        _ = live_check.await_violation(), if plan.faults.playlist.is_some() => {}
     }
 
     workers.stop();

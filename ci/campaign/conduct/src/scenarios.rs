@@ -31,7 +31,7 @@ use tokio::time::sleep;
 use tribunal_nemesis::nemesis::HeldFault;
 use tribunal_record::course::Breakdown;
 use tribunal_scripts::Script;
-use tribunal_scripts::player::{self, MissedStep, NodeOrder, Stage};
+use tribunal_scripts::player::{self, Miss, MissedStep, NodeOrder, Stage};
 use tribunal_scripts::scenarios::{Attempt, Layout, Rank};
 
 use self::failover_limits::FailoverLimits;
@@ -135,15 +135,17 @@ impl<'a> ScenarioRun<'a> {
     pub async fn play_once(&mut self, script: &Script) -> anyhow::Result<()> {
         let index = self.journal.save_script(script, self.load.folder)?;
         let order = self.node_order(&script.name, 0);
-        self.play_round(script, index, &order).await.map(drop)
+        self.play_round(script, index, &order, true).await.map(drop)
     }
 
-    /// `index` is that of the script in the campaign file, if it is there.
+    /// `index` is that of the script in the campaign file, if it is there. A round counts only if it
+    /// `has_traffic`.
     async fn play_round(
         &mut self,
         script: &Script,
         index: Option<usize>,
         order: &NodeOrder,
+        has_traffic: bool,
     ) -> anyhow::Result<Result<(), MissedStep>> {
         self.handles.clear();
         self.round_began = self.journal.now();
@@ -155,7 +157,12 @@ impl<'a> ScenarioRun<'a> {
                 .set_scenario(&format!("{} #{round}", script.name));
         }
 
-        let result = Box::pin(player::play(&script.steps, order, self)).await;
+        let mut result = Box::pin(player::play(&script.steps, order, self)).await;
+        if !has_traffic {
+            let miss = Miss::Goal("the test sent no request".to_owned());
+            result = result.and(Err(MissedStep { position: 0, miss }));
+        }
+
         self.journal
             .end_round(result.as_ref().err().map(|it| it.position));
         self.journal.save_if_due(self.load.folder)?;

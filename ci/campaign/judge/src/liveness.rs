@@ -268,6 +268,7 @@ mod tests {
             let survivors = MinorityLoss {
                 last: serde_json::from_str(last).unwrap(),
                 nodes: 5,
+                began: seconds(0),
                 time: seconds(30),
                 missing,
             };

@@ -67,9 +67,10 @@ pub fn collect(
     let mut notes: Vec<RunNote> = thin.map(RunNote::Thin).chain(telling).collect();
     notes.extend(live.map(LiveResult::note));
 
-    // Scenarios report their own misses, but not that a disk has had no test.
+    // Optional scenarios report their own misses, but not that a disk has had no test.
     let mut faults = record.course.faults.clone();
-    if plan.faults.has_steps() {
+    let mut listed = plan.faults.playlist.iter().flat_map(|it| &it.scripts);
+    if plan.faults.has_steps() && listed.all(|it| it.is_optional) {
         faults.retain(|it| {
             !SCRIPTED_KINDS.contains(&it.fault) || it.evidence.facts.contains_key(UNTESTED_DISKS)
         });

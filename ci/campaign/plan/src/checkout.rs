@@ -6,7 +6,7 @@
 use std::path::{Path, PathBuf};
 
 use serde::Deserialize;
-use tribunal_adapter::Manifest;
+use tribunal_adapter::{Manifest, toml_fields};
 
 use crate::UserOptions;
 use crate::system::SystemPlan;
@@ -18,6 +18,7 @@ const GIT_FOLDER: &str = ".git";
 #[serde(rename_all = "kebab-case", default)]
 pub(crate) struct CampaignPaths {
     checkout: Option<PathBuf>,
+    system_name: Option<String>,
     pub system: Option<String>,
     pub test_directory: Option<PathBuf>,
     test: Vec<String>,
@@ -49,6 +50,7 @@ impl UserOptions {
     pub(crate) fn relocate_missing(&mut self, current: &Path) {
         if let Some(system) = self.system.as_mut().filter(|it| Manifest::is_file(it))
             && let Some(found) = find_by_ending(Path::new(system), current)
+            && is_system(&found, &self.system_name)
         {
             *system = into_text(found);
         }
@@ -104,7 +106,7 @@ impl CampaignPaths {
     fn is_checkout(&self, root: &Path) -> bool {
         let below_root = |path| Some(root.join(self.within_checkout(path)?));
         if let Some(system) = self.system_file().and_then(below_root) {
-            return system.exists();
+            return is_system(&system, &self.system_name);
         }
 
         let Some(tests) = self.test_directory.as_deref().and_then(below_root) else {
@@ -122,6 +124,19 @@ impl CampaignPaths {
 
     fn within_checkout<'a>(&self, path: &'a Path) -> Option<&'a Path> {
         path.strip_prefix(self.checkout.as_ref()?).ok()
+    }
+}
+
+/// Another project may have a manifest at the same path. A Compose file has no name to compare.
+fn is_system(file: &Path, expected: &Option<String>) -> bool {
+    #[derive(Deserialize)]
+    struct NamedManifest {
+        name: String,
+    }
+
+    match (toml_fields::read_file::<NamedManifest>(file), expected) {
+        (Ok(manifest), Some(name)) => manifest.name == *name,
+        _ => file.exists(),
     }
 }
 
@@ -159,22 +174,24 @@ mod tests {
 
     use super::*;
 
-    /// Two clones `a` and `b`, and a folder for downloads.
+    /// Two clones `a` and `b`, another project, and a folder for downloads.
     fn clones() -> (tempfile::TempDir, PathBuf) {
         let folder = tempfile::tempdir().unwrap();
         let home = folder.path().canonicalize().unwrap();
-        for clone in ["a", "b"].map(|it| home.join(it)) {
+        for clone in ["a", "b", "other"].map(|it| home.join(it)) {
             for inner in [".git", "kv", "runs/1", "tests", "../downloads"] {
                 fs::create_dir_all(clone.join(inner)).unwrap();
             }
-            fs::write(clone.join("kv/system.toml"), "").unwrap();
+            fs::write(clone.join("kv/system.toml"), "name = 'kv'").unwrap();
         }
+        fs::write(home.join("other/kv/system.toml"), "name = 'other'").unwrap();
         (folder, home)
     }
 
     fn options_in(clone: &Path) -> UserOptions {
         UserOptions {
             system: Some(into_text(clone.join("kv/system.toml"))),
+            system_name: Some("kv".to_owned()),
             test: vec!["make".to_owned()],
             test_directory: Some(clone.join("tests")),
             ..UserOptions::default()
@@ -191,6 +208,7 @@ mod tests {
         for (file_in, typed_in, tested) in [
             ("a/runs/1", "downloads", "a"),
             ("a/runs/1", "b", "b"),
+            ("a/runs/1", "other", "a"),
             ("downloads", "b/tests", "b"),
             ("b/tests", "downloads", "b"),
         ] {

@@ -141,6 +141,7 @@ impl Plan {
             deadline: Some(Time(self.deadlines.service())),
 
             system: Some(system.source.clone()),
+            system_name: system.folder().map(|_| system.name().to_owned()),
             bug: system.bug.clone(),
             nodes: Some(system.nodes_arg()),
             net: Some(system.net),

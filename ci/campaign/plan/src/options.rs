@@ -10,6 +10,7 @@ use serde_json::Value as Json;
 use toml::de::DeTable;
 use tribunal_adapter::toml_fields::{self, TomlError};
 use tribunal_catalog::declare_faults;
+use tribunal_report::saved::SavedReport;
 use tribunal_scripts::playlist::RoundRate;
 use tribunal_terminal::exit::usage;
 use tribunal_terminal::output::joined;
@@ -32,6 +33,9 @@ pub struct UserOptions {
     /// The root of the project that the other paths of a file lead into.
     #[arg(skip)]
     pub checkout: Option<PathBuf>,
+    /// The `name` in its manifest, which tells its checkouts from other projects.
+    #[arg(skip)]
+    pub system_name: Option<String>,
     /// Run the system with a seeded bug (see `tribunal list bugs`)
     #[arg(long, value_name = "NAME")]
     pub bug: Option<String>,
@@ -233,6 +237,12 @@ impl UserOptions {
     /// was without them.
     pub fn read_recorded(path: &Path) -> anyhow::Result<UserOptions> {
         let mut options = UserOptions::read(path)?;
+        if options.system_name.is_none() {
+            options.system_name = path
+                .parent()
+                .and_then(SavedReport::of_run)
+                .map(|it| it.system);
+        }
         options.relocate_missing(&working_folder());
 
         // Scenarios are younger than all of these, and `shrink` leaves out defaults.
@@ -258,6 +268,7 @@ impl UserOptions {
             "test-directory",
             "deadline",
             "checkout",
+            "system-name",
             "scenario",
             "repeat",
             "failed",
@@ -365,6 +376,7 @@ impl UserOptions {
         UserOptions {
             system: self.system.or(other.system),
             checkout: self.checkout.or(other.checkout),
+            system_name: self.system_name.or(other.system_name),
             scenario: [self.scenario, other.scenario].concat(),
             scenario_file: self.scenario_file.or(other.scenario_file),
             repeat: self.repeat.or(other.repeat),

@@ -44,7 +44,7 @@ pub trait PlanRunner {
 
 #[derive(Clone, Copy, Debug)]
 pub enum PlanOutcome {
-    /// The tally of this one run. Only the original failure counts.
+    /// The tally of this one run. Only a failure of the original checker counts.
     Ran(RunTally),
     /// The plan was refused, or has ended as unknown.
     NoTest,
@@ -57,6 +57,8 @@ pub struct SmallestPlan {
     /// Its number among the kept plans, from 0.
     pub number: usize,
     pub tally: RunTally,
+    /// Only the first failing plan can be left without being one.
+    pub is_test: bool,
 }
 
 struct TimeUp;
@@ -190,8 +192,7 @@ impl<T: PlanRunner> Shrinker<'_, T> {
             }
             is_kept &= tally.fails == tally.runs && tally.time <= runs * mean;
         }
-        // Once the bug is fixed, such a plan would often be given up.
-        is_kept &= 2 * tally.missed_rounds <= tally.rounds;
+        is_kept &= tally.meets_its_waits() && tally.other_kinds < tally.fails;
 
         self.runner.on_decision(&plan, tally, is_kept);
         if is_kept {
@@ -265,14 +266,15 @@ impl<T: PlanRunner> Shrinker<'_, T> {
                 continue;
             }
 
-            // After an early end, all runs together say more than the last few.
-            if tally.fails < RUNS_TO_KEEP || number == 0 {
+            // The earlier runs count if there are few others, or if they were not lucky at all.
+            if tally.fails < RUNS_TO_KEEP || before.time_to_fail() > tally.time_to_fail() {
                 tally += before;
             }
             return SmallestPlan {
                 plan,
                 number,
                 tally,
+                is_test: is_test && tally.meets_its_waits(),
             };
         }
     }

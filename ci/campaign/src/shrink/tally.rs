@@ -26,6 +26,8 @@ const ROUND_TIME_MIN: Duration = Duration::from_millis(100);
 pub struct RunTally {
     pub runs: u32,
     pub fails: u32,
+    /// Those that stopped at another kind of violation of the same checker.
+    pub other_kinds: u32,
     /// Those that came before the first round.
     pub early_fails: u32,
     /// The rounds that have met their waits, and the others.
@@ -40,6 +42,11 @@ impl RunTally {
         self.time / self.fails.max(1)
     }
 
+    /// Otherwise its script would often be given up once the bug is fixed.
+    pub fn meets_its_waits(self) -> bool {
+        2 * self.missed_rounds <= self.rounds
+    }
+
     pub fn rate(self) -> RoundRate {
         RoundRate {
             fails: self.fails,
@@ -51,32 +58,33 @@ impl RunTally {
         ROUND_TIME_MIN.max(self.time / self.rounds.max(1))
     }
 
-    /// Few runs leave the rate uncertain. Laplace's rule of succession allows for that: each round
-    /// that passes makes the next pass more likely.
-    pub fn rounds_needed(self) -> u32 {
-        let RoundRate { fails, rounds } = self.rate();
-        let (mut needed, mut miss_chance) = (0, 1.0);
-        while miss_chance > MISS_CHANCE {
-            miss_chance *= 1.0 - f64::from(fails + 1) / f64::from(rounds + needed + 2);
-            needed += 1;
-        }
+    /// The number of seeds for a test whose rounds are no new tries.
+    pub fn runs_needed(self, plan: &Plan) -> Option<u32> {
+        let has_one_try = scripts_of(plan).iter().any(|it| !it.can_be_repeated());
+        has_one_try.then(|| tries_needed(self.fails, self.runs))
+    }
 
+    pub fn rounds_needed(self) -> u32 {
         let mut cheap = ROUNDS_MIN;
         if self.early_fails == 0 {
             cheap = cheap.max(TEST_TIME_MIN.div_duration_f64(self.round_time()) as u32);
         }
-        needed.max(cheap)
+        tries_needed(self.fails, self.rate().rounds).max(cheap)
     }
 
     /// The plan with enough rounds in place of its time.
     pub fn make_test(self, plan: &Plan) -> Plan {
         let mut playlist = Playlist::new(scripts_of(plan).to_vec());
         playlist.failed = Some(self.rate());
+        let rounds = match self.runs_needed(plan) {
+            Some(_) => self.rate().rounds.div_ceil(self.runs),
+            None => self.rounds_needed(),
+        };
         match &mut playlist.scripts[..] {
-            [only] => only.rounds = self.rounds_needed(),
+            [only] => only.rounds = rounds,
             all => {
                 let pass = all.iter().map(|it| it.rounds).sum();
-                playlist.repeat = self.rounds_needed().div_ceil(pass);
+                playlist.repeat = rounds.div_ceil(pass);
             }
         }
 
@@ -88,10 +96,22 @@ impl RunTally {
     }
 }
 
+/// Few tries leave a rate uncertain. Laplace's rule of succession allows for that: each try that passes
+/// makes the next pass more likely.
+fn tries_needed(fails: u32, tries: u32) -> u32 {
+    let (mut needed, mut miss_chance) = (0, 1.0);
+    while miss_chance > MISS_CHANCE {
+        miss_chance *= 1.0 - f64::from(fails + 1) / f64::from(tries + needed + 2);
+        needed += 1;
+    }
+    needed
+}
+
 impl AddAssign for RunTally {
     fn add_assign(&mut self, more: RunTally) {
         self.runs += more.runs;
         self.fails += more.fails;
+        self.other_kinds += more.other_kinds;
         self.early_fails += more.early_fails;
         self.rounds += more.rounds;
         self.missed_rounds += more.missed_rounds;

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Instant;
 
 use tribunal_campaign::crashes::KEPT;
-use tribunal_campaign::replay::plan_runs;
+use tribunal_campaign::replay::{join_runs, plan_runs};
 use tribunal_campaign::run::FaultSource;
 use tribunal_campaign::{block_on, read_plan};
 use tribunal_cluster::prepare_machine;
@@ -26,8 +26,14 @@ use super::{ReplayArgs, RunArgs, SoakArgs, crashes, path_replay, single};
 pub fn run(args: RunArgs, format: OutputFormat, detail: Detail) -> anyhow::Result<Conclusion> {
     let began = Instant::now();
     let plan = prepare_machine(args.common.campaign()?, args.leave_running)?;
-    if args.common.campaign.is_some() {
+    if let Some(file) = &args.common.campaign {
         single::print_system_folder(&plan);
+        if plan.faults.scenario_file.is_some() && plan.faults.playlist.is_none() {
+            eprintln!(
+                "note: your flags for faults replace the scenarios of {}",
+                file.display()
+            );
+        }
     }
     let out = &args.common.out;
     if args.seed_count == 1 {
@@ -90,7 +96,7 @@ pub fn replay(
             output::emit(format, &replay, || show_replay(&replay, detail))?;
             Ok(replay.report.verdict)
         })?,
-        (Some(plans), times) => run_series(&plans[0], &out, (times, 0), format),
+        (Some(plans), times) => run_series(&join_runs(&plans), &out, (times, 0), format),
     }
 }
 

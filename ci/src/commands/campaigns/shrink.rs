@@ -153,7 +153,7 @@ struct ShrinkRunner {
     /// The numbers of runs and of kept plans when the step began.
     before_step: (u32, usize),
     count: u32,
-    /// The first failing run of the current plan.
+    /// A failing run of the current plan, if possible with the original kind.
     failed: Option<RunReport>,
     /// A run of each kept plan.
     kept: Vec<RunReport>,
@@ -185,14 +185,18 @@ impl PlanRunner for ShrinkRunner {
         let took = Duration::from_secs_f64(report.seconds);
         self.overhead = took.saturating_sub(tally.time);
 
-        if self.has_target(&report) {
+        if has_failed(&report, &self.target.checker) {
+            let has_kind = report.checks.iter().any(|it| self.target.is_met_by(it));
+            tally.other_kinds = (!has_kind).into();
             tally.fails = 1;
             tally.early_fails = report.rounds.is_empty().into();
             self.failing = Some(took);
-            match self.failed {
-                None => self.failed = Some(report),
-                Some(_) => self.discard(&report),
-            }
+            let spare = if has_kind || self.failed.is_none() {
+                self.failed.replace(report)
+            } else {
+                Some(report)
+            };
+            spare.inspect(|report| self.discard(report));
             return PlanOutcome::Ran(tally);
         }
 
@@ -225,6 +229,12 @@ impl PlanRunner for ShrinkRunner {
             return self.discard(&report);
         }
         self.kept.push(report);
+
+        // A run that stops at its first violation may never show the worst kind of a long one.
+        if tally.other_kinds == tally.fails {
+            self.target.kind = None;
+            eprintln!("  another kind of violation comes first, so any kind counts");
+        }
         let size = PlanSize::of(plan, tally.time_to_fail());
         self.print_step(&format!("{size}; failed in {} rounds", tally.rate()));
     }
@@ -243,34 +253,12 @@ impl ShrinkRunner {
         Some(plan.time.length.0.min(whole_millis(left - self.overhead)))
     }
 
-    /// A run that stops at its first violation may show another kind than the worst one of a long run. If
-    /// the suspects do, any kind of this checker counts.
-    fn has_target(&mut self, report: &RunReport) -> bool {
-        if report.checks.iter().any(|it| self.target.is_met_by(it)) {
-            return true;
-        }
-        if !self.kept.is_empty() || !has_failed(report, &self.target.checker) {
-            return false;
-        }
-        self.target.kind = None;
-        eprintln!(
-            "  the first violation is of another kind, so any failure of {} counts",
-            self.target
-        );
-        true
-    }
-
     fn keep_other_finding(&mut self, report: RunReport) {
         match report.first_check(Conclusion::Invalid).map(|it| it.checker) {
             Some(other) if !self.others.iter().any(|known| has_failed(known, other)) => {
                 let run = report.run.display();
-                let how = if other == self.target.checker {
-                    "in another way"
-                } else {
-                    "instead"
-                };
                 eprintln!(
-                    "  {run} failed the check {other} {how}: a different finding, which is kept"
+                    "  {run} failed the check {other} instead: a different finding, which is kept"
                 );
                 self.others.push(report);
             }
@@ -313,7 +301,12 @@ impl ShrinkRunner {
         let tally = found.tally;
         let test = tally.make_test(&found.plan);
         let name = in_line(&from.file_name().unwrap_or_default().to_string_lossy());
-        let heading = format!("# From {name}, with enough rounds to fail 99 times in 100.\n");
+        let promise = match tally.runs_needed(&test) {
+            _ if !found.is_test => "It can end as unknown, so it is no test".to_owned(),
+            Some(runs) => format!("With {runs} seeds, it fails 99 times in 100"),
+            None => "It has enough rounds to fail 99 times in 100".to_owned(),
+        };
+        let heading = format!("# From {name}. {promise}.\n");
         let campaign = heading + &test.to_short_toml(&report.run)?;
         let file = report.run.join(CAMPAIGN);
         write(&file, &campaign)?;
@@ -333,7 +326,7 @@ impl ShrinkRunner {
                 fails: tally.fails,
                 runs: tally.runs,
                 failed_rounds: tally.rate(),
-                test: SuiteAdvice::new(&test, &file, tally.rounds_needed() * tally.round_time()),
+                test: found.is_test.then(|| SuiteAdvice::new(&test, &file, tally)),
                 again: format!("{} run --campaign {}", program::name(), shell_path(&file)),
                 before,
                 after: PlanSize::of(&test, tally.time_to_fail()),

@@ -105,8 +105,13 @@ impl Stage for FakeStage {
     fn report(&self, id: u64) -> Option<FaultReport> {
         let (fault, _) = &self.faults[id as usize];
         let is_skipped = fault.after.is_some();
+        let hit = if is_skipped {
+            String::new()
+        } else {
+            fault.targets.to_string().replace("leader", "n3")
+        };
         let report = json!({
-            "id": id, "fault": fault.fault, "shape": null, "targets": [], "healed": true,
+            "id": id, "fault": fault.fault, "shape": null, "targets": Vec::from_iter(hit.split(',')), "healed": true,
             "outcome": if is_skipped { "skipped" } else { "installed" },
             "effective": !is_skipped && fault.strength != Some(Strength::Percent(1)),
             "evidence": {"says": "", "facts": {}}, "began_ns": 0,
@@ -173,6 +178,11 @@ async fn the_successor_is_killed_although_the_old_leader_still_claims_to_lead() 
     let named = "old = leader; partition old; new = leader; kill new";
     assert_eq!(played(named).await, expected);
     assert_eq!(played("partition leader; kill leader").await, expected);
+
+    let by_shape = played("partition leader --shape isolate-leader; kill leader").await;
+    assert!(by_shape.contains("kill n2"), "{by_shape}");
+    let skipped = played("partition n3 --after sync --optional; kill leader").await;
+    assert!(skipped.contains("kill n3"), "{skipped}");
 }
 
 #[tokio::test(start_paused = true)]

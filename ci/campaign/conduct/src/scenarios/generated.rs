@@ -141,16 +141,13 @@ impl ScenarioRun<'_> {
         let has_traffic = self.await_traffic(self.draw_calm(label, turn)).await;
         let index = self.journal.save_script(&script, self.load.folder)?;
         let played = self
-            .play_round(&script, index, &self.node_order(label, turn))
+            .play_round(&script, index, &self.node_order(label, turn), has_traffic)
             .await?;
-        let mut result = played.map_err(|it| it.miss);
+        let result = played.map_err(|it| it.miss);
 
         let may_be_unused = attempt.kind == FaultKind::Clock || attempt.edge.is_some();
         if may_be_unused && matches!(result, Err(Miss::NotApplicable(_))) {
             self.unused.push(attempt.clone());
-        }
-        if !has_traffic {
-            result = result.and(Err(Miss::Goal("the test sent no request".to_owned())));
         }
 
         if attempt.rank != Rank::Last {

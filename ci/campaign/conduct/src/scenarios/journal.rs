@@ -122,7 +122,14 @@ impl FaultJournal {
         }
     }
 
-    /// Also ends a round that was cut short, and does nothing between rounds.
+    /// Does nothing between rounds.
+    pub fn cut_round_short(&mut self) {
+        if let Some(round) = &mut self.open_round {
+            round.cut_short = true;
+        }
+        self.end_round(None);
+    }
+
     pub fn end_round(&mut self, missed_position: Option<usize>) {
         for id in self.held.clone() {
             self.note_release(id);
@@ -168,7 +175,9 @@ impl FaultJournal {
         nemesis: &Nemesis,
         folder: &RunFolder,
     ) -> anyhow::Result<(Schedule, Vec<RoundReport>)> {
-        if self.schedule.faults.is_empty() && !self.plan.is_recorded_as_scripts() {
+        // A load that has ended at once leaves the faults that it would have had.
+        let has_scripts = self.plan.faults.playlist.is_some() || !self.generated.is_empty();
+        if self.schedule.faults.is_empty() && !has_scripts {
             self.schedule.faults = std::mem::take(&mut self.planned);
         }
 

@@ -54,7 +54,8 @@ impl ScenarioRun<'_> {
             self.check_after_round(&mut progress).await?;
         }
         if !self.has_failed() && !self.load.plan.series.is_steered() {
-            self.unreached = describe_unreached(&playlist.scripts, &progress.scripts);
+            self.unreached = describe_unreached(&playlist.scripts, &progress.scripts)
+                .or_else(|| self.describe_too_little(playlist, &progress.scripts));
         }
         Ok(())
     }
@@ -77,8 +78,10 @@ impl ScenarioRun<'_> {
 
             let own = &mut progress.scripts[index];
             let order = self.node_order(&label, own.played);
-            self.await_traffic(self.draw_calm(&label, own.played)).await;
-            let result = self.play_round(script, Some(index), &order).await?;
+            let has_traffic = self.await_traffic(self.draw_calm(&label, own.played)).await;
+            let result = self
+                .play_round(script, Some(index), &order, has_traffic)
+                .await?;
 
             count.add(script, result.is_ok());
             own.played += 1;
@@ -108,6 +111,25 @@ impl ScenarioRun<'_> {
             progress.history_check_due = Instant::now() + CHECK_BACKOFF * began.elapsed();
         }
         Ok(())
+    }
+
+    /// Optional faults may all have been skipped, and `--time` may have left out rounds that a script needs.
+    fn describe_too_little(
+        &self,
+        playlist: &Playlist,
+        progress: &[ScriptProgress],
+    ) -> Option<String> {
+        let faults = self.load.nemesis.reports();
+        if !faults.is_empty() && faults.iter().all(|it| !it.effective) {
+            return Some("no fault of the scenarios took effect".to_owned());
+        }
+
+        let mut all = playlist.scripts.iter().zip(progress);
+        let (script, own) = all.find(|(it, own)| !it.is_optional && own.met < it.rounds.into())?;
+        let (name, met, rounds) = (&script.name, own.met, script.rounds);
+        Some(format!(
+            "{name} had only {met} of its {rounds} rounds; raise --time, or leave it out"
+        ))
     }
 
     fn has_failed(&self) -> bool {

@@ -79,7 +79,7 @@ fn an_outage_that_began_after_a_scenario_is_also_excused_by_a_shortage_then() {
             let timeline = &run.record.timeline;
             let load = timeline.time_of(Phase::Load..=Phase::Load).unwrap();
             run.record.course.breakdown = Some(Breakdown {
-                after: Some("crash"),
+                after: Some("crash".to_owned()),
                 symptom: Symptom::NoService,
                 time: load.start - timeline.origin..load.end - timeline.origin,
             });

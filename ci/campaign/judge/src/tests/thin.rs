@@ -279,7 +279,7 @@ fn a_system_that_did_not_work_after_a_scenario_is_never_valid() {
         let time = Duration::from_secs(5)..Duration::from_secs(35);
         run().course(|it| {
             it.breakdown = Some(Breakdown {
-                after: Some("stall"),
+                after: Some("stall".to_owned()),
                 symptom,
                 time,
             })

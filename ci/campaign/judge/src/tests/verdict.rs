@@ -36,7 +36,8 @@ pub fn down_without_minority() -> RecordBuilder {
     let loss = MinorityLoss {
         last: serde_json::from_str(r#"{"fault":"kill","targets":["n1"]}"#).unwrap(),
         nodes: 3,
-        time: WAITED,
+        began: 2 * super::builder::PHASE_TIME,
+        time: super::builder::PHASE_TIME,
         missing: vec!["no write took effect".to_owned()],
     };
     run().course(|course| course.survivors = Some(loss))

@@ -3,8 +3,8 @@
 use serde_json::{Value, json};
 use tribunal_nemesis::schedule::{Schedule, TriggerEvent, stream};
 use tribunal_nemesis::{DiskCall, DiskError, FaultKind, FileAction};
-use tribunal_scripts::Step;
 use tribunal_scripts::scenarios::*;
+use tribunal_scripts::{Playlist, Script, Step};
 
 use super::*;
 use crate::Plan;
@@ -171,8 +171,12 @@ fn an_election_is_interrupted_only_with_its_line_and_within_the_contract() {
             ..plan.layout()
         };
         let attempts = plan_round(&layout, 1, 0);
-        let mut steps = attempts.iter().flat_map(|(_, it)| steps_of(&layout, it, 0));
-        steps.any(|step| step.to_string().contains("--after 'log:"))
+        let scripts = attempts
+            .iter()
+            .map(|(_, it)| Script::generated("any", steps_of(&layout, it, 0)));
+        let recorded = plan.with_playlist(Playlist::new(scripts.collect()), None);
+        let mut faults = recorded.load_schedule().unwrap().faults.into_iter();
+        faults.any(|it| matches!(it.after, Some(TriggerEvent::Log(_))))
     };
 
     let leads = r"log-means.leads = 'term (?<term>\d+)'";

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 use tribunal_campaign::shrink::candidates::scripts_of;
+use tribunal_campaign::shrink::tally::RunTally;
 use tribunal_plan::Plan;
 use tribunal_report::run::RunReport;
 use tribunal_scripts::Step;
@@ -46,7 +47,7 @@ pub struct ShrinkSummary {
     pub runs: u32,
     pub failed_rounds: RoundRate,
     #[serde(flatten)]
-    pub test: SuiteAdvice,
+    pub test: Option<SuiteAdvice>,
     pub again: String,
     pub before: PlanSize,
     pub after: PlanSize,
@@ -79,8 +80,7 @@ pub struct PlanSize {
 }
 
 impl SuiteAdvice {
-    /// `time` is that of all rounds.
-    pub fn new(plan: &Plan, file: &Path, time: Duration) -> SuiteAdvice {
+    pub fn new(plan: &Plan, file: &Path, tally: RunTally) -> SuiteAdvice {
         let scenario = scripts_of(plan).last().map_or("", |it| &it.name);
         let name = format!("{}-{scenario}", plan.system.name());
         let stem = name.replace(|letter: char| !letter.is_alphanumeric(), "-");
@@ -101,7 +101,10 @@ impl SuiteAdvice {
         let command = toml::Value::from(command);
 
         let mut entry = format!("[[entry]]\nname = \"{name}\"\ncommand = {command}");
-        let timeout = SLOW_HOST_FACTOR * time;
+        if let Some(runs) = tally.runs_needed(plan) {
+            let _ = write!(entry, "\nseeds = \"1..{runs}\"");
+        }
+        let timeout = SLOW_HOST_FACTOR * tally.rounds_needed() * tally.round_time();
         if timeout > SUITE_TIMEOUT {
             let _ = write!(entry, "\ntimeout = \"{}m\"", timeout.as_secs().div_ceil(60));
         }
@@ -190,7 +193,10 @@ impl ShrinkReport {
             text,
             "\nfailed:  in {rounds} rounds, and {fails} of {runs}\n         {again}"
         );
-        let SuiteAdvice { copy, entry } = &it.test;
+        let Some(SuiteAdvice { copy, entry }) = &it.test else {
+            return text
+                + "\nnote:    it misses waits or ends as unknown, so it is no test; try a longer --within";
+        };
         let _ = write!(
             text,
             "\nkeep:    {copy}\n         and add this to your suite:\n\n{entry}"
