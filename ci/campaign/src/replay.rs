@@ -7,7 +7,7 @@ use tribunal_report::saved::SavedReport;
 use tribunal_scripts::{Playlist, Script};
 
 use crate::shrink::candidates::scripts_of;
-use crate::suspects::{FailedScripts, Suspect};
+use crate::suspects::{FailedScripts, Suspect, usual_time};
 
 /// With the right roles, the rarest textbook bugs show in one round of five. So many rounds miss those
 /// once in a hundred times.
@@ -19,6 +19,10 @@ const LOOP_TIME_MIN: Duration = Duration::from_secs(20);
 /// A slow script gets fewer rounds, so that a fixed system has its answer within minutes.
 const LOOP_TIME_MAX: Duration = Duration::from_secs(120);
 const ROUNDS_MIN: u32 = 3;
+
+/// A list that a failure has ended early is short, and gets more passes than that of a whole run.
+const WHOLE_LIST_TIME: Duration = Duration::from_secs(60);
+const PASSES_MAX: u32 = 10;
 
 /// Where rounds do not help, a run is repeated on new nodes, at most so often.
 const WHOLE_RUNS_MAX: usize = 5;
@@ -49,7 +53,22 @@ pub fn plan_runs(plan: &Plan, failure: &SavedReport) -> anyhow::Result<Vec<Plan>
 
     let loops = suspects.iter().enumerate().map(loop_of);
     let first = plan.with_playlist(Playlist::new(loops.collect()), None);
-    Ok(vec![first, plan.clone()])
+    Ok(vec![first, repeat_whole_list(plan, failure)])
+}
+
+/// An earlier script may have prepared the failure, and only on some of its nodes.
+fn repeat_whole_list(plan: &Plan, failure: &SavedReport) -> Plan {
+    let mut whole = plan.clone();
+    if let Some(list) = &mut whole.faults.playlist
+        && list
+            .scripts
+            .iter()
+            .all(|it| it.is_optional && it.can_be_repeated())
+    {
+        let pass: Duration = failure.rounds.iter().map(usual_time).sum();
+        list.repeat = (WHOLE_LIST_TIME.div_duration_f64(pass).ceil() as u32).min(PASSES_MAX);
+    }
+    whole
 }
 
 /// One run with the scripts of the first and the last of these, for a series that counts its failures.

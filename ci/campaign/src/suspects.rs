@@ -21,6 +21,9 @@ const BETWEEN_ROUNDS: Duration = Duration::from_millis(200);
 /// A run gives a snapshot a few seconds, and goes on. A round that must count gives it this time.
 const RARE_CALL_WITHIN: Duration = Duration::from_secs(20);
 
+/// About one election.
+const USUAL_WAIT_MS: u64 = 2000;
+
 pub struct FailedScripts {
     pub all: Vec<Script>,
     /// The likeliest comes first.
@@ -84,8 +87,7 @@ impl FailedScripts {
                 );
             }
 
-            let time = Duration::from_millis(round.until_ms.saturating_sub(round.from_ms));
-            found.add(script, time, round.from_ms);
+            found.add(script, usual_time(round), round.from_ms);
         }
         found
     }
@@ -159,6 +161,16 @@ impl Suspect {
             self.script = script;
         }
     }
+}
+
+/// The time of a round that does not wait in vain.
+pub fn usual_time(round: &RoundReport) -> Duration {
+    let last_began = round.steps.iter().filter_map(|it| it.from_ms).max();
+    let mut until_ms = round.until_ms;
+    if let Some(began) = last_began.filter(|_| !round.is_met()) {
+        until_ms = began + USUAL_WAIT_MS;
+    }
+    Duration::from_millis(until_ms.saturating_sub(round.from_ms))
 }
 
 fn wait_longer_for_rare_calls(script: &mut Script) {

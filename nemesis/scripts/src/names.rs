@@ -190,6 +190,10 @@ impl RoundNames {
             words.push(match (self.bound.get(word), parse_targets(word)) {
                 (Some(nodes), _) => Targets::Nodes(nodes.clone()).to_string(),
                 (None, Ok(_)) => word.to_owned(),
+                (None, Err(why)) if !self.bound.is_empty() => {
+                    let known = Vec::from_iter(self.bound.keys().cloned()).join(", ");
+                    return Err(format!("{why}; earlier steps have named {known}"));
+                }
                 (None, Err(why)) => return Err(format!("{why}; or name it first: `{word} = any`")),
             });
         }

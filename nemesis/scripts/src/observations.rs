@@ -19,8 +19,8 @@ pub enum Goal {
 }
 
 impl Goal {
-    pub fn describe_miss(self) -> String {
-        match self {
+    pub fn describe_miss(self, away: &[Node]) -> String {
+        let miss = match self {
             Goal::Writes(1) => "no write succeeded".to_owned(),
             Goal::Writes(count) => format!("fewer than {count} writes succeeded"),
             Goal::RequestsAt(node, 1) => format!("no client asked {}", node_name(node)),
@@ -29,7 +29,12 @@ impl Goal {
             Goal::OpenWrite(None) => "no client wrote".to_owned(),
             Goal::OpenRequestsEnd => "no caller gave up".to_owned(),
             Goal::AnySuccess => "no request succeeded".to_owned(),
+        };
+        if away.is_empty() || !matches!(self, Goal::Writes(_) | Goal::AnySuccess) {
+            return miss;
         }
+        let names = Vec::from_iter(away.iter().copied().map(node_name));
+        format!("{miss} without {}", names.join(" and "))
     }
 }
 

@@ -226,6 +226,7 @@ mod tests {
     fn a_step_that_cannot_work_is_found_without_a_cluster() {
         for (script, position, remedy) in [
             ("kill old", 0, "`old = any`"),
+            ("new = any; kill next", 1, "named new"),
             ("a = any; a = any", 1, "already bound"),
             ("a = any 2; kill a; b = any 2", 2, "too few nodes"),
             ("a = any; kill a; pause a", 2, "kill of step 2"),

@@ -286,7 +286,7 @@ impl<'a, S: Stage> Round<'a, S> {
         if self.stage.await_goal(goal, &away, limit).await {
             return Ok(());
         }
-        Err(Miss::Goal(goal.describe_miss()))
+        Err(Miss::Goal(goal.describe_miss(&away)))
     }
 
     async fn await_survivors(&mut self) -> Result<(), Miss> {

@@ -5,6 +5,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use clap::Parser;
+use tribunal_adapter::did_you_mean::did_you_mean;
 use tribunal_nemesis::FaultKind;
 use tribunal_nemesis::schedule::Seconds;
 
@@ -90,12 +91,14 @@ impl FromStr for Step {
             }
             [verb @ ("hold" | "sleep"), ..] => Err(format!("expected a time, as in `{verb} 2s`")),
             ["fault", fault @ ..] => FaultStep::parse(fault).map(Step::from),
-            [first, ..] => match parse_kind(first) {
-                Ok(_) => FaultStep::parse(&words).map(Step::from),
-                Err(why) => Err(format!(
-                    "{why}; the other steps are `NAME = …`, `heal`, `await`, `hold` and `sleep`"
-                )),
-            },
+            [first, ..] if parse_kind(first).is_ok() => FaultStep::parse(&words).map(Step::from),
+            [first, ..] => Err(match did_you_mean(first, &VERBS) {
+                Some(verb) => format!("no step begins with `{first}`; did you mean `{verb}`?"),
+                None => format!(
+                    "this is no `NAME = …`, `heal`, `await`, `hold` or `sleep`; {}",
+                    parse_kind(first).err().unwrap_or_default()
+                ),
+            }),
         }
     }
 }
@@ -247,7 +250,7 @@ mod tests {
     fn a_wrong_step_gets_its_remedy_in_one_line() {
         for (text, remedy) in [
             ("kil leader", "did you mean kill"),
-            ("wait 25 writes", "`await`"),
+            ("wait 25 writes", "did you mean `await`"),
             ("await 25 reads", "`25 writes [at NODES]`"),
             ("await 3 requests", "`3 requests at NODE`"),
             ("await failover --escalate 5%", "`await effect`"),

@@ -19,21 +19,26 @@ pub fn find_failed_round(course: &Course, leads: Option<&Circumstances>) -> Opti
     let broken_ms = broken_ms.map(|it| it.time.start.as_millis() as u64);
     // Later phases only confirm a breakdown.
     let at_ms = [proven_ms, broken_ms].into_iter().flatten().min();
-    let at_ms = at_ms.or(first_seen_ms)?;
+    let mut at_ms = at_ms.or(first_seen_ms)?;
 
     let faults = leads.iter().flat_map(|it| &it.faults).take(LIKELY_FAULTS);
     let mut by_fault = faults.filter_map(|fault| round_of(fault.id?));
     let likeliest = by_fault.find(|round| rounds[*round].from_ms <= at_ms);
     let likeliest = likeliest.or(round_at(at_ms))?;
 
+    // The report shows the worst violation, but an earlier one may have caused it.
+    let mut first = likeliest;
+    if let Some(seen_ms) = first_seen_ms.filter(|ms| *ms < rounds[likeliest].from_ms)
+        && let Some(round) = round_at(seen_ms)
+    {
+        first = round;
+        at_ms = seen_ms;
+    }
+
     // A round may also reveal the damage of the one before it.
-    let by_time = [
-        first_seen_ms.and_then(round_at),
-        round_at(at_ms),
-        likeliest.checked_sub(1),
-    ];
-    let mut suspects = vec![likeliest];
-    for round in by_time.into_iter().flatten().chain(by_fault) {
+    let others = [round_at(at_ms), first.checked_sub(1), Some(likeliest)];
+    let mut suspects = vec![first];
+    for round in others.into_iter().flatten().chain(by_fault) {
         if !suspects.contains(&round) {
             suspects.push(round);
         }
@@ -48,8 +53,11 @@ mod tests {
     use super::*;
 
     /// Three rounds begin at 1 s, 2 s and 3 s. Each has one fault.
-    fn find(until_ms: u64, faults: &[u64]) -> Option<FailedRound> {
-        let mut course = Course::default();
+    fn find(until_ms: u64, faults: &[u64], seen_ms: Option<u64>) -> Option<FailedRound> {
+        let mut course = Course {
+            violation_seen: seen_ms.map(std::time::Duration::from_millis),
+            ..Course::default()
+        };
         for round in 1..=3 {
             let ms = 1000 * round;
             let played = json!({
@@ -65,13 +73,18 @@ mod tests {
     }
 
     #[test]
+    fn the_first_violation_comes_before_the_worst_one() {
+        assert_eq!(find(3100, &[2], Some(1600)).unwrap().suspects, [0, 2]);
+    }
+
+    #[test]
     fn the_round_of_the_likeliest_fault_comes_before_that_of_the_wrong_response() {
-        let late = find(3100, &[1, 2]).unwrap();
+        let late = find(3100, &[1, 2], None).unwrap();
         assert_eq!(late.says, "scenario mine, round 2, after step 2 (`heal`)");
         assert_eq!(late.suspects, [1, 2, 0]);
 
-        let prompt = find(3100, &[]).unwrap();
+        let prompt = find(3100, &[], None).unwrap();
         assert_eq!(prompt.says, "scenario mine, round 3, step 1 (`kill n1`)");
-        assert_eq!(find(900, &[]), None);
+        assert_eq!(find(900, &[], None), None);
     }
 }

@@ -275,6 +275,13 @@ impl UserOptions {
         ]);
         toml_fields::check_fields(&table, &Vec::from_iter(names))?;
 
+        if let Some(value) = table.get("scenario").filter(|it| !it.get_ref().is_array()) {
+            return Err(TomlError {
+                what: "expected [[scenario]], with two pairs of brackets".to_owned(),
+                at: Some(value.span().start),
+            });
+        }
+
         // Other keys may name the system's own faults.
         let paths = toml_fields::read::<CampaignPaths>(text)?.resolve(folder, &working_folder());
         let system = paths.system.as_ref();

@@ -38,6 +38,8 @@ pub trait PlanRunner {
     /// Runs a plan once, if there is time left for `spare` more runs.
     fn run(&mut self, plan: &Plan, spare: u32) -> PlanOutcome;
     fn begin_step(&mut self, name: &'static str);
+    /// The index of the script in which a run of the last kept plan has failed.
+    fn failed_script(&self) -> Option<usize>;
     /// Reports whether the search keeps this plan.
     fn on_decision(&mut self, plan: &Plan, tally: RunTally, is_kept: bool);
 }
@@ -130,6 +132,9 @@ impl<T: PlanRunner> Shrinker<'_, T> {
                 self.try_within(plan.clone(), self.time_to_fail() / 2)?;
             }
         }
+        if let Some(index) = self.runner.failed_script() {
+            self.narrow_to(index)?;
+        }
         if scripts_of(self.best()).len() > 1 {
             self.drop_groups(|plan| scripts_of(plan).len(), without_scripts)?;
         }
@@ -213,6 +218,16 @@ impl<T: PlanRunner> Shrinker<'_, T> {
                 return Ok(());
             }
         }
+    }
+
+    /// Tries this script alone, and then without the later ones. A run that stops at its violation shows
+    /// the cause more clearly than the original.
+    fn narrow_to(&mut self, index: usize) -> Result<(), TimeUp> {
+        let until_it = without_scripts(self.best(), index + 1..scripts_of(self.best()).len());
+        if !self.try_plan(without_scripts(&until_it, 0..index))? {
+            self.try_plan(until_it)?;
+        }
+        Ok(())
     }
 
     /// Most failures need none of it, so all of it goes first.

@@ -221,6 +221,11 @@ impl PlanRunner for ShrinkRunner {
         self.step = name;
     }
 
+    fn failed_script(&self) -> Option<usize> {
+        let report = self.kept.last()?;
+        Some(report.rounds[report.failed_in.as_ref()?.suspects[0]].script - 1)
+    }
+
     fn on_decision(&mut self, plan: &Plan, tally: RunTally, is_kept: bool) {
         let Some(report) = self.failed.take() else {
             return;

@@ -198,7 +198,7 @@ async fn each_follower_has_its_turn_and_the_leader_has_none() {
 async fn a_wait_in_vain_ends_the_round_unless_it_is_optional() {
     assert_eq!(
         played("pause n1,n2; await 25 writes; kill n3").await,
-        "0s pause n1,n2; 30s heal n1,n2; step 2: fewer than 25 writes succeeded"
+        "0s pause n1,n2; 30s heal n1,n2; step 2: fewer than 25 writes succeeded without n1 and n2"
     );
     assert_eq!(
         played("pause n1,n2; await 25 writes --within 4s --optional; heal; kill n3 --for 0s").await,

@@ -88,7 +88,15 @@ impl ScenarioRun<'_> {
             own.is_given_up = count.has_given_up();
             match &result {
                 Ok(()) => own.met += 1,
-                Err(missed) => own.last_miss = Some(missed.clone()),
+                Err(missed) => {
+                    let (step, why) =
+                        (describe_step(script, missed.position), missed.miss.reason());
+                    self.load
+                        .run()
+                        .progress
+                        .print_line(&format!("the round does not count: {step}: {why}"));
+                    own.last_miss = Some(missed.clone());
+                }
             }
             self.tally.add(&script.name, result.map_err(|it| it.miss));
             if script.name != LAST_JOBS {
@@ -154,8 +162,7 @@ fn describe_unreached(scripts: &[Script], progress: &[ScriptProgress]) -> Option
         position: 0,
         miss: Miss::NoTime,
     });
-    let (name, words, why) = (&script.name, &script.steps[position], miss.reason());
-    let step = format!("step {} of {name} (`{words}`)", position + 1);
+    let (step, why) = (describe_step(script, position), miss.reason());
     Some(match own.met {
         0 => format!("never reached {step}: {why}"),
         met => {
@@ -163,4 +170,9 @@ fn describe_unreached(scripts: &[Script], progress: &[ScriptProgress]) -> Option
             format!("reached {step} in only {met} of {played}: {why}")
         }
     })
+}
+
+fn describe_step(script: &Script, position: usize) -> String {
+    let (name, words) = (&script.name, &script.steps[position]);
+    format!("step {} of {name} (`{words}`)", position + 1)
 }

@@ -6,13 +6,12 @@ use std::time::Duration;
 use tokio::time::Instant;
 use tribunal_nemesis::nemesis::HeldFault;
 use tribunal_nemesis::schedule::{FaultWindow, Schedule, ScheduledFault};
-use tribunal_nemesis::{Cluster, FaultKind, FaultReport, Node, Outcome, node_name};
+use tribunal_nemesis::{Cluster, FaultKind, FaultReport, Node, Outcome};
 use tribunal_record::course::{Breakdown, Symptom};
 use tribunal_scripts::fault_step::FaultStep;
 use tribunal_scripts::observations::Goal;
 use tribunal_scripts::player::{Miss, Stage};
 use tribunal_scripts::wait::Wait;
-use tribunal_terminal::output::joined;
 
 use super::ScenarioRun;
 use super::failover_limits::Failover;
@@ -183,11 +182,7 @@ impl Stage for ScenarioRun<'_> {
             self.refer_to_minority_down(fault, limit);
         }
 
-        let mut why = goal.describe_miss();
-        if !away.is_empty() {
-            why += " without ";
-            why += &joined(away.iter().copied().map(node_name), " and ");
-        }
+        let why = goal.describe_miss(away);
         Err(match self.layout.services[service].leader {
             None if self.load.plan.faults.is_drawn() => Miss::AtLeader(why),
             _ => Miss::Goal(why),

@@ -50,6 +50,10 @@ impl PlanRunner for FakeRunner {
         })
     }
 
+    fn failed_script(&self) -> Option<usize> {
+        Some(1)
+    }
+
     fn begin_step(&mut self, _: &'static str) {}
 
     fn on_decision(&mut self, _: &Plan, _: RunTally, _: bool) {}

@@ -144,7 +144,12 @@ impl fmt::Display for PlanSize {
         ] {
             write!(f, "{}, ", plural(count as u64, noun))?;
         }
-        write!(f, "{}, {:.1} s", plural(self.nodes, "node"), self.seconds)?;
+        write!(
+            f,
+            "{}, {:.1} s of load",
+            plural(self.nodes, "node"),
+            self.seconds
+        )?;
 
         if self.pressure_seconds > 0.0 {
             write!(f, ", {:.1} s of contention", self.pressure_seconds)?;
