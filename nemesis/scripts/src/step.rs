@@ -90,6 +90,9 @@ impl FromStr for Step {
                 Ok(Step::SleepShare(percent, FaultFilter::parse(filter)?))
             }
             [verb @ ("hold" | "sleep"), ..] => Err(format!("expected a time, as in `{verb} 2s`")),
+            ["wait", ..] if parse_kind("wait").is_err() => {
+                Err("did you mean `await`, as in `await 25 writes`, or `sleep 2s`?".to_owned())
+            }
             ["fault", fault @ ..] => FaultStep::parse(fault).map(Step::from),
             [first, ..] if parse_kind(first).is_ok() => FaultStep::parse(&words).map(Step::from),
             [first, ..] => Err(match did_you_mean(first, &VERBS) {
