@@ -13,7 +13,7 @@ use tribunal_scripts::{Script, Step};
 use tribunal_terminal::exit::Conclusion;
 
 /// The whole list is a better try than a fourth guess.
-const SUSPECTS_MAX: usize = 3;
+pub const SUSPECTS_MAX: usize = 3;
 
 /// The calm before a round, and the check after it, on a small system.
 const BETWEEN_ROUNDS: Duration = Duration::from_millis(200);

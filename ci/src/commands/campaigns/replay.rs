@@ -5,6 +5,7 @@ use std::time::Instant;
 
 use serde::Serialize;
 use tribunal_campaign::run::FaultSource;
+use tribunal_campaign::suspects::SUSPECTS_MAX;
 use tribunal_cluster::progress::RunProgress;
 use tribunal_plan::{Plan, folder};
 use tribunal_report::rounds::count_met;
@@ -16,9 +17,6 @@ use tribunal_terminal::output::joined;
 use tribunal_terminal::units::plural;
 
 use super::single;
-
-/// More scripts than this are the whole list of a run, and not its suspects.
-const NAMED_SCRIPTS_MAX: usize = 3;
 
 /// The report of the run that decides the answer.
 #[derive(Serialize)]
@@ -78,7 +76,7 @@ pub async fn run_until_failure(
 fn summary(plan: &Plan) -> String {
     match plan.faults.playlist.as_ref().map(|it| &it.scripts) {
         None => "the whole schedule, as one round".to_owned(),
-        Some(all) if all.len() > NAMED_SCRIPTS_MAX => "all scenarios, in their order".to_owned(),
+        Some(all) if all.len() > SUSPECTS_MAX => "all scenarios, in their order".to_owned(),
         Some(few) => joined(
             few.iter().map(|it| format!("{} {}×", it.name, it.rounds)),
             ", ",
