@@ -191,21 +191,26 @@ impl PlanRunner for ShrinkRunner {
             tally.fails = 1;
             tally.early_fails = report.rounds.is_empty().into();
             self.failing = Some(took);
-            let spare = if has_kind || self.failed.is_none() {
+
+            let unneeded = if has_kind || self.failed.is_none() {
                 self.failed.replace(report)
             } else {
                 Some(report)
             };
-            spare.inspect(|report| self.discard(report));
+            if let Some(report) = unneeded {
+                self.discard(&report);
+            }
             return PlanOutcome::Ran(tally);
         }
 
         let verdict = report.verdict;
         self.keep_other_finding(report);
+
         // A load that was cut short proves nothing against its plan.
-        self.is_time_up |= time < plan.time.length.0;
+        let is_cut_short = time < plan.time.length.0;
+        self.is_time_up |= is_cut_short;
         match verdict {
-            _ if self.interrupt.is_set() || time < plan.time.length.0 => PlanOutcome::TimeUp,
+            _ if self.interrupt.is_set() || is_cut_short => PlanOutcome::TimeUp,
             Conclusion::Unknown => PlanOutcome::NoTest,
             Conclusion::Valid | Conclusion::Invalid => PlanOutcome::Ran(tally),
         }
