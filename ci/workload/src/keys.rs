@@ -25,6 +25,13 @@ const IDLE_KEYS: usize = 64;
 /// One of this many reads is for an idle key.
 const IDLE_READ_PERIOD: usize = 4;
 
+/// A sample has so many keys for each node. If keys are hashed to shards, it then misses a given node in
+/// fewer than 2 of 100 cases, and never if they take turns.
+const SAMPLE_KEYS_PER_NODE: usize = 4;
+
+/// A sample is replaced after so many uses, so that its lists and sets stay short.
+const SAMPLE_USES: u64 = 20;
+
 pub struct KeyPool {
     /// The key before the first one.
     unused: i64,
@@ -34,6 +41,8 @@ pub struct KeyPool {
     /// The number of operations in the last slot, whose keys are left early.
     early: u64,
     idle: VecDeque<i64>,
+    sample: Vec<i64>,
+    sample_uses: u64,
 }
 
 struct ActiveKey {
@@ -57,6 +66,8 @@ impl KeyPool {
             next,
             early: 0,
             idle: VecDeque::new(),
+            sample: Vec::new(),
+            sample_uses: 0,
         }
     }
 
@@ -110,6 +121,17 @@ impl KeyPool {
     pub fn allocate(&mut self) -> i64 {
         self.next += 1;
         self.next - 1
+    }
+
+    /// Keys that are never drawn, and enough of them to be on every one of these nodes.
+    pub fn sample(&mut self, nodes: usize) -> Vec<i64> {
+        if self.sample_uses.is_multiple_of(SAMPLE_USES) {
+            self.sample = (0..SAMPLE_KEYS_PER_NODE * nodes)
+                .map(|_| self.allocate())
+                .collect();
+        }
+        self.sample_uses += 1;
+        self.sample.clone()
     }
 
     fn is_early(&self, slot: usize) -> bool {

@@ -159,6 +159,17 @@ pub trait Workload: Send {
         None
     }
 
+    /// Keys that stand for all shards of so many nodes. Empty if the workload cannot choose its keys.
+    fn sample_keys(&mut self, nodes: usize) -> Vec<i64> {
+        let _ = nodes;
+        Vec::new()
+    }
+
+    /// A new write to one of these keys. A healthy system has no reason to refuse it.
+    fn write_to(&mut self, key: i64) -> Invocation {
+        unreachable!("key {key} is in no sample")
+    }
+
     /// The jobs so far, if the workload has any. The run then waits for them.
     fn as_jobs(&mut self) -> Option<&mut Jobs> {
         None

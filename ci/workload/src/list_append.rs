@@ -87,7 +87,15 @@ impl Workload for ListAppend {
 
     fn write_to_fresh_key(&mut self) -> Option<[Invocation; 2]> {
         let key = self.keys.allocate();
-        Some([txn(vec![self.write(key)]), txn(vec![read(key)])])
+        Some([self.write_to(key), txn(vec![read(key)])])
+    }
+
+    fn sample_keys(&mut self, nodes: usize) -> Vec<i64> {
+        self.keys.sample(nodes)
+    }
+
+    fn write_to(&mut self, key: i64) -> Invocation {
+        txn(vec![self.write(key)])
     }
 
     fn final_reads(&self) -> Vec<Invocation> {

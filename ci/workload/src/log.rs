@@ -63,9 +63,8 @@ impl Workload for LogWorkload {
             let last = self.last.get(&key).copied().unwrap_or(0);
             return poll(key, last.saturating_sub(back).max(0));
         }
-        self.next_message += 1;
         let key = self.keys.draw(stream);
-        op(SEND, key, Value::Int(self.next_message))
+        self.write_to(key)
     }
 
     fn observe(&mut self, _: usize, invocation: &Invocation, completion: &Completion) {
@@ -105,6 +104,15 @@ impl Workload for LogWorkload {
             .iter()
             .map(|(key, last)| poll(*key, *last))
             .collect()
+    }
+
+    fn sample_keys(&mut self, nodes: usize) -> Vec<i64> {
+        self.keys.sample(nodes)
+    }
+
+    fn write_to(&mut self, key: i64) -> Invocation {
+        self.next_message += 1;
+        op(SEND, key, Value::Int(self.next_message))
     }
 
     fn final_reads(&self) -> Vec<Invocation> {

@@ -79,6 +79,14 @@ impl Workload for ReadsAndUpdates {
         Some([self.update(key), read])
     }
 
+    fn sample_keys(&mut self, nodes: usize) -> Vec<i64> {
+        self.keys.sample(nodes)
+    }
+
+    fn write_to(&mut self, key: i64) -> Invocation {
+        self.update(key)
+    }
+
     fn final_reads(&self) -> Vec<Invocation> {
         let keys = self.keys.used();
         keys.map(|key| op(self.operations[0], key, Value::Null))

@@ -128,8 +128,16 @@ impl Workload for RegisterWorkload {
 
     fn write_to_fresh_key(&mut self) -> Option<[Invocation; 2]> {
         let key = self.keys.allocate();
+        Some([self.write_to(key), read(key)])
+    }
+
+    fn sample_keys(&mut self, nodes: usize) -> Vec<i64> {
+        self.keys.sample(nodes)
+    }
+
+    fn write_to(&mut self, key: i64) -> Invocation {
         self.next_value += 1;
-        Some([op("write", key, Value::Int(self.next_value)), read(key)])
+        op("write", key, Value::Int(self.next_value))
     }
 
     fn final_reads(&self) -> Vec<Invocation> {

@@ -40,8 +40,16 @@ impl Workload for TotalQueue {
         if stream.random_range(0..100) < OUT_IN_100 {
             return dequeue(queue);
         }
+        self.write_to(queue)
+    }
+
+    fn sample_keys(&mut self, _: usize) -> Vec<i64> {
+        (self.unused + 1..=self.unused + self.queues).collect()
+    }
+
+    fn write_to(&mut self, key: i64) -> Invocation {
         self.next_element += 1;
-        op(ENQUEUE, queue, Value::Int(self.next_element))
+        op(ENQUEUE, key, Value::Int(self.next_element))
     }
 
     fn final_reads(&self) -> Vec<Invocation> {

@@ -1,7 +1,9 @@
 //! The reads at the end of a run: everything that clients wrote, through every node.
+//!
+//! A node may refuse all reads as a standby, or those of other shards. Every read needs an answer somewhere.
 
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -20,6 +22,33 @@ const READERS: usize = 4;
 /// How long a read is repeated while it lacks an acknowledged write. The cluster is healed and idle
 /// by then, so a copy that is only behind needs a few heartbeats.
 const CATCH_UP_TIME: Duration = Duration::from_secs(2);
+
+/// A node with a few shards seldom refuses so many keys in a row. A standby does, and then gets a rest.
+const REFUSALS_UNTIL_REST: usize = 8;
+
+/// The progress of all nodes. Reads and nodes are known by their positions.
+struct ReadBoard {
+    /// The reads that no node has completed.
+    unread: BTreeSet<usize>,
+    /// For each node, the reads that it has refused, and not completed since.
+    refused: BTreeMap<usize, BTreeSet<usize>>,
+    /// Whether one node has completed all reads.
+    has_whole_node: bool,
+}
+
+impl ReadBoard {
+    /// Whether the nodes serve all keys together, and none of them does alone.
+    fn shows_shards(&self) -> bool {
+        self.unread.is_empty() && self.refused.values().all(|reads| !reads.is_empty())
+    }
+}
+
+/// The reason why a read has no answer.
+enum Unanswered {
+    /// It may be for another shard, so the other reads come first.
+    Postponed,
+    Missed(MissedReads),
+}
 
 /// The answers of a node to all its readers.
 #[derive(Clone, Copy)]
@@ -50,8 +79,11 @@ struct FinalReader {
     client: Box<dyn Client>,
     answers: Arc<Mutex<NodeAnswers>>,
     limits: ReadLimits,
-    /// Set when some node has answered all reads.
-    is_all_read: Arc<AtomicBool>,
+    board: Arc<Mutex<ReadBoard>>,
+    /// Since then, all reads of this client have failed.
+    failing_since: Instant,
+    /// The part of that time in which it has waited for responses.
+    waited: Duration,
 }
 
 /// Performs the final reads at every node, and returns the nodes that did not complete them. A node
@@ -102,7 +134,11 @@ pub async fn read_through(
         catches_up_by: began + CATCH_UP_TIME,
     };
 
-    let is_all_read = Arc::new(AtomicBool::new(false));
+    let board = Arc::new(Mutex::new(ReadBoard {
+        unread: (0..reads.len()).collect(),
+        refused: nodes.iter().map(|it| (*it, BTreeSet::new())).collect(),
+        has_whole_node: false,
+    }));
     let mut readers = JoinSet::new();
     for &index in nodes {
         let answers = Arc::new(Mutex::new(NodeAnswers {
@@ -119,9 +155,17 @@ pub async fn read_through(
                 client,
                 answers: Arc::clone(&answers),
                 limits,
-                is_all_read: Arc::clone(&is_all_read),
+                board: Arc::clone(&board),
+                failing_since: began,
+                waited: Duration::ZERO,
             };
-            let share = reads.iter().skip(part).step_by(READERS).cloned().collect();
+            let share = reads
+                .iter()
+                .cloned()
+                .enumerate()
+                .skip(part)
+                .step_by(READERS)
+                .collect();
             let reading: BoxFuture<'static, _> = Box::pin(reader.read_all(share));
             readers.spawn(reading);
         }
@@ -145,25 +189,63 @@ fn merge_by_node(mut missed: Vec<MissedReads>) -> Vec<MissedReads> {
 }
 
 impl FinalReader {
-    async fn read_all(mut self, reads: Vec<Invocation>) -> anyhow::Result<Option<MissedReads>> {
-        for (done, read) in reads.iter().enumerate() {
-            if let Some(mut missed) = self.read_to_end(read.clone()).await? {
-                missed.reads = reads.len() - done;
-                return Ok(Some(missed));
+    async fn read_all(
+        mut self,
+        mut reads: VecDeque<(usize, Invocation)>,
+    ) -> anyhow::Result<Option<MissedReads>> {
+        let mut refusals = 0;
+        while let Some((position, read)) = reads.pop_front() {
+            match self.read_to_end(read.clone()).await? {
+                None => {
+                    refusals = 0;
+                    self.note_read(position);
+                }
+                Some(Unanswered::Missed(mut missed)) => {
+                    missed.reads += reads.len();
+                    return Ok(Some(missed));
+                }
+                Some(Unanswered::Postponed) => {
+                    refusals += 1;
+                    self.board
+                        .lock()
+                        .refused
+                        .entry(self.index)
+                        .or_default()
+                        .insert(position);
+                    reads.push_back((position, read));
+                }
             }
-            self.run.progress.advance();
+
+            if self.board.lock().shows_shards() {
+                return Ok(None);
+            }
+            if refusals >= reads.len().clamp(1, REFUSALS_UNTIL_REST) {
+                refusals = 0;
+                sleep(REST_AFTER_FAILURE).await;
+            }
         }
 
         let mut answers = self.answers.lock();
         answers.finished += 1;
         if answers.finished == READERS {
-            self.is_all_read.store(true, Ordering::Relaxed);
+            self.board.lock().has_whole_node = true;
         }
         Ok(None)
     }
 
+    fn note_read(&self, position: usize) {
+        let mut board = self.board.lock();
+        board.unread.remove(&position);
+        board
+            .refused
+            .entry(self.index)
+            .or_default()
+            .remove(&position);
+        self.run.progress.advance();
+    }
+
     /// Performs a read, and those that must follow it: a log or a queue is read in parts.
-    async fn read_to_end(&mut self, mut read: Invocation) -> anyhow::Result<Option<MissedReads>> {
+    async fn read_to_end(&mut self, mut read: Invocation) -> anyhow::Result<Option<Unanswered>> {
         // A wrong queue may never run empty. A node that answers late still has the usual time.
         let deadline = Instant::now() + 2 * self.limits.silence;
 
@@ -178,7 +260,7 @@ impl FinalReader {
                 ReadProgress::Behind => sleep(REST_AFTER_FAILURE).await,
             }
         }
-        Ok(Some(self.missed_read(&read)))
+        Ok(Some(Unanswered::Missed(self.missed_read(&read))))
     }
 
     /// Decides what follows an answer. A read is only `Behind` while there is time to repeat it.
@@ -213,15 +295,13 @@ impl FinalReader {
     async fn await_answer(
         &mut self,
         read: &Invocation,
-    ) -> anyhow::Result<Result<Completion, MissedReads>> {
-        let began = Instant::now();
-        let mut waited = Duration::ZERO;
+    ) -> anyhow::Result<Result<Completion, Unanswered>> {
         loop {
             let sent_at = Instant::now();
             let done = self.run.perform(self.process, &mut *self.client, read);
             let done = done.await?;
             let took = sent_at.elapsed();
-            waited += took;
+            self.waited += took;
 
             let why = match &done {
                 Completion::Fail(why) | Completion::Refused(why) | Completion::Info(why)
@@ -235,15 +315,18 @@ impl FinalReader {
                 }
             };
 
-            let silent_since = self.answers.lock().last.max(began);
+            let silent_since = self.answers.lock().last;
             let refused = is_refusal(&self.run, &done, took);
             if silent_since.elapsed() >= self.limits.silence || refused && self.may_be_standby() {
-                return Ok(Err(MissedReads {
+                return Ok(Err(Unanswered::Missed(MissedReads {
                     why: Some(why),
                     refused,
-                    slow: waited > began.elapsed() * 9 / 10,
+                    slow: self.waited > self.failing_since.elapsed() * 9 / 10,
                     ..self.missed_read(read)
-                }));
+                })));
+            }
+            if refused && (self.run.has_standbys || self.run.meter().are_refusals_usual()) {
+                return Ok(Err(Unanswered::Postponed));
             }
 
             if let Completion::Info(_) = done {
@@ -259,10 +342,13 @@ impl FinalReader {
         let is_declared = self.run.has_standbys && self.answers.lock().count == 0;
         let followers = self.run.meter().last_responses.followers();
         let has_only_followers = followers.len() + 1 == self.run.client_plans().len();
-        (is_declared || has_only_followers) && self.is_all_read.load(Ordering::Relaxed)
+        (is_declared || has_only_followers) && self.board.lock().has_whole_node
     }
 
-    fn count_answer(&self) {
+    fn count_answer(&mut self) {
+        self.failing_since = Instant::now();
+        self.waited = Duration::ZERO;
+
         let mut answers = self.answers.lock();
         answers.count += 1;
         answers.last = Instant::now();
@@ -360,5 +446,30 @@ mod tests {
 
         let (missed, seconds) = read(false, |node, _| fail_if(node == 3, "not the leader")).await;
         assert_eq!((missed.len(), seconds), (1, 30));
+    }
+
+    /// Each of three nodes serves the keys of one shard, if there are that many.
+    async fn read_shards(shards: i64, has_standbys: bool) -> (usize, u64) {
+        let (mut run, _folder) = testing::fake_run_by_key(move |node, key, _| {
+            fail_if(key % shards + 1 != i64::from(node), "elsewhere")
+        });
+        run.has_standbys = has_standbys;
+        run.workload().sample_keys(20);
+
+        let began = Instant::now();
+        let missed = read_everything(&Arc::new(run), Duration::from_secs(30), Duration::ZERO).await;
+        (missed.unwrap().len(), began.elapsed().as_secs())
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn every_key_must_be_served_somewhere_and_no_node_need_serve_all() {
+        assert_eq!(read_shards(3, true).await, (0, 0));
+        assert_eq!(read_shards(2, true).await, (0, 0));
+        assert_eq!(read_shards(4, true).await, (3, 30));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn nodes_that_only_begin_to_refuse_keys_are_no_shards() {
+        assert_eq!(read_shards(3, false).await, (3, 30));
     }
 }

@@ -15,6 +15,7 @@ use tribunal_adapter::{
 use tribunal_cluster::outputs::OutputWatch;
 use tribunal_cluster::progress::RunProgress;
 use tribunal_cluster::run_state::RunState;
+use tribunal_histories::Value;
 use tribunal_nemesis::Node;
 use tribunal_plan::folder::RunFolder;
 use tribunal_plan::testing::resolved;
@@ -24,6 +25,14 @@ pub type Responder = fn(Node, Duration) -> Completion;
 
 /// Returns the state of the run, and the folder with its history.
 pub fn fake_run(respond: Responder) -> (RunState, TempDir) {
+    fake_run_by_key(move |node, _, time| respond(node, time))
+}
+
+/// The same for nodes whose responses also depend on the key.
+pub fn fake_run_by_key(
+    respond: impl Fn(Node, i64, Duration) -> Completion + Send + Sync + 'static,
+) -> (RunState, TempDir) {
+    let respond = Arc::new(respond);
     let plan = resolved(serde_json::json!({ "system": "etcd", "nodes": 3, "seed": 1 })).unwrap();
     let out = tempfile::tempdir().unwrap();
     let folder = RunFolder::create(out.path(), &plan).unwrap();
@@ -52,9 +61,9 @@ pub fn fake_run(respond: Responder) -> (RunState, TempDir) {
     (run.unwrap(), out)
 }
 
-#[derive(Clone, Copy)]
+#[derive(Clone)]
 struct FakeSystem {
-    respond: Responder,
+    respond: Arc<dyn Fn(Node, i64, Duration) -> Completion + Send + Sync>,
     began: Instant,
 }
 
@@ -77,7 +86,7 @@ impl System for FakeSystem {
 
     fn client(&self, plan: &NodePlan, _: &[NodePlan], _: &ClientOptions) -> Box<dyn Client> {
         Box::new(FakeClient {
-            system: *self,
+            system: self.clone(),
             node: plan.node,
         })
     }
@@ -93,7 +102,10 @@ impl Client for FakeClient {
         self.node
     }
 
-    fn invoke<'a>(&'a mut self, _: &'a Invocation) -> BoxFuture<'a, Completion> {
-        Box::pin(async { (self.system.respond)(self.node, self.system.began.elapsed()) })
+    fn invoke<'a>(&'a mut self, invocation: &'a Invocation) -> BoxFuture<'a, Completion> {
+        let Value::Int(key) = invocation.key else {
+            unreachable!("registers have numbers")
+        };
+        Box::pin(async move { (self.system.respond)(self.node, key, self.system.began.elapsed()) })
     }
 }

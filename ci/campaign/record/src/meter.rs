@@ -22,6 +22,12 @@ pub const NO_FAULT: &str = "no fault";
 /// Slower operations count as this slow.
 const SLOWEST_US: u64 = 600_000_000;
 
+/// A quicker error is a refusal or a broken connection. Timeouts are hardly ever set lower.
+const TIMEOUT_MIN: Duration = Duration::from_millis(200);
+
+/// Even with each key on three of four nodes, more than this part of the requests goes to a wrong one.
+const REFUSALS_DIVISOR: u64 = 5;
+
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct PhaseCounts {
     pub counts: OpCounts,
@@ -73,6 +79,11 @@ pub struct LoadMeter {
     ever_answered: BTreeSet<usize>,
     by_condition: BTreeMap<String, PhaseCounts>,
     pub all: OpCounts,
+    /// The operations that were given up: by their client, or after a while by the system.
+    pub timeouts: u64,
+    /// The operations before the first fault that a healthy node with their key would accept.
+    before_faults: OpCounts,
+    has_had_fault: bool,
     pub first_ok: Option<Duration>,
     outages: OutageLog,
 }
@@ -90,9 +101,22 @@ pub struct OpSample<'a> {
     pub completion: &'a Completion,
 }
 
+impl OpSample<'_> {
+    fn is_timeout(&self) -> bool {
+        let has_failed = matches!(self.completion, Completion::Fail(_) | Completion::Info(_));
+        has_failed && self.latency >= TIMEOUT_MIN
+    }
+}
+
 impl LoadMeter {
     pub fn record(&mut self, sample: &OpSample<'_>) {
         self.all.add(sample.completion);
+        self.timeouts += u64::from(sample.is_timeout());
+        self.has_had_fault |= sample.conditions != [NO_FAULT];
+        if !self.has_had_fault && !sample.refusable && sample.phase <= Phase::Load {
+            self.before_faults.add(sample.completion);
+        }
+
         self.by_phase.entry(sample.phase).or_default().add(sample);
         for condition in sample.conditions {
             let tally = self.by_condition.entry(condition.clone());
@@ -199,6 +223,11 @@ impl LoadMeter {
             outcomes.errors += 1;
             outcomes.last_error.clone_from(why);
         }
+    }
+
+    /// Whether nodes have refused many requests without any fault, as shards and standbys do.
+    pub fn are_refusals_usual(&self) -> bool {
+        REFUSALS_DIVISOR * self.before_faults.fail > self.before_faults.total()
     }
 
     pub fn by_node(&self) -> &BTreeMap<NodeNumber, NodeOutcomes> {
