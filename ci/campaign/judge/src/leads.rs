@@ -1,10 +1,14 @@
-//! Adds to the first violation of a run the faults and the log lines that may lead to its cause.
+//! Adds to the first violation of a run the faults and the log lines that may lead to its cause. An
+//! outage that leaves the verdict unknown gets them, too.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use tribunal_plan::folder::RunFolder;
 use tribunal_record::RunRecord;
+use tribunal_record::course::Course;
 use tribunal_record::executions::{Execution, TestEnd};
+use tribunal_record::uptime::length;
 use tribunal_report::circumstances::{ChangedKey, Circumstances, NearbyFault};
 use tribunal_report::failure::FailureKind;
 use tribunal_report::node_logs::LogTime;
@@ -17,6 +21,7 @@ use tribunal_terminal::exit::Conclusion;
 
 use super::edges::NodeEdges;
 use super::history::Refutation;
+use super::outages;
 
 /// The time of a log line is that of the next look at its file, or of a coarse clock of the kernel.
 const LOG_PRECISION_MS: LogTime = 25;
@@ -31,6 +36,10 @@ pub fn add_to(
     refutation: Option<&Refutation>,
     folder: &RunFolder,
 ) {
+    if report.verdict == Conclusion::Unknown {
+        return add_to_outage(report, record, folder);
+    }
+
     let hint = silence_hint(edges).or_else(|| background_hint(&report.services, &report.edges));
     let checks = report.checks.iter_mut();
     for check in checks.filter(|check| check.verdict == Conclusion::Invalid) {
@@ -57,6 +66,39 @@ pub fn add_to(
             return;
         }
     }
+}
+
+fn add_to_outage(report: &mut RunReport, record: &RunRecord, folder: &RunFolder) {
+    let mut checks = report.checks.iter_mut();
+    let unknown = checks.find(|check| check.verdict == Conclusion::Unknown);
+    if let Some((check, time)) = unknown.zip(find_outage(&record.course)) {
+        let trail = Trail::before(time);
+        let faults = trail.rank(TimedFault::all_of_run(&report.faults));
+        check.circumstances = Some(collect(&trail, &faults, report.began_unix_ms, folder));
+    }
+}
+
+/// The time of the first outage that may have decided the verdict.
+fn find_outage(course: &Course) -> Option<Range<Duration>> {
+    if let Some(breakdown) = &course.breakdown {
+        return Some(breakdown.time.clone());
+    }
+    if let Some(uptime) = &course.uptime
+        && outages::unexplained_failure(uptime).is_some()
+    {
+        return uptime
+            .unexplained
+            .iter()
+            .max_by_key(|it| length(it))
+            .cloned();
+    }
+    if let Some(survivors) = &course.survivors
+        && !survivors.missing.is_empty()
+    {
+        return Some(survivors.waited());
+    }
+    let healed = Duration::from_nanos(course.healing.healed_ns);
+    Some(healed..healed + course.stuck.as_ref()?.time)
 }
 
 /// Names the nodes that have stopped talking to a service. The sentence has a space before it.
