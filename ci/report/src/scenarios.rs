@@ -11,9 +11,41 @@ pub struct ScenarioReport {
     pub times: u64,
     /// Of one that was reached, the reason why it was not reached everywhere.
     pub reason: Option<String>,
+    /// In a system of several services, the same for each one, under its name.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub services: Vec<ScenarioReport>,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+impl ScenarioReport {
+    /// Has the best result of any service, and the reasons of those to which the scenario applies.
+    pub fn of_services(name: &str, services: Vec<ScenarioReport>) -> ScenarioReport {
+        let best = services.iter().map(|it| it.result).min();
+        let result = best.unwrap_or(ScenarioResult::NotTried);
+
+        let telling = services
+            .iter()
+            .filter(|it| it.result != ScenarioResult::NotTried || it.result == result);
+        let reason = match &names_by_reason(telling)[..] {
+            [] => None,
+            [(reason, names)] if names.len() == services.len() => Some(reason.to_string()),
+            groups => {
+                let clauses = groups
+                    .iter()
+                    .map(|(reason, names)| format!("{}: {reason}", names.join(", ")));
+                Some(joined(clauses, "; "))
+            }
+        };
+        ScenarioReport {
+            name: name.to_owned(),
+            result,
+            times: services.iter().map(|it| it.times).sum(),
+            reason,
+            services,
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum ScenarioResult {
     #[serde(rename = "reached")]
     Reached,
@@ -57,16 +89,7 @@ fn group_by_reason(
     scenarios: &[ScenarioReport],
     result: ScenarioResult,
 ) -> Option<String> {
-    let mut groups: Vec<(&str, Vec<&str>)> = Vec::new();
-    for scenario in scenarios.iter().filter(|it| it.result == result) {
-        let Some(reason) = &scenario.reason else {
-            continue;
-        };
-        match groups.iter_mut().find(|(known, _)| known == reason) {
-            Some((_, names)) => names.push(&scenario.name),
-            None => groups.push((reason, vec![&scenario.name])),
-        }
-    }
+    let groups = names_by_reason(scenarios.iter().filter(|it| it.result == result));
     if groups.is_empty() {
         return None;
     }
@@ -75,4 +98,20 @@ fn group_by_reason(
         .iter()
         .map(|(reason, names)| format!("{} ({reason})", names.join(", ")));
     Some(format!("{label}: {}", joined(groups, ", ")))
+}
+
+fn names_by_reason<'a>(
+    scenarios: impl Iterator<Item = &'a ScenarioReport>,
+) -> Vec<(&'a str, Vec<&'a str>)> {
+    let mut groups: Vec<(&str, Vec<&str>)> = Vec::new();
+    for scenario in scenarios {
+        let Some(reason) = &scenario.reason else {
+            continue;
+        };
+        match groups.iter_mut().find(|(known, _)| known == reason) {
+            Some((_, names)) => names.push(&scenario.name),
+            None => groups.push((reason, vec![&scenario.name])),
+        }
+    }
+    groups
 }

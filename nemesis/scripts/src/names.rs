@@ -160,6 +160,9 @@ impl RoundNames {
 
     /// The nodes of a list of names, nodes and services.
     pub fn nodes(&self, list: &str) -> Result<Vec<Node>, String> {
+        if list == "all" {
+            return Ok((1..=self.node_count).collect());
+        }
         let nodes = parse_nodes(&self.substitute(list)?)?;
         if nodes.iter().any(|node| *node > self.node_count) {
             return Err(format!("expected one of {} nodes", self.node_count));

@@ -160,6 +160,11 @@ impl<'a> DryRun<'a> {
     fn check_wait(&mut self, position: usize, wait: &Wait) -> Result<(), String> {
         let asked = match (&wait.at, wait.condition) {
             (Some(at), Condition::Writes(_)) => self.names.nodes(at)?,
+            (Some(at), Condition::WriteTraffic) => {
+                // These need no clients.
+                self.names.nodes(at)?;
+                Vec::new()
+            }
             (Some(at), _) => vec![self.names.one_node(at)?],
             (None, _) => Vec::new(),
         };

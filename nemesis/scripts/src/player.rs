@@ -271,11 +271,16 @@ impl<'a, S: Stage> Round<'a, S> {
             Condition::Requests(count) => (Goal::RequestsAt(at[0], count), request),
             Condition::OpenWrite => (Goal::OpenWrite(at.first().copied()), request),
             Condition::Responses => (Goal::OpenRequestsEnd, request),
+            Condition::WriteTraffic => {
+                let limit = wait.within.unwrap_or(request);
+                return self.stage.await_write_traffic(&at, limit).await;
+            }
             Condition::Effect => return self.await_effect(wait).await,
             Condition::Survivors => return self.await_survivors().await,
             Condition::Failover => {
-                let only_fault = match &self.faults[..] {
-                    [only] if only.is_held => Some(&only.fault),
+                let mut held = self.faults.iter().filter(|it| it.is_held);
+                let only_fault = match (held.next(), held.next()) {
+                    (Some(only), None) => Some(&only.fault),
                     _ => None,
                 };
                 return self.stage.await_failover(wait, &away, only_fault).await;

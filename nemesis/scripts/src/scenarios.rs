@@ -7,6 +7,7 @@
 //! |---|---|
 //! | `layout` | the services and edges of a system, with the faults that each may get |
 //! | `attempt`, `writer` | a scenario at one place, and what it knows when it writes its steps |
+//! | `pass` | the order of their turns |
 //! | the others | one scenario each |
 
 /// Adds steps to a [`ScriptWriter`]. Each is a format string.
@@ -25,17 +26,17 @@ mod deposed_leader;
 mod failover;
 mod last_jobs;
 mod layout;
+mod pass;
 mod restart_all;
 mod stale_node;
 mod stall;
 mod writer;
 
-use rand::seq::SliceRandom;
 use tribunal_nemesis::FaultKind;
-use tribunal_nemesis::schedule::stream;
 
-pub use self::attempt::{Attempt, Rank};
+pub use self::attempt::{Attempt, Evidence, Rank};
 pub use self::layout::{EdgeLayout, Layout, Obstacle, ServiceLayout};
+pub use self::pass::{PlannedAttempt, plan_pass};
 pub use self::writer::{FileCall, ScriptWriter, generated_step};
 
 /// The kinds of fault that a scenario can need. All others depend on the random faults for their turn.
@@ -53,6 +54,13 @@ pub const SCRIPTED_KINDS: [FaultKind; 8] = [
 /// The two scenarios that a schedule describes, in `faults` and in `last`.
 pub const RANDOM: &str = "random";
 pub const MINORITY_DOWN: &str = "minority-down";
+
+pub const CRASH: &str = crash::SCENARIO.name;
+pub const FAILOVER: &str = failover::SCENARIO.name;
+pub const RESTART_ALL: &str = restart_all::SCENARIO.name;
+
+/// They find most bugs, so they come first, and every service needs them.
+pub const ESSENTIAL: [&str; 2] = [CRASH, FAILOVER];
 
 /// The scenario that only the workload `jobs` has.
 pub const LAST_JOBS: &str = last_jobs::SCENARIO.name;
@@ -76,17 +84,3 @@ pub const SCRIPTED: [Scenario; 10] = [
     restart_all::SCENARIO,
     last_jobs::SCENARIO,
 ];
-
-/// The attempts of one round, each with the name of its scenario. The seed orders those of one rank.
-pub fn plan_round(layout: &Layout, seed: u64, round: u64) -> Vec<(&'static str, Attempt)> {
-    let mut attempts = Vec::new();
-    for scenario in &SCRIPTED {
-        for attempt in (scenario.attempts)(layout).unwrap_or_default() {
-            attempts.push((scenario.name, attempt));
-        }
-    }
-
-    attempts.shuffle(&mut stream(seed, &format!("scenarios/round/{round}")));
-    attempts.sort_by_key(|(_, attempt)| attempt.rank);
-    attempts
-}

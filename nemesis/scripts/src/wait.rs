@@ -12,7 +12,8 @@ use crate::fault_order::parse_time;
 use crate::step::{parse_flags, write_option};
 
 const EXPECTED: &str = "expected `25 writes [at NODES]`, `3 requests at NODE`, `open-write [at NODE]`, \
-                        `responses`, `success`, `failover`, `survivors` or `effect` after `await`";
+                        `write-traffic at NODES`, `responses`, `success`, `failover`, \
+                        `survivors` or `effect` after `await`";
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct Wait {
@@ -27,7 +28,7 @@ pub struct Wait {
     pub escalate: Option<Strength>,
 }
 
-/// All but the last three are a [`Goal`](crate::observations::Goal) of the clients.
+/// All but the last four are a [`Goal`](crate::observations::Goal) of the clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Condition {
     Writes(u64),
@@ -35,7 +36,9 @@ pub enum Condition {
     OpenWrite,
     Responses,
     Success,
-    /// The nodes that are left acknowledge a write.
+    /// Some nodes get a write from a client, or data from any side while a write is under way.
+    WriteTraffic,
+    /// The nodes that are left have taken over the keys or the role of the others.
     Failover,
     /// Each node that is left serves, as the contract promises.
     Survivors,
@@ -89,6 +92,7 @@ impl Condition {
             ([number, "write" | "writes"], _) => Condition::Writes(count(number)?),
             ([number, "request" | "requests"], true) => Condition::Requests(count(number)?),
             (["open-write"], _) => Condition::OpenWrite,
+            (["write-traffic"], true) => Condition::WriteTraffic,
             (["responses"], false) => Condition::Responses,
             (["success"], false) => Condition::Success,
             (["failover"], false) => Condition::Failover,
@@ -107,6 +111,7 @@ impl fmt::Display for Wait {
             Condition::Requests(1) => f.write_str("1 request"),
             Condition::Requests(count) => write!(f, "{count} requests"),
             Condition::OpenWrite => f.write_str("open-write"),
+            Condition::WriteTraffic => f.write_str("write-traffic"),
             Condition::Responses => f.write_str("responses"),
             Condition::Success => f.write_str("success"),
             Condition::Failover => f.write_str("failover"),

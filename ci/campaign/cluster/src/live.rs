@@ -135,6 +135,19 @@ impl LiveCluster {
         self.statuses_within(&self.nodes(), limit, false).await
     }
 
+    /// All of these nodes that report that they lead.
+    pub async fn leaders_among(&self, nodes: &[Node]) -> Vec<Leader> {
+        let limit = self.run.system.patience().status;
+        let statuses = self.statuses_within(nodes, limit, true).await.into_iter();
+        let leading = statuses.filter(|(_, status)| status.leads);
+        leading
+            .map(|(node, status)| Leader {
+                node,
+                epoch: status.epoch,
+            })
+            .collect()
+    }
+
     /// Polls every node. `record` receives the times of the request and of the answer since the run
     /// began, and no status if the process is not running.
     pub fn poll_nodes<T: Send + 'static>(
@@ -308,12 +321,8 @@ impl Cluster for LiveCluster {
 
     fn leader_among<'a>(&'a self, nodes: &'a [Node]) -> BoxFuture<'a, Option<Leader>> {
         Box::pin(async {
-            let limit = self.run.system.patience().status;
-            let statuses = self.statuses_within(nodes, limit, true).await.into_iter();
-            let leaders = statuses.filter(|(_, status)| status.leads);
-            let (node, status) = leaders.max_by_key(|(_, status)| status.epoch)?;
-            let epoch = status.epoch;
-            Some(Leader { node, epoch })
+            let leaders = self.leaders_among(nodes).await;
+            leaders.into_iter().max_by_key(|it| it.epoch)
         })
     }
 

@@ -31,4 +31,8 @@ impl Client for PaddedClient {
     fn node(&self) -> NodeNumber {
         self.client.node()
     }
+
+    fn answered_by(&self) -> NodeNumber {
+        self.client.answered_by()
+    }
 }

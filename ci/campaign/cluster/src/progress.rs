@@ -27,6 +27,8 @@ struct ProgressState {
     phase: String,
     /// The finished and the total number of steps in this phase.
     done: Option<(usize, usize)>,
+    /// The time of the run at which this phase will probably end.
+    expected_end: Option<Duration>,
     open_faults: BTreeMap<u64, String>,
     /// When and with which counts the line was last updated.
     shown: Duration,
@@ -54,6 +56,7 @@ impl RunProgress {
         let name = &phase.to_string();
         let mut state = self.state();
         (state.phase, state.done) = (name.to_owned(), None);
+        state.expected_end = None;
         if self.is_terminal {
             let seconds = self.began.elapsed().as_secs_f64();
             self.redraw(&mut state, &format!("{seconds:>6.1} s  {name}"));
@@ -66,6 +69,10 @@ impl RunProgress {
     /// Shows the name of a scenario in place of that of the load.
     pub fn set_scenario(&self, name: &str) {
         name.clone_into(&mut self.state().phase);
+    }
+
+    pub fn set_time_left(&self, time: Duration) {
+        self.state().expected_end = Some(self.began.elapsed() + time);
     }
 
     pub fn set_total(&self, parts: usize) {
@@ -143,10 +150,14 @@ impl ProgressState {
         let rate = |now: u64, before: u64| (now.saturating_sub(before)) as f64 / since;
         let before = std::mem::replace(&mut self.shown_counts, counts);
         self.shown = elapsed;
-        let place = match self.done {
+        let mut place = match self.done {
             Some((done, of)) => format!("{} {done} of {of}", self.phase),
             None => self.phase.clone(),
         };
+        if let Some(end) = self.expected_end {
+            let seconds = end.saturating_sub(elapsed).as_secs().max(1);
+            place += &format!(", about {seconds} s left");
+        }
         let faults = if self.open_faults.is_empty() {
             "no fault".to_owned()
         } else {
@@ -173,6 +184,8 @@ mod tests {
         progress.set_total(1000);
         (0..250).for_each(|_| progress.advance());
         assert!(line().contains("final reads 250 of 1000  "));
+        progress.state().expected_end = Some(Duration::from_secs(90));
+        assert!(line().contains("of 1000, about 90 s left  "));
         progress.set_phase(Phase::Digests);
         assert!(line().contains("  digests  "));
     }

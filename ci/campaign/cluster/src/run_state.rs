@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use anyhow::Context;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
+use tokio::task::JoinSet;
 use tribunal_histories::{Header, Kind, Recorder, Value, recorder};
 use tribunal_nemesis::{Edge, Node, Notice, node_name};
 use tribunal_plan::Plan;
@@ -52,6 +53,8 @@ pub struct RunState {
     pub entry: &'static WorkloadInfo,
     pub gate: Arc<ClientGate>,
     pub outputs: OutputWatch,
+    /// Clients besides the workers. Their last operations may end only after the heal.
+    pub side_clients: Mutex<JoinSet<anyhow::Result<()>>>,
     padding: Option<Arc<Padding>>,
     has_failed_test: AtomicBool,
     /// Set when eventual reads have had all their time.
@@ -115,6 +118,7 @@ impl RunState {
             progress: Arc::clone(progress),
             entry: load.workload,
             gate: Arc::default(),
+            side_clients: Mutex::default(),
             outputs,
             padding: Padding::new(load.sizes, plan.seed).map(Arc::new),
             has_failed_test: AtomicBool::new(false),
@@ -235,7 +239,7 @@ impl RunState {
         let completion = answered.unwrap_or_else(|_| {
             Completion::Info(format!("the client gave no response within {limit:?}"))
         });
-        self.complete(operation, client.node(), &completion)?;
+        self.complete(operation, client.answered_by(), &completion)?;
         Ok(completion)
     }
 

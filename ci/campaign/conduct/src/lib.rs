@@ -11,7 +11,7 @@
 //!
 //! | module | holds |
 //! |---|---|
-//! | [`pressure`], [`edges`], [`load`], [`scenarios`], [`overtime`], [`minority_loss`] | the phases until everything is healed |
+//! | [`pressure`], [`edges`], [`load`], [`scenarios`], [`overtime`], [`minority_loss`], [`shard_writes`] | the phases until everything is healed |
 //! | [`on_demand`] | in their place, for `tribunal up`: faults that the user asks for |
 //! | [`after_heal`], [`convergence`], [`final_reads`], [`settling`], [`digests`], [`printed_states`] | the phases after that |
 //! | [`own_tests`], [`jobs`] | the user's tests, and the wait for jobs, in all phases |
@@ -42,6 +42,7 @@ mod pressure;
 mod printed_states;
 mod scenarios;
 pub mod settling;
+mod shard_writes;
 #[cfg(test)]
 mod testing;
 

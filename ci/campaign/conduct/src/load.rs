@@ -21,7 +21,7 @@ use super::overtime::RunningLoad;
 use super::scenarios::ScenarioRun;
 use super::scenarios::journal::FaultJournal;
 use super::scenarios::tally::ScenarioTally;
-use super::{Conductor, flood, in_doubt, leaders, pressure};
+use super::{Conductor, flood, in_doubt, leaders, pressure, shard_writes};
 
 const PACE_STREAM: u64 = 0x7061_6365;
 
@@ -60,12 +60,14 @@ impl Conductor<'_> {
         let journal = self
             .run_minority_down(journal, &tasks.nemesis, interrupt)
             .await?;
+        shard_writes::finish(&live.run).await?;
         (self.schedule, self.course.rounds) = journal.finish(&tasks.nemesis, self.folder)?;
 
         if let Ok(error) = tasks.errors.try_recv() {
             return Err(error);
         }
         self.course.faults = tasks.nemesis.reports();
+        self.course.missed_essentials = tally.find_missed_essentials(&self.plan);
         self.course.scenarios = tally.into_reports(&self.plan, &self.course);
         Ok(())
     }

@@ -1,18 +1,20 @@
 //! Checks that the other nodes serve while a few stay broken. Healing everything first would hide the
 //! effect of a permanent fault.
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 use tribunal_cluster::run_state::RunState;
 use tribunal_cluster::workers::{LoadPace, Workers};
-use tribunal_nemesis::node_name;
 use tribunal_nemesis::schedule::LastFault;
+use tribunal_nemesis::{Node, node_name};
 use tribunal_record::course::MinorityLoss;
 use tribunal_report::phase::Phase;
 use tribunal_scripts::player::Miss;
 
 use crate::overtime::RunningLoad;
+use crate::shard_writes::ShardWrites;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -78,7 +80,10 @@ impl SurvivorWatch {
         let began = run.recorder.started().elapsed();
         // At least ten election timeouts.
         let limit = plan.recovery_limit().max(5 * plan.system.blocked_after());
-        let missing = await_answers(run, &indices, &operations, limit).await;
+        let mut missing = await_answers(run, &indices, &operations, limit).await;
+        if missing.is_empty() {
+            missing.extend(await_shards(run, last.nodes(), limit).await);
+        }
         self.workers.iter_mut().for_each(|it| it.stop());
 
         let why = missing.join(", ");
@@ -123,6 +128,20 @@ async fn await_answers(
         sleep(POLL_INTERVAL).await;
         awake += polled.elapsed().min(2 * POLL_INTERVAL);
     }
+}
+
+/// Waits until every shard has taken a write. Describes one that has not at the limit.
+async fn await_shards(run: &Arc<RunState>, away: &[Node], limit: Duration) -> Option<String> {
+    // If no write has ever worked, this fault is not to blame.
+    if !run.write_outcomes().is_any_acknowledged {
+        return None;
+    }
+    let mut writes = ShardWrites::start(run, away);
+    let _ = timeout(limit, writes.await_all()).await;
+    Some(format!(
+        "no write to key {} took effect",
+        writes.first_unwritten()?
+    ))
 }
 
 #[cfg(test)]

@@ -8,15 +8,18 @@
 //! | `generated`, `casting` | the usual scenarios, and what their scripts get to know |
 //! | `listed`, `timed`, `make_up` | the scripts of a file, of a schedule, and for faults that tested too little |
 //! | `stage` | the load as the player sees it |
+//! | `failover`, `leader_claims` | the wait until other nodes have taken over |
 //! | `health` | the check that the system works again |
 //! | `time_budget`, `failover_limits` | which attempts there is time for, and how long they wait |
 //! | `journal`, `tally` | the scripts and faults as they were played, and the result of each scenario |
 
 mod casting;
+mod failover;
 mod failover_limits;
 mod generated;
 mod health;
 pub mod journal;
+mod leader_claims;
 mod listed;
 mod make_up;
 mod stage;
@@ -27,6 +30,7 @@ mod timed;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::time::sleep;
 use tribunal_nemesis::nemesis::HeldFault;
 use tribunal_record::course::Breakdown;
@@ -34,9 +38,11 @@ use tribunal_scripts::Script;
 use tribunal_scripts::player::{self, Miss, MissedStep, NodeOrder, Stage};
 use tribunal_scripts::scenarios::{Attempt, Layout, Rank};
 
+use self::failover::Takeover;
 use self::failover_limits::FailoverLimits;
 use self::health::{Depth, Health};
 use self::journal::FaultJournal;
+use self::leader_claims::LeaderClaims;
 use self::tally::ScenarioTally;
 use self::time_budget::TimeBudget;
 use super::minority_loss::SurvivorWatch;
@@ -59,6 +65,8 @@ pub struct ScenarioRun<'a> {
     /// The time of the schedule at which the current round began, and its faults by id.
     round_began: Duration,
     handles: BTreeMap<u64, HeldFault>,
+    seen: RoundSightings,
+    leaders: Mutex<LeaderClaims>,
     layout: Layout,
     health: Health<'a>,
     budget: TimeBudget,
@@ -67,6 +75,13 @@ pub struct ScenarioRun<'a> {
     unused: Vec<Attempt>,
     /// The place of the next fault within a test suite, from 0 to 1.
     suite_offset: f64,
+}
+
+/// The results of the waits of the current round.
+#[derive(Default)]
+struct RoundSightings {
+    has_write_traffic: bool,
+    takeover: Option<Takeover>,
 }
 
 impl<'a> ScenarioRun<'a> {
@@ -83,6 +98,8 @@ impl<'a> ScenarioRun<'a> {
             unreached: None,
             round_began: Duration::ZERO,
             handles: BTreeMap::new(),
+            seen: RoundSightings::default(),
+            leaders: Mutex::default(),
             failovers: FailoverLimits::default(),
             unused: Vec::new(),
             journal,
@@ -148,6 +165,8 @@ impl<'a> ScenarioRun<'a> {
         has_traffic: bool,
     ) -> anyhow::Result<Result<(), MissedStep>> {
         self.handles.clear();
+        self.seen = RoundSightings::default();
+        self.leaders.lock().begin_round();
         self.round_began = self.journal.now();
         if let Some(index) = index {
             let round = self.journal.begin_round(script, index);

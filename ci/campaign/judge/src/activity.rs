@@ -5,6 +5,7 @@ use tribunal_plan::Plan;
 use tribunal_plan::load::LoadPlan;
 use tribunal_plan::types::List;
 use tribunal_record::course::{Course, MissedReads, Settlement};
+use tribunal_record::fault_times::fault_before;
 use tribunal_record::meter::LoadMeter;
 use tribunal_record::{RunRecord, untested};
 use tribunal_report::failure::{Failure, FailureKind};
@@ -13,7 +14,7 @@ use tribunal_terminal::output::joined;
 use tribunal_terminal::units::{HumanTime, plural};
 
 use super::liveness::does_any_serve;
-use super::{outages, thin, user_orders};
+use super::{circumstances, outages, thin, user_orders};
 
 pub fn check(plan: &Plan, record: &RunRecord) -> Check {
     let (course, meter) = (&record.course, &record.clients.meter);
@@ -23,6 +24,13 @@ pub fn check(plan: &Plan, record: &RunRecord) -> Check {
     let mut about = format!("{effective} of {all} faults took effect");
     if plan.has_clients() {
         about.insert_str(0, &format!("{ok} operations and "));
+    }
+
+    // Nothing can take effect in a cluster that has never served.
+    if let Some(why) = &course.never_served
+        && !course.interrupted
+    {
+        return Check::unknown("activity", about, FailureKind::NeverServed.because(why));
     }
 
     // It comes first, because other reasons may follow from it.
@@ -107,10 +115,13 @@ fn why_incomplete(plan: &Plan, record: &RunRecord) -> Vec<Failure> {
         reasons.push(FailureKind::NotHealed.because(format!("not healed: {fault}")));
     }
     if let Some(breakdown) = &course.breakdown {
-        reasons.push(FailureKind::NoRecovery.because(format!(
-            "{}, so no more faults followed",
-            breakdown.describe()
-        )));
+        let mut why = breakdown.describe();
+        if let Some(fault) = fault_before(&course.faults, breakdown.time.start) {
+            why += &format!(" ({})", circumstances::describe(fault));
+        }
+        reasons.push(FailureKind::NoRecovery.because(why + ", so no more faults followed"));
+    } else if let Some(why) = &course.missed_essentials {
+        reasons.push(FailureKind::UnreachedStep.because(why));
     }
     if let Settlement::Shrinking { keys, time } = course.settlement
         && plan.load.workload.has_jobs()
@@ -156,9 +167,6 @@ fn why_no_effect(kind: FaultKind, faults: &[FaultReport]) -> Option<Failure> {
 }
 
 fn why_unsettled(course: &Course, nodes: u8) -> Option<Failure> {
-    if let Some(why) = &course.never_served {
-        return Some(FailureKind::NeverServed.because(why));
-    }
     if course.recovered.is_none() && !course.stopped {
         let mut why = "the cluster did not serve again in time after the heal".to_owned();
         // Otherwise the check of liveness shows the log.

@@ -9,7 +9,7 @@ use tribunal_nemesis::schedule::{
 };
 use tribunal_nemesis::{FaultKind, Node, Role, ServiceEdge};
 use tribunal_report::files::{CAMPAIGN, SCHEDULE};
-use tribunal_scripts::scenarios::Obstacle;
+use tribunal_scripts::scenarios::{Obstacle, ServiceLayout};
 use tribunal_terminal::exit::usage;
 use tribunal_terminal::units::Time;
 use tribunal_workload::Judge;
@@ -87,6 +87,12 @@ impl Plan {
         };
         self.check_survivors_are_judged()?;
         Ok(last)
+    }
+
+    /// Whether the system promises to serve without any one node of a service, and the run can tell.
+    pub fn promises_failover_of(&self, service: &ServiceLayout) -> bool {
+        let can_spare = |node: &Node| self.system.serves_without(&[*node]);
+        service.nodes.iter().all(can_spare) && self.check_survivors_are_judged().is_ok()
     }
 
     pub(crate) fn check_survivors_are_judged(&self) -> Result<(), Obstacle> {

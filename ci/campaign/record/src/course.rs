@@ -31,6 +31,8 @@ pub struct Course {
     pub rounds: Vec<RoundReport>,
     /// The reason why a script of the plan has not had its rounds.
     pub unreached: Option<String>,
+    /// Describes a crash or a promised failover that the run should have reached.
+    pub missed_essentials: Option<String>,
     /// The time of the history at which a check during the load first saw a violation.
     pub violation_seen: Option<Duration>,
     /// Set if the system did not work again after a scenario, which ended the load.
@@ -145,7 +147,7 @@ impl Breakdown {
             Symptom::StalledWork => "eventual reads stayed wrong",
             Symptom::StalledJobs => "no job ran",
             Symptom::DivergedReplicas => "replicas stayed different",
-            Symptom::NoFailover => "the remaining nodes acknowledged no write",
+            Symptom::NoFailover => "writes stalled at the remaining nodes",
         };
         let time = HumanTime(length(&self.time));
         match &self.after {

@@ -557,6 +557,11 @@ pub trait Client: Send {
 
     /// The last node that it contacted, for the history.
     fn node(&self) -> NodeNumber;
+
+    /// The node that gave the last response, if a client follows redirects without moving there.
+    fn answered_by(&self) -> NodeNumber {
+        self.node()
+    }
 }
 
 /// An error from a request to a node.

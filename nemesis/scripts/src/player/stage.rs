@@ -74,7 +74,10 @@ pub trait Stage {
     /// Returns whether the operations from now on have reached a goal in time.
     async fn await_goal(&self, goal: Goal, away: &[Node], limit: Duration) -> bool;
 
-    /// `only_fault` is set if the round has had no other one.
+    /// Waits until one of these nodes has a part in a write.
+    async fn await_write_traffic(&mut self, nodes: &[Node], limit: Duration) -> Result<(), Miss>;
+
+    /// `only_fault` is set if no other one waits for its heal.
     async fn await_failover(
         &mut self,
         wait: &Wait,

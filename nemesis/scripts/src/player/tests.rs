@@ -129,6 +129,10 @@ impl Stage for FakeStage {
         has_majority
     }
 
+    async fn await_write_traffic(&mut self, _: &[Node], _: Duration) -> Result<(), Miss> {
+        Ok(())
+    }
+
     async fn await_failover(
         &mut self,
         _: &Wait,

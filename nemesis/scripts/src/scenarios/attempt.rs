@@ -13,6 +13,10 @@ pub(super) const SMALL_CLUSTER: usize = 3;
 /// The order of attempts. If time runs out, the last ones are left out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Rank {
+    /// The first turn of `crash` or `failover` at a service.
+    Essential,
+    /// The first turn of any other scenario.
+    First,
     /// The plainest form of a scenario.
     Basic,
     Further,
@@ -22,6 +26,25 @@ pub enum Rank {
     Closing,
     /// After that, and without any more requests.
     Last,
+}
+
+/// Something that a turn is meant to bring about, and cannot force.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Evidence {
+    /// An `await write-traffic` was met. A turn does not count without that.
+    WriteTraffic,
+    Timeout,
+    RareCall,
+}
+
+impl Evidence {
+    pub fn describe_lack(self) -> &'static str {
+        match self {
+            Evidence::WriteTraffic => "no write was under way at the node",
+            Evidence::Timeout => "no caller timed out",
+            Evidence::RareCall => "no rare call was seen",
+        }
+    }
 }
 
 /// A scenario at one place.
@@ -36,6 +59,7 @@ pub struct Attempt {
     /// The script runs at least so often, and then again until so much time has passed.
     pub turns: usize,
     pub repeats_for: Duration,
+    pub evidence: Option<Evidence>,
     /// No steps mean that there is nothing more to try.
     pub script: fn(&mut ScriptWriter<'_>),
 }
@@ -54,6 +78,7 @@ impl Attempt {
             kind,
             turns: 1,
             repeats_for: Duration::ZERO,
+            evidence: None,
             script,
         }
     }

@@ -7,7 +7,7 @@ use tribunal_nemesis::FaultKind::{Kill, PowerLoss};
 use tribunal_nemesis::{DiskError, FaultKind, FileAction};
 
 use super::writer::CALLS_UNTIL_BUSY;
-use super::{Attempt, Layout, Obstacle, Rank, Scenario, ScriptWriter, ServiceLayout};
+use super::{Attempt, Evidence, Layout, Obstacle, Rank, Scenario, ScriptWriter, ServiceLayout};
 
 pub const SCENARIO: Scenario = Scenario {
     name: "crash",
@@ -16,6 +16,9 @@ pub const SCENARIO: Scenario = Scenario {
 
 /// A small server crashes about five times in this time.
 const REPEATS_FOR: Duration = Duration::from_millis(1500);
+
+/// Even a worker that polls gets work in this time.
+const TRAFFIC_WITHIN: &str = "1s";
 
 /// Long enough for a caller to notice that its dependency is gone, and to answer its own clients.
 const NOTICE: &str = "60ms";
@@ -84,14 +87,31 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
             attempts.push(attempt.repeated_for(ERRORS_REPEAT_FOR));
         }
     }
+
+    if layout.node_count() > 1 {
+        for attempt in &mut attempts {
+            attempt.evidence = Some(Evidence::WriteTraffic);
+        }
+    }
     layout.require_any(attempts, Kill)
 }
 
 fn crash(script: &mut ScriptWriter<'_>) {
     let victim = script.name_victim();
     let sync = script.rng.random_range(1..=4);
-    steps!(script, "await open-write");
+    await_write_at(script, &victim);
     script.crash(script.attempt.kind, &victim, sync);
+}
+
+/// Nodes that no write reaches crash all the same, because they must come back.
+fn await_write_at(script: &mut ScriptWriter<'_>, nodes: &str) {
+    steps!(script, "await open-write");
+    if script.attempt.evidence.is_some() {
+        steps!(
+            script,
+            "await write-traffic at {nodes} --within {TRAFFIC_WITHIN} --optional"
+        );
+    }
 }
 
 /// One write fails, or all syncs do. A store that ignores the error still serves from its memory, so the
@@ -143,8 +163,9 @@ fn stay_down(script: &mut ScriptWriter<'_>) {
 
 /// No node is left that remembers what the others have acknowledged too early.
 fn crash_together(script: &mut ScriptWriter<'_>) {
-    steps!(script, "await open-write");
-    script.crash(script.attempt.kind, script.all_of(script.service()), 1);
+    let all = script.all_of(script.service());
+    await_write_at(script, all);
+    script.crash(script.attempt.kind, all, 1);
 }
 
 /// The callers crash while they owe a message to a dependency that is down. Only their disks remember it.
@@ -166,9 +187,9 @@ fn crash_with_callers(script: &mut ScriptWriter<'_>) {
         let ordinal = script.rng.random_range(1..=CALLS_UNTIL_BUSY);
         trigger = format!("--after write:{ordinal}");
     }
+    await_write_at(script, &victim);
     steps!(
         script,
-        "await open-write",
         "kill {victim} {trigger}",
         "hold {NOTICE}",
         "kill {callers}"

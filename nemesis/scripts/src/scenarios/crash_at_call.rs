@@ -9,7 +9,7 @@ use tribunal_nemesis::FaultKind::{Kill, PowerLoss};
 use tribunal_nemesis::FileAction::{self, Create, Delete, Rename, Write};
 
 use super::writer::POWER_OFF;
-use super::{Attempt, Layout, Obstacle, Rank, Scenario, ScriptWriter};
+use super::{Attempt, Evidence, Layout, Obstacle, Rank, Scenario, ScriptWriter};
 use crate::step::quote;
 
 pub const SCENARIO: Scenario = Scenario {
@@ -38,11 +38,7 @@ const AT_RARE_CALLS: [(FileAction, Option<u64>); 8] = [
 ];
 
 fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
-    let nodes = layout
-        .services
-        .iter()
-        .map(|it| it.nodes.len() as u32)
-        .sum::<u32>();
+    let nodes = layout.node_count() as u32;
 
     let mut attempts = Vec::new();
     for (position, service) in layout.services.iter().enumerate() {
@@ -51,7 +47,10 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
         }
         let attempt = |rank, script| Attempt::new(rank, position, PowerLoss, script);
         attempts.push(attempt(Rank::Basic, tear_write).repeated_for(TEARS_FOR / nodes));
-        attempts.push(attempt(Rank::Further, at_rare_call).repeated_for(AIMS_FOR / nodes));
+        attempts.push(Attempt {
+            evidence: Some(Evidence::RareCall),
+            ..attempt(Rank::Further, at_rare_call).repeated_for(AIMS_FOR / nodes)
+        });
         if service.allows(Kill, 1) {
             attempts.push(attempt(Rank::Further, in_recovery));
         }

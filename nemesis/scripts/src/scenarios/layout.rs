@@ -76,6 +76,10 @@ impl Layout {
         self.services.len() > 1
     }
 
+    pub fn node_count(&self) -> usize {
+        self.services.iter().map(|it| it.nodes.len()).sum()
+    }
+
     /// The position of the service with the last of these nodes; without any, of the first service.
     pub fn service_of(&self, nodes: &[Node]) -> usize {
         let has_last =

@@ -6,7 +6,7 @@ use tribunal_nemesis::FileAction;
 
 use super::connections::TRAFFIC_WITHIN;
 use super::writer::CALLS_UNTIL_BUSY;
-use super::{Attempt, Layout, Obstacle, Rank, Scenario, ScriptWriter};
+use super::{Attempt, Evidence, Layout, Obstacle, Rank, Scenario, ScriptWriter};
 
 pub const SCENARIO: Scenario = Scenario {
     name: "stall",
@@ -54,6 +54,10 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
             edge: Some(edge.targets.clone()),
             ..Attempt::new(Rank::Further, edge.service, ClientCut, stall_edge)
         });
+    }
+
+    for attempt in &mut attempts {
+        attempt.evidence = Some(Evidence::Timeout);
     }
     layout.require_any(attempts, Pause)
 }

@@ -9,16 +9,20 @@ use rand::seq::SliceRandom;
 use tokio::time::{Instant, sleep};
 use tribunal_nemesis::links::Link;
 use tribunal_nemesis::schedule::{ScheduledFault, Targets, stream};
-use tribunal_nemesis::{Cluster, FILE_KIND_PREFIX};
+use tribunal_nemesis::{Cluster, FILE_KIND_PREFIX, Node};
 use tribunal_record::fault_times::fault_window;
 use tribunal_report::phase::Phase;
 use tribunal_scripts::Step;
+use tribunal_scripts::observations::Goal;
 use tribunal_scripts::player::{NodeOrder, await_leader};
 use tribunal_scripts::scenarios::{Attempt, FileCall, ScriptWriter, ServiceLayout};
 
 use super::ScenarioRun;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
+
+/// The shortest sleep of tokio. A fault must follow the data before its node is done with them.
+const FORWARDING_TIME: Duration = Duration::from_millis(1);
 
 /// Clients rest after a failure. By then they are all back.
 const CALM_MS: Range<u64> = 60..160;
@@ -195,19 +199,44 @@ impl ScenarioRun<'_> {
         true
     }
 
+    /// Waits until a client writes to one of these nodes, or they get data while a write is under way.
+    pub(super) async fn await_part_in_write(&self, nodes: &[Node]) {
+        let (run, live) = (self.load.run(), self.load.live);
+        let mut senders = live.nodes();
+        senders.extend(live.network().clients());
+
+        loop {
+            run.await_goal(Goal::OpenWrite(None), &[], Duration::MAX)
+                .await;
+            let seen = run.observations();
+            if nodes
+                .iter()
+                .any(|it| seen.has_reached(Goal::OpenWrite(Some(*it)), &[]))
+            {
+                return;
+            }
+
+            let before = self.bytes_between(&senders, nodes);
+            sleep(FORWARDING_TIME).await;
+            if self.bytes_between(&senders, nodes) > before {
+                return;
+            }
+        }
+    }
+
     fn bytes_from_clients(&self) -> Option<u64> {
+        let clients = self.load.live.network().clients()?;
+        Some(self.bytes_between(&[clients], &self.load.live.nodes()))
+    }
+
+    fn bytes_between(&self, senders: &[Node], receivers: &[Node]) -> u64 {
         let network = self.load.live.network();
-        let from = network.clients()?;
-        let links = self
-            .load
-            .live
-            .nodes()
-            .into_iter()
-            .map(|to| Link { from, to });
-        Some(
-            links
-                .map(|link| network.counters(link).bytes_forwarded)
-                .sum(),
-        )
+        let mut bytes = 0;
+        for &from in senders {
+            for &to in receivers.iter().filter(|to| **to != from) {
+                bytes += network.counters(Link { from, to }).bytes_forwarded;
+            }
+        }
+        bytes
     }
 }

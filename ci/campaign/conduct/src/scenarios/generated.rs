@@ -1,25 +1,21 @@
 //! Lets the usual scenarios write their scripts, and plays each at once.
 //!
 //! ```text
-//!   ┌─> basic attempts ── random faults ── further ones ── spare ones ─┬── everything restarts
-//!   └───────────────────────── while time is left ─────────────────────┘
+//!   ┌─> crash, failover ── a turn of each other ── random faults ── the rest ─┬── everything restarts
+//!   └──────────────────────────── while time is left ─────────────────────────┘
 //! ```
 
 use tokio::time::Instant;
 use tribunal_nemesis::FaultKind;
 use tribunal_scripts::Script;
 use tribunal_scripts::player::{Miss, Stage};
-use tribunal_scripts::scenarios::{Attempt, RANDOM, Rank, plan_round};
+use tribunal_scripts::scenarios::{
+    Attempt, ESSENTIAL, Evidence, FAILOVER, PlannedAttempt, RANDOM, Rank, plan_pass,
+};
 
 use super::ScenarioRun;
+use super::failover::Takeover;
 use super::health::Depth;
-
-/// One attempt of a pass. Its label seeds all its random choices, whatever the others have done.
-struct PlannedAttempt {
-    scenario: &'static str,
-    attempt: Attempt,
-    label: String,
-}
 
 impl ScenarioRun<'_> {
     pub(super) async fn run_generated(&mut self) -> anyhow::Result<()> {
@@ -33,11 +29,13 @@ impl ScenarioRun<'_> {
 
         for pass in 0.. {
             let faults_before = self.journal.len();
-            self.run_ranks(pass, &[Rank::Basic]).await?;
+            self.run_ranks(pass, &[Rank::Essential, Rank::First])
+                .await?;
             if pass > 0 || !is_random_first {
                 self.run_random_pass(pass).await?;
             }
-            self.run_ranks(pass, &[Rank::Further, Rank::Spare]).await?;
+            self.run_ranks(pass, &[Rank::Basic, Rank::Further, Rank::Spare])
+                .await?;
 
             if self.journal.len() == faults_before {
                 break;
@@ -63,23 +61,23 @@ impl ScenarioRun<'_> {
     }
 
     pub(super) async fn run_ranks(&mut self, pass: u64, ranks: &[Rank]) -> anyhow::Result<()> {
-        let all = plan_round(&self.layout, self.load.plan.seed, pass);
-        for (position, (scenario, attempt)) in all.into_iter().enumerate() {
-            if self.is_broken() || !ranks.contains(&attempt.rank) || self.is_unused(&attempt) {
+        let all = plan_pass(&self.layout, self.load.plan.seed, pass);
+        for (position, planned) in all.iter().enumerate() {
+            let attempt = &planned.attempt;
+            if self.is_broken() || !ranks.contains(&attempt.rank) || self.is_unused(attempt) {
                 continue;
             }
 
-            let label = format!("scenarios/{pass}/{position}");
-            let rank = if pass == 0 { attempt.rank } else { Rank::Spare };
-            self.run_attempt(
-                &PlannedAttempt {
-                    scenario,
-                    attempt,
-                    label,
-                },
-                rank,
-            )
-            .await?;
+            let (rank, ahead) = if pass == 0 {
+                (attempt.rank, &all[position..])
+            } else {
+                (Rank::Spare, &[][..])
+            };
+            self.load
+                .run()
+                .progress
+                .set_time_left(self.budget.estimate_rest(ahead));
+            self.run_attempt(planned, rank).await?;
         }
         Ok(())
     }
@@ -90,21 +88,23 @@ impl ScenarioRun<'_> {
         } = planned;
         let (began, faults_before) = (Instant::now(), self.journal.len());
 
-        for turn in 0.. {
+        for turn in planned.first_turn.. {
             let is_repetition = turn >= attempt.turns;
             if self.is_broken() || is_repetition && began.elapsed() >= attempt.repeats_for {
                 break;
             }
 
             let mut result = Err(Miss::NoTime);
-            if self.budget.has_time_for(rank) {
+            let timeouts_before = self.load.run().meter().timeouts;
+            if self.budget.begin_turn(self.urgency(planned, rank, turn)) {
                 result = self.run_turn(planned, turn).await?;
             }
             let is_last = matches!(result, Err(Miss::NoTime | Miss::NotApplicable(_)));
 
             // Nobody was promised a spare attempt, or one more repetition.
             if result.is_ok() || rank != Rank::Spare && !is_repetition {
-                self.tally.add(scenario, result);
+                let has_timeout = self.load.run().meter().timeouts > timeouts_before;
+                self.count_turn(planned, result, has_timeout);
             }
             if is_last {
                 break;
@@ -122,6 +122,64 @@ impl ScenarioRun<'_> {
         Ok(())
     }
 
+    /// The rank by which a turn gets its time. No run should end without an essential scenario, or
+    /// without the first restart.
+    fn urgency(&self, planned: &PlannedAttempt, rank: Rank, turn: usize) -> Rank {
+        let is_needed = match rank {
+            Rank::Basic => {
+                ESSENTIAL.contains(&planned.scenario)
+                    && self
+                        .tally
+                        .is_open(planned.scenario, planned.attempt.service)
+            }
+            Rank::Closing => turn == 0 && self.load.plan.time.can_grow,
+            _ => false,
+        };
+        if is_needed { Rank::First } else { rank }
+    }
+
+    fn count_turn(
+        &mut self,
+        planned: &PlannedAttempt,
+        result: Result<(), Miss>,
+        has_timeout: bool,
+    ) {
+        let attempt = &planned.attempt;
+        let service = &self.layout.services[attempt.service];
+        let turns = self.tally.at(planned.scenario, attempt.service);
+        let seen = std::mem::take(&mut self.seen);
+
+        if planned.scenario == FAILOVER
+            && let Some(takeover) = seen.takeover
+            && result != Err(Miss::NoTime)
+        {
+            if takeover == Takeover::Unnoticed && service.leader.is_none() {
+                turns.add_unnoticed_failover(service.nodes.len());
+            } else {
+                turns.add(Ok(()));
+            }
+            // If no client has asked the old leader afterwards, there still was a failover.
+            if result.is_err() {
+                turns.add(result);
+            }
+            return;
+        }
+
+        match (attempt.evidence, &result) {
+            (None, _) | (_, Err(Miss::NoTime)) => {}
+            (Some(Evidence::WriteTraffic), Ok(())) => {
+                turns.add_evidence(Evidence::WriteTraffic, seen.has_write_traffic);
+                if !seen.has_write_traffic {
+                    return;
+                }
+            }
+            (Some(Evidence::Timeout), Ok(())) => turns.add_evidence(Evidence::Timeout, has_timeout),
+            (Some(Evidence::RareCall), _) => turns.add_evidence(Evidence::RareCall, result.is_ok()),
+            (Some(_), Err(_)) => {}
+        }
+        turns.add(result);
+    }
+
     async fn run_turn(
         &mut self,
         planned: &PlannedAttempt,
@@ -131,6 +189,7 @@ impl ScenarioRun<'_> {
             scenario,
             attempt,
             label,
+            ..
         } = planned;
         let began = Instant::now();
 

@@ -3,19 +3,17 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use tokio::time::Instant;
+use tokio::time::timeout;
 use tribunal_nemesis::nemesis::HeldFault;
 use tribunal_nemesis::schedule::{FaultWindow, Schedule, ScheduledFault};
-use tribunal_nemesis::{Cluster, FaultKind, FaultReport, Node, Outcome};
-use tribunal_record::course::{Breakdown, Symptom};
+use tribunal_nemesis::{FaultKind, FaultReport, Node, Outcome};
 use tribunal_scripts::fault_step::FaultStep;
 use tribunal_scripts::observations::Goal;
 use tribunal_scripts::player::{Miss, Stage};
+use tribunal_scripts::scenarios::Evidence;
 use tribunal_scripts::wait::Wait;
 
 use super::ScenarioRun;
-use super::failover_limits::Failover;
-use super::health::have_writes_stopped;
 
 /// How long a fault with a length waits for its call, or for its nodes.
 const MOMENT_WITHIN: Duration = Duration::from_secs(4);
@@ -41,7 +39,10 @@ impl Stage for ScenarioRun<'_> {
     }
 
     async fn leader_among(&self, nodes: &[Node]) -> Option<Node> {
-        Some(self.load.live.leader_among(nodes).await?.node)
+        let leaders = self.load.live.leaders_among(nodes).await;
+        self.leaders
+            .lock()
+            .choose(self.layout.service_of(nodes), &leaders)
     }
 
     fn allows(&self, faults: Vec<ScheduledFault>) -> bool {
@@ -144,49 +145,27 @@ impl Stage for ScenarioRun<'_> {
         self.load.run().await_goal(goal, away, limit).await
     }
 
+    async fn await_write_traffic(&mut self, nodes: &[Node], limit: Duration) -> Result<(), Miss> {
+        if timeout(limit, self.await_part_in_write(nodes))
+            .await
+            .is_err()
+        {
+            return Err(Miss::Goal(
+                Evidence::WriteTraffic.describe_lack().to_owned(),
+            ));
+        }
+        self.seen.has_write_traffic = true;
+        Ok(())
+    }
+
     async fn await_failover(
         &mut self,
         wait: &Wait,
         away: &[Node],
         only_fault: Option<&ScheduledFault>,
     ) -> Result<(), Miss> {
-        let (goal, began) = (Goal::Writes(1), Instant::now());
-        let service = self.layout.service_of(away);
-        let failover = if wait.is_optional {
-            Failover::Optional(service)
-        } else {
-            Failover::Required(service)
-        };
-        let usual = self.failovers.limit(failover, self.load.plan, &self.layout);
-        let wanted = wait.within.unwrap_or(usual);
-        let mut limit = wanted;
-        if self.load.plan.faults.is_drawn() {
-            limit = limit.min(self.budget.end().saturating_duration_since(began));
-        }
-
-        if self.await_goal(goal, away, limit).await {
-            self.failovers.add_success(began.elapsed());
-            return Ok(());
-        }
-        if limit < wanted {
-            return Err(Miss::NoTime);
-        }
-
-        // After several faults, another node may still have been starting.
-        self.failovers.add_miss(failover);
-        if let Some(fault) = only_fault
-            && !wait.is_optional
-            && limit >= usual
-            && have_writes_stopped(self.load.run(), away)
-        {
-            self.refer_to_minority_down(fault, limit);
-        }
-
-        let why = goal.describe_miss(away);
-        Err(match self.layout.services[service].leader {
-            None if self.load.plan.faults.is_drawn() => Miss::AtLeader(why),
-            _ => Miss::Goal(why),
-        })
+        self.seen.takeover = Some(self.await_takeover(wait, away, only_fault).await?);
+        Ok(())
     }
 
     async fn await_survivors(&mut self, fault: &ScheduledFault) -> Result<(), Miss> {
@@ -195,25 +174,6 @@ impl Stage for ScenarioRun<'_> {
         match last.or_else(|| self.load.plan.promised_survival(fault)) {
             Some(last) => self.survivors.await_service(self.load, last).await,
             None => Err(Miss::NotApplicable("needs nodes that it can spare")),
-        }
-    }
-}
-
-impl ScenarioRun<'_> {
-    /// If the system has promised this failover, `minority-down` takes the same nodes away once more,
-    /// and judges it.
-    fn refer_to_minority_down(&mut self, fault: &ScheduledFault, waited: Duration) {
-        let (plan, schedule) = (self.load.plan, &mut self.journal.schedule);
-        if let Some(last) = plan.promised_survival(fault)
-            && (schedule.last.is_some() || plan.faults.playlist.is_some())
-        {
-            schedule.last = Some(last);
-            let now = self.load.run().recorder.started().elapsed();
-            self.breakdown = Some(Breakdown {
-                after: None,
-                symptom: Symptom::NoFailover,
-                time: now.saturating_sub(waited)..now,
-            });
         }
     }
 }

@@ -1,55 +1,159 @@
-//! The result of each scenario, from the turns that it has had.
+//! The result of each scenario, from the turns that it has had at each service.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use tribunal_plan::Plan;
 use tribunal_plan::scenarios::OnlyRandom;
 use tribunal_record::course::Course;
-use tribunal_report::scenarios::{ScenarioReport, ScenarioResult};
+use tribunal_report::scenarios::{ScenarioReport, ScenarioResult, describe_unreached};
 use tribunal_scripts::player::Miss;
-use tribunal_scripts::scenarios::{LAST_JOBS, MINORITY_DOWN, RANDOM, SCRIPTED};
+use tribunal_scripts::scenarios::{
+    CRASH, ESSENTIAL, Evidence, FAILOVER, LAST_JOBS, Layout, MINORITY_DOWN, RANDOM, RESTART_ALL,
+    SCRIPTED,
+};
 
 const ENDED_EARLY: &str = "the run ended early";
 
+/// By scenario, and then by the position of a service. A script of the whole system has none.
 #[derive(Default)]
-pub struct ScenarioTally(BTreeMap<String, Turns>);
+pub struct ScenarioTally(BTreeMap<String, BTreeMap<Option<usize>, Turns>>);
 
-#[derive(Clone, Default)]
-struct Turns {
+#[derive(Default)]
+pub struct Turns {
     reached: u64,
+    /// The nodes that were away without anybody noticing, as long as others have yet to go.
+    unnoticed: usize,
     miss_at_leader: Option<String>,
     first_miss: Option<String>,
     not_applicable: Option<String>,
+    wanted_evidence: Option<Evidence>,
+    has_evidence: bool,
 }
 
-impl ScenarioTally {
-    pub fn add(&mut self, scenario: &str, result: Result<(), Miss>) {
-        let turns = self.0.entry(scenario.to_owned()).or_default();
+impl Turns {
+    pub fn add(&mut self, result: Result<(), Miss>) {
         let Err(miss) = result else {
-            turns.reached += 1;
+            self.reached += 1;
             return;
         };
         let reason = match miss {
-            Miss::Goal(_) | Miss::NoTime => &mut turns.first_miss,
-            Miss::AtLeader(_) => &mut turns.miss_at_leader,
-            Miss::NotApplicable(_) => &mut turns.not_applicable,
+            Miss::Goal(_) | Miss::NoTime => &mut self.first_miss,
+            Miss::AtLeader(_) => &mut self.miss_at_leader,
+            Miss::NotApplicable(_) => &mut self.not_applicable,
         };
         reason.get_or_insert(miss.reason().to_owned());
     }
 
+    /// Without a probe, the leader has surely been hit only when each of the nodes has.
+    pub fn add_unnoticed_failover(&mut self, nodes: usize) {
+        self.unnoticed += 1;
+        if self.unnoticed == nodes {
+            self.unnoticed = 0;
+            self.reached += 1;
+        }
+    }
+
+    pub fn add_evidence(&mut self, evidence: Evidence, is_seen: bool) {
+        self.wanted_evidence = Some(evidence);
+        self.has_evidence |= is_seen;
+    }
+
+    fn times(&self) -> u64 {
+        if self.miss_at_leader.is_some() {
+            0
+        } else {
+            self.reached
+        }
+    }
+
+    fn miss(&self) -> Option<&str> {
+        self.miss_at_leader
+            .as_deref()
+            .or(self.first_miss.as_deref())
+    }
+
+    fn is_missed(&self) -> bool {
+        self.times() == 0 && self.miss().is_some()
+    }
+
+    fn report(&self, name: &str) -> ScenarioReport {
+        let mut lack = None;
+        if !self.has_evidence {
+            lack = self.wanted_evidence.map(Evidence::describe_lack);
+        }
+        let (result, reason) = match (self.times(), self.miss(), self.not_applicable.as_deref()) {
+            (1.., miss, _) => (ScenarioResult::Reached, miss.or(lack)),
+            (0, Some(miss), _) => (ScenarioResult::NotReached, Some(miss)),
+            (0, None, Some(why)) => (ScenarioResult::NotTried, Some(why)),
+            (0, None, None) => (ScenarioResult::NotReached, lack.or(Some(ENDED_EARLY))),
+        };
+        ScenarioReport {
+            name: name.to_owned(),
+            result,
+            times: self.times(),
+            reason: reason.map(str::to_owned),
+            services: Vec::new(),
+        }
+    }
+}
+
+impl ScenarioTally {
+    /// Counts a turn that belongs to no single service.
+    pub fn add(&mut self, scenario: &str, result: Result<(), Miss>) {
+        self.turns(scenario, None).add(result);
+    }
+
+    pub fn at(&mut self, scenario: &str, service: usize) -> &mut Turns {
+        // The restarts are those of all services.
+        if scenario == RESTART_ALL {
+            return self.turns(scenario, None);
+        }
+        self.turns(scenario, Some(service))
+    }
+
+    /// Whether a service has yet to reach a scenario, and may do so in another turn.
+    pub fn is_open(&self, scenario: &str, service: usize) -> bool {
+        self.find(scenario, service)
+            .is_none_or(|it| it.reached == 0 && it.miss_at_leader.is_none())
+    }
+
+    /// Describes the crash and the promised failovers that a run has missed, although it had all the
+    /// time that it needed.
+    pub fn find_missed_essentials(&self, plan: &Plan) -> Option<String> {
+        if !plan.faults.has_scripts() || !plan.time.can_grow {
+            return None;
+        }
+
+        let layout = plan.layout();
+        let mut missed = BTreeSet::new();
+        for (position, service) in layout.services.iter().enumerate() {
+            let is_missed = |scenario| self.find(scenario, position).is_some_and(Turns::is_missed);
+            // A service in the background may have ended for good, as a job does.
+            if is_missed(CRASH) && (service.has_clients || !service.callers.is_empty()) {
+                missed.insert(CRASH);
+            }
+            if is_missed(FAILOVER) && plan.promises_failover_of(service) {
+                missed.insert(FAILOVER);
+            }
+        }
+        describe_unreached(&Vec::from_iter(
+            missed.iter().map(|it| self.report(it, &layout)),
+        ))
+    }
+
     /// Empty for a run without faults, or with a schedule from a file.
     pub fn into_reports(mut self, plan: &Plan, course: &Course) -> Vec<ScenarioReport> {
+        let layout = plan.layout();
         if let Some(playlist) = &plan.faults.playlist {
             let mut known = BTreeSet::new();
             let names = playlist.scripts.iter().map(|it| &it.name);
             let distinct = names.filter(|name| known.insert(*name));
-            return distinct.map(|name| self.report(name)).collect();
+            return distinct.map(|name| self.report(name, &layout)).collect();
         }
         if !plan.faults.is_drawn() || plan.faults.kinds.0.is_empty() {
             return Vec::new();
         }
 
-        let layout = plan.layout();
         for scenario in &SCRIPTED {
             match ((scenario.attempts)(&layout), plan.faults.only_random) {
                 (Err(obstacle), _) => self.rule_out(scenario.name, obstacle),
@@ -83,35 +187,45 @@ impl ScenarioTally {
             .map(|it| it.name)
             .filter(|name| layout.has_jobs || *name != LAST_JOBS)
             .chain([RANDOM, MINORITY_DOWN]);
-        names.map(|name| self.report(name)).collect()
+        names.map(|name| self.report(name, &layout)).collect()
     }
 
     fn rule_out(&mut self, scenario: &str, why: impl ToString) {
+        self.turns(scenario, None).not_applicable = Some(why.to_string());
+    }
+
+    fn turns(&mut self, scenario: &str, service: Option<usize>) -> &mut Turns {
         self.0
             .entry(scenario.to_owned())
             .or_default()
-            .not_applicable = Some(why.to_string());
+            .entry(service)
+            .or_default()
     }
 
-    fn report(&self, name: &str) -> ScenarioReport {
-        let mut turns = self.0.get(name).cloned().unwrap_or_default();
-        if turns.miss_at_leader.is_some() {
-            turns.reached = 0;
-            turns.first_miss = turns.miss_at_leader;
+    fn find(&self, scenario: &str, service: usize) -> Option<&Turns> {
+        self.0.get(scenario)?.get(&Some(service))
+    }
+
+    fn report(&self, name: &str, layout: &Layout) -> ScenarioReport {
+        let Some(all) = self.0.get(name) else {
+            return Turns::default().report(name);
+        };
+
+        let mut services = Vec::new();
+        for (service, turns) in all {
+            match service {
+                Some(position) if layout.is_composed() => {
+                    services.push(turns.report(&layout.services[*position].name))
+                }
+                _ => return turns.report(name),
+            }
         }
 
-        let (result, reason) = match (turns.reached, turns.first_miss, turns.not_applicable) {
-            (1.., miss, _) => (ScenarioResult::Reached, miss),
-            (0, Some(miss), _) => (ScenarioResult::NotReached, Some(miss)),
-            (0, None, Some(why)) => (ScenarioResult::NotTried, Some(why)),
-            (0, None, None) => (ScenarioResult::NotReached, Some(ENDED_EARLY.to_owned())),
-        };
-        ScenarioReport {
-            name: name.to_owned(),
-            result,
-            times: turns.reached,
-            reason,
+        let mut report = ScenarioReport::of_services(name, services);
+        if ESSENTIAL.contains(&name) && all.values().any(Turns::is_missed) {
+            report.result = ScenarioResult::NotReached;
         }
+        report
     }
 }
 
@@ -124,8 +238,8 @@ pub(super) fn require_effect(has_effect: bool) -> Result<(), Miss> {
 
 #[cfg(test)]
 mod tests {
-    use tribunal_plan::testing::planned;
-    use tribunal_report::scenarios::{describe_unreached, summarize};
+    use tribunal_plan::testing::{planned, resolved};
+    use tribunal_report::scenarios::summarize;
 
     use super::*;
 
@@ -160,5 +274,65 @@ mod tests {
             "not reached: failover (nobody took over), stale-node, deposed-leader, stall, restart-all, \
              random, minority-down (the run ended early)"
         );
+    }
+
+    #[test]
+    fn the_failover_of_one_service_does_not_stand_for_another() {
+        let layout = planned("patroni", 1).layout();
+        let mut tally = ScenarioTally::default();
+        tally
+            .at(FAILOVER, 0)
+            .add(Err(Miss::Goal("nobody took over".to_owned())));
+        tally.at(FAILOVER, 1).add(Ok(()));
+
+        let report = tally.report(FAILOVER, &layout);
+        assert_eq!(report.services[1].result, ScenarioResult::Reached);
+        assert_eq!(
+            describe_unreached(&[report]).unwrap(),
+            "not reached: failover (pg: nobody took over)"
+        );
+    }
+
+    #[test]
+    fn a_failover_is_needed_if_it_is_promised_and_the_time_is_open() {
+        let mut tally = ScenarioTally::default();
+        tally
+            .at(FAILOVER, 0)
+            .add(Err(Miss::Goal("nobody took over".to_owned())));
+
+        for (system, time, is_needed) in [
+            ("raft", None, true),
+            ("raft", Some("20s"), false),
+            ("two-phase", None, false),
+        ] {
+            let plan = resolved(serde_json::json!({ "system": system, "time": time })).unwrap();
+            assert_eq!(
+                tally.find_missed_essentials(&plan).is_some(),
+                is_needed,
+                "{system}"
+            );
+        }
+    }
+
+    #[test]
+    fn nodes_that_nobody_has_missed_make_a_failover_only_all_together() {
+        let mut tally = ScenarioTally::default();
+        for _ in 0..3 {
+            assert!(tally.is_open(FAILOVER, 0));
+            tally.at(FAILOVER, 0).add_unnoticed_failover(3);
+        }
+        assert!(!tally.is_open(FAILOVER, 0));
+    }
+
+    #[test]
+    fn evidence_is_missing_until_any_turn_has_had_it() {
+        let mut turns = Turns::default();
+        turns.add(Ok(()));
+        turns.add_evidence(Evidence::Timeout, false);
+        assert_eq!(turns.report("stall").reason.unwrap(), "no caller timed out");
+
+        turns.add_evidence(Evidence::Timeout, true);
+        turns.add_evidence(Evidence::Timeout, false);
+        assert_eq!(turns.report("stall").reason, None);
     }
 }

@@ -4,11 +4,10 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 use tribunal_plan::Plan;
-use tribunal_scripts::scenarios::Rank;
+use tribunal_scripts::scenarios::{PlannedAttempt, Rank};
 
-/// Without `--time`, the first round may last so long. With the start and the final reads of a slow
-/// system, the run then ends within three minutes.
-const FIRST_ROUND_MAX: Duration = Duration::from_secs(110);
+/// Without `--time`, the first pass may last so long. Only the turns that every run must have come later.
+const FIRST_PASS_MAX: Duration = Duration::from_secs(110);
 
 /// The random faults of one round take a tenth of the load, within these limits.
 const RANDOM_MIN: Duration = Duration::from_secs(3);
@@ -25,6 +24,9 @@ pub struct TimeBudget {
     /// Rounds are repeated until then.
     length: Duration,
     limit: Duration,
+    can_grow: bool,
+    /// The rank of the current turn.
+    rank: Rank,
     turns: u32,
     time_of_turns: Duration,
 }
@@ -33,7 +35,7 @@ impl TimeBudget {
     pub fn new(plan: &Plan, began: Instant) -> TimeBudget {
         let length = plan.time.length.0;
         let limit = if plan.time.can_grow {
-            FIRST_ROUND_MAX.max(2 * length)
+            FIRST_PASS_MAX.max(2 * length)
         } else {
             length
         };
@@ -41,14 +43,48 @@ impl TimeBudget {
             began,
             length,
             limit,
+            can_grow: plan.time.can_grow,
+            rank: Rank::Basic,
             turns: 0,
             time_of_turns: Duration::ZERO,
         }
     }
 
     /// No scenario waits for a failover beyond this. One that has begun may use half of the reserve.
-    pub fn end(&self) -> Instant {
-        self.began + self.limit - self.reserve() / 2
+    pub fn time_for_waits(&self) -> Duration {
+        self.end_of_waits().saturating_sub(self.began.elapsed())
+    }
+
+    /// Whether that time has been over for so long.
+    pub fn is_overdue_by(&self, overtime: Duration) -> bool {
+        self.began.elapsed().saturating_sub(overtime) >= self.end_of_waits()
+    }
+
+    fn end_of_waits(&self) -> Duration {
+        if self.is_guaranteed(self.rank) {
+            return Duration::MAX;
+        }
+        self.limit - self.reserve() / 2
+    }
+
+    fn is_guaranteed(&self, rank: Rank) -> bool {
+        self.can_grow && rank <= Rank::First
+    }
+
+    /// The time until the load ends, if these attempts of the first pass are as slow as the earlier ones.
+    pub fn estimate_rest(&self, attempts: &[PlannedAttempt]) -> Duration {
+        let mut end = self.began.elapsed();
+        for planned in attempts {
+            let turns = (planned.attempt.turns - planned.first_turn) as u32;
+            let time = planned.attempt.repeats_for.max(turns * self.mean_turn());
+            match planned.attempt.rank {
+                _ if !self.can_grow => {}
+                Rank::Basic | Rank::Further => end += time.min(self.limit.saturating_sub(end)),
+                Rank::Spare => {}
+                Rank::Essential | Rank::First | Rank::Closing | Rank::Last => end += time,
+            }
+        }
+        end.max(self.length).saturating_sub(self.began.elapsed())
     }
 
     pub fn add_turn(&mut self, time: Duration) {
@@ -56,16 +92,15 @@ impl TimeBudget {
         self.time_of_turns += time;
     }
 
-    pub fn has_time_for(&self, rank: Rank) -> bool {
+    /// Returns whether there is time for it.
+    pub fn begin_turn(&mut self, rank: Rank) -> bool {
+        self.rank = rank;
         !self.time_left_for(rank).is_zero()
     }
 
-    pub fn time_for_random(&self, round: u64) -> Option<Duration> {
-        let left = self.time_left_for(if round == 0 {
-            Rank::Further
-        } else {
-            Rank::Spare
-        });
+    pub fn time_for_random(&mut self, pass: u64) -> Option<Duration> {
+        self.rank = if pass == 0 { Rank::First } else { Rank::Spare };
+        let left = self.time_left_for(self.rank);
         if left < RANDOM_MIN {
             return None;
         }
@@ -74,14 +109,18 @@ impl TimeBudget {
 
     /// The time for the closing restarts. A long suite must not leave its whole time to them.
     fn reserve(&self) -> Duration {
-        let mean_turn = self.time_of_turns / self.turns.max(1);
-        (CLOSING_TURNS * mean_turn).min(self.limit / 4)
+        (CLOSING_TURNS * self.mean_turn()).min(self.limit / 4)
+    }
+
+    fn mean_turn(&self) -> Duration {
+        self.time_of_turns / self.turns.max(1)
     }
 
     fn time_left_for(&self, rank: Rank) -> Duration {
         let reserve = self.reserve();
         let until = match rank {
-            Rank::Basic | Rank::Further => self.limit - reserve,
+            _ if self.is_guaranteed(rank) => Duration::MAX,
+            Rank::Essential | Rank::First | Rank::Basic | Rank::Further => self.limit - reserve,
             Rank::Spare => self.length.saturating_sub(reserve),
             Rank::Closing => self.limit + CLOSING_GRACE,
             Rank::Last => Duration::MAX,
@@ -104,7 +143,7 @@ mod tests {
         let mut budget = TimeBudget::new(&plan, Instant::now());
         budget.add_turn(Duration::from_secs(1));
         sleep(Duration::from_secs(seconds)).await;
-        [Rank::Spare, Rank::Basic, Rank::Closing].map(|rank| budget.has_time_for(rank))
+        [Rank::Spare, Rank::Basic, Rank::Closing].map(|rank| budget.begin_turn(rank))
     }
 
     #[tokio::test(start_paused = true)]
@@ -115,5 +154,18 @@ mod tests {
         assert_eq!(has_time(Some("20s"), 19).await, [false, false, true]);
         assert_eq!(has_time(Some("20s"), 25).await, [false, false, true]);
         assert_eq!(has_time(Some("20s"), 28).await, [false, false, false]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn without_a_time_every_scenario_gets_a_whole_first_turn() {
+        for (time, expected) in [(None, true), (Some("20s"), false)] {
+            let plan = resolved(json!({ "system": "raft", "time": time })).unwrap();
+            let mut budget = TimeBudget::new(&plan, Instant::now());
+            sleep(3 * FIRST_PASS_MAX).await;
+
+            assert_eq!(budget.begin_turn(Rank::First), expected);
+            assert_eq!(budget.time_for_waits() > plan.recovery_limit(), expected);
+            assert_eq!(budget.time_for_random(0).is_some(), expected);
+        }
     }
 }

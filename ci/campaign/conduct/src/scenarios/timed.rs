@@ -9,7 +9,7 @@
 
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 use tribunal_nemesis::schedule::ScheduledFault;
 use tribunal_scripts::player::{self, Miss, Stage};
 use tribunal_scripts::scenarios::RANDOM;
@@ -78,7 +78,7 @@ impl ScenarioRun<'_> {
                     self.check(RANDOM, Depth::BackgroundWork).await?;
                 }
             }
-            if is_drawn && Instant::now() >= self.budget.end() + plan.deadlines.overtime() {
+            if is_drawn && self.budget.is_overdue_by(plan.deadlines.overtime()) {
                 self.tally.add(RANDOM, Err(Miss::NoTime));
                 break;
             }

@@ -59,7 +59,7 @@ fn steps_of(layout: &Layout, attempt: &Attempt, turn: usize) -> Vec<Step> {
 pub fn dry_runs(plan: &Plan) -> Vec<Schedule> {
     let layout = plan.layout();
     let mut schedules = Vec::new();
-    for (_, attempt) in plan_round(&layout, plan.seed, 0) {
+    for PlannedAttempt { attempt, .. } in plan_pass(&layout, plan.seed, 0) {
         for turn in 0..2 {
             let steps = steps_of(&layout, &attempt, turn);
             for step in &steps {
@@ -132,9 +132,9 @@ fn the_seed_fixes_the_order_and_the_restart_comes_last() {
     let layout = planned("raft", 1).layout();
     let order = |seed| {
         Vec::from_iter(
-            plan_round(&layout, seed, 0)
+            plan_pass(&layout, seed, 0)
                 .into_iter()
-                .map(|(name, _)| name),
+                .map(|it| it.scenario),
         )
     };
     assert_eq!(order(1), order(1));
@@ -170,10 +170,10 @@ fn an_election_is_interrupted_only_with_its_line_and_within_the_contract() {
             has_switch: true,
             ..plan.layout()
         };
-        let attempts = plan_round(&layout, 1, 0);
+        let attempts = plan_pass(&layout, 1, 0);
         let scripts = attempts
             .iter()
-            .map(|(_, it)| Script::generated("any", steps_of(&layout, it, 0)));
+            .map(|it| Script::generated("any", steps_of(&layout, &it.attempt, 0)));
         let recorded = plan.with_playlist(Playlist::new(scripts.collect()), None);
         let mut faults = recorded.load_schedule().unwrap().faults.into_iter();
         faults.any(|it| matches!(it.after, Some(TriggerEvent::Log(_))))
@@ -294,7 +294,9 @@ fn the_last_jobs_meet_a_fault_of_the_worker() {
         ..plan.layout()
     };
 
-    let (scenario, attempt) = plan_round(&layout, 1, 0).pop().unwrap();
+    let PlannedAttempt {
+        scenario, attempt, ..
+    } = plan_pass(&layout, 1, 0).pop().unwrap();
     assert_eq!(
         (scenario, &*layout.services[attempt.service].name),
         (LAST_JOBS, "worker")
@@ -351,4 +353,24 @@ fn a_short_file_has_the_same_plan_without_its_defaults() {
     std::fs::write(&file, text).unwrap();
     plan.faults.scenario_file = Some(file.clone());
     assert_eq!(Plan::read_recorded(&file).unwrap(), plan);
+}
+
+#[test]
+fn crash_and_failover_come_first_and_no_scenario_has_two_turns_before_each_has_one() {
+    // Without a probe, several scenarios have a turn for each node.
+    let layout = plan_of(NODE, json!({})).layout();
+    for seed in 0..20 {
+        let mut turns = Vec::new();
+        for planned in plan_pass(&layout, seed, 0) {
+            turns.extend((planned.first_turn..planned.attempt.turns).map(|_| planned.scenario));
+        }
+
+        turns[..2].sort_unstable();
+        turns[2..6].sort_unstable();
+        assert_eq!(
+            turns[..6].join(" "),
+            "crash failover connections deposed-leader stale-node stall"
+        );
+        assert_eq!(turns.iter().filter(|it| **it == FAILOVER).count(), 9);
+    }
 }

@@ -1,0 +1,199 @@
+//! `await failover`: the keys that stalled are written again, or another node takes the role.
+//!
+//! A single write proves neither. It may have gone to another shard, or may not need this service.
+
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+use tribunal_nemesis::schedule::{LastFault, ScheduledFault};
+use tribunal_nemesis::{Node, node_name};
+use tribunal_record::course::{Breakdown, Symptom};
+use tribunal_scripts::observations::Goal;
+use tribunal_scripts::player::{Miss, Stage};
+use tribunal_scripts::wait::Wait;
+use tribunal_terminal::output::joined;
+
+use super::ScenarioRun;
+use super::failover_limits::Failover;
+use super::health::have_writes_stopped;
+use crate::shard_writes::ShardWrites;
+
+/// A probe may start a program for each node.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Writes have stalled if none succeeds for this time, and for that of so many usual operations. A busy
+/// host causes shorter gaps by itself.
+const STALL_MIN: Duration = Duration::from_secs(1);
+const STALL_OPERATIONS: f64 = 20.0;
+
+/// The way in which the remaining nodes have come to serve.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Takeover {
+    Seen,
+    /// Nothing stalled, and no role is known to have moved. The fault may have hit a follower.
+    Unnoticed,
+}
+
+/// The part of a failover that is still missing.
+enum Pending {
+    AnyWrite,
+    Shards(ShardWrites),
+    Successor,
+}
+
+impl ScenarioRun<'_> {
+    pub(super) async fn await_takeover(
+        &mut self,
+        wait: &Wait,
+        away: &[Node],
+        only_fault: Option<&ScheduledFault>,
+    ) -> Result<Takeover, Miss> {
+        let (plan, began) = (self.load.plan, Instant::now());
+        let service = self.layout.service_of(away);
+        let failover = if wait.is_optional {
+            Failover::Optional(service)
+        } else {
+            Failover::Required(service)
+        };
+
+        let usual = self.failovers.limit(failover, plan, &self.layout);
+        let wanted = wait.within.unwrap_or(usual);
+        let mut limit = wanted;
+        if plan.faults.is_drawn() {
+            limit = limit.min(self.budget.time_for_waits());
+        }
+        let mut promise = None;
+        if !wait.is_optional && limit >= usual {
+            promise = only_fault.and_then(|it| plan.promised_survival(it));
+        }
+
+        let mut pending = Pending::AnyWrite;
+        let promise = tokio::select! {
+            takeover = self.watch_takeover(away, &mut pending) => {
+                self.failovers.add_success(began.elapsed());
+                return Ok(takeover);
+            }
+            promise = self.await_deadline(limit, promise) => promise,
+        };
+        if limit < wanted {
+            return Err(Miss::NoTime);
+        }
+
+        self.failovers.add_miss(failover);
+        if let Some(last) = promise
+            && self.is_outage(&pending, away)
+        {
+            self.refer_to_minority_down(last, began.elapsed());
+        } else if self.expects_successor(away) && self.has_successor(away).await {
+            return Ok(Takeover::Seen);
+        }
+
+        let why = pending.describe(away);
+        Err(match self.layout.services[service].leader {
+            None if plan.faults.is_drawn() => Miss::AtLeader(why),
+            _ => Miss::Goal(why),
+        })
+    }
+
+    /// Has no limit of its own. `pending` says how far it has come.
+    async fn watch_takeover(&self, away: &[Node], pending: &mut Pending) -> Takeover {
+        let began = Instant::now();
+        self.await_goal(Goal::Writes(1), away, Duration::MAX).await;
+        let mut longest_gap = began.elapsed();
+
+        *pending = Pending::Shards(ShardWrites::start(self.load.run(), away));
+        if let Pending::Shards(writes) = pending {
+            longest_gap = longest_gap.max(writes.await_all().await);
+        }
+        if self.is_stall(longest_gap) {
+            return Takeover::Seen;
+        }
+        if !self.expects_successor(away) {
+            return Takeover::Unnoticed;
+        }
+
+        *pending = Pending::Successor;
+        while !self.has_successor(away).await {
+            sleep(POLL_INTERVAL).await;
+        }
+        Takeover::Seen
+    }
+
+    /// The time of a promise begins when the nodes of the other faults are back. Returns the promise if
+    /// it has had that time.
+    async fn await_deadline(
+        &self,
+        limit: Duration,
+        promise: Option<LastFault>,
+    ) -> Option<LastFault> {
+        let began = Instant::now();
+        while promise.is_some() && self.handles.values().filter(|it| !it.is_over()).count() > 1 {
+            if began.elapsed() >= limit {
+                return None;
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+        sleep(limit).await;
+        promise
+    }
+
+    /// A test suite has gaps of its own.
+    fn is_stall(&self, gap: Duration) -> bool {
+        let latency = self.load.run().meter().usual_latency().as_secs_f64();
+        let usual = STALL_OPERATIONS * (latency + self.load.plan.load.rate.recip());
+        self.layout.has_workload && gap.saturating_sub(STALL_MIN).as_secs_f64() > usual
+    }
+
+    fn is_outage(&self, pending: &Pending, away: &[Node]) -> bool {
+        match pending {
+            Pending::AnyWrite => have_writes_stopped(self.load.run(), away),
+            Pending::Shards(_) => true,
+            Pending::Successor => false,
+        }
+    }
+
+    fn expects_successor(&self, away: &[Node]) -> bool {
+        self.leaders
+            .lock()
+            .expects_successor(away, &self.peers_of(away))
+    }
+
+    async fn has_successor(&self, away: &[Node]) -> bool {
+        let leaders = self.load.live.leaders_among(&self.peers_of(away)).await;
+        self.leaders
+            .lock()
+            .has_successor(self.layout.service_of(away), &leaders)
+    }
+
+    fn peers_of(&self, away: &[Node]) -> Vec<Node> {
+        let mut nodes = self.layout.services[self.layout.service_of(away)]
+            .nodes
+            .clone();
+        nodes.retain(|node| !away.contains(node));
+        nodes
+    }
+
+    /// Ends the load. `minority-down` takes the same nodes away once more, and judges that.
+    fn refer_to_minority_down(&mut self, last: LastFault, waited: Duration) {
+        self.journal.schedule.last = Some(last);
+        let now = self.load.run().recorder.started().elapsed();
+        self.breakdown = Some(Breakdown {
+            after: None,
+            symptom: Symptom::NoFailover,
+            time: now.saturating_sub(waited)..now,
+        });
+    }
+}
+
+impl Pending {
+    fn describe(&self, away: &[Node]) -> String {
+        let names = joined(away.iter().copied().map(node_name), " and ");
+        match self {
+            Pending::Shards(writes) if let Some(key) = writes.first_unwritten() => {
+                format!("no write to key {key} succeeded without {names}")
+            }
+            Pending::AnyWrite | Pending::Shards(_) => Goal::Writes(1).describe_miss(away),
+            Pending::Successor => format!("no node took the role of {names}"),
+        }
+    }
+}

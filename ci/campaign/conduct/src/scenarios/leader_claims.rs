@@ -1,0 +1,78 @@
+//! The nodes that have said that they lead, and the question whether another has taken such a role.
+
+use std::collections::BTreeMap;
+
+use tribunal_nemesis::{Leader, Node};
+
+#[derive(Default)]
+pub struct LeaderClaims {
+    /// The leaders when this round last named one.
+    named: Vec<Node>,
+    /// Whether the service at a position had several leaders at first. Later, two may claim one role.
+    has_shards: BTreeMap<usize, bool>,
+}
+
+impl LeaderClaims {
+    pub fn begin_round(&mut self) {
+        self.named.clear();
+    }
+
+    /// The leader for a step. Of several in one epoch, that is a successor if there is one.
+    pub fn choose(&mut self, service: usize, leaders: &[Leader]) -> Option<Node> {
+        let chosen = leaders
+            .iter()
+            .max_by_key(|it| (it.epoch, !self.named.contains(&it.node)))?;
+        self.has_shards.entry(service).or_insert(leaders.len() > 1);
+        self.named = leaders.iter().map(|it| it.node).collect();
+        Some(chosen.node)
+    }
+
+    /// Whether a role is vacant without the nodes that are `away`, and one of the `rest` could show
+    /// that it has taken it.
+    pub fn expects_successor(&self, away: &[Node], rest: &[Node]) -> bool {
+        away.iter().any(|it| self.named.contains(it))
+            && rest.iter().any(|it| !self.named.contains(it))
+    }
+
+    /// Whether one of the remaining leaders has the vacant role, and not only that of its own shard.
+    pub fn has_successor(&self, service: usize, leaders: &[Leader]) -> bool {
+        let has_shards = self.has_shards.get(&service) == Some(&true);
+        leaders
+            .iter()
+            .any(|it| !has_shards || !self.named.contains(&it.node))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn leaders(nodes: &[Node]) -> Vec<Leader> {
+        nodes
+            .iter()
+            .map(|&node| Leader { node, epoch: 0 })
+            .collect()
+    }
+
+    #[test]
+    fn the_leader_of_another_shard_is_no_successor() {
+        let mut claims = LeaderClaims::default();
+        assert_eq!(claims.choose(0, &leaders(&[3, 4])), Some(4));
+        assert!(claims.expects_successor(&[4], &[1, 2, 3]));
+        assert!(!claims.expects_successor(&[1], &[2, 3, 4]));
+        assert!(!claims.expects_successor(&[4], &[3]));
+
+        assert!(!claims.has_successor(0, &leaders(&[3])));
+        assert!(claims.has_successor(0, &leaders(&[2, 3])));
+        assert_eq!(claims.choose(0, &leaders(&[2, 3])), Some(2));
+    }
+
+    #[test]
+    fn a_deposed_leader_that_has_not_noticed_makes_no_shard() {
+        let mut claims = LeaderClaims::default();
+        claims.choose(0, &leaders(&[3]));
+        claims.choose(0, &leaders(&[2, 3]));
+        assert!(claims.has_successor(0, &leaders(&[3])));
+        assert!(!claims.has_successor(0, &[]));
+    }
+}

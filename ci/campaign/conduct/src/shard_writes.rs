@@ -1,0 +1,141 @@
+//! Finds out whether every shard takes writes while some nodes are away.
+//!
+//! The load cannot tell: it uses few keys at a time, and soon leaves those that fail. So the remaining
+//! nodes are asked to write a sample of keys, until each key is acknowledged by one of them.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::watch;
+use tokio::time::{Instant, timeout};
+use tribunal_adapter::{BoxFuture, Completion};
+use tribunal_cluster::run_state::RunState;
+use tribunal_cluster::workers::join_all;
+use tribunal_nemesis::Node;
+use tribunal_workload::REST_AFTER_FAILURE;
+
+/// The rest after a failure doubles up to this. Each write with an unknown outcome burdens the checker.
+const REST_MAX: Duration = Duration::from_millis(400);
+
+/// Its clients begin no more writes once it is dropped.
+pub struct ShardWrites {
+    unwritten: watch::Receiver<BTreeSet<i64>>,
+}
+
+struct NodeWriter {
+    run: Arc<RunState>,
+    /// The position of its node in the run's list.
+    index: usize,
+    away: Vec<Node>,
+    unwritten: watch::Sender<BTreeSet<i64>>,
+}
+
+impl ShardWrites {
+    pub fn start(run: &Arc<RunState>, away: &[Node]) -> ShardWrites {
+        let mut keys = run.workload().sample_keys(run.plans.len());
+        let (sender, unwritten) = watch::channel(keys.iter().copied().collect());
+        let share = keys.len() / run.client_plans().len();
+
+        for (index, plan) in run.client_plans().iter().enumerate() {
+            if keys.is_empty() || away.contains(&plan.node) {
+                continue;
+            }
+            let writer = NodeWriter {
+                run: Arc::clone(run),
+                index,
+                away: away.to_vec(),
+                unwritten: sender.clone(),
+            };
+            let writing: BoxFuture<'static, _> = Box::pin(writer.write_all(keys.clone()));
+            run.side_clients.lock().spawn(writing);
+            keys.rotate_left(share);
+        }
+        ShardWrites { unwritten }
+    }
+
+    /// Waits until all keys are written. Returns the longest time in which none was.
+    pub async fn await_all(&mut self) -> Duration {
+        let mut longest = Duration::ZERO;
+        while !self.unwritten.borrow_and_update().is_empty() {
+            let began = Instant::now();
+            if self.unwritten.changed().await.is_err() {
+                // No writer is left, so the caller's limit must end the wait.
+                std::future::pending::<()>().await;
+            }
+            longest = longest.max(began.elapsed());
+        }
+        longest
+    }
+
+    pub fn first_unwritten(&self) -> Option<i64> {
+        self.unwritten.borrow().first().copied()
+    }
+}
+
+/// Waits for the writes that were still open, because the history needs their ends.
+pub async fn finish(run: &RunState) -> anyhow::Result<()> {
+    let mut writers = std::mem::take(&mut *run.side_clients.lock());
+    join_all(&mut writers).await
+}
+
+impl NodeWriter {
+    async fn write_all(self, keys: Vec<i64>) -> anyhow::Result<()> {
+        let (mut process, mut client) = self.run.client(self.index);
+        let mut rest = REST_AFTER_FAILURE;
+
+        for key in keys.into_iter().cycle() {
+            if self.unwritten.is_closed() || self.unwritten.borrow().is_empty() {
+                break;
+            }
+            if !self.unwritten.borrow().contains(&key) {
+                continue;
+            }
+
+            let write = self.run.workload().write_to(key);
+            let done = self.run.perform(process, &mut *client, &write).await?;
+            self.run.workload().observe(self.index, &write, &done);
+            if matches!(done, Completion::Ok(_)) && !self.away.contains(&client.answered_by()) {
+                self.unwritten.send_if_modified(|keys| keys.remove(&key));
+                rest = REST_AFTER_FAILURE;
+                continue;
+            }
+
+            // A client may stay with the node to which it was redirected.
+            (process, client) = self.run.client(self.index);
+            let _ = timeout(rest, self.unwritten.closed()).await;
+            rest = REST_MAX.min(2 * rest);
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tribunal_histories::Value;
+
+    use super::*;
+    use crate::testing::fake_run_by_key;
+
+    #[tokio::test(start_paused = true)]
+    async fn writes_to_other_shards_do_not_stand_for_the_one_that_is_away() {
+        // Each node owns a third of the keys. After 10 s, n2 also takes those of n1.
+        let (run, _folder) =
+            fake_run_by_key(|node, key, time| match (node, key % 3, time.as_secs()) {
+                (1, 1, _) | (2, 2, _) | (3, 0, _) | (2, 1, 10..) => Completion::Ok(Value::Null),
+                _ => Completion::Fail("elsewhere".to_owned()),
+            });
+        let run = Arc::new(run);
+
+        let mut writes = ShardWrites::start(&run, &[1]);
+        assert!(
+            timeout(Duration::from_secs(5), writes.await_all())
+                .await
+                .is_err()
+        );
+        assert_eq!(writes.first_unwritten().unwrap() % 3, 1);
+
+        assert_eq!(writes.await_all().await.as_secs(), 5);
+        finish(&run).await.unwrap();
+    }
+}

@@ -1,0 +1,71 @@
+//! The order of one pass through the scenarios. Each has one turn before any has two.
+
+use std::time::Duration;
+
+use rand::seq::SliceRandom;
+use tribunal_nemesis::schedule::stream;
+
+use super::{Attempt, ESSENTIAL, Layout, Rank, SCRIPTED};
+
+/// Turns of an attempt that follow each other.
+#[derive(Clone, Debug)]
+pub struct PlannedAttempt {
+    pub scenario: &'static str,
+    pub attempt: Attempt,
+    /// Seeds all its random choices, whatever the others have done.
+    pub label: String,
+    pub first_turn: usize,
+}
+
+/// The seed orders the attempts of one rank.
+pub fn plan_pass(layout: &Layout, seed: u64, pass: u64) -> Vec<PlannedAttempt> {
+    let mut all = Vec::new();
+    for scenario in &SCRIPTED {
+        for attempt in (scenario.attempts)(layout).unwrap_or_default() {
+            let mut planned = PlannedAttempt {
+                scenario: scenario.name,
+                attempt,
+                label: format!("scenarios/{pass}/{}", all.len()),
+                first_turn: 0,
+            };
+            if let Some(rank) = planned.rank_of_first_turn(&all) {
+                all.push(planned.split_off_first_turn(rank));
+            }
+            all.push(planned);
+        }
+    }
+    all.retain(|it| it.first_turn < it.attempt.turns || !it.attempt.repeats_for.is_zero());
+
+    all.shuffle(&mut stream(seed, &format!("scenarios/round/{pass}")));
+    all.sort_by_key(|it| it.attempt.rank);
+    all
+}
+
+impl PlannedAttempt {
+    /// `None` if that turn stays with the others.
+    fn rank_of_first_turn(&self, earlier: &[PlannedAttempt]) -> Option<Rank> {
+        let mut same = earlier.iter().filter(|it| it.scenario == self.scenario);
+        let (is_first, rank) = if ESSENTIAL.contains(&self.scenario) {
+            (
+                same.all(|it| it.attempt.service != self.attempt.service),
+                Rank::Essential,
+            )
+        } else {
+            (same.next().is_none(), Rank::First)
+        };
+        if is_first && self.attempt.rank < Rank::Spare {
+            return Some(rank);
+        }
+        None
+    }
+
+    fn split_off_first_turn(&mut self, rank: Rank) -> PlannedAttempt {
+        let mut first = self.clone();
+        first.attempt.rank = rank;
+        first.attempt.turns = 1;
+        first.attempt.repeats_for = Duration::ZERO;
+
+        self.first_turn = 1;
+        first
+    }
+}
