@@ -40,7 +40,7 @@ fn campaigns_know_no_system_by_name() {
     let built_in = tribunal_systems::all()
         .iter()
         .filter(|system| !system.is_toy);
-    let third_party = tribunal_adapter::shipped::SYSTEMS.iter().map(|it| it.0);
+    let third_party = tribunal_adapter::shipped::MANIFESTS.iter().map(|it| it.0);
     let names: Vec<&str> = built_in.map(|it| it.name).chain(third_party).collect();
 
     for (file, code) in code_in("campaign") {

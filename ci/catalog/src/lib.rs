@@ -58,7 +58,7 @@ fn find_entry(name: &str) -> Option<SystemEntry> {
 
 pub fn names() -> Vec<&'static str> {
     let ours = all().into_iter().map(|entry| entry.model.name());
-    ours.chain(shipped::SYSTEMS.iter().map(|(name, _)| *name))
+    ours.chain(shipped::MANIFESTS.iter().map(|(name, _)| *name))
         .collect()
 }
 

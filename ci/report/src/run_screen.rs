@@ -11,6 +11,7 @@ use super::circumstances::Room;
 use super::note::NoteText;
 use super::run::{Check, RunReport};
 use super::run_text::{self, Warning};
+use super::tested_program::OWN_VERSION;
 
 /// The parts of a report in their order, as lines that fit the width.
 struct RunScreen {
@@ -57,6 +58,7 @@ impl RunScreen {
         blocks.retain(|block| !block.is_empty());
 
         let mut verdict = output::wrap_line(&figures(report), width);
+        verdict.extend(server_line(report, width));
         let sentence = run_text::verdict_with_reason(report);
         verdict.extend(wrap_beside("verdict: ", &sentence, width));
 
@@ -130,6 +132,18 @@ fn shorten(warning: &Warning, width: usize) -> Option<Vec<String>> {
         lines.extend(wrap_beside(&indent, advice, width));
     }
     Some(lines)
+}
+
+/// Several versions of a server may be installed, and the verdict is about one.
+fn server_line(report: &RunReport, width: usize) -> Option<String> {
+    let version = report
+        .program
+        .version
+        .as_ref()
+        .filter(|it| *it != OWN_VERSION)?;
+    let mut lines = wrap_beside("server:  ", version, width);
+    cut_to_one_line(&mut lines, width);
+    lines.pop()
 }
 
 fn split_lines(text: &str) -> Vec<String> {

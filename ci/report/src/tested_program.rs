@@ -29,6 +29,9 @@ pub struct TestedImage {
     pub id: String,
 }
 
+/// The version of a built-in system.
+pub const OWN_VERSION: &str = concat!("tribunal ", env!("CARGO_PKG_VERSION"));
+
 impl TestedImage {
     pub fn of(service: &ContainerService) -> TestedImage {
         TestedImage {

@@ -97,13 +97,21 @@ pub fn run(args: AdapterArgs, format: OutputFormat) -> anyhow::Result<Conclusion
             set,
             without,
         } => {
-            let file = match file.is_dir() && compose_file_in(&file).is_none() {
+            // As for `run`, a manifest in a folder of that name comes before a shipped one.
+            let is_shipped = shipped::MANIFESTS
+                .iter()
+                .any(|(name, _)| file.as_os_str() == *name)
+                && !file.is_file()
+                && compose_file_in(&file).is_none();
+            let file = match file.is_dir() && !is_shipped && compose_file_in(&file).is_none() {
                 true => file.join(tribunal_adapter::manifest::FILE),
                 false => file,
             };
             // Without a folder, the path could be mistaken for a name.
             let file = match file.parent() {
-                Some(folder) if folder.as_os_str().is_empty() => Path::new(".").join(&file),
+                Some(folder) if folder.as_os_str().is_empty() && !is_shipped => {
+                    Path::new(".").join(&file)
+                }
                 _ => file,
             };
             let options = UserOptions {
@@ -140,7 +148,7 @@ fn create(
 
 fn copy(folder: &Path, original: &str, format: OutputFormat) -> anyhow::Result<Conclusion> {
     let began = Instant::now();
-    let mut known = Vec::from_iter(shipped::SYSTEMS.map(|(name, _)| name));
+    let mut known = Vec::from_iter(shipped::MANIFESTS.iter().map(|(name, _)| *name));
     // Its settings come from Maelstrom's flags.
     known.retain(|name| *name != maelstrom::NAME);
     lookup::find(

@@ -216,7 +216,7 @@ fn system_item(SystemEntry { model, server }: &SystemEntry) -> ListItem {
 
 /// Third-party systems, which must be installed.
 fn shipped_manifests() -> impl Iterator<Item = Manifest> {
-    let names = shipped::SYSTEMS.iter().map(|(name, _)| *name);
+    let names = shipped::MANIFESTS.iter().map(|(name, _)| *name);
     names.filter_map(|name| Manifest::shipped(name)?.ok())
 }
 

@@ -78,7 +78,7 @@ fn with_names(command: Command) -> Command {
         let ours = entries.iter().filter(|entry| is_one(entry));
         ours.map(|entry| entry.model.name()).collect()
     };
-    let others = shipped::SYSTEMS.iter().map(|(name, _)| *name);
+    let others = shipped::MANIFESTS.iter().map(|(name, _)| *name);
     let mut runs = of(|entry| entry.server.is_some());
     runs.extend(others);
     let workloads = tribunal_workload::all()

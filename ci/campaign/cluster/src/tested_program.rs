@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::UNIX_EPOCH;
 
 use tribunal_catalog::SystemInfo;
-use tribunal_report::tested_program::{TestedImage, TestedProgram};
+use tribunal_report::tested_program::{OWN_VERSION, TestedImage, TestedProgram};
 use tribunal_runtime::adapter::{NodePlan, System};
 use tribunal_terminal::units::format_utc;
 
@@ -27,7 +27,7 @@ pub async fn find(described: &SystemInfo, system: &dyn System, plan: &NodePlan) 
     let info = system.program_info(plan).await;
     let version = match (info.version, system.described_in()) {
         (Some(version), _) => version,
-        (None, None) => Ok(concat!("tribunal ", env!("CARGO_PKG_VERSION")).to_owned()),
+        (None, None) => Ok(OWN_VERSION.to_owned()),
         (None, Some(file)) if file.is_file() => {
             let service = system.stack().and_then(|stack| stack.service_of(plan.node));
             let table = service.map_or("[node]".to_owned(), |it| it.table_name());

@@ -37,7 +37,7 @@ use crate::antithesis;
 use crate::command::describe_status;
 use crate::fd_exhaustion::track_fds;
 use crate::log_tail::{cause_in, lines_from, log_tail};
-use crate::node_names::node_name;
+use crate::node_names::{node_name, parse_node};
 use crate::start_limit::start_limit;
 use crate::system::{BoxFuture, Client, CommandLine, Completion, Invocation, NodeNumber};
 
@@ -145,6 +145,8 @@ struct DriverReply {
     #[serde(default)]
     value: Value,
     error: Option<String>,
+    /// The name or the address of a node, after a redirect.
+    answered_by: Option<String>,
 }
 
 /// The request that a line of a driver answers.
@@ -155,8 +157,8 @@ enum RequestKey {
     Invoke(u64),
 }
 
-/// The result of a request; an error if the driver is gone.
-type DriverResult = Result<Completion, String>;
+/// The result of a request, with its `answered_by`; an error if the driver is gone.
+type DriverResult = Result<(Completion, Option<String>), String>;
 
 /// A running driver.
 #[derive(Debug)]
@@ -238,6 +240,14 @@ impl Driver {
         let is_hopeless = |troubles: &ExitLog| !troubles.has_served && troubles.count >= EXITS_MAX;
         let hopeless = is_hopeless(&self.exits.lock());
         hopeless.then(|| self.troubles())?
+    }
+
+    fn find_node(&self, place: &str) -> Option<NodeNumber> {
+        let (name, _) = self
+            .nodes
+            .iter()
+            .find(|(name, address)| *name == place || *address == place)?;
+        parse_node(name)
     }
 
     /// The driver with this number, started if necessary.
@@ -404,7 +414,7 @@ fn handle_reply(line: &[u8], waiting: &Mutex<OpenRequests>) -> Result<(), String
     let sender =
         sender.ok_or_else(|| wrote("which answers no open request, or answers one twice"))?;
     // The client may have given up.
-    let _ = sender.send(Ok(completion));
+    let _ = sender.send(Ok((completion, answer.answered_by)));
     Ok(())
 }
 
@@ -459,6 +469,7 @@ impl DriverProcess {
 pub struct DriverClient {
     driver: Arc<Driver>,
     node: NodeNumber,
+    answered_by: NodeNumber,
     address: String,
     timeout: Duration,
     open: Option<OpenClient>,
@@ -488,6 +499,7 @@ impl DriverClient {
             node,
             address,
             timeout,
+            answered_by: node,
             open: None,
         }
     }
@@ -502,12 +514,13 @@ impl DriverClient {
             address: &self.address,
         };
         match session.request(RequestKey::Open(client), &request).await? {
-            Completion::Fail(why) => Err(why),
+            (Completion::Fail(why), _) => Err(why),
             _ => Ok(OpenClient { session, client }),
         }
     }
 
     async fn perform(&mut self, invocation: &Invocation) -> Completion {
+        self.answered_by = self.node;
         let limit = self.timeout;
         let deadline = Instant::now() + limit;
         let OpenClient { session, client } = match &self.open {
@@ -536,7 +549,10 @@ impl DriverClient {
         let keeps_argument =
             is_ack && invocation.value != Value::Null && !self.driver.has_own_operations;
         match tokio::time::timeout_at(deadline, reply).await {
-            Ok(Ok(completion)) => {
+            Ok(Ok((completion, place))) => {
+                self.answered_by = place
+                    .and_then(|it| self.driver.find_node(&it))
+                    .unwrap_or(self.node);
                 self.driver.exits.lock().has_served = true;
                 match completion {
                     Completion::Ok(_) if keeps_argument => Completion::Ok(Value::Null),
@@ -555,6 +571,10 @@ impl DriverClient {
 impl Client for DriverClient {
     fn invoke<'a>(&'a mut self, invocation: &'a Invocation) -> BoxFuture<'a, Completion> {
         Box::pin(self.perform(invocation))
+    }
+
+    fn answered_by(&self) -> NodeNumber {
+        self.answered_by
     }
 
     fn node(&self) -> NodeNumber {

@@ -11,7 +11,7 @@ use crate::manifest_schema::{
 };
 use crate::service::Service;
 use crate::settings::{Settings, apply_settings, check_chosen};
-use crate::shipped::{self, SYSTEMS};
+use crate::shipped::{self, MANIFESTS};
 use crate::system::{Capability, CommandLine, NodePlan};
 use crate::template::{Template, TemplateContext};
 use crate::toml_fields::{self, TomlError, line_and_column};
@@ -94,7 +94,7 @@ impl Manifest {
 
     /// Like [`Manifest::shipped`], with chosen settings.
     pub fn shipped_with(name: &str, chosen: &Settings) -> Option<Result<Manifest, String>> {
-        let (name, text) = SYSTEMS.iter().find(|(known, _)| *known == name)?;
+        let (name, text) = MANIFESTS.iter().find(|(known, _)| *known == name)?;
         let path = PathBuf::from(name);
         let says = read_named(&path, text, chosen);
         let has_files = !shipped::files_of(name).is_empty();
@@ -219,19 +219,19 @@ impl Manifest {
             arguments: arguments
                 .flat_map(|word| word.fill_arguments(self.context(plan)))
                 .collect(),
-            environment: service.path_variable().into_iter().collect(),
+            environment: service.path_variable(&self.here).into_iter().collect(),
         }
     }
 
     /// `PATH` and its value for drivers and tests, if the manifest adds folders to it.
     pub fn path_variable(&self) -> Option<(String, String)> {
-        self.says.client_service().path_variable()
+        self.says.client_service().path_variable(&self.here)
     }
 
     /// The folders that are searched for the programs of drivers and tests: those in the manifest,
     /// with the newest version first. `PATH` comes last, or where the manifest has `$PATH`.
     pub fn path(&self) -> Vec<PathBuf> {
-        self.says.client_service().search_path()
+        self.says.client_service().search_path(&self.here)
     }
 
     /// Finds the program of a command. A name with a slash is relative to the manifest's folder.
@@ -255,7 +255,12 @@ impl Manifest {
         name: &str,
         needs: &str,
     ) -> Result<PathBuf, String> {
-        let places = || service.search_path().into_iter().map(|it| it.join(name));
+        let places = || {
+            service
+                .search_path(&self.here)
+                .into_iter()
+                .map(|it| it.join(name))
+        };
         let found = match name.contains('/') {
             true => Some(self.here.join(name)).filter(|path| path.exists()),
             false => places().find(|place| place.is_file()),

@@ -111,7 +111,7 @@ pub fn write_with_model(
 
 /// Like [`write`], with a copy of a system that comes with this program.
 pub fn write_copy(folder: &Path, name: &str, original: &str) -> io::Result<Vec<&'static str>> {
-    let found = shipped::SYSTEMS
+    let found = shipped::MANIFESTS
         .iter()
         .find(|(known, _)| *known == original);
     let (_, manifest) = found.ok_or(io::ErrorKind::NotFound)?;

@@ -14,7 +14,7 @@ nodes: dict[str, str]
 class Failed(Exception):
     """`perform` raises this if the operation never takes effect, and the connection is useless now.
 
-    The next operation opens a new connection. Example: `raise Failed("the node does not lead")`.
+    The next operation opens a new connection. Example: `raise Failed("not the leader")`.
     """
 
 class Unreadable(Exception):

@@ -12,7 +12,7 @@ use toml::de::{DeTable, DeValue};
 
 use crate::did_you_mean::did_you_mean;
 use crate::manifest::SHIPPED_FOLDER;
-use crate::shipped::SYSTEMS;
+use crate::shipped::MANIFESTS;
 use crate::toml_fields::{self, TomlError};
 
 /// The top-level keys of a shipped manifest that describe its nodes, apart from `[node]`.
@@ -110,7 +110,7 @@ fn find_shipped(from: &DeValue<'_>) -> Result<&'static str, TomlError> {
     }
 
     let is_server = |name: &str| name != NOT_A_SERVER && !STACKS.contains(&name);
-    let servers = || SYSTEMS.iter().filter(|(name, _)| is_server(name));
+    let servers = || MANIFESTS.iter().filter(|(name, _)| is_server(name));
     if let Some((_, text)) = servers().find(|(known, _)| *known == name) {
         return Ok(text);
     }

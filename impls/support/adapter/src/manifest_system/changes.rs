@@ -218,7 +218,10 @@ impl ManifestSystem {
                 .service_program(service, &name)
                 .unwrap_or_default(),
             arguments: words.collect(),
-            environment: service.path_variable().into_iter().collect(),
+            environment: service
+                .path_variable(&self.manifest.here)
+                .into_iter()
+                .collect(),
         }
     }
 }

@@ -10,7 +10,7 @@ const USUAL_PATH: &str = "$PATH";
 impl<'a> Service<'a> {
     /// The folders that are searched for programs: those in the manifest, with the newest version
     /// first. `PATH` comes last, or where the manifest has `$PATH`.
-    pub(crate) fn search_path(self) -> Vec<PathBuf> {
+    pub(crate) fn search_path(self, here: &Path) -> Vec<PathBuf> {
         let named = self.path_patterns();
         let usual = std::env::var_os("PATH").unwrap_or_default();
 
@@ -20,7 +20,9 @@ impl<'a> Service<'a> {
                 folders.extend(std::env::split_paths(&usual));
                 continue;
             }
-            let found = glob::glob(pattern).into_iter().flatten().flatten();
+            let pattern =
+                pattern.replace("{here}", &glob::Pattern::escape(&here.to_string_lossy()));
+            let found = glob::glob(&pattern).into_iter().flatten().flatten();
             let mut found: Vec<PathBuf> = found.collect();
             found.sort_by_key(|folder| std::cmp::Reverse(version_numbers(folder)));
             folders.extend(found);
@@ -33,11 +35,11 @@ impl<'a> Service<'a> {
     }
 
     /// `PATH` and its value, if the manifest adds folders to it.
-    pub(crate) fn path_variable(self) -> Option<(String, String)> {
+    pub(crate) fn path_variable(self, here: &Path) -> Option<(String, String)> {
         if self.path_patterns().is_empty() {
             return None;
         }
-        let path = std::env::join_paths(self.search_path()).ok()?;
+        let path = std::env::join_paths(self.search_path(here)).ok()?;
         Some(("PATH".to_owned(), path.to_string_lossy().into_owned()))
     }
 
@@ -50,4 +52,20 @@ fn version_numbers(path: &Path) -> Vec<u64> {
     let text = path.to_string_lossy().into_owned();
     let numbers = text.split(|c: char| !c.is_ascii_digit());
     numbers.filter_map(|number| number.parse().ok()).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::Manifest;
+
+    #[test]
+    fn a_folder_may_be_next_to_the_manifest() {
+        let folder = tempfile::tempdir().unwrap();
+        let here = folder.path().canonicalize().unwrap().join("no [pattern]");
+        std::fs::create_dir_all(here.join("bin")).unwrap();
+        let text = "version = 1\nname = 'mine'\n[node]\ncommand = ['x']\nports = [7000]\npath = ['{here}/bin']";
+        std::fs::write(here.join("system.toml"), text).unwrap();
+
+        assert_eq!(Manifest::read(&here).unwrap().path()[0], here.join("bin"));
+    }
 }

@@ -1,5 +1,6 @@
 //! Third-party systems that work without any setup: each has a built-in manifest and driver.
 
+use std::cell::OnceCell;
 use std::collections::{BTreeMap, HashMap};
 use std::io::{self, BufRead};
 use std::net::{TcpStream, ToSocketAddrs};
@@ -42,7 +43,7 @@ macro_rules! of_postgres {
 }
 
 /// The manifests, by name.
-pub const SYSTEMS: [(&str, &str); 14] = [
+pub const MANIFESTS: &[(&str, &str)] = &[
     ("maelstrom", include_str!("../../systems/maelstrom.toml")),
     ("etcd", include_str!("../../systems/etcd.toml")),
     (
@@ -72,7 +73,15 @@ pub const SYSTEMS: [(&str, &str); 14] = [
         include_str!("../../systems/rabbitmq/system.toml"),
     ),
     ("patroni", include_str!("../../systems/patroni.toml")),
+    (
+        "redis-cluster",
+        include_str!("../../systems/redis-cluster.toml"),
+    ),
 ];
+
+/// The first of [`MANIFESTS`]. Their number is part of this type, so it stays.
+#[doc(hidden)]
+pub const SYSTEMS: [(&str, &str); 14] = *MANIFESTS.first_chunk().unwrap();
 
 /// The names and texts of the files next to a manifest, such as a driver in Python.
 pub fn files_of(system: &str) -> &'static [(&'static str, &'static str)] {
@@ -90,13 +99,20 @@ pub fn files_of(system: &str) -> &'static [(&'static str, &'static str)] {
         "nats" => &[
             ("driver.py", include_str!("../../systems/nats/driver.py")),
             ("digest.py", include_str!("../../systems/nats/digest.py")),
+            ("leader.py", include_str!("../../systems/nats/leader.py")),
         ],
         "mariadb" => &[("driver.py", include_str!("../../systems/mariadb/driver.py"))],
         "mongodb" => &[("driver.py", include_str!("../../systems/mongodb/driver.py"))],
-        "rabbitmq" => &[(
-            "driver.py",
-            include_str!("../../systems/rabbitmq/driver.py"),
-        )],
+        "rabbitmq" => &[
+            (
+                "driver.py",
+                include_str!("../../systems/rabbitmq/driver.py"),
+            ),
+            (
+                "leader.awk",
+                include_str!("../../systems/rabbitmq/leader.awk"),
+            ),
+        ],
         "galera" => &[
             ("driver.py", include_str!("../../systems/mariadb/driver.py")),
             ("start.sh", include_str!("../../systems/galera/start.sh")),
@@ -132,6 +148,9 @@ struct DriverOp {
     f: String,
     key: Value,
     value: Value,
+    /// Its handler may note the host that has performed it.
+    #[serde(skip)]
+    answered_by: OnceCell<String>,
 }
 
 #[derive(Debug)]
@@ -229,13 +248,16 @@ pub fn leads(system: &str, address: &str) -> bool {
 fn serve_client(mut perform: OpHandler, asked: Receiver<DriverOp>) {
     for asked in asked {
         let id = asked.id;
-        let answer = match perform(&asked) {
+        let mut answer = match perform(&asked) {
             Ok(value) => json!({ "type": "ok", "id": id, "value": value }),
             Err(OpError::Refused) => json!({ "type": "fail", "id": id }),
             Err(OpError::Failed(why)) => json!({ "type": "fail", "id": id, "error": why }),
             // Also for a read: a failure would be a refusal, and a node that hangs refuses nothing.
             Err(OpError::Unknown(why)) => json!({ "type": "info", "id": id, "error": why }),
         };
+        if let Some(host) = asked.answered_by.get() {
+            answer["answered_by"] = json!(host);
+        }
         // One write is one line, whoever else writes.
         println!("{answer}");
     }
@@ -313,7 +335,7 @@ mod tests {
 
     #[test]
     fn each_is_described_under_its_name() {
-        for (name, _) in SYSTEMS {
+        for (name, _) in MANIFESTS.iter().copied() {
             assert_eq!(Manifest::shipped(name).unwrap().unwrap().says.name.0, name);
         }
         assert!(Manifest::shipped("no-such").is_none());
@@ -327,7 +349,7 @@ mod tests {
         };
         let folder = tempfile::tempdir().unwrap();
 
-        for name in SYSTEMS.iter().map(|it| it.0).filter(has_services) {
+        for name in MANIFESTS.iter().map(|it| it.0).filter(has_services) {
             let text = format!("version = 1\nname = 'mine'\nservice.db.from = '{name}'\n");
             std::fs::write(folder.path().join("system.toml"), text).unwrap();
             let error = Manifest::read(folder.path()).unwrap_err().to_string();

@@ -1,30 +1,178 @@
 //! Redis, and whatever speaks its protocol: a client asks its node, if that leads. Where
-//! the node is a Sentinel, that one says who does.
+//! the node is a Sentinel, that one says who does. A node of a cluster redirects to the owner of a key.
 //!
-//! Source: redis.io/docs/latest/develop/reference/protocol-spec and
-//! …/sentinel-clients.
+//! Source: redis.io/docs/latest/develop/reference/protocol-spec,
+//! …/sentinel-clients, and the cluster specification ("MOVED Redirection").
 
+use std::collections::HashMap;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
+use std::time::Instant;
 
 use tribunal_histories::Value;
 
 use super::protocols::Access;
-use super::{DriverOp, HostPort, OpError, OpHandler, connect, host_port, lock_token, parse_stored};
+use super::{
+    DIAL_TIMEOUT, DriverOp, HostPort, OpError, OpHandler, connect, host_port, lock_token,
+    parse_stored,
+};
 
 const PORT: u16 = 6379;
 
+/// During a failover, nodes may point at each other.
+const REDIRECTS_MAX: usize = 3;
+
+const ERROR_PREFIX: &str = "redis returned: ";
+
+struct RedisClient {
+    access: Access,
+    node: HostPort,
+    token: String,
+    /// A connection is here only while it has no open command.
+    idle: HashMap<HostPort, Connection>,
+}
+
+struct Connection {
+    stream: TcpStream,
+    /// The last response to `ROLE`; empty if the server knows no roles.
+    role: Vec<String>,
+    /// Such a server checks for each key whether it is its master.
+    is_in_cluster: bool,
+}
+
 /// A client of one node.
 pub fn client(access: Access, address: &str) -> OpHandler {
-    let at = host_port(address, access.port.unwrap_or(PORT));
-    let token = lock_token();
-    Box::new(move |op| perform(&access, &at, &token, op))
+    let mut client = RedisClient {
+        node: host_port(address, access.port.unwrap_or(PORT)),
+        access,
+        token: lock_token(),
+        idle: HashMap::new(),
+    };
+    Box::new(move |op| client.perform(op))
 }
 
 /// Whether a node holds itself for the leader.
 pub fn is_leader(address: &str) -> bool {
-    let role = log_in(&Access::default(), &host_port(address, PORT));
-    role.is_ok_and(|(_, role)| role.first().is_some_and(|role| role == "master"))
+    let opened = Connection::open(&Access::default(), &host_port(address, PORT));
+    opened.is_ok_and(|it| it.role() == Some("master"))
+}
+
+impl RedisClient {
+    /// Reads and writes at whoever leads.
+    fn perform(&mut self, op: &DriverOp) -> Result<Value, OpError> {
+        let mut first = self.node.clone();
+        for _ in 0..=REDIRECTS_MAX {
+            let (at, mut server) = self.find_leader(first).map_err(|failure| match failure {
+                // Nobody has been asked for the operation yet.
+                OpError::Unknown(why) if op.f != "read" => OpError::Failed(why),
+                other => other,
+            })?;
+
+            let result = execute(&mut server.stream, &self.token, op);
+            if !matches!(result, Err(OpError::Unknown(_))) {
+                self.idle.insert(at.clone(), server);
+            }
+            match &result {
+                Err(OpError::Failed(why)) if let Some(owner) = moved_to(why, &at) => first = owner,
+                _ => {
+                    op.answered_by.get_or_init(|| at.0);
+                    return result;
+                }
+            }
+        }
+        Err(OpError::Failed(
+            "the nodes redirect to each other".to_owned(),
+        ))
+    }
+
+    /// A connection to this server, or to whom it takes for the leader if it is a Sentinel.
+    fn find_leader(&mut self, mut at: HostPort) -> Result<(HostPort, Connection), OpError> {
+        let mut server = self.take_connection(&at)?;
+        if server.role() == Some("sentinel") {
+            let name = server.role.get(1).map_or("", String::as_str);
+            let known = call(
+                &mut server.stream,
+                &["SENTINEL", "GET-MASTER-ADDR-BY-NAME", name],
+            )?;
+            self.idle.insert(at, server);
+
+            let [Some(host), Some(port)] = &known[..] else {
+                return Err(OpError::Failed("the Sentinel knows no leader".to_owned()));
+            };
+            at = (host.clone(), port.parse().unwrap_or(PORT));
+            server = self.take_connection(&at)?;
+        }
+
+        // A Sentinel may not have heard yet that it leads no more; a copy would answer reads.
+        if let Some(role) = server.role()
+            && role != "master"
+            && !server.is_in_cluster
+        {
+            let why = format!("{}:{} is not the leader: its role is {role}", at.0, at.1);
+            self.idle.insert(at, server);
+            return Err(OpError::Failed(why));
+        }
+        Ok((at, server))
+    }
+
+    /// Asks for the role each time. That also finds a broken connection before a write is sent over it.
+    fn take_connection(&mut self, at: &HostPort) -> Result<Connection, OpError> {
+        if let Some(mut kept) = self.idle.remove(at) {
+            let asked = Instant::now();
+            match kept.update_role() {
+                Ok(()) => return Ok(kept),
+                // There is no time left for another try.
+                Err(failure) if asked.elapsed() >= DIAL_TIMEOUT => return Err(failure),
+                Err(_) => {}
+            }
+        }
+        Connection::open(&self.access, at)
+    }
+}
+
+impl Connection {
+    fn open(access: &Access, at: &HostPort) -> Result<Connection, OpError> {
+        let mut opened = Connection {
+            stream: log_in(access, at)?,
+            role: Vec::new(),
+            is_in_cluster: false,
+        };
+        opened.update_role()?;
+        Ok(opened)
+    }
+
+    fn role(&self) -> Option<&str> {
+        self.role.first().map(String::as_str)
+    }
+
+    fn update_role(&mut self) -> Result<(), OpError> {
+        self.role = match call(&mut self.stream, &["ROLE"]) {
+            Ok(role) => role.into_iter().flatten().collect(),
+            Err(OpError::Failed(why)) if why.contains("unknown command") => Vec::new(),
+            Err(failure) => return Err(failure),
+        };
+
+        if !matches!(self.role(), None | Some("master" | "sentinel")) && !self.is_in_cluster {
+            self.is_in_cluster = match call(&mut self.stream, &["INFO", "cluster"]) {
+                Ok(info) => info
+                    .iter()
+                    .flatten()
+                    .any(|it| it.contains("cluster_enabled:1")),
+                Err(OpError::Failed(_)) => false,
+                Err(failure) => return Err(failure),
+            };
+        }
+        Ok(())
+    }
+}
+
+/// The server in `MOVED 3999 10.0.0.2:6379`. Without a host, it has that of the one that was `asked`.
+fn moved_to(error: &str, asked: &HostPort) -> Option<HostPort> {
+    let redirect = error.strip_prefix(ERROR_PREFIX)?.strip_prefix("MOVED ")?;
+    let (_slot, place) = redirect.split_once(' ')?;
+    let (host, port) = place.rsplit_once(':')?;
+    let host = if host.is_empty() { &asked.0 } else { host };
+    Some((host.to_owned(), port.parse().ok()?))
 }
 
 /// Releases a lock that still is its holder's.
@@ -33,25 +181,18 @@ const RELEASE: &str =
 
 const IDS: &str = "tribunal-ids";
 
-/// Reads and writes at whoever leads.
-fn perform(access: &Access, at: &HostPort, token: &str, op: &DriverOp) -> Result<Value, OpError> {
-    let mut server = dial_leader(access, at).map_err(|failure| match failure {
-        // Nobody has been asked for the operation yet.
-        OpError::Unknown(why) if op.f != "read" => OpError::Failed(why),
-        other => other,
-    })?;
-
+fn execute(server: &mut TcpStream, token: &str, op: &DriverOp) -> Result<Value, OpError> {
     let (key, value) = (op.key.to_string(), op.value.to_string());
     match &*op.f {
-        "enqueue" => call(&mut server, &["LPUSH", &key, &value]).map(|_| Value::Null),
-        "dequeue" => match call(&mut server, &["RPOP", &key])?.into_iter().next() {
+        "enqueue" => call(server, &["LPUSH", &key, &value]).map(|_| Value::Null),
+        "dequeue" => match call(server, &["RPOP", &key])?.into_iter().next() {
             Some(Some(text)) => Ok(parse_stored(text)),
             _ => Ok(Value::Null),
         },
-        "add" => call(&mut server, &["SADD", &key, &value]).map(|_| Value::Null),
-        "read" => match call(&mut server, &["GET", &key]) {
+        "add" => call(server, &["SADD", &key, &value]).map(|_| Value::Null),
+        "read" => match call(server, &["GET", &key]) {
             Err(OpError::Failed(why)) if why.contains("WRONGTYPE") => {
-                let members = call(&mut server, &["SMEMBERS", &key])?;
+                let members = call(server, &["SMEMBERS", &key])?;
                 let elements = members.into_iter().flatten();
                 Ok(Value::List(elements.map(parse_stored).collect()))
             }
@@ -60,17 +201,17 @@ fn perform(access: &Access, at: &HostPort, token: &str, op: &DriverOp) -> Result
                 _ => Ok(Value::Null),
             },
         },
-        "increment" => call_number(&mut server, &["INCR", &key]),
-        "generate" => call_number(&mut server, &["INCR", IDS]),
+        "increment" => call_number(server, &["INCR", &key]),
+        "generate" => call_number(server, &["INCR", IDS]),
         "acquire" => {
-            let reply = call(&mut server, &["SET", &key, token, "NX"])?;
+            let reply = call(server, &["SET", &key, token, "NX"])?;
             Ok(Value::Bool(matches!(reply[..], [Some(_)])))
         }
         "release" => {
-            let freed = call_number(&mut server, &["EVAL", RELEASE, "1", &key, token])?;
+            let freed = call_number(server, &["EVAL", RELEASE, "1", &key, token])?;
             Ok(Value::Bool(freed == Value::Int(1)))
         }
-        "send" => match call_number(&mut server, &["RPUSH", &key, &value])? {
+        "send" => match call_number(server, &["RPUSH", &key, &value])? {
             Value::Int(length) => Ok(Value::Int(length.saturating_sub(1))),
             other => Ok(other),
         },
@@ -78,13 +219,13 @@ fn perform(access: &Access, at: &HostPort, token: &str, op: &DriverOp) -> Result
             let Value::Int(from) = op.value else {
                 return Err(OpError::Failed("a poll needs an offset".to_owned()));
             };
-            let reply = call(&mut server, &["LRANGE", &key, &value, "-1"])?;
+            let reply = call(server, &["LRANGE", &key, &value, "-1"])?;
             let texts = (from..).zip(reply.into_iter().flatten());
             let message =
                 |(offset, text)| Value::List(vec![Value::Int(offset), parse_stored(text)]);
             Ok(Value::List(texts.map(message).collect()))
         }
-        "write" => call(&mut server, &["SET", &key, &value]).map(|_| Value::Null),
+        "write" => call(server, &["SET", &key, &value]).map(|_| Value::Null),
         f => Err(OpError::Failed(format!("{f} is not supported"))),
     }
 }
@@ -96,32 +237,7 @@ fn call_number(stream: &mut TcpStream, words: &[&str]) -> Result<Value, OpError>
     Ok(parse_stored(text.unwrap_or("no number")))
 }
 
-/// A connection to the node, or to whom it takes for the leader if it is a Sentinel.
-fn dial_leader(access: &Access, at: &HostPort) -> Result<TcpStream, OpError> {
-    let (mut server, mut role) = log_in(access, at)?;
-    if role.first().is_some_and(|role| role == "sentinel") {
-        let name = role.get(1).map_or("", String::as_str);
-        let known = call(&mut server, &["SENTINEL", "GET-MASTER-ADDR-BY-NAME", name])?;
-        let [Some(host), Some(port)] = &known[..] else {
-            return Err(OpError::Failed("the Sentinel knows no leader".to_owned()));
-        };
-        let at = (host.clone(), port.parse().unwrap_or(PORT));
-        (server, role) = log_in(access, &at)?;
-    }
-    // A Sentinel may not have heard yet that it leads no more; a copy would answer reads.
-    match role.first() {
-        Some(role) if role != "master" => {
-            let peer = server.peer_addr();
-            let peer = peer.map_or("the node".to_owned(), |at| at.to_string());
-            let why = format!("{peer} does not lead: its role is {role}");
-            Err(OpError::Failed(why))
-        }
-        _ => Ok(server),
-    }
-}
-
-/// A connection, and what is there; nothing, if it knows no roles.
-fn log_in(access: &Access, at: &HostPort) -> Result<(TcpStream, Vec<String>), OpError> {
+fn log_in(access: &Access, at: &HostPort) -> Result<TcpStream, OpError> {
     let mut server = connect(at)?;
     let password = access.password("REDISCLI_AUTH");
     if !password.is_empty() {
@@ -139,11 +255,7 @@ fn log_in(access: &Access, at: &HostPort) -> Result<(TcpStream, Vec<String>), Op
             other => drop(other?),
         }
     }
-    match call(&mut server, &["ROLE"]) {
-        Ok(role) => Ok((server, role.into_iter().flatten().collect())),
-        Err(OpError::Failed(why)) if why.contains("unknown command") => Ok((server, Vec::new())),
-        Err(failure) => Err(failure),
-    }
+    Ok(server)
 }
 
 /// Whether an error is one that Redis returns before it does anything (`createSharedObjects` in its
@@ -195,7 +307,7 @@ fn call(stream: &mut TcpStream, words: &[&str]) -> Result<Vec<Option<String>>, O
                 all.push(Some(String::from_utf8_lossy(&text).into_owned()));
             }
             "-" => {
-                let why = format!("redis returned: {rest}");
+                let why = format!("{ERROR_PREFIX}{rest}");
                 if is_definite(rest) {
                     return Err(OpError::Failed(why));
                 }
@@ -261,24 +373,57 @@ mod tests {
         let known = &*format!("*2\r\n${}\r\n{node}\r\n$4\r\n6379\r\n", node.len()).leak();
         let sentinel = TcpListener::bind("127.0.0.1:0").unwrap();
         let sentinel_address = sentinel.local_addr().unwrap().to_string();
-        serve(sentinel, vec![vec![ROLE, known]; 2]);
+        serve(sentinel, vec![vec![ROLE, known, ROLE, known]]);
         serve(
             server,
-            vec![vec![COPY], vec![LEADER, FIVE], vec![NO_ROLES, FIVE]],
+            vec![
+                vec![COPY, "+cluster_enabled:0\r\n", LEADER, FIVE],
+                vec![NO_ROLES, FIVE],
+            ],
         );
         let read = DriverOp {
             id: 1,
             f: "read".to_owned(),
             key: Value::Int(3),
-            value: Value::Null,
+            ..DriverOp::default()
         };
         let mut behind = client(Access::default(), &sentinel_address);
         let refused = behind(&read).unwrap_err();
-        assert!(matches!(refused, OpError::Failed(why) if why.contains("does not lead")));
+        assert!(matches!(refused, OpError::Failed(why) if why.contains("not the leader")));
         assert_eq!(behind(&read).unwrap(), Value::Int(5));
         assert_eq!(
             client(Access::default(), &node)(&read).unwrap(),
             Value::Int(5)
         );
+    }
+
+    #[test]
+    fn a_replica_of_a_cluster_redirects_and_a_broken_connection_is_replaced() {
+        let [replica, owner] = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
+        let mut perform = client(
+            Access::default(),
+            &replica.local_addr().unwrap().to_string(),
+        );
+        let moved = &*format!("-MOVED 7 {}\r\n", owner.local_addr().unwrap()).leak();
+        serve(
+            replica,
+            vec![vec![
+                "+slave\r\n",
+                "+cluster_enabled:1\r\n",
+                moved,
+                "+slave\r\n",
+                moved,
+            ]],
+        );
+        serve(owner, vec![vec!["+master\r\n", "+OK\r\n"]; 2]);
+
+        for _ in 0..2 {
+            let write = DriverOp {
+                f: "write".to_owned(),
+                ..DriverOp::default()
+            };
+            assert_eq!(perform(&write).unwrap(), Value::Null);
+            assert_eq!(write.answered_by.get().unwrap(), "127.0.0.1");
+        }
     }
 }

@@ -3,7 +3,7 @@ use std::path::Path;
 use crate::manifest::{FILE, Manifest};
 use crate::manifest_schema::NodeCounts;
 use crate::settings::Settings;
-use crate::shipped::SYSTEMS;
+use crate::shipped::MANIFESTS;
 use crate::system::NodePlan;
 
 const ON_ETCD: &str = r#"
@@ -99,7 +99,7 @@ fn a_shipped_system_brings_its_probes_its_contract_and_its_settings() {
 
 #[test]
 fn every_shipped_server_can_be_a_service() {
-    let servers = SYSTEMS
+    let servers = MANIFESTS
         .iter()
         .filter(|(name, text)| *name != "maelstrom" && text.contains("\n[node]"));
     for (name, _) in servers {
