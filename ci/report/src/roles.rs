@@ -1,5 +1,6 @@
 //! The role of a node during an operation, as far as probes back it.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::ops::Range;
 
@@ -49,6 +50,19 @@ impl Roles<'_> {
         })
     }
 
+    /// Whether the first probes found several leaders among the peers of a node.
+    pub fn has_shards(&self, node: &str) -> bool {
+        let leaders = BTreeSet::from_iter(self.leaders_among_peers(node).map(|it| &it.node));
+        let first_probes = leaders
+            .iter()
+            .filter_map(|node| self.probed.iter().find(|it| it.node == **node));
+        let began = self.probed.first().map_or(0, |it| it.from_ms);
+        first_probes
+            .filter(|it| it.leads && it.from_ms <= began + PROBE_GAP_MAX_MS)
+            .count()
+            > 1
+    }
+
     /// The result of the probes before and after this time, if they agree.
     fn probe_result(&self, node: &str, time_ms: &Range<u64>) -> Option<bool> {
         let mut of_node = self.probed.iter().filter(|it| it.node == node);
@@ -69,6 +83,10 @@ impl Roles<'_> {
         let Some(successor) = successors.min_by_key(|it| it.from_ms) else {
             return Role::Leader;
         };
+        // That one may lead another shard.
+        if self.has_shards(node) {
+            return Role::Unknown;
+        }
         if successor.from_ms <= time_ms.start {
             return Role::DeposedLeader;
         }
@@ -148,5 +166,17 @@ mod tests {
             );
         }
         assert_eq!(Roles::default().during("n1", &(0..1)), None);
+    }
+
+    #[test]
+    fn the_leader_of_another_shard_deposes_nobody() {
+        let (leaders, mut probed) = failover();
+        probed.iter_mut().for_each(|it| it.leads = true);
+        let roles = Roles {
+            leaders: &leaders,
+            probed: &probed,
+            services: &[],
+        };
+        assert_eq!(roles.during("n1", &(10_100..10_105)), Some(Role::Unknown));
     }
 }

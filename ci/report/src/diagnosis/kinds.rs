@@ -282,6 +282,10 @@ impl<'a> Miss<'_, 'a> {
         let written = scene.time_of(self.write.operation).end;
         let rested = reads.filter(|it| scene.has_rested(it, written));
         let nodes = BTreeSet::from_iter(rested.filter_map(|it| scene.node_of(it)));
+        // The final reads have asked every node, and only the owner of a shard answers.
+        if scene.ends_at_rest && nodes.iter().any(|node| scene.has_shards(node)) {
+            return true;
+        }
         let mut serving = scene.servers.iter().filter(|(_, serves)| **serves);
         !nodes.is_empty() && serving.all(|(node, _)| nodes.contains(node))
     }

@@ -26,7 +26,7 @@ pub struct Scene<'a> {
     pub servers: BTreeMap<&'a str, bool>,
     /// The time at which the last operation other than a read ended.
     pub last_write: u64,
-    ends_at_rest: bool,
+    pub ends_at_rest: bool,
     nil: Nil,
     roles: Roles<'a>,
 }
@@ -80,6 +80,15 @@ impl<'a> Scene<'a> {
             return;
         };
         if let Outcome::Ok(_) = operation.outcome {
+            // A node that has redirected its client does not serve.
+            if let Some(asked) = self
+                .event(operation.invoked)
+                .and_then(|it| it.node.as_deref())
+            {
+                self.servers
+                    .entry(asked)
+                    .and_modify(|serves| *serves = false);
+            }
             self.servers.insert(node, true);
         } else if operation.outcome == Outcome::Fail && is_read(operation) {
             self.servers
@@ -124,6 +133,10 @@ impl<'a> Scene<'a> {
     pub fn node_of(&self, operation: &Operation) -> Option<&'a str> {
         let mut events = operation.completed.into_iter().chain([operation.invoked]);
         events.find_map(|index| self.event(index)?.node.as_deref())
+    }
+
+    pub fn has_shards(&self, node: &str) -> bool {
+        self.roles.has_shards(node)
     }
 
     pub fn error_of(&self, operation: &Operation) -> Option<&'a str> {
