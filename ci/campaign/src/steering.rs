@@ -7,7 +7,7 @@
 //! ```
 //!
 //! Before all that, a soak makes the run of `tribunal run`. Unless that has all kinds of fault, it is
-//! repeated while it reaches scenarios that were missing.
+//! repeated while it reaches scenarios that were missing. Later, one run of each round has random scripts.
 //!
 //! Mallory (Meng et al., CCS 2023) and CrashFuzz (Gao et al., ICSE 2023) steer faults by feedback from
 //! an instrumented program. Here the feedback is the calls on files and the lines of logs.
@@ -43,11 +43,12 @@ use std::time::Duration;
 
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
-use tribunal_nemesis::schedule::Schedule;
+use tribunal_adapter::node_names::with_names;
+use tribunal_nemesis::schedule::{Schedule, stream};
 use tribunal_nemesis::{FaultKind, FaultScope, parse_node};
 use tribunal_plan::Plan;
 use tribunal_plan::scenarios::OnlyRandom;
-use tribunal_plan::series::FileWatch;
+use tribunal_plan::series::{DrawnParts, FileWatch, SeriesState};
 use tribunal_plan::swarm::{DrawnPlan, Swarm};
 use tribunal_report::coverage::{Choice, DrawnOption};
 use tribunal_report::moment_memory::MomentMemory;
@@ -56,6 +57,8 @@ use tribunal_report::moments::{LoadChoice, MomentLead};
 use tribunal_report::run::RunReport;
 use tribunal_report::scenarios::{ScenarioReport, ScenarioResult};
 use tribunal_report::summary::system_label;
+use tribunal_scripts::Playlist;
+use tribunal_scripts::scenarios::improvise;
 use tribunal_terminal::exit::Conclusion;
 use tribunal_workload::Judge;
 
@@ -72,19 +75,22 @@ enum Turn {
     Blind,
     Explore,
     Aim,
+    /// Becomes a blind turn if the soak has no scripts.
+    Improvise,
     /// Becomes a usual turn to aim if no such drill waits.
     Drill(DrillKind),
 }
 
 /// The runs of a soak repeat this order. Blind runs have all that no moment leads to: the other kinds
 /// of fault and of workload, and faults on many nodes.
-const ROUND: [Turn; 10] = [
+const ROUND: [Turn; 11] = [
     Turn::Blind,
     Turn::Explore,
     Turn::Aim,
     Turn::Blind,
     Turn::Aim,
     Turn::Drill(DrillKind::Rollover),
+    Turn::Improvise,
     Turn::Blind,
     Turn::Drill(DrillKind::CatchUp),
     Turn::Explore,
@@ -96,6 +102,9 @@ const REPETITION_PERIOD: usize = 3;
 
 /// One of this many blind runs has scripts. The others have more time for random faults.
 const SCRIPT_PERIOD: usize = 3;
+
+/// A quick cluster plays about so many in a usual load. A slow one leaves out the rest.
+const IMPROVISED_SCRIPTS: usize = 16;
 
 /// A single start may fail for any reason.
 const FAILED_STARTS_MAX: u32 = 3;
@@ -244,6 +253,7 @@ impl Steering {
 
         let steered = match self.next_turn() {
             Turn::Blind => None,
+            Turn::Improvise => self.improvise(seed),
             Turn::Explore => self.explore(seed).or_else(|| self.aim(seed)),
             Turn::Aim => self.aim(seed),
             Turn::Drill(kind) => self.drill(seed, kind).or_else(|| self.aim(seed)),
@@ -258,6 +268,7 @@ impl Steering {
         let due = turns_so_far.filter(|turn| **turn == Turn::Explore).count();
         match ROUND[self.runs % ROUND.len()] {
             Turn::Blind => Turn::Blind,
+            Turn::Improvise => Turn::Improvise,
             _ if self.ladder.as_ref().is_some_and(|it| it.is_urgent) => Turn::Explore,
             Turn::Explore if self.explorations < due => Turn::Explore,
             Turn::Explore | Turn::Aim => Turn::Aim,
@@ -282,6 +293,30 @@ impl Steering {
             self.watch_files(&mut drawn.plan, FileWatch::WithoutWrites);
         }
         ChosenRun::blind(drawn)
+    }
+
+    fn improvise(&self, seed: u64) -> Option<ChosenRun> {
+        let mut drawn = self.swarm.opening(seed);
+        if !drawn.plan.faults.has_scripts() {
+            return None;
+        }
+
+        let layout = drawn.plan.layout();
+        let write = |number| improvise(&layout, stream(seed, &format!("improvised/{number}")));
+        let scripts = with_names(drawn.plan.system.names(), || {
+            (0..IMPROVISED_SCRIPTS).map(write).collect::<Option<_>>()
+        })?;
+        let time = drawn.plan.time.at_least(self.overhead.least_load()).length;
+        drawn.plan = drawn.plan.with_playlist(Playlist::new(scripts), Some(time));
+        drawn.choices = self.swarm.list_workload_and_faults(&drawn.plan);
+
+        // Like a drill, it may miss its waits without making the soak unknown.
+        drawn.plan.series = SeriesState::InSeries(DrawnParts {
+            has_faults: true,
+            is_steered: true,
+            ..DrawnParts::default()
+        });
+        Some(ChosenRun::blind(drawn))
     }
 
     fn explore(&mut self, seed: u64) -> Option<ChosenRun> {

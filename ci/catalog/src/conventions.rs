@@ -3,6 +3,8 @@
 
 use tribunal_nemesis::FaultKind;
 
+const MAIN_PROTOCOLS: [&str; 4] = ["paxos", "raft", "two-phase", "zab"];
+
 #[derive(Clone, Debug)]
 pub struct Conventions {
     /// The faults of a campaign that names none, if the nodes run on this machine.
@@ -17,6 +19,8 @@ pub struct Conventions {
     pub availability: Option<f64>,
     /// Whether its load stays as the user has described it, with no pressure and nothing drawn.
     pub has_fixed_load: bool,
+    /// Whether it is one of the four main protocols. They survive any crash, and log their claims.
+    pub is_main_protocol: bool,
     /// Whether the last node calls itself n0.
     pub counts_from_zero: bool,
     /// Notes on flags that the user gave and that have no effect.
@@ -32,6 +36,7 @@ impl Default for Conventions {
             workloads_with_standbys: &[],
             availability: None,
             has_fixed_load: false,
+            is_main_protocol: false,
             counts_from_zero: false,
             unused_flag_notes: Vec::new(),
         }
@@ -39,6 +44,13 @@ impl Default for Conventions {
 }
 
 impl Conventions {
+    pub(crate) fn of_built_in(name: &str) -> Conventions {
+        Conventions {
+            is_main_protocol: MAIN_PROTOCOLS.contains(&name),
+            ..Conventions::default()
+        }
+    }
+
     /// Returns the notes for the report of a run with this many nodes.
     pub fn notes(&self, nodes: u8) -> Vec<String> {
         let mut notes = self.unused_flag_notes.clone();

@@ -389,7 +389,7 @@ impl SystemInfo {
             nodes: 5,
             faults: FaultKind::DEFAULT.to_vec(),
             contract: Contract::default(),
-            conventions: Conventions::default(),
+            conventions: Conventions::of_built_in(server.name),
             source: SystemSource::BuiltIn(server),
             containers: None,
             only_service: None,

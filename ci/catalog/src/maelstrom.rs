@@ -40,6 +40,7 @@ pub(super) fn conventions(settings: &Settings) -> anyhow::Result<Conventions> {
         availability: availability.map(|text| parse_share(text)).transpose()?,
         // The exercises state a rate, and count messages for each operation.
         has_fixed_load: true,
+        is_main_protocol: false,
         counts_from_zero: settings.get("first-node").is_some_and(|name| name == "n0"),
         unused_flag_notes: unused_flags.split_terminator(',').map(why_unused).collect(),
     })

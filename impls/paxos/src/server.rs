@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::{BUGS, Ballot, Config, Paxos, Request, Wrong, margin};
+use crate::{BUGS, Ballot, Config, Message, Paxos, Request, Wrong, margin};
 use tribunal_machine::object::Answer;
 use tribunal_machine::quorum::{Quorums, Rule};
 use tribunal_machine::{Machine, NodeId};
@@ -32,6 +32,15 @@ impl Service for Paxos {
             return Ok(Request::Compact);
         }
         store::parse_request(kind, body, |key| Request::Read { key }, Request::Call)
+    }
+
+    fn promised_epoch(message: &Message) -> Option<u64> {
+        match *message {
+            Message::Prepare { ballot, .. }
+            | Message::Promise { ballot, .. }
+            | Message::Accepted { ballot, .. } => Some(ballot.number()),
+            _ => None,
+        }
     }
 
     fn reply(_kind: &str, response: Answer) -> Result<Body, Refusal> {

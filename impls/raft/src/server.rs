@@ -12,12 +12,13 @@
 //! cannot confirm it, so the reply is that the outcome is unknown. The `status` of the nodes shows
 //! all outcomes.
 
-use crate::{BUGS, Change, Config, Raft, Request, Wrong};
+use crate::{BUGS, Change, Config, Message, Raft, Request, Wrong};
 use serde_json::Value as Json;
 use tribunal_machine::object::Answer;
 use tribunal_machine::{Machine, NodeId};
 
 use tribunal_runtime::adapter::Capability;
+use tribunal_runtime::claims::Claim;
 use tribunal_runtime::service::{Body, Refusal, Service};
 use tribunal_runtime::settings::Setting;
 use tribunal_runtime::systems::store;
@@ -39,6 +40,26 @@ impl Service for Raft {
             "reconfigure" => parse_change(body).map(Request::Reconfigure),
             "transfer" => parse_node(body, "to").map(Request::Transfer),
             _ => store::parse_request(kind, body, |key| Request::Read { key }, Request::Call),
+        }
+    }
+
+    fn claim_in_message(from: NodeId, to: NodeId, message: &Message) -> Option<Claim> {
+        match *message {
+            Message::Vote { term, .. } => Some(Claim::Voted(from, term)),
+            Message::VoteReply {
+                term,
+                granted: true,
+            } => Some(Claim::Voted(to, term)),
+            _ => None,
+        }
+    }
+
+    fn promised_epoch(message: &Message) -> Option<u64> {
+        match *message {
+            Message::Vote { term, .. }
+            | Message::VoteReply { term, .. }
+            | Message::AppendReply { term, .. } => Some(term),
+            _ => None,
         }
     }
 

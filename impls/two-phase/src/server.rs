@@ -17,12 +17,14 @@
 //! is `abort`.
 
 use crate::{
-    BUGS, Committed, Config, OpResult, Operation, Reason, Transaction, TwoPhase, Value, Wrong,
+    BUGS, Committed, Config, OpResult, Operation, Reason, Record, Transaction, TwoPhase, Value,
+    Wrong,
 };
 use serde_json::Value as Json;
 
 use tribunal_machine::Machine;
 use tribunal_runtime::adapter::{Capability, Client, ClientOptions, NodePlan};
+use tribunal_runtime::claims::Claim;
 use tribunal_runtime::client::{TXN, TransactionsClient};
 use tribunal_runtime::service::{Body, Code, Refusal, Service, one_field};
 use tribunal_runtime::systems::{BuiltIn, ConfigError, ServerMachine, all_nodes, wrong_version};
@@ -42,6 +44,17 @@ impl Service for TwoPhase {
         operations
             .map(Transaction)
             .ok_or_else(|| Refusal::malformed(expected, TXN))
+    }
+
+    /// Messages would not do: with presumed abort, a late question about a commit is answered with an abort.
+    fn claim_in_record(record: &Record) -> Option<Claim> {
+        match record {
+            Record::Commit { txn, .. } | Record::Decided { txn, commit: true } => {
+                Some(Claim::Committed(txn.to_string()))
+            }
+            Record::Decided { txn, commit: false } => Some(Claim::Aborted(txn.to_string())),
+            _ => None,
+        }
     }
 
     fn reply(_kind: &str, Committed(seen): Committed) -> Result<Body, Refusal> {

@@ -11,12 +11,13 @@
 
 use std::collections::BTreeSet;
 
-use crate::{BUGS, Config, Reply, Request, Wrong, Zab, Zxid};
+use crate::{BUGS, Config, Message, Reply, Request, Wrong, Zab, Zxid};
 use serde_json::Value as Json;
 use tribunal_machine::object::Answer;
 use tribunal_machine::{Machine, NodeId};
 
 use tribunal_runtime::adapter::Capability;
+use tribunal_runtime::claims::Claim;
 use tribunal_runtime::service::{Body, Refusal, Service};
 use tribunal_runtime::settings::Setting;
 use tribunal_runtime::systems::store;
@@ -45,6 +46,22 @@ impl Service for Zab {
             },
             _ => Request::Call(store::parse_call(kind, body)?),
         })
+    }
+
+    /// The votes of an election bind nobody. Only one node gets as far as NEWLEADER in an epoch.
+    fn claim_in_message(from: NodeId, to: NodeId, message: &Message) -> Option<Claim> {
+        match *message {
+            Message::NewLeader { epoch } => Some(Claim::Voted(from, epoch.into())),
+            Message::AckNewLeader { epoch } => Some(Claim::Voted(to, epoch.into())),
+            _ => None,
+        }
+    }
+
+    fn promised_epoch(message: &Message) -> Option<u64> {
+        match *message {
+            Message::AckNewLeader { epoch } => Some(epoch.into()),
+            _ => None,
+        }
     }
 
     fn reply(kind: &str, response: Reply) -> Result<Body, Refusal> {

@@ -22,11 +22,14 @@ mod clock_jump;
 mod connections;
 mod crash;
 mod crash_at_call;
+mod crash_at_output;
 mod deposed_leader;
 mod failover;
+mod improvised;
 mod last_jobs;
 mod layout;
 mod pass;
+mod quorum_swap;
 mod restart_all;
 mod stale_node;
 mod stall;
@@ -35,6 +38,7 @@ mod writer;
 use tribunal_nemesis::FaultKind;
 
 pub use self::attempt::{Attempt, Evidence, Rank};
+pub use self::improvised::improvise;
 pub use self::layout::{EdgeLayout, Layout, Obstacle, ServiceLayout};
 pub use self::pass::{PlannedAttempt, plan_pass};
 pub use self::writer::{FileCall, ScriptWriter, generated_step};
@@ -72,15 +76,26 @@ pub struct Scenario {
 }
 
 /// In the order of the report.
-pub const SCRIPTED: [Scenario; 10] = [
+pub const SCRIPTED: [Scenario; 12] = [
     crash::SCENARIO,
     crash_at_call::SCENARIO,
+    crash_at_output::SCENARIO,
     failover::SCENARIO,
     stale_node::SCENARIO,
     deposed_leader::SCENARIO,
+    quorum_swap::SCENARIO,
     connections::SCENARIO,
     stall::SCENARIO,
     clock_jump::SCENARIO,
     restart_all::SCENARIO,
     last_jobs::SCENARIO,
 ];
+
+/// Whether a report mentions a scenario. Some exist only for one workload, or for built-in systems.
+pub fn is_listed(scenario: &Scenario, layout: &Layout) -> bool {
+    let name = scenario.name;
+    if [crash_at_output::SCENARIO.name, quorum_swap::SCENARIO.name].contains(&name) {
+        return (scenario.attempts)(layout).is_ok();
+    }
+    name != LAST_JOBS || layout.has_jobs
+}

@@ -60,6 +60,7 @@ pub fn open_adapter(plan: &Plan) -> anyhow::Result<Arc<dyn System>> {
     let system = &plan.system;
     let tuning = Tuning {
         seed: Some(plan.seed),
+        checkpoint_bytes: plan.checkpoint_bytes(),
         ..system.tuning()
     };
     system

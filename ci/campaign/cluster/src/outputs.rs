@@ -122,6 +122,12 @@ impl OutputWatch {
             return Ok(watch);
         }
         watch.index_logs(system, plans)?;
+        if info.conventions.is_main_protocol {
+            watch.shared.findings.lock().claims.keeps_only_recent = true;
+            let logs =
+                NodeLogs::for_claims(system, plans, Arc::new(ProtocolWatch::of_main_protocol()));
+            watch.watch_logs(Arc::new(Mutex::new(logs)))?;
+        }
         let Some(manifest) = info.manifest() else {
             return Ok(watch);
         };
@@ -175,14 +181,18 @@ impl OutputWatch {
             {
                 watch.claim_files.push(Arc::clone(&logs));
             }
-            watch.repeat("watch-logs", move |state| {
-                thread::sleep(POLL_INTERVAL);
-                let is_serving = state.is_serving.load(Ordering::Relaxed);
-                let is_last = state.is_over.load(Ordering::Relaxed);
-                logs.lock().read(&state.findings, is_serving, is_last);
-            })?;
+            watch.watch_logs(logs)?;
         }
         Ok(watch)
+    }
+
+    fn watch_logs(&self, logs: Arc<Mutex<NodeLogs>>) -> std::io::Result<()> {
+        self.repeat("watch-logs", move |state| {
+            thread::sleep(POLL_INTERVAL);
+            let is_serving = state.is_serving.load(Ordering::Relaxed);
+            let is_last = state.is_over.load(Ordering::Relaxed);
+            logs.lock().read(&state.findings, is_serving, is_last);
+        })
     }
 
     /// The logs of nodes that run elsewhere arrive in one piece, after the run.
@@ -253,7 +263,7 @@ impl OutputWatch {
 
     pub fn has_violation(&self) -> bool {
         let findings = self.shared.findings.lock();
-        !findings.failures().is_empty() || !findings.claims.contradictions.is_empty()
+        !findings.failures().is_empty() || findings.claims.has_violation()
     }
 
     /// The patterns for claims that no line has matched so far.

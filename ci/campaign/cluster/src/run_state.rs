@@ -47,6 +47,7 @@ pub struct RunState {
     /// Whether a node with clients may refuse them all while others serve.
     pub has_standbys: bool,
     pub options: ClientOptions,
+    has_mixed_clients: bool,
     pub header: Header,
     pub recorder: Recorder,
     pub progress: Arc<RunProgress>,
@@ -110,8 +111,9 @@ impl RunState {
             has_standbys: service.is_some_and(|it| it.has_standbys),
             options: ClientOptions {
                 timeout: load.timeout.0,
-                retry: load.retry,
+                retry: load.retry == Some(true),
             },
+            has_mixed_clients: plan.has_mixed_clients(),
             timeline: Mutex::new(Timeline::new(progress.began, began, recorder.started())),
             header,
             recorder,
@@ -189,7 +191,11 @@ impl RunState {
     /// A client for the node at `index` among those with clients, with the number of a new process.
     pub fn client(&self, index: usize) -> (u64, Box<dyn Client>) {
         let plan = &self.plans[index % self.client_nodes];
-        let mut client = self.system.client(plan, &self.plans, &self.options);
+        // Each node gets both kinds. The first one is also that of probes, which must not turn to other nodes.
+        let mut options = self.options.clone();
+        options.retry |= self.has_mixed_clients && index / self.client_nodes % 2 == 1;
+
+        let mut client = self.system.client(plan, &self.plans, &options);
         if let Some(padding) = self.padding.clone() {
             client = Box::new(PaddedClient { client, padding });
         }

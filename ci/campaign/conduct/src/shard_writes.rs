@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
-use tribunal_adapter::{BoxFuture, Completion};
+use tribunal_adapter::{BoxFuture, Capability, Completion, System};
 use tribunal_cluster::run_state::RunState;
 use tribunal_cluster::workers::join_all;
 use tribunal_nemesis::Node;
@@ -33,7 +33,10 @@ struct NodeWriter {
 
 impl ShardWrites {
     pub fn start(run: &Arc<RunState>, away: &[Node]) -> ShardWrites {
-        let mut keys = run.workload().sample_keys(run.plans.len());
+        let mut keys = Vec::new();
+        if may_have_shards(&*run.system) {
+            keys = run.workload().sample_keys(run.plans.len());
+        }
         let (sender, unwritten) = watch::channel(keys.iter().copied().collect());
         let share = keys.len() / run.client_plans().len();
 
@@ -71,6 +74,11 @@ impl ShardWrites {
     pub fn first_unwritten(&self) -> Option<i64> {
         self.unwritten.borrow().first().copied()
     }
+}
+
+/// A built-in leader has all keys. The probe of a third party may name a controller, which has none.
+fn may_have_shards(system: &dyn System) -> bool {
+    system.described_in().is_some() || !system.capabilities().contains(&Capability::Leader)
 }
 
 /// Waits for the writes that were still open, because the history needs their ends.

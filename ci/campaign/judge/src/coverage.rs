@@ -30,6 +30,8 @@ pub fn find_gaps(
             || FaultKind::ON_NODES.contains(kind)
     };
     let kinds = plan.faults.kinds.0.iter().filter(is_on_nodes);
+    // By default, `crash-at` is meant for roles, and not for each node.
+    let kinds = kinds.filter(|kind| **kind != FaultKind::CrashAt || !plan.faults.is_default);
     let gaps = kinds.filter_map(|kind| gap_of(*kind, plan.system.nodes, faults));
     gaps.collect()
 }

@@ -1,4 +1,4 @@
-//! The verdict on the invariants of a third-party protocol, from what its nodes have said.
+//! The verdict on the invariants of a protocol, from what its nodes have said.
 
 use std::collections::BTreeSet;
 use std::time::Instant;
@@ -20,6 +20,9 @@ use super::assertions::find_log_gap;
 pub fn check(record: &RunRecord) -> Option<Check> {
     let claims = &record.findings.claims;
     let about = describe_checked(claims)?;
+    if let Some(pair) = &claims.forgotten_promise {
+        return Some(forgotten_promise(about, pair, record));
+    }
 
     // A second vote causes a second leader, and that one a second value.
     let mut contradictions = Vec::from_iter(claims.contradictions.values());
@@ -81,30 +84,16 @@ fn describe_checked(claims: &Claims) -> Option<String> {
     let clauses = counted
         .filter(|(_, count)| *count > 0)
         .map(|(rule, count)| format!("{rule} ({count}×)"));
-    Some(joined(clauses, ", ")).filter(|it| !it.is_empty() || !claims.contradictions.is_empty())
+    Some(joined(clauses, ", ")).filter(|it| !it.is_empty() || claims.has_violation())
 }
 
 fn violation(about: String, contradictions: &[&Contradiction], record: &RunRecord) -> Check {
-    let ms = |at: Instant| {
-        at.saturating_duration_since(record.timeline.origin)
-            .as_millis() as u64
-    };
-
     let mut lines = Vec::new();
     for contradiction in contradictions {
         if !lines.is_empty() {
             lines.push(describe(contradiction));
         }
-        for Claim { node, at, line, .. } in &contradiction.claims {
-            let line = line
-                .as_deref()
-                .unwrap_or("(its response to the `leader` probe)");
-            lines.push(format!(
-                "{:>7.2} s  {}  {line}",
-                ms(*at) as f64 / 1e3,
-                node_name(*node)
-            ));
-        }
+        lines.extend(contradiction.claims.iter().map(|it| show_claim(it, record)));
         lines.extend(describe_restarts(contradiction, record));
     }
 
@@ -113,13 +102,48 @@ fn violation(about: String, contradictions: &[&Contradiction], record: &RunRecor
         "invariant": subject.kind.key(),
         subject.kind.subject(): subject.name,
         "nodes": claims.each_ref().map(|it| node_name(it.node)),
-        "began_ms": ms(claims[0].at),
-        "at_ms": ms(claims[1].at),
+        "began_ms": ms(claims[0].at, record),
+        "at_ms": ms(claims[1].at, record),
         "lines": lines,
     });
     let says =
         FailureKind::BrokenInvariant(title(subject.kind)).because(describe(contradictions[0]));
     Check::invalid(INVARIANTS, about, witness, lines.join("\n"), Waited::Never).saying(says)
+}
+
+fn forgotten_promise(about: String, pair: &[Claim; 2], record: &RunRecord) -> Check {
+    const TITLE: &str = "A forgotten promise";
+    let [promise, later] = pair;
+    let node = node_name(promise.node);
+    let lines = pair.each_ref().map(|it| show_claim(it, record));
+
+    let witness = json!({
+        "invariant": "promised",
+        "term": promise.value,
+        "nodes": [node, node],
+        "began_ms": ms(promise.at, record),
+        "at_ms": ms(later.at, record),
+        "lines": lines,
+    });
+    let says = FailureKind::BrokenInvariant(TITLE).because(format!(
+        "{TITLE}: {node} told another node of term {}, and was later in term {}.",
+        promise.value, later.value
+    ));
+    Check::invalid(INVARIANTS, about, witness, lines.join("\n"), Waited::Never).saying(says)
+}
+
+fn show_claim(claim: &Claim, record: &RunRecord) -> String {
+    let line = claim
+        .line
+        .as_deref()
+        .unwrap_or("(its response to the `leader` probe)");
+    let seconds = ms(claim.at, record) as f64 / 1e3;
+    format!("{seconds:>7.2} s  {}  {line}", node_name(claim.node))
+}
+
+fn ms(at: Instant, record: &RunRecord) -> u64 {
+    at.saturating_duration_since(record.timeline.origin)
+        .as_millis() as u64
 }
 
 fn title(kind: ClaimKind) -> &'static str {

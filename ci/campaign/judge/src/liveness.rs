@@ -4,7 +4,7 @@
 //! invalid. An outage of the whole cluster is only unknown if a fault was not healed.
 
 use serde_json::json;
-use tribunal_nemesis::node_name;
+use tribunal_nemesis::{FaultKind, node_name};
 use tribunal_plan::system::SystemPlan;
 use tribunal_record::RunRecord;
 use tribunal_record::course::{Breakdown, Course, MinorityLoss, MissedReads, NoRecovery, Symptom};
@@ -71,6 +71,14 @@ fn check_recovery(course: &Course, system: &SystemPlan, edges: &NodeEdges) -> Op
         witness["edges"] = json!(edges.suspects(nodes));
     }
 
+    // The others may well have served.
+    if (1..=system.client_nodes()).any(|node| !nodes.contains(&node))
+        && nodes.iter().any(|node| *node <= system.client_nodes())
+    {
+        who = joined(nodes.iter().map(|node| node_name(*node)), " and ");
+        about = format!("did not get ready in {} {since}", HumanTime(*time));
+    }
+
     let is_hung = hangs_in_recovery(course);
     if is_hung {
         who = joined(
@@ -106,7 +114,7 @@ fn has_only_transient_faults(course: &Course) -> bool {
     course
         .faults
         .iter()
-        .all(|it| SCRIPTED_KINDS.contains(&it.fault))
+        .all(|it| SCRIPTED_KINDS.contains(&it.fault) || it.fault == FaultKind::CrashAt)
 }
 
 /// Checks that the other nodes serve while a few stay broken. `None` if they did.

@@ -20,7 +20,6 @@ use tribunal_record::meter::LoadMeter;
 use tribunal_report::counts::ByOperation;
 use tribunal_report::note::NoteText;
 use tribunal_report::run::{PhaseReport, RunNote, ThinKind, ThinNote};
-use tribunal_scripts::scenarios::SCRIPTED_KINDS;
 use tribunal_terminal::output::joined;
 use tribunal_terminal::units::HumanTime;
 use tribunal_workload::WorkloadInfo;
@@ -72,7 +71,7 @@ pub fn collect(
     let mut listed = plan.faults.playlist.iter().flat_map(|it| &it.scripts);
     if plan.faults.has_steps() && listed.all(|it| it.is_optional) {
         faults.retain(|it| {
-            !SCRIPTED_KINDS.contains(&it.fault) || it.evidence.facts.contains_key(UNTESTED_DISKS)
+            !plan.faults.is_scripted(it.fault) || it.evidence.facts.contains_key(UNTESTED_DISKS)
         });
     }
     let without_effect = ineffective_faults(&faults).into_iter();

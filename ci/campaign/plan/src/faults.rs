@@ -35,6 +35,9 @@ const EXTENSIONS_MAX: u32 = 4;
 /// These are default faults only for a service whose `stands` names them.
 pub(super) const OPT_IN_KINDS: [FaultKind; 2] = [FaultKind::PowerLoss, FaultKind::Clock];
 
+/// As defaults, these need neither room among the random faults nor an effect.
+const EXTRA_KINDS: [FaultKind; 3] = [FaultKind::PowerLoss, FaultKind::Clock, FaultKind::CrashAt];
+
 #[derive(Clone, Debug, PartialEq)]
 pub struct FaultPlan {
     pub kinds: List<FaultKind>,
@@ -166,10 +169,12 @@ impl FaultPlan {
     }
 
     pub fn has_unscripted_kinds(&self) -> bool {
-        self.kinds
-            .0
-            .iter()
-            .any(|kind| !SCRIPTED_KINDS.contains(kind))
+        self.kinds.0.iter().any(|kind| !self.is_scripted(*kind))
+    }
+
+    /// Whether scenarios give a kind its turns. Whoever names `crash-at` wants it at random places, too.
+    pub fn is_scripted(&self, kind: FaultKind) -> bool {
+        SCRIPTED_KINDS.contains(&kind) || kind == FaultKind::CrashAt && self.is_default
     }
 
     /// Zero before the start.
@@ -183,7 +188,7 @@ impl FaultPlan {
     pub fn is_optional(&self, kind: FaultKind, info: &SystemInfo) -> bool {
         let is_between_services =
             kind.is_on_clients() || kind == FaultKind::Partition && info.is_composed();
-        self.is_default && (OPT_IN_KINDS.contains(&kind) || is_between_services)
+        self.is_default && (EXTRA_KINDS.contains(&kind) || is_between_services)
     }
 
     /// The kinds of fault that the user asked for, by name or with a schedule.
@@ -310,9 +315,9 @@ impl FaultPlan {
                     kinds.retain(|kind| *kind != fault);
                 }
                 Err(DrawError::NoRoom { .. })
-                    if self.is_default && kinds.iter().any(|it| OPT_IN_KINDS.contains(it)) =>
+                    if self.is_default && kinds.iter().any(|it| EXTRA_KINDS.contains(it)) =>
                 {
-                    kinds.retain(|kind| !OPT_IN_KINDS.contains(kind));
+                    kinds.retain(|kind| !EXTRA_KINDS.contains(kind));
                 }
                 Err(error) => {
                     let hint = self.draw_hint(&error, setting);

@@ -159,7 +159,7 @@ impl Plan {
             rate: Some(load.rate),
             patience: Some(load.patience),
             timeout: Some(load.timeout),
-            retry: Some(load.retry),
+            retry: load.retry,
             keys: Some(load.keys),
             ops_per_key: Some(load.ops_per_key),
             txn_keys: load.txn_keys,

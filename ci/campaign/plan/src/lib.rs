@@ -41,6 +41,7 @@ pub mod scenarios;
 pub mod schedule;
 pub mod seed;
 pub mod series;
+mod stress;
 mod support;
 pub mod swarm;
 pub mod system;
@@ -138,7 +139,7 @@ impl Plan {
             lookup::warn_if_hidden(system.info.bug(bug)?, "run");
         }
 
-        Ok(Plan {
+        let plan = Plan {
             seed,
             system,
             load,
@@ -147,7 +148,8 @@ impl Plan {
             deadlines: Deadlines::resolve(options),
             checks,
             series: SeriesState::Alone,
-        })
+        };
+        Ok(plan.with_stress(options))
     }
 
     /// The plan for the run of a series whose seed is `offset` after this one.

@@ -57,7 +57,8 @@ pub struct LoadPlan {
     pub rate: f64,
     pub patience: Time,
     pub timeout: Time,
-    pub retry: bool,
+    /// `None` leaves it to [`Plan::has_mixed_clients`](crate::Plan::has_mixed_clients).
+    pub retry: Option<bool>,
     /// The time after the heal in which the stale and eventual reads of a model must become right.
     pub settle: Duration,
 
@@ -114,7 +115,7 @@ impl LoadPlan {
             rate: options.rate.unwrap_or(usual_rate),
             patience: options.patience.unwrap_or(DEFAULT_PATIENCE),
             timeout: options.timeout.unwrap_or(usual.timeout),
-            retry: options.retry.unwrap_or(false),
+            retry: options.retry,
             settle: settle_limit(info, workload),
             keys: options.keys.unwrap_or(defaults.keys),
             ops_per_key: options.ops_per_key.unwrap_or(DEFAULT_OPS_PER_KEY),

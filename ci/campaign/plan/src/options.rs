@@ -121,7 +121,7 @@ pub struct UserOptions {
     /// Time after which a client gives up on an operation [default: 5s]
     #[arg(long, value_name = "TIME", help_heading = "Clients")]
     pub timeout: Option<Time>,
-    /// Retry an operation while its outcome is unknown, with the same session and serial number
+    /// Retry an operation while its outcome is unknown, with the same session and serial number [default: half of the clients in the scenarios of paxos, raft and zab]
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", help_heading = "Clients")]
     pub retry: Option<bool>,
     /// Time without a sign of life after which nodes elect a new leader: from this to twice this, at random [default: the system's]

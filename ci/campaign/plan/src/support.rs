@@ -147,13 +147,13 @@ pub fn check_load(info: &SystemInfo, load: &LoadPlan) -> anyhow::Result<()> {
         refuse!("{name} does not support the workload {asked}; try --workload {usual}");
     }
 
-    if load.retry && workload.needs == Some(Capability::LocalReads) {
+    if load.retry == Some(true) && workload.needs == Some(Capability::LocalReads) {
         refuse!(
             "--retry does not work with the workload {asked}: a repeated command returns the position \
              of its first copy; leave out --retry"
         );
     }
-    if load.retry && workload.has_transactions() {
+    if load.retry == Some(true) && workload.has_transactions() {
         refuse!(
             "--retry does not work with the workload {asked}: nodes cannot recognise the second copy \
              of a transaction; leave out --retry"

@@ -267,7 +267,7 @@ impl Swarm {
         Ok(self.complete(plan, &settings, &shape))
     }
 
-    fn list_workload_and_faults(&self, plan: &Plan) -> Vec<Choice> {
+    pub fn list_workload_and_faults(&self, plan: &Plan) -> Vec<Choice> {
         let mut choices = Vec::new();
         if !self.workloads.is_empty() {
             choices.push(DrawnOption::Workload.with(plan.load.workload.name));

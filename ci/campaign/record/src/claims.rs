@@ -1,7 +1,8 @@
 //! What nodes have said about their protocol, and the first contradiction of each kind.
 //!
 //! Each invariant says that something has only one value: a term one leader (Raft paper, §5.2), a
-//! node's term one vote (§5.2), an index one command (§5.4.3), and a transaction one decision.
+//! node's term one vote (§5.2), an index one command (§5.4.3), and a transaction one decision. Built-in
+//! nodes also report their terms, which never fall below a promise (figure 2; PMS §2.5).
 
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, HashMap};
@@ -10,9 +11,13 @@ use std::time::Instant;
 
 use tribunal_adapter::manifest_schema::{ClaimKind, LogMeanings};
 use tribunal_nemesis::Node;
+use tribunal_runtime::claims::TermLine;
 
 /// This bounds the memory at a few hundred bytes each. Later subjects are counted, and not checked.
 pub const SUBJECTS_MAX: usize = 1_000_000;
+
+/// Minutes of a usual load, and far more than any node lags behind.
+const RECENT_SUBJECTS: usize = 50_000;
 
 /// Values are compared whole, and shown by so many characters.
 const TEXT_LENGTH_MAX: usize = 240;
@@ -24,8 +29,15 @@ pub struct Claims {
     pub contradictions: BTreeMap<ClaimKind, Contradiction>,
     /// The number of claims beyond [`SUBJECTS_MAX`].
     pub unchecked: u64,
+    /// Whether old subjects make room for new ones instead. Nobody has asked for the check then, so it
+    /// must not leave a long run unknown.
+    pub keeps_only_recent: bool,
     /// The first claim about each subject, with the hash of its value.
     first: HashMap<Subject, (u64, Claim)>,
+    /// The highest term that each node has promised.
+    promises: BTreeMap<Node, (u64, Claim)>,
+    /// The first promise that was forgotten, and the lower term after it.
+    pub forgotten_promise: Option<[Claim; 2]>,
     hasher: RandomState,
 }
 
@@ -132,6 +144,9 @@ impl Claims {
                 .map(|line| format!("{line:.TEXT_LENGTH_MAX$}")),
         };
 
+        if self.keeps_only_recent && self.first.len() >= 2 * RECENT_SUBJECTS {
+            self.forget_older_half();
+        }
         let is_full = self.first.len() >= SUBJECTS_MAX;
         match self.first.entry(subject) {
             Entry::Vacant(_) if is_full => self.unchecked += 1,
@@ -148,6 +163,39 @@ impl Claims {
         }
     }
 
+    pub fn add_term(&mut self, node: Node, at: Instant, line: &str) {
+        let Some(TermLine {
+            term, is_promise, ..
+        }) = TermLine::parse(line)
+        else {
+            return;
+        };
+        let claim = Claim {
+            node,
+            at,
+            value: term.to_string(),
+            line: Some(line.to_owned()),
+        };
+        match self.promises.get(&node) {
+            Some((promised, earlier)) if term < *promised => {
+                self.forgotten_promise
+                    .get_or_insert([earlier.clone(), claim]);
+            }
+            _ if is_promise => drop(self.promises.insert(node, (term, claim))),
+            _ => {}
+        }
+    }
+
+    pub fn has_violation(&self) -> bool {
+        !self.contradictions.is_empty() || self.forgotten_promise.is_some()
+    }
+
+    fn forget_older_half(&mut self) {
+        let mut times = Vec::from_iter(self.first.values().map(|(_, claim)| claim.at));
+        let median = *times.select_nth_unstable(self.first.len() / 2).1;
+        self.first.retain(|_, (_, claim)| claim.at > median);
+    }
+
     pub fn unmatched(&self) -> impl Iterator<Item = &(ClaimKind, String)> {
         self.matches
             .iter()
@@ -162,6 +210,7 @@ impl Claims {
 
     /// A node whose disk the harness has emptied cannot remember its votes. Any name may be its own.
     pub fn forget_votes_of(&mut self, node: Node) {
+        self.promises.remove(&node);
         self.first.retain(|subject, _| match subject.voter {
             Some(Voter::Writer(writer)) => writer != node,
             Some(Voter::Named(_)) => false,
@@ -244,5 +293,39 @@ mod tests {
         claims.forget_votes_of(1);
         add(&mut claims, Voted, 1, "term=1 candidate=b");
         assert!(claims.contradictions.is_empty());
+    }
+
+    #[test]
+    fn recent_claims_outlast_older_ones() {
+        let mut claims = Claims::default();
+        for term in 1..=6 {
+            add(&mut claims, Leads, 1, &format!("term={term}"));
+        }
+        claims.forget_older_half();
+
+        add(&mut claims, Leads, 2, "term=1");
+        assert!(claims.contradictions.is_empty());
+        add(&mut claims, Leads, 2, "term=6");
+        assert_eq!(claims.contradictions.len(), 1);
+    }
+
+    #[test]
+    fn a_term_may_fall_back_only_to_the_last_promise_of_its_node() {
+        let mut claims = Claims::default();
+        for (node, line) in [
+            (1, "has promised term 5"),
+            (1, "is in term 7"),
+            (1, "is in term 5"),
+            (2, "is in term 1"),
+        ] {
+            claims.add_term(node, Instant::now(), line);
+        }
+        assert!(!claims.has_violation());
+
+        claims.add_term(1, Instant::now(), "is in term 4");
+        assert_eq!(
+            claims.forgotten_promise.unwrap().map(|it| it.value),
+            ["5", "4"]
+        );
     }
 }

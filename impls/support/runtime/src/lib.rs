@@ -10,6 +10,7 @@
 //! | [`systems`] | the built-in systems |
 //! | [`trace`] | records of a node's steps, and their check against its machine |
 
+pub mod claims;
 pub mod client;
 mod compaction;
 #[cfg_attr(not(unix), allow(dead_code))]

@@ -7,6 +7,8 @@
 use serde_json::{Map, Value as Json};
 use tribunal_machine::{Machine, NodeId};
 
+use crate::claims::Claim;
+
 /// The fields of a message's body.
 pub type Body = Map<String, Json>;
 
@@ -27,6 +29,24 @@ pub trait Service: Machine {
 
     /// The additional fields of the reply to a body of this type.
     fn reply(kind: &str, response: Self::Response) -> Result<Body, Refusal>;
+
+    /// The claim that a node makes by sending this message.
+    fn claim_in_message(from: NodeId, to: NodeId, message: &Self::Message) -> Option<Claim> {
+        let _ = (from, to, message);
+        None
+    }
+
+    /// The epoch below which the sender of this message must never be again, even after a crash.
+    fn promised_epoch(message: &Self::Message) -> Option<u64> {
+        let _ = message;
+        None
+    }
+
+    /// The claim that a node makes once this record is durable.
+    fn claim_in_record(record: &Self::Record) -> Option<Claim> {
+        let _ = record;
+        None
+    }
 
     /// The error for a request that never takes effect.
     fn refusal(why: String) -> Refusal {

@@ -12,7 +12,7 @@ pub const SCENARIO: Scenario = Scenario {
 };
 
 fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
-    let clusters = layout.clusters(3)?;
+    let clusters = layout.replicated_clusters(3)?;
     layout.require_workload()?;
 
     let mut attempts = Vec::new();

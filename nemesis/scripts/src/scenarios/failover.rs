@@ -24,7 +24,7 @@ const REQUESTS_WITHIN: &str = "300ms";
 
 /// Even after a quick failover, the old leader must get the time to give up on its peers and to go on
 /// alone. The usual timeouts for that are one to three seconds.
-const ISOLATION: &str = "3.5s";
+const ISOLATION: Duration = Duration::from_millis(3500);
 
 /// Long enough to kill the voters before the winner's first entry reaches them, with which they would
 /// refuse the old leader anyway. Short enough to split few votes.
@@ -36,9 +36,12 @@ const HEAD_START: &str = "20%";
 /// Only some turns get the old leader into the same term. A small store has six in this time.
 const INTERRUPTS_FOR: Duration = Duration::from_secs(10);
 
+/// A slow disk keeps the first entry from the voters in most turns, and needs no delay.
+const INTERRUPTS_WITH_SLOW_DISKS_FOR: Duration = Duration::from_millis(500);
+
 fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
     let mut attempts = Vec::new();
-    for (position, service) in layout.clusters(2)? {
+    for (position, service) in layout.replicated_clusters(2)? {
         let kinds = [Partition, Pause, Kill]
             .into_iter()
             .filter(|it| service.allows(*it, 1));
@@ -46,10 +49,14 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
             attempts.push(Attempt::new(rank, position, kind, fail_over).for_any_leader(service));
         }
 
-        if layout.has_switch && can_interrupt_election(service) {
+        if (layout.has_switch || layout.has_slow_disks) && can_interrupt_election(service) {
+            let time = if layout.has_slow_disks {
+                INTERRUPTS_WITH_SLOW_DISKS_FOR
+            } else {
+                INTERRUPTS_FOR
+            };
             attempts.push(
-                Attempt::new(Rank::Further, position, Kill, interrupt_election)
-                    .repeated_for(INTERRUPTS_FOR),
+                Attempt::new(Rank::Further, position, Kill, interrupt_election).repeated_for(time),
             );
         }
     }
@@ -83,7 +90,7 @@ fn fail_over(script: &mut ScriptWriter<'_>) {
         );
     }
     if kind == Partition && script.turn < SMALL_CLUSTER {
-        steps!(script, "hold {ISOLATION}");
+        script.outlast_timeouts(ISOLATION);
     }
 }
 
@@ -95,12 +102,16 @@ fn interrupt_election(script: &mut ScriptWriter<'_>) {
 
     let old = script.name_leader("old");
     let voters = script.name("voters", "all", &[&old]);
+    let needs_delay = !script.layout.has_slow_disks;
+    if needs_delay {
+        steps!(script, "delay {voters} --strength {ELECTION_DELAY}");
+    }
+    steps!(script, "kill {old}", "kill {voters} --after {is_won}");
+    if needs_delay {
+        steps!(script, "heal delay {voters}");
+    }
     steps!(
         script,
-        "delay {voters} --strength {ELECTION_DELAY}",
-        "kill {old}",
-        "kill {voters} --after {is_won}",
-        "heal delay {voters}",
         // The old leader has the longest log, and has not heard of the new term.
         "heal {old}",
         "sleep {HEAD_START} of {old}",

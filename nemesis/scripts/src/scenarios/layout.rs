@@ -1,7 +1,9 @@
 //! The shape and the contract of a system, as far as scenarios depend on them.
 
 use std::fmt;
+use std::time::Duration;
 
+use tribunal_adapter::CrashKinds;
 use tribunal_nemesis::schedule::{Budget, Targets};
 use tribunal_nemesis::{FaultKind, LogPattern, Node};
 
@@ -16,6 +18,10 @@ pub struct Layout {
     pub has_jobs: bool,
     /// Whether faults can hit single packets.
     pub has_switch: bool,
+    /// Whether a write takes longer than a kill does.
+    pub has_slow_disks: bool,
+    /// The longest timer of its nodes, if that is known.
+    pub election_timeout: Option<Duration>,
 }
 
 #[derive(Clone, Debug)]
@@ -29,6 +35,8 @@ pub struct ServiceLayout {
     pub is_named_as_worker: bool,
     /// Whether its nodes work together, unlike the copies of a web server.
     pub is_cluster: bool,
+    /// Whether it is known to keep each key on one node only.
+    pub is_unreplicated: bool,
     /// The services that connect to it.
     pub callers: Vec<String>,
     /// Its leader in a schedule, if its nodes report one.
@@ -37,6 +45,8 @@ pub struct ServiceLayout {
     pub election_line: Option<LogPattern>,
     /// The number of nodes that may be away while it still promises to serve.
     pub spare_nodes: usize,
+    /// The messages and records at which its nodes can be asked to crash.
+    pub crash_kinds: CrashKinds,
 }
 
 /// The connections to a service, from another one or from the clients.
@@ -98,6 +108,19 @@ impl Layout {
         clusters.retain(|(_, service)| service.nodes.len() >= least);
         if clusters.is_empty() {
             return Err(Obstacle::Needs("more --nodes"));
+        }
+        Ok(clusters)
+    }
+
+    /// Those of them in which a node may stand in for another.
+    pub(super) fn replicated_clusters(
+        &self,
+        least: usize,
+    ) -> Result<Vec<(usize, &ServiceLayout)>, Obstacle> {
+        let mut clusters = self.clusters(least)?;
+        clusters.retain(|(_, service)| !service.is_unreplicated);
+        if clusters.is_empty() {
+            return Err(Obstacle::Needs("replicas"));
         }
         Ok(clusters)
     }

@@ -2,6 +2,8 @@
 //! these writes (Raft paper, §5.4.1). The nodes that must lead instead have just caught up themselves, so
 //! whatever a transfer of state has lost becomes visible.
 
+use std::time::Duration;
+
 use tribunal_adapter::Extent;
 use tribunal_nemesis::FaultKind::{self, Kill, Partition, Pause};
 
@@ -14,13 +16,13 @@ pub const SCENARIO: Scenario = Scenario {
 };
 
 /// A node that is cut off for so long is usually a candidate already, and so asks for votes first.
-const ABSENCE: &str = "1s";
+const ABSENCE: Duration = Duration::from_secs(1);
 
 /// A killed leader goes at once, and sends nothing that was held.
 const LEADER_GOES: [FaultKind; 3] = [Kill, Pause, Partition];
 
 fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
-    let clusters = layout.clusters(3)?;
+    let clusters = layout.replicated_clusters(3)?;
     layout.require_workload()?;
 
     let mut attempts = Vec::new();
@@ -47,7 +49,9 @@ fn miss_writes(script: &mut ScriptWriter<'_>) {
     let may_both_go = [Kill, kind].iter().all(|it| service.allows(*it, 2 * count));
     if script.has_leader && service.promises_failover() && may_both_go {
         let heirs = script.name("heirs", &some, &[&leader, &stale]);
-        steps!(script, "kill {heirs}", "hold {ABSENCE}", "heal {heirs}");
+        steps!(script, "kill {heirs}");
+        script.outlast_timeouts(ABSENCE);
+        steps!(script, "heal {heirs}");
     }
 
     // Data that was only held would arrive after the heal.
@@ -56,9 +60,9 @@ fn miss_writes(script: &mut ScriptWriter<'_>) {
         script,
         "{kind} {stale} {cut}",
         "await failover",
-        "await {MORE_WRITES}",
-        "hold {ABSENCE}"
+        "await {MORE_WRITES}"
     );
+    script.outlast_timeouts(ABSENCE);
 
     // There may have been an election meanwhile.
     if script.has_leader {

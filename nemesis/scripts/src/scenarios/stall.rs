@@ -1,6 +1,8 @@
 //! A dependency stalls beyond the timeouts of its callers, and then goes on with what they had sent. For
 //! the leader of a cluster, that dependency is its quorum.
 
+use std::time::Duration;
+
 use tribunal_nemesis::FaultKind::{ClientCut, Pause};
 use tribunal_nemesis::FileAction;
 
@@ -23,7 +25,7 @@ const QUEUE_UP_TIME: &str = "200ms";
 const CALLERS_GIVE_UP: &str = "responses --within 5.5s --optional";
 
 /// Requests within a cluster have timed out by then, and their retries are waiting.
-const QUORUM_STALL: &str = "1.8s";
+const QUORUM_STALL: Duration = Duration::from_millis(1800);
 
 fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
     let mut attempts = Vec::new();
@@ -106,10 +108,8 @@ fn stall_quorum(script: &mut ScriptWriter<'_>) {
         let spare = script.name("spare", "all", &[&head, &needed]);
         steps!(script, "pause {spare}");
     }
-    steps!(
-        script,
-        "hold {QUORUM_STALL}",
-        "heal {needed}",
-        "await failover --optional"
-    );
+    script.outlast_timeouts(QUORUM_STALL);
+    if !script.service().is_unreplicated {
+        steps!(script, "heal {needed}", "await failover --optional");
+    }
 }

@@ -1,5 +1,7 @@
 //! All that a scenario knows when it writes the steps of a turn.
 
+use std::time::Duration;
+
 use rand_chacha::ChaCha8Rng;
 use tribunal_nemesis::schedule::Targets;
 use tribunal_nemesis::{FaultKind, FileAction};
@@ -16,6 +18,9 @@ pub(super) const MORE_WRITES: &str = "25 writes --within 1s --optional";
 
 /// Clients hurry while a fault waits for a call. After so many calls, several requests are under way.
 pub(super) const CALLS_UNTIL_BUSY: u64 = 6;
+
+/// The times of the scenarios fit such a system. They shrink for one that is known to be quicker.
+const USUAL_ELECTION_TIMEOUT: Duration = Duration::from_millis(400);
 
 pub struct ScriptWriter<'a> {
     pub layout: &'a Layout,
@@ -120,6 +125,17 @@ impl<'a> ScriptWriter<'a> {
     /// Whether the harness sees the requests that the nodes of the service get.
     pub(super) fn sees_requests(&self) -> bool {
         self.service().has_clients && self.layout.has_workload
+    }
+
+    /// Holds the latest fault for a time that is meant to outlast the usual timeouts.
+    pub(super) fn outlast_timeouts(&mut self, usual: Duration) {
+        let known = self
+            .layout
+            .election_timeout
+            .unwrap_or(USUAL_ELECTION_TIMEOUT)
+            .min(USUAL_ELECTION_TIMEOUT);
+        let ms = usual.as_millis() * known.as_millis() / USUAL_ELECTION_TIMEOUT.as_millis();
+        steps!(self, "hold {ms}ms");
     }
 
     /// A kill, or a power loss at this sync, as short as it can be.

@@ -55,19 +55,30 @@ impl NodeLogs {
         let sometimes = sometimes.map(|it| (AssertionKind::LogSometimes, it.clone()));
         let patterns: Vec<_> = never.chain(sometimes).collect();
 
-        let follow = |plan: &NodePlan| (plan.node, LogFollower::of_node(system, plan));
-        let logs = plans.iter().map(follow).collect();
         if patterns.is_empty() && program.log_means.0.is_empty() {
             return None;
         }
         Some(NodeLogs {
             patterns,
-            protocol,
-            logs,
-            torn_files: BTreeSet::new(),
             entries: program.logs.len(),
-            was_serving: false,
+            ..NodeLogs::for_claims(system, plans, protocol)
         })
+    }
+
+    pub fn for_claims(
+        system: &dyn System,
+        plans: &[NodePlan],
+        protocol: Arc<ProtocolWatch>,
+    ) -> NodeLogs {
+        let follow = |plan: &NodePlan| (plan.node, LogFollower::of_node(system, plan));
+        NodeLogs {
+            patterns: Vec::new(),
+            protocol,
+            logs: plans.iter().map(follow).collect(),
+            torn_files: BTreeSet::new(),
+            entries: 0,
+            was_serving: false,
+        }
     }
 
     pub fn declare(&self, findings: &mut Findings) {

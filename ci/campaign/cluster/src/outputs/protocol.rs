@@ -17,6 +17,7 @@ pub struct ProtocolWatch {
     service: Option<String>,
     meanings: LogMeanings,
     probe: Option<NodeProbe>,
+    has_term_lines: bool,
     /// The last election that each node has logged since its start.
     elections: Mutex<BTreeMap<Node, Election>>,
 }
@@ -39,6 +40,7 @@ impl ProtocolWatch {
                 .map(|it| it.log_means.clone())
                 .unwrap_or_default(),
             probe: service.leader.cloned(),
+            has_term_lines: false,
             elections: Mutex::default(),
         };
         for (kind, pattern) in &watch.meanings.0 {
@@ -48,6 +50,15 @@ impl ProtocolWatch {
             claims.declare(ClaimKind::Leads, pattern.as_str());
         }
         watch
+    }
+
+    /// No protocol has all kinds of claim, so the patterns are not declared.
+    pub fn of_main_protocol() -> ProtocolWatch {
+        ProtocolWatch {
+            meanings: tribunal_runtime::claims::log_meanings(),
+            has_term_lines: true,
+            ..ProtocolWatch::default()
+        }
     }
 
     fn term_pattern(&self) -> Option<&Pattern> {
@@ -67,6 +78,13 @@ impl ProtocolWatch {
     }
 
     pub fn on_line(&self, node: Node, line: &str, at: Instant, findings: &Mutex<Findings>) {
+        // The time and the level would only make the patterns slower.
+        let mut line = line;
+        if self.has_term_lines {
+            line = line.split_once(": ").map_or(line, |(_, message)| message);
+            findings.lock().claims.add_term(node, at, line);
+        }
+
         for (kind, pattern) in &self.meanings.0 {
             let Some(groups) = pattern.groups(line) else {
                 continue;

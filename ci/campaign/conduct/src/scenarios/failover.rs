@@ -105,15 +105,15 @@ impl ScenarioRun<'_> {
         if let Pending::Shards(writes) = pending {
             longest_gap = longest_gap.max(writes.await_all().await);
         }
-        if self.is_stall(longest_gap) {
+        if self.is_stall(longest_gap) || away.is_empty() {
             return Takeover::Seen;
         }
-        if !self.expects_successor(away) {
+        if !self.leaders.lock().is_any_leader(away) {
             return Takeover::Unnoticed;
         }
 
         *pending = Pending::Successor;
-        while !self.has_successor(away).await {
+        while self.expects_successor(away) && !self.has_successor(away).await {
             sleep(POLL_INTERVAL).await;
         }
         Takeover::Seen

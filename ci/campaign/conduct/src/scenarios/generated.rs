@@ -99,7 +99,12 @@ impl ScenarioRun<'_> {
             if self.budget.begin_turn(self.urgency(planned, rank, turn)) {
                 result = self.run_turn(planned, turn).await?;
             }
-            let is_last = matches!(result, Err(Miss::NoTime | Miss::NotApplicable(_)));
+            let is_last = match result {
+                Err(Miss::NoTime) => true,
+                // The next turn waits for another output.
+                Err(Miss::NotApplicable(_)) => attempt.kind != FaultKind::CrashAt,
+                _ => false,
+            };
 
             // Nobody was promised a spare attempt, or one more repetition.
             if result.is_ok() || rank != Rank::Spare && !is_repetition {
@@ -153,10 +158,12 @@ impl ScenarioRun<'_> {
             && let Some(takeover) = seen.takeover
             && result != Err(Miss::NoTime)
         {
-            if takeover == Takeover::Unnoticed && service.leader.is_none() {
-                turns.add_unnoticed_failover(service.nodes.len());
-            } else {
-                turns.add(Ok(()));
+            match (takeover, &service.leader) {
+                (Takeover::Seen, _) => turns.add(Ok(())),
+                (Takeover::Unnoticed, None) => turns.add_unnoticed_failover(service.nodes.len()),
+                (Takeover::Unnoticed, Some(_)) => turns.add(Err(Miss::Goal(
+                    "the `leader` probe passed at no node".to_owned(),
+                ))),
             }
             // If no client has asked the old leader afterwards, there still was a failover.
             if result.is_err() {

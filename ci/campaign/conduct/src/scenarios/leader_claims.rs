@@ -27,11 +27,14 @@ impl LeaderClaims {
         Some(chosen.node)
     }
 
+    pub fn is_any_leader(&self, nodes: &[Node]) -> bool {
+        nodes.iter().any(|it| self.named.contains(it))
+    }
+
     /// Whether a role is vacant without the nodes that are `away`, and one of the `rest` could show
     /// that it has taken it.
     pub fn expects_successor(&self, away: &[Node], rest: &[Node]) -> bool {
-        away.iter().any(|it| self.named.contains(it))
-            && rest.iter().any(|it| !self.named.contains(it))
+        self.is_any_leader(away) && rest.iter().any(|it| !self.named.contains(it))
     }
 
     /// Whether one of the remaining leaders has the vacant role, and not only that of its own shard.

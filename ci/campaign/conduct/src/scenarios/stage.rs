@@ -132,6 +132,8 @@ impl Stage for ScenarioRun<'_> {
             Miss::Goal(reason.clone())
         } else if report.has_missed_moment() {
             Miss::NotApplicable("needs frequent calls on files")
+        } else if report.fault == FaultKind::CrashAt {
+            Miss::NotApplicable("needs a higher --rate")
         } else if is_installed && report.fault == FaultKind::Clock {
             Miss::NotApplicable("needs a node that reads its clock")
         } else if is_installed && (report.fault.is_on_clients() || is_between_services) {

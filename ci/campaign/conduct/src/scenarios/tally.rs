@@ -8,8 +8,8 @@ use tribunal_record::course::Course;
 use tribunal_report::scenarios::{ScenarioReport, ScenarioResult, describe_unreached};
 use tribunal_scripts::player::Miss;
 use tribunal_scripts::scenarios::{
-    CRASH, ESSENTIAL, Evidence, FAILOVER, LAST_JOBS, Layout, MINORITY_DOWN, RANDOM, RESTART_ALL,
-    SCRIPTED,
+    CRASH, ESSENTIAL, Evidence, FAILOVER, Layout, MINORITY_DOWN, RANDOM, RESTART_ALL, SCRIPTED,
+    is_listed,
 };
 
 const ENDED_EARLY: &str = "the run ended early";
@@ -184,8 +184,8 @@ impl ScenarioTally {
 
         let names = SCRIPTED
             .iter()
+            .filter(|it| is_listed(it, &layout))
             .map(|it| it.name)
-            .filter(|name| layout.has_jobs || *name != LAST_JOBS)
             .chain([RANDOM, MINORITY_DOWN]);
         names.map(|name| self.report(name, &layout)).collect()
     }

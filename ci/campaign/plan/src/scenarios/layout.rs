@@ -1,10 +1,13 @@
 //! The shape and the contract of a system, as far as scenarios depend on them.
 
+use tribunal_adapter::CrashKinds;
 use tribunal_adapter::stack::{Duty, StackService};
+use tribunal_catalog::SystemSource;
 use tribunal_containers::stack::is_named_as_worker;
 use tribunal_nemesis::netns::is_inside;
 use tribunal_nemesis::schedule::{Budget, Targets};
 use tribunal_nemesis::{LogPattern, Node, ServiceEdge};
+use tribunal_runtime::claims;
 use tribunal_scripts::scenarios::{EdgeLayout, Layout, ServiceLayout};
 
 use crate::Plan;
@@ -26,6 +29,12 @@ impl Plan {
             kinds: self.faults.kinds.0.clone(),
             has_workload: !self.load.workload.has_only_tests(),
             has_jobs: self.load.workload.has_jobs(),
+            has_slow_disks: self.system.disk_delay.is_some_and(|it| !it.0.is_zero()),
+            // A setting may be a longer timer, such as a lease.
+            election_timeout: match self.system.election_timeout {
+                Some(time) if self.system.set.is_empty() => Some(time.0),
+                _ => None,
+            },
             has_switch: self.system.net == NetKind::Switch
                 || self.system.net == NetKind::Auto && is_inside(),
         }
@@ -61,6 +70,7 @@ fn service_layout(
         has_clients: service.duty == Duty::Clients,
         is_named_as_worker: is_named_as_worker(&service.name),
         is_cluster: nodes.len() > 1 && works_together,
+        is_unreplicated: alone.info.conventions.is_main_protocol && leader.is_none(),
         callers: incoming.map(|edge| edge.caller.clone()).collect(),
         spare_nodes: count_spare_nodes(alone),
         nodes,
@@ -68,6 +78,10 @@ fn service_layout(
         budget,
         leader,
         election_line: election_line(plan, service),
+        crash_kinds: match plan.system.info.source {
+            SystemSource::BuiltIn(server) => (server.crash_kinds)(),
+            SystemSource::File(_) => CrashKinds::default(),
+        },
     }
 }
 
@@ -109,7 +123,12 @@ fn find_edges(plan: &Plan, services: &[ServiceLayout]) -> Vec<EdgeLayout> {
 }
 
 fn election_line(plan: &Plan, service: &StackService) -> Option<LogPattern> {
-    let manifest = plan.system.info.manifest()?;
+    let info = &plan.system.info;
+    if info.conventions.is_main_protocol && plan.leader_of(1).is_some() {
+        return claims::log_meanings().leads()?.as_str().parse().ok();
+    }
+
+    let manifest = info.manifest()?;
     let program = manifest
         .says
         .service_of(service.nodes().next()?)

@@ -81,7 +81,7 @@ fn obstacles(plan: &Plan) -> Vec<String> {
     let describe = |it: &Scenario| Some(format!("{}: {}", it.name, (it.attempts)(&layout).err()?));
     SCRIPTED
         .iter()
-        .filter(|it| it.name != LAST_JOBS)
+        .filter(|it| is_listed(it, &layout))
         .filter_map(describe)
         .collect()
 }
@@ -372,5 +372,31 @@ fn crash_and_failover_come_first_and_no_scenario_has_two_turns_before_each_has_o
             "crash failover connections deposed-leader stale-node stall"
         );
         assert_eq!(turns.iter().filter(|it| **it == FAILOVER).count(), 9);
+    }
+}
+
+#[test]
+fn improvised_scripts_differ_by_seed_and_stay_within_the_contract() {
+    let limited = format!("{NODE}contract.stands = {{ kill = 'one', pause = 'minority' }}");
+    for plan in [
+        planned("raft", 1),
+        plan_of(&limited, json!({ "nodes": 5 })),
+        plan_of(NODE, json!({ "nodes": 1 })),
+        plan_of(SERVICES, json!({})),
+    ] {
+        let layout = plan.layout();
+        let write = |seed| improvise(&layout, stream(seed, "test")).unwrap().steps;
+        tribunal_adapter::node_names::with_names(plan.system.names(), || {
+            assert_eq!(write(1), write(1));
+            assert_ne!(write(1), write(2));
+            for steps in (0..50).map(write) {
+                let words = Vec::from_iter(steps.iter().map(Step::to_string));
+                assert_eq!(
+                    plan.check_steps(&steps).err().map(|it| it.why),
+                    None,
+                    "{words:?}"
+                );
+            }
+        });
     }
 }

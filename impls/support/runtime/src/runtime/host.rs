@@ -11,6 +11,7 @@
 //!
 //! This task never waits for a peer, a client or the disk: a full queue drops an output.
 
+mod claim_log;
 mod dispatch;
 pub(super) mod scripted;
 
@@ -22,6 +23,7 @@ use tokio::sync::{Notify, mpsc};
 use tokio::time::{Instant, sleep_until};
 use tribunal_machine::{NodeId, RequestId, View};
 
+use self::claim_log::ClaimLog;
 use self::dispatch::{Outgoing, PendingCrash};
 use self::scripted::SentOutput;
 use super::client_server::ReplyTo;
@@ -73,6 +75,7 @@ pub(super) struct MachineHost {
     request_next: u64,
     status_queue: VecDeque<StatusRequest>,
     recorder: Recorder,
+    claims: ClaimLog,
     mutant: Option<Mutant>,
     /// The epoch that the machine leads, and the time when it began.
     leads: Option<(u64, Instant)>,
@@ -118,6 +121,7 @@ impl MachineHost {
             request_next: 0,
             status_queue: VecDeque::new(),
             recorder,
+            claims: ClaimLog::new(served),
             mutant: options.mutant,
             leads: None,
             last_poll: Instant::now(),
@@ -127,6 +131,7 @@ impl MachineHost {
             captured: None,
         };
         host.take_outputs();
+        host.claims.after_steps(&*host.machine);
         Ok(host)
     }
 
@@ -152,6 +157,7 @@ impl MachineHost {
                 if self.writes_kind && self.count_output(CrashAfter::PersistAsked, false, None) {
                     continue;
                 }
+                self.claims.on_write(&frame);
                 self.writer.write(frame);
             }
             let deadline = self.timers.next();
@@ -164,7 +170,7 @@ impl MachineHost {
                 biased;
                 () = stop.notified() => break,
                 done = self.writer.done() => {
-                    done?;
+                    done?;self.claims.on_durable();
                     let count = self.gate.frame_durable();
                     if self.writes_kind && self.count_output(CrashAfter::Persist, false, None) {
                         continue;
@@ -180,6 +186,7 @@ impl MachineHost {
             while let Some(timer) = self.timers.pop(Instant::now()) {
                 self.step(DynInput::Timer(timer));
             }
+            self.claims.after_steps(&*self.machine);
         }
         self.writer.stop();
         Ok(self.recorder.stop()?)

@@ -11,6 +11,7 @@ use crate::adapter::{
     Administration, BoxFuture, Capability, Client, ClientError, ClientOptions, CommandLine,
     CrashKinds, CrashPlace, DetectionBound, NodeNumber, NodePlan, NodeStatus, System,
 };
+use crate::claims;
 use crate::options::{EXIT_CRASH_AT, TimerConfig};
 use crate::settings::ChosenSettings;
 use crate::side_file::BULK;
@@ -139,7 +140,7 @@ impl System for LocalSystem {
         CommandLine {
             program: self.program.clone(),
             arguments,
-            environment: BTreeMap::new(),
+            environment: BTreeMap::from([(claims::VARIABLE.to_owned(), "1".to_owned())]),
         }
     }
 

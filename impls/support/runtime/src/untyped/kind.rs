@@ -4,11 +4,12 @@ use std::any::Any;
 use std::fmt::Debug;
 
 use serde::de::DeserializeOwned;
-use tribunal_machine::{Channel, ClockUse, Machine};
+use tribunal_machine::{Channel, ClockUse, Machine, NodeId};
 
 use super::durable_state::{DynDurable, TypedDurable};
 use super::value::{AnyValue, BoxValue, downcast, downcast_ref};
 use crate::adapter::CrashKinds;
+use crate::claims::Claim;
 use crate::kinds::kinds;
 use crate::service::{Body, Refusal, Service};
 
@@ -35,6 +36,9 @@ pub(crate) struct ServiceType {
     pub request: fn(&str, &Body) -> Result<BoxValue, Refusal>,
     pub reply: fn(&str, BoxValue) -> Result<Body, Refusal>,
     pub refusal: fn(String) -> Refusal,
+    pub claim_in_message: fn(NodeId, NodeId, &dyn AnyValue) -> Option<Claim>,
+    pub promised_epoch: fn(&dyn AnyValue) -> Option<u64>,
+    pub claims_in_persist: fn(&dyn AnyValue) -> Vec<Claim>,
 }
 
 pub(crate) const fn machine_type<M: Machine>() -> &'static MachineType {
@@ -67,6 +71,14 @@ pub(crate) const fn service_type<M: Service>() -> &'static ServiceType {
             request: |kind, body| Ok(Box::new(M::request(kind, body)?)),
             reply: |kind, response| M::reply(kind, downcast(response)),
             refusal: M::refusal,
+            claim_in_message: |from, to, message| {
+                M::claim_in_message(from, to, downcast_ref(message as &dyn Any))
+            },
+            promised_epoch: |message| M::promised_epoch(downcast_ref(message as &dyn Any)),
+            claims_in_persist: |persist| {
+                let records: &Vec<M::Record> = downcast_ref(persist as &dyn Any);
+                records.iter().filter_map(M::claim_in_record).collect()
+            },
         }
     }
 }

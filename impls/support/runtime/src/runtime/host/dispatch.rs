@@ -93,6 +93,7 @@ impl MachineHost {
                 message,
                 session,
             } => {
+                self.claims.on_send(self.node, to, &*message);
                 self.send(to, &*message, session);
                 if self.crash.as_ref().is_some_and(|it| it.matches(&message)) {
                     self.count_output(CrashAfter::Send, early, None);

@@ -1,0 +1,120 @@
+//! The defaults of the main protocols under the usual scenarios.
+//!
+//! A server's own defaults avoid trouble. In half a minute, it would take no snapshot, hold few elections,
+//! and hardly ever crash between a write and its sync. A flag of the user replaces each of these.
+
+use std::time::Duration;
+
+use tribunal_adapter::Capability;
+use tribunal_nemesis::FaultKind;
+use tribunal_terminal::units::Time;
+
+use crate::{Plan, UserOptions};
+
+/// About one snapshot a second. After a short absence, a node still gets entries.
+const COMPACT_AFTER: u32 = 150;
+
+/// A journal has this size after a few seconds.
+const CHECKPOINT_BYTES: u64 = 16 << 10;
+
+/// A kill arrives within the first time. With the second, any node may be the last one to sync.
+const DISK_DELAY: Time = Time(Duration::from_millis(3));
+const DISK_JITTER: Time = Time(Duration::from_millis(10));
+
+/// Half of a server's timers leave room for more scenarios.
+const ELECTION_TIMEOUT: Time = Time(Duration::from_millis(150));
+const HEARTBEAT: Time = Time(Duration::from_millis(25));
+
+/// The default size. Larger clusters are busy enough on one host.
+const QUICK_NODES_MAX: u8 = 5;
+
+impl Plan {
+    /// Whether half of the clients retry. Only those can have a command applied twice, and only the others
+    /// believe a wrong failure.
+    pub fn has_mixed_clients(&self) -> bool {
+        self.system.info.conventions.is_main_protocol
+            && self.faults.has_steps()
+            && self.load.workload.is_register()
+            && self.load.retry.is_none()
+    }
+
+    /// The size of a journal at which it is replaced, if scripts can crash a node at the calls for that.
+    pub fn checkpoint_bytes(&self) -> Option<u64> {
+        if self.system.info.conventions.is_main_protocol
+            && self.faults.has_steps()
+            && self.faults.may_cut_any_power()
+        {
+            return Some(CHECKPOINT_BYTES);
+        }
+        None
+    }
+
+    pub(crate) fn with_stress(mut self, options: &UserOptions) -> Plan {
+        let system = &mut self.system;
+        if !(system.info.conventions.is_main_protocol
+            && self.faults.is_default
+            && self.faults.has_scripts())
+        {
+            return self;
+        }
+
+        if FaultKind::PowerLoss.lacking(&[]).is_none() {
+            self.faults.kinds.0.push(FaultKind::PowerLoss);
+        }
+        self.faults.kinds.0.push(FaultKind::CrashAt);
+
+        if system.info.capabilities.contains(&Capability::Compaction) {
+            system.compact_after.get_or_insert(COMPACT_AFTER);
+        }
+        if system.disk_delay.or(system.disk_jitter).is_none() {
+            system.disk_delay = Some(DISK_DELAY);
+            system.disk_jitter = Some(DISK_JITTER);
+        }
+
+        // A setting may be a time that depends on these, such as a lease.
+        let has_own_times = options
+            .election_timeout
+            .or(options.heartbeat)
+            .or(options.disk_delay)
+            .is_some();
+        if !has_own_times && system.set.is_empty() && system.nodes <= QUICK_NODES_MAX {
+            system.election_timeout = Some(ELECTION_TIMEOUT);
+            system.heartbeat = Some(HEARTBEAT);
+        }
+
+        self
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use crate::testing::resolved;
+
+    #[test]
+    fn only_the_usual_scenarios_change_the_defaults_and_flags_win() {
+        for (fields, expected) in [
+            (json!({ "system": "raft" }), (Some(150), true)),
+            (
+                json!({ "system": "raft", "compact-after": 7, "retry": false }),
+                (Some(7), false),
+            ),
+            (json!({ "system": "raft", "faults": "kill" }), (None, true)),
+            (json!({ "system": "raft", "time": "5s" }), (None, false)),
+            (
+                json!({ "system": "zab", "workload": "local-reads" }),
+                (Some(150), false),
+            ),
+            (json!({ "system": "two-phase" }), (None, false)),
+            (json!({ "system": "etcd" }), (None, false)),
+        ] {
+            let plan = resolved(fields.clone()).unwrap();
+            assert_eq!(
+                (plan.system.compact_after, plan.has_mixed_clients()),
+                expected,
+                "{fields}"
+            );
+        }
+    }
+}

@@ -1,0 +1,95 @@
+//! Logs the claims of a machine at the moment at which they bind it.
+
+use std::fmt::Display;
+
+use tribunal_machine::NodeId;
+
+use crate::claims::{self, Claim, TermLine};
+use crate::untyped::{AnyValue, BoxValue, DynMachine, ServiceType};
+
+/// Under scenarios, a node is restarted long before it has logged so many. Without faults, more lines
+/// would only slow it down.
+const LINES_MAX: u32 = 20_000;
+
+pub(super) struct ClaimLog {
+    served: &'static ServiceType,
+    lines_left: u32,
+    applied: u64,
+    promised: u64,
+    /// The epoch in the last line since that promise.
+    current: Option<u64>,
+    /// The claims of the frame that is being written.
+    unsynced: Vec<Claim>,
+}
+
+impl ClaimLog {
+    pub(super) fn new(served: &'static ServiceType) -> ClaimLog {
+        let is_wanted = std::env::var_os(claims::VARIABLE).is_some();
+        ClaimLog {
+            served,
+            lines_left: if is_wanted { LINES_MAX } else { 0 },
+            applied: 0,
+            promised: 0,
+            current: None,
+            unsynced: Vec::new(),
+        }
+    }
+
+    pub(super) fn on_send(&mut self, from: NodeId, to: NodeId, message: &dyn AnyValue) {
+        if let Some(claim) = (self.served.claim_in_message)(from, to, message) {
+            self.log(&claim);
+        }
+        if let Some(term) = (self.served.promised_epoch)(message)
+            && term > self.promised
+        {
+            self.promised = term;
+            self.current = None;
+            self.log(&TermLine {
+                term,
+                is_promise: true,
+            });
+        }
+    }
+
+    pub(super) fn on_write(&mut self, frame: &[BoxValue]) {
+        if self.lines_left > 0 {
+            let claims = frame
+                .iter()
+                .flat_map(|it| (self.served.claims_in_persist)(&**it));
+            self.unsynced = claims.collect();
+        }
+    }
+
+    pub(super) fn on_durable(&mut self) {
+        for claim in std::mem::take(&mut self.unsynced) {
+            self.log(&claim);
+        }
+    }
+
+    pub(super) fn after_steps(&mut self, machine: &dyn DynMachine) {
+        if self.lines_left == 0 || self.served.epoch.is_none() {
+            return;
+        }
+        let view = machine.view();
+        if self.current.is_none_or(|it| view.epoch < it) {
+            self.current = Some(view.epoch);
+            self.log(&TermLine {
+                term: view.epoch,
+                is_promise: false,
+            });
+        }
+        if let Some(digest) = view.digest
+            && view.applied != self.applied
+        {
+            self.applied = view.applied;
+            self.log(&Claim::Applied(view.applied, digest));
+        }
+    }
+
+    fn log(&mut self, claim: &dyn Display) {
+        if self.lines_left > 0 {
+            self.lines_left -= 1;
+            tracing::info!(target: "claim", "{claim}");
+        }
+    }
+}

@@ -1,0 +1,78 @@
+//! A node crashes at each step of its protocol: after each kind of message, and before each kind of record
+//! is written. Without a quorum that hides it, each such crash has its own recovery (BHG §7.4).
+//!
+//! Replicas crash all together instead, at the first message of an election that overtakes a write.
+
+use rand::RngExt;
+use tribunal_nemesis::FaultKind::{CrashAt, Kill};
+
+use super::{Attempt, Layout, Obstacle, Rank, Scenario, ScriptWriter, ServiceLayout};
+
+pub const SCENARIO: Scenario = Scenario {
+    name: "crash-at-output",
+    attempts,
+};
+
+/// The node returns before its peers give up on it, or only after they have.
+const SHORT_ABSENCE: &str = "120ms";
+const LONG_ABSENCE: &str = "500ms";
+
+fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
+    let mut attempts = Vec::new();
+    for (position, service) in layout.services.iter().enumerate() {
+        let turns = 2 * outputs_of(service).len();
+        if service.allows(CrashAt, 1) && service.is_unreplicated {
+            attempts.push(Attempt {
+                turns,
+                ..Attempt::new(Rank::Basic, position, CrashAt, crash)
+            });
+        }
+        if service.leader.is_some()
+            && service.promises_failover()
+            && service.allows_on_all(CrashAt)
+            && service.allows(Kill, 1)
+        {
+            attempts.push(Attempt {
+                turns: 2,
+                ..Attempt::new(Rank::Basic, position, CrashAt, crash_in_election)
+            });
+        }
+    }
+    layout.require_any(attempts, CrashAt)
+}
+
+fn crash(script: &mut ScriptWriter<'_>) {
+    let outputs = outputs_of(script.service());
+    let output = &outputs[script.turn % outputs.len()];
+    let time = if script.turn < outputs.len() {
+        LONG_ABSENCE
+    } else {
+        SHORT_ABSENCE
+    };
+
+    // A message often goes to several nodes, of which only the first ones then get it.
+    let ordinal = script.rng.random_range(1..=2);
+    let victim = script.name("victim", "any", &[]);
+    steps!(
+        script,
+        "crash-at {victim} --crash '{output}#{ordinal}' --for {time}"
+    );
+}
+
+/// In a correct protocol, that message is the first proposal of the winner.
+fn crash_in_election(script: &mut ScriptWriter<'_>) {
+    let old = script.name_leader("old");
+    let rest = script.name("rest", "all", &[&old]);
+    steps!(
+        script,
+        "kill {old}",
+        "crash-at {rest} --crash early-send --for {LONG_ABSENCE}"
+    );
+}
+
+fn outputs_of(service: &ServiceLayout) -> Vec<String> {
+    let kinds = &service.crash_kinds;
+    let messages = kinds.messages.iter().map(|it| format!("send:{it}"));
+    let records = kinds.records.iter().map(|it| format!("persist-asked:{it}"));
+    messages.chain(records).collect()
+}

@@ -1,0 +1,90 @@
+//! One bare majority hands over to another. They share a single node, so everything depends on what that
+//! node remembers (Paxos Made Simple, §2.2). It crashes when it has just spoken, and has not yet synced.
+//!
+//! Or a deposed leader is needed for the next majority, which must choose between two logs that end
+//! differently (Raft paper, §5.4.1).
+
+use std::time::Duration;
+
+use rand::RngExt;
+use tribunal_nemesis::FaultKind::{CrashAt, Kill, Partition};
+
+use super::{Attempt, Layout, Obstacle, Rank, Scenario, ScriptWriter};
+
+pub const SCENARIO: Scenario = Scenario {
+    name: "quorum-swap",
+    attempts,
+};
+
+/// About three more turns of each script.
+const REPEATS_FOR: Duration = Duration::from_millis(2200);
+
+/// Under load, the node crashes within the first time. It is back after the second, when nobody is left
+/// who could repair it.
+const CRASH_WITHIN: &str = "100ms";
+const DOWN_TIME: &str = "150ms";
+
+fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
+    let mut clusters = layout.clusters(3)?;
+    clusters.retain(|(_, it)| it.leader.is_some() && it.spare_nodes == (it.nodes.len() - 1) / 2);
+
+    let mut attempts = Vec::new();
+    for (position, service) in clusters {
+        if service.allows_on_all(CrashAt) && service.allows_on_all(Kill) {
+            attempts
+                .push(Attempt::new(Rank::Basic, position, CrashAt, swap).repeated_for(REPEATS_FOR));
+            if service.allows_on_all(Partition) {
+                attempts.push(
+                    Attempt::new(Rank::Basic, position, Kill, bring_back_rival)
+                        .repeated_for(REPEATS_FOR),
+                );
+            }
+        }
+    }
+    layout.require_any(attempts, Kill)
+}
+
+fn swap(script: &mut ScriptWriter<'_>) {
+    let minority = format!("any {}", script.service().spare_nodes);
+    let head = script.name_leader("head");
+    let late = script.name("late", &minority, &[&head]);
+    steps!(script, "kill {late}", "await failover");
+
+    let (shared, output) = if script.turn.is_multiple_of(2) {
+        (script.name("shared", "any", &[&head]), "persist-asked")
+    } else {
+        (head, "early-answer")
+    };
+    let early = script.name("early", &minority, &[&shared]);
+    let ordinal = script.rng.random_range(1..=3);
+    steps!(
+        script,
+        "crash-at {shared} --crash '{output}#{ordinal}' --for {DOWN_TIME} --at 0s",
+        "sleep {CRASH_WITHIN}",
+        "kill {early}",
+        "heal {late}",
+        "await failover --optional"
+    );
+}
+
+fn bring_back_rival(script: &mut ScriptWriter<'_>) {
+    let old = script.name_leader("old");
+    let kept = script.name(
+        "kept",
+        &format!("any {}", script.service().nodes.len() / 2),
+        &[&old],
+    );
+    let gone = script.name("gone", "all", &[&old, &kept]);
+    steps!(
+        script,
+        "partition {old} --cut reset",
+        // The successor gets no time to make its log the longer one.
+        "await 1 write",
+        // After a restart, nobody knows any more what was decided.
+        "kill {kept}",
+        "kill {gone}",
+        "heal {old}",
+        "heal {kept}",
+        "await failover --optional"
+    );
+}
