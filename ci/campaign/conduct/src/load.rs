@@ -244,8 +244,12 @@ impl Conductor<'_> {
         let faults_of_load = journal.len();
         let mut scenarios = ScenarioRun::new(self.running_load(nemesis), journal);
         if nemesis.resume().await {
+            let playing = async {
+                scenarios.await_leaders().await;
+                scenarios.play_once(&script).await
+            };
             tokio::select! {
-                played = scenarios.play_once(&script) => played?,
+                played = playing => played?,
                 () = interrupt.wait() => {}
             }
         }

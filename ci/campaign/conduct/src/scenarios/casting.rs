@@ -27,8 +27,10 @@ const FORWARDING_TIME: Duration = Duration::from_millis(1);
 /// Clients rest after a failure. By then they are all back.
 const CALM_MS: Range<u64> = 60..160;
 
-/// The system has just served, so only its probe can be behind.
-const LEADER_WITHIN: Duration = Duration::from_secs(2);
+/// The system has just served, but its probe may also wait until the leader has a possible successor.
+/// One that has never passed gets less time.
+const LEADER_WITHIN: Duration = Duration::from_secs(10);
+const FIRST_LEADER_WITHIN: Duration = Duration::from_secs(2);
 
 /// A small cluster has its leader so long after a heal, even after a split vote.
 const ELECTION: Duration = Duration::from_secs(2);
@@ -56,19 +58,28 @@ impl ScenarioRun<'_> {
     ) -> Vec<Step> {
         let service = &self.layout.services[attempt.service];
         let has_probe = service.leader.is_some() && service.is_cluster;
+        let limit = if self.leaders.lock().has_had_leader(attempt.service) {
+            LEADER_WITHIN
+        } else {
+            FIRST_LEADER_WITHIN
+        };
         let writer = ScriptWriter {
             layout: &self.layout,
             attempt,
             turn,
-            has_leader: has_probe
-                && await_leader(self, &service.nodes, LEADER_WITHIN)
-                    .await
-                    .is_some(),
+            has_leader: has_probe && await_leader(self, &service.nodes, limit).await.is_some(),
             calls: self.file_calls(service),
             rng: stream(self.load.plan.seed, &format!("{label}/{turn}")),
             steps: Vec::new(),
         };
         writer.write()
+    }
+
+    /// A cluster that is still recovering from one fault has not promised to survive the next.
+    pub async fn await_leaders(&self) {
+        for service in self.layout.services.iter().filter(|it| it.leader.is_some()) {
+            await_leader(self, &service.nodes, LEADER_WITHIN).await;
+        }
     }
 
     pub(super) fn node_order(&self, label: &str, turn: usize) -> NodeOrder {

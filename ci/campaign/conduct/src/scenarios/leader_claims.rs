@@ -27,6 +27,14 @@ impl LeaderClaims {
         Some(chosen.node)
     }
 
+    pub fn has_shards(&self, service: usize) -> bool {
+        self.has_shards.get(&service) == Some(&true)
+    }
+
+    pub fn has_had_leader(&self, service: usize) -> bool {
+        self.has_shards.contains_key(&service)
+    }
+
     pub fn is_any_leader(&self, nodes: &[Node]) -> bool {
         nodes.iter().any(|it| self.named.contains(it))
     }
@@ -39,7 +47,7 @@ impl LeaderClaims {
 
     /// Whether one of the remaining leaders has the vacant role, and not only that of its own shard.
     pub fn has_successor(&self, service: usize, leaders: &[Leader]) -> bool {
-        let has_shards = self.has_shards.get(&service) == Some(&true);
+        let has_shards = self.has_shards(service);
         leaders
             .iter()
             .any(|it| !has_shards || !self.named.contains(&it.node))
