@@ -124,6 +124,11 @@ async fn describe_recovery(
     if !is_refusal || cluster.ready(node).await.is_err() {
         return Err((node, outcome));
     }
+    if serves_any_key(run, node).await {
+        return Ok(format!(
+            "it served its shard again {time} after its restart"
+        ));
+    }
     if run.has_standbys {
         return Ok(format!(
             "it was a standby {time} after its restart: {outcome}"
@@ -146,6 +151,20 @@ async fn describe_recovery(
         return Err((node, format!("{outcome}; {hint}")));
     }
     Err((node, outcome))
+}
+
+/// The key of the probe may belong to another shard.
+async fn serves_any_key(run: &RunState, node: Node) -> bool {
+    let reads = run.workload().final_reads();
+    for read in &reads {
+        if run
+            .entry
+            .is_answer(&run.invoke(usize::from(node) - 1, read).await)
+        {
+            return true;
+        }
+    }
+    false
 }
 
 async fn probe_all(run: &RunState) -> LastResponses {
