@@ -1,5 +1,5 @@
-//! A node crashes at each step of its protocol: after each kind of message, and before each kind of record
-//! is written. Without a quorum that hides it, each such crash has its own recovery (BHG §7.4).
+//! A node crashes at each step of its protocol: after each kind of message, and around the write of each
+//! kind of record. Without a quorum that hides it, each such crash has its own recovery (BHG §7.4).
 //!
 //! Replicas crash all together instead, at the first message of an election that overtakes a write.
 
@@ -73,6 +73,9 @@ fn crash_in_election(script: &mut ScriptWriter<'_>) {
 fn outputs_of(service: &ServiceLayout) -> Vec<String> {
     let kinds = &service.crash_kinds;
     let messages = kinds.messages.iter().map(|it| format!("send:{it}"));
-    let records = kinds.records.iter().map(|it| format!("persist-asked:{it}"));
+    let records = kinds
+        .records
+        .iter()
+        .flat_map(|it| [format!("persist-asked:{it}"), format!("persist:{it}")]);
     messages.chain(records).collect()
 }

@@ -22,6 +22,9 @@ pub const SCENARIO: Scenario = Scenario {
 const REQUESTS: u64 = 20;
 const REQUESTS_WITHIN: &str = "300ms";
 
+/// A node answers the requests that have piled up within this time.
+const WAKE_UP_TIME: &str = "100ms";
+
 /// Even after a quick failover, the old leader must get the time to give up on its peers and to go on
 /// alone. The usual timeouts for that are one to three seconds.
 const ISOLATION: Duration = Duration::from_millis(3500);
@@ -75,6 +78,14 @@ fn can_interrupt_election(service: &ServiceLayout) -> bool {
 fn fail_over(script: &mut ScriptWriter<'_>) {
     let kind = script.attempt.kind;
     let old = script.name_leader("old");
+
+    // With short timers, a leader gives up before its successor writes, or as soon as it hears of it.
+    let wakes_alone = kind == Pause
+        && script.layout.election_timeout.is_some()
+        && script.service().allows(Partition, 1);
+    if wakes_alone {
+        steps!(script, "partition {old} --optional");
+    }
     steps!(
         script,
         "{kind} {old}",
@@ -88,6 +99,9 @@ fn fail_over(script: &mut ScriptWriter<'_>) {
             "await 1 request at {old}",
             "await {REQUESTS} requests at {old} --within {REQUESTS_WITHIN} --optional"
         );
+    }
+    if wakes_alone {
+        steps!(script, "heal pause {old}", "sleep {WAKE_UP_TIME}");
     }
     if kind == Partition && script.turn < SMALL_CLUSTER {
         script.outlast_timeouts(ISOLATION);

@@ -50,7 +50,8 @@ fn swap(script: &mut ScriptWriter<'_>) {
     let late = script.name("late", &minority, &[&head]);
     steps!(script, "kill {late}", "await failover");
 
-    let (shared, output) = if script.turn.is_multiple_of(2) {
+    // The leader gets more turns, because only its slowest writes come after those of the others.
+    let (shared, output) = if script.turn.is_multiple_of(3) {
         (script.name("shared", "any", &[&head]), "persist-asked")
     } else {
         (head, "early-answer")

@@ -1,8 +1,10 @@
 //! A dependency stalls beyond the timeouts of its callers, and then goes on with what they had sent. For
 //! the leader of a cluster, that dependency is its quorum.
 
+use std::ops::Range;
 use std::time::Duration;
 
+use rand::RngExt;
 use tribunal_nemesis::FaultKind::{ClientCut, Pause};
 use tribunal_nemesis::FileAction;
 
@@ -27,6 +29,11 @@ const CALLERS_GIVE_UP: &str = "responses --within 5.5s --optional";
 /// Requests within a cluster have timed out by then, and their retries are waiting.
 const QUORUM_STALL: Duration = Duration::from_millis(1800);
 
+/// From before the first timeout of its peers until after their last one. A node has a transaction in the
+/// right phase only now and then, so this takes about twenty turns.
+const BRIEF_STALL_MS: Range<u64> = 300..1200;
+const BRIEF_STALLS_FOR: Duration = Duration::from_secs(10);
+
 fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
     let mut attempts = Vec::new();
     for (position, service) in layout.services.iter().enumerate() {
@@ -34,7 +41,11 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
         let has_quorum = service.is_cluster && service.allows(Pause, service.nodes.len() - 1);
         if has_quorum {
             attempts.push(attempt(Rank::Basic, stall_quorum));
-            attempts.push(attempt(Rank::Further, stall_quorum));
+            attempts.push(if service.is_unreplicated {
+                attempt(Rank::Further, stall_briefly).repeated_for(BRIEF_STALLS_FOR)
+            } else {
+                attempt(Rank::Further, stall_quorum)
+            });
         } else if service.allows(Pause, 1) {
             // Of several workers, only one may hold the lease or the job.
             let is_worker = !service.has_clients && service.callers.is_empty();
@@ -82,6 +93,14 @@ fn stall_node(script: &mut ScriptWriter<'_>) {
         steps!(script, "hold {QUEUE_UP_TIME}", "await {CALLERS_GIVE_UP}");
     }
     steps!(script, "hold {STALL_MIN}");
+}
+
+/// The peers begin to settle its transactions without it, and then its late messages arrive (BHG §7.4).
+fn stall_briefly(script: &mut ScriptWriter<'_>) {
+    let victim = script.name("victim", "any", &[]);
+    let time = Duration::from_millis(script.rng.random_range(BRIEF_STALL_MS));
+    steps!(script, "await open-write", "pause {victim}");
+    script.outlast_timeouts(time);
 }
 
 fn stall_edge(script: &mut ScriptWriter<'_>) {
