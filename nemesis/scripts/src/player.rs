@@ -279,10 +279,9 @@ impl<'a, S: Stage> Round<'a, S> {
             Condition::Survivors => return self.await_survivors().await,
             Condition::Failover => {
                 let mut held = self.faults.iter().filter(|it| it.is_held);
-                let only_fault = match (held.next(), held.next()) {
-                    (Some(only), None) => Some(&only.fault),
-                    _ => None,
-                };
+                let first = held.next().map(|it| &it.fault);
+                let only_fault =
+                    first.filter(|first| held.all(|it| it.fault.targets == first.targets));
                 return self.stage.await_failover(wait, &away, only_fault).await;
             }
         };

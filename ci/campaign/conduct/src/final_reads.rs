@@ -194,6 +194,7 @@ impl FinalReader {
         mut reads: VecDeque<(usize, Invocation)>,
     ) -> anyhow::Result<Option<MissedReads>> {
         let mut refusals = 0;
+        let mut untried = reads.len();
         while let Some((position, read)) = reads.pop_front() {
             match self.read_to_end(read.clone()).await? {
                 None => {
@@ -216,10 +217,14 @@ impl FinalReader {
                 }
             }
 
-            if self.board.lock().shows_shards() {
+            // Each replica of a shard is asked, also if another one was quicker.
+            untried = untried.saturating_sub(1);
+            if untried == 0 && self.board.lock().shows_shards() {
                 return Ok(None);
             }
-            if refusals >= reads.len().clamp(1, REFUSALS_UNTIL_REST) {
+            if refusals >= reads.len().clamp(1, REFUSALS_UNTIL_REST)
+                && !self.board.lock().shows_shards()
+            {
                 refusals = 0;
                 sleep(REST_AFTER_FAILURE).await;
             }
@@ -383,6 +388,8 @@ fn describe_read(read: &Invocation) -> String {
 
 #[cfg(test)]
 mod tests {
+    use tribunal_report::phase::Phase;
+
     use super::*;
     use crate::testing::{self, Responder};
 
@@ -454,6 +461,7 @@ mod tests {
             fail_if(key % shards + 1 != i64::from(node), "elsewhere")
         });
         run.has_standbys = has_standbys;
+        run.timeline().enter(Phase::FinalReads);
         run.workload().sample_keys(20);
 
         let began = Instant::now();

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 use tribunal_cluster::run_state::RunState;
 use tribunal_cluster::workers::{LoadPace, Workers};
 use tribunal_nemesis::schedule::LastFault;
@@ -136,12 +136,10 @@ async fn await_shards(run: &Arc<RunState>, away: &[Node], limit: Duration) -> Op
     if !run.write_outcomes().is_any_acknowledged {
         return None;
     }
-    let mut writes = ShardWrites::start(run, away);
-    let _ = timeout(limit, writes.await_all()).await;
-    Some(format!(
-        "no write to key {} took effect",
-        writes.first_unwritten()?
-    ))
+    let key = ShardWrites::start(run, away)
+        .find_stalled_key(limit)
+        .await?;
+    Some(format!("no write to key {key} took effect"))
 }
 
 #[cfg(test)]

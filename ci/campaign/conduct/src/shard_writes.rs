@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use tokio::sync::watch;
@@ -18,9 +19,11 @@ use tribunal_workload::REST_AFTER_FAILURE;
 /// The rest after a failure doubles up to this. Each write with an unknown outcome burdens the checker.
 const REST_MAX: Duration = Duration::from_millis(400);
 
-/// Its clients begin no more writes once it is dropped.
+/// Its clients begin no more writes once all its copies are dropped.
+#[derive(Clone)]
 pub struct ShardWrites {
     unwritten: watch::Receiver<BTreeSet<i64>>,
+    has_moved: Arc<AtomicBool>,
 }
 
 struct NodeWriter {
@@ -29,6 +32,7 @@ struct NodeWriter {
     index: usize,
     away: Vec<Node>,
     unwritten: watch::Sender<BTreeSet<i64>>,
+    has_moved: Arc<AtomicBool>,
 }
 
 impl ShardWrites {
@@ -38,6 +42,7 @@ impl ShardWrites {
             keys = run.workload().sample_keys(run.plans.len());
         }
         let (sender, unwritten) = watch::channel(keys.iter().copied().collect());
+        let has_moved = Arc::default();
         let share = keys.len() / run.client_plans().len();
 
         for (index, plan) in run.client_plans().iter().enumerate() {
@@ -49,12 +54,16 @@ impl ShardWrites {
                 index,
                 away: away.to_vec(),
                 unwritten: sender.clone(),
+                has_moved: Arc::clone(&has_moved),
             };
             let writing: BoxFuture<'static, _> = Box::pin(writer.write_all(keys.clone()));
             run.side_clients.lock().spawn(writing);
             keys.rotate_left(share);
         }
-        ShardWrites { unwritten }
+        ShardWrites {
+            unwritten,
+            has_moved,
+        }
     }
 
     /// Waits until all keys are written. Returns the longest time in which none was.
@@ -69,6 +78,19 @@ impl ShardWrites {
             longest = longest.max(began.elapsed());
         }
         longest
+    }
+
+    /// Returns a key that is left when none has been written for this time.
+    pub async fn find_stalled_key(&mut self, limit: Duration) -> Option<i64> {
+        while self.first_unwritten().is_some()
+            && matches!(timeout(limit, self.unwritten.changed()).await, Ok(Ok(())))
+        {}
+        self.first_unwritten()
+    }
+
+    /// Whether a node has taken a write for a key at which it had failed.
+    pub fn has_key_moved(&self) -> bool {
+        self.has_moved.load(Ordering::Relaxed)
     }
 
     pub fn first_unwritten(&self) -> Option<i64> {
@@ -91,6 +113,7 @@ impl NodeWriter {
     async fn write_all(self, keys: Vec<i64>) -> anyhow::Result<()> {
         let (mut process, mut client) = self.run.client(self.index);
         let mut rest = REST_AFTER_FAILURE;
+        let mut failed = BTreeSet::new();
 
         for key in keys.into_iter().cycle() {
             if self.unwritten.is_closed() || self.unwritten.borrow().is_empty() {
@@ -104,10 +127,14 @@ impl NodeWriter {
             let done = self.run.perform(process, &mut *client, &write).await?;
             self.run.workload().observe(self.index, &write, &done);
             if matches!(done, Completion::Ok(_)) && !self.away.contains(&client.answered_by()) {
+                self.has_moved
+                    .fetch_or(failed.contains(&key), Ordering::Relaxed);
                 self.unwritten.send_if_modified(|keys| keys.remove(&key));
                 rest = REST_AFTER_FAILURE;
                 continue;
             }
+
+            failed.insert(key);
 
             // A client may stay with the node to which it was redirected.
             (process, client) = self.run.client(self.index);
@@ -136,14 +163,11 @@ mod tests {
         let run = Arc::new(run);
 
         let mut writes = ShardWrites::start(&run, &[1]);
-        assert!(
-            timeout(Duration::from_secs(5), writes.await_all())
-                .await
-                .is_err()
-        );
-        assert_eq!(writes.first_unwritten().unwrap() % 3, 1);
+        let stalled = writes.find_stalled_key(Duration::from_secs(5)).await;
+        assert_eq!((stalled.unwrap() % 3, writes.has_key_moved()), (1, false));
 
-        assert_eq!(writes.await_all().await.as_secs(), 5);
+        assert!(writes.await_all().await > Duration::from_secs(4));
+        assert!(writes.has_key_moved());
         finish(&run).await.unwrap();
     }
 }

@@ -410,7 +410,7 @@ stands = { kill = "minority", clock = "none" }
             ("two-phase", 0),
             ("heartbeat", 0),
             ("etcd", 1),
-            ("redis", 0),
+            ("redis", 1),
             ("postgres", 0),
         ] {
             assert_eq!(count(system, json!({})), expected, "{system}");

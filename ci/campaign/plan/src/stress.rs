@@ -76,6 +76,7 @@ impl Plan {
             .election_timeout
             .or(options.heartbeat)
             .or(options.disk_delay)
+            .or(options.disk_jitter)
             .is_some();
         if !has_own_times && system.set.is_empty() && system.nodes <= QUICK_NODES_MAX {
             system.election_timeout = Some(ELECTION_TIMEOUT);

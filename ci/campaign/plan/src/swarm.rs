@@ -583,7 +583,7 @@ mod tests {
             ["local-reads", "register"]
         );
         assert_eq!(
-            drawn(&free, DrawnOption::Faults),
+            drawn(&swarm(json!({ "system": "mvcc" })), DrawnOption::Faults),
             ["kill", "partition", "pause"]
         );
         assert_eq!(drawn(&free, DrawnOption::Clients), ["10", "30", "60"]);

@@ -195,8 +195,10 @@ fn a_cluster_gets_the_faults_that_it_can_have() {
         let fields = json!({ "system": "raft", "nodes": nodes, "faults": asked, "net": "proxy" });
         drawn(fields).map(|(plan, _)| plan.faults.kinds.to_string())
     };
-    assert_eq!(faults(3, None).unwrap(), "kill,pause,partition");
-    assert_eq!(faults(1, None).unwrap(), "kill,pause");
+    // The host decides about power losses.
+    let usual = |nodes| faults(nodes, None).unwrap().replace("power-loss,", "");
+    assert_eq!(usual(3), "kill,pause,partition,crash-at");
+    assert_eq!(usual(1), "kill,pause,crash-at");
     assert!(faults(1, Some("kill,partition")).is_err());
     // What comes after these depends on the machine.
     for (nodes, all) in [
@@ -250,7 +252,7 @@ fn what_is_about_other_faults_is_refused_with_the_mend() {
 
 #[test]
 fn what_only_some_systems_can_do_is_asked_for_by_name() {
-    let usual = planned("raft", 5).faults.kinds;
+    let usual = planned("mvcc", 5).faults.kinds;
     assert_eq!(usual.0, FaultKind::DEFAULT);
     assert!(usual.0.iter().all(|kind| kind.info().needs.is_none()));
 }
@@ -271,7 +273,7 @@ fn spans_that_no_node_takes_are_refused() {
 
 #[test]
 fn too_few_nodes_for_a_fault_are_refused_with_the_faults_that_fit() {
-    let mut alone = planned("raft", 5);
+    let mut alone = planned("mvcc", 5);
     alone.system.nodes = 1;
     let error = format!("{:#}", alone.load_schedule().unwrap_err());
     assert!(

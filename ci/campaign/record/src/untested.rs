@@ -135,8 +135,8 @@ mod tests {
             ("raft", 3, "partition", &["n1", "n2"], true),
             ("raft", 3, "compact", &["n1"], false),
             // Its contract does not say that it serves without a node.
-            ("redis", 3, "kill", &["n1"], false),
-            ("redis", 3, "pause", &["n1"], true),
+            ("postgres", 3, "kill", &["n1"], false),
+            ("postgres", 3, "pause", &["n1"], true),
         ] {
             let plan = resolved(json!({ "system": system, "nodes": nodes })).unwrap();
             let report = json!({

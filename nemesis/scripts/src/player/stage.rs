@@ -77,7 +77,7 @@ pub trait Stage {
     /// Waits until one of these nodes has a part in a write.
     async fn await_write_traffic(&mut self, nodes: &[Node], limit: Duration) -> Result<(), Miss>;
 
-    /// `only_fault` is set if no other one waits for its heal.
+    /// `only_fault` is set if all faults that wait for their heal have the same nodes.
     async fn await_failover(
         &mut self,
         wait: &Wait,

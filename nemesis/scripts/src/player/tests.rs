@@ -269,10 +269,10 @@ async fn a_round_counts_only_if_its_faults_took_effect() {
 #[tokio::test(start_paused = true)]
 async fn a_promise_is_tested_only_under_a_single_fault() {
     assert_eq!(
-        played("pause n3; await failover; await survivors; pause n1; heal n3; await failover")
+        played("pause n3; await failover; await survivors; pause n1; await failover; heal n3; await failover")
             .await,
-        "0s pause n3; failover [3] true; 0s survive n3; 0s pause n1; 0s heal n3; \
-         failover [1] false; 0s heal n1"
+        "0s pause n3; failover [3] true; 0s survive n3; 0s pause n1; failover [3, 1] false; \
+         0s heal n3; failover [1] true; 0s heal n1"
     );
 }
 

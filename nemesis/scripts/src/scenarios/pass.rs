@@ -21,7 +21,11 @@ pub struct PlannedAttempt {
 pub fn plan_pass(layout: &Layout, seed: u64, pass: u64) -> Vec<PlannedAttempt> {
     let mut all = Vec::new();
     for scenario in &SCRIPTED {
-        for attempt in (scenario.attempts)(layout).unwrap_or_default() {
+        // If there is time for only one turn, the service with the clients gets it.
+        let mut attempts = (scenario.attempts)(layout).unwrap_or_default();
+        attempts.sort_by_key(|it| !layout.services[it.service].has_clients);
+
+        for attempt in attempts {
             let mut planned = PlannedAttempt {
                 scenario: scenario.name,
                 attempt,

@@ -26,6 +26,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const STALL_MIN: Duration = Duration::from_secs(1);
 const STALL_OPERATIONS: f64 = 20.0;
 
+/// Below the shortest usual election timeout (Raft paper, §9.3).
+const ELECTION_MIN: Duration = Duration::from_millis(100);
+
 /// The way in which the remaining nodes have come to serve.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Takeover {
@@ -62,8 +65,10 @@ impl ScenarioRun<'_> {
         if plan.faults.is_drawn() {
             limit = limit.min(self.budget.time_for_waits());
         }
+        // Two faults may have hit both copies of a shard.
+        let may_lack_copy = self.has_shards(away) && self.handles.len() > 1;
         let mut promise = None;
-        if !wait.is_optional && limit >= usual {
+        if !wait.is_optional && limit >= usual && !may_lack_copy {
             promise = only_fault.and_then(|it| plan.promised_survival(it));
         }
 
@@ -98,25 +103,40 @@ impl ScenarioRun<'_> {
     /// Has no limit of its own. `pending` says how far it has come.
     async fn watch_takeover(&self, away: &[Node], pending: &mut Pending) -> Takeover {
         let began = Instant::now();
-        self.await_goal(Goal::Writes(1), away, Duration::MAX).await;
-        let mut longest_gap = began.elapsed();
-
-        *pending = Pending::Shards(ShardWrites::start(self.load.run(), away));
-        if let Pending::Shards(writes) = pending {
-            longest_gap = longest_gap.max(writes.await_all().await);
+        // With few clients, none may write to the new leader, so the sample must not wait for them forever.
+        let has_writers_everywhere = usize::from(self.load.plan.load.concurrency)
+            >= 2 * self.load.run().client_plans().len();
+        let limit = if has_writers_everywhere || !self.layout.has_workload {
+            Duration::MAX
+        } else {
+            STALL_MIN
+        };
+        let has_write = self.await_goal(Goal::Writes(1), away, limit).await;
+        let mut writes = ShardWrites::start(self.load.run(), away);
+        if !has_write {
+            self.await_goal(Goal::Writes(1), away, Duration::MAX).await;
         }
-        if self.is_stall(longest_gap) || away.is_empty() {
+
+        *pending = Pending::Shards(writes.clone());
+        let longest_gap = began.elapsed().max(writes.await_all().await);
+        let has_moved = self.has_shards(away) && writes.has_key_moved();
+        if has_moved || self.is_stall(longest_gap, STALL_MIN) || away.is_empty() {
             return Takeover::Seen;
         }
-        if !self.leaders.lock().is_any_leader(away) {
-            return Takeover::Unnoticed;
+
+        if self.expects_successor(away) {
+            *pending = Pending::Successor;
+            while !self.has_successor(away).await {
+                sleep(POLL_INTERVAL).await;
+            }
+            return Takeover::Seen;
         }
 
-        *pending = Pending::Successor;
-        while self.expects_successor(away) && !self.has_successor(away).await {
-            sleep(POLL_INTERVAL).await;
+        // If every node leads a shard, roles show nothing.
+        if self.leaders.lock().is_any_leader(away) && self.is_stall(longest_gap, ELECTION_MIN) {
+            return Takeover::Seen;
         }
-        Takeover::Seen
+        Takeover::Unnoticed
     }
 
     /// The time of a promise begins when the nodes of the other faults are back. Returns the promise if
@@ -127,7 +147,10 @@ impl ScenarioRun<'_> {
         promise: Option<LastFault>,
     ) -> Option<LastFault> {
         let began = Instant::now();
-        while promise.is_some() && self.handles.values().filter(|it| !it.is_over()).count() > 1 {
+        while promise
+            .as_ref()
+            .is_some_and(|it| self.has_fault_besides(it))
+        {
             if began.elapsed() >= limit {
                 return None;
             }
@@ -137,11 +160,16 @@ impl ScenarioRun<'_> {
         promise
     }
 
+    fn has_fault_besides(&self, last: &LastFault) -> bool {
+        let mut open = self.handles.iter().filter(|(_, handle)| !handle.is_over());
+        open.any(|(id, _)| self.journal.schedule.faults[*id as usize].targets != last.targets)
+    }
+
     /// A test suite has gaps of its own.
-    fn is_stall(&self, gap: Duration) -> bool {
+    fn is_stall(&self, gap: Duration, least: Duration) -> bool {
         let latency = self.load.run().meter().usual_latency().as_secs_f64();
         let usual = STALL_OPERATIONS * (latency + self.load.plan.load.rate.recip());
-        self.layout.has_workload && gap.saturating_sub(STALL_MIN).as_secs_f64() > usual
+        self.layout.has_workload && gap.saturating_sub(least).as_secs_f64() > usual
     }
 
     fn is_outage(&self, pending: &Pending, away: &[Node]) -> bool {
@@ -150,6 +178,10 @@ impl ScenarioRun<'_> {
             Pending::Shards(_) => true,
             Pending::Successor => false,
         }
+    }
+
+    fn has_shards(&self, away: &[Node]) -> bool {
+        self.leaders.lock().has_shards(self.layout.service_of(away))
     }
 
     fn expects_successor(&self, away: &[Node]) -> bool {

@@ -151,18 +151,21 @@ impl ScenarioRun<'_> {
     ) {
         let attempt = &planned.attempt;
         let service = &self.layout.services[attempt.service];
+        let last_fault = self.handles.keys().last().and_then(|id| self.report(*id));
+        let has_effect = last_fault.is_some_and(|it| it.effective);
         let turns = self.tally.at(planned.scenario, attempt.service);
         let seen = std::mem::take(&mut self.seen);
 
         if planned.scenario == FAILOVER
             && let Some(takeover) = seen.takeover
             && result != Err(Miss::NoTime)
+            && has_effect
         {
             match (takeover, &service.leader) {
                 (Takeover::Seen, _) => turns.add(Ok(())),
                 (Takeover::Unnoticed, None) => turns.add_unnoticed_failover(service.nodes.len()),
                 (Takeover::Unnoticed, Some(_)) => turns.add(Err(Miss::Goal(
-                    "the `leader` probe passed at no node".to_owned(),
+                    "no key stalled, and no role moved".to_owned(),
                 ))),
             }
             // If no client has asked the old leader afterwards, there still was a failover.

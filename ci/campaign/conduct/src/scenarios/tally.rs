@@ -129,16 +129,23 @@ impl ScenarioTally {
         for (position, service) in layout.services.iter().enumerate() {
             let is_missed = |scenario| self.find(scenario, position).is_some_and(Turns::is_missed);
             // A service in the background may have ended for good, as a job does.
-            if is_missed(CRASH) && (service.has_clients || !service.callers.is_empty()) {
+            let is_asked = service.has_clients || !service.callers.is_empty();
+            // Only the service with the clients of a workload is sure to have a part in writes.
+            let lacks_writes = service.has_clients
+                && layout.has_workload
+                && self.find(CRASH, position).is_some_and(|it| it.times() == 0);
+            if is_missed(CRASH) && is_asked || lacks_writes {
                 missed.insert(CRASH);
             }
             if is_missed(FAILOVER) && plan.promises_failover_of(service) {
                 missed.insert(FAILOVER);
             }
         }
-        describe_unreached(&Vec::from_iter(
-            missed.iter().map(|it| self.report(it, &layout)),
-        ))
+        let reports = missed.iter().map(|name| ScenarioReport {
+            result: ScenarioResult::NotReached,
+            ..self.report(name, &layout)
+        });
+        describe_unreached(&Vec::from_iter(reports))
     }
 
     /// Empty for a run without faults, or with a schedule from a file.
@@ -238,6 +245,7 @@ pub(super) fn require_effect(has_effect: bool) -> Result<(), Miss> {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
     use tribunal_plan::testing::{planned, resolved};
     use tribunal_report::scenarios::summarize;
 
@@ -263,7 +271,8 @@ mod tests {
             interrupted: true,
             ..Course::default()
         };
-        let reports = tally.into_reports(&planned("raft", 1), &course);
+        let plan = resolved(json!({ "system": "raft", "faults": "kill,pause,partition" })).unwrap();
+        let reports = tally.into_reports(&plan, &course);
         assert_eq!(
             summarize(&reports),
             "crash 2×; only in part: crash (needs a longer --time); not tried: crash-at-call (--faults \
@@ -281,12 +290,12 @@ mod tests {
         let layout = planned("patroni", 1).layout();
         let mut tally = ScenarioTally::default();
         tally
-            .at(FAILOVER, 0)
+            .at(FAILOVER, 1)
             .add(Err(Miss::Goal("nobody took over".to_owned())));
-        tally.at(FAILOVER, 1).add(Ok(()));
+        tally.at(FAILOVER, 0).add(Ok(()));
 
         let report = tally.report(FAILOVER, &layout);
-        assert_eq!(report.services[1].result, ScenarioResult::Reached);
+        assert_eq!(report.services[0].result, ScenarioResult::Reached);
         assert_eq!(
             describe_unreached(&[report]).unwrap(),
             "not reached: failover (pg: nobody took over)"
@@ -305,7 +314,7 @@ mod tests {
             ("raft", Some("20s"), false),
             ("two-phase", None, false),
         ] {
-            let plan = resolved(serde_json::json!({ "system": system, "time": time })).unwrap();
+            let plan = resolved(json!({ "system": system, "time": time })).unwrap();
             assert_eq!(
                 tally.find_missed_essentials(&plan).is_some(),
                 is_needed,

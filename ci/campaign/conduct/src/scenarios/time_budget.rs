@@ -52,18 +52,18 @@ impl TimeBudget {
 
     /// No scenario waits for a failover beyond this. One that has begun may use half of the reserve.
     pub fn time_for_waits(&self) -> Duration {
+        if self.is_guaranteed(self.rank) {
+            return Duration::MAX;
+        }
         self.end_of_waits().saturating_sub(self.began.elapsed())
     }
 
-    /// Whether that time has been over for so long.
+    /// Whether the time of the usual turns has been over for so long.
     pub fn is_overdue_by(&self, overtime: Duration) -> bool {
         self.began.elapsed().saturating_sub(overtime) >= self.end_of_waits()
     }
 
     fn end_of_waits(&self) -> Duration {
-        if self.is_guaranteed(self.rank) {
-            return Duration::MAX;
-        }
         self.limit - self.reserve() / 2
     }
 

@@ -78,7 +78,7 @@ impl ScenarioRun<'_> {
                     self.check(RANDOM, Depth::BackgroundWork).await?;
                 }
             }
-            if is_drawn && self.budget.is_overdue_by(plan.deadlines.overtime()) {
+            if is_drawn && part.start > 0 && self.budget.is_overdue_by(plan.deadlines.overtime()) {
                 self.tally.add(RANDOM, Err(Miss::NoTime));
                 break;
             }

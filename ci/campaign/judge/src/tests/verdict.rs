@@ -27,7 +27,7 @@ pub fn stuck() -> RecordBuilder {
         course.stuck = Some(NoRecovery {
             time: WAITED,
             why: "no leader".to_owned(),
-            nodes: vec![1],
+            nodes: vec![1, 2, 3],
         });
     })
 }
@@ -167,6 +167,10 @@ fn what_was_seen_and_is_not_in_the_history_leaves_no_run_valid() {
 fn a_healed_cluster_must_serve() {
     let table = vec![
         (stuck(), "served nothing for 30.0 s after the load"),
+        (
+            stuck().course(|it| it.stuck.as_mut().unwrap().nodes = vec![2]),
+            "n2 did not get ready in 30.0 s",
+        ),
         (
             stuck().fault("pause", 5..7),
             "though every fault was healed",

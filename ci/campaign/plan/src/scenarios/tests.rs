@@ -88,11 +88,11 @@ fn obstacles(plan: &Plan) -> Vec<String> {
 
 #[test]
 fn a_scenario_that_is_not_tried_says_what_it_needs() {
-    let of_raft = [
+    let of_cluster = [
         "crash-at-call: --faults power-loss",
         "clock-jump: --faults clock",
     ];
-    assert_eq!(obstacles(&planned("raft", 1)), of_raft);
+    assert_eq!(obstacles(&planned("mvcc", 1)), of_cluster);
 
     let limited = format!("{NODE}contract.stands = {{ kill = 'one', partition = 'one' }}");
     for (lines, fields, expected) in [

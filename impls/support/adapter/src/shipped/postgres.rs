@@ -281,6 +281,7 @@ mod tests {
             f: "write".to_owned(),
             key: Value::Int(3),
             value: Value::Int(5),
+            ..DriverOp::default()
         };
         for (at, answer, expected) in [
             ("COMMIT", "COMMIT", "Ok"),
