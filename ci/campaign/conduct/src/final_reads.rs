@@ -26,6 +26,9 @@ const CATCH_UP_TIME: Duration = Duration::from_secs(2);
 /// A node with a few shards seldom refuses so many keys in a row. A standby does, and then gets a rest.
 const REFUSALS_UNTIL_REST: usize = 8;
 
+/// A node refuses far quicker than this. A failure that takes so long may be a timeout of its client.
+const SLOW_FAILURE: Duration = Duration::from_millis(450);
+
 /// The progress of all nodes. Reads and nodes are known by their positions.
 struct ReadBoard {
     /// The reads that no node has completed.
@@ -80,9 +83,8 @@ struct FinalReader {
     answers: Arc<Mutex<NodeAnswers>>,
     limits: ReadLimits,
     board: Arc<Mutex<ReadBoard>>,
-    /// Since then, all reads of this client have failed.
-    failing_since: Instant,
-    /// The part of that time in which it has waited for responses.
+    /// The reads of this client that have failed in a row, and the time that they took.
+    failures: u32,
     waited: Duration,
 }
 
@@ -156,7 +158,7 @@ pub async fn read_through(
                 answers: Arc::clone(&answers),
                 limits,
                 board: Arc::clone(&board),
-                failing_since: began,
+                failures: 0,
                 waited: Duration::ZERO,
             };
             let share = reads
@@ -307,6 +309,7 @@ impl FinalReader {
             let done = done.await?;
             let took = sent_at.elapsed();
             self.waited += took;
+            self.failures += 1;
 
             let why = match &done {
                 Completion::Fail(why) | Completion::Refused(why) | Completion::Info(why)
@@ -326,7 +329,7 @@ impl FinalReader {
                 return Ok(Err(Unanswered::Missed(MissedReads {
                     why: Some(why),
                     refused,
-                    slow: self.waited > self.failing_since.elapsed() * 9 / 10,
+                    slow: self.waited > self.failures * SLOW_FAILURE,
                     ..self.missed_read(read)
                 })));
             }
@@ -351,7 +354,7 @@ impl FinalReader {
     }
 
     fn count_answer(&mut self) {
-        self.failing_since = Instant::now();
+        self.failures = 0;
         self.waited = Duration::ZERO;
 
         let mut answers = self.answers.lock();
