@@ -15,7 +15,7 @@ use tribunal_terminal::output::joined;
 
 use super::ScenarioRun;
 use super::failover_limits::Failover;
-use super::health::have_writes_stopped;
+use super::health::{has_writers_everywhere, have_writes_stopped};
 use crate::shard_writes::ShardWrites;
 
 /// A probe may start a program for each node.
@@ -104,9 +104,7 @@ impl ScenarioRun<'_> {
     async fn watch_takeover(&self, away: &[Node], pending: &mut Pending) -> Takeover {
         let began = Instant::now();
         // With few clients, none may write to the new leader, so the sample must not wait for them forever.
-        let has_writers_everywhere = usize::from(self.load.plan.load.concurrency)
-            >= 2 * self.load.run().client_plans().len();
-        let limit = if has_writers_everywhere || !self.layout.has_workload {
+        let limit = if has_writers_everywhere(self.load) || !self.layout.has_workload {
             Duration::MAX
         } else {
             STALL_MIN

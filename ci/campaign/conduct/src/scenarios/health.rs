@@ -119,10 +119,7 @@ impl<'a> Health<'a> {
         if !run.entry.has_only_tests() {
             self.responding = check_responses(run, self.expected, deadline).await?;
 
-            // Half of the clients may only read, so with too few of them no write reaches the leader.
-            let has_writers_everywhere =
-                usize::from(plan.load.concurrency) >= 2 * run.client_plans().len();
-            if has_writers_everywhere || self.expected != Expected::AllRespond {
+            if has_writers_everywhere(self.load) || self.expected != Expected::AllRespond {
                 await_write(run, deadline).await?;
             }
         }
@@ -227,6 +224,11 @@ async fn await_response(run: Arc<RunState>, index: usize, expected: Expected) ->
             Err(_) => limit *= 2,
         }
     }
+}
+
+/// Half of the clients may only read, so with too few of them no write reaches the leader.
+pub(super) fn has_writers_everywhere(load: RunningLoad<'_>) -> bool {
+    usize::from(load.plan.load.concurrency) >= 2 * load.run().client_plans().len()
 }
 
 /// Whether the last wait has seen many writes fail, although earlier ones worked.
