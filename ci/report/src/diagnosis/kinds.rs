@@ -273,6 +273,9 @@ impl<'a> Miss<'_, 'a> {
             return false;
         }
 
+        let is_final = reads
+            .last()
+            .is_some_and(|it| scene.has_rested(it.operation, scene.last_write));
         let reads = reads.iter().map(|it| it.operation);
         if scene.servers.is_empty() {
             let rested = reads.filter(|it| scene.has_rested(it, scene.last_write));
@@ -282,8 +285,8 @@ impl<'a> Miss<'_, 'a> {
         let written = scene.time_of(self.write.operation).end;
         let rested = reads.filter(|it| scene.has_rested(it, written));
         let nodes = BTreeSet::from_iter(rested.filter_map(|it| scene.node_of(it)));
-        // The final reads have asked every node, and only the owner of a shard answers.
-        if scene.ends_at_rest && nodes.iter().any(|node| scene.has_shards(node)) {
+        // The leaders of other shards never answer for this key.
+        if is_final && nodes.iter().any(|node| scene.has_shards(node)) {
             return true;
         }
         let mut serving = scene.servers.iter().filter(|(_, serves)| **serves);

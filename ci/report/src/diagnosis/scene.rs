@@ -26,7 +26,7 @@ pub struct Scene<'a> {
     pub servers: BTreeMap<&'a str, bool>,
     /// The time at which the last operation other than a read ended.
     pub last_write: u64,
-    pub ends_at_rest: bool,
+    ends_at_rest: bool,
     nil: Nil,
     roles: Roles<'a>,
 }
