@@ -576,14 +576,15 @@ mod tests {
 
     #[test]
     fn runs_differ_in_what_no_flag_fixes() {
-        let free = swarm(json!({ "system": "raft" }));
+        // With scenarios, the kinds of fault would depend on the host.
+        let free = swarm(json!({ "system": "raft", "time": "9s" }));
         let zab = swarm(json!({ "system": "zab" }));
         assert_eq!(
             drawn(&zab, DrawnOption::Workload),
             ["local-reads", "register"]
         );
         assert_eq!(
-            drawn(&swarm(json!({ "system": "mvcc" })), DrawnOption::Faults),
+            drawn(&free, DrawnOption::Faults),
             ["kill", "partition", "pause"]
         );
         assert_eq!(drawn(&free, DrawnOption::Clients), ["10", "30", "60"]);
