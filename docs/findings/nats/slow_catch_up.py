@@ -28,7 +28,7 @@ def start(host: str, folder: Path) -> subprocess.Popen[bytes]:
         [
             *["nats-server", "--name", host, "--addr", host, "--http_port", "8222"],
             *["--cluster_name", "test", "--cluster", f"nats://{host}:6222", "--routes", routes],
-            *["--jetstream", "--store_dir", folder / host, "--log", folder / f"{host}.log"],
+            *["--jetstream", "--store_dir", f"{folder}/{host}", "--log", f"{folder}/{host}.log"],
         ]
     )
 
