@@ -170,7 +170,8 @@ impl MachineHost {
                 biased;
                 () = stop.notified() => break,
                 done = self.writer.done() => {
-                    done?;self.claims.on_durable();
+                    done?;
+                    self.claims.on_durable();
                     let count = self.gate.frame_durable();
                     if self.writes_kind && self.count_output(CrashAfter::Persist, false, None) {
                         continue;
