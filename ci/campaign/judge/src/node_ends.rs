@@ -1,11 +1,14 @@
 //! Checks that no node has crashed or panicked by itself.
 
 use std::fs::File;
-use std::io::{BufRead, BufReader, Seek, SeekFrom};
+use std::io::{Seek, SeekFrom};
 use std::path::Path;
 use std::time::Duration;
 
 use serde_json::json;
+use tribunal_adapter::log_kinds::without_colours;
+use tribunal_adapter::log_tail::lossy_lines;
+use tribunal_adapter::rust_panic;
 use tribunal_nemesis::nemesis::PUT_BACK;
 use tribunal_nemesis::process::ExitEvent;
 use tribunal_nemesis::{ExitEffect, FaultReport, Node, Outcome, node_name};
@@ -22,14 +25,21 @@ use tribunal_terminal::units::times;
 
 use super::circumstances::{describe, describe_versions};
 
-/// Rust's panic message. A crash in other languages shows in the exit code.
-const PANIC: &str = "panicked at";
-
 const PANIC_LINES: usize = 12;
+const QUOTE_LENGTH_MAX: usize = 200;
 
 /// The causes of stack traces in the terminal, and in the JSON and the HTML report.
 const TRACES_SHOWN: usize = 3;
 const TRACES_LISTED: usize = 10;
+
+/// A report of Rust's runtime in a log. A crash in other languages shows in the exit code.
+#[derive(Debug, PartialEq, Eq)]
+enum LoggedPanic {
+    /// With the lines after it.
+    Certain(Vec<String>),
+    /// The line has other text before it, so the node may only quote it.
+    Prefixed(String),
+}
 
 pub fn check(system: &SystemPlan, record: &RunRecord, folder: &RunFolder) -> Check {
     let exits = &record.course.exits;
@@ -47,11 +57,17 @@ pub fn check(system: &SystemPlan, record: &RunRecord, folder: &RunFolder) -> Che
         return check;
     }
 
+    let mut doubt = None;
     for node in (1..=system.nodes).filter(|node| !may_panic(*node, system, record)) {
         let log = folder.node(node).join("log");
-        if let Some(lines) = find_panic(&log, excused_bytes(node, record)) {
-            return panic_result(node, &log, &lines);
+        match find_panic(&log, excused_bytes(node, record)) {
+            Some(LoggedPanic::Certain(lines)) => return panic_result(node, &log, &lines),
+            Some(LoggedPanic::Prefixed(line)) => doubt = Some(unclear_panic_result(node, &line)),
+            None => {}
         }
+    }
+    if let Some(check) = doubt {
+        return check;
     }
 
     let nodes = system.nodes;
@@ -127,6 +143,19 @@ fn panic_result(node: Node, log: &Path, lines: &[String]) -> Check {
     Check::invalid("crash", about, witness, log_tail(log, lines), Waited::Never).saying(says)
 }
 
+fn unclear_panic_result(node: Node, line: &str) -> Check {
+    let node = node_name(node);
+    let why = format!(
+        "{node} has panicked, or only quotes a panic: `{line:.QUOTE_LENGTH_MAX$}`; to make such a line a \
+         violation, add a pattern to `log-never`"
+    );
+    Check::unknown(
+        "crash",
+        format!("{node} may have panicked"),
+        FailureKind::NodePanicked.because(why),
+    )
+}
+
 fn crash_result(event: &ExitEvent, count: usize, log_from: u64) -> Check {
     let (node, exit) = (node_name(event.node), event.exit);
     let about = match count {
@@ -135,7 +164,10 @@ fn crash_result(event: &ExitEvent, count: usize, log_from: u64) -> Check {
     };
 
     // With backtraces, the last lines do not show the reason.
-    let lines = find_panic(&event.log, log_from).unwrap_or_else(|| event.last_lines.clone());
+    let lines = match find_panic(&event.log, log_from) {
+        Some(LoggedPanic::Certain(lines)) => lines,
+        _ => event.last_lines.clone(),
+    };
     let shown = log_tail(&event.log, &lines);
     let (exit, log) = (exit.to_string(), &event.log);
     let witness = json!({ "node": node, "exit": exit, "log": log, "lines": lines });
@@ -183,15 +215,24 @@ fn log_tail(log: &Path, lines: &[String]) -> String {
 }
 
 /// The first panic in a log, from this byte on.
-fn find_panic(log: &Path, from: u64) -> Option<Vec<String>> {
+fn find_panic(log: &Path, from: u64) -> Option<LoggedPanic> {
     // A missing log shows elsewhere.
     let mut file = File::open(log).ok()?;
     file.seek(SeekFrom::Start(from)).ok()?;
 
-    let lines = BufReader::new(file).lines().map_while(Result::ok);
-    let found = lines.skip_while(|line| !line.contains(PANIC));
-    let found: Vec<String> = found.take(PANIC_LINES).collect();
-    (!found.is_empty()).then_some(found)
+    let mut lines = lossy_lines(file).map_while(Result::ok);
+    let mut prefixed = None;
+    while let Some(line) = lines.next() {
+        match rust_panic::find_report(&without_colours(&line)) {
+            Some(0) => {
+                let report = [line].into_iter().chain(lines).take(PANIC_LINES);
+                return Some(LoggedPanic::Certain(report.collect()));
+            }
+            Some(_) => prefixed = Some(LoggedPanic::Prefixed(line)),
+            None => {}
+        }
+    }
+    prefixed
 }
 
 /// Says how often each node was restarted, and why first.
@@ -216,16 +257,28 @@ mod tests {
     use tribunal_nemesis::process::{Exit, ExitRequest};
 
     #[test]
-    fn a_panic_is_found_in_a_log() {
-        let file = tempfile::NamedTempFile::new().unwrap();
-        std::fs::write(
-            file.path(),
-            "fine\nthread 'main' panicked at x.rs:1:\nboom\n",
-        )
-        .unwrap();
-        assert_eq!(find_panic(file.path(), 0).unwrap().len(), 2);
-        std::fs::write(file.path(), "fine\n").unwrap();
-        assert_eq!(find_panic(file.path(), 0), None);
+    fn a_panic_is_found_by_its_form_also_after_bytes_that_are_no_text() {
+        let report = "thread 'main' panicked at x.rs:1:5:";
+        let quote = format!("last time: {report}");
+        for (line, expected) in [
+            (
+                report,
+                Some(LoggedPanic::Certain(vec![
+                    report.to_owned(),
+                    "boom".to_owned(),
+                ])),
+            ),
+            (&quote, Some(LoggedPanic::Prefixed(quote.clone()))),
+            ("0 workers panicked at last shutdown", None),
+        ] {
+            let file = tempfile::NamedTempFile::new().unwrap();
+            std::fs::write(
+                file.path(),
+                [b"caf\xe9\n", line.as_bytes(), b"\nboom\n"].concat(),
+            )
+            .unwrap();
+            assert_eq!(find_panic(file.path(), 0), expected);
+        }
     }
 
     #[test]

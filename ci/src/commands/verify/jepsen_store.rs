@@ -2,9 +2,10 @@
 //! run: `store/g-counter/20240919T135346.375+0530/history.edn`.
 
 use std::fs::{self, File};
-use std::io::{BufRead, BufReader, Read};
+use std::io::Read;
 use std::path::{Path, PathBuf};
 
+use tribunal_adapter::log_tail::lossy_lines;
 use tribunal_checker::checkers::Checker;
 use tribunal_checker::crdt::CrdtKind;
 use tribunal_checker::transactions::Level;
@@ -92,8 +93,7 @@ impl JepsenTest {
     /// Jepsen prints the test as a map, with each option at the start of a line. A long value goes on
     /// in the next lines.
     fn from_log(log: impl Read) -> JepsenTest {
-        let lines = BufReader::new(log.take(OPTIONS_BYTES_MAX)).lines();
-        let lines = lines.map_while(Result::ok);
+        let lines = lossy_lines(log.take(OPTIONS_BYTES_MAX)).map_while(Result::ok);
         let lines = lines.skip_while(|line| !line.ends_with("Running test:"));
         let lines: Vec<String> = lines.skip(1).take_while(|line| !line.is_empty()).collect();
         let options = lines.join("\n").replacen('{', "\n ", 1);

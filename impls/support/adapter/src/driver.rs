@@ -351,17 +351,16 @@ async fn read_replies(output: ChildStdout, waiting: &Mutex<OpenRequests>) -> Opt
         if let Err(why) = handle_reply(&line, waiting) {
             return Some(DriverEnd {
                 why,
-                has_lost_answer: may_be_success(&line),
+                has_lost_answer: may_be_response(&line),
             });
         }
     }
 }
 
-/// Whether a line that breaks the protocol may have the answer of an operation. One without its end
-/// only shows that the driver was killed.
-fn may_be_success(line: &[u8]) -> bool {
-    let text = String::from_utf8_lossy(line).to_lowercase();
-    text.ends_with('\n') && (text.contains("\"ok\"") || text.contains("\"value\""))
+/// Whether a line that breaks the protocol may have a part of a response, which is a JSON object. One
+/// without its end only shows that the driver was killed.
+fn may_be_response(line: &[u8]) -> bool {
+    line.ends_with(b"\n") && line.iter().any(|byte| b"{}".contains(byte))
 }
 
 fn handle_reply(line: &[u8], waiting: &Mutex<OpenRequests>) -> Result<(), String> {

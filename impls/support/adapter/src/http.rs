@@ -41,13 +41,14 @@ pub struct AnswerHead(pub String);
 impl AnswerHead {
     /// Reads up to the body.
     pub fn read(reader: &mut impl BufRead) -> io::Result<AnswerHead> {
-        let mut head = String::new();
-        while !head.ends_with("\r\n\r\n") {
-            if reader.read_line(&mut head)? == 0 {
+        let mut head = Vec::new();
+        while !head.ends_with(b"\r\n\r\n") {
+            if reader.read_until(b'\n', &mut head)? == 0 {
                 return Err(io::Error::other("the connection ended"));
             }
         }
-        Ok(AnswerHead(head))
+        // A header may be in Latin-1 (RFC 9110, §5.5).
+        Ok(AnswerHead(String::from_utf8_lossy(&head).into_owned()))
     }
 
     /// The first line, such as `HTTP/1.0 200 OK`.

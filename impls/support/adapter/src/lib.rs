@@ -62,6 +62,7 @@ mod python_helpers;
 mod python_modules;
 pub mod quantity;
 pub mod readiness;
+pub mod rust_panic;
 pub mod service;
 pub mod settings;
 pub mod shipped;

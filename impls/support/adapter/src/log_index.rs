@@ -5,9 +5,10 @@
 
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::io::{BufRead, BufReader};
 use std::ops::Range;
 use std::path::{Component, Path, PathBuf};
+
+use crate::log_tail::lossy_lines;
 
 /// The name of the index in the folder of a node.
 pub const FILE: &str = "log-times";
@@ -34,7 +35,7 @@ pub fn read(folder: &Path) -> BTreeMap<PathBuf, LogGrowth> {
         return logs;
     };
 
-    for line in BufReader::new(file).lines().map_while(Result::ok) {
+    for line in lossy_lines(file).map_while(Result::ok) {
         let Some((size, log)) = parse_entry(&line) else {
             continue;
         };

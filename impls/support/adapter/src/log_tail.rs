@@ -2,10 +2,23 @@
 //! trace or the state of other threads.
 
 use std::fs::File;
-use std::io::{self, Read, Seek, SeekFrom};
+use std::io::{self, BufRead, BufReader, Read, Seek, SeekFrom};
 use std::path::Path;
 
+use crate::rust_panic;
+
 const TAIL_BYTES: u64 = 1 << 20;
+
+/// All lines of another program's output. Unlike [`BufRead::lines`], it goes on after bytes that are
+/// not UTF-8.
+pub fn lossy_lines(output: impl Read) -> impl Iterator<Item = io::Result<String>> {
+    let lines = BufReader::new(output).split(b'\n');
+    lines.map(|line| {
+        Ok(String::from_utf8_lossy(&line?)
+            .trim_end_matches('\r')
+            .to_owned())
+    })
+}
 
 /// The complete lines at the end of a log, from byte `start` on. Empty if the log cannot be read.
 pub fn lines_from(log: &Path, start: u64) -> Vec<String> {
@@ -67,7 +80,7 @@ fn find_cause(lines: &[String]) -> Option<(usize, usize)> {
     };
     let begins = |at: usize| match &*lines[at] {
         // Rust writes the message below the position.
-        rust if rust.contains("panicked at") => after(at, |_| true),
+        rust if rust_panic::find_report(rust).is_some() => after(at, |_| true),
         python if python.starts_with("  File \"") => after(at, |line| !line.starts_with(' ')),
         // A server of net/http survives the panic of a handler.
         go if go.contains("panic: ")

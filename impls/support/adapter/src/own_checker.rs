@@ -5,17 +5,17 @@
 //! with 0 after an exception in a thread. None of these may pass for a verdict.
 
 use std::fs::File;
-use std::io::{self, BufRead, BufReader, Read, Seek};
+use std::io::{self, Read, Seek};
 use std::path::Path;
 use std::process::{ExitStatus, Stdio};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use crate::command::{blocking_command, describe_status};
-use crate::log_tail::{cause_in, log_tail};
+use crate::log_tail::{cause_in, log_tail, lossy_lines};
 use crate::process_group::kill_group;
-use crate::python_helpers;
 use crate::system::CommandLine;
+use crate::{python_helpers, rust_panic};
 
 /// An explanation goes into a report, so only its beginning is kept.
 const OUTPUT_BYTES_MAX: u64 = 64 << 10;
@@ -141,8 +141,8 @@ fn spawn_and_wait(
 fn first_exception(mut file: &File) -> io::Result<Option<String>> {
     file.rewind()?;
     let mut report = Vec::new();
-    for line in BufReader::new(file).split(b'\n') {
-        let line = String::from_utf8_lossy(&line?).into_owned();
+    for line in lossy_lines(file) {
+        let line = line?;
         if !report.is_empty() || begins_exception(&line) {
             report.push(line);
         }
@@ -154,7 +154,7 @@ fn first_exception(mut file: &File) -> io::Result<Option<String>> {
 }
 
 fn begins_exception(line: &str) -> bool {
-    let is_panic = line.starts_with("thread '") && line.contains("panicked at");
+    let is_panic = rust_panic::find_report(line) == Some(0);
     let is_forgotten = line.contains("RuntimeWarning: coroutine") && line.contains("never awaited");
     is_panic || is_forgotten || EXCEPTION_REPORTS.iter().any(|it| line.starts_with(it))
 }

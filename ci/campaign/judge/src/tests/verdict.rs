@@ -267,7 +267,7 @@ fn replicas_must_become_equal() {
     assert_valid(vec![(compared(Digests::Agree(3)), "they agree")]);
 }
 
-const PANIC: &str = "thread 'io' panicked at wal.rs:7";
+const PANIC: &str = "thread 'io' panicked at wal.rs:7:5:";
 
 fn with_log_of_n2(run: RecordBuilder, log: &str) -> RecordBuilder {
     fs::create_dir_all(run.folder.node(2)).unwrap();

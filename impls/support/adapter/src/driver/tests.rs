@@ -141,6 +141,8 @@ async fn only_a_line_that_may_hold_an_answer_counts_as_unreadable() {
     for (line, is_unreadable) in [
         (r#"{"type":"ok","id":1,"value":nan}"#, true),
         (r#"{"type":"ok","value":1}"#, true),
+        (r#"{"type":"done","id":1,"result":5}"#, true),
+        (r#"the connection is "ok""#, false),
         ("connecting", false),
     ] {
         let folder = tempfile::tempdir().unwrap();
