@@ -10,6 +10,7 @@
 //! | `protocol` | takes terms, votes and decisions from them |
 //! | [`rotation`] | follows the files of a node's logs |
 //! | `sdk_files` | collects the files of the SDKs before another process can truncate them |
+//! | `shared_logs` | the files that several nodes name as their logs |
 //! | `stop_faults` | grants the quiet periods that commands ask for |
 //! | `tail` | reads the new lines of a growing file |
 //! | `leases` | holds up a process that opens a file |
@@ -23,6 +24,7 @@ mod logs;
 mod protocol;
 pub mod rotation;
 mod sdk_files;
+mod shared_logs;
 mod stop_faults;
 mod tail;
 
@@ -46,6 +48,7 @@ use self::logs::NodeLogs;
 use self::protocol::ProtocolWatch;
 use self::sdk_files::SdkFolder;
 pub use self::sdk_files::WriterEnd;
+use self::shared_logs::SharedLogs;
 use self::stop_faults::QuietPeriods;
 use super::purpose::Purpose;
 
@@ -156,6 +159,7 @@ impl OutputWatch {
 
         // Patterns can be slow, and must not delay the files of the SDKs.
         for service in manifest.says.services() {
+            let shared = SharedLogs::new(system, plans);
             let mut plans = plans.to_vec();
             plans.retain(|plan| manifest.says.service_of(plan.node).name == service.name);
             let protocol = Arc::new(ProtocolWatch::new(
@@ -168,7 +172,7 @@ impl OutputWatch {
 
             let logs = service
                 .program()
-                .and_then(|it| NodeLogs::new(it, system, &plans, protocol));
+                .and_then(|it| NodeLogs::new(it, system, &plans, protocol, shared));
             let Some(logs) = logs else {
                 continue;
             };
@@ -264,6 +268,10 @@ impl OutputWatch {
     pub fn has_violation(&self) -> bool {
         let findings = self.shared.findings.lock();
         !findings.failures().is_empty() || findings.claims.has_violation()
+    }
+
+    pub fn has_broken_invariant(&self) -> bool {
+        self.shared.findings.lock().claims.has_violation()
     }
 
     /// The patterns for claims that no line has matched so far.

@@ -281,6 +281,9 @@ async fn await_violation(load: RunningLoad<'_>, seen: &mut Option<Duration>) -> 
     let progress = &load.run().progress;
     progress.print_line(&match &place {
         Some(place) => format!("violation: no order explains the history {place}"),
+        None if load.run().outputs.has_broken_invariant() => {
+            "violation: the nodes' logs break an invariant".to_owned()
+        }
         None => "violation: a test or an assertion has failed".to_owned(),
     });
     if load.plan.checks.stop_on_invalid {

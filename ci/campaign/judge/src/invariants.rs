@@ -8,7 +8,7 @@ use tribunal_adapter::manifest_schema::ClaimKind;
 use tribunal_nemesis::node_name;
 use tribunal_record::RunRecord;
 use tribunal_record::claims::{Claim, Claims, Contradiction, SUBJECTS_MAX, Voter};
-use tribunal_record::fault_times::faults_during;
+use tribunal_record::fault_times::{fault_before, faults_during};
 use tribunal_report::failure::{FailureKind, Waited};
 use tribunal_report::run::{Check, INVARIANTS};
 use tribunal_terminal::exit::Conclusion;
@@ -19,6 +19,21 @@ use super::assertions::find_log_gap;
 /// `None` if no pattern has matched, which the notes say.
 pub fn check(record: &RunRecord) -> Option<Check> {
     let claims = &record.findings.claims;
+    if let Some(file) = &record.findings.shared_log
+        && !claims.has_violation()
+    {
+        let why = format!(
+            "several nodes have {} in their `logs`, so its lines count for none of them; give each node its \
+             own file, with {{node}} or {{number}} in the name",
+            file.display()
+        );
+        return Some(Check::unknown(
+            INVARIANTS,
+            "nodes share a log",
+            FailureKind::UnreadOutput.because(why),
+        ));
+    }
+
     let about = describe_checked(claims)?;
     if let Some(pair) = &claims.forgotten_promise {
         return Some(forgotten_promise(about, pair, record));
@@ -61,6 +76,10 @@ pub fn rank(checks: &mut [Check]) {
 }
 
 pub fn notes(record: &RunRecord) -> Vec<String> {
+    // Its lines have matched, and the verdict says why they do not count.
+    if record.findings.shared_log.is_some() {
+        return Vec::new();
+    }
     let notes = record.findings.claims.unmatched().map(|(kind, pattern)| {
         format!(
             "the pattern for `{}` never matched, so it checked nothing: `{pattern}`; compare it with the \
@@ -98,6 +117,19 @@ fn violation(about: String, contradictions: &[&Contradiction], record: &RunRecor
     }
 
     let Contradiction { subject, claims } = contradictions[0];
+    let at = claims[1]
+        .at
+        .saturating_duration_since(record.timeline.origin);
+    if subject.shard.is_none()
+        && !record.findings.claims.keeps_only_recent
+        && fault_before(&record.course.faults, at).is_none()
+    {
+        lines.push(
+            "  No fault had begun. If a node runs several groups, capture each as `shard`."
+                .to_owned(),
+        );
+    }
+
     let witness = json!({
         "invariant": subject.kind.key(),
         subject.kind.subject(): subject.name,
@@ -191,7 +223,11 @@ fn describe_restarts(contradiction: &Contradiction, record: &RunRecord) -> Optio
         .map(|it| it.at.saturating_duration_since(record.timeline.origin));
     let faults = faults_during(&record.course.faults, from, until).into_iter();
     let crashes = faults.filter(|it| it.effective && it.fault.ends_processes());
-    let nodes = BTreeSet::from_iter(crashes.flat_map(|it| &it.targets));
+    let mut nodes = BTreeSet::from_iter(crashes.flat_map(|it| &it.targets));
+    if let Some(Voter::Writer(voter)) = contradiction.subject.voter {
+        // Only its own disk keeps a node's vote.
+        nodes.retain(|node| **node == node_name(voter));
+    }
     if nodes.is_empty() {
         return None;
     }

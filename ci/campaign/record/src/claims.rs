@@ -22,6 +22,12 @@ const RECENT_SUBJECTS: usize = 50_000;
 /// Values are compared whole, and shown by so many characters.
 const TEXT_LENGTH_MAX: usize = 240;
 
+/// Longer values are kept whole up to this sum, so that a report can show where two of them differ.
+const LONG_VALUE_BYTES_MAX: usize = 128 << 20;
+
+/// The characters that are shown before a late difference.
+const CONTEXT_LENGTH: usize = 60;
+
 #[derive(Default)]
 pub struct Claims {
     /// The number of lines that each pattern has matched.
@@ -38,6 +44,10 @@ pub struct Claims {
     promises: BTreeMap<Node, (u64, Claim)>,
     /// The first promise that was forgotten, and the lower term after it.
     pub forgotten_promise: Option<[Claim; 2]>,
+    /// Whether lines may be from before a node got an empty disk.
+    pub are_lines_old: bool,
+    has_forgotten_votes: bool,
+    long_value_bytes: usize,
     hasher: RandomState,
 }
 
@@ -131,6 +141,10 @@ impl Claims {
             .entry((statement.kind, statement.pattern.to_owned()))
             .or_default() += 1;
 
+        if statement.kind == ClaimKind::Voted && self.are_lines_old && self.has_forgotten_votes {
+            return;
+        }
+
         let hash = match statement.kind {
             ClaimKind::Leads => statement.node.into(),
             _ => self.hasher.hash_one(value),
@@ -138,7 +152,7 @@ impl Claims {
         let claim = || Claim {
             node: statement.node,
             at: statement.at,
-            value: format!("{value:.TEXT_LENGTH_MAX$}"),
+            value: value.to_owned(),
             line: statement
                 .line
                 .map(|line| format!("{line:.TEXT_LENGTH_MAX$}")),
@@ -150,10 +164,18 @@ impl Claims {
         let is_full = self.first.len() >= SUBJECTS_MAX;
         match self.first.entry(subject) {
             Entry::Vacant(_) if is_full => self.unchecked += 1,
-            Entry::Vacant(new) => drop(new.insert((hash, claim()))),
+            Entry::Vacant(new) => {
+                let mut claim = claim();
+                self.long_value_bytes += value.len().saturating_sub(TEXT_LENGTH_MAX);
+                if self.long_value_bytes > LONG_VALUE_BYTES_MAX {
+                    claim.value = excerpt(value, 0);
+                }
+                new.insert((hash, claim));
+            }
             Entry::Occupied(known) if known.get().0 != hash => {
                 let mut claims = [known.get().1.clone(), claim()];
                 claims.sort_by_key(|it| it.at);
+                cut_to_difference(&mut claims);
                 let subject = known.key().clone();
                 self.contradictions
                     .entry(subject.kind)
@@ -210,6 +232,7 @@ impl Claims {
 
     /// A node whose disk the harness has emptied cannot remember its votes. Any name may be its own.
     pub fn forget_votes_of(&mut self, node: Node) {
+        self.has_forgotten_votes = true;
         self.promises.remove(&node);
         self.first.retain(|subject, _| match subject.voter {
             Some(Voter::Writer(writer)) => writer != node,
@@ -217,6 +240,32 @@ impl Claims {
             None => true,
         });
     }
+}
+
+/// Shortens two values to the part in which they first differ.
+fn cut_to_difference(claims: &mut [Claim; 2]) {
+    let pairs = claims[0].value.chars().zip(claims[1].value.chars());
+    let equal = pairs.take_while(|(one, other)| one == other).count();
+    let from = if equal + CONTEXT_LENGTH > TEXT_LENGTH_MAX {
+        equal - CONTEXT_LENGTH
+    } else {
+        0
+    };
+    for claim in claims {
+        claim.value = excerpt(&claim.value, from);
+    }
+}
+
+fn excerpt(value: &str, from: usize) -> String {
+    let mut characters = value.chars().skip(from);
+    let mut shown = String::from_iter(characters.by_ref().take(TEXT_LENGTH_MAX));
+    if from > 0 {
+        shown.insert(0, '…');
+    }
+    if characters.next().is_some() {
+        shown.push('…');
+    }
+    shown
 }
 
 #[cfg(test)]
@@ -326,6 +375,27 @@ mod tests {
         assert_eq!(
             claims.forgotten_promise.unwrap().map(|it| it.value),
             ["5", "4"]
+        );
+    }
+
+    #[test]
+    fn long_values_are_shown_where_they_differ() {
+        let mut claims = Claims::default();
+        for node in [1, 2] {
+            add(
+                &mut claims,
+                Applied,
+                node,
+                &format!("index=1 value={}{node}", "é".repeat(999)),
+            );
+        }
+        let shown = claims.contradictions[&Applied]
+            .claims
+            .clone()
+            .map(|it| it.value);
+        assert_eq!(
+            shown,
+            [1, 2].map(|node| format!("…{}{node}", "é".repeat(CONTEXT_LENGTH)))
         );
     }
 }

@@ -47,6 +47,8 @@ pub struct Findings {
     pub quiet_periods: u64,
     /// A file from `logs` that no node has written.
     pub missing_log: Option<PathBuf>,
+    /// A file from the `logs` of several nodes, whose claims count for none of them.
+    pub shared_log: Option<PathBuf>,
 }
 
 pub struct UnreadableLines {

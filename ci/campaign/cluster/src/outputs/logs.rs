@@ -18,6 +18,7 @@ use tribunal_record::findings::Findings;
 
 use super::protocol::ProtocolWatch;
 use super::rotation::LogFollower;
+use super::shared_logs::SharedLogs;
 
 /// The escape sequences that move the cursor to the start of a line (ECMA-48: CHA, CNL and NEL).
 const LINE_STARTS: [&str; 6] = ["\x1b[G", "\x1b[0G", "\x1b[1G", "\x1b[E", "\x1b[1E", "\x1bE"];
@@ -32,6 +33,9 @@ pub struct NodeLogs {
     logs: Vec<(Node, LogFollower)>,
     /// The files whose next line began before a crash.
     torn_files: BTreeSet<PathBuf>,
+    /// The lines that were torn. A compressed copy has them too.
+    torn_lines: BTreeSet<String>,
+    shared: SharedLogs,
     /// The number of entries in `logs`.
     entries: usize,
     /// Whether the cluster served before the last read. Until then, a node may clear the log that its
@@ -46,6 +50,7 @@ impl NodeLogs {
         system: &dyn System,
         plans: &[NodePlan],
         protocol: Arc<ProtocolWatch>,
+        shared: SharedLogs,
     ) -> Option<NodeLogs> {
         let never = program
             .log_never
@@ -61,6 +66,7 @@ impl NodeLogs {
         Some(NodeLogs {
             patterns,
             entries: program.logs.len(),
+            shared,
             ..NodeLogs::for_claims(system, plans, protocol)
         })
     }
@@ -71,11 +77,17 @@ impl NodeLogs {
         protocol: Arc<ProtocolWatch>,
     ) -> NodeLogs {
         let follow = |plan: &NodePlan| (plan.node, LogFollower::of_node(system, plan));
+        NodeLogs::following(plans.iter().map(follow).collect(), protocol)
+    }
+
+    fn following(logs: Vec<(Node, LogFollower)>, protocol: Arc<ProtocolWatch>) -> NodeLogs {
         NodeLogs {
             patterns: Vec::new(),
             protocol,
-            logs: plans.iter().map(follow).collect(),
+            logs,
             torn_files: BTreeSet::new(),
+            torn_lines: BTreeSet::new(),
+            shared: SharedLogs::default(),
             entries: 0,
             was_serving: false,
         }
@@ -96,22 +108,22 @@ impl NodeLogs {
         // The last pass then has only the lines without an end.
         if is_last {
             self.read(findings, is_serving, false);
+            self.read_compressed_files(findings);
         }
 
-        for (node, follower) in &mut self.logs {
-            let name = node_name(*node);
+        let mut logs = std::mem::take(&mut self.logs);
+        for (node, follower) in &mut logs {
             let gaps = follower.read(is_last, &mut |line, file, at| {
-                for event in take_matches(&mut self.patterns, line) {
-                    findings.lock().add(event, &name, file, at);
-                }
+                self.match_patterns(*node, line, file, at, findings);
 
                 // A line that a kill has cut off may say "term 1" for "term 12".
-                let is_torn = self.torn_files.remove(file) || is_last;
+                let is_torn = self.torn_files.remove(file);
                 if line.ends_with(START_MARKER) {
                     self.protocol.on_start(*node);
-                } else if !is_torn {
-                    self.protocol
-                        .on_line(*node, plain_text(line).trim_end(), at, findings);
+                } else if is_torn {
+                    self.torn_lines.insert(line.to_owned());
+                } else if !is_last {
+                    self.take_claims(*node, line, file, at, findings);
                 }
             });
 
@@ -122,10 +134,62 @@ impl NodeLogs {
                 }
             }
         }
+        self.logs = logs;
         self.was_serving = is_serving;
 
         if is_last && let Some(missing) = self.missing_log() {
             findings.lock().missing_log = Some(missing.to_owned());
+        }
+    }
+
+    /// A file may have been rotated and compressed between two looks. Most of these lines come again.
+    fn read_compressed_files(&mut self, findings: &Mutex<Findings>) {
+        let logs = std::mem::take(&mut self.logs);
+        for (node, follower) in &logs {
+            follower.read_compressed_files(false, &mut |line, file, at| {
+                findings.lock().claims.are_lines_old = true;
+                if !self.torn_lines.contains(line) {
+                    self.take_claims(*node, line, file, at, findings);
+                }
+            });
+        }
+        self.logs = logs;
+    }
+
+    fn match_patterns(
+        &mut self,
+        node: Node,
+        line: &str,
+        file: &Path,
+        at: Instant,
+        findings: &Mutex<Findings>,
+    ) {
+        for event in take_matches(&mut self.patterns, line) {
+            let source = if self.shared.contains(node, file) {
+                "a node".to_owned()
+            } else {
+                node_name(node)
+            };
+            findings.lock().add(event, &source, file, at);
+        }
+    }
+
+    fn take_claims(
+        &mut self,
+        node: Node,
+        line: &str,
+        file: &Path,
+        at: Instant,
+        findings: &Mutex<Findings>,
+    ) {
+        let line = plain_text(line);
+        if !self.shared.contains(node, file) {
+            self.protocol.on_line(node, line.trim_end(), at, findings);
+        } else if self.protocol.has_claim(line.trim_end()) {
+            findings
+                .lock()
+                .shared_log
+                .get_or_insert_with(|| file.to_owned());
         }
     }
 
@@ -205,6 +269,11 @@ fn event(kind: AssertionKind, pattern: &Pattern, line: Option<&str>) -> Assertio
 
 #[cfg(test)]
 mod tests {
+    use std::io::Write;
+
+    use flate2::Compression;
+    use flate2::write::GzEncoder;
+
     use super::*;
 
     fn matches(pattern: &str, line: &str) -> bool {
@@ -232,5 +301,28 @@ mod tests {
         assert!(matches("one.*two", "one\rtwo"));
         assert!(!matches("^PANIC", "no \x1b[31mPANIC"));
         assert!(!matches("^$", "\rloading"));
+    }
+
+    #[test]
+    fn the_whole_lines_of_a_compressed_log_are_checked_for_invariants() {
+        for (end, is_violation) in [("\n", true), ("", false)] {
+            let folder = tempfile::tempdir().unwrap();
+            let file = std::fs::File::create(folder.path().join("app.log.1.gz")).unwrap();
+            let mut packed = GzEncoder::new(file, Compression::fast());
+            write!(packed, "has promised term 12\nis in term 1{end}").unwrap();
+            packed.finish().unwrap();
+
+            let follower = LogFollower::new(
+                folder.path().join("log"),
+                vec![folder.path().join("app.log")],
+            );
+            let mut logs = NodeLogs::following(
+                vec![(1, follower)],
+                Arc::new(ProtocolWatch::of_main_protocol()),
+            );
+            let findings = Mutex::default();
+            logs.read(&findings, true, true);
+            assert_eq!(findings.lock().claims.has_violation(), is_violation);
+        }
     }
 }

@@ -14,7 +14,7 @@ use tribunal_record::findings::Findings;
 
 #[derive(Default)]
 pub struct ProtocolWatch {
-    service: Option<String>,
+    pub service: Option<String>,
     meanings: LogMeanings,
     probe: Option<NodeProbe>,
     has_term_lines: bool,
@@ -71,6 +71,13 @@ impl ProtocolWatch {
             self.probe,
             None | Some(NodeProbe::Running | NodeProbe::Log(_))
         )
+    }
+
+    pub fn has_claim(&self, line: &str) -> bool {
+        self.meanings
+            .0
+            .iter()
+            .any(|(_, pattern)| pattern.is_match(line))
     }
 
     pub fn on_start(&self, node: Node) {

@@ -55,9 +55,7 @@ struct OpenLog {
 
 impl LogFollower {
     pub fn of_node(system: &dyn System, plan: &NodePlan) -> LogFollower {
-        let entries = system.manners(plan).logs.into_iter();
-        let entries = entries.map(|entry| plan.data.with_file_name(entry));
-        LogFollower::new(plan.data.with_file_name("log"), entries.collect())
+        LogFollower::new(plan.data.with_file_name("log"), entries_of(system, plan))
     }
 
     pub fn new(output: PathBuf, entries: Vec<PathBuf>) -> LogFollower {
@@ -100,7 +98,7 @@ impl LogFollower {
         }
 
         if is_last {
-            self.read_compressed_files(on_line);
+            self.read_compressed_files(true, on_line);
         }
         self.close_deleted_files();
         std::mem::take(&mut self.gaps)
@@ -206,14 +204,17 @@ impl LogFollower {
         }
     }
 
-    fn read_compressed_files(&mut self, on_line: &mut OnLogLine<'_>) {
+    /// Passes on all their lines; with `is_last`, also those without an end.
+    pub fn read_compressed_files(&self, is_last: bool, on_line: &mut OnLogLine<'_>) {
         for path in &self.compressed {
             let mut on_line = |line: &str, at| on_line(line, path, at);
             let mut lines = LineBuffer::new(LINE_BYTES_MAX);
             // A kill may have cut it off. The file that it was made from still exists then.
             let _ = File::open(path)
                 .and_then(|file| lines.read(MultiGzDecoder::new(file), &mut on_line));
-            lines.finish(&mut on_line);
+            if is_last {
+                lines.finish(&mut on_line);
+            }
         }
     }
 
@@ -231,6 +232,14 @@ impl OpenLog {
     fn is_deleted(&self) -> bool {
         self.file.metadata().is_ok_and(|about| about.nlink() == 0)
     }
+}
+
+/// The paths and patterns in a node's `logs`.
+pub fn entries_of(system: &dyn System, plan: &NodePlan) -> Vec<PathBuf> {
+    let entries = system.manners(plan).logs.into_iter();
+    entries
+        .map(|entry| plan.data.with_file_name(entry))
+        .collect()
 }
 
 fn id_of(about: &Metadata) -> FileId {
