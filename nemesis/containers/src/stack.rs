@@ -296,7 +296,8 @@ pub struct CachedImage {
     pub glibc: Option<u32>,
 }
 
-/// Whether the name of a service says that it works off a queue.
+/// Whether the name of a service says that it works off a queue. Only programs for 0.3.0 use it.
+#[doc(hidden)]
 pub fn is_named_as_worker(name: &str) -> bool {
     ["worker", "consumer", "sidekiq"]
         .iter()

@@ -303,6 +303,13 @@ impl<'a, S: Stage> Round<'a, S> {
     async fn await_effect(&mut self, wait: &Wait) -> Result<(), Miss> {
         let limit = wait.within.unwrap_or(self.stage.request_limit());
         let id = self.latest(&FaultFilter::default()).id;
+        if wait.escalate.is_none()
+            && self.held().count() > 1
+            && self.held().all(|it| it.step.order.is_optional)
+        {
+            return self.await_any_effect(limit).await;
+        }
+
         let result = self.await_effect_of(id, limit).await;
         if result.is_ok() || wait.escalate.is_none() {
             return result;
@@ -318,6 +325,17 @@ impl<'a, S: Stage> Round<'a, S> {
 
         let id = self.latest(&FaultFilter::default()).id;
         self.await_effect_of(id, limit).await
+    }
+
+    async fn await_any_effect(&self, limit: Duration) -> Result<(), Miss> {
+        let deadline = Instant::now() + limit;
+        while !self.held().any(|it| self.has_effect(it.id)) {
+            if Instant::now() >= deadline {
+                return Err(Miss::Goal("no fault took effect".to_owned()));
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+        Ok(())
     }
 
     async fn await_effect_of(&self, id: u64, limit: Duration) -> Result<(), Miss> {

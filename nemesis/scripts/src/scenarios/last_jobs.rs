@@ -4,7 +4,6 @@
 use tribunal_nemesis::FaultKind::{ClientCut, Kill, LostAnswers};
 use tribunal_nemesis::schedule::Targets;
 
-use super::connections::TRAFFIC_WITHIN;
 use super::{Attempt, Layout, Obstacle, Rank, Scenario, ScriptWriter, ServiceLayout};
 
 pub const SCENARIO: Scenario = Scenario {
@@ -20,6 +19,12 @@ const LOSS_TIME: &str = "2s";
 /// The jobs that pile up in the last turn must be done before the lost one is due again, or they wake it up.
 const LAST_LOSS_TIME: &str = "200ms";
 
+/// Among several services, a monitor may be the first to lose a response. A worker asks within this time.
+const LAST_SHARED_LOSS_TIME: &str = "1s";
+
+/// A worker sends nothing while it runs a job, and jobs of a few seconds are common.
+const TRAFFIC_WITHIN: &str = "10s";
+
 /// Clients submit a few jobs in this time, and a worker polls.
 const CUT_TIME: &str = "1s";
 
@@ -31,22 +36,32 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
         return Err(Obstacle::Needs("the workload jobs"));
     }
 
-    // Without a service that only works in the background, the workers are where the jobs arrive.
-    let mut workers = Vec::from_iter(layout.services.iter().enumerate());
-    workers.retain(|(_, it)| it.has_clients || it.callers.is_empty());
-    // Only their names tell workers from schedulers and monitors.
-    workers.sort_by_key(|(_, it)| (it.has_clients, !it.is_named_as_worker));
+    // A later attempt would wake up the queue, so a single one hits all workers.
+    let mut callers = workers_that(layout, |it| !edges_of(layout, it).is_empty());
+    if let Some((position, _)) = callers.next() {
+        return Ok(vec![Attempt {
+            turns: LOSS_TURNS,
+            ..Attempt::new(Rank::Last, position, LostAnswers, lose_responses)
+        }]);
+    }
 
-    let losses = workers
-        .iter()
-        .filter(|(_, it)| !edges_of(layout, it).is_empty());
-    let losses = losses.map(|(position, _)| Attempt {
-        turns: LOSS_TURNS,
-        ..Attempt::new(Rank::Last, *position, LostAnswers, lose_responses)
-    });
-    let kills = workers.iter().filter(|(_, it)| it.allows(Kill, 1));
-    let kills = kills.map(|(position, _)| Attempt::new(Rank::Last, *position, Kill, kill));
-    layout.require_any(losses.chain(kills).take(1).collect(), Kill)
+    let victims = workers_that(layout, |it| it.allows(Kill, 1));
+    let kills = victims.map(|(position, _)| Attempt::new(Rank::Last, position, Kill, kill));
+    layout.require_any(kills.take(1).collect(), Kill)
+}
+
+/// The services that may run jobs and can be hit, with their positions. Nothing tells a worker from a
+/// scheduler or a monitor. Without any of these, the workers are where the jobs arrive.
+fn workers_that(
+    layout: &Layout,
+    can_be_hit: impl Fn(&ServiceLayout) -> bool,
+) -> impl Iterator<Item = (usize, &ServiceLayout)> {
+    let mut workers = Vec::from_iter(layout.services.iter().enumerate());
+    workers.retain(|(_, it)| can_be_hit(it) && (it.has_clients || it.callers.is_empty()));
+    if workers.iter().any(|(_, it)| !it.has_clients) {
+        workers.retain(|(_, it)| !it.has_clients);
+    }
+    workers.into_iter()
 }
 
 fn edges_of(layout: &Layout, caller: &ServiceLayout) -> Vec<Targets> {
@@ -62,13 +77,17 @@ fn edges_of(layout: &Layout, caller: &ServiceLayout) -> Vec<Targets> {
 
 /// Nothing tells which of its dependencies is the broker.
 fn lose_responses(script: &mut ScriptWriter<'_>) {
-    let edges = edges_of(script.layout, script.service());
+    let layout = script.layout;
+    let workers = Vec::from_iter(workers_that(layout, |it| !edges_of(layout, it).is_empty()));
+    let edges = Vec::from_iter(workers.iter().flat_map(|(_, it)| edges_of(layout, it)));
+    // A scheduler may be silent for minutes.
+    let optional = if workers.len() > 1 { " --optional" } else { "" };
 
     // A worker that polls mostly gets empty responses. After a cut, the next one has jobs.
     let has_cuts = script.turn % 2 == 1 && script.layout.kinds.contains(&ClientCut);
     if has_cuts {
         for edge in &edges {
-            steps!(script, "client-cut {edge}");
+            steps!(script, "client-cut {edge}{optional}");
         }
         steps!(script, "hold {CUT_TIME}");
     }
@@ -76,7 +95,7 @@ fn lose_responses(script: &mut ScriptWriter<'_>) {
     let is_last = script.turn + 1 == LOSS_TURNS;
     let loss = if has_cuts || is_last { "100%" } else { LOSS };
     for edge in &edges {
-        steps!(script, "lost-answers {edge} --strength {loss}");
+        steps!(script, "lost-answers {edge} --strength {loss}{optional}");
     }
     if has_cuts {
         for edge in &edges {
@@ -84,7 +103,13 @@ fn lose_responses(script: &mut ScriptWriter<'_>) {
         }
     }
 
-    let time = if is_last { LAST_LOSS_TIME } else { LOSS_TIME };
+    let time = if !is_last {
+        LOSS_TIME
+    } else if workers.len() > 1 {
+        LAST_SHARED_LOSS_TIME
+    } else {
+        LAST_LOSS_TIME
+    };
     steps!(
         script,
         "await effect --within {TRAFFIC_WITHIN}",
@@ -93,6 +118,12 @@ fn lose_responses(script: &mut ScriptWriter<'_>) {
 }
 
 fn kill(script: &mut ScriptWriter<'_>) {
-    let victim = script.name_leader("victim");
-    steps!(script, "await 1 write", "kill {victim} --for 0s");
+    let mut victims = vec![script.name_leader("victim")];
+    let others = workers_that(script.layout, |it| it.allows(Kill, 1)).skip(1);
+    victims.extend(others.map(|(_, it)| Targets::Nodes(vec![it.nodes[0]]).to_string()));
+
+    steps!(script, "await 1 write");
+    for victim in victims {
+        steps!(script, "kill {victim} --for 0s");
+    }
 }

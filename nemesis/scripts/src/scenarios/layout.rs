@@ -32,7 +32,6 @@ pub struct ServiceLayout {
     pub kinds: Vec<FaultKind>,
     pub budget: Budget,
     pub has_clients: bool,
-    pub is_named_as_worker: bool,
     /// Whether its nodes work together, unlike the copies of a web server.
     pub is_cluster: bool,
     /// Whether it is known to keep each key on one node only.

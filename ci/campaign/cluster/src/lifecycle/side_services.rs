@@ -1,26 +1,26 @@
 //! The containers that no other service waits for. Docker goes on whatever they do, so many files have one
 //! that never gets ready, or a job that is still running when all others serve.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 use tribunal_adapter::stack::StackService;
 use tribunal_containers::notes::Note;
 use tribunal_containers::sockets;
-use tribunal_containers::stack::{
-    Condition, ContainerService, Readiness, Restart, is_named_as_worker,
-};
+use tribunal_containers::stack::{Condition, ContainerService, Readiness, Restart};
 use tribunal_nemesis::process::ProcessState;
 use tribunal_nemesis::{Cluster, Node, node_name};
 use tribunal_terminal::output::joined;
 
 use super::Lifecycle;
+use super::start_watch::StartWatch;
 use crate::live::LiveCluster;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Most jobs end within this time once the servers are ready. One that still has a connection then is
-/// probably a worker.
+/// No client has begun yet, so a worker has nothing to do. A job that has a connection is seldom idle for
+/// so long.
 const JOB_WAIT: Duration = Duration::from_secs(10);
 
 /// One without any connection may be in the longest usual `sleep` of a script, which is 30 s.
@@ -29,19 +29,8 @@ const SLEEPING_JOB_WAIT: Duration = Duration::from_secs(35);
 /// Docker's default interval. A longer one is meant for monitoring, and not for the start.
 const FIRST_CHANCE_MAX: Duration = Duration::from_secs(30);
 
-/// A container with one of these in its name gets the whole start limit to end.
-const JOB_WORDS: [&str; 7] = [
-    "migrat",
-    "seed",
-    "init",
-    "setup",
-    "bootstrap",
-    "fixture",
-    "create",
-];
-
-/// The usual ways to keep a container running that has nothing to do.
-const ENDLESS_COMMANDS: [&str; 4] = ["sleep infinity", "tail -f", "while true", "while :"];
+/// Whole commands that cannot end, and only keep a container running.
+const ENDLESS_COMMANDS: [&str; 2] = ["sleep infinity", "tail -f /dev/null"];
 
 impl Lifecycle {
     /// The container of a node, unless another service waits until that is ready or has ended.
@@ -103,18 +92,41 @@ pub async fn await_jobs(cluster: &LiveCluster) {
         "waiting for what may be a job: {names}; `restart: always` marks a worker"
     ));
 
-    let mut named = Vec::from_iter(nodes.extract_if(.., |node| is_named_as_job(&node_name(*node))));
-    await_ends(cluster, &mut nodes, JOB_WAIT).await;
-    nodes.retain(|node| !launcher_of(cluster, *node).is_some_and(sockets::is_connected));
-    await_ends(cluster, &mut nodes, SLEEPING_JOB_WAIT - JOB_WAIT).await;
-    await_ends(cluster, &mut named, cluster.run.system.patience().start).await;
+    let watch = StartWatch::new(cluster);
+    tokio::select! {
+        () = await_ends(cluster, &watch, nodes) => {}
+        () = sleep(cluster.run.system.patience().start) => {}
+        () = watch.keep_sampling() => unreachable!("it never ends"),
+    }
 }
 
-async fn await_ends(cluster: &LiveCluster, nodes: &mut Vec<Node>, limit: Duration) {
-    let deadline = Instant::now() + limit;
-    while !nodes.is_empty() && Instant::now() < deadline {
+/// Waits until each of these has ended, listens, or has been idle for its time.
+async fn await_ends(cluster: &LiveCluster, watch: &StartWatch<'_>, mut nodes: Vec<Node>) {
+    // A job may only count its rows, so any other line shows work.
+    let mut outputs = BTreeMap::from_iter(
+        nodes
+            .iter()
+            .map(|node| (*node, (Vec::new(), Instant::now()))),
+    );
+    while !nodes.is_empty() {
         sleep(POLL_INTERVAL).await;
-        nodes.retain(|node| may_be_running_job(cluster, *node));
+        nodes.retain(|node| {
+            let (lines, logged_at) = outputs.get_mut(node).expect("it has all nodes");
+            let latest = cluster.host.last_lines(*node);
+            if *lines != latest {
+                (*lines, *logged_at) = (latest, Instant::now());
+            }
+
+            let is_connected = launcher_of(cluster, *node).is_some_and(sockets::is_connected);
+            let idle_max = if is_connected {
+                JOB_WAIT
+            } else {
+                SLEEPING_JOB_WAIT
+            };
+            let is_working =
+                logged_at.elapsed() < idle_max || watch.has_progressed_within(*node, idle_max);
+            is_working && may_be_running_job(cluster, *node)
+        });
     }
 }
 
@@ -137,20 +149,15 @@ fn may_be_running_job(cluster: &LiveCluster, node: Node) -> bool {
 }
 
 fn is_meant_to_last(container: &ContainerService) -> bool {
-    let command = container.process.arguments.join(" ");
-    let can_leave_loop = command.contains("break") || command.contains("exit");
-    let is_endless = !can_leave_loop && ENDLESS_COMMANDS.iter().any(|it| command.contains(it));
-    let is_worker = is_named_as_worker(&container.name) && !is_named_as_job(&container.name);
+    let command = match &container.process.arguments[..] {
+        [_shell, flag, script] if flag == "-c" => script.clone(),
+        words => words.join(" "),
+    };
 
-    is_endless
-        || is_worker
+    ENDLESS_COMMANDS.contains(&command.trim())
         || container.restart == Restart::Always
         || container.replicas > 1
         || container.readiness == Readiness::Listens
-}
-
-fn is_named_as_job(name: &str) -> bool {
-    JOB_WORDS.iter().any(|word| name.contains(word))
 }
 
 fn launcher_of(cluster: &LiveCluster, node: Node) -> Option<u32> {

@@ -126,6 +126,14 @@ impl<'a> StartWatch<'a> {
         }
     }
 
+    /// Whether a node has computed, or logged something new, within this time.
+    pub fn has_progressed_within(&self, node: Node, time: Duration) -> bool {
+        self.nodes
+            .lock()
+            .get(&node)
+            .is_some_and(|it| it.has_progressed_within(time))
+    }
+
     /// Watches these nodes for some seconds, and returns those that neither compute nor log. They get
     /// the blame, so here even a line that differs only in a number is progress.
     pub async fn find_idle(&self, mut nodes: Vec<Node>) -> Vec<Node> {

@@ -3,7 +3,6 @@
 use tribunal_adapter::CrashKinds;
 use tribunal_adapter::stack::{Duty, StackService};
 use tribunal_catalog::SystemSource;
-use tribunal_containers::stack::is_named_as_worker;
 use tribunal_nemesis::netns::is_inside;
 use tribunal_nemesis::schedule::{Budget, Targets};
 use tribunal_nemesis::{LogPattern, Node, ServiceEdge};
@@ -68,7 +67,6 @@ fn service_layout(
     ServiceLayout {
         name: service.name.clone(),
         has_clients: service.duty == Duty::Clients,
-        is_named_as_worker: is_named_as_worker(&service.name),
         is_cluster: nodes.len() > 1 && works_together,
         is_unreplicated: alone.info.conventions.is_main_protocol && leader.is_none(),
         callers: incoming.map(|edge| edge.caller.clone()).collect(),
