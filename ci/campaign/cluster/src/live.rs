@@ -37,6 +37,7 @@ use super::maintenance::Maintenance;
 use super::outputs::awaited_line::await_line;
 use super::outputs::rotation::LogFollower;
 use super::run_state::RunState;
+use super::workers::has_timed_out;
 use super::{commands, quiet_period};
 
 /// How long to wait for other nodes once a leader is known.
@@ -403,8 +404,11 @@ impl Cluster for LiveCluster {
             let RunState { plans, options, .. } = &*self.run;
             let probe = self.run.workload().probe();
             let mut client = self.run.system.client(self.plan(node)?, plans, options);
+            let sent_at = std::time::Instant::now();
             let done = timeout(2 * options.timeout, client.invoke(&probe)).await;
-            let is_timeout = done.as_ref().is_ok_and(Completion::is_timeout);
+            let is_timeout = done
+                .as_ref()
+                .is_ok_and(|it| has_timed_out(it, sent_at.elapsed()));
             match done {
                 Ok(Completion::Info(why)) => Err(why),
                 Ok(Completion::Fail(why)) if is_timeout || plans.len() == 1 => Err(why),

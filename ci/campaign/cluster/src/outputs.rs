@@ -270,6 +270,15 @@ impl OutputWatch {
         !findings.failures().is_empty() || findings.claims.has_violation()
     }
 
+    pub fn applied_gap(&self, node: Node) -> Option<u64> {
+        let service = self.protocols.get(&node)?.service.as_deref();
+        self.shared
+            .findings
+            .lock()
+            .claims
+            .applied_gap(service, node)
+    }
+
     pub fn has_broken_invariant(&self) -> bool {
         self.shared.findings.lock().claims.has_violation()
     }

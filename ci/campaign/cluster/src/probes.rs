@@ -9,6 +9,16 @@ use tribunal_workload::REST_AFTER_FAILURE;
 
 use super::run_state::RunState;
 
+/// A probe comes at most this part of the wait so far too late.
+const RETRY_DIVISOR: u32 = 20;
+const RETRY_INTERVAL_MIN: Duration = Duration::from_millis(10);
+const RETRY_INTERVAL_MAX: Duration = Duration::from_millis(500);
+
+/// The pause after a probe that has failed. It grows, so that probes alone use up no rate limit.
+pub fn retry_interval(waited: Duration) -> Duration {
+    (waited / RETRY_DIVISOR).clamp(RETRY_INTERVAL_MIN, RETRY_INTERVAL_MAX)
+}
+
 /// Sends reads that are not recorded until a node answers. Returns the last error at the deadline.
 pub async fn await_answer(run: &RunState, deadline: Instant) -> Result<(), String> {
     if run.entry.has_only_tests() {
@@ -17,6 +27,7 @@ pub async fn await_answer(run: &RunState, deadline: Instant) -> Result<(), Strin
 
     let probe = run.workload().probe();
     let mut index = 0;
+    let began = Instant::now();
     let mut last = "no response in time".to_owned();
     loop {
         match timeout_at(deadline, run.invoke(index, &probe)).await {
@@ -35,7 +46,7 @@ pub async fn await_answer(run: &RunState, deadline: Instant) -> Result<(), Strin
         if Instant::now() >= deadline {
             return Err(last);
         }
-        sleep(Duration::from_millis(10)).await;
+        sleep(retry_interval(began.elapsed())).await;
         index += 1;
     }
 }

@@ -18,6 +18,9 @@ use super::run_state::RunState;
 /// How far a worker may fall behind its pace. More would cause a burst after a long fault.
 const LAG_MAX: Duration = Duration::from_millis(500);
 
+/// No client gives up on a response sooner.
+const TIMEOUT_MIN: Duration = Duration::from_millis(100);
+
 /// The random pace of a worker, so that workers do not run in lockstep. Its mean gives the rate.
 struct WorkerPace {
     stream: ChaCha8Rng,
@@ -196,10 +199,15 @@ async fn invoke(
     Ok(((process, client), completion))
 }
 
+/// Whether a driver has declared that it got no response. A quick failure only repeats a server's words.
+pub fn has_timed_out(completion: &Completion, took: Duration) -> bool {
+    completion.is_timeout() && took >= TIMEOUT_MIN
+}
+
 /// Whether a node of a third-party system refused the request before the timeout, like a standby.
 pub fn is_refusal(run: &RunState, completion: &Completion, took: Duration) -> bool {
     let has_failed = matches!(completion, Completion::Fail(_) | Completion::Refused(_));
-    let is_late = completion.is_timeout() || took >= run.options.timeout;
+    let is_late = has_timed_out(completion, took) || took >= run.options.timeout;
     has_failed && !is_late && run.system.described_in().is_some()
 }
 
@@ -221,5 +229,14 @@ mod tests {
         let mut pace = WorkerPace::new(1, 0, 1, 100.0);
         let much_later = Instant::now() + Duration::from_secs(60);
         assert!(pace.next(much_later) + LAG_MAX >= much_later);
+    }
+
+    #[test]
+    fn the_words_of_a_quick_failure_declare_no_timeout() {
+        let failure = Completion::Fail("not the leader: my lease timed out".to_owned());
+        assert_eq!(
+            [1, 1000].map(|ms| has_timed_out(&failure, Duration::from_millis(ms))),
+            [false, true]
+        );
     }
 }

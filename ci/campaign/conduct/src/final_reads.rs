@@ -451,10 +451,10 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn followers_are_not_waited_for_unless_one_of_them_serves() {
-        let (missed, seconds) = read(false, |node, _| fail_if(node != 1, "not the leader")).await;
+        let (missed, seconds) = read(false, |node, _| fail_if(node != 1, "READONLY")).await;
         assert_eq!((missed.len(), seconds), (2, 0));
 
-        let (missed, seconds) = read(false, |node, _| fail_if(node == 3, "not the leader")).await;
+        let (missed, seconds) = read(false, |node, _| fail_if(node == 3, "READONLY")).await;
         assert_eq!((missed.len(), seconds), (1, 30));
     }
 

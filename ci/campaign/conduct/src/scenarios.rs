@@ -36,7 +36,7 @@ use tribunal_nemesis::nemesis::HeldFault;
 use tribunal_record::course::Breakdown;
 use tribunal_scripts::Script;
 use tribunal_scripts::player::{self, Miss, MissedStep, NodeOrder, Stage};
-use tribunal_scripts::scenarios::{Attempt, Layout, Rank};
+use tribunal_scripts::scenarios::{Attempt, Layout, RANDOM, Rank};
 
 use self::failover::Takeover;
 use self::failover_limits::FailoverLimits;
@@ -128,6 +128,9 @@ impl<'a> ScenarioRun<'a> {
 
         if !has_ended {
             self.load.await_end().await;
+        }
+        if self.journal.len() > 0 && self.load.run().exposure().open_faults().is_empty() {
+            self.check(RANDOM, Depth::Followers).await?;
         }
         if faults.is_drawn() {
             self.run_make_up_rounds().await?;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tempfile::TempDir;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 use tribunal_adapter::{
     BoxFuture, Client, ClientError, ClientOptions, CommandLine, Completion, Invocation, NodePlan,
     NodeStatus, System,
@@ -106,6 +106,12 @@ impl Client for FakeClient {
         let Value::Int(key) = invocation.key else {
             unreachable!("registers have numbers")
         };
-        Box::pin(async move { (self.system.respond)(self.node, key, self.system.began.elapsed()) })
+        Box::pin(async move {
+            let completion = (self.system.respond)(self.node, key, self.system.began.elapsed());
+            if completion.is_timeout() {
+                sleep(Duration::from_millis(200)).await;
+            }
+            completion
+        })
     }
 }

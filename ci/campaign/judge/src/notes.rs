@@ -14,6 +14,7 @@ use tribunal_plan::Plan;
 use tribunal_plan::folder::messages;
 use tribunal_plan::load::DEFAULT_RATE;
 use tribunal_record::RunRecord;
+use tribunal_record::applied::GAP_MIN;
 use tribunal_record::course::Course;
 use tribunal_record::digests::Digests;
 use tribunal_record::meter::LoadMeter;
@@ -163,8 +164,14 @@ fn low_rate_note(plan: &Plan, record: &RunRecord, load: &PhaseReport) -> Option<
 fn final_read_notes(plan: &Plan, record: &RunRecord) -> Vec<ThinNote> {
     let mut notes = Vec::new();
     let missed = record.course.unanswered.iter().flatten();
+    let service = plan.system.info.client_service().and_then(|it| it.name);
     let followers = record.clients.meter.last_responses.followers();
-    for node in missed.filter(|node| node.refused && !followers.contains(&node.node)) {
+    for node in missed.filter(|node| node.refused) {
+        // A broken node looks like a follower, unless it shows what it has applied.
+        let gap = record.findings.claims.applied_gap(service, node.node);
+        if followers.contains(&node.node) && gap.is_some_and(|it| it < GAP_MIN) {
+            continue;
+        }
         let name = node_name(node.node);
         let why = node.why.as_deref().unwrap_or_default();
         let note = format!("{name} refused its final reads: {why}");

@@ -1,7 +1,6 @@
 //! Runs that tested too little: nothing took effect under faults, a node only returned errors, or the
 //! cluster was down most of the time. The load went on while that held, and more time did not help.
 
-use tribunal_adapter::readiness::NodeProbe;
 use tribunal_catalog::SystemInfo;
 use tribunal_nemesis::node_name;
 use tribunal_plan::Plan;
@@ -49,7 +48,6 @@ pub fn find_reasons(plan: &Plan, record: &RunRecord) -> Vec<Failure> {
     let (info, workload) = (&plan.system.info, plan.load.workload);
     if let Some(missed) = &course.unanswered
         && untested::must_every_node_serve(info, workload)
-        && !has_only_one_primary(&plan.system, missed, meter)
     {
         reasons.extend(nodes_that_only_fail(info, workload, meter));
         reasons.extend(nodes_that_stopped_serving(missed, meter));
@@ -70,13 +68,9 @@ fn nodes_that_only_fail(
     // A standby needs a primary, and a manifest that can be edited.
     let has_primary = meter.by_node().values().any(|it| it.successes > 0);
     let hint = match info.client_service() {
-        // Next to followers that say what they are, this node is broken.
-        Some(service) if has_primary && meter.last_responses.followers().is_empty() => {
+        Some(service) if has_primary => {
             let table = service.table_name();
-            format!(
-                "; if it is a standby, set `standbys = true` under {table}; if only the leader \
-                 serves, let the driver fail with `not the leader` at the others"
-            )
+            format!("; if it is a standby, set `standbys = true` under {table}")
         }
         _ => String::new(),
     };
@@ -110,19 +104,4 @@ fn nodes_that_stopped_serving(missed: &[MissedReads], meter: &LoadMeter) -> Vec<
         }
     }
     failures
-}
-
-/// Whether the system has a leader, and all nodes but one refused the final reads. These are
-/// standbys, even if the description does not say so. But if one of them says that it is not the
-/// leader, another reason is an error.
-fn has_only_one_primary(system: &SystemPlan, missed: &[MissedReads], meter: &LoadMeter) -> bool {
-    let service = system.info.client_service();
-    // A pattern for leaders implies a probe that asks nothing.
-    let has_leader = service
-        .and_then(|it| it.leader)
-        .is_some_and(|it| *it != NodeProbe::Running);
-    let refusing = missed.iter().filter(|node| node.refused).count();
-    has_leader
-        && refusing + 1 == usize::from(system.client_nodes())
-        && meter.last_responses.followers().is_empty()
 }

@@ -13,6 +13,8 @@ use tribunal_adapter::manifest_schema::{ClaimKind, LogMeanings};
 use tribunal_nemesis::Node;
 use tribunal_runtime::claims::TermLine;
 
+use super::applied::AppliedLines;
+
 /// This bounds the memory at a few hundred bytes each. Later subjects are counted, and not checked.
 pub const SUBJECTS_MAX: usize = 1_000_000;
 
@@ -48,6 +50,8 @@ pub struct Claims {
     pub are_lines_old: bool,
     has_forgotten_votes: bool,
     long_value_bytes: usize,
+    /// By service. A node need not have every shard, so their entries are left out.
+    applied: BTreeMap<Option<String>, AppliedLines>,
     hasher: RandomState,
 }
 
@@ -145,6 +149,14 @@ impl Claims {
             return;
         }
 
+        if statement.kind == ClaimKind::Applied && subject.shard.is_none() {
+            let first = self.first.get(&subject).map(|(_, claim)| claim.node);
+            self.applied
+                .entry(subject.service.clone())
+                .or_default()
+                .add(statement.node, first);
+        }
+
         let hash = match statement.kind {
             ClaimKind::Leads => statement.node.into(),
             _ => self.hasher.hash_one(value),
@@ -206,6 +218,11 @@ impl Claims {
             _ if is_promise => drop(self.promises.insert(node, (term, claim))),
             _ => {}
         }
+    }
+
+    /// The number of entries that others have applied since this node last did, if its lines show that.
+    pub fn applied_gap(&self, service: Option<&str>, node: Node) -> Option<u64> {
+        self.applied.get(&service.map(str::to_owned))?.gap_of(node)
     }
 
     pub fn has_violation(&self) -> bool {

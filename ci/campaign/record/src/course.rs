@@ -127,6 +127,8 @@ pub enum Symptom {
     /// A node is not ready, or none responds.
     NoService,
     SilentNode(String),
+    /// It refuses clients, and logs no more entries while the others do.
+    IdleFollower(String),
     /// With the last error of a write. Earlier ones were acknowledged.
     NoWrites(String),
     FailingTest,
@@ -142,6 +144,9 @@ impl Breakdown {
         let what = match &self.symptom {
             Symptom::NoService => "the system did not serve",
             Symptom::SilentNode(node) => &format!("{node} served no read"),
+            Symptom::IdleFollower(node) => {
+                &format!("{node} refused clients and, unlike the others, logged no `applied` line")
+            }
             Symptom::NoWrites(_) => "no write was acknowledged",
             Symptom::FailingTest => "the test did not pass",
             Symptom::StalledWork => "eventual reads stayed wrong",

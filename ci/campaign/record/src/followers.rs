@@ -1,62 +1,64 @@
 //! Tells followers that send their clients to the leader from nodes that have stopped working.
 //!
-//! Both refuse every request, and a follower may never be elected, so only their reasons differ.
+//! Both refuse every request, in any words. But only a cluster in which one node served at a time before
+//! the faults has followers. These prove themselves when a quorum needs them, or by
+//! [their entries](super::applied).
 
 use std::collections::BTreeMap;
 
 use tribunal_adapter::Completion;
 use tribunal_nemesis::Node;
 
-/// Without case, spaces and punctuation, so that `NOT_LEADER` and `ErrWrongLeader` count too. "No
-/// leader" is missing on purpose: a node that says so while another one leads is cut off.
-const FOLLOWER_PHRASES: [&str; 11] = [
-    "notleader",
-    "notaleader",
-    "nottheleader",
-    "notcurrentleader",
-    "notthecurrentleader",
-    "nottheraftleader",
-    "wrongleader",
-    "notprimary",
-    "nottheprimary",
-    "notmaster",
-    "notthemaster",
-];
+/// At an election, the old leader may still send a few responses after the first of its successor.
+const OVERLAPS_MIN: u64 = 8;
 
-/// Whether a node has refused a request because it is not the leader.
-pub fn is_follower_refusal(completion: &Completion) -> bool {
-    let Completion::Fail(why) = completion else {
-        return false;
-    };
-    let mut letters = why.to_ascii_lowercase();
-    letters.retain(|letter| letter.is_ascii_lowercase());
-    !completion.is_timeout()
-        && FOLLOWER_PHRASES
-            .iter()
-            .any(|phrase| letters.contains(phrase))
-}
+/// Among equal nodes, at least half of the successes are overlaps. Elections cause far less than this part.
+const OVERLAPS_DIVISOR: u64 = 10;
+
+/// If the first fault comes at once, so many successes count as before it.
+const BASELINE_SUCCESSES: u64 = 40;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Response {
     Served,
-    NotLeader,
-    Other,
+    Refused,
+    Missing,
 }
 
-/// The last response of each node.
+/// The last response of each node, and whether nodes usually serve side by side.
 #[derive(Default)]
-pub struct LastResponses(BTreeMap<Node, Response>);
+pub struct LastResponses {
+    by_node: BTreeMap<Node, Response>,
+    last_server: Option<Node>,
+    successes: u64,
+    /// How often a node served twice in a row before the faults, and another one in between.
+    overlaps: u64,
+    has_served_side_by_side: bool,
+    pub(crate) has_had_fault: bool,
+}
 
 impl LastResponses {
     pub fn record(&mut self, node: Node, completion: &Completion, is_answer: bool) {
-        let response = if is_answer {
-            Response::Served
-        } else if is_follower_refusal(completion) {
-            Response::NotLeader
-        } else {
-            Response::Other
+        let response = match completion {
+            _ if is_answer => Response::Served,
+            Completion::Fail(_) | Completion::Refused(_) => Response::Refused,
+            _ => Response::Missing,
         };
-        self.0.insert(node, response);
+        let previous = self.by_node.insert(node, response);
+
+        if is_answer && (!self.has_had_fault || self.successes < BASELINE_SUCCESSES) {
+            let is_overlap = previous == Some(Response::Served) && self.last_server != Some(node);
+            self.overlaps += u64::from(is_overlap);
+            self.successes += 1;
+            self.last_server = Some(node);
+            self.has_served_side_by_side |=
+                self.overlaps >= OVERLAPS_MIN.max(self.successes / OVERLAPS_DIVISOR);
+        }
+    }
+
+    /// Whether only one node served at a time while the cluster was healthy.
+    pub fn does_only_leader_serve(&self) -> bool {
+        !self.has_served_side_by_side
     }
 
     pub fn serving(&self) -> Vec<Node> {
@@ -66,14 +68,14 @@ impl LastResponses {
     /// The nodes that are right to refuse. If two nodes serve, a node need not lead to do that, so
     /// there are none.
     pub fn followers(&self) -> Vec<Node> {
-        if self.serving().len() > 1 {
+        if self.serving().len() > 1 || self.successes == 0 || !self.does_only_leader_serve() {
             return Vec::new();
         }
-        self.nodes_with(Response::NotLeader)
+        self.nodes_with(Response::Refused)
     }
 
     fn nodes_with(&self, response: Response) -> Vec<Node> {
-        let found = self.0.iter().filter(|(_, last)| **last == response);
+        let found = self.by_node.iter().filter(|(_, last)| **last == response);
         found.map(|(node, _)| *node).collect()
     }
 }
@@ -82,25 +84,27 @@ impl LastResponses {
 mod tests {
     use super::*;
 
-    #[test]
-    fn a_follower_says_that_it_is_not_the_leader() {
-        for (why, expected) in [
-            ("node is not the leader; try n2", true),
-            ("NOT_LEADER", true),
-            ("ErrWrongLeader", true),
-            ("no leader", false),
-            ("cannot reach the leader", false),
-            ("not the leader, and forwarding timed out", false),
-            ("connection refused", false),
-        ] {
-            assert_eq!(
-                is_follower_refusal(&Completion::Fail(why.into())),
-                expected,
-                "{why}"
-            );
+    /// Three nodes take turns. In each period, these of them serve.
+    fn followers_after(periods: &[&[Node]]) -> Vec<Node> {
+        let mut responses = LastResponses::default();
+        for serving in periods {
+            for node in (1..=3).cycle().take(30) {
+                responses.record(
+                    node,
+                    &Completion::Fail("MOVED".into()),
+                    serving.contains(&node),
+                );
+            }
         }
-        assert!(!is_follower_refusal(&Completion::Info(
-            "not the leader".into()
-        )));
+        responses.followers()
+    }
+
+    #[test]
+    fn nodes_are_followers_only_if_one_has_served_at_a_time() {
+        assert_eq!(followers_after(&[&[1]]), [2, 3]);
+        assert_eq!(followers_after(&[&[1], &[], &[3], &[2]]), [1, 3]);
+        assert!(followers_after(&[&[1, 2, 3], &[1]]).is_empty());
+        assert!(followers_after(&[&[1, 2]]).is_empty());
+        assert!(followers_after(&[&[]]).is_empty());
     }
 }

@@ -9,7 +9,7 @@
 //! | [`timeline`], [`fault_times`] | the times of the phases, and those of the faults |
 //! | [`meter`], [`errors`], [`fault_exposure`] | counts of operations, and the faults that they met |
 //! | [`uptime`], [`untested`] | how much a load has tested so far |
-//! | [`followers`] | the nodes that refuse clients only because they do not lead |
+//! | [`followers`], [`applied`] | the nodes that refuse clients only because they do not lead, and whether they keep up |
 //! | [`executions`], [`contact`], [`test_record`] | the user's tests |
 //! | [`findings`] | the assertions in logs and from SDKs |
 //! | [`claims`] | the terms, votes and decisions that nodes have logged |
@@ -20,6 +20,7 @@
 #![allow(missing_docs, reason = "only the program uses this crate")]
 #![cfg(unix)]
 
+pub mod applied;
 pub mod claims;
 pub mod contact;
 pub mod course;

@@ -83,7 +83,6 @@ pub struct LoadMeter {
     pub timeouts: u64,
     /// The operations before the first fault that a healthy node with their key would accept.
     before_faults: OpCounts,
-    has_had_fault: bool,
     pub first_ok: Option<Duration>,
     outages: OutageLog,
 }
@@ -112,8 +111,8 @@ impl LoadMeter {
     pub fn record(&mut self, sample: &OpSample<'_>) {
         self.all.add(sample.completion);
         self.timeouts += u64::from(sample.is_timeout());
-        self.has_had_fault |= sample.conditions != [NO_FAULT];
-        if !self.has_had_fault && !sample.refusable && sample.phase <= Phase::Load {
+        self.last_responses.has_had_fault |= sample.conditions != [NO_FAULT];
+        if !self.last_responses.has_had_fault && !sample.refusable && sample.phase <= Phase::Load {
             self.before_faults.add(sample.completion);
         }
 

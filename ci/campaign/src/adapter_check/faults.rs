@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
-use tribunal_adapter::{Capability, Completion, Invocation};
+use tribunal_adapter::{Completion, Invocation};
 use tribunal_cluster::lifecycle::STOP_GRACE;
 use tribunal_cluster::live::LiveCluster;
 use tribunal_cluster::readiness::await_recovery;
 use tribunal_cluster::run_state::RunState;
+use tribunal_cluster::workers::has_timed_out;
 use tribunal_histories::Value;
 use tribunal_nemesis::process::ProcessError;
 use tribunal_nemesis::{Cluster, Edge, FaultKind, Node, node_name};
@@ -109,7 +110,9 @@ async fn describe_recovery(
     began: Instant,
 ) -> Result<String, (Node, String)> {
     let run = &cluster.run;
-    let answered = match cluster.ready(node).await {
+    let readiness = cluster.ready(node).await;
+    let sent_at = Instant::now();
+    let answered = match readiness {
         Ok(()) if run.entry.has_only_tests() => Completion::Ok(Value::Null),
         Ok(()) => send_probe(run, node).await,
         Err(why) => Completion::Fail(why),
@@ -120,7 +123,8 @@ async fn describe_recovery(
     }
 
     let outcome = format!("a request {}", describe(&answered));
-    let is_refusal = matches!(answered, Completion::Fail(_)) && !answered.is_timeout();
+    let is_refusal =
+        matches!(answered, Completion::Fail(_)) && !has_timed_out(&answered, sent_at.elapsed());
     if !is_refusal || cluster.ready(node).await.is_err() {
         return Err((node, outcome));
     }
@@ -135,20 +139,11 @@ async fn describe_recovery(
         ));
     }
 
-    let responses = probe_all(run).await;
-    let followers = responses.followers();
-    let has_one_leader = responses.serving().len() == 1;
-    // With a probe for the leader, followers may refuse in any words, as in a run.
-    let is_unexplained = has_one_leader && followers.is_empty();
-    let has_probe = run.system.capabilities().contains(&Capability::Leader);
-    if has_one_leader && followers.contains(&node) || is_unexplained && has_probe {
+    let has_followers = run.meter().last_responses.does_only_leader_serve();
+    if has_followers && probe_all(run).await.followers().contains(&node) {
         return Ok(format!(
             "it was a follower {time} after its restart: {outcome}"
         ));
-    }
-    if is_unexplained {
-        let hint = "if only the leader serves, let the driver fail with `not the leader`";
-        return Err((node, format!("{outcome}; {hint}")));
     }
     Err((node, outcome))
 }

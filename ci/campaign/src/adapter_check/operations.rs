@@ -10,7 +10,6 @@ use tribunal_judge::{history, own_check};
 use tribunal_nemesis::{Node, node_name};
 use tribunal_plan::Plan;
 use tribunal_plan::folder::RunFolder;
-use tribunal_record::followers::is_follower_refusal;
 use tribunal_report::roles::Roles;
 use tribunal_terminal::exit::Conclusion;
 use tribunal_terminal::output::joined;
@@ -133,9 +132,7 @@ pub async fn check_operations(plan: &Plan, run: &RunState) -> anyhow::Result<Str
             Completion::Info(_) => clients[index] = run.client(index),
             // Some workers only read, so those at followers must find the leader too. The number of a
             // node is the position of the next one.
-            Completion::Fail(_)
-                if has_never_served(run, client.node()) || is_follower_refusal(&done) =>
-            {
+            Completion::Fail(_) if may_be_follower(run, client.node()) => {
                 clients[index] = run.client(client.node().into());
             }
             Completion::Fail(_) | Completion::Refused(_) => {}
@@ -149,11 +146,13 @@ pub async fn check_operations(plan: &Plan, run: &RunState) -> anyhow::Result<Str
     refuse!("no {missing} took effect among {OPERATIONS_MAX} operations without faults{last}")
 }
 
-fn has_never_served(run: &RunState, node: Node) -> bool {
-    run.meter()
+fn may_be_follower(run: &RunState, node: Node) -> bool {
+    let meter = run.meter();
+    let has_served = meter
         .by_node()
         .get(&node)
-        .is_none_or(|it| it.successes == 0)
+        .is_some_and(|it| it.successes > 0);
+    !has_served || meter.last_responses.followers().contains(&node)
 }
 
 /// Checks the answers to a single client. If they make no sense, the driver is the likely reason,

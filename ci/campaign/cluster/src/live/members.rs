@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 use tribunal_adapter::{CommandLine, Completion, MemberCommands, NodePlan};
 use tribunal_nemesis::{BoxFuture, Cluster, MemberChanges, Node, node_name};
-use tribunal_record::followers::is_follower_refusal;
 use tribunal_terminal::output::joined;
 
 use super::LiveCluster;
 use crate::commands::{self, OperatorCommand};
+use crate::workers::has_timed_out;
 
 /// The time limit of one attempt. The member that was asked may be cut off, so another gets a turn.
 const COMMAND_LIMIT: Duration = Duration::from_secs(10);
@@ -46,10 +46,17 @@ impl LiveCluster {
             return Ok(());
         }
         let (probe, index) = (self.run.workload().probe(), usize::from(plan.node) - 1);
+        let sent_at = Instant::now();
         let answer = timeout(self.run.options.timeout, self.run.invoke(index, &probe)).await;
+        let may_refuse =
+            self.run.has_standbys || self.run.meter().last_responses.does_only_leader_serve();
         match answer.map_err(|_| "it answers no client".to_owned())? {
-            done if self.run.entry.is_answer(&done) || is_follower_refusal(&done) => Ok(()),
-            done @ Completion::Fail(_) if self.run.has_standbys && !done.is_timeout() => Ok(()),
+            done if self.run.entry.is_answer(&done) => Ok(()),
+            done @ Completion::Fail(_)
+                if may_refuse && !has_timed_out(&done, sent_at.elapsed()) =>
+            {
+                Ok(())
+            }
             Completion::Fail(why) | Completion::Refused(why) | Completion::Info(why) => Err(why),
             Completion::Ok(_) => Ok(()),
         }

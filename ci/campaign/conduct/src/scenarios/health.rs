@@ -6,12 +6,13 @@ use std::time::Duration;
 
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
-use tribunal_adapter::BoxFuture;
+use tribunal_adapter::{BoxFuture, Completion};
+use tribunal_cluster::probes::retry_interval;
 use tribunal_cluster::readiness;
 use tribunal_cluster::run_state::RunState;
 use tribunal_nemesis::{Node, node_name};
+use tribunal_record::applied::GAP_MIN;
 use tribunal_record::course::{Breakdown, Symptom};
-use tribunal_record::followers::is_follower_refusal;
 use tribunal_scripts::observations::Goal;
 
 use crate::digests;
@@ -25,7 +26,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(30);
 /// next one gets twice the time.
 const FIRST_READ_WITHIN: Duration = Duration::from_millis(300);
 
-/// A node that has not responded by then without any fault is a standby.
+/// A node that is about to serve needs no longer. One that is only slow gets the timeout of a request.
 const BASELINE_WITHIN: Duration = Duration::from_secs(1);
 
 /// Fewer writes say nothing by their failures: a `cas` often fails for good reason.
@@ -38,18 +39,25 @@ const WRITES_WITHIN: Duration = Duration::from_secs(2);
 pub enum Depth {
     /// Takes milliseconds, unless it waits for a test suite.
     Service,
-    /// Stops the clients, compares replicas, and asks the user's model.
+    /// Waits for followers whose logs show no more entries.
+    Followers,
+    /// Also stops the clients, compares replicas, and asks the user's model.
     BackgroundWork,
 }
 
-/// The responses of a healthy cluster.
+/// The responses of a healthy cluster. Roles move, so only the number of nodes counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Expected {
-    /// The others are standbys.
-    OneServes,
-    /// Each node serves, or says that it is not the leader.
-    AllRespond,
-    AllServe,
+struct Expected {
+    nodes: usize,
+    /// Whether a refusal is a response too, as long as one node serves.
+    may_refuse: bool,
+}
+
+impl Expected {
+    const ONE_SERVES: Expected = Expected {
+        nodes: 1,
+        may_refuse: false,
+    };
 }
 
 pub struct Health<'a> {
@@ -63,7 +71,7 @@ impl<'a> Health<'a> {
     pub fn new(load: RunningLoad<'a>) -> Health<'a> {
         Health {
             load,
-            expected: Expected::OneServes,
+            expected: Expected::ONE_SERVES,
             responding: Vec::new(),
         }
     }
@@ -89,6 +97,7 @@ impl<'a> Health<'a> {
         let symptom = match depth {
             // Its reads are in the history, so they must come to an end.
             Depth::BackgroundWork => self.check_background_work().await?,
+            Depth::Followers => find_idle_follower(self.load).await,
             Depth::Service => tokio::select! {
                 checked = self.check_service() => checked.err(),
                 () = crash => None,
@@ -119,7 +128,7 @@ impl<'a> Health<'a> {
         if !run.entry.has_only_tests() {
             self.responding = check_responses(run, self.expected, deadline).await?;
 
-            if has_writers_everywhere(self.load) || self.expected != Expected::AllRespond {
+            if has_writers_everywhere(self.load) || !self.expected.may_refuse {
                 await_write(run, deadline).await?;
             }
         }
@@ -133,6 +142,9 @@ impl<'a> Health<'a> {
     }
 
     async fn check_background_work(&self) -> anyhow::Result<Option<Symptom>> {
+        if let Some(symptom) = find_idle_follower(self.load).await {
+            return Ok(Some(symptom));
+        }
         if digests::have_diverged(self.load.live).await {
             return Ok(Some(Symptom::DivergedReplicas));
         }
@@ -156,13 +168,27 @@ impl<'a> Health<'a> {
 }
 
 async fn learn_responses(run: &Arc<RunState>) -> Expected {
-    for expected in [Expected::AllServe, Expected::AllRespond] {
-        let responding = await_responses(run, expected, Instant::now() + BASELINE_WITHIN).await;
-        if responding.len() == run.client_plans().len() {
-            return expected;
-        }
+    let nodes = run.client_plans().len();
+    let count_within = async |limit, may_refuse| {
+        await_responses(run, Expected { nodes, may_refuse }, Instant::now() + limit)
+            .await
+            .len()
+    };
+
+    // Where only the leader serves, more time would change nothing.
+    let mut serving = count_within(BASELINE_WITHIN, false).await;
+    if serving < nodes && !run.meter().last_responses.does_only_leader_serve() {
+        serving = count_within(run.options.timeout, false).await;
     }
-    Expected::OneServes
+
+    let mut responding = serving;
+    if serving < nodes {
+        responding = count_within(run.options.timeout, true).await;
+    }
+    Expected {
+        nodes: responding.max(1),
+        may_refuse: responding > serving,
+    }
 }
 
 /// Returns the positions of nodes that serve.
@@ -171,9 +197,9 @@ async fn check_responses(
     expected: Expected,
     deadline: Instant,
 ) -> Result<Vec<usize>, Symptom> {
-    let (serving, responding) = if expected == Expected::AllRespond {
+    let (serving, responding) = if expected.may_refuse {
         tokio::join!(
-            await_responses(run, Expected::OneServes, deadline),
+            await_responses(run, Expected::ONE_SERVES, deadline),
             await_responses(run, expected, deadline),
         )
     } else {
@@ -186,14 +212,14 @@ async fn check_responses(
 
     let silent = (0..run.client_plans().len()).find(|it| !responding.contains(it));
     if let Some(index) = silent
-        && expected != Expected::OneServes
+        && responding.len() < expected.nodes
     {
         return Err(Symptom::SilentNode(node_name(run.plans[index].node)));
     }
     Ok(serving)
 }
 
-/// Reads through all nodes with clients until one or all have responded. Returns their positions.
+/// Reads through all nodes with clients until enough have responded. Returns their positions.
 async fn await_responses(run: &Arc<RunState>, expected: Expected, deadline: Instant) -> Vec<usize> {
     let mut readers = JoinSet::new();
     for index in 0..run.client_plans().len() {
@@ -205,7 +231,7 @@ async fn await_responses(run: &Arc<RunState>, expected: Expected, deadline: Inst
     let mut responding = Vec::new();
     while let Ok(Some(Ok(index))) = tokio::time::timeout_at(deadline, readers.join_next()).await {
         responding.push(index);
-        if expected == Expected::OneServes {
+        if responding.len() == expected.nodes {
             break;
         }
     }
@@ -213,17 +239,50 @@ async fn await_responses(run: &Arc<RunState>, expected: Expected, deadline: Inst
 }
 
 async fn await_response(run: Arc<RunState>, index: usize, expected: Expected) -> usize {
-    let may_follow = expected == Expected::AllRespond;
+    let began = Instant::now();
     let probe = run.workload().probe();
     let mut limit = FIRST_READ_WITHIN.max(3 * run.meter().usual_latency());
     loop {
         match timeout(limit, run.invoke(index, &probe)).await {
             Ok(completion) if run.entry.is_answer(&completion) => return index,
-            Ok(completion) if may_follow && is_follower_refusal(&completion) => return index,
-            Ok(_) => sleep(POLL_INTERVAL).await,
+            Ok(refusal @ (Completion::Fail(_) | Completion::Refused(_)))
+                if expected.may_refuse && !refusal.is_timeout() =>
+            {
+                return index;
+            }
+            Ok(_) => sleep(POLL_INTERVAL.max(retry_interval(began.elapsed()))).await,
             Err(_) => limit *= 2,
         }
     }
+}
+
+/// A broken node refuses clients as a follower does, but it applies nothing.
+async fn find_idle_follower(load: RunningLoad<'_>) -> Option<Symptom> {
+    let run = load.run();
+    let followers = run.meter().last_responses.followers();
+    for node in followers {
+        let gap = || run.outputs.applied_gap(node).unwrap_or(0);
+        if is_left_behind(gap, load.plan.recovery_limit()).await {
+            return Some(Symptom::IdleFollower(node_name(node)));
+        }
+    }
+    None
+}
+
+/// Waits for a node's next line, which closes its gap. Without new entries, its silence says nothing.
+async fn is_left_behind(gap: impl Fn() -> u64, limit: Duration) -> bool {
+    let deadline = Instant::now() + limit;
+    let first = gap();
+    let mut last = first;
+    while Instant::now() < deadline {
+        let current = gap();
+        if current < last.max(GAP_MIN) {
+            return false;
+        }
+        last = current;
+        sleep(POLL_INTERVAL).await;
+    }
+    last >= first + GAP_MIN
 }
 
 /// Half of the clients may only read, so with too few of them no write reaches the leader.
@@ -258,7 +317,6 @@ async fn await_write(run: &RunState, deadline: Instant) -> Result<(), Symptom> {
 
 #[cfg(test)]
 mod tests {
-    use tribunal_adapter::Completion;
     use tribunal_histories::Value;
 
     use super::*;
@@ -273,21 +331,29 @@ mod tests {
         let (run, deadline) = (Arc::new(run), Instant::now() + Duration::from_secs(30));
 
         assert_eq!(
-            await_responses(&run, Expected::OneServes, deadline).await,
+            await_responses(&run, Expected::ONE_SERVES, deadline).await,
             [0]
         );
         assert_eq!(
-            await_responses(&run, Expected::AllServe, deadline).await,
+            await_responses(
+                &run,
+                Expected {
+                    nodes: 3,
+                    may_refuse: false
+                },
+                deadline
+            )
+            .await,
             [0, 1]
         );
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_follower_must_go_on_saying_that_it_is_one() {
+    async fn a_follower_must_go_on_responding() {
         let (run, _folder) = fake_run(|node, time| match (node, time.as_secs()) {
             (2, _) => Completion::Ok(Value::Null),
-            (3, 10..) => Completion::Fail("bad disk".to_owned()),
-            _ => Completion::Fail("not the leader".to_owned()),
+            (3, 10..) => Completion::Info("no response".to_owned()),
+            _ => Completion::Fail("READONLY".to_owned()),
         });
         let (run, deadline) = (Arc::new(run), Instant::now() + Duration::from_secs(30));
 
@@ -300,5 +366,29 @@ mod tests {
         sleep(Duration::from_secs(10)).await;
         let checked = check_responses(&run, expected, deadline).await;
         assert!(matches!(checked, Err(Symptom::SilentNode(node)) if node == "n3"));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_node_that_is_silent_from_the_start_excuses_no_other() {
+        let (run, _folder) = fake_run(|node, time| match (node, time.as_secs()) {
+            (1, _) | (2, ..20) => Completion::Ok(Value::Null),
+            _ => Completion::Info("no response".to_owned()),
+        });
+        let run = Arc::new(run);
+        let expected = learn_responses(&run).await;
+
+        sleep(Duration::from_secs(20)).await;
+        let checked =
+            check_responses(&run, expected, Instant::now() + Duration::from_secs(30)).await;
+        assert_eq!(checked, Err(Symptom::SilentNode("n2".to_owned())));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_follower_is_left_behind_only_if_its_gap_grows_until_the_limit() {
+        for (per_second, next_line, expected) in [(10, 99, true), (10, 25, false), (0, 99, false)] {
+            let began = Instant::now();
+            let gap = || 50 + per_second * (began.elapsed().as_secs() % next_line);
+            assert_eq!(is_left_behind(gap, Duration::from_secs(30)).await, expected);
+        }
     }
 }

@@ -159,7 +159,9 @@ fn a_node_that_only_returns_errors_must_be_a_standby() {
     assert_valid(vec![
         (refusing("node.standbys = true"), "the manifest says so"),
         (
-            refusing(with_leader).missing(refusal_of(2)),
+            refusing(with_leader)
+                .failing(|it| it.node > 1)
+                .missing(refusal_of(2)),
             "only the leader serves",
         ),
     ]);
@@ -168,37 +170,21 @@ fn a_node_that_only_returns_errors_must_be_a_standby() {
 }
 
 #[test]
-fn followers_may_refuse_and_a_broken_node_among_them_is_found() {
-    // n2 has led once, and n3 never.
-    let ending_with = |manifest, reasons: &[(Node, &str)]| {
-        let mut run = run_of(manifest).failing(|it| it.node == 3);
-        for (node, why) in reasons {
-            run = run.missing(MissedReads {
-                why: Some((*why).to_owned()),
-                ..refusal_of(*node)
-            });
-        }
-        run
-    };
-
-    let follows = "not the leader";
+fn nodes_may_refuse_only_as_they_did_before_the_faults() {
     for manifest in ["", "node.leader = { command = ['true'] }"] {
-        assert_valid(vec![(
-            ending_with(manifest, &[(2, follows), (3, follows)]),
-            "only n1 leads",
-        )]);
-        let table = vec![
-            (
-                ending_with(manifest, &[(2, "bad disk"), (3, follows)]),
-                "n2 had served",
-            ),
-            (
-                ending_with(manifest, &[(2, follows), (3, "no leader")]),
-                "n3 answered",
-            ),
-            (ending_with(manifest, &[(3, follows)]), "n3 answered"),
-        ];
-        assert_all("activity", Unknown, table);
+        let ending_at_n1 = || {
+            run_of(manifest)
+                .fault("pause", 5..7)
+                .missing(refusal_of(2))
+                .missing(refusal_of(3))
+        };
+
+        let with_followers =
+            ending_at_n1().failing(|it| it.node != if it.second < 5 { 2 } else { 1 });
+        assert_valid(vec![(with_followers, "n1 has taken over from n2")]);
+
+        let broken = ending_at_n1().failing(|it| it.node > 1 && it.second >= 5);
+        assert_all("activity", Unknown, vec![(broken, "n2 had served")]);
     }
 }
 
