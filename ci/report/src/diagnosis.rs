@@ -37,7 +37,7 @@ use tribunal_checker::checkers::{CheckerReport, Proof};
 use tribunal_histories::formats::etcd_robustness;
 use tribunal_histories::{History, Nil, Value};
 
-pub use self::durability::find_lost_writes;
+pub use self::durability::{find_lacking_keys, find_lost_writes};
 use self::kinds::Finding;
 use self::scene::Scene;
 use super::anomaly::Anomaly;

@@ -58,10 +58,10 @@ pub fn workloads_of(manifest: &Manifest) -> anyhow::Result<Vec<&'static Workload
         .services()
         .any(|it| it.limits.settle.is_some());
     let has_digest = manifest.says.services().any(|it| it.digest.is_some());
-    let has_jobs = manifest.says.operations.iter().any(|f| f == crate::RUNS);
-    if has_settle && !has_digest && !has_jobs && tables.all(|table| table.model.is_none()) {
-        let what = "`settle` limits the reads of a model, and no [workload.NAME] has a `model`; \
-                    leave it out";
+    let has_operations = !manifest.says.operations.is_empty();
+    if has_settle && !has_digest && !has_operations && tables.all(|table| table.model.is_none()) {
+        let what = "`settle` limits reads that lag, and the system has no `operations`, `model` or \
+                    `digest`; leave it out";
         return Err(usage(manifest.mistake("settle", what)));
     }
 

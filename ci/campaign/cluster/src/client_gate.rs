@@ -15,6 +15,8 @@ struct GateState {
     open_operations: usize,
     pauses: usize,
     bursts: usize,
+    /// The pause before each operation, while the system recovers.
+    rest: Duration,
 }
 
 /// An open operation. It counts until this is dropped.
@@ -26,10 +28,18 @@ pub struct PauseGuard(Arc<ClientGate>);
 /// Clients ignore their rate until this is dropped.
 pub struct BurstGuard(Arc<ClientGate>);
 
+/// Clients rest before each operation until this is dropped.
+pub struct RestGuard(Arc<ClientGate>);
+
 impl ClientGate {
     pub fn begin_burst(self: &Arc<Self>) -> BurstGuard {
         self.0.send_modify(|state| state.bursts += 1);
         BurstGuard(Arc::clone(self))
+    }
+
+    pub fn slow_down(self: &Arc<Self>, rest: Duration) -> RestGuard {
+        self.0.send_modify(|state| state.rest = rest);
+        RestGuard(Arc::clone(self))
     }
 
     pub fn is_in_burst(&self) -> bool {
@@ -39,6 +49,11 @@ impl ClientGate {
     /// Waits until a client may begin an operation.
     pub async fn enter(self: &Arc<Self>) -> OperationGuard {
         let mut state = self.0.subscribe();
+        let rest = state.borrow().rest;
+        if !rest.is_zero() {
+            let _ = timeout(rest, state.wait_for(|state| state.rest.is_zero())).await;
+        }
+
         loop {
             let begins = self.0.send_if_modified(|state| {
                 state.open_operations += usize::from(state.pauses == 0);
@@ -76,6 +91,12 @@ impl Drop for BurstGuard {
     }
 }
 
+impl Drop for RestGuard {
+    fn drop(&mut self) {
+        self.0.0.send_modify(|state| state.rest = Duration::ZERO);
+    }
+}
+
 impl Drop for PauseGuard {
     fn drop(&mut self) {
         self.0.0.send_modify(|state| state.pauses -= 1);
@@ -101,5 +122,17 @@ mod tests {
         drop(pause);
         let _hangs = gate.enter().await;
         assert!(!gate.close(Duration::ZERO).await.1);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_client_rests_only_while_the_gate_is_slow() {
+        let gate = Arc::new(ClientGate::default());
+        let began = tokio::time::Instant::now();
+        let slow = gate.slow_down(Duration::from_secs(1));
+        drop(gate.enter().await);
+        assert_eq!(began.elapsed(), Duration::from_secs(1));
+
+        let _ = tokio::join!(gate.enter(), async { drop(slow) });
+        assert_eq!(began.elapsed(), Duration::from_secs(1));
     }
 }

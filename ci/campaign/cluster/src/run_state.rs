@@ -46,6 +46,8 @@ pub struct RunState {
     client_nodes: usize,
     /// Whether a node with clients may refuse them all while others serve.
     pub has_standbys: bool,
+    /// The manifest's `limits.settle`, which raises every wait for reads that lag. Zero without it.
+    pub promised_settle: Duration,
     pub options: ClientOptions,
     has_mixed_clients: bool,
     pub header: Header,
@@ -109,6 +111,7 @@ impl RunState {
             plans,
             client_nodes: plan.system.client_nodes().into(),
             has_standbys: service.is_some_and(|it| it.has_standbys),
+            promised_settle: plan.system.promised_settle().unwrap_or_default(),
             options: ClientOptions {
                 timeout: load.timeout.0,
                 retry: load.retry == Some(true),

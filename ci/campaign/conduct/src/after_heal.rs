@@ -157,7 +157,7 @@ impl Conductor<'_> {
         let detects = run.system.detects(self.plan.system.nodes);
         let settles = detects.map_or(Duration::ZERO, |it| settle_time(it.within));
 
-        let mut silence = self.limit_of_at_least(Duration::ZERO);
+        let mut silence = self.limit_of_at_least(self.plan.system.promised_recovery());
         if let Some(breakdown) = &self.course.breakdown
             && (self.course.stuck.is_some() || matches!(breakdown.symptom, Symptom::SilentNode(_)))
         {

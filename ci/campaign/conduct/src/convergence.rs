@@ -23,6 +23,7 @@ pub async fn await_agreement(run: &RunState, deadlines: Deadlines) -> Option<Dig
     if settles.is_zero() {
         return None;
     }
+    let settles = settles.max(run.promised_settle);
     run.enter_phase(Phase::Agreement);
 
     let (began, probe) = (Instant::now(), run.workload().probe());

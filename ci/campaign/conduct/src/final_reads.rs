@@ -133,7 +133,7 @@ pub async fn read_through(
     let limits = ReadLimits {
         silence: limit,
         rests_by: began + settles,
-        catches_up_by: began + CATCH_UP_TIME,
+        catches_up_by: began + CATCH_UP_TIME.max(run.promised_settle),
     };
 
     let board = Arc::new(Mutex::new(ReadBoard {
@@ -254,7 +254,7 @@ impl FinalReader {
     /// Performs a read, and those that must follow it: a log or a queue is read in parts.
     async fn read_to_end(&mut self, mut read: Invocation) -> anyhow::Result<Option<Unanswered>> {
         // A wrong queue may never run empty. A node that answers late still has the usual time.
-        let deadline = Instant::now() + 2 * self.limits.silence;
+        let deadline = Instant::now() + 2 * self.limits.silence + self.run.promised_settle;
 
         while Instant::now() < deadline {
             let answer = match self.await_answer(&read).await? {

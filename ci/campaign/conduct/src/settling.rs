@@ -1,4 +1,5 @@
-//! Repeats the stale and eventual reads of the user's model until they are right.
+//! Repeats the stale and eventual reads of the user's model until they are right, and the final reads
+//! under a weaker consistency model until they have the acknowledged writes.
 //!
 //! ```text
 //! unpaid → 2    unpaid → 1    unpaid → 0                      right: the run goes on

@@ -24,9 +24,9 @@ mod edges;
 pub mod history;
 #[cfg(unix)]
 mod invariants;
-#[cfg(unix)]
-mod jobs;
 mod leads;
+#[cfg(unix)]
+mod limits;
 #[cfg(unix)]
 pub mod live;
 #[cfg(unix)]

@@ -20,6 +20,7 @@ use tribunal_plan::Plan;
 use tribunal_plan::checks::CheckPlan;
 use tribunal_record::course::Course;
 use tribunal_record::live_check::{Backlog, LiveCheck};
+use tribunal_report::diagnosis::find_lacking_keys;
 use tribunal_report::failure::FailureKind;
 use tribunal_report::run::{Check, LINEARIZABILITY, RunNote};
 use tribunal_terminal::exit::Conclusion;
@@ -44,6 +45,7 @@ pub struct LiveChecker {
     between_rounds: Option<Checker>,
     /// The user's model, if it has stale or eventual reads.
     lagging_model: Option<&'static ModelSpec>,
+    has_weaker_model: bool,
     history: PathBuf,
     limits: Limits,
     result: Arc<Mutex<LiveResult>>,
@@ -149,6 +151,7 @@ impl LiveChecker {
             spec,
             between_rounds,
             lagging_model: workload.own.and_then(|own| own.model_with_lagging_reads()),
+            has_weaker_model: checks.has_weaker_model(),
             history,
             limits: checks.limits(),
             result: Arc::default(),
@@ -218,12 +221,19 @@ impl LiveCheck for LiveChecker {
         suspects: Option<BTreeSet<Value>>,
     ) -> BoxFuture<'_, anyhow::Result<Backlog>> {
         Box::pin(async move {
-            let Some(model) = self.lagging_model else {
+            let model = self.lagging_model;
+            if model.is_none() && !self.has_weaker_model {
                 return Ok(Backlog::default());
-            };
+            }
             let (path, limits) = (self.history.clone(), self.limits.clone());
             let find = move || {
                 let mut history = History::open(&path)?;
+                let Some(model) = model else {
+                    return Ok(Backlog {
+                        keys: find_lacking_keys(&history),
+                        responses: 0,
+                    });
+                };
                 let responses = mark_eventual_reads(&mut history, model);
                 let keys = model.lagging_keys_among(&history, suspects.as_ref(), limits)?;
                 Ok(Backlog { keys, responses })

@@ -4,7 +4,7 @@
 //! invalid. An outage of the whole cluster is only unknown if a fault was not healed.
 
 use serde_json::json;
-use tribunal_nemesis::{FaultKind, node_name};
+use tribunal_nemesis::{ExitEffect, FaultKind, FaultScope, Outcome, node_name};
 use tribunal_plan::system::SystemPlan;
 use tribunal_record::RunRecord;
 use tribunal_record::course::{Breakdown, Course, MinorityLoss, MissedReads, NoRecovery, Symptom};
@@ -12,7 +12,6 @@ use tribunal_report::counts::OpCounts;
 use tribunal_report::failure::{FailureKind, Waited};
 use tribunal_report::phase::Phase;
 use tribunal_report::run::{Check, LIVENESS};
-use tribunal_scripts::scenarios::SCRIPTED_KINDS;
 use tribunal_terminal::output::joined;
 use tribunal_terminal::units::{HumanTime, plural};
 
@@ -109,12 +108,21 @@ fn hangs_in_recovery(course: &Course) -> bool {
     hung > 0 && is_rest_healed && has_only_transient_faults(course)
 }
 
-/// After other faults, such as damage or a full disk, a node may be right to wait for its operator.
 fn has_only_transient_faults(course: &Course) -> bool {
-    course
+    let mut injected = course
         .faults
         .iter()
-        .all(|it| SCRIPTED_KINDS.contains(&it.fault) || it.fault == FaultKind::CrashAt)
+        .filter(|it| it.outcome != Outcome::Skipped);
+    !injected.any(|it| may_need_operator(it.fault))
+}
+
+/// A node may be right to wait for its operator after failed calls, or after a change to its files, its
+/// program or its cluster.
+fn may_need_operator(kind: FaultKind) -> bool {
+    let info = kind.info();
+    info.ends == ExitEffect::Maybe
+        || matches!(info.strikes, FaultScope::Cluster | FaultScope::Anything)
+        || matches!(kind, FaultKind::Damage | FaultKind::Upgrade)
 }
 
 /// Checks that the other nodes serve while a few stay broken. `None` if they did.

@@ -52,7 +52,9 @@ pub fn check(system: &SystemPlan, record: &RunRecord, folder: &RunFolder) -> Che
         );
         let at = event.at.saturating_duration_since(record.timeline.origin);
         let versions = describe_versions(&record.nodes.versions, at);
-        let advice = restart_advice(system, record, event.node, at).unwrap_or_default();
+        let advice = late_exit_advice(system, record, event.node, at)
+            .or_else(|| restart_advice(system, record, event.node, at))
+            .unwrap_or_default();
         check.says = check.says.map(|says| says + &versions + &advice);
         return check;
     }
@@ -83,6 +85,25 @@ pub fn check(system: &SystemPlan, record: &RunRecord, folder: &RunFolder) -> Che
     let why = "another process sent the signal, or the kernel ran out of memory";
     let reason = FailureKind::KilledFromOutside.because(format!("{node} {exit}: {why}"));
     Check::unknown("crash", about, reason)
+}
+
+/// A service without clients has some time to end after a disk error. The sentence has a space before it.
+fn late_exit_advice(
+    system: &SystemPlan,
+    record: &RunRecord,
+    node: Node,
+    at: Duration,
+) -> Option<String> {
+    let fault = fault_before(&record.course.faults, at)?;
+    let may_end =
+        fault.fault.info().ends == ExitEffect::Maybe && fault.targets.contains(&node_name(node));
+    if !may_end || node <= system.client_nodes() {
+        return None;
+    }
+    Some(format!(
+        " If it may take so long to give up after {}, raise `limits.recovery`.",
+        describe(fault)
+    ))
 }
 
 /// Many programs exit while their database is away, and leave the rest to a supervisor. The sentence

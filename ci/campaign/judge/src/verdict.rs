@@ -8,7 +8,7 @@ use tribunal_plan::folder::RunFolder;
 use tribunal_record::RunRecord;
 use tribunal_report::failure::FailureKind;
 use tribunal_report::roles::Roles;
-use tribunal_report::run::{Check, RunReport};
+use tribunal_report::run::{Check, DURABILITY, RunReport};
 use tribunal_terminal::exit::{Conclusion, is_usage, usage};
 use tribunal_terminal::output::shell_path;
 use tribunal_terminal::program;
@@ -19,7 +19,7 @@ use super::edges::{NodeEdges, service_reports};
 use super::history::{self, Refutation};
 use super::live::{self, LiveResult};
 use super::{
-    activity, assertions, containers, contract, detection, invariants, jobs, leads, liveness,
+    activity, assertions, containers, contract, detection, invariants, leads, limits, liveness,
     node_ends, overload, own_check, own_tests, replicas, summary, suspects, termination,
     time_limit, traces, user_orders,
 };
@@ -60,8 +60,10 @@ pub async fn judge_run(
         live::cross_check(live, &mut checks);
     }
     for check in &mut checks {
-        jobs::name_limit(check, plan);
-        overload::note_wait_for_reads(check, &record.course);
+        // Under a weaker model, only durability waits for reads.
+        if check.checker == DURABILITY || !plan.checks.has_weaker_model() {
+            overload::note_wait_for_reads(check, &record.course);
+        }
     }
     checks.extend(check_record(plan, record, folder).await?);
     live::require_seen_violation(plan, &record.course, &mut checks);
@@ -77,6 +79,10 @@ pub async fn judge_run(
     }
     let unpromised = contract::unpromised_kinds(&plan.system, &schedule, &record.course.faults);
     contract::excuse_violations(&mut checks, plan.system.name(), &unpromised);
+
+    for check in &mut checks {
+        limits::name_limit(check, plan, &record.course);
+    }
 
     let mut report = summary::summarize(plan, record, live, folder, checks, unpromised);
     report.notes.extend(node_ends::trace_notes(&report, folder));

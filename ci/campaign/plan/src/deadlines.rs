@@ -26,6 +26,16 @@ impl Deadlines {
         self.0 / 10
     }
 
+    /// Most systems recover within this time. After it, the load itself may be what keeps one down.
+    pub fn usual_recovery(self) -> Duration {
+        self.0 / 6
+    }
+
+    /// The pause of a client between two requests from then on.
+    pub fn client_rest(self) -> Duration {
+        self.0 / 30
+    }
+
     /// How much longer the load may last, if a kind of fault or of operation has not taken effect.
     pub fn overtime(self) -> Duration {
         self.0 / 3

@@ -116,7 +116,7 @@ impl LoadPlan {
             patience: options.patience.unwrap_or(DEFAULT_PATIENCE),
             timeout: options.timeout.unwrap_or(usual.timeout),
             retry: options.retry,
-            settle: settle_limit(info, workload),
+            settle: settle_limit(system, workload),
             keys: options.keys.unwrap_or(defaults.keys),
             ops_per_key: options.ops_per_key.unwrap_or(DEFAULT_OPS_PER_KEY),
             txn_keys: options.txn_keys.or(defaults.txns.map(|txns| txns.keys)),
@@ -272,14 +272,13 @@ fn usual_limits(
     }
 }
 
-fn settle_limit(info: &SystemInfo, workload: &WorkloadInfo) -> Duration {
+fn settle_limit(system: &SystemPlan, workload: &WorkloadInfo) -> Duration {
     let usual = if workload.has_jobs() {
         JOBS_SETTLE
     } else {
         DEFAULT_SETTLE
     };
-    let limits = info.services().filter_map(|it| it.limits.settle);
-    limits.map(|limit| limit.0).max().unwrap_or(usual)
+    system.promised_settle().unwrap_or(usual)
 }
 
 /// A table with `recovery-only` may be meant only for the command after `--`.

@@ -176,6 +176,12 @@ impl SystemPlan {
         limits.map(|limit| limit.0).max().unwrap_or_default()
     }
 
+    /// The time for which the manifest lets reads lag, if it says so.
+    pub fn promised_settle(&self) -> Option<Duration> {
+        let limits = self.info.services().filter_map(|it| it.limits.settle);
+        limits.map(|limit| limit.0).max()
+    }
+
     /// Refuses settings with which a cluster of this size would not start.
     pub fn check_settings(&self) -> anyhow::Result<()> {
         self.info.check_settings(self.nodes, &self.tuning())

@@ -6,7 +6,7 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use tribunal_histories::Value;
-use tribunal_nemesis::{Edge, FaultKind, FaultReport, Notice, node_name};
+use tribunal_nemesis::{Edge, FaultKind, FaultReport, FaultScope, Notice, node_name};
 use tribunal_plan::system::SystemPlan;
 use tribunal_runtime::adapter::Completion;
 
@@ -89,6 +89,17 @@ impl FaultExposure {
         let open = self.current().filter(|(_, fault)| fault.is_open);
         let kinds: BTreeSet<&str> = open.map(|(_, fault)| fault.kind.name()).collect();
         kinds.into_iter().map(str::to_owned).collect()
+    }
+
+    /// Whether a fault on the network or on another node is in place.
+    pub fn may_lack_peers(&self, node: &str) -> bool {
+        let mut open = self.current().filter(|(_, fault)| fault.is_open);
+        open.any(|(_, fault)| {
+            matches!(
+                fault.kind.info().strikes,
+                FaultScope::Links | FaultScope::Packets
+            ) || fault.nodes.iter().any(|it| it != node)
+        })
     }
 
     pub fn open_faults(&self) -> Vec<u64> {

@@ -5,27 +5,41 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use tribunal_histories::{History, Outcome, Value};
 
-use super::kinds::{self, Cause, Fate};
+use super::kinds::{self, Cause, Finding};
 use super::scene::Scene;
 use super::{Context, Diagnosis, examples};
 
 /// Finds registers that end with their initial value, or with one that an acknowledged writer had seen.
 pub fn find_lost_writes(history: &History, context: Context<'_>) -> Option<Diagnosis> {
     let scene = Scene::new(history, context);
-    let keys = BTreeSet::from_iter(scene.operations.iter().map(|it| it.key.as_ref()));
-    let first_seen = first_seen(&scene);
+    examples::of_findings(&scene, &find_losses(&scene))
+}
 
-    let mut findings = kinds::find(&scene, &keys);
+/// The keys of these registers. While a run still reads, they may only be behind.
+pub fn find_lacking_keys(history: &History) -> BTreeSet<Value> {
+    let scene = Scene::new(history, Context::NONE);
+    let losses = find_losses(&scene);
+    losses
+        .iter()
+        .filter_map(|it| it.read.operation.key.clone())
+        .collect()
+}
+
+fn find_losses<'a>(scene: &'a Scene<'_>) -> Vec<Finding<'a>> {
+    let keys = BTreeSet::from_iter(scene.operations.iter().map(|it| it.key.as_ref()));
+    let first_seen = first_seen(scene);
+
+    let mut findings = kinds::find_lasting_lacks(scene, &keys);
     findings.retain(|finding| {
-        let Cause::Missed(write, Fate::GoneInTheEnd) = finding.cause else {
+        let Cause::Missed(write, _) = finding.cause else {
             return false;
         };
         let (write, old) = (write.operation, finding.read.value);
         let seen = first_seen.get(&(write.process, write.key.as_ref(), old));
         finding.is_plain
-            && (*old == history.header.initial || seen.is_some_and(|at| *at <= write.invoked))
+            && (*old == scene.history.header.initial || seen.is_some_and(|at| *at <= write.invoked))
     });
-    examples::of_findings(&scene, &findings)
+    findings
 }
 
 /// For a session, a key and a value, the first operation that has read or written that value.

@@ -13,8 +13,8 @@ use tokio::sync::Notify;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::time::sleep;
 use tribunal_containers::START_FAILURE;
-use tribunal_nemesis::Node;
 use tribunal_nemesis::process::{Exit, ExitEvent, ProcessError};
+use tribunal_nemesis::{Node, node_name};
 use tribunal_plan::system::SystemPlan;
 
 use super::restart_policy::{RestartPolicy, SERIES_TIME};
@@ -22,11 +22,13 @@ use crate::live::LiveCluster;
 
 /// A node that has given up may need this long to end: PostgreSQL waits 5 s for its children. Only a
 /// client's request would show that sooner, since a line in its log still says that it is ready.
+/// `limits.recovery` raises it.
 const LATE_EXIT: Duration = Duration::from_secs(15);
 
 #[derive(Default)]
 pub struct Restarts {
     policies: BTreeMap<Node, RestartPolicy>,
+    late_exit: Duration,
     state: Mutex<RestartState>,
     /// A restart holds this lock, so none is under way after a change.
     permit: Arc<tokio::sync::Mutex<RestartPermit>>,
@@ -58,6 +60,8 @@ struct RestartState {
     /// Those of the first start, once it is over.
     early_events: Vec<ExitEvent>,
     given_up: BTreeSet<Node>,
+    /// The last end of each node under a fault that may have taken its peers away.
+    lonely_ends: BTreeMap<Node, Instant>,
     /// When nodes that no client can ask were healed of a fault that may end them.
     survivors: BTreeMap<Node, Instant>,
     has_served: bool,
@@ -119,6 +123,17 @@ fn take_end(
 /// The pause before a node is restarted after this end. `None` if it stays down.
 fn find_delay(cluster: &LiveCluster, event: &ExitEvent) -> Option<Duration> {
     let restarts = cluster.restarts();
+    if cluster
+        .run
+        .exposure()
+        .may_lack_peers(&node_name(event.node))
+    {
+        restarts
+            .state
+            .lock()
+            .lonely_ends
+            .insert(event.node, event.at);
+    }
     let delay = restarts.delay_for(event);
     if !restarts.state.lock().has_served && has_failed_to_launch(cluster, event) {
         return None;
@@ -186,6 +201,7 @@ impl Restarts {
         let policy_of = |node| Some((node, RestartPolicy::of(&system.info, node)?));
         Restarts {
             policies: (1..=system.nodes).filter_map(policy_of).collect(),
+            late_exit: LATE_EXIT.max(system.promised_recovery()),
             ..Restarts::default()
         }
     }
@@ -252,7 +268,7 @@ impl Restarts {
     fn delay_for(&self, event: &ExitEvent) -> Option<Duration> {
         let mut state = self.state.lock();
         let healed = state.survivors.remove(&event.node);
-        if healed.is_some_and(|at| at.elapsed() < LATE_EXIT) {
+        if healed.is_some_and(|at| at.elapsed() < self.late_exit) {
             return Some(Duration::ZERO);
         }
 
@@ -262,6 +278,11 @@ impl Restarts {
             .filter(|it| it.covers(event.exit))?;
         // At the first start, a node may fail until its peers are there. `start_watch` ends that.
         policy.is_endless |= !state.has_served && self.policies.len() > 1;
+        // So it may under a fault, and these ends are no part of a later series.
+        policy.is_endless |= state
+            .lonely_ends
+            .get(&event.node)
+            .is_some_and(|at| event.at < *at + SERIES_TIME);
 
         let lately = state.events.iter().filter(|it| {
             it.node == event.node && event.at.saturating_duration_since(it.at) < SERIES_TIME
@@ -352,6 +373,9 @@ mod tests {
             let ends = [end(2, 5), end(2, 15), end(3, 5), end(1, 5)];
             let are_final = ends.map(|end| restarts.delay_for(&end).is_none());
             assert_eq!(are_final, [stays_down, false, false, true]);
+
+            restarts.state.lock().lonely_ends.insert(2, end(2, 4).at);
+            assert!(restarts.delay_for(&end(2, 5)).is_some());
         }
     }
 }

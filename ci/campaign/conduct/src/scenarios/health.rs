@@ -94,6 +94,7 @@ impl<'a> Health<'a> {
             }
         };
 
+        let slowing = slow_clients_down(self.load);
         let symptom = match depth {
             // Its reads are in the history, so they must come to an end.
             Depth::BackgroundWork => self.check_background_work().await?,
@@ -101,6 +102,7 @@ impl<'a> Health<'a> {
             Depth::Service => tokio::select! {
                 checked = self.check_service() => checked.err(),
                 () = crash => None,
+                () = slowing => unreachable!("it never ends"),
             },
         };
         let after = if self.load.plan.faults.schedule_file.is_none() {
@@ -165,6 +167,13 @@ impl<'a> Health<'a> {
         }
         Ok(Some(Symptom::StalledWork))
     }
+}
+
+/// Lets a system work off its queue, or get below its rate limit. Never ends.
+async fn slow_clients_down(load: RunningLoad<'_>) {
+    sleep(load.plan.deadlines.usual_recovery()).await;
+    let _slow = load.run().gate.slow_down(load.plan.deadlines.client_rest());
+    std::future::pending().await
 }
 
 async fn learn_responses(run: &Arc<RunState>) -> Expected {

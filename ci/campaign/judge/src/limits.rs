@@ -1,0 +1,86 @@
+//! Names the limit that a verdict rests on, with the key that raises it. A circuit breaker or a lease may
+//! outlast any default.
+
+use tribunal_plan::Plan;
+use tribunal_record::course::{Course, Settlement};
+use tribunal_record::digests::Digests;
+use tribunal_report::anomaly::Anomaly;
+use tribunal_report::failure::{FailureKind, Waited};
+use tribunal_report::phase::Phase;
+use tribunal_report::run::{Check, DIGEST};
+use tribunal_terminal::exit::Conclusion;
+
+const DEADLINE: &str = "`deadline` in a campaign file";
+
+pub fn name_limit(check: &mut Check, plan: &Plan, course: &Course) {
+    match check.verdict {
+        Conclusion::Valid => {}
+        Conclusion::Invalid => {
+            if let Some(sentence) = describe_limit(check, plan, course) {
+                let says = check
+                    .says
+                    .take()
+                    .unwrap_or_else(|| format!("{}.", check.about));
+                check.says = Some(format!("{says} {sentence}"));
+            }
+        }
+        Conclusion::Unknown => {
+            if let (Some(key), Some(reason)) = (find_key(check, plan, course), &mut check.reason) {
+                *reason += &format!("; if the system may take longer, raise {key}");
+            }
+        }
+    }
+}
+
+fn describe_limit(check: &Check, plan: &Plan, course: &Course) -> Option<String> {
+    let (recovery, settle) = (plan.recovery_limit(), plan.load.settle);
+    Some(match check.kind {
+        Some(FailureKind::Anomaly(Anomaly::StalledWorkers)) => {
+            format!("They had {recovery:?} (`limits.recovery`).")
+        }
+        Some(FailureKind::Anomaly(Anomaly::LostJob | Anomaly::StalledJob)) => {
+            format!(
+                "If the queue takes more than {settle:?} to deliver a job again, raise `limits.settle`."
+            )
+        }
+        _ => format!(
+            "If the system may take longer, raise {}.",
+            find_key(check, plan, course)?
+        ),
+    })
+}
+
+/// `None` if more time would change nothing, or if the system itself has promised the limit.
+fn find_key(check: &Check, plan: &Plan, course: &Course) -> Option<&'static str> {
+    use FailureKind::*;
+
+    let key = match (&check.kind, &check.waited) {
+        (Some(NoRecovery), _) if !course.hung_nodes.is_empty() => "`limits.restart`",
+        (
+            Some(
+                NoRecovery | MinorityOutage | SilentNode | UnexplainedOutage | UnfinishedFinalReads,
+            ),
+            _,
+        ) => "`limits.recovery`",
+        (Some(UnreadWrites), _) | (_, Waited::During(Phase::Agreement)) => {
+            // A campaign's deadline does not change these.
+            return plan.system.info.manifest().and(Some("`limits.settle`"));
+        }
+        (_, Waited::Never) => return None,
+
+        (Some(TestFailed(_)), _) => "`timeout` under [test]",
+        (_, Waited::During(Phase::FinalReads)) if course.settlement == Settlement::Stalled => {
+            "`limits.settle`"
+        }
+        _ if check.checker == DIGEST && matches!(course.digests, Digests::StatesDiffer(_)) => {
+            "`limits.settle`"
+        }
+        (_, Waited::During(Phase::Recovery | Phase::Digests)) => DEADLINE,
+        _ => return None,
+    };
+    Some(if plan.system.info.is_built_in() {
+        DEADLINE
+    } else {
+        key
+    })
+}
