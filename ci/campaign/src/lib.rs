@@ -34,6 +34,8 @@ extern crate tribunal_terminal;
 #[cfg(unix)]
 pub mod adapter_check;
 #[cfg(unix)]
+mod control;
+#[cfg(unix)]
 pub mod crashes;
 #[cfg(unix)]
 pub mod replay;

@@ -23,6 +23,8 @@ use tribunal_report::run::RunReport;
 use tribunal_terminal::exit::usage;
 use tribunal_terminal::interrupt::Interrupt;
 
+use crate::control::Control;
+
 /// A run that has been judged. Its verdict is not in its folder yet.
 pub struct FinishedRun {
     pub report: RunReport,
@@ -105,6 +107,14 @@ pub async fn run(
 
     // Judge.
     record.timeline.enter(Phase::Check);
+    let control = Control {
+        plan,
+        record: &record,
+        folder: &folder,
+        progress: &progress,
+        is_left_running: leave_running,
+    };
+    record.course.control = Box::pin(control.run_if_needed(&mut interrupt)).await;
     progress.set_phase(Phase::Check);
     let _deadline = CheckerDeadline::start(&interrupt);
     let judgement = judge_run(plan, &record, live_checker.result().as_ref(), &folder).await;

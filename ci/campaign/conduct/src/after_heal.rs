@@ -74,13 +74,19 @@ impl Conductor<'_> {
                 let time = began.elapsed();
                 match self.await_steady_nodes(began, limit).await {
                     Ok(()) => self.course.recovered = Some(time),
-                    Err(stuck) => self.course.stuck = Some(stuck),
+                    Err(stuck) => {
+                        self.course.stuck = Some(stuck);
+                        self.course.has_unready_node = true;
+                    }
                 }
             }
             Err(last) => {
                 let time = began.elapsed() + self.course.time_waited_with(&Symptom::NoService);
                 let why = readiness::why_not_ready(cluster, Some(&last)).await;
                 let nodes = readiness::find_failing_nodes(cluster).await;
+                self.course.has_unready_node = readiness::await_nodes(cluster, Instant::now())
+                    .await
+                    .is_err();
 
                 let restarted = self.nemesis.iter().flat_map(|it| it.unready_nodes());
                 let unready = restarted.filter(|node| nodes.contains(node)).collect();

@@ -14,6 +14,7 @@
 //! | [`pressure`], [`edges`], [`load`], [`scenarios`], [`overtime`], [`minority_loss`], [`shard_writes`] | the phases until everything is healed |
 //! | [`on_demand`] | in their place, for `tribunal up`: faults that the user asks for |
 //! | [`after_heal`], [`convergence`], [`final_reads`], [`settling`], [`digests`], [`printed_states`] | the phases after that |
+//! | [`control`] | the same clients on a fresh system, if they may be to blame |
 //! | [`own_tests`], [`jobs`] | the user's tests, and the wait for jobs, in all phases |
 //! | [`leaders`], [`in_doubt`], [`flood`], [`machine`] | what is watched meanwhile |
 
@@ -24,6 +25,7 @@
 extern crate tribunal_terminal;
 
 mod after_heal;
+mod control;
 mod convergence;
 mod digests;
 mod edges;

@@ -110,7 +110,7 @@ impl Conductor<'_> {
         }
     }
 
-    fn running_load<'a>(&'a self, nemesis: &'a Nemesis) -> RunningLoad<'a> {
+    pub(super) fn running_load<'a>(&'a self, nemesis: &'a Nemesis) -> RunningLoad<'a> {
         RunningLoad {
             plan: &self.plan,
             folder: self.folder,

@@ -8,6 +8,7 @@
 
 mod execution;
 mod joint_trial;
+mod leftovers;
 mod setup_signal;
 
 use std::sync::Arc;

@@ -17,7 +17,7 @@ mod casting;
 mod failover;
 mod failover_limits;
 mod generated;
-mod health;
+pub mod health;
 pub mod journal;
 mod leader_claims;
 mod listed;

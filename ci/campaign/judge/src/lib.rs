@@ -17,6 +17,8 @@ mod circumstances;
 mod containers;
 mod contract;
 #[cfg(unix)]
+mod control;
+#[cfg(unix)]
 mod coverage;
 pub mod detection;
 #[cfg(unix)]

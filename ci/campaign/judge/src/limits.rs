@@ -1,6 +1,8 @@
 //! Names the limit that a verdict rests on, with the key that raises it. A circuit breaker or a lease may
 //! outlast any default.
 
+use std::collections::BTreeSet;
+
 use tribunal_plan::Plan;
 use tribunal_record::course::{Course, Settlement};
 use tribunal_record::digests::Digests;
@@ -12,22 +14,24 @@ use tribunal_terminal::exit::Conclusion;
 
 const DEADLINE: &str = "`deadline` in a campaign file";
 
-pub fn name_limit(check: &mut Check, plan: &Plan, course: &Course) {
-    match check.verdict {
-        Conclusion::Valid => {}
-        Conclusion::Invalid => {
-            if let Some(sentence) = describe_limit(check, plan, course) {
-                let says = check
-                    .says
-                    .take()
-                    .unwrap_or_else(|| format!("{}.", check.about));
-                check.says = Some(format!("{says} {sentence}"));
-            }
-        }
-        Conclusion::Unknown => {
-            if let (Some(key), Some(reason)) = (find_key(check, plan, course), &mut check.reason) {
-                *reason += &format!("; if the system may take longer, raise {key}");
-            }
+pub fn name_limits(checks: &mut [Check], plan: &Plan, course: &Course) {
+    // One outage may leave several checks unknown, and their reasons are joined.
+    let mut named = BTreeSet::new();
+    for check in checks
+        .iter_mut()
+        .filter(|it| it.verdict != Conclusion::Valid)
+    {
+        let new_key = find_key(check, plan, course).filter(|key| named.insert(*key));
+        if check.verdict == Conclusion::Invalid
+            && let Some(sentence) = describe_limit(check, plan, course)
+        {
+            let says = check
+                .says
+                .take()
+                .unwrap_or_else(|| format!("{}.", check.about));
+            check.says = Some(format!("{says} {sentence}"));
+        } else if let (Some(key), Some(reason)) = (new_key, &mut check.reason) {
+            *reason += &format!("; if the system may take longer, raise {key}");
         }
     }
 }
@@ -58,7 +62,8 @@ fn find_key(check: &Check, plan: &Plan, course: &Course) -> Option<&'static str>
         (Some(NoRecovery), _) if !course.hung_nodes.is_empty() => "`limits.restart`",
         (
             Some(
-                NoRecovery | MinorityOutage | SilentNode | UnexplainedOutage | UnfinishedFinalReads,
+                NoRecovery | MinorityOutage | SilentNode | UnexplainedOutage | UnfinishedFinalReads
+                | OwnLoad | SuiteLeftover,
             ),
             _,
         ) => "`limits.recovery`",

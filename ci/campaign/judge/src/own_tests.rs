@@ -8,6 +8,7 @@ use tribunal_nemesis::process::Exit;
 use tribunal_plan::test_plan::TestRole;
 use tribunal_record::RunRecord;
 use tribunal_record::contact::Contact;
+use tribunal_record::control::ControlOutcome;
 use tribunal_record::executions::{Execution, TestEnd, TestOutcome, TestStage};
 use tribunal_record::fault_times::faults_during;
 use tribunal_record::test_record::TestRecord;
@@ -25,7 +26,7 @@ const LINE_LENGTH_MAX: usize = 200;
 /// The number of words of output by which summaries tell failures apart.
 const KIND_WORDS: usize = 8;
 
-const RESET_ADVICE: &str = "let it remove its data first, as in `-- sh -c './reset && ./test'`, or with Django's --noinput";
+pub const RESET_ADVICE: &str = "let it remove its data first, as in `-- sh -c './reset && ./test'`, or with Django's --noinput";
 
 /// `None` if the run has no tests.
 pub fn check(record: &RunRecord) -> Option<Check> {
@@ -43,9 +44,6 @@ pub fn check(record: &RunRecord) -> Option<Check> {
 
     let mut executions = tests.executions.iter();
     if let Some(failed) = executions.find(|it| it.outcome() == TestOutcome::Failed) {
-        if let Some(reason) = why_leftover(failed, tests) {
-            return Some(Check::unknown(TESTS, about, reason));
-        }
         return Some(violation(about, failed, tests, record));
     }
     Some(match why_too_little(tests, record) {
@@ -192,45 +190,6 @@ fn time_of_hang(tests: &TestRecord) -> Waited {
     })
 }
 
-fn is_missed_recovery(failed: &Execution, tests: &TestRecord) -> bool {
-    tests.plan.shows_recovery_only && failed.stage == TestStage::Last
-}
-
-/// A fault between a suite's set-up and its clean-up lets it fail forever, on a healthy system.
-fn why_leftover(failed: &Execution, tests: &TestRecord) -> Option<Failure> {
-    if !is_missed_recovery(failed, tests) {
-        return None;
-    }
-
-    // A suite may print such a line whenever it runs.
-    let passed = tests
-        .executions
-        .iter()
-        .filter(|it| it.end == TestEnd::Passed);
-    let usual = Vec::from_iter(passed.filter_map(|it| it.output.as_ref()?.leftover_line.as_ref()));
-    let line = failed
-        .output
-        .as_ref()?
-        .leftover_line
-        .as_ref()
-        .filter(|line| {
-            usual
-                .iter()
-                .all(|other| without_digits(other) != without_digits(line))
-        })?;
-
-    Some(FailureKind::SuiteLeftover.because(format!(
-        "`{}` has not passed since the heal, and prints `{:.LINE_LENGTH_MAX$}`. The suite itself may be the \
-         cause, if a fault has cut its clean-up short; {RESET_ADVICE}",
-        failed.name,
-        line.trim()
-    )))
-}
-
-fn without_digits(line: &str) -> String {
-    line.replace(char::is_numeric, "")
-}
-
 fn violation(about: String, failed: &Execution, tests: &TestRecord, record: &RunRecord) -> Check {
     let met = faults_during(&record.course.faults, failed.began, failed.ended);
     let faults = match met.len() {
@@ -260,11 +219,12 @@ fn violation(about: String, failed: &Execution, tests: &TestRecord, record: &Run
     );
 
     let mut lines = failed.describe_output();
-    if is_missed_recovery(failed, tests) {
-        lines.push(format!(
-            "it passed before the faults, and not once after their heal; either a service has not recovered, or \
-             the suite trips over data that an interrupted execution has left. To rule that out, {RESET_ADVICE}"
-        ));
+    if tests.is_missed_recovery(failed) {
+        if let Some((_, ControlOutcome::Healthy)) = record.course.control {
+            let conclusion = "a service has not recovered: without faults, the suite keeps passing on a fresh system, \
+                even after interruptions. If a recovery may take longer, raise `limits.recovery`";
+            lines.push(conclusion.to_owned());
+        }
     } else if failed
         .output
         .as_ref()

@@ -19,8 +19,8 @@ use super::edges::{NodeEdges, service_reports};
 use super::history::{self, Refutation};
 use super::live::{self, LiveResult};
 use super::{
-    activity, assertions, containers, contract, detection, invariants, leads, limits, liveness,
-    node_ends, overload, own_check, own_tests, replicas, summary, suspects, termination,
+    activity, assertions, containers, contract, control, detection, invariants, leads, limits,
+    liveness, node_ends, overload, own_check, own_tests, replicas, summary, suspects, termination,
     time_limit, traces, user_orders,
 };
 
@@ -72,6 +72,7 @@ pub async fn judge_run(
 
     // Some violations prove nothing against the system.
     overload::excuse_missed(&mut checks, record);
+    control::excuse_own_failures(&mut checks, &record.course);
     let mut schedule = record.schedule.clone();
     if plan.is_recorded_as_scripts() {
         // A round waits for its trigger points, so their faults cannot overlap those of later rounds.
@@ -80,9 +81,7 @@ pub async fn judge_run(
     let unpromised = contract::unpromised_kinds(&plan.system, &schedule, &record.course.faults);
     contract::excuse_violations(&mut checks, plan.system.name(), &unpromised);
 
-    for check in &mut checks {
-        limits::name_limit(check, plan, &record.course);
-    }
+    limits::name_limits(&mut checks, plan, &record.course);
 
     let mut report = summary::summarize(plan, record, live, folder, checks, unpromised);
     report.notes.extend(node_ends::trace_notes(&report, folder));

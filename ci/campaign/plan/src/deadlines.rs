@@ -36,6 +36,11 @@ impl Deadlines {
         self.0 / 30
     }
 
+    /// The longest load of a control: two of the minutes by which most rate limits count.
+    pub fn control(self) -> Duration {
+        4 * self.0
+    }
+
     /// How much longer the load may last, if a kind of fault or of operation has not taken effect.
     pub fn overtime(self) -> Duration {
         self.0 / 3

@@ -13,6 +13,7 @@ use tribunal_runtime::adapter::NodeNumber;
 use tribunal_terminal::output::joined;
 use tribunal_terminal::units::HumanTime;
 
+use super::control::{ControlOutcome, Experiment};
 use super::digests::Digests;
 use super::in_doubt::{BlockedTxns, Termination};
 use super::uptime::{LoadUptime, length};
@@ -53,6 +54,8 @@ pub struct Course {
     pub recovered: Option<Duration>,
     /// Set if it did not.
     pub stuck: Option<NoRecovery>,
+    /// Whether a node then failed its probe, or kept exiting.
+    pub has_unready_node: bool,
     /// Whether all transactions were decided in the end.
     pub termination: Termination,
 
@@ -61,6 +64,9 @@ pub struct Course {
     pub unanswered: Option<Vec<MissedReads>>,
     pub settlement: Settlement,
     pub digests: Digests,
+
+    // The control, if a verdict depends on one.
+    pub control: Option<(Experiment, ControlOutcome)>,
 
     // An early end.
     /// Set if the nodes flooded each other.

@@ -82,7 +82,7 @@ pub struct TestOutput {
     pub last_lines: Vec<String>,
     /// The line that says why it failed.
     pub cause: Option<String>,
-    /// A line that may complain about data from an earlier execution.
+    /// A line that may complain about data from an earlier execution. It only chooses a hint.
     pub leftover_line: Option<String>,
 }
 

@@ -11,6 +11,7 @@
 //! | [`uptime`], [`untested`] | how much a load has tested so far |
 //! | [`followers`], [`applied`] | the nodes that refuse clients only because they do not lead, and whether they keep up |
 //! | [`executions`], [`contact`], [`test_record`] | the user's tests |
+//! | [`control`] | the same clients on a fresh system without faults |
 //! | [`findings`] | the assertions in logs and from SDKs |
 //! | [`claims`] | the terms, votes and decisions that nodes have logged |
 //! | [`machine`] | the time that this machine withheld |
@@ -23,6 +24,7 @@
 pub mod applied;
 pub mod claims;
 pub mod contact;
+pub mod control;
 pub mod course;
 pub mod digests;
 mod errors;

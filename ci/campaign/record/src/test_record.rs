@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use tribunal_nemesis::Node;
 use tribunal_nemesis::process::Exit;
-use tribunal_plan::test_plan::TestPlan;
+use tribunal_plan::test_plan::{TestPlan, TestRole};
 
 use super::contact::ContactEvidence;
-use super::executions::Execution;
+use super::executions::{Execution, TestStage};
 
 pub struct TestRecord {
     pub plan: Arc<TestPlan>,
@@ -18,6 +18,17 @@ pub struct TestRecord {
     /// Whether a command is told a path in the run's folder, where the nodes have their files.
     pub knows_node_files: bool,
     pub after_heal: AfterHeal,
+}
+
+impl TestRecord {
+    /// Whether this failure is that of an ordinary suite which has not passed again after the heal.
+    pub fn is_missed_recovery(&self, failed: &Execution) -> bool {
+        let is_suite = self
+            .plan
+            .with_role(TestRole::Command)
+            .any(|it| it.name == failed.name);
+        self.plan.shows_recovery_only && failed.stage == TestStage::Last && is_suite
+    }
 }
 
 /// The observations of the last phase.

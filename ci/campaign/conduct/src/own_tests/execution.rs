@@ -127,6 +127,16 @@ impl Executor {
 
     /// Runs a command once, with the placeholders of the node at `index` in the list.
     pub async fn execute(&self, test: &TestCommand, index: usize) -> anyhow::Result<Execution> {
+        self.execute_for(test, index, self.plan.timeout).await
+    }
+
+    /// The same with another time limit.
+    pub async fn execute_for(
+        &self,
+        test: &TestCommand,
+        index: usize,
+        limit: Duration,
+    ) -> anyhow::Result<Execution> {
         let plans = &self.run.plans;
         let plan = plans[index % self.run.client_plans().len()].seen_by_clients(plans);
         let number = self.next_number.fetch_add(1, Ordering::Relaxed);
@@ -150,7 +160,7 @@ impl Executor {
         }
 
         let began = self.run.recorder.started().elapsed();
-        let stop = Box::pin(self.await_stop(test.role));
+        let stop = Box::pin(self.await_stop(test.role, limit));
         let end = self.runner.run(started, NodeSetup::default(), stop).await;
         let end = end.map_err(|error| start_error(&command.program, &error))?;
         if has_view
@@ -237,14 +247,14 @@ impl Executor {
     }
 
     /// Waits until an execution that begins now must be killed.
-    async fn await_stop(&self, role: TestRole) {
+    async fn await_stop(&self, role: TestRole, limit: Duration) {
         let (mut for_kill, mut for_heal) = (self.stage.subscribe(), self.stage.subscribe());
         let time_limit = async {
             // The only driver is meant to last for the whole load.
             if role == TestRole::SingletonDriver {
                 let _ = for_heal.wait_for(|stage| *stage > TestStage::Heal).await;
             }
-            sleep(self.plan.timeout).await;
+            sleep(limit).await;
         };
         tokio::select! {
             () = time_limit => {}

@@ -6,10 +6,11 @@ use std::time::Duration;
 
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
-use tribunal_adapter::{BoxFuture, Completion};
+use tribunal_adapter::BoxFuture;
 use tribunal_cluster::probes::retry_interval;
 use tribunal_cluster::readiness;
 use tribunal_cluster::run_state::RunState;
+use tribunal_cluster::workers::is_refusal;
 use tribunal_nemesis::{Node, node_name};
 use tribunal_record::applied::GAP_MIN;
 use tribunal_record::course::{Breakdown, Symptom};
@@ -117,7 +118,7 @@ impl<'a> Health<'a> {
         }))
     }
 
-    async fn check_service(&mut self) -> Result<(), Symptom> {
+    pub async fn check_service(&mut self) -> Result<(), Symptom> {
         let (run, plan) = (self.load.run(), self.load.plan);
         let deadline = Instant::now() + plan.recovery_limit().max(run.system.patience().restart);
         if readiness::await_nodes(self.load.live, deadline)
@@ -219,7 +220,11 @@ async fn check_responses(
         return Err(Symptom::NoService);
     }
 
-    let silent = (0..run.client_plans().len()).find(|it| !responding.contains(it));
+    // A node that has never answered is no part of the expected ones.
+    let nodes = run.client_plans().len();
+    let silent = (0..nodes)
+        .filter(|it| !responding.contains(it))
+        .min_by_key(|it| !run.meter().ever_answered(*it, nodes));
     if let Some(index) = silent
         && responding.len() < expected.nodes
     {
@@ -252,11 +257,10 @@ async fn await_response(run: Arc<RunState>, index: usize, expected: Expected) ->
     let probe = run.workload().probe();
     let mut limit = FIRST_READ_WITHIN.max(3 * run.meter().usual_latency());
     loop {
+        let sent_at = Instant::now();
         match timeout(limit, run.invoke(index, &probe)).await {
             Ok(completion) if run.entry.is_answer(&completion) => return index,
-            Ok(refusal @ (Completion::Fail(_) | Completion::Refused(_)))
-                if expected.may_refuse && !refusal.is_timeout() =>
-            {
+            Ok(done) if expected.may_refuse && is_refusal(&run, &done, sent_at.elapsed()) => {
                 return index;
             }
             Ok(_) => sleep(POLL_INTERVAL.max(retry_interval(began.elapsed()))).await,
@@ -326,6 +330,7 @@ async fn await_write(run: &RunState, deadline: Instant) -> Result<(), Symptom> {
 
 #[cfg(test)]
 mod tests {
+    use tribunal_adapter::Completion;
     use tribunal_histories::Value;
 
     use super::*;
@@ -380,12 +385,13 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_node_that_is_silent_from_the_start_excuses_no_other() {
         let (run, _folder) = fake_run(|node, time| match (node, time.as_secs()) {
-            (1, _) | (2, ..20) => Completion::Ok(Value::Null),
+            (3, _) | (2, ..20) => Completion::Ok(Value::Null),
             _ => Completion::Info("no response".to_owned()),
         });
         let run = Arc::new(run);
         let expected = learn_responses(&run).await;
 
+        run.meter().record_answer(1, Some("read"));
         sleep(Duration::from_secs(20)).await;
         let checked =
             check_responses(&run, expected, Instant::now() + Duration::from_secs(30)).await;

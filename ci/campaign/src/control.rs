@@ -1,0 +1,94 @@
+//! Starts the fresh system of a [control](tribunal_record::control), after that of the run is gone.
+
+use std::sync::Arc;
+
+use tribunal_cluster::progress::RunProgress;
+use tribunal_cluster::purpose::Purpose;
+use tribunal_cluster::start::ClusterStart;
+use tribunal_conduct::Conductor;
+use tribunal_judge::live::LiveChecker;
+use tribunal_plan::Plan;
+use tribunal_plan::folder::RunFolder;
+use tribunal_record::RunRecord;
+use tribunal_record::control::{ControlOutcome, Experiment, FOLDER};
+use tribunal_report::phase::Phase;
+use tribunal_terminal::interrupt::Interrupt;
+
+pub struct Control<'a> {
+    pub plan: &'a Plan,
+    pub record: &'a RunRecord,
+    /// The folder of the run.
+    pub folder: &'a RunFolder,
+    pub progress: &'a Arc<RunProgress>,
+    /// Whether the system of the run keeps its names and ports.
+    pub is_left_running: bool,
+}
+
+impl Control<'_> {
+    /// `None` if no verdict depends on it. An error in it never loses the run.
+    pub async fn run_if_needed(
+        &self,
+        interrupt: &mut Interrupt,
+    ) -> Option<(Experiment, ControlOutcome)> {
+        let experiment = Experiment::for_run(self.plan, self.record)?;
+        let outcome = if self.plan.system.info.is_remote() {
+            ControlOutcome::Incomplete("the nodes run elsewhere".to_owned())
+        } else if self.is_left_running {
+            ControlOutcome::Incomplete("the cluster keeps running".to_owned())
+        } else {
+            let outcome = self.run(experiment, interrupt).await;
+            outcome.unwrap_or_else(|error| ControlOutcome::Incomplete(format!("{error:#}")))
+        };
+        Some((experiment, outcome))
+    }
+
+    async fn run(
+        &self,
+        experiment: Experiment,
+        interrupt: &mut Interrupt,
+    ) -> anyhow::Result<ControlOutcome> {
+        let Control { plan, progress, .. } = *self;
+        progress.print_line(match experiment {
+            Experiment::Suite(_) => {
+                "the suite keeps failing; trying it on a fresh system without faults"
+            }
+            Experiment::Load(_) => {
+                "requests keep failing; trying the load on a fresh system without faults"
+            }
+        });
+        progress.set_phase(Phase::Start);
+
+        let path = self.folder.shown().join(FOLDER);
+        std::fs::create_dir(&path)?;
+        let folder = RunFolder::open(&path)?;
+
+        // The nodes get the same clocks and disks, and so the same speed.
+        let schedule = &self.record.schedule;
+        let start = ClusterStart {
+            plan,
+            schedule,
+            purpose: Purpose::Run,
+            folder: &folder,
+            progress,
+        };
+        let running = start
+            .run(tribunal_cluster::open_adapter(plan)?, interrupt)
+            .await?;
+        let checker = LiveChecker::new(&plan.checks, plan.load.workload, folder.history());
+        let mut conductor = Conductor::new(
+            plan.clone(),
+            schedule.clone(),
+            plan.find_tests()?,
+            running,
+            &folder,
+            &checker,
+        )?;
+
+        let outcome = tokio::select! {
+            outcome = conductor.run_control(experiment) => outcome,
+            () = interrupt.wait() => Ok(ControlOutcome::Incomplete("it was cut short".to_owned())),
+        };
+        conductor.finish(false).await;
+        outcome
+    }
+}
