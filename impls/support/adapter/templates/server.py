@@ -57,9 +57,10 @@ class Server(socketserver.ThreadingTCPServer):
 
 
 journal.seek(0)
-text = journal.read()
+text = journal.read().partition("\0")[0]  # a power loss can leave zeros in place of the last write
 whole = text[:text.rfind("\n") + 1]  # an incomplete last line was never confirmed
 journal.truncate(len(whole))
 os.fsync(journal.fileno())
+os.fsync(os.open(data, os.O_RDONLY))  # the name of a new file needs a sync too
 store.update(map(json.loads, whole.splitlines()))
 Server((address, PORT), Connection).serve_forever()

@@ -70,10 +70,11 @@ def answer(line: bytes) -> Any:
 
 def recover() -> None:
     journal.seek(0)
-    text = journal.read()
+    text = journal.read().partition("\0")[0]  # a power loss can leave zeros in place of the last write
     whole = text[: text.rfind("\n") + 1]  # an incomplete last line was never confirmed
     journal.truncate(len(whole))
     os.fsync(journal.fileno())  # a kill may have come before the last line was synced
+    os.fsync(os.open(data, os.O_RDONLY))  # the name of a new file needs a sync too
     for line in whole.splitlines():
         change(*json.loads(line))
 
