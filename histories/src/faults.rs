@@ -2,9 +2,10 @@
 //!
 //! Tribunal's nemesis records each fault twice, with the same number: before it is installed, and
 //! when it is over. Other tools have no such number, but some of Jepsen's names begin a fault and
-//! others end it. Every other event is a fault without a duration.
+//! others end it. Other names are paired if they take turns, as `partition` and `heal` do. Every
+//! remaining event is a fault without a duration.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{Event, History, Value};
 
@@ -38,7 +39,15 @@ pub fn faults(history: &History, until: u64) -> Vec<FaultSpan<'_>> {
             numbered.entry(number).or_default().push(event);
         }
     }
-    let mut faults = jepsen_faults(history.nemesis().filter(|event| event.fault.is_none()));
+    let others = Vec::from_iter(history.nemesis().filter(|event| event.fault.is_none()));
+    let names = BTreeSet::from_iter(others.iter().map(|event| event.f.as_str()));
+    let (known, unknown): (Vec<&Event>, Vec<&Event>) = others
+        .iter()
+        .partition(|event| has_partner(&event.f, &names));
+    let mut faults = match alternating_faults(&unknown) {
+        Some(paired) => [jepsen_faults(known.into_iter()), paired].concat(),
+        None => jepsen_faults(others.into_iter()),
+    };
     faults.extend(numbered.values().filter_map(|events| numbered_span(events)));
     faults.retain(|fault| fault.first.index <= until);
     faults.sort_by_key(|fault| fault.first.index);
@@ -98,6 +107,50 @@ fn jepsen_faults<'a>(events: impl Iterator<Item = &'a Event>) -> Vec<FaultSpan<'
         }
     }
     faults
+}
+
+/// Whether a history has the name that Jepsen's nemeses pair with this one.
+fn has_partner(name: &str, names: &BTreeSet<&str>) -> bool {
+    let beginnings = [
+        "start",
+        "kill",
+        "pause",
+        &name.replacen("stop-", "start-", 1),
+    ];
+    end_of(name).is_some_and(|end| names.contains(end.as_str()))
+        || beginnings
+            .iter()
+            .any(|it| names.contains(it) && end_of(it).as_deref() == Some(name))
+}
+
+/// `None` unless the events take turns between names that only begin a fault, and names that only end one.
+fn alternating_faults<'a>(events: &[&'a Event]) -> Option<Vec<FaultSpan<'a>>> {
+    // A request and its completion are one turn.
+    let turns = Vec::from_iter(events.chunk_by(|one, next| one.f == next.f));
+    let names_from =
+        |first| BTreeSet::from_iter(turns.iter().skip(first).step_by(2).map(|turn| &turn[0].f));
+    // With an odd number, the first turn may as well be a heal.
+    if !turns.len().is_multiple_of(2) {
+        return None;
+    }
+    let ends = names_from(1);
+    if ends.is_empty()
+        || !ends.is_disjoint(&names_from(0))
+        || ends.iter().any(|name| end_of(name).is_some())
+    {
+        return None;
+    }
+
+    let spans = turns.chunks(2).map(|pair| {
+        let mut values = pair[0].iter().map(|event| &event.value);
+        FaultSpan {
+            first: pair[0][0],
+            last: pair[1].last().copied(),
+            is_moment: false,
+            words: Vec::from_iter(values.find(|value| **value != Value::Null)),
+        }
+    });
+    Some(spans.collect())
 }
 
 /// The name with which Jepsen's nemeses end this fault.
@@ -182,5 +235,26 @@ mod tests {
             ("start-partition", 9, None, false),
         ];
         assert_eq!(spans.collect::<Vec<_>>(), expected);
+    }
+
+    #[test]
+    fn unknown_names_are_paired_if_they_take_turns() {
+        for (names, expected) in [
+            ("partition partition heal heal", &[Some(3)][..]),
+            ("heal partition heal", &[None; 3]),
+            ("couper réparer kill réparer", &[Some(1), Some(3)]),
+            ("isolate pause join resume", &[Some(2), Some(3)]),
+            ("bump strobe reset bump", &[None; 4]),
+            ("kill pause", &[None; 2]),
+        ] {
+            let lines = names.split(' ').zip(0..).map(|(f, time)| {
+            format!(r#"{{"index":{time},"time":{time},"process":"nemesis","type":"info","f":"{f}"}}"#)
+        });
+            let history = history(&Vec::from_iter(lines).join("\n"));
+            let ends = faults(&history, 9)
+                .into_iter()
+                .map(|fault| Some(fault.last?.time));
+            assert_eq!(Vec::from_iter(ends), expected, "{names}");
+        }
     }
 }

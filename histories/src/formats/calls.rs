@@ -171,6 +171,7 @@ fn to_event(call: &OpRecord, index: u64, kind: Kind) -> Event {
         index,
         time: event_time(time),
         key: call.key.clone(),
+        node: call.extras().node.clone(),
         error: call.extras().error.clone().filter(|_| has_error),
         ..Event::new(process, kind, &call.f, value)
     }

@@ -337,7 +337,11 @@ fn fill_extras(record: &mut OpRecord, fields: &mut RowFields) {
         let extras = record.extras_mut();
         extras.error = statuses.iter().find_map(StatusField::error);
         extras.replayed = statuses.iter().find_map(StatusField::replayed);
-        extras.node = node.as_ref().and_then(Value::as_text).map(str::to_owned);
+        extras.node = match node {
+            Some(Value::Text(name)) => Some(name),
+            Some(Value::Int(number)) => Some(number.to_string()),
+            _ => None,
+        };
         extras.transaction = transaction;
         (extras.statuses, extras.request) = (statuses, request);
     }
