@@ -8,12 +8,15 @@
 //! |---|---|
 //! | `scene`, `timeline` | the operations with their nodes, roles and faults; those of one example |
 //! | `register`, `kinds`, `sentences` | the wrong reads of a register, their kinds, and their words |
+//! | `misses` | the causes for which reads may lack a write |
 //! | `examples` | chooses the example of each kind |
 //! | `durability` | the lost writes that no weaker model excuses |
 //! | `jobs` | the faults that a job has met |
 //! | `lists` | the appends of transactions that were lost or applied twice |
 //! | `objects`, `contradictions` | the sentences about other objects, and about transactions |
 
+#[cfg(test)]
+mod causes_tests;
 mod contradictions;
 mod durability;
 mod examples;
@@ -22,6 +25,7 @@ mod kinds;
 #[cfg(test)]
 mod kinds_tests;
 mod lists;
+mod misses;
 mod objects;
 mod register;
 mod scene;

@@ -17,13 +17,14 @@ use crate::failure::{Failure, FailureKind};
 use crate::trail::Trail;
 use crate::witness::WitnessFields;
 
-const WORST_FIRST: [Anomaly; 9] = [
+const WORST_FIRST: [Anomaly; 10] = [
     Anomaly::LostWrite,
     Anomaly::DivergedReplicas,
     Anomaly::UnwrittenValue,
     Anomaly::FutureValue,
     Anomaly::FailedWrite,
     Anomaly::AppliedTwice,
+    Anomaly::WrongCas,
     Anomaly::StaleReadAtDeposedLeader,
     Anomaly::StaleReadAtFollower,
     Anomaly::StaleRead,

@@ -11,7 +11,7 @@ use crate::weaker_model::add_strongest;
 
 /// Reads operations such as `1.5 n1 write 5`, which takes a millisecond, `1..4 n1 write 5 info` and
 /// `2..3 all kill`. Each has a client of its own.
-fn history(text: &str) -> History {
+pub(super) fn history(text: &str) -> History {
     let mut events = Vec::new();
     for (line, client) in text.split(';').zip(0..) {
         let words = Vec::from_iter(line.split_whitespace());
@@ -55,7 +55,7 @@ fn history(text: &str) -> History {
     History::new(Header::new("register"), numbered.collect())
 }
 
-fn check(history: &History) -> CheckerReport {
+pub(super) fn check(history: &History) -> CheckerReport {
     Checker::Order(Spec::CasRegister)
         .judge(history, None, None, Limits::default())
         .unwrap()
@@ -119,6 +119,16 @@ fn a_kind_is_claimed_only_with_its_proof() {
             "3..6 n3 write 8; 4 n3 read 8; 5 n1 write 9; 5.1 n3 read 8",
         ),
         (&[DivergedReplicas], "5 n3 read 5; 5.1 n1 read 7"),
+        // All nodes may have lost it between the two reads.
+        (&[StaleRead], "5 n1 read 7; 7 n3 read 5"),
+        // The node that has it fails once.
+        (&[StaleRead], "5 n3 read 5; 5 n1 read null fail"),
+        (
+            &[StaleRead],
+            "3 n1 cas [7,5] fail; 5 n1 read 5; 5 n3 read 5",
+        ),
+        (&[WrongCas], "3 n1 cas [5,8]"),
+        (&[LostWrite], "3 n1 read 5; 3.1 n1 cas [5,8]"),
         (
             &[StaleReadAtFollower],
             "4..4.5 all kill; 5 n3 read 5; 5.1 n1 read 7",
@@ -131,9 +141,14 @@ fn a_kind_is_claimed_only_with_its_proof() {
         (&[UnwrittenValue], "4 n1 read 9"),
         (
             &[AppliedTwice],
-            "3..6 n3 write 8; 4 n1 read 8; 5 n1 write 9; 7 n1 read 8",
+            "3..8 n3 write 8; 4 n1 read 8; 5 n1 write 9; 5.1 n1 read 8; 6 n1 write 10; 6.1 n1 read 8; \
+             7 n1 write 11; 7.1 n1 read 8",
         ),
-        // The request was over, so it is more likely that 9 was lost.
+        // A loss of 9 explains these as well.
+        (
+            &[StaleRead],
+            "3..6 n3 write 8; 4 n1 read 8; 5 n1 write 9; 7 n1 read 8; 7 n3 read 8",
+        ),
         (
             &[StaleRead],
             "3 n3 write 8 info; 4 n1 read 8; 5 n1 write 9; 7 n1 read 8",
@@ -152,12 +167,13 @@ fn a_kind_is_claimed_only_with_its_proof() {
 }
 
 #[test]
-fn without_nodes_a_loss_needs_two_late_readers() {
-    let kind = |text| anomalies(text).examples[0].kind.to_string();
-    assert_eq!(kind("1 - write 5; 3 - read null"), "A stale read");
-    assert_eq!(
-        kind("1 - write 5; 3 - read null; 4 - read null"),
-        "A lost write"
+fn without_nodes_late_readers_leave_two_causes() {
+    let found = anomalies("1 - write 5; 3 - read null; 4 - read null");
+    let says = &found.examples[0].says;
+    assert!(says.starts_with("A stale read: "), "{says}");
+    assert!(
+        says.ends_with("may be a replica that is behind, or data loss."),
+        "{says}"
     );
 }
 

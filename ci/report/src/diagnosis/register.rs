@@ -7,6 +7,8 @@ use std::collections::BTreeMap;
 
 use tribunal_histories::{Nil, Operation, Outcome, Value};
 
+use super::scene::is_read;
+
 /// The index of the event by which a write of unknown outcome has taken effect.
 const NEVER: u64 = u64::MAX;
 
@@ -16,9 +18,12 @@ pub struct Register<'a> {
     pub writes: Vec<Write<'a>>,
     /// By invocation. A successful cas is both a read and a write.
     pub reads: Vec<Read<'a>>,
-    failed_writes: BTreeMap<&'a Value, Vec<&'a Operation>>,
+    /// The failed writes of each value: of those that had begun by some event, the last to end.
+    failed_writes: BTreeMap<&'a Value, Vec<(u64, &'a Operation)>>,
     /// The writes of each value: of those that had begun by some event, the last to take effect.
     sources: BTreeMap<&'a Value, RunningMax>,
+    /// The same by the ends of their requests.
+    requests: BTreeMap<&'a Value, RunningMax>,
     /// Of the writes that had taken effect by some event, the last to begin.
     effective: RunningMax,
     acknowledged: RunningMax,
@@ -82,6 +87,15 @@ impl Write<'_> {
         self.shown_by.map_or(NEVER, end_of)
     }
 
+    /// Until this event, a retry may apply it again.
+    fn open_until(&self) -> u64 {
+        if self.is_acknowledged() {
+            end_of(self.operation)
+        } else {
+            NEVER
+        }
+    }
+
     pub fn is_acknowledged(&self) -> bool {
         matches!(self.operation.outcome, Outcome::Ok(_))
     }
@@ -96,6 +110,7 @@ impl<'a> Register<'a> {
             reads: Vec::new(),
             failed_writes: BTreeMap::new(),
             sources: BTreeMap::new(),
+            requests: BTreeMap::new(),
             effective: RunningMax::default(),
             acknowledged: RunningMax::default(),
         };
@@ -140,7 +155,12 @@ impl<'a> Register<'a> {
         }
         if let Some(value) = left.map(meaning_of) {
             if is_refused || operation.outcome == Outcome::Fail {
-                self.failed_writes.entry(value).or_default().push(operation);
+                let failed = self.failed_writes.entry(value).or_default();
+                let last = match failed.last() {
+                    Some(&(_, earlier)) if end_of(earlier) > end_of(operation) => earlier,
+                    _ => operation,
+                };
+                failed.push((operation.invoked, last));
             } else {
                 let shown_by = response.and(Some(operation));
                 self.writes.push(Write {
@@ -162,13 +182,19 @@ impl<'a> Register<'a> {
                 .push((write.operation.invoked, position));
         }
         for (value, entries) in by_value {
+            let by_request = RunningMax::new(entries.clone(), |position| {
+                self.writes[position].open_until()
+            });
+            self.requests.insert(value, by_request);
+
             let index = RunningMax::new(entries, |position| self.writes[position].effective_by());
             self.sources.insert(value, index);
         }
     }
 
     fn date_writes_by_reads(&mut self) {
-        for read in &self.reads {
+        // A cas may have ignored its condition, so it dates nothing.
+        for read in self.reads.iter().filter(|it| is_read(it.operation)) {
             if self.has_one_source(read)
                 && let Some(position) = self.source_position(read)
                 && end_of(read.operation) < self.writes[position].effective_by()
@@ -202,6 +228,13 @@ impl<'a> Register<'a> {
         Some(self.writes[self.source_position(read)?])
     }
 
+    /// Whether a request to write a read's value may have been under way between this event and the read.
+    pub fn has_open_request(&self, read: &Read<'_>, event: u64) -> bool {
+        let of_value = self.requests.get(read.value);
+        let last = of_value.and_then(|it| it.before(end_of(read.operation)));
+        last.is_some_and(|position| self.writes[position].open_until() > event)
+    }
+
     /// Whether a single write, or only the initial value, can explain the value of a read.
     pub fn has_one_source(&self, read: &Read<'_>) -> bool {
         let of_value = self.sources.get(read.value);
@@ -231,8 +264,8 @@ impl<'a> Register<'a> {
     /// The last failed write of a read's value that had begun by the end of the read.
     pub fn failed_source_of(&self, read: &Read<'_>) -> Option<&'a Operation> {
         let failed = self.failed_writes.get(read.value)?;
-        let begun = failed.partition_point(|it| it.invoked < end_of(read.operation));
-        failed[..begun].last().copied()
+        let begun = failed.partition_point(|(invoked, _)| *invoked < end_of(read.operation));
+        Some(failed[..begun].last()?.1)
     }
 
     fn explain_missing_source(&self, read: &Read<'_>) -> Misread<'a> {

@@ -24,9 +24,12 @@ pub struct Scene<'a> {
     healed_by: Vec<u64>,
     /// The nodes that have served an operation, each with `false` if it has refused reads since.
     pub servers: BTreeMap<&'a str, bool>,
+    /// For each of them, the invocation of its last success, and that of its last acknowledged write.
+    last_successes: BTreeMap<&'a str, u64>,
+    last_writes: BTreeMap<&'a str, u64>,
     /// The time at which the last operation other than a read ended.
     pub last_write: u64,
-    ends_at_rest: bool,
+    pub ends_at_rest: bool,
     nil: Nil,
     roles: Roles<'a>,
 }
@@ -56,6 +59,8 @@ impl<'a> Scene<'a> {
             faults,
             ends_at_rest: context.ends_at_rest,
             servers: BTreeMap::new(),
+            last_successes: BTreeMap::new(),
+            last_writes: BTreeMap::new(),
             last_write: 0,
             nil: context.nil.unwrap_or(history.header.nil),
             roles: context.roles,
@@ -90,6 +95,10 @@ impl<'a> Scene<'a> {
                     .and_modify(|serves| *serves = false);
             }
             self.servers.insert(node, true);
+            self.last_successes.insert(node, operation.invoked);
+            if !is_read(operation) {
+                self.last_writes.insert(node, operation.invoked);
+            }
         } else if operation.outcome == Outcome::Fail && is_read(operation) {
             self.servers
                 .entry(node)
@@ -133,6 +142,22 @@ impl<'a> Scene<'a> {
     pub fn node_of(&self, operation: &Operation) -> Option<&'a str> {
         let mut events = operation.completed.into_iter().chain([operation.invoked]);
         events.find_map(|index| self.event(index)?.node.as_deref())
+    }
+
+    /// Whether the nodes that have stopped serving cannot be ahead of this one: it has acknowledged a write
+    /// since.
+    pub fn has_taken_over(&self, node: &str) -> bool {
+        let mut retired = self.servers.iter().filter(|(_, serves)| !**serves);
+        retired.all(|(other, _)| self.last_writes.get(node) > self.last_successes.get(other))
+    }
+
+    /// Whether a fault of another tool may be in place. Only their names say when these end, so a read must
+    /// follow all of them, and the last one must have an end.
+    pub fn may_be_under_fault(&self, read: &Operation) -> bool {
+        let Some(last) = self.faults.last().filter(|it| it.id.is_none()) else {
+            return false;
+        };
+        last.time.is_empty() || self.time_of(read).start < last.time.end
     }
 
     pub fn has_shards(&self, node: &str) -> bool {

@@ -8,7 +8,8 @@ use tribunal_histories::Value;
 use tribunal_nemesis::FaultKind;
 use tribunal_terminal::units::HumanTime;
 
-use super::kinds::{Cause, Fate, Finding};
+use super::CATCH_UP_TIME;
+use super::kinds::{Cause, Fate, Finding, Suspect};
 use super::objects::other_key_hint;
 use super::register::Write;
 use super::scene::{Scene, is_read};
@@ -28,7 +29,7 @@ pub fn describe(scene: &Scene<'_>, finding: &Finding<'_>) -> String {
     let (f, returned) = if is_read(read) {
         ("read", "returned")
     } else {
-        ("cas", "found")
+        ("cas", "succeeded on")
     };
 
     let details = match finding.cause {
@@ -58,7 +59,27 @@ pub fn describe(scene: &Scene<'_>, finding: &Finding<'_>) -> String {
         }
         Cause::Missed(write, fate) => describe_miss(scene, finding, write, fate),
     };
-    format!("{}: {details}.", finding.anomaly)
+    format!(
+        "{}: {details}.{}",
+        finding.anomaly,
+        describe_suspects(finding)
+    )
+}
+
+/// The sentence has a space before it.
+fn describe_suspects(finding: &Finding<'_>) -> String {
+    let value = brief(finding.read.value);
+    let mut causes = Vec::from_iter(finding.suspects.iter().map(|suspect| match suspect {
+        Suspect::Lag => "a replica that is behind".to_owned(),
+        Suspect::IgnoredCondition => "a comparison that is skipped or not atomic".to_owned(),
+        Suspect::Loss => "data loss".to_owned(),
+        Suspect::Repetition => format!("a retry that wrote {value} again"),
+        Suspect::FailedWrite => format!("a write of {value} that only seemed to fail"),
+    }));
+    match causes.pop() {
+        Some(last) => format!(" The cause may be {}, or {last}.", causes.join(", ")),
+        None => String::new(),
+    }
 }
 
 fn describe_miss(scene: &Scene<'_>, finding: &Finding<'_>, write: Write<'_>, fate: Fate) -> String {
@@ -109,11 +130,17 @@ pub fn describe_premise(finding: &Finding<'_>) -> Option<String> {
     let value = brief(finding.read.value);
     Some(match finding.cause {
         Cause::FailedWrite(_) => format!("Every write of {value} to this key until then failed."),
+        Cause::Missed(..) if finding.suspects.contains(&Suspect::FailedWrite) => {
+            format!("Every write of {value} in between failed.")
+        }
         Cause::Missed(..) if *finding.read.value == Value::Null => {
             "No operation cleared the key in between.".to_owned()
         }
         Cause::Missed(..) => format!("No other write of {value} came in between, or was pending."),
-        Cause::NoWrite | Cause::LaterWrite(_) | Cause::OtherReplica(_) => return None,
+        Cause::OtherReplica(_) => {
+            format!("A replica that lags by more than {CATCH_UP_TIME:?} looks the same.")
+        }
+        Cause::NoWrite | Cause::LaterWrite(_) => return None,
     })
 }
 

@@ -44,13 +44,15 @@ fn what_a_read_returned_is_called_stale_only_if_it_was_replaced() {
     let read = alone("read", "null", "5");
     assert_eq!(
         of_register(&[five, seven, read].concat()),
-        "A stale read: key 3 held 7 before the read began, and the read returned 5."
+        "A stale read: key 3 held 7 before the read began, and the read returned 5. The cause may be a \
+         replica that is behind, or data loss."
     );
     // Somebody else may have written meanwhile.
     let open = [(1, "invoke", "write", "9")];
     assert_eq!(
         of_register(&[&five[..], &open, &seven, &read].concat()),
-        "A stale read: key 3 held 7 before the read began, and the read returned 5."
+        "A stale read: key 3 held 7 before the read began, and the read returned 5. The cause may be a \
+         replica that is behind, or data loss."
     );
     assert_eq!(
         of_register(&[&seven[..], &read].concat()),
@@ -68,7 +70,8 @@ fn what_a_read_returned_is_called_stale_only_if_it_was_replaced() {
     let cas = alone("cas", "[5,6]", "[5,6]");
     assert_eq!(
         of_register(&[five, seven, cas].concat()),
-        "A lost write: key 3 held 7 before a cas from 5 began, and the cas took effect."
+        "A cas that should have failed: key 3 held 7 before a cas from 5 began, and the cas took effect. The \
+         cause may be a comparison that is skipped or not atomic, or data loss."
     );
 }
 

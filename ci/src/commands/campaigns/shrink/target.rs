@@ -15,11 +15,12 @@ pub struct Target {
 
 impl Target {
     pub fn of(check: &SavedCheck) -> Option<Target> {
-        // A plain stale read may be any of the other kinds.
+        // These may be any of the other kinds.
+        let vague = [Anomaly::StaleRead.title(), Anomaly::WrongCas.title()];
         let kind = check.worst_anomaly().map(|it| it.kind.clone());
         Some(Target {
             checker: check.checker.clone()?,
-            kind: kind.filter(|it| *it != Anomaly::StaleRead.title()),
+            kind: kind.filter(|it| !vague.contains(it)),
         })
     }
 

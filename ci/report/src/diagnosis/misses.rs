@@ -1,0 +1,389 @@
+//! Decides why reads lack a write. A cause is named only if the history excludes the others.
+//!
+//! | cause | is excluded if |
+//! |---|---|
+//! | a replica is behind | every node lacks the write, or the leader does, or a cas has built on the old value |
+//! | a cas ignores its condition | plain reads miss writes too |
+//! | an old write was applied again | no request to write the old value was open any more |
+//! | a failed write took effect | no write of the old value failed in the meantime |
+//! | the write was lost | a later read returns it |
+
+use std::collections::BTreeSet;
+
+use super::kinds::{Cause, Fate, Finding, Suspect, last_by_node, proof_of};
+use super::register::{Read, Register, Write, end_of};
+use super::scene::{Scene, is_read};
+use crate::anomaly::Anomaly;
+use crate::roles::Role;
+
+/// The number of nodes whose reads an example lists.
+const READERS_SHOWN: usize = 3;
+
+/// A single loss may uncover the value of an open request by chance.
+const REPETITIONS_MIN: usize = 3;
+
+/// Fewer writes may all have been replaced before a lagging read could return them.
+const MISSES_MIN: usize = 3;
+
+/// A write must be missing so many times as long as any that came back, since lags vary.
+const LAG_FACTOR: u64 = 2;
+
+/// The reads that have missed one write.
+pub struct Miss<'r, 'a> {
+    pub register: &'r Register<'a>,
+    pub write: Write<'a>,
+    /// By invocation, and not empty.
+    pub reads: Vec<Read<'a>>,
+    /// The reads that probably returned the write.
+    pub sightings: Vec<Read<'a>>,
+}
+
+/// What a store has been seen to do on any key. It may have done so each time.
+pub struct Habits {
+    /// A missed write has come back.
+    has_stale_reads: bool,
+    /// The longest time in nanoseconds for which every node has lacked such a write.
+    longest_lag: u64,
+    /// Not only a cas has missed a write.
+    has_wrong_reads: bool,
+    has_effective_failures: bool,
+    /// Several writes were missed, and each of several nodes has missed one.
+    has_misses_everywhere: bool,
+    /// Several old values came back, and each had an open request.
+    has_only_repetitions: bool,
+}
+
+impl Habits {
+    pub fn of(scene: &Scene<'_>, misses: &[Miss<'_, '_>], others: &[Finding<'_>]) -> Habits {
+        let mut survived = misses
+            .iter()
+            .filter(|it| it.survival().is_some() && !it.may_be_repetition(&it.reads[0]));
+        let repetitions = misses.iter().filter(|it| it.looks_like_repetition(scene));
+        let readers = BTreeSet::from_iter(
+            misses
+                .iter()
+                .flat_map(|it| &it.reads)
+                .filter_map(|it| scene.node_of(it.operation)),
+        );
+
+        Habits {
+            has_misses_everywhere: misses.len() >= MISSES_MIN
+                && readers.len() >= scene.servers.len().max(2),
+            longest_lag: survived
+                .clone()
+                .map(|it| it.lag_of_all_nodes(scene))
+                .max()
+                .unwrap_or(0),
+            has_stale_reads: survived.next().is_some(),
+            has_wrong_reads: misses
+                .iter()
+                .flat_map(|it| &it.reads)
+                .any(|it| is_read(it.operation)),
+            has_effective_failures: others.iter().any(|it| it.anomaly == Anomaly::FailedWrite),
+            has_only_repetitions: repetitions.count() >= REPETITIONS_MIN
+                && misses.iter().all(|it| it.may_be_repetition(&it.reads[0])),
+        }
+    }
+}
+
+impl<'a> Miss<'_, 'a> {
+    pub fn classify(&self, scene: &Scene<'_>, habits: &Habits) -> Vec<Finding<'a>> {
+        if habits.has_only_repetitions && self.looks_like_repetition(scene) {
+            return vec![self.finding(Anomaly::AppliedTwice, self.reads[0], Fate::Unseen)];
+        }
+
+        let mut findings = Vec::from_iter(self.find_loss(scene, habits));
+        let (stale, fate) = match self.survival() {
+            _ if findings.is_empty() && self.is_gone_in_the_end(scene) => {
+                (self.split_at_last_sighting().1, Fate::GoneInTheEnd)
+            }
+            Some(_) if findings.is_empty() => (&self.reads[..], Fate::Survived),
+            Some(_) => (self.split_at_last_sighting().0, Fate::Survived),
+            None if findings.is_empty() => (&self.reads[..], Fate::Unseen),
+            None => return findings,
+        };
+
+        // The role of the reader is a lead only if the write was there to be read.
+        let has_existed =
+            fate == Fate::Survived || habits.has_stale_reads && !self.sightings.is_empty();
+        for &read in stale {
+            let anomaly = match scene.role_of(read.operation) {
+                _ if !is_read(read.operation) => Anomaly::WrongCas,
+                Some(Role::DeposedLeader) => Anomaly::StaleReadAtDeposedLeader,
+                Some(Role::Follower) if has_existed => Anomaly::StaleReadAtFollower,
+                _ => Anomaly::StaleRead,
+            };
+            if findings.iter().all(|known| known.anomaly != anomaly) {
+                let is_vague = matches!(anomaly, Anomaly::StaleRead | Anomaly::WrongCas);
+                let mut finding = self.finding(anomaly, read, fate);
+                if is_vague && fate != Fate::Survived {
+                    finding.suspects = self.list_suspects(&read, habits);
+                }
+                findings.push(finding);
+            }
+        }
+        findings
+    }
+
+    /// The value with which the key ends at every node in place of this write, if it does.
+    pub fn find_lasting_lack(&self, scene: &Scene<'_>, habits: &Habits) -> Option<Finding<'a>> {
+        if !self.write.is_acknowledged() || !self.is_gone_in_the_end(scene) {
+            return None;
+        }
+
+        let reads = self.split_at_last_sighting().1;
+        let last = reads.last()?;
+        let first = *reads.iter().find(|it| it.value == last.value)?;
+        let mut finding = self.finding(Anomaly::LostWrite, first, Fate::GoneInTheEnd);
+        if !self.has_no_other_source(last, habits) {
+            finding.anomaly = Anomaly::StaleRead;
+            finding.suspects = self.list_suspects(last, habits);
+        }
+
+        let shown = last_by_node(scene, reads).into_iter().take(READERS_SHOWN);
+        finding.evidence.extend(shown.map(|it| it.operation));
+        Some(finding)
+    }
+
+    fn list_suspects(&self, read: &Read<'_>, habits: &Habits) -> Vec<Suspect> {
+        let first = if is_read(read.operation) {
+            Suspect::Lag
+        } else {
+            Suspect::IgnoredCondition
+        };
+        let mut suspects = vec![first, Suspect::Loss];
+        if self.may_be_repetition(read) {
+            suspects.push(Suspect::Repetition);
+        }
+        if self.may_be_failed_write(read, habits) {
+            suspects.push(Suspect::FailedWrite);
+        }
+        suspects
+    }
+
+    fn find_loss(&self, scene: &Scene<'_>, habits: &Habits) -> Option<Finding<'a>> {
+        let reads = self.split_at_last_sighting().1;
+        let last_reads = last_by_node(scene, reads);
+        let mut unexplained = reads
+            .iter()
+            .filter(|read| self.has_no_other_source(read, habits));
+
+        // An earlier read at another node may have been merely stale.
+        let shows_loss = |read: &&Read<'a>| !habits.has_stale_reads || is_at_leader(scene, read);
+        let first = *unexplained
+            .clone()
+            .find(shows_loss)
+            .or(unexplained.clone().next_back())?;
+
+        let (fate, witnesses) =
+            if self.is_gone_in_the_end(scene) && self.is_beyond_lag(scene, &last_reads, habits) {
+                (
+                    Fate::GoneInTheEnd,
+                    [&last_reads, &reads[reads.len() - 1..]].concat(),
+                )
+            } else if !habits.has_wrong_reads {
+                return None;
+            } else if let Some(&cas) = unexplained.find(|it| !is_read(it.operation)) {
+                return Some(self.finding(Anomaly::LostWrite, cas, Fate::Unseen));
+            } else if self.is_gone_until_replaced(scene, &last_reads, habits) {
+                (Fate::Unseen, last_reads)
+            } else {
+                return None;
+            };
+
+        let mut finding = self.finding(Anomaly::LostWrite, first, fate);
+        let shown = witnesses.iter().take(READERS_SHOWN);
+        finding.evidence.extend(shown.map(|it| it.operation));
+        Some(finding)
+    }
+
+    /// Whether a read came after the acknowledgement, and nothing since can have written its value.
+    fn has_no_other_source(&self, read: &Read<'_>, habits: &Habits) -> bool {
+        self.write.is_acknowledged()
+            && end_of(self.write.operation) < read.operation.invoked
+            && !self.may_be_repetition(read)
+            && !self.may_be_failed_write(read, habits)
+    }
+
+    pub fn is_of_last_write(&self) -> bool {
+        let last = self.register.writes.iter().rfind(|it| it.is_acknowledged());
+        last.is_some_and(|it| it.operation.invoked == self.write.operation.invoked)
+    }
+
+    /// Whether the last reads lack it at every node that still serves. Without the names of nodes, all of
+    /// them may have gone to one that is behind.
+    pub fn is_gone_in_the_end(&self, scene: &Scene<'_>) -> bool {
+        let reads = self.split_at_last_sighting().1;
+        let invocation_of_last = |reads: &[Read<'_>]| reads.last().map(|it| it.operation.invoked);
+        if invocation_of_last(reads) != invocation_of_last(&self.register.reads)
+            || !self.is_of_last_write()
+            || scene.node_of(self.write.operation).is_none()
+        {
+            return false;
+        }
+
+        let written = scene.time_of(self.write.operation).end;
+        let rested = reads
+            .iter()
+            .filter(|it| scene.has_rested(it.operation, written));
+        let nodes = BTreeSet::from_iter(rested.filter_map(|it| scene.node_of(it.operation)));
+
+        // The leaders of other shards never answer for this key.
+        let is_final = reads
+            .last()
+            .is_some_and(|it| scene.has_rested(it.operation, scene.last_write));
+        if is_final && nodes.iter().any(|node| scene.has_shards(node)) {
+            return true;
+        }
+        let mut serving = scene.servers.iter().filter(|(_, serves)| **serves);
+        !nodes.is_empty() && serving.all(|(node, _)| nodes.contains(node))
+    }
+
+    /// Whether one of these reads is neither at a node that may be behind a silent one, nor too early.
+    fn is_beyond_lag(&self, scene: &Scene<'_>, last_reads: &[Read<'a>], habits: &Habits) -> bool {
+        let is_current = |read: &Read<'_>| {
+            let node = scene.node_of(read.operation).unwrap_or_default();
+            is_at_leader(scene, read) || scene.has_shards(node) || scene.has_taken_over(node)
+        };
+        scene.ends_at_rest
+            || last_reads.iter().any(|read| {
+                is_current(read) && self.age_at(scene, read) > LAG_FACTOR * habits.longest_lag
+            })
+    }
+
+    /// Whether all nodes lacked the write and lag cannot be the reason, or the one that counts lacked it
+    /// after a fault.
+    fn is_gone_until_replaced(
+        &self,
+        scene: &Scene<'_>,
+        last_reads: &[Read<'a>],
+        habits: &Habits,
+    ) -> bool {
+        if habits.has_stale_reads {
+            return false;
+        }
+
+        let is_everywhere = !last_reads.is_empty()
+            && last_reads.len() == scene.servers.len()
+            && scene.node_of(self.write.operation).is_some();
+        let has_gone_back = last_reads.iter().any(|it| self.has_gone_back(scene, it));
+
+        // Each of these is unlikely for replicas that lag, and two of them are too much.
+        let signs = [
+            is_everywhere && last_reads.len() > 1,
+            has_gone_back,
+            habits.has_misses_everywhere,
+        ];
+        if signs.iter().filter(|it| **it).count() > 1 && !self.is_of_last_write() {
+            return true;
+        }
+
+        let written = scene.time_of(self.write.operation).start;
+        let missed = scene.time_of(self.reads[0].operation).start;
+        (is_everywhere || last_reads.iter().any(|read| is_at_leader(scene, read)))
+            && scene.faults_during(written..missed).next().is_some()
+    }
+
+    /// The time for which every node has lacked the write before it came back.
+    fn lag_of_all_nodes(&self, scene: &Scene<'_>) -> u64 {
+        let last_reads = last_by_node(scene, self.split_at_last_sighting().0);
+        match last_reads.first() {
+            Some(read) if last_reads.len() == scene.servers.len() => self.age_at(scene, read),
+            _ => 0,
+        }
+    }
+
+    fn age_at(&self, scene: &Scene<'_>, read: &Read<'_>) -> u64 {
+        scene
+            .time_of(read.operation)
+            .start
+            .saturating_sub(scene.time_of(self.write.operation).end)
+    }
+
+    /// Unless failed writes are known to take effect, only one in the meantime counts.
+    fn may_be_failed_write(&self, read: &Read<'_>, habits: &Habits) -> bool {
+        let failed = self.register.failed_source_of(read);
+        failed.is_some_and(|it| {
+            habits.has_effective_failures || end_of(it) > self.write.operation.invoked
+        })
+    }
+
+    fn may_be_repetition(&self, read: &Read<'_>) -> bool {
+        self.register
+            .has_open_request(read, self.write.operation.invoked)
+    }
+
+    /// Whether the old value came back while its client still waited, at a node that was not merely behind:
+    /// it leads, or has returned the newer value before.
+    fn looks_like_repetition(&self, scene: &Scene<'_>) -> bool {
+        let read = &self.reads[0];
+        let request_end = self
+            .register
+            .source_of(read)
+            .and_then(|it| it.operation.completed);
+        let was_open = self.register.has_one_source(read)
+            && request_end.is_some_and(|end| end > self.write.effective_by());
+
+        was_open
+            && is_read(read.operation)
+            && self.survival().is_none()
+            && (self.has_gone_back(scene, read) || is_at_leader(scene, read))
+    }
+
+    /// Whether the node of a read had returned the write before.
+    fn has_gone_back(&self, scene: &Scene<'_>, read: &Read<'_>) -> bool {
+        let node = scene.node_of(read.operation);
+        let mut earlier = self
+            .sightings
+            .iter()
+            .filter(|it| end_of(it.operation) < read.operation.invoked);
+        node.is_some() && earlier.any(|it| scene.node_of(it.operation) == node)
+    }
+
+    /// The first read that returned the write after one had missed it.
+    fn survival(&self) -> Option<&Read<'a>> {
+        self.sightings
+            .iter()
+            .find(|it| it.operation.invoked > end_of(self.reads[0].operation))
+    }
+
+    fn split_at_last_sighting(&self) -> (&[Read<'a>], &[Read<'a>]) {
+        let seen = self.sightings.last().map_or(0, |it| it.operation.invoked);
+        let before = self
+            .reads
+            .iter()
+            .take_while(|it| end_of(it.operation) < seen);
+        self.reads.split_at(before.count())
+    }
+
+    fn finding(&self, anomaly: Anomaly, read: Read<'a>, mut fate: Fate) -> Finding<'a> {
+        let mut evidence = vec![read.operation];
+        evidence.extend(proof_of(&self.write, read.operation.invoked));
+        if let Some(source) = self.register.source_of(&read) {
+            evidence.extend(proof_of(&source, self.write.operation.invoked));
+        }
+
+        // The next sighting shows that the write was kept, and else the last one shows until when.
+        let next = self
+            .sightings
+            .iter()
+            .find(|it| it.operation.invoked > read.operation.invoked);
+        evidence.extend(next.or(self.sightings.last()).map(|it| it.operation));
+        if fate == Fate::Survived && next.is_none() {
+            fate = Fate::Unseen;
+        }
+
+        Finding {
+            anomaly,
+            read,
+            cause: Cause::Missed(self.write, fate),
+            evidence,
+            is_plain: self.register.has_one_source(&read),
+            suspects: Vec::new(),
+        }
+    }
+}
+
+fn is_at_leader(scene: &Scene<'_>, read: &Read<'_>) -> bool {
+    scene.role_of(read.operation) == Some(Role::Leader)
+}
