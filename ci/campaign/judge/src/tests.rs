@@ -4,6 +4,7 @@ mod builder;
 mod overload;
 mod thin;
 mod verdict;
+mod wording;
 
 use tribunal_terminal::exit::Conclusion;
 

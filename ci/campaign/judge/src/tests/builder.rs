@@ -70,6 +70,8 @@ pub struct RecordBuilder {
     pub folder: RunFolder,
     /// The history is a write of 1, and then a read that returns this.
     pub value_read: i64,
+    /// The text of the operations that fail.
+    pub error: String,
     is_failing: fn(&Request) -> bool,
     _out: TempDir,
 }
@@ -122,6 +124,7 @@ pub fn run_of(manifest: &str) -> RecordBuilder {
         record,
         live: None,
         value_read: 1,
+        error: "out of order".to_owned(),
         is_failing: |_| false,
         _out: out,
     }
@@ -274,7 +277,7 @@ impl RecordBuilder {
             clients.exposure.record_success(&met, at, at);
             Completion::Ok(Value::Null)
         } else {
-            Completion::Fail("out of order".to_owned())
+            Completion::Fail(self.error.clone())
         };
 
         clients.exposure.record_operation(&met, &completion, at);

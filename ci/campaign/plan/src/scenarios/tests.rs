@@ -1,6 +1,9 @@
 //! Scenarios follow from shape and contract. `tests/schedules.rs` tries them on generated systems.
 
+use proptest::prelude::{Strategy, prop_assert_eq, proptest};
+use proptest::sample::subsequence;
 use serde_json::{Value, json};
+use tribunal_adapter::node_names::with_names;
 use tribunal_nemesis::schedule::{Schedule, TriggerEvent, stream};
 use tribunal_nemesis::{DiskCall, DiskError, FaultKind, FileAction};
 use tribunal_scripts::scenarios::*;
@@ -284,25 +287,6 @@ fn recovery_only_needs_no_command_in_the_manifest() {
     assert!(tests.unwrap().unwrap().shows_recovery_only);
 }
 
-#[test]
-fn the_last_jobs_meet_a_fault_of_the_worker() {
-    let background = ["beat", "worker"]
-        .map(|name| format!("service.{name} = {{ command = ['true'], depends-on = ['db'] }}"));
-    let plan = plan_of(&format!("{SERVICES}\n{}", background.join("\n")), json!({}));
-    let layout = Layout {
-        has_jobs: true,
-        ..plan.layout()
-    };
-
-    let PlannedAttempt {
-        scenario, attempt, ..
-    } = plan_pass(&layout, 1, 0).pop().unwrap();
-    assert_eq!(
-        (scenario, &*layout.services[attempt.service].name),
-        (LAST_JOBS, "worker")
-    );
-}
-
 /// The error for a campaign file with these keys, whose steps begin in line 5.
 fn refusal_of(keys: &str, steps: &[&str]) -> String {
     let folder = tempfile::tempdir().unwrap();
@@ -398,5 +382,69 @@ fn improvised_scripts_differ_by_seed_and_stay_within_the_contract() {
                 );
             }
         });
+    }
+}
+
+/// The faults of each scenario of a queue, with their targets. Services
+/// are called by their positions among `names`, and all but the first work in the background.
+fn faults_of_queue(names: &[&str], has_edges: bool) -> Vec<String> {
+    let queue = names[0];
+    let mut manifest = HEAD.replace("'read', 'write'", "'submit', 'runs'");
+    manifest += &format!(
+        "\nclient.services = ['{queue}']\nservice.{queue} = {{ command = ['true'], ports = [7000] }}"
+    );
+    for name in &names[1..] {
+        manifest +=
+            &format!("\nservice.{name} = {{ command = ['true'], depends-on = ['{queue}'] }}");
+    }
+    let folder = tempfile::tempdir().unwrap();
+    std::fs::write(folder.path().join("system.toml"), manifest).unwrap();
+
+    let callers = if has_edges { names.len() as u8 } else { 0 };
+    let observed = ObservedStart {
+        calls: (2..=callers).map(|node| (node, 1)).collect(),
+        ..ObservedStart::default()
+    };
+    let plan = resolved(json!({ "system": folder.path(), "seed": 1 }))
+        .unwrap()
+        .with_observed(observed);
+    let layout = plan.layout();
+
+    let mut faults = Vec::new();
+    for PlannedAttempt {
+        scenario, attempt, ..
+    } in plan_pass(&layout, 1, 0)
+    {
+        with_names(plan.system.names(), || {
+            let outline = plan.check_steps(&steps_of(&layout, &attempt, 0)).unwrap();
+            for (_, fault) in outline.faults {
+                let mut targets = fault.targets.to_string();
+                for (position, name) in names.iter().enumerate() {
+                    targets = targets.replace(name, &position.to_string());
+                }
+                faults.push(format!("{scenario}: {} {targets}", fault.fault));
+            }
+        });
+    }
+    faults.sort();
+    faults
+}
+
+const SERVICE_NAMES: [&str; 8] = [
+    "worker", "celery", "beat", "sidekiq", "init", "migrate", "consumer", "zeta",
+];
+
+proptest! {
+    #[test]
+    fn services_with_other_names_get_the_same_scenarios(
+        names in subsequence(&SERVICE_NAMES[..], 2..=4).prop_shuffle(),
+        has_edges: bool,
+    ) {
+        let plain = &["aaa", "bbb", "ccc", "ddd"][..names.len()];
+        let faults = faults_of_queue(&names, has_edges);
+        prop_assert_eq!(&faults, &faults_of_queue(plain, has_edges));
+
+        let last = faults.iter().filter(|it| it.starts_with(LAST_JOBS));
+        prop_assert_eq!(last.count(), names.len() - 1);
     }
 }
