@@ -81,11 +81,13 @@ impl StoreClient {
             // The operation itself was never sent.
             Err(why) => return Completion::Fail(format!("no session: {why}")),
         };
+        let mut retry = self.requester.retry_state(false, ticket.is_some());
         if let Some((session, serial)) = ticket {
+            retry = retry.in_session();
             body.insert("session".into(), session.into());
             body.insert("serial".into(), serial.into());
         }
-        let retry = self.requester.retry_state(false, ticket.is_some());
+
         let verdict = self.requester.send(retry, &body, deadline).await;
         if matches!(&verdict, OpOutcome::Info(_)) {
             // The session may have executed this command or not, so the client needs a new one.

@@ -7,7 +7,8 @@
 //! - A read changes nothing, so a read without an answer is a `fail`.
 //! - After a loss, an operation is repeated only with the same ticket. If a repeated cas does not
 //!   match, the outcome is still `info`, because the first attempt may have taken effect in a
-//!   system that does not recognize tickets.
+//!   system that does not recognize tickets. One that has opened a session promises to repeat its
+//!   first response (Raft paper, §8), so there the mismatch is final.
 //! - A redirect, or any other refusal before acceptance, has no effect: the operation may be sent
 //!   to another node, with or without a ticket.
 
@@ -83,6 +84,8 @@ pub struct RetryState {
     redirects_max: u32,
     /// Whether an attempt may have been accepted.
     maybe_accepted: bool,
+    /// Whether every attempt gets the response of the first one that was executed.
+    has_session: bool,
     /// The reason why the latest attempt failed.
     last_error: String,
 }
@@ -96,7 +99,16 @@ impl RetryState {
             redirects_left: redirects_max,
             redirects_max,
             maybe_accepted: false,
+            has_session: false,
             last_error: "not tried".to_owned(),
+        }
+    }
+
+    /// The same for a command with a ticket of a session.
+    pub(super) fn in_session(self) -> RetryState {
+        RetryState {
+            has_session: true,
+            ..self
         }
     }
 
@@ -127,6 +139,9 @@ impl RetryState {
         let why = format!("{why} ({})", code.0);
         match code {
             Code::TEMPORARILY_UNAVAILABLE | Code::ABORT => self.not_accepted(why, leader),
+            code if code.is_about_the_object() && self.has_session => {
+                NextAttempt::End(OpOutcome::Refused(why))
+            }
             // Another attempt would also fail: a cas did not match, or the request is wrong.
             code if code.is_definite() => {
                 self.last_error = why;
@@ -335,5 +350,15 @@ mod tests {
             retried(attempts),
             "ask n2, ask n1, again, ask n1, late: fail"
         );
+    }
+
+    #[test]
+    fn a_session_answers_for_a_lost_attempt_too() {
+        let mut retry = RetryState::new(false, true, 2).in_session();
+        assert_eq!(retry.after(lost()), NextAttempt::AskAgain);
+        assert!(matches!(
+            retry.after(refused(Code::PRECONDITION_FAILED)),
+            NextAttempt::End(OpOutcome::Refused(_))
+        ));
     }
 }
