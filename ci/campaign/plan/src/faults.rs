@@ -36,7 +36,12 @@ const EXTENSIONS_MAX: u32 = 4;
 pub(super) const OPT_IN_KINDS: [FaultKind; 2] = [FaultKind::PowerLoss, FaultKind::Clock];
 
 /// As defaults, these need neither room among the random faults nor an effect.
-const EXTRA_KINDS: [FaultKind; 3] = [FaultKind::PowerLoss, FaultKind::Clock, FaultKind::CrashAt];
+const EXTRA_KINDS: [FaultKind; 4] = [
+    FaultKind::PowerLoss,
+    FaultKind::Clock,
+    FaultKind::CrashAt,
+    FaultKind::SlowDisk,
+];
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct FaultPlan {
@@ -172,9 +177,11 @@ impl FaultPlan {
         self.kinds.0.iter().any(|kind| !self.is_scripted(*kind))
     }
 
-    /// Whether scenarios give a kind its turns. Whoever names `crash-at` wants it at random places, too.
+    /// Whether scenarios give a kind its turns. Whoever names `crash-at` or `slow-disk` wants it at random
+    /// places, too.
     pub fn is_scripted(&self, kind: FaultKind) -> bool {
-        SCRIPTED_KINDS.contains(&kind) || kind == FaultKind::CrashAt && self.is_default
+        SCRIPTED_KINDS.contains(&kind)
+            || matches!(kind, FaultKind::CrashAt | FaultKind::SlowDisk) && self.is_default
     }
 
     /// Zero before the start.

@@ -60,6 +60,9 @@ impl Plan {
 
         if FaultKind::PowerLoss.lacking(&[]).is_none() {
             self.faults.kinds.0.push(FaultKind::PowerLoss);
+            if system.info.capabilities.contains(&Capability::Leader) {
+                self.faults.kinds.0.push(FaultKind::SlowDisk);
+            }
         }
         self.faults.kinds.0.push(FaultKind::CrashAt);
 

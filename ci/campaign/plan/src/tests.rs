@@ -195,8 +195,12 @@ fn a_cluster_gets_the_faults_that_it_can_have() {
         let fields = json!({ "system": "raft", "nodes": nodes, "faults": asked, "net": "proxy" });
         drawn(fields).map(|(plan, _)| plan.faults.kinds.to_string())
     };
-    // The host decides about power losses.
-    let usual = |nodes| faults(nodes, None).unwrap().replace("power-loss,", "");
+    // The host decides about faults on disks.
+    let usual = |nodes| {
+        faults(nodes, None)
+            .unwrap()
+            .replace("power-loss,slow-disk,", "")
+    };
     assert_eq!(usual(3), "kill,pause,partition,crash-at");
     assert_eq!(usual(1), "kill,pause,crash-at");
     assert!(faults(1, Some("kill,partition")).is_err());

@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use rand::RngExt;
-use tribunal_nemesis::FaultKind::{CrashAt, Kill, Partition};
+use tribunal_nemesis::FaultKind::{CrashAt, Kill, Partition, SlowDisk};
 
 use super::{Attempt, Layout, Obstacle, Rank, Scenario, ScriptWriter};
 
@@ -24,6 +24,10 @@ const REPEATS_FOR: Duration = Duration::from_millis(2200);
 const CRASH_WITHIN: &str = "100ms";
 const DOWN_TIME: &str = "150ms";
 
+/// Clients send several writes in the first time. The sync that holds them up outlasts the kills.
+const UNSYNCED_TIME: &str = "80ms";
+const SLOW_SYNC: &str = "300ms";
+
 fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
     let mut clusters = layout.clusters(3)?;
     clusters.retain(|(_, it)| it.leader.is_some() && it.spare_nodes == (it.nodes.len() - 1) / 2);
@@ -31,8 +35,14 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
     let mut attempts = Vec::new();
     for (position, service) in clusters {
         if service.allows_on_all(CrashAt) && service.allows_on_all(Kill) {
-            attempts
-                .push(Attempt::new(Rank::Basic, position, CrashAt, swap).repeated_for(REPEATS_FOR));
+            attempts.push(if service.allows_on_all(SlowDisk) {
+                Attempt {
+                    turns: 4,
+                    ..Attempt::new(Rank::Basic, position, SlowDisk, swap_behind_slow_disk)
+                }
+            } else {
+                Attempt::new(Rank::Basic, position, CrashAt, swap).repeated_for(REPEATS_FOR)
+            });
             if service.allows_on_all(Partition) {
                 attempts.push(
                     Attempt::new(Rank::Basic, position, Kill, bring_back_rival)
@@ -44,11 +54,47 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
     layout.require_any(attempts, Kill)
 }
 
-fn swap(script: &mut ScriptWriter<'_>) {
-    let minority = format!("any {}", script.service().spare_nodes);
+/// Leaves a bare majority. Returns the names of its leader and of the other nodes.
+fn kill_minority(script: &mut ScriptWriter<'_>) -> (String, String) {
     let head = script.name_leader("head");
-    let late = script.name("late", &minority, &[&head]);
+    let late = name_minority(script, "late", &head);
     steps!(script, "kill {late}", "await failover");
+    (head, late)
+}
+
+fn name_minority(script: &mut ScriptWriter<'_>, name: &str, except: &str) -> String {
+    script.name(
+        name,
+        &format!("any {}", script.service().spare_nodes),
+        &[except],
+    )
+}
+
+/// A correct majority acknowledges nothing while one of its nodes waits for a sync.
+fn swap_behind_slow_disk(script: &mut ScriptWriter<'_>) {
+    let (head, late) = kill_minority(script);
+    let shared = if script.turn.is_multiple_of(2) {
+        head
+    } else {
+        script.name("shared", "any", &[&head])
+    };
+    let early = name_minority(script, "early", &shared);
+    steps!(
+        script,
+        "slow-disk {shared} --strength {SLOW_SYNC}",
+        "sleep {UNSYNCED_TIME}",
+        "kill {early}",
+        "heal {shared}",
+        "kill {shared}",
+        "heal {late}",
+        "heal {shared}",
+        "await failover --optional"
+    );
+}
+
+/// On a host without disk faults, only chance makes the shared node the slowest.
+fn swap(script: &mut ScriptWriter<'_>) {
+    let (head, late) = kill_minority(script);
 
     // The leader gets more turns, because only its slowest writes come after those of the others.
     let (shared, output) = if script.turn.is_multiple_of(3) {
@@ -56,7 +102,7 @@ fn swap(script: &mut ScriptWriter<'_>) {
     } else {
         (head, "early-answer")
     };
-    let early = script.name("early", &minority, &[&shared]);
+    let early = name_minority(script, "early", &shared);
     let ordinal = script.rng.random_range(1..=3);
     steps!(
         script,
