@@ -18,6 +18,8 @@ pub fn init(default: LevelFilter) {
     });
     let asked = asked.and_then(|targets| targets.parse().ok());
     let targets = asked.unwrap_or_else(|| Targets::new().with_default(default));
+    // The invariants of a run are checked from these lines of its nodes.
+    let targets = targets.with_target("claim", LevelFilter::INFO);
     let lines = tracing_subscriber::fmt::layer().with_writer(|| EscapedStderr);
     let lines = lines.with_ansi(false);
     let all = tracing_subscriber::registry().with(lines).with(targets);

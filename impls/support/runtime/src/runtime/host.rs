@@ -254,7 +254,7 @@ impl MachineHost {
         }
         self.leads = leads.then(|| (epoch, Instant::now()));
         match led {
-            _ if leads => tracing::info!("became leader of {}", named(epoch)),
+            _ if leads => tracing::info!(target: "claim", "became leader of {}", named(epoch)),
             Some(led) if led < epoch => tracing::info!("stepped down: {} began", named(epoch)),
             _ if is_silence => tracing::info!("stepped down: cannot reach a quorum"),
             _ => tracing::info!("stepped down"),
