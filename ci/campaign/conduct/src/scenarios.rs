@@ -130,7 +130,7 @@ impl<'a> ScenarioRun<'a> {
             self.load.await_end().await;
         }
         if self.journal.len() > 0 && self.load.run().exposure().open_faults().is_empty() {
-            self.check(RANDOM, Depth::Followers).await?;
+            self.check(RANDOM, Depth::EndOfLoad).await?;
         }
         if faults.is_drawn() {
             self.run_make_up_rounds().await?;

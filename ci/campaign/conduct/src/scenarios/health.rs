@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 use tribunal_adapter::BoxFuture;
-use tribunal_cluster::probes::retry_interval;
+use tribunal_cluster::probes::{self, retry_interval};
 use tribunal_cluster::readiness;
 use tribunal_cluster::run_state::RunState;
 use tribunal_cluster::workers::is_refusal;
@@ -40,9 +40,9 @@ const WRITES_WITHIN: Duration = Duration::from_secs(2);
 pub enum Depth {
     /// Takes milliseconds, unless it waits for a test suite.
     Service,
-    /// Waits for followers whose logs show no more entries.
-    Followers,
-    /// Also stops the clients, compares replicas, and asks the user's model.
+    /// Covers what the final reads do not show: writes, and the entries of followers.
+    EndOfLoad,
+    /// Waits for followers too, stops the clients, compares replicas, and asks the user's model.
     BackgroundWork,
 }
 
@@ -99,7 +99,10 @@ impl<'a> Health<'a> {
         let symptom = match depth {
             // Its reads are in the history, so they must come to an end.
             Depth::BackgroundWork => self.check_background_work().await?,
-            Depth::Followers => find_idle_follower(self.load).await,
+            Depth::EndOfLoad => tokio::select! {
+                symptom = self.check_end_of_load() => symptom,
+                () = crash => None,
+            },
             Depth::Service => tokio::select! {
                 checked = self.check_service() => checked.err(),
                 () = crash => None,
@@ -142,6 +145,26 @@ impl<'a> Health<'a> {
             }
             _ => Ok(()),
         }
+    }
+
+    async fn check_end_of_load(&self) -> Option<Symptom> {
+        let run = self.load.run();
+        let can_write = !run.meter().last_responses.does_only_leader_serve()
+            || has_writers_everywhere(self.load);
+        let deadline = Instant::now() + self.load.plan.recovery_limit();
+
+        // If not even a read succeeds, the recovery after the load waits for that.
+        if can_write
+            && !run.entry.has_only_tests()
+            && !run.write_outcomes().last_error.is_empty()
+            && probes::await_answer(run, Instant::now() + BASELINE_WITHIN)
+                .await
+                .is_ok()
+            && let Err(symptom) = await_write(run, deadline).await
+        {
+            return Some(symptom);
+        }
+        find_idle_follower(self.load).await
     }
 
     async fn check_background_work(&self) -> anyhow::Result<Option<Symptom>> {
