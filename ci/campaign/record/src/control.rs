@@ -122,5 +122,5 @@ fn ends_in_outage(course: &Course, nodes: usize) -> bool {
             .is_some_and(|it| !it.missing.is_empty())
         || missed
             .iter()
-            .any(|it| it.why.is_some() && (!it.refused || missed.len() == nodes))
+            .any(|it| it.why.is_some() && missed.len() == nodes)
 }
