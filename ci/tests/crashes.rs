@@ -263,6 +263,7 @@ mod sweeps {
         assert_eq!(crashes(folder.path(), None, &["--kill"]).0, 0);
         let server = folder.path().join("mine/server.py");
         let text = fs::read_to_string(&server).unwrap();
+        let text = text.replace(r#".partition("\0")[0]"#, "");
         fs::write(server, text.replace("journal.truncate(len(whole))", "")).unwrap();
         let (_, report) = crashes(folder.path(), None, &[]);
         let says = report["cases"][0]["says"].as_str().unwrap_or_default();

@@ -3,6 +3,7 @@
 import json
 import os
 import sys
+import time
 
 flaw, here = sys.argv[1], os.path.dirname(__file__)
 nodes, logs, registers = {}, {}, {}
@@ -51,6 +52,7 @@ def perform(node, f, key, value):
     if node == "n3" and flaw == "hangs":
         served += 1
         if served > 5:
+            time.sleep(0.11)
             return {"type": "fail", "error": "the login timed out"}
 
     if f == "send":
