@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use rand::RngExt;
 use rand::seq::SliceRandom;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 use tribunal_nemesis::links::Link;
 use tribunal_nemesis::schedule::{ScheduledFault, Targets, stream};
 use tribunal_nemesis::{Cluster, FILE_KIND_PREFIX, Node};
@@ -14,7 +14,7 @@ use tribunal_record::fault_times::fault_window;
 use tribunal_report::phase::Phase;
 use tribunal_scripts::Step;
 use tribunal_scripts::observations::Goal;
-use tribunal_scripts::player::{NodeOrder, await_leader};
+use tribunal_scripts::player::{NodeOrder, Stage, await_leader};
 use tribunal_scripts::scenarios::{Attempt, FileCall, ScriptWriter, ServiceLayout};
 
 use super::ScenarioRun;
@@ -32,6 +32,13 @@ const CALM_MS: Range<u64> = 60..160;
 const LEADER_WITHIN: Duration = Duration::from_secs(10);
 const FIRST_LEADER_WITHIN: Duration = Duration::from_secs(2);
 
+/// A leader is steady after this part of the time that its system may take to recover. That time covers
+/// several leases.
+const STEADY_PART: u32 = 10;
+
+/// A probe may start a process at each node.
+const PROBE_INTERVAL: Duration = Duration::from_millis(100);
+
 /// A small cluster has its leader so long after a heal, even after a split vote.
 const ELECTION: Duration = Duration::from_secs(2);
 
@@ -47,6 +54,25 @@ const OFFSET_STEP: f64 = 0.618_034;
 
 pub fn first_offset(seed: u64) -> f64 {
     stream(seed, "scenarios/offset").random()
+}
+
+/// Waits until `find` has returned the same leader for some time.
+async fn await_steady<F: Future<Output = Option<Node>>>(
+    find: impl Fn() -> F,
+    time: Duration,
+    is_over: impl Fn() -> bool,
+) {
+    let (mut leader, mut since) = (None, Instant::now());
+    while !is_over() {
+        let found = find().await;
+        if found != leader {
+            (leader, since) = (found, Instant::now());
+        }
+        if leader.is_some() && since.elapsed() >= time {
+            return;
+        }
+        sleep(PROBE_INTERVAL).await;
+    }
 }
 
 impl ScenarioRun<'_> {
@@ -75,10 +101,14 @@ impl ScenarioRun<'_> {
         writer.write()
     }
 
-    /// A cluster that is still recovering from one fault has not promised to survive the next.
+    /// A cluster that is still recovering from one fault has not promised to survive the next. A node that
+    /// was just cut off may claim to lead although its lease has run out, so a leader must also last.
     pub async fn await_leaders(&self) {
+        let recovery = self.load.plan.system.promised_recovery();
         for service in self.layout.services.iter().filter(|it| it.leader.is_some()) {
-            await_leader(self, &service.nodes, LEADER_WITHIN).await;
+            let find = || self.leader_among(&service.nodes);
+            let steady = await_steady(find, recovery / STEADY_PART, || self.is_broken());
+            let _ = timeout(recovery.max(LEADER_WITHIN), steady).await;
         }
     }
 
@@ -249,5 +279,24 @@ impl ScenarioRun<'_> {
             }
         }
         bytes
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_leader_that_is_deposed_after_the_heal_is_not_steady() {
+        let healed = Instant::now();
+        let find = || async move {
+            match healed.elapsed().as_secs() {
+                0..2 => Some(1),
+                2..8 => None,
+                _ => Some(2),
+            }
+        };
+        await_steady(find, Duration::from_secs(4), || false).await;
+        assert_eq!(healed.elapsed().as_secs(), 12);
     }
 }
