@@ -106,9 +106,12 @@ pub fn run(args: &FindingsArgs, format: OutputFormat) -> anyhow::Result<Conclusi
         true => Conclusion::Valid,
         false => overall_verdict(&items),
     };
-    let reason = Some(explain_unknown(&items));
+    let reason = explain_surprises(&items);
     let (time, items) = (began.elapsed(), ItemList { items });
-    let answer = CliOutput::new("findings", verdict, reason, time, items);
+    let mut answer = CliOutput::new("findings", verdict, None, time, items);
+    if verdict != Conclusion::Valid {
+        answer.reason = Some(reason);
+    }
     answer.print(format, |all| show(&all.items))
 }
 
@@ -123,13 +126,21 @@ fn overall_verdict(items: &[FindingResult]) -> Conclusion {
     items.iter().map(one).max().unwrap_or(Conclusion::Valid)
 }
 
-/// A line for each finding without a verdict. A suite shows only this, and not the items.
-fn explain_unknown(items: &[FindingResult]) -> String {
-    let unknown = Observed::Verdict(Conclusion::Unknown);
-    let items = items.iter().filter(|item| item.observed == unknown);
-    let lines = items.map(|item| {
+/// Explains each finding that lacks its expected verdict. A suite shows only this, and not the items.
+fn explain_surprises(items: &[FindingResult]) -> String {
+    let lines = items.iter().filter_map(|item| {
         let why = item.reason.as_deref().unwrap_or("its run gave no reason");
-        format!("{} has no verdict: {why}", item.name)
+        match item.observed {
+            Observed::Verdict(verdict) if verdict == item.expected => None,
+            Observed::Verdict(Conclusion::Unknown) => {
+                Some(format!("{} has no verdict: {why}", item.name))
+            }
+            Observed::Verdict(Conclusion::Invalid) => {
+                Some(format!("{} is invalid: {why}", item.name))
+            }
+            Observed::Verdict(Conclusion::Valid) => Some(format!("{} did not appear", item.name)),
+            Observed::NotInstalled | Observed::NotRun => None,
+        }
     });
     output::joined(lines, "\n")
 }
@@ -228,6 +239,16 @@ mod tests {
         };
 
         let expected = format!("{} has no verdict: the disk is full", failed.name);
-        assert_eq!(explain_unknown(&[failed, missing]), expected);
+        assert_eq!(explain_surprises(&[failed, missing]), expected);
+    }
+
+    #[test]
+    fn a_control_that_fails_says_why() {
+        let control = FindingResult {
+            expected: Conclusion::Valid,
+            reason: Some("a lost write".to_owned()),
+            ..FINDINGS[0].result(Observed::Verdict(Conclusion::Invalid))
+        };
+        assert!(explain_surprises(&[control]).ends_with("is invalid: a lost write"));
     }
 }
