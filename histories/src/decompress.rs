@@ -163,10 +163,18 @@ impl<F: FnMut(&mut [u8]) -> io::Result<usize>> Read for FnReader<F> {
 
 /// Reads the chunks that `next` returns, until it returns `None`.
 pub(crate) fn read_chunks(mut next: impl FnMut() -> io::Result<Option<Vec<u8>>>) -> impl Read {
+    refill_chunks(move |chunk| Ok(next()?.map(|bytes| *chunk = bytes).is_some()))
+}
+
+/// The same for a function that gets the last chunk back, and returns whether it has put another there.
+fn refill_chunks(mut refill: impl FnMut(&mut Vec<u8>) -> io::Result<bool>) -> impl Read {
     let mut chunk = Cursor::new(Vec::new());
     FnReader(move |into: &mut [u8]| {
         while chunk.fill_buf()?.is_empty() {
-            let Some(bytes) = next()? else { break };
+            let mut bytes = std::mem::take(&mut chunk).into_inner();
+            if !refill(&mut bytes)? {
+                break;
+            }
             chunk = Cursor::new(bytes);
         }
         chunk.read(into)
@@ -219,10 +227,10 @@ pub(crate) fn decode_code_page(mut source: impl Read, was_needed: &Cell<bool>) -
     let mut rest = Vec::new();
     // Whether lines end with a carriage return only, as on old Macs. The first chunk decides.
     let mut ends_with_returns = None;
-    read_chunks(move || {
-        let mut bytes = std::mem::take(&mut rest);
-        let held = bytes.len();
+    refill_chunks(move |bytes| {
+        let held = rest.len();
         bytes.resize(held + (1 << 16), 0);
+        bytes[..held].copy_from_slice(&std::mem::take(&mut rest));
         let count = source.read(&mut bytes[held..])?;
         bytes.truncate(held + count);
         let has_returns = || bytes.contains(&b'\r') && !bytes.contains(&b'\n');
@@ -231,6 +239,10 @@ pub(crate) fn decode_code_page(mut source: impl Read, was_needed: &Cell<bool>) -
                 *byte = b'\n';
             }
         }
+        if bytes.is_ascii() {
+            return Ok(!bytes.is_empty());
+        }
+
         let (mut text, mut left) = (Vec::new(), &bytes[..]);
         while let Err(error) = std::str::from_utf8(left) {
             let (good, bad) = left.split_at(error.valid_up_to());
@@ -247,7 +259,8 @@ pub(crate) fn decode_code_page(mut source: impl Read, was_needed: &Cell<bool>) -
             was_needed.set(true);
             left = &bad[1..];
         }
-        Ok((!bytes.is_empty()).then(|| [&text, left].concat()))
+        *bytes = [&text, left].concat();
+        Ok(true)
     })
 }
 

@@ -29,7 +29,8 @@
 //!
 //! Before them, `envelope` removes what a logger put around each line. After them, `ignored` asks
 //! about the fields that are left, unless they are harmless. If a model defines the operations,
-//! `own_operations` replaces the last pass.
+//! `own_operations` replaces the last pass. A long file of registers goes through the same passes
+//! in `batches`, so that `stream` can pack it.
 //!
 //! `../words.txt` has the words that people use. What is missing is filled in where there is one
 //! sensible reading, and [`History::notes`] lists these decisions.
@@ -38,6 +39,7 @@
 //! position: nesting, texts, names and lines have maximum sizes.
 
 mod ambiguity;
+mod batches;
 mod calls;
 pub mod dbcop;
 pub mod edn;
@@ -56,13 +58,13 @@ mod lines;
 mod merge_records;
 pub mod outcome;
 mod own_operations;
-mod packed_jsonl;
 mod pairs;
 pub mod plume;
 pub mod polylin;
 pub mod porcupine_kv;
 mod rows;
 mod source;
+mod stream;
 pub mod table;
 mod times;
 pub mod workload;
@@ -73,9 +75,11 @@ use std::io::{self, BufRead, BufReader, Cursor, Read};
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
+use self::jepsen_edn::{EdnFile, NativeReader};
 pub use self::outcome::Meanings;
 use self::outcome::Vocabulary;
-use self::source::{ByteReader, ParseError};
+use self::rows::RecordReader;
+use self::source::{ByteReader, ParseError, ParseResult};
 use crate::decompress::{self, ByteStream};
 use crate::limits::{ReadOptions, limit};
 use crate::transactions::{TXN, Transactions, TxnOutcome, sessions};
@@ -285,47 +289,97 @@ fn read_with(
     format: Format,
     meanings: Meanings,
 ) -> Result<History, HistoryError> {
-    let has_code_page = Cell::new(false);
-    let source: Box<dyn Read> = match format {
-        Format::Jsonl => Box::new(source),
-        _ => Box::new(decompress::decode_code_page(source, &has_code_page)),
-    };
-    let (source, envelope) =
-        envelope::unwrap(source).map_err(|it| HistoryError::of_io(path, it))?;
+    let decoding = Decoding::default();
     let words = Vocabulary::new(meanings);
-    let history = match format {
-        Format::Jsonl => jsonl::read(BufReader::new(source)),
-        Format::Edn | Format::Knossos => jepsen_edn::read(source, words),
-        Format::Json => {
-            let json = json::JsonReader::new(ByteReader::new(source));
-            import::read(json.keep_numbers(words.meanings.keeps_numbers), words)
-        }
-        Format::Csv => {
-            table::TableReader::new(source, &words).and_then(|table| import::read(table, words))
-        }
-        Format::Dbcop => dbcop::read_sessions(source).map(sessions_history),
-        Format::Plume => plume::read_sessions(BufReader::new(source)).map(sessions_history),
-        Format::EtcdRobustness => etcd_robustness::read(source),
-        Format::PorcupineKv => porcupine_kv::read(source, words),
-        Format::JepsenLog | Format::PorcupineEtcd => {
-            jepsen_log::read(BufReader::new(source), words)
-        }
-        Format::Limo => limo::read(BufReader::new(source)),
-        Format::Polylin => polylin::read(BufReader::new(source)),
-    };
+    let history = decoding
+        .open(source, format, &words)
+        .and_then(|contents| match contents {
+            Contents::Jsonl(source) => jsonl::read(BufReader::new(source)),
+            Contents::NativeEdn(reader) => reader.into_history(),
+            Contents::Records(notation) => import::read(notation, words),
+            Contents::Other(source, read) => read(source, words),
+        });
+
     let mut history = history.map_err(|error| error_in(path, error))?;
-    history.path = Some(path.to_owned());
-    history.notes.extend(envelope);
-    if format == Format::Knossos {
-        // Whatever the file says to others.
-        history.header.nil = Nil::Unknown;
-    }
-    if has_code_page.get() {
-        let note = "not UTF-8, so it was read in a Windows code page; some letters may look wrong, \
-            but that does not change the verdict";
-        history.add_note(note);
-    }
+    decoding.finish(&mut history, path, format);
     Ok(history)
+}
+
+type Text<'a> = Box<dyn Read + 'a>;
+
+/// A file with the reader for its format.
+enum Contents<'a> {
+    Jsonl(Text<'a>),
+    NativeEdn(Box<NativeReader<Text<'a>>>),
+    /// Its fields go through the four passes.
+    Records(Box<dyn RecordReader + 'a>),
+    Other(Text<'a>, fn(Text<'a>, Vocabulary) -> ParseResult<History>),
+}
+
+/// What it took to make plain text of a file.
+#[derive(Default)]
+struct Decoding {
+    has_code_page: Cell<bool>,
+    envelope_note: Cell<Option<String>>,
+}
+
+impl Decoding {
+    fn open<'a>(
+        &'a self,
+        source: impl Read + 'a,
+        format: Format,
+        words: &Vocabulary,
+    ) -> ParseResult<Contents<'a>> {
+        use Contents::{Other, Records};
+
+        let source: Text<'a> = match format {
+            Format::Jsonl => Box::new(source),
+            _ => Box::new(decompress::decode_code_page(source, &self.has_code_page)),
+        };
+        let (text, note) = envelope::unwrap(source)?;
+        self.envelope_note.set(note);
+
+        Ok(match format {
+            Format::Jsonl => Contents::Jsonl(text),
+            Format::Edn | Format::Knossos => match jepsen_edn::open(text, words)? {
+                EdnFile::Native(reader) => Contents::NativeEdn(Box::new(reader)),
+                EdnFile::Foreign(edn) => Records(Box::new(edn)),
+            },
+            Format::Json => {
+                let json = json::JsonReader::new(ByteReader::new(text));
+                Records(Box::new(json.keep_numbers(words.meanings.keeps_numbers)))
+            }
+            Format::Csv => Records(Box::new(table::TableReader::new(text, words)?)),
+            Format::JepsenLog | Format::PorcupineEtcd => Records(Box::new(
+                jepsen_log::LogReader::new(BufReader::new(text), words),
+            )),
+            Format::Dbcop => Other(text, |text, _| {
+                dbcop::read_sessions(text).map(sessions_history)
+            }),
+            Format::Plume => Other(text, |text, _| {
+                plume::read_sessions(BufReader::new(text)).map(sessions_history)
+            }),
+            Format::EtcdRobustness => Other(text, |text, _| etcd_robustness::read(text)),
+            Format::PorcupineKv => Other(text, porcupine_kv::read),
+            Format::Limo => Other(text, |text, _| limo::read(BufReader::new(text))),
+            Format::Polylin => Other(text, |text, _| polylin::read(BufReader::new(text))),
+        })
+    }
+
+    /// Adds what is known about the file itself to its history.
+    fn finish(&self, history: &mut History, path: &Path, format: Format) {
+        history.path = Some(path.to_owned());
+        history.notes.extend(self.envelope_note.take());
+        if format == Format::Knossos {
+            // Whatever the file says to others.
+            history.header.nil = Nil::Unknown;
+        }
+        if self.has_code_page.get() {
+            let note = "not UTF-8, so it was read in a Windows code page; some letters may look wrong, \
+                but that does not change the verdict";
+            history.add_note(note);
+        }
+    }
 }
 
 fn error_in(path: &Path, error: ParseError) -> HistoryError {
@@ -358,10 +412,16 @@ pub(crate) fn read_plume(source: impl BufRead) -> io::Result<Option<Transactions
 
 /// Transactions that say no times, as a history.
 fn sessions_history(all: Transactions) -> History {
+    sessions_excerpt(&all, 0..all.txns.len() as u32)
+}
+
+/// The same for some of them, by their numbers.
+pub(crate) fn sessions_excerpt(all: &Transactions, numbers: impl Iterator<Item = u32>) -> History {
     let mut history = History::new(sessions::header(), Vec::new());
     history.because = Some("its sessions hold transactions".to_owned());
     // No checker finds fault with the line of one: what can be wrong was seen while reading.
-    for (txn, number) in all.txns.iter().zip(0..) {
+    for number in numbers {
+        let txn = &all.txns[number as usize];
         let micros = Value::List(all.micros_of(number).map(|it| all.shown(it)).collect());
         let client = Process::Client(all.clients[txn.process as usize]);
         let is_aborted = txn.fate == TxnOutcome::Aborted;

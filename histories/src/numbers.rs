@@ -54,6 +54,7 @@ impl Value {
     }
 
     /// The digits, if it is a number that [`Value::Int`] cannot hold.
+    #[inline]
     pub fn as_wide_number(&self) -> Option<&str> {
         match self {
             Value::Text(text) => digits_in(text),
@@ -84,6 +85,7 @@ pub(crate) fn from_digits(digits: &str) -> Value {
 }
 
 /// The number in a text with the mark.
+#[inline]
 pub(crate) fn digits_in(text: &str) -> Option<&str> {
     text.strip_prefix(MARK).filter(|digits| is_number(digits))
 }

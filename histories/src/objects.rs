@@ -206,7 +206,12 @@ pub fn signature(f: &str) -> Signature {
 
 /// Short for [`Signature::is_query`].
 pub(crate) fn is_query(f: &str) -> bool {
-    signature(f).is_query
+    // Readers ask several times for each record, and most have one of these names.
+    match f {
+        "read" => true,
+        "write" | "cas" => false,
+        _ => signature(f).is_query,
+    }
 }
 
 /// Translates an operation that is a special case of another one, with the change to its value.

@@ -49,6 +49,10 @@ pub(crate) fn matches(list: &str, what: &str, word: &str) -> bool {
 
 /// A word in small letters, without what parts words.
 pub(crate) fn normalize(word: &str) -> String {
+    if word.bytes().all(|byte| byte.is_ascii_alphanumeric()) {
+        return word.to_ascii_lowercase();
+    }
+
     let all = word.chars().filter(|letter| letter.is_alphanumeric());
     match word.chars().any(char::is_alphanumeric) {
         true => all.flat_map(char::to_lowercase).collect(),

@@ -5,6 +5,7 @@
 //! | [`atoms`] | values as numbers |
 //! | `builder` | collects transactions one by one |
 //! | `fast_reader` | reads them directly from a text, without a history |
+//! | `excerpt` | the events of a few of them, for a report |
 //! | `sessions` | transactions whose order is known only within a session |
 //!
 //! A transaction is an operation [`TXN`] whose value is a list of micro-operations, as in Elle:
@@ -16,6 +17,7 @@
 
 pub mod atoms;
 mod builder;
+mod excerpt;
 mod fast_reader;
 pub(crate) mod sessions;
 

@@ -12,6 +12,8 @@ use crate::numbers;
 
 /// A value in a history: anything that JSON can hold.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+// With a tag of one byte, every move copies unaligned halves, which stalls the readers.
+#[repr(u64)]
 pub enum Value {
     /// Nil: never written, or unknown.
     #[default]
@@ -30,6 +32,7 @@ pub enum Value {
 
 impl Value {
     /// A text, or the digits of a wide number.
+    #[inline]
     pub(crate) fn as_text(&self) -> Option<&str> {
         match self {
             Value::Text(text) => Some(numbers::digits_in(text).unwrap_or(text)),

@@ -9,25 +9,89 @@
 //! as a new process.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BinaryHeap, HashMap};
+use std::collections::{BTreeMap, BinaryHeap};
+
+use rustc_hash::FxHashMap;
 
 use super::fields::OpRecord;
 use super::pairs::argument_of;
-use super::times::{RawTime, event_time};
-use crate::{Event, History, Kind, Process, Value, objects};
+use super::times::event_time;
+use crate::packed::EventParts;
+use crate::{History, Kind, Process, Value, objects};
 
 /// Processes that are a later session of another one.
 pub(super) type SessionMap = BTreeMap<u64, u64>;
 
-/// Adds the events of operations.
-pub(super) fn add_operations(history: &mut History, mut calls: Vec<OpRecord>) -> SessionMap {
-    for call in calls.iter_mut().filter(|it| it.kind == Some(Kind::Fail)) {
-        // What never happened is over, whenever that was known.
-        call.end = call.end.or(call.begin);
+/// All that decides the positions of an operation's events.
+#[derive(Clone, Copy)]
+pub(super) struct CallSpan {
+    pub(super) begin: u64,
+    pub(super) end: Option<u64>,
+    pub(super) client: Option<u64>,
+    outcome: Kind,
+    /// The position of the operation in its file.
+    pub(super) place: u32,
+}
+
+impl CallSpan {
+    pub(super) fn new(call: &OpRecord, place: u32) -> CallSpan {
+        CallSpan {
+            begin: event_time(call.begin),
+            end: call.end.map(|_| event_time(call.end)),
+            client: call.client_number(),
+            outcome: call.kind.unwrap_or(Kind::Ok),
+            place,
+        }
     }
-    calls.sort_by_cached_key(|it| (it.begin, it.end.unwrap_or(RawTime::MAX)));
+
+    pub(super) fn of_all(calls: &[OpRecord]) -> Vec<CallSpan> {
+        Vec::from_iter(
+            calls
+                .iter()
+                .zip(0..)
+                .map(|(call, place)| CallSpan::new(call, place)),
+        )
+    }
+
+    /// Its process, after [`order_calls`].
+    pub(super) fn process(&self) -> u64 {
+        self.client.expect("every call has a process by now")
+    }
+}
+
+/// Adds the events of operations.
+pub(super) fn add_operations(history: &mut History, calls: Vec<OpRecord>) -> SessionMap {
+    let is_lock = |call: &OpRecord| objects::canonical_name(objects::LEASE, &call.f).is_some();
+    let first = calls.iter().min_by_key(|call| call.begin);
+    let mut spans = CallSpan::of_all(&calls);
+    let sessions = order_calls(&mut spans, first.is_some_and(is_lock), history);
+
+    for (place, kind) in order_events(&spans) {
+        let span = &spans[place as usize];
+        let call = &calls[span.place as usize];
+        let index = history.events.len() as u64;
+        let process = Process::Client(span.process());
+        let event = with_event(call, kind, |parts| parts.to_event(index, process));
+        history.push(event, call.place.line);
+    }
+    sessions
+}
+
+/// Sorts calls by their times, and gives each its process. A lock depends on its holder, so with
+/// `has_locks` no client is split into threads.
+pub(super) fn order_calls(
+    calls: &mut [CallSpan],
+    has_locks: bool,
+    history: &mut History,
+) -> SessionMap {
+    for call in calls.iter_mut().filter(|it| it.outcome == Kind::Fail) {
+        // What never happened is over, whenever that was known.
+        call.end = call.end.or(Some(call.begin));
+    }
+    calls.sort_unstable_by_key(|it| (it.begin, it.end.unwrap_or(u64::MAX), it.place));
+
     let mut sessions = SessionMap::new();
-    let [resumed, threads] = begin_sessions(&mut calls, &mut sessions);
+    let [resumed, threads] = begin_sessions(calls, has_locks, &mut sessions);
     history.notes.extend(sessions_note(resumed));
     if threads > 0 {
         history.add_note(
@@ -35,11 +99,7 @@ pub(super) fn add_operations(history: &mut History, mut calls: Vec<OpRecord>) ->
                 such as threads with one name",
         );
     }
-    assign_processes(&mut calls);
-    for (place, kind) in order_events(&calls) {
-        let (call, index) = (&calls[place], history.events.len() as u64);
-        history.push(to_event(call, index, kind), call.place.line);
-    }
+    assign_processes(calls);
     sessions
 }
 
@@ -60,20 +120,17 @@ struct ProcessSessions {
 }
 
 /// Splits processes into sessions. Counts those after an unknown outcome, and those of threads.
-fn begin_sessions(calls: &mut [OpRecord], later: &mut SessionMap) -> [usize; 2] {
-    let most = calls.iter().filter_map(OpRecord::client_number).max();
+fn begin_sessions(calls: &mut [CallSpan], has_locks: bool, later: &mut SessionMap) -> [usize; 2] {
+    let most = calls.iter().filter_map(|call| call.client).max();
     let mut next = most.map_or(0, |most| most.saturating_add(1));
-    // A lock depends on its holder, so its clients are not split into threads.
-    let is_lock = |call: &OpRecord| objects::canonical_name(objects::LEASE, &call.f).is_some();
-    let has_locks = calls.first().is_some_and(is_lock);
-    let mut processes: HashMap<u64, ProcessSessions> = HashMap::new();
+    let mut processes: FxHashMap<u64, ProcessSessions> = FxHashMap::default();
     let mut counts = [0; 2];
     for call in calls {
         let is_open = is_open(call);
-        let Some(Process::Client(process)) = &mut call.client else {
+        let Some(process) = &mut call.client else {
             continue;
         };
-        let (begin, end) = (event_time(call.begin), event_time(call.end.or(call.begin)));
+        let (begin, end) = (call.begin, call.end.unwrap_or(call.begin));
         let sessions = processes.entry(*process).or_default();
         let is_first = sessions.free.is_empty() && sessions.gave_up.is_none();
         let gave_up = sessions.gave_up.is_some_and(|gave_up| gave_up <= begin);
@@ -97,11 +154,11 @@ fn begin_sessions(calls: &mut [OpRecord], later: &mut SessionMap) -> [usize; 2] 
     counts
 }
 
-fn assign_processes(calls: &mut [OpRecord]) {
+fn assign_processes(calls: &mut [CallSpan]) {
     let (mut idle, mut busy, mut next) = (BinaryHeap::new(), BinaryHeap::new(), 0);
     for call in calls.iter_mut().filter(|it| it.client.is_none()) {
         while let Some(&Reverse((end, process))) = busy.peek()
-            && end < call.begin
+            && end < Some(call.begin)
         {
             busy.pop();
             idle.push(Reverse(process));
@@ -109,23 +166,26 @@ fn assign_processes(calls: &mut [OpRecord]) {
         let Reverse(process) = idle.pop().unwrap_or(Reverse(next));
         next = next.max(process + 1);
         busy.extend((!is_open(call)).then_some(Reverse((call.end, process))));
-        call.client = Some(Process::Client(process));
+        call.client = Some(process);
     }
 }
 
-fn order_events(calls: &[OpRecord]) -> Vec<(usize, Kind)> {
+/// The events of ordered calls, each with the position of its call.
+pub(super) fn order_events(calls: &[CallSpan]) -> Vec<(u32, Kind)> {
     let mut ends = Vec::with_capacity(2 * calls.len());
-    for (place, call) in calls.iter().enumerate() {
-        let event = |time, kind| (event_time(time), call.client, place, kind);
+    for (call, place) in calls.iter().zip(0..) {
+        let event = |time, kind| (time, call.process(), place, kind);
         ends.push(event(call.begin, Kind::Invoke));
-        ends.extend(
-            call.end
-                .map(|_| event(call.end, call.kind.unwrap_or(Kind::Ok))),
-        );
+        ends.extend(call.end.map(|end| event(end, call.outcome)));
     }
     ends.sort_unstable();
     let mut ordered = Vec::with_capacity(ends.len());
     for moment in ends.chunk_by(|one, other| one.0 == other.0) {
+        if let [(_, _, place, kind)] = *moment {
+            ordered.push((place, kind));
+            continue;
+        }
+
         let of_processes = moment.chunk_by(|one, other| one.1 == other.1);
         let mut active: Vec<_> = of_processes.collect();
         let mut last = Vec::new();
@@ -155,24 +215,34 @@ fn order_events(calls: &[OpRecord]) -> Vec<(usize, Kind)> {
     ordered
 }
 
-fn is_open(call: &OpRecord) -> bool {
-    call.kind == Some(Kind::Info) || call.end.is_none()
+fn is_open(call: &CallSpan) -> bool {
+    call.outcome == Kind::Info || call.end.is_none()
 }
 
-fn to_event(call: &OpRecord, index: u64, kind: Kind) -> Event {
-    let argument = call.value.as_ref().unwrap_or(&Value::Null);
+/// Passes the invocation or the completion of a call to `take`.
+pub(super) fn with_event<T>(
+    call: &OpRecord,
+    kind: Kind,
+    take: impl FnOnce(&EventParts<'_>) -> T,
+) -> T {
     let (time, value) = match kind {
-        Kind::Invoke => (call.begin, argument_of(&call.f, argument)),
-        _ => (call.end, call.answer.clone().unwrap_or_default()),
+        Kind::Invoke => (
+            call.begin,
+            &argument_of(&call.f, call.value.as_ref().unwrap_or(&Value::Null)),
+        ),
+        _ => (
+            call.end.or(call.begin),
+            call.answer.as_ref().unwrap_or(&Value::Null),
+        ),
     };
-    let process = call.client.expect("every call has a process by now");
     let has_error = matches!(kind, Kind::Fail | Kind::Info);
-    Event {
-        index,
+    take(&EventParts {
         time: event_time(time),
-        key: call.key.clone(),
-        node: call.extras().node.clone(),
-        error: call.extras().error.clone().filter(|_| has_error),
-        ..Event::new(process, kind, &call.f, value)
-    }
+        kind,
+        f: &call.f,
+        key: call.key.as_ref(),
+        value,
+        node: call.extras().node.as_deref(),
+        error: call.extras().error.as_deref().filter(|_| has_error),
+    })
 }

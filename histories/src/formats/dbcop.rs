@@ -45,7 +45,8 @@ pub(super) fn read_sessions(mut source: impl Read) -> ParseResult<Transactions> 
 fn read_json(source: impl Read) -> ParseResult<Transactions> {
     let mut json = JsonReader::new(ByteReader::new(source));
     let whole = json.next_value()?;
-    if let Some((place, expected)) = json.invalid {
+    if let Some(invalid) = json.invalid {
+        let (place, expected) = *invalid;
         return Err(place.expected(expected));
     }
     let expected = "sessions of transactions, such as \

@@ -13,15 +13,15 @@ use std::collections::BTreeMap;
 use std::io::Read;
 
 use self::EdnContainer::{Ended, Row, Unknown, Until};
-use super::rows::{RawField, RawRow, RecordReader, intern_name};
-use super::source::{ByteReader, ParseResult, Position, TEXT_MAX, TOKEN_MAX, utf8};
+use super::rows::{Invalid, RawField, RawRow, RecordReader, intern_name};
+use super::source::{ByteReader, ParseResult, Position, TEXT_MAX, utf8};
 use crate::Value;
 
 pub(super) struct EdnReader<R> {
     source: ByteReader<R>,
     token: Vec<u8>,
     depth: usize,
-    invalid: Option<(Position, String)>,
+    invalid: Option<Invalid>,
     outer: EdnContainer,
     keeps_numbers: bool,
     /// Whether an invocation was read, so that rows of other types are completions.
@@ -70,11 +70,26 @@ impl<R: Read> EdnReader<R> {
         Ok(Some(comment.trim_start_matches(';').trim().to_owned()))
     }
 
+    #[inline(always)]
     pub(super) fn has_ended(&mut self) -> ParseResult<bool> {
         Ok(self.skip_blanks()?.is_none())
     }
 
+    #[inline(always)]
     fn skip_blanks(&mut self) -> ParseResult<Option<u8>> {
+        loop {
+            match self.source.buffered().first() {
+                Some(b' ' | b',') => self.source.skip(1),
+                Some(&byte) if byte > b' ' && byte != b';' && byte != b'#' => {
+                    return Ok(Some(byte));
+                }
+                _ => return self.skip_lines_and_comments(),
+            }
+        }
+    }
+
+    #[inline(never)]
+    fn skip_lines_and_comments(&mut self) -> ParseResult<Option<u8>> {
         loop {
             match self.source.peek()? {
                 Some(b' ' | b'\n' | b'\r' | b'\t' | b',' | b'\x0c' | b'\x0b') => {
@@ -102,20 +117,29 @@ impl<R: Read> EdnReader<R> {
         if self.invalid.is_none() {
             let expected = "nil, true, false, a whole number, a string, a keyword, or a list, \
                             set or map of such";
-            self.invalid = Some((place, format!("{expected}, found {}", found())));
+            self.invalid = Some(Box::new((place, format!("{expected}, found {}", found()))));
         }
     }
 
     /// Reads a name or a number that is part of a value at `place`.
     fn read_token(&mut self, place: Position) -> ParseResult<&str> {
-        let (source, token) = (&mut self.source, &mut self.token);
-        token.clear();
-        source.take_while(token, TOKEN_MAX, "a name or number", is_token_byte)?;
+        let token = self
+            .source
+            .token(&mut self.token, "a name or number", is_token_byte)?;
         utf8(token, place)
     }
 
+    #[inline(always)]
     fn next_value(&mut self) -> ParseResult<Value> {
-        let (first, place) = (self.skip_blanks()?, self.source.place());
+        let first = self.skip_blanks()?;
+        match self.source.read_digits(is_token_byte) {
+            Some(number) => Ok(Value::Int(number)),
+            None => self.read_value(first),
+        }
+    }
+
+    fn read_value(&mut self, first: Option<u8>) -> ParseResult<Value> {
+        let place = self.source.place();
         match first {
             None | Some(b')' | b']' | b'}') => Err(place.expected("a value")),
             Some(b'0'..=b'9') => self.read_number(place),
@@ -132,6 +156,7 @@ impl<R: Read> EdnReader<R> {
                 self.nested(Self::discard)?;
                 self.nested(Self::next_value)
             }
+            Some(_) if self.source.eat_word("nil", is_token_byte) => Ok(Value::Null),
             Some(_) => self.read_symbol(place),
         }
     }
@@ -219,7 +244,8 @@ impl<R: Read> EdnReader<R> {
     }
 
     fn read_list(&mut self, end: u8, begins: Position) -> ParseResult<Vec<Value>> {
-        let mut values = Vec::new();
+        // Most lists are a key with its value, or a step of a transaction.
+        let mut values = Vec::with_capacity(3);
         while self.has_element(end, begins)? {
             values.push(self.next_value()?);
         }
@@ -227,6 +253,7 @@ impl<R: Read> EdnReader<R> {
     }
 
     /// Whether another value follows; otherwise skips `end`.
+    #[inline(always)]
     fn has_element(&mut self, end: u8, Position { line, .. }: Position) -> ParseResult<bool> {
         if self.has_ended()? {
             let expected = format!("the {} of what begins on line {line}", end as char);
@@ -266,7 +293,36 @@ impl<R: Read> EdnReader<R> {
         Ok(())
     }
 
+    /// The number of the next field's name, which is often `probable`. `None` at the end of the row.
+    #[inline]
+    fn read_name(
+        &mut self,
+        names: &mut Vec<String>,
+        probable: usize,
+        row: Position,
+    ) -> ParseResult<Option<usize>> {
+        let name = match self.skip_blanks()? {
+            None => return Err(self.source.expected("the } of an operation")),
+            Some(b':') => {
+                self.source.skip(1);
+                if names
+                    .get(probable)
+                    .is_some_and(|name| self.source.eat_word(name, is_token_byte))
+                {
+                    return Ok(Some(probable));
+                }
+                self.read_token(row)?.as_bytes()
+            }
+            _ if self.source.eat(b'}')? => return Ok(None),
+            _ if self.source.eat(b'"')? => self.read_string(self.source.place())?,
+            // No known field has such a name, so it is read as empty.
+            _ => self.discard().map(|()| b"")?,
+        };
+        Ok(Some(intern_name(names, name, probable)))
+    }
+
     /// Reads the next value as the field with this number.
+    #[inline(always)]
     pub(super) fn read_field(&mut self, name: usize) -> ParseResult<RawField> {
         self.skip_blanks()?;
         Ok(RawField {
@@ -280,6 +336,10 @@ impl<R: Read> EdnReader<R> {
     /// The value of an `:info` or a `:fail` is no answer, so it may be anything, such as an
     /// exception. The invocation has the argument.
     fn drop_odd_answer(&mut self, fields: &mut [RawField], names: &[String]) {
+        if self.has_invocations && fields.iter().all(|field| field.invalid.is_none()) {
+            return;
+        }
+
         let kind = fields.iter().find(|field| names[field.name] == "type");
         match kind.and_then(|field| field.value.as_text()) {
             Some("invoke") => self.has_invocations = true,
@@ -334,21 +394,11 @@ impl<R: Read> RecordReader for EdnReader<R> {
             let shown = "a map such as {:process 0, :type :invoke, :f :read, :value nil}";
             return Err(self.source.expected(shown));
         }
-        loop {
-            let name = match self.skip_blanks()? {
-                None => return Err(self.source.expected("the } of an operation")),
-                _ if self.source.eat(b':')? => self.read_token(place)?.as_bytes(),
-                _ if self.source.eat(b'"')? => self.read_string(self.source.place())?,
-                _ if self.source.eat(b'}')? => {
-                    self.drop_odd_answer(&mut fields, names);
-                    return Ok(Some(RawRow { place, fields }));
-                }
-                // No known field has such a name, so it is read as empty.
-                _ => self.discard().map(|()| b"")?,
-            };
-            let name = intern_name(names, name, fields.len());
+        while let Some(name) = self.read_name(names, fields.len(), place)? {
             fields.push(self.read_field(name)?);
         }
+        self.drop_odd_answer(&mut fields, names);
+        Ok(Some(RawRow { place, fields }))
     }
 
     fn is_at_end(&mut self) -> bool {
@@ -358,8 +408,17 @@ impl<R: Read> RecordReader for EdnReader<R> {
 
 #[inline]
 fn is_token_byte(byte: u8) -> bool {
-    let is_bracket = matches!(byte, b'(' | b')' | b'[' | b']' | b'{' | b'}');
-    !is_bracket && !matches!(byte, b'\t'..=b'\r' | b' ' | b',' | b'"' | b';')
+    const DELIMITERS: &[u8] = b"()[]{}\t\n\x0b\x0c\r ,\";";
+    static IS_PART: [bool; 256] = {
+        let mut table = [true; 256];
+        let mut place = 0;
+        while place < DELIMITERS.len() {
+            table[DELIMITERS[place] as usize] = false;
+            place += 1;
+        }
+        table
+    };
+    IS_PART[usize::from(byte)]
 }
 
 pub(super) fn to_edn(value: &Value) -> String {

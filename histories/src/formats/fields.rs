@@ -5,7 +5,7 @@
 
 mod accounts;
 pub(super) mod jepsen;
-mod keys;
+pub(super) mod keys;
 mod own_values;
 mod record;
 
@@ -20,8 +20,9 @@ use self::RecordPart::{Begin, End, Whole};
 use self::record::{RowField, RowFields};
 pub(super) use self::record::{is_cas, is_transaction, micro_name};
 use super::ambiguity;
-use super::outcome::{Meaning, Meanings, StatusField, StatusKind, Vocabulary};
-use super::rows::{RawField, RawRow};
+use super::batches::{Decisions, EarlierBatches};
+use super::outcome::{AnswerStyle, Meaning, Meanings, StatusField, StatusKind, Vocabulary};
+use super::rows::{Invalid, RawField, RawRow};
 use super::source::{ParseError, ParseResult, Position};
 use super::times::{self, Clock, RawDuration, RawTime};
 use crate::objects::{canonical_name, is_known, is_query};
@@ -31,6 +32,7 @@ use crate::{Kind, Process, Value, synonyms};
 /// What a field is, by the lists of `words.txt`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
+#[repr(u8)]
 pub(super) enum Field {
     Client,
     /// Which end of an operation it is, or how it ended.
@@ -227,6 +229,15 @@ impl OpRecord {
         }
     }
 
+    /// The type of its event, unless it is a client's whole operation.
+    pub(super) fn event_kind(&self) -> Kind {
+        match self.part {
+            Begin => Kind::Invoke,
+            _ if self.is_nemesis() => self.kind.unwrap_or(Kind::Info),
+            _ => self.kind.unwrap_or(Kind::Ok),
+        }
+    }
+
     pub(super) fn client_number(&self) -> Option<u64> {
         match self.client {
             Some(Process::Client(number)) => Some(number),
@@ -249,11 +260,17 @@ impl OpRecord {
 pub(super) struct RecordSet {
     /// What each field is, by its number.
     kinds: Vec<Field>,
+    /// Whether a field has a name that [Jepsen's suites use in their own way](jepsen::is_suites_own).
+    has_suites_fields: bool,
     pub(super) words: Vocabulary,
     pub(super) records: Vec<OpRecord>,
     /// The numbers of clients that have names.
     pub(super) clients: HashMap<String, u64>,
     pub(super) clock: Clock,
+    pub(super) style: AnswerStyle,
+    pub(super) decisions: Decisions,
+    /// Set if `records` is only one batch of the file.
+    pub(super) earlier: Option<EarlierBatches>,
     /// Records that are no operations, and what was expected of the first.
     others: usize,
     other: Option<ParseError>,
@@ -303,7 +320,7 @@ struct SortedRow<'a> {
     /// All fields except the client and the type.
     fields: RowFields<'a>,
     /// The first field that needs a value and has none, with what was expected there.
-    invalid: Option<(Position, String)>,
+    invalid: Option<Invalid>,
 }
 
 impl SortedRow<'_> {
@@ -325,7 +342,7 @@ impl SortedRow<'_> {
 
 /// Takes the fields that few records have.
 fn fill_extras(record: &mut OpRecord, fields: &mut RowFields) {
-    if fields.take(Field::Final) == Some(Value::Bool(true)) {
+    if let Some(Value::Bool(true)) = fields.take(Field::Final) {
         record.extras_mut().is_final = true;
     }
 
@@ -353,8 +370,8 @@ fn may_hold_nan(role: Field, meanings: &Meanings) -> bool {
 }
 
 /// The error for a row that does not name its operation.
-fn unnamed_error(place: Position, fields: RowFields) -> ParseError {
-    let question = ambiguity::ask_for_function(place, &fields.into_ignored()).err();
+fn unnamed_error(place: Position, mut fields: RowFields) -> ParseError {
+    let question = ambiguity::ask_for_function(place, &fields.take_ignored()).err();
     question.unwrap_or(missing_function(place))
 }
 
@@ -389,19 +406,24 @@ impl RecordSet {
     }
 
     /// Reads a row, whose fields have these names.
-    pub(super) fn add_row(&mut self, row: RawRow, names: &[String]) -> ParseResult<()> {
+    pub(super) fn add_row(&mut self, raw: RawRow, names: &[String]) -> ParseResult<()> {
         let meanings = self.words.meanings.clone();
         self.classify_new_fields(names, &meanings);
 
-        let mut row = self.sort_fields(row, names, &meanings)?;
-        if let Some((place, expected)) = row.invalid.take()
+        let mut row = SortedRow {
+            place: raw.place,
+            ..SortedRow::default()
+        };
+        self.sort_fields(raw, &mut row, names, &meanings)?;
+        if let Some(invalid) = row.invalid.take()
             && !row.is_nemesis()
         {
+            let (place, expected) = *invalid;
             return Err(place.expected(expected));
         }
 
         self.is_indexed |= row.fields.has(Field::Index);
-        self.add_record(row)
+        self.add_record(&mut row)
     }
 
     /// Finds the role of each field that no earlier row had.
@@ -409,31 +431,32 @@ impl RecordSet {
         let paired = |name: &String| synonyms::meaning("paired", &normalize(name));
         let are_paired = || names.iter().any(|name| paired(name) == Some("start"));
         for name in &names[self.kinds.len()..] {
-            self.kinds.push(match (meanings.field(name), paired(name)) {
+            let role = match (meanings.field(name), paired(name)) {
                 (None, Some("start")) => Field::Start,
                 (None, Some(_)) if are_paired() => Field::End,
                 _ => meanings.role(name).unwrap_or(Field::Unknown),
-            });
+            };
+            self.kinds.push(role);
+            self.has_suites_fields |= jepsen::is_suites_own(name, role);
         }
     }
 
     /// Sorts the fields of a row by their roles, and parses its client and its type.
     fn sort_fields<'a>(
         &mut self,
-        raw: RawRow,
+        mut raw: RawRow,
+        row: &mut SortedRow<'a>,
         names: &'a [String],
         meanings: &'a Meanings,
-    ) -> ParseResult<SortedRow<'a>> {
+    ) -> ParseResult<()> {
         self.is_jepsens = self.is_jepsens || jepsen::type_of(&raw, names) == Some("invoke");
-        let is_jepsens_completion = self.is_jepsens && jepsen::is_completion(&raw, names);
+        let is_jepsens_completion =
+            self.is_jepsens && self.has_suites_fields && jepsen::is_completion(&raw, names);
 
-        let mut row = SortedRow {
-            place: raw.place,
-            ..SortedRow::default()
-        };
+        row.fields.fields = Vec::with_capacity(raw.fields.len());
         row.fields.meanings = Some(meanings);
 
-        for mut field in raw.fields {
+        for field in &mut raw.fields {
             let name = &*names[field.name];
             let role = self.kinds[field.name];
             if field.value.is_nan() && !may_hold_nan(role, meanings) {
@@ -445,42 +468,44 @@ impl RecordSet {
                 && jepsen::is_suites_own(name, role)
                 && meanings.field(name).is_none()
             {
-                row.fields.add(Field::Unknown, name, field.value);
+                row.fields
+                    .add(Field::Unknown, name, std::mem::take(&mut field.value));
                 continue;
             }
 
             if role.is_strict() && row.invalid.is_none() {
                 row.invalid = field.invalid.take();
             }
-            self.add_field(&mut row, name, field, meanings)?;
+            self.add_field(row, name, field, meanings)?;
         }
-        Ok(row)
+        Ok(())
     }
 
     fn add_field<'a>(
         &mut self,
         row: &mut SortedRow<'a>,
         name: &'a str,
-        field: RawField,
+        field: &mut RawField,
         meanings: &'a Meanings,
     ) -> ParseResult<()> {
         let role = self.kinds[field.name];
+        let (place, value) = (field.place, std::mem::take(&mut field.value));
         match role {
             Field::Client if row.client.is_none() || name == "process" => {
-                let parsed = self.parse_client(field.place, field.value, name)?;
+                let parsed = self.parse_client(place, value, name)?;
                 row.client = parsed.or(row.client);
                 self.client_field.get_or_insert_with(|| name.to_owned());
             }
-            Field::Type => self.add_type_field(row, name, field)?,
+            Field::Type => self.add_type_field(row, name, place, value)?,
             // The unit may be in what it was said to be.
             Field::Duration => {
                 let name = meanings.field(name).unwrap_or(name);
-                row.fields.add(role, name, field.value);
+                row.fields.add(role, name, value);
             }
-            Field::Unknown => row.fields.add_unknown(name.into(), field.value),
+            Field::Unknown => row.fields.add_unknown(name.into(), value),
             Field::Instant => {
-                row.fields.add(Field::Start, name, field.value.clone());
-                row.fields.add(Field::End, name, field.value);
+                row.fields.add(Field::Start, name, value.clone());
+                row.fields.add(Field::End, name, value);
             }
             Field::Request | Field::Result if meanings.field(name).is_none() => {
                 let first = match role {
@@ -488,9 +513,9 @@ impl RecordSet {
                     _ => &mut self.result,
                 };
                 first.get_or_insert_with(|| name.to_owned());
-                row.fields.add(role, name, field.value);
+                row.fields.add(role, name, value);
             }
-            _ => row.fields.add(role, name, field.value),
+            _ => row.fields.add(role, name, value),
         }
         Ok(())
     }
@@ -499,29 +524,30 @@ impl RecordSet {
         &mut self,
         row: &mut SortedRow<'a>,
         name: &'a str,
-        field: RawField,
+        place: Position,
+        value: Value,
     ) -> ParseResult<()> {
         // Only Jepsen's own name replaces a type that the row already has.
         if name != "type" && !row.typed.is_empty() {
-            row.fields.add(Field::Unknown, name, field.value);
+            row.fields.add(Field::Unknown, name, value);
             return Ok(());
         }
 
-        match field.value {
+        match value {
             Value::Null => {}
-            Value::Text(word) => row.typed = self.parse_type(field.place, word),
+            Value::Text(word) => row.typed = self.parse_type(place, word),
             // As Porcupine has it for events.
             Value::Int(0) if name == "Kind" => row.typed.part = Some(Begin),
             Value::Int(1) if name == "Kind" => row.typed.part = Some(End),
             // It may be the operation, by its number.
-            Value::Int(_) | Value::Bool(_) => row.fields.add(Field::Op, name, field.value),
-            _ => return Err(field.place.expected("a type: invoke, ok, fail or info")),
+            Value::Int(_) | Value::Bool(_) => row.fields.add(Field::Op, name, value),
+            _ => return Err(place.expected("a type: invoke, ok, fail or info")),
         }
         Ok(())
     }
 
     /// Makes a record of a row, and keeps it if it is an operation.
-    fn add_record(&mut self, mut row: SortedRow) -> ParseResult<()> {
+    fn add_record(&mut self, row: &mut SortedRow) -> ParseResult<()> {
         let op_field = row.fields.get(Field::Op);
         let has_op_field = op_field.is_some_and(|field| field.value != Value::Null);
         let f = self.operation_name(&mut row.fields, &mut row.typed, row.place);
@@ -559,23 +585,24 @@ impl RecordSet {
             // TiPocket ends its files with a `dump`.
             let is_clients = record.client_number().is_some() && record.f != "dump";
             let is_operation = is_known(&record.f) || is_clients && has_op_field;
-            return self.reject_row(untimed_error(row.place, row.fields), is_operation);
+            return self.reject_row(
+                untimed_error(row.place, std::mem::take(&mut row.fields)),
+                is_operation,
+            );
         }
 
         // A completion needs no name: its client's invocation has one.
         let is_named = !record.f.is_empty() || record.part == End && record.client.is_some();
         if !is_named {
             let is_operation = record.client.is_some();
-            return self.reject_row(unnamed_error(row.place, row.fields), is_operation);
+            return self.reject_row(
+                unnamed_error(row.place, std::mem::take(&mut row.fields)),
+                is_operation,
+            );
         }
 
-        self.keep_record(record, row.fields)
-    }
-
-    fn keep_record(&mut self, mut record: OpRecord, mut fields: RowFields) -> ParseResult<()> {
-        self.fill_times(&mut record, &mut fields)?;
-
-        let ignored = fields.into_ignored();
+        self.fill_times(&mut record, &mut row.fields)?;
+        let ignored = row.fields.take_ignored();
         if !ignored.is_empty() && !record.is_nemesis() {
             record.extras_mut().ignored = ignored;
         }
@@ -600,9 +627,12 @@ impl RecordSet {
         value: Value,
         field: &str,
     ) -> ParseResult<Option<Process>> {
+        if let Some(number) = value.as_u64() {
+            return Ok(Some(Process::Client(number)));
+        }
+
         let digits = value.as_wide_number().map(Value::from);
         Ok(match digits.unwrap_or(value) {
-            Value::Int(number) if number >= 0 => Some(Process::Client(number as u64)),
             // Those of ours are above what values hold.
             Value::Text(name) => Some(match name.parse() {
                 _ if synonyms::matches("nemesis", "client", &name) => Process::Nemesis,
@@ -621,6 +651,7 @@ impl RecordSet {
     fn parse_type(&mut self, place: Position, word: String) -> TypeField {
         let end = match &*word {
             jepsens @ ("invoke" | "ok") => Some(jepsens),
+            "fail" | "info" => None,
             _ if self.words.user_outcome(&word).is_some() => None,
             _ => synonyms::meaning("end", &normalize(&word)),
         };
@@ -820,7 +851,10 @@ impl RecordSet {
             return Err(error);
         }
         accounts::fill_balances(&mut self.records);
-        keys::split_tuples(&mut self.records);
+        self.decisions.is_jepsens = self.is_jepsens;
+        if !self.decisions.has_tuples {
+            self.decisions.has_tuples = keys::split_tuples(&mut self.records);
+        }
         jepsen::unwrap_echoes(&mut self.records);
         Ok(match self.others {
             0 => vec![],

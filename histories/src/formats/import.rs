@@ -4,8 +4,9 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
-use super::calls::{self, SessionMap};
-use super::fields::RecordPart::Begin;
+use rustc_hash::FxHashMap;
+
+use super::calls::{self, CallSpan, SessionMap};
 use super::fields::{FIRST_NAMED, OpRecord, RecordSet};
 use super::outcome::{self, Vocabulary};
 use super::rows::{RecordReader, RowReader};
@@ -24,29 +25,48 @@ pub(super) fn read(notation: impl RecordReader, words: Vocabulary) -> ParseResul
     let mut rows = RowReader::new(notation);
     let mut parsed = RecordSet::new(words);
     let mut truncated = None;
-    loop {
-        match rows.next() {
-            Ok(Some(row)) => parsed.add_row(row, &rows.names)?,
-            Ok(None) => break,
-            // Whoever wrote it was killed: the rest is whole.
-            Err(ParseError::At(place, _))
-                if !parsed.records.is_empty() && rows.notation.is_at_end() =>
-            {
-                truncated = Some(Truncated {
-                    line: place.line,
-                    bytes: place.column - 1,
-                });
-                break;
-            }
-            Err(fault) => return Err(fault),
-        }
-    }
-    let unused = parsed.words.unused_note(&rows.names);
+    while add_next_row(&mut rows, &mut parsed, &mut truncated)? {}
+
+    let notes = notes_on_rows(&rows, &parsed.words);
     let mut history = build_history(parsed)?;
     history.truncated = truncated;
-    history.notes.extend(unused);
-    history.notes.extend(rows.notation.note());
+    history.notes.extend(notes);
     Ok(history)
+}
+
+/// Returns false at the end of the file. A last row that is cut off is noted in `truncated`.
+pub(super) fn add_next_row(
+    rows: &mut RowReader<impl RecordReader>,
+    parsed: &mut RecordSet,
+    truncated: &mut Option<Truncated>,
+) -> ParseResult<bool> {
+    match rows.next() {
+        Ok(Some(row)) => parsed.add_row(row, &rows.names).map(|()| true),
+        Ok(None) => Ok(false),
+        // Whoever wrote it was killed: the rest is whole.
+        Err(ParseError::At(place, _))
+            if !parsed.records.is_empty() && rows.notation.is_at_end() =>
+        {
+            *truncated = Some(Truncated {
+                line: place.line,
+                bytes: place.column - 1,
+            });
+            Ok(false)
+        }
+        Err(fault) => Err(fault),
+    }
+}
+
+pub(super) fn notes_on_rows(
+    rows: &RowReader<impl RecordReader>,
+    words: &Vocabulary,
+) -> Vec<String> {
+    Vec::from_iter(
+        words
+            .unused_note(&rows.names)
+            .into_iter()
+            .chain(rows.notation.note()),
+    )
 }
 
 /// Makes a history of what all rows say.
@@ -101,7 +121,10 @@ pub(super) fn build_history(mut parsed: RecordSet) -> ParseResult<History> {
 
 /// Looks for lines that were collected twice, and for times that order too little.
 fn check_times(records: &mut Vec<OpRecord>, parsed: &RecordSet, history: &mut History) {
-    let (meanings, coarseness) = (&parsed.words.meanings, times::coarseness(records));
+    let (meanings, coarseness) = (
+        &parsed.words.meanings,
+        times::coarseness(&mut CallSpan::of_all(records)),
+    );
     let mut seen = HashSet::new();
     let is_repeat = records.iter().map(|it| {
         let data = (&it.f, &it.key, &it.value, &it.answer, &it.extras().request);
@@ -123,6 +146,15 @@ fn check_times(records: &mut Vec<OpRecord>, parsed: &RecordSet, history: &mut Hi
         question.if_valid = coarseness.is_some().then_some(false);
         history.questions.push(question);
     }
+    note_coarseness(coarseness, parsed, history);
+}
+
+/// Takes the result of [`times::coarseness`].
+pub(super) fn note_coarseness(
+    coarseness: Option<(String, bool)>,
+    parsed: &RecordSet,
+    history: &mut History,
+) {
     match coarseness {
         None => return,
         Some((how, false)) => history.warnings.push(how),
@@ -134,7 +166,7 @@ fn check_times(records: &mut Vec<OpRecord>, parsed: &RecordSet, history: &mut Hi
     }
     // Events have one order, so the order within each client also orders those of different clients.
     if let Some(name) = &parsed.client_field
-        && meanings.field(name) != Some("session")
+        && parsed.words.meanings.field(name) != Some("session")
     {
         let topic = "whether operations with equal times took turns in the order of each client (session), \
                      or may have had any order (none)";
@@ -171,45 +203,65 @@ fn add_timed(
     Ok(sessions)
 }
 
-/// Adds the ends of operations as they stand in the file. A client that goes on after an operation
-/// of unknown outcome begins a new session: the operation may still take effect.
+/// Adds the ends of operations as they stand in the file.
 fn add_events(history: &mut History, records: Vec<OpRecord>) -> SessionMap {
-    let numbers = records.iter().filter_map(OpRecord::client_number);
-    let mut next = numbers.max().map_or(0, |most| most.saturating_add(1));
-    // Under which number a client goes on, and whether it is to get another.
-    let mut current: HashMap<u64, (u64, bool)> = HashMap::new();
-    let mut sessions = SessionMap::new();
+    let mut sessions = Sessions::new(records.iter().filter_map(OpRecord::client_number));
     for record in records {
         let line = record.place.line;
         let mut event = to_event(record);
-        if let Process::Client(client) = event.process {
-            let session = current.entry(client).or_insert((client, false));
-            if event.kind == Kind::Invoke && session.1 {
-                *session = (next, false);
-                sessions.insert(next, client);
-                next = next.saturating_add(1);
-            }
-            session.1 |= event.kind == Kind::Info;
-            event.process = Process::Client(session.0);
+        if let Process::Client(client) = &mut event.process {
+            *client = sessions.process_of(*client, event.kind);
         }
         event.index = history.events.len() as u64;
         history.push(event, line);
     }
-    history.notes.extend(calls::sessions_note(sessions.len()));
-    sessions
+    sessions.finish(history)
 }
 
-fn to_event(record: OpRecord) -> Event {
+/// A client that goes on after an operation of unknown outcome begins a new session: the operation may
+/// still take effect.
+pub(super) struct Sessions {
+    next: u64,
+    /// Under which number a client goes on, and whether it is to get another.
+    current: FxHashMap<u64, (u64, bool)>,
+    later: SessionMap,
+}
+
+impl Sessions {
+    pub(super) fn new(clients: impl Iterator<Item = u64>) -> Sessions {
+        Sessions {
+            next: clients.max().map_or(0, |most| most.saturating_add(1)),
+            current: FxHashMap::default(),
+            later: SessionMap::new(),
+        }
+    }
+
+    /// The process of a client's next event.
+    pub(super) fn process_of(&mut self, client: u64, kind: Kind) -> u64 {
+        let (process, is_over) = self.current.entry(client).or_insert((client, false));
+        if kind == Kind::Invoke && *is_over {
+            (*process, *is_over) = (self.next, false);
+            self.later.insert(self.next, client);
+            self.next = self.next.saturating_add(1);
+        }
+        *is_over |= kind == Kind::Info;
+        *process
+    }
+
+    pub(super) fn finish(self, history: &mut History) -> SessionMap {
+        history.notes.extend(calls::sessions_note(self.later.len()));
+        self.later
+    }
+}
+
+pub(super) fn to_event(record: OpRecord) -> Event {
+    let kind = record.event_kind();
     let extras = record.extras.unwrap_or_default();
     Event {
         index: 0,
         time: event_time(record.begin),
         process: record.client.unwrap_or(Process::Client(0)),
-        kind: match record.part {
-            Begin => Kind::Invoke,
-            _ if record.client == Some(Process::Nemesis) => record.kind.unwrap_or(Kind::Info),
-            _ => record.kind.unwrap_or(Kind::Ok),
-        },
+        kind,
         f: record.f,
         key: record.key,
         value: record.value.unwrap_or_default(),
@@ -221,7 +273,11 @@ fn to_event(record: OpRecord) -> Event {
 
 /// Keeps what clients are called. Each with a name gets a small number, where none has a number of
 /// its own.
-fn number_names(history: &mut History, names: &HashMap<String, u64>, sessions: &SessionMap) {
+pub(super) fn number_names(
+    history: &mut History,
+    names: &HashMap<String, u64>,
+    sessions: &SessionMap,
+) {
     let named: BTreeMap<u64, String> = names.iter().map(|(name, at)| (*at, name.clone())).collect();
     let has_number = |event: &Event| matches!(event.process, Process::Client(..FIRST_NAMED));
     let has_numbers = history.events.iter().any(has_number);

@@ -10,7 +10,7 @@ use std::io::{self, Read, Write};
 use serde::{Deserialize, Serialize};
 
 use super::edn::{EdnReader, quote, to_edn, to_keyword, to_vector};
-use super::import;
+
 use super::outcome::Vocabulary;
 use super::rows::{RawRow, RowReader};
 use super::source::{ByteReader, ParseResult, Position};
@@ -23,27 +23,59 @@ struct HeaderComment {
     tuples: bool,
 }
 
-pub(super) fn read(source: impl Read, words: Vocabulary) -> ParseResult<History> {
-    let mut edn = EdnReader::new(ByteReader::new(source));
-    match edn.first_comment()? {
-        Some(comment) if comment.starts_with("{\"format\"") => {
-            read_native(&comment, RowReader::new(edn.keep_numbers(true)))
-        }
-        _ => import::read(edn.keep_numbers(words.meanings.keeps_numbers), words),
-    }
+pub(super) enum EdnFile<R> {
+    /// Tribunal has written it.
+    Native(NativeReader<R>),
+    Foreign(EdnReader<R>),
 }
 
-fn read_native(comment: &str, mut rows: RowReader<EdnReader<impl Read>>) -> ParseResult<History> {
+pub(super) fn open<R: Read>(source: R, words: &Vocabulary) -> ParseResult<EdnFile<R>> {
+    let mut edn = EdnReader::new(ByteReader::new(source));
+    let Some(comment) = edn
+        .first_comment()?
+        .filter(|it| it.starts_with("{\"format\""))
+    else {
+        return Ok(EdnFile::Foreign(
+            edn.keep_numbers(words.meanings.keeps_numbers),
+        ));
+    };
+
     let refuse = |expected: String| Position::of_line(1).expected(expected);
-    let comment: HeaderComment = serde_json::from_str(comment)
+    let HeaderComment { header, tuples } = serde_json::from_str(&comment)
         .map_err(|error| refuse(format!("a header in the comment: {error}")))?;
-    let checked = comment.header.validate();
-    checked.map_err(|(_, expected)| refuse(expected))?;
-    let mut history = History::new(comment.header, Vec::new());
-    while let Some(row) = rows.next()? {
+    header
+        .validate()
+        .map_err(|(_, expected)| refuse(expected))?;
+    Ok(EdnFile::Native(NativeReader {
+        header,
+        tuples,
+        rows: RowReader::new(edn.keep_numbers(true)),
+    }))
+}
+
+pub(super) struct NativeReader<R> {
+    pub(super) header: Header,
+    tuples: bool,
+    rows: RowReader<EdnReader<R>>,
+}
+
+impl<R: Read> NativeReader<R> {
+    pub(super) fn into_history(mut self) -> ParseResult<History> {
+        let mut history = History::new(self.header.clone(), Vec::new());
+        while let Some((event, line)) = self.next()? {
+            history.push(event, line);
+        }
+        Ok(history)
+    }
+
+    /// The next event with its line.
+    pub(super) fn next(&mut self) -> ParseResult<Option<(Event, usize)>> {
+        let Some(row) = self.rows.next()? else {
+            return Ok(None);
+        };
         let line = row.place.line;
-        let mut event = native_event(row, &rows.names)?;
-        if comment.tuples
+        let mut event = native_event(row, &self.rows.names)?;
+        if self.tuples
             && event.process != Process::Nemesis
             && matches!(&event.value, Value::List(both) if both.len() == 2)
             && let Value::List(mut both) = std::mem::take(&mut event.value)
@@ -51,9 +83,8 @@ fn read_native(comment: &str, mut rows: RowReader<EdnReader<impl Read>>) -> Pars
             event.value = both.pop().unwrap_or_default();
             event.key = both.pop().filter(|key| *key != Value::Null);
         }
-        history.push(event, line);
+        Ok(Some((event, line)))
     }
-    Ok(history)
 }
 
 fn native_event(row: RawRow, names: &[String]) -> ParseResult<Event> {
@@ -98,7 +129,7 @@ fn native_event(row: RawRow, names: &[String]) -> ParseResult<Event> {
         return Err(row.place.expected(expected));
     }
     match invalid.filter(|_| event.process != Process::Nemesis) {
-        Some((place, expected)) => Err(place.expected(expected)),
+        Some(invalid) => Err(invalid.0.expected(invalid.1)),
         None => Ok(event),
     }
 }

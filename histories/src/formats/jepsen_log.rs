@@ -19,13 +19,11 @@
 use std::io::BufRead;
 
 use super::edn::EdnReader;
-use super::fields::RecordSet;
-use super::import;
+
 use super::lines::LineReader;
 use super::outcome::Vocabulary;
-use super::rows::{RawField, RawRow};
+use super::rows::{RawField, RawRow, RecordReader};
 use super::source::{ByteReader, ParseResult, Position};
-use crate::History;
 
 const LOGGER: &str = "jepsen.util";
 
@@ -57,29 +55,49 @@ fn find_operation(line: &str) -> Option<usize> {
     (is_kind && (is_number || process == ":nemesis")).then(|| line.len() - rest.len())
 }
 
-pub(super) fn read(source: impl BufRead, words: Vocabulary) -> ParseResult<History> {
-    let mut lines = LineReader::new(source);
-    let names = COLUMNS.map(str::to_owned);
-    let mut parsed = RecordSet::new(words);
-    let mut is_empty = true;
-    while lines.next()? {
-        is_empty = false;
-        // The lines of other loggers need not be UTF-8.
-        let Some(at) = find_operation(&String::from_utf8_lossy(&lines.line)) else {
-            continue;
-        };
-        let line = lines.text()?;
-        let place = lines.place(at + 1);
-        let edn = EdnReader::new(ByteReader::of_line(&line.as_bytes()[at..], place));
-        let edn = edn.keep_numbers(parsed.words.meanings.keeps_numbers);
-        parsed.add_row(parse_row(edn, place, line.contains(ERROR_TAG))?, &names)?;
+pub(super) struct LogReader<R> {
+    lines: LineReader<R>,
+    keeps_numbers: bool,
+}
+
+impl<R: BufRead> LogReader<R> {
+    pub(super) fn new(source: R, words: &Vocabulary) -> Self {
+        LogReader {
+            lines: LineReader::new(source),
+            keeps_numbers: words.meanings.keeps_numbers,
+        }
     }
-    // A test that breaks off before its first operation leaves an empty `history.txt`.
-    if parsed.records.is_empty() && !is_empty {
-        let expected = "a line such as `0 :invoke :read nil`";
-        return Err(Position::of_line(1).expected(expected));
+}
+
+impl<R: BufRead> RecordReader for LogReader<R> {
+    fn next_row(&mut self, names: &mut Vec<String>) -> ParseResult<Option<RawRow>> {
+        let is_first = names.is_empty();
+        if is_first {
+            names.extend(COLUMNS.map(str::to_owned));
+        }
+
+        let lines = &mut self.lines;
+        let mut is_empty = true;
+        while lines.next()? {
+            is_empty = false;
+            // The lines of other loggers need not be UTF-8.
+            let Some(at) = find_operation(&String::from_utf8_lossy(&lines.line)) else {
+                continue;
+            };
+            let line = lines.text()?;
+            let place = lines.place(at + 1);
+            let edn = EdnReader::new(ByteReader::of_line(&line.as_bytes()[at..], place));
+            let edn = edn.keep_numbers(self.keeps_numbers);
+            return parse_row(edn, place, line.contains(ERROR_TAG)).map(Some);
+        }
+
+        // A test that breaks off before its first operation leaves an empty `history.txt`.
+        if is_first && !is_empty {
+            let expected = "a line such as `0 :invoke :read nil`";
+            return Err(Position::of_line(1).expected(expected));
+        }
+        Ok(None)
     }
-    import::build_history(parsed)
 }
 
 const COLUMNS: [&str; 5] = ["process", "type", "f", "value", "error"];

@@ -12,7 +12,7 @@ use std::io::Read;
 use self::JsonContainer::{Array, Begun, Ended, Inside, Row, Unknown};
 use super::fields::Field::{self, Client, End, Input, Key, Op, Start, Time, Type};
 use super::fields::has_role;
-use super::rows::{RawField, RawRow, RecordReader, are_records, intern_name};
+use super::rows::{Invalid, RawField, RawRow, RecordReader, are_records, intern_name};
 use super::source::{ByteReader, ParseResult, Position, TEXT_MAX, TOKEN_MAX, utf8};
 use crate::{Value, synonyms};
 
@@ -20,7 +20,7 @@ pub(super) struct JsonReader<R> {
     source: ByteReader<R>,
     token: Vec<u8>,
     depth: usize,
-    pub(super) invalid: Option<(Position, String)>,
+    pub(super) invalid: Option<Invalid>,
     outer: JsonContainer,
     /// The operation that showed a list to be one of operations.
     first: Option<(Position, BTreeMap<String, Value>)>,
@@ -68,6 +68,7 @@ impl<R: Read> JsonReader<R> {
         Ok(self.skip_blanks()?.is_none())
     }
 
+    #[inline(always)]
     fn skip_blanks(&mut self) -> ParseResult<Option<u8>> {
         loop {
             match self.source.peek()? {
@@ -195,6 +196,9 @@ impl<R: Read> JsonReader<R> {
             }
             Some(b'[') => self.read_array(),
             Some(b'{') => self.read_object(),
+            Some(_) if let Some(number) = self.source.read_digits(is_number_byte) => {
+                Ok(Value::Int(number))
+            }
             Some(b'-' | b'0'..=b'9' | b'I' | b'N') if self.keeps_numbers => self.read_exact(place),
             Some(b'-' | b'0'..=b'9') => self.read_number(place),
             Some(b'a'..=b'z' | b'N') => {
@@ -218,7 +222,7 @@ impl<R: Read> JsonReader<R> {
     }
 
     fn read_exact(&mut self, place: Position) -> ParseResult<Value> {
-        self.read_token(|byte| byte.is_ascii_alphanumeric() || b"+-.".contains(&byte))?;
+        self.read_token(is_number_byte)?;
         let number = utf8(&self.token, place)?;
         Value::number(number).ok_or_else(|| place.expected(format!("a number, found {number}")))
     }
@@ -244,7 +248,7 @@ impl<R: Read> JsonReader<R> {
         }
         if self.invalid.is_none() && number.contains(['e', 'E']) {
             let expected = format!("a whole number of 64 bits, found {number}");
-            self.invalid = Some((place, expected));
+            self.invalid = Some(Box::new((place, expected)));
         }
         Ok(Value::Text(number.to_owned()))
     }
@@ -273,6 +277,7 @@ impl<R: Read> JsonReader<R> {
     }
 
     /// Returns the position of the next element, or skips `end` and returns none.
+    #[inline(always)]
     fn next_element(&mut self, end: u8, is_first: bool) -> ParseResult<Option<Position>> {
         let next = self.skip_blanks()?;
         if self.source.eat(end)? {
@@ -293,7 +298,8 @@ impl<R: Read> JsonReader<R> {
 
     fn read_array(&mut self) -> ParseResult<Value> {
         self.enter()?;
-        let mut values = Vec::new();
+        // Most lists are the values of a cas, or a step of a transaction.
+        let mut values = Vec::with_capacity(3);
         while self.next_element(b']', values.is_empty())?.is_some() {
             values.push(self.next_value()?);
         }
@@ -376,6 +382,10 @@ impl<R: Read> RecordReader for JsonReader<R> {
 }
 
 const EXAMPLE: &str = r#"an object such as {"process":0,"type":"invoke","f":"read","value":null}"#;
+
+fn is_number_byte(byte: u8) -> bool {
+    byte.is_ascii_alphanumeric() || matches!(byte, b'+' | b'-' | b'.')
+}
 
 fn is_operation(fields: &BTreeMap<String, Value>) -> bool {
     let has_part = has_role(fields, &[Key, Field::Value, Input, Field::Result, Client]);

@@ -11,9 +11,8 @@ mod status_words;
 
 use std::collections::BTreeMap;
 
-use self::answer::AnswerStyle;
-pub(super) use self::answer::is_count;
-pub(super) use self::notation::decode_answers;
+pub(super) use self::answer::{AnswerRules, AnswerStyle, is_count};
+pub(super) use self::notation::{decode_answers, has_written_answer, returned_value};
 pub(super) use self::numbers::may_be_results;
 pub(super) use self::status_words::{
     Meaning, StatusField, StatusKind, Vocabulary, is_about, is_nothing,
@@ -160,7 +159,9 @@ pub(super) fn resolve_outcomes(
         return Ok(());
     }
 
-    let mut style = AnswerStyle::infer(pairs, &parsed.words.meanings);
+    let style = &mut parsed.style;
+    style.observe(pairs, &parsed.words.meanings);
+    parsed.decisions.answers = style.rules;
     // Whether an operation of each name says what was asked or answered, and where the first stands.
     let mut has_data: BTreeMap<String, (Position, bool)> = BTreeMap::new();
     for place in 0..pairs.records.len() {
@@ -241,8 +242,8 @@ pub(super) fn resolve_outcomes(
             ask_for_value(&pairs.records, &f, place)?;
         }
     }
-    history.numbers = parsed.result.take().filter(|_| style.has_append_numbers);
-    history.repeats_amounts = style.numbers.repeats_amounts;
+    history.numbers = parsed.result.clone().filter(|_| style.has_append_numbers);
+    history.repeats_amounts = style.rules.numbers.repeats_amounts;
     history.notes.extend(style.note());
     history.notes.extend(parsed.words.summary());
     Ok(())

@@ -6,10 +6,12 @@
 
 use std::collections::HashMap;
 
+use rustc_hash::FxHashMap;
+
 use super::fields::RecordPart::{Begin, End, Whole};
 use super::fields::{OpRecord, RecordSet, is_transaction, missing_function};
 use super::source::{ParseResult, Position};
-use super::times::{Clock, RawTime};
+use super::times::RawTime;
 use super::{ambiguity, times};
 use crate::objects::is_query;
 use crate::{History, Process, Value};
@@ -40,8 +42,14 @@ pub(super) fn pair_records(
     let are_whole = first.is_some();
     let has_made_up = lack_clients(&records) && !records.iter().any(is_begin);
     match are_whole {
-        true => resolve_times(&mut records, &parsed.clock, history)?,
+        true => resolve_times(&mut records, parsed, history)?,
         false => resolve_events(&mut records, parsed, history)?,
+    }
+    parsed.decisions.are_whole = are_whole;
+    parsed.decisions.has_made_up = has_made_up;
+
+    if let Some(earlier) = &mut parsed.earlier {
+        records.splice(..0, earlier.open.drain(..));
     }
     let begins = find_begins(&records);
     for (record, begin) in records.iter().zip(&begins) {
@@ -67,7 +75,7 @@ fn lack_clients(records: &[OpRecord]) -> bool {
 }
 
 fn find_begins(records: &[OpRecord]) -> Vec<Option<usize>> {
-    let mut open: HashMap<Option<Process>, usize> = HashMap::new();
+    let mut open: FxHashMap<Option<Process>, usize> = FxHashMap::default();
     let begin = |(place, record): (usize, &OpRecord)| match record.part {
         Whole => Some(place),
         Begin => {
@@ -83,12 +91,15 @@ fn find_begins(records: &[OpRecord]) -> Vec<Option<usize>> {
 /// those that cannot be meant.
 fn resolve_times(
     records: &mut [OpRecord],
-    clock: &Clock,
+    parsed: &mut RecordSet,
     history: &mut History,
 ) -> ParseResult<()> {
+    let clock = &parsed.clock;
     let midnight = clock.pass_midnight(records)?;
-    let unit = times::apply_durations(records, clock)?;
-    clock.normalize(records);
+    let (duration_scale, unit) = times::apply_durations(records, clock)?;
+    parsed.decisions.duration_scale = duration_scale;
+    parsed.decisions.time_scale = clock.normalize(records);
+
     let is_reversed = |it: &&OpRecord| it.end.is_some() && it.end < it.begin;
     if let Some(wrong) = records.iter().find(is_reversed) {
         return Err(wrong.place.expected("an end that is not before the start"));
@@ -96,9 +107,12 @@ fn resolve_times(
     if records.len() > 1 && records.iter().all(|it| it.end.is_none()) {
         ambiguity::ask_for_ends(records, records[0].place)?;
     }
-    let count = records.iter().filter(|it| !it.is_nemesis()).count();
+    let earlier = parsed.earlier.as_ref().map_or(0, |it| it.calls);
+    let count = earlier + records.iter().filter(|it| !it.is_nemesis()).count();
     let sorted = || format!("{count} operations were sorted by their start and end times");
-    history.add_note(times::fill_missing(records).unwrap_or_else(sorted));
+    let filled = times::fill_missing(records);
+    parsed.decisions.lacks_ends = filled.is_some();
+    history.add_note(filled.unwrap_or_else(sorted));
     history.notes.extend(unit.into_iter().chain(midnight));
     Ok(())
 }
@@ -106,13 +120,13 @@ fn resolve_times(
 /// Settles records of which each is one end of an operation.
 fn resolve_events(
     records: &mut Vec<OpRecord>,
-    parsed: &RecordSet,
+    parsed: &mut RecordSet,
     history: &mut History,
 ) -> ParseResult<()> {
     // Without a clear pause, the order of the file counts.
     let midnight = parsed.clock.pass_midnight(records).unwrap_or_default();
     history.notes.extend(midnight);
-    parsed.clock.normalize(records);
+    parsed.decisions.time_scale = parsed.clock.normalize(records);
     let (have_begins, is_nobodys) = (records.iter().any(is_begin), lack_clients(records));
     if is_nobodys {
         if let Some([_, second]) = records.windows(2).find(|both| both.iter().all(is_begin)) {
@@ -126,6 +140,7 @@ fn resolve_events(
         }
     }
     if !have_begins && !records.is_empty() {
+        parsed.decisions.lacks_ends = true;
         begin_all(records);
         history.add_note(match is_nobodys {
             true => "operations have no start: all may have overlapped",
@@ -133,7 +148,10 @@ fn resolve_events(
                 "operations have no start: each may have begun as soon as its process was free"
             }
         });
-    } else if !parsed.is_indexed && records.iter().all(|it| it.begin.is_some()) {
+    } else if parsed.earlier.is_none()
+        && !parsed.is_indexed
+        && records.iter().all(|it| it.begin.is_some())
+    {
         order_joined(records, history);
     }
     Ok(())
@@ -157,31 +175,19 @@ fn begin_all(records: &mut Vec<OpRecord>) {
 }
 
 /// Puts logs of several clients that stand behind each other into the order of their times.
-///
-/// A file of one clock stays as it is: published ones run back by up to a millisecond here and
-/// there. Where logs were joined, every client stands in one of them, and the next log begins
-/// far before the end of the one before.
 fn order_joined(records: &mut [OpRecord], history: &mut History) {
     let time = |record: &OpRecord| record.begin.unwrap_or(0);
-    let mut last: HashMap<_, _> = records.iter().map(|it| it.client).zip(0..).collect();
-    last.remove(&Some(Process::Nemesis));
-    // The last place of the clients of the log that is read, and its times.
-    let (mut until, mut begun, mut ended) = (0, RawTime::MAX, 0);
-    let mut joined = 0;
-    for (place, record) in records.iter().enumerate() {
-        let back = ended - time(record);
-        // Less is a clock that several threads read.
-        if place > until && back > 0 && back >= (ended - begun) / 2 {
-            joined += 1;
-            (begun, ended) = (RawTime::MAX, 0);
-        }
-        (begun, ended) = (begun.min(time(record)), ended.max(time(record)));
-        until = until.max(last.get(&record.client).copied().unwrap_or(0));
-    }
+    let joined = count_joins(records.iter().map(|it| (it.client_number(), time(it))));
     if joined == 0 {
-        history.doubt = running_back(records);
+        history.doubt = running_back(records.iter().map(time)).map(|back| {
+            format!(
+                "on line {}, the time jumps back by more than a quarter of the whole history",
+                records[back].place.line
+            )
+        });
         return;
     }
+
     records.sort_by_key(time);
     history.add_note(format!(
         "the file joins {} logs, each of which begins before the previous one ends; they were \
@@ -190,22 +196,45 @@ fn order_joined(records: &mut [OpRecord], history: &mut History) {
     ));
 }
 
+/// Counts the places where a new log begins, by the client and the time of each event.
+///
+/// A file of one clock has none: published ones run back by up to a millisecond here and
+/// there. Where logs were joined, every client stands in one of them, and the next log begins
+/// far before the end of the one before.
+pub(super) fn count_joins(events: impl Iterator<Item = (Option<u64>, RawTime)> + Clone) -> usize {
+    let mut last = FxHashMap::default();
+    for (place, (client, _)) in events.clone().enumerate() {
+        last.insert(client, place);
+    }
+    last.remove(&None);
+
+    // The last place of the clients of the log that is read, and its times.
+    let (mut until, mut begun, mut ended) = (0, RawTime::MAX, 0);
+    let mut joined = 0;
+    for (place, (client, time)) in events.enumerate() {
+        let back = ended - time;
+        // Less is a clock that several threads read.
+        if place > until && back > 0 && back >= (ended - begun) / 2 {
+            joined += 1;
+            (begun, ended) = (RawTime::MAX, 0);
+        }
+        (begun, ended) = (begun.min(time), ended.max(time));
+        until = until.max(last.get(&client).copied().unwrap_or(0));
+    }
+    joined
+}
+
 /// Shorter files say nothing of their clock.
 const JITTER: RawTime = 100_000_000;
 
 /// Where times run back so far that no clock does it, if they do somewhere.
-fn running_back(records: &[OpRecord]) -> Option<String> {
-    let times = || records.iter().filter_map(|it| it.begin);
-    let span = times().max()? - times().min()?;
+pub(super) fn running_back(mut times: impl Iterator<Item = RawTime> + Clone) -> Option<usize> {
+    let span = times.clone().max()? - times.clone().min()?;
     let mut latest = 0;
-    let back = times().position(|time| {
+    times.position(|time| {
         latest = latest.max(time);
         latest - time > span / 4 && span >= JITTER
-    })?;
-    Some(format!(
-        "on line {}, the time jumps back by more than a quarter of the whole history",
-        records[back].place.line
-    ))
+    })
 }
 
 /// The begin of an operation of which only the end is there.

@@ -26,10 +26,27 @@ pub(super) trait RecordReader {
     }
 }
 
+impl RecordReader for Box<dyn RecordReader + '_> {
+    fn next_row(&mut self, names: &mut Vec<String>) -> ParseResult<Option<RawRow>> {
+        (**self).next_row(names)
+    }
+
+    fn note(&self) -> Option<String> {
+        (**self).note()
+    }
+
+    fn is_at_end(&mut self) -> bool {
+        (**self).is_at_end()
+    }
+}
+
 pub(super) struct RawRow {
     pub(super) place: Position,
     pub(super) fields: Vec<RawField>,
 }
+
+/// Few fields have one, so it takes little room in each.
+pub(super) type Invalid = Box<(Position, String)>;
 
 pub(super) struct RawField {
     /// The number of its name.
@@ -37,7 +54,7 @@ pub(super) struct RawField {
     pub(super) place: Position,
     pub(super) value: Value,
     /// What in it is no value, and what was expected there.
-    pub(super) invalid: Option<(Position, String)>,
+    pub(super) invalid: Option<Invalid>,
 }
 
 impl RawRow {
@@ -88,7 +105,9 @@ impl<N: RecordReader> RowReader<N> {
                 break;
             };
             // The keys that a suite adds to an operation hold no further operations.
-            if jepsen::type_of(&row, &self.names).is_some() {
+            if !row.fields.iter().any(may_hold_records)
+                || jepsen::type_of(&row, &self.names).is_some()
+            {
                 return Ok(Some(row));
             }
             self.unpack_operation(&mut row);
@@ -149,6 +168,10 @@ pub(super) fn intern_name(names: &mut Vec<String>, name: &[u8], probable: usize)
         names.push(name.into_owned());
         names.len() - 1
     })
+}
+
+fn may_hold_records(field: &RawField) -> bool {
+    field.value.as_map().is_some() || matches!(field.value.as_list(), Some([Value::Map(_), ..]))
 }
 
 /// Whether a list holds records: the steps of a transaction have no times.

@@ -134,6 +134,53 @@ impl<R: Read> ByteReader<R> {
         Ok(is_next)
     }
 
+    /// The next bytes, as far as they are in the buffer.
+    #[inline]
+    pub(super) fn buffered(&self) -> &[u8] {
+        &self.buffer[self.at..self.end]
+    }
+
+    /// Skips some of [`ByteReader::buffered`], none of which is a newline.
+    #[inline]
+    pub(super) fn skip(&mut self, count: usize) {
+        self.at += count;
+    }
+
+    /// Reads a number that has only a few digits and no leading zero, as most have. `is_part` accepts
+    /// the bytes that would make it another kind.
+    #[inline(always)]
+    pub(super) fn read_digits(&mut self, is_part: impl Fn(u8) -> bool) -> Option<i64> {
+        /// This many always fit.
+        const DIGITS_MAX: usize = 18;
+
+        let rest = self.buffered();
+        let (mut number, mut count) = (0, 0);
+        while count < DIGITS_MAX && rest.get(count)?.is_ascii_digit() {
+            number = 10 * number + i64::from(rest[count] - b'0');
+            count += 1;
+        }
+        if count == 0 || count > 1 && rest[0] == b'0' || is_part(*rest.get(count)?) {
+            return None;
+        }
+        self.skip(count);
+        Some(number)
+    }
+
+    /// Skips `word` if [`ByteReader::take_while`] would return just that, without any copy.
+    #[inline]
+    pub(super) fn eat_word(&mut self, word: &str, is_part: impl Fn(u8) -> bool) -> bool {
+        let rest = self.buffered();
+        let is_next = rest.get(word.len()).is_some_and(|&after| !is_part(after))
+            && word
+                .bytes()
+                .zip(rest)
+                .all(|(wanted, &found)| wanted == found && is_part(found));
+        if is_next {
+            self.skip(word.len());
+        }
+        is_next
+    }
+
     /// `wanted` must refuse newlines, because they are not counted here.
     #[inline]
     pub(super) fn take_while(
@@ -157,10 +204,28 @@ impl<R: Read> ByteReader<R> {
         }
     }
 
+    /// Like [`ByteReader::take_while`]. Only a token at the end of the buffer is copied, to `spare`.
+    #[inline]
+    pub(super) fn token<'a>(
+        &'a mut self,
+        spare: &'a mut Vec<u8>,
+        what: &str,
+        wanted: impl Fn(u8) -> bool,
+    ) -> ParseResult<&'a [u8]> {
+        if let Some(count @ ..=TOKEN_MAX) = self.buffered().iter().position(|&byte| !wanted(byte)) {
+            self.skip(count);
+            return Ok(&self.buffer[self.at - count..self.at]);
+        }
+        spare.clear();
+        self.take_while(spare, TOKEN_MAX, what, wanted)?;
+        Ok(spare)
+    }
+
     pub(super) fn expected(&self, expected: impl Into<String>) -> ParseError {
         self.place().expected(expected)
     }
 
+    #[cold]
     fn fill(&mut self) -> ParseResult<bool> {
         self.buffer.copy_within(self.at..self.end, 0);
         self.before += self.at;

@@ -7,7 +7,7 @@ use std::io::{self, BufRead, BufReader, Cursor, Read};
 use super::fields::Field;
 use super::json::JsonReader;
 use super::outcome::{Vocabulary, is_nothing};
-use super::rows::{RawField, RawRow, RecordReader, intern_name};
+use super::rows::{Invalid, RawField, RawRow, RecordReader, intern_name};
 use super::source::{ByteReader, ParseError, ParseResult, Position, TEXT_MAX, utf8};
 use crate::Value;
 use crate::decompress::FnReader;
@@ -146,11 +146,7 @@ fn csv_error(error: csv::Error, above: usize) -> ParseError {
     Position::of_line(above + line).expected(format!("a row of a table ({error})"))
 }
 
-fn parse_cell(
-    cell: &str,
-    place: Position,
-    keeps_numbers: bool,
-) -> (Value, Option<(Position, String)>) {
+fn parse_cell(cell: &str, place: Position, keeps_numbers: bool) -> (Value, Option<Invalid>) {
     // Spreadsheets and data frames write 1 as `1.0` if the column has empty cells.
     if let Ok(number) = cell.strip_suffix(".0").unwrap_or(cell).parse() {
         return (Value::Int(number), None);

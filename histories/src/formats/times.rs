@@ -6,6 +6,7 @@
 use std::collections::HashMap;
 
 use super::ambiguity;
+use super::calls::CallSpan;
 use super::fields::{Field, OpRecord};
 use super::source::{ParseResult, Position};
 use crate::synonyms::{self, normalize};
@@ -119,7 +120,7 @@ pub(super) struct Clock {
     first_date: Option<String>,
     unclear_date: Option<String>,
     first_zone: Option<String>,
-    lacks_dates: bool,
+    pub(super) lacks_dates: bool,
 }
 
 impl Clock {
@@ -198,8 +199,8 @@ impl Clock {
     }
 
     /// Converts all times to those of events, which are whole and not negative. Times with fractions
-    /// count as seconds, unless they are too large for that.
-    pub(super) fn normalize(&self, records: &mut [OpRecord]) {
+    /// count as seconds, unless they are too large for that. Returns the new zero and the factor.
+    pub(super) fn normalize(&self, records: &mut [OpRecord]) -> (RawTime, RawTime) {
         let zero = all_times(records).fold(0, |least, it| RawTime::min(least, *it));
         let latest = all_times(records).fold(zero, |most, it| most.max(*it));
         let factor = match (latest - zero) / MILLION {
@@ -210,6 +211,7 @@ impl Clock {
         for time in all_times(records) {
             *time = ((*time - zero) * factor / MILLION).min(u64::MAX.into());
         }
+        (zero, factor)
     }
 }
 
@@ -277,11 +279,12 @@ fn parse_seconds(text: &str) -> Option<f64> {
     (number >= 0.0).then_some(number * scale)
 }
 
-/// Gives whole operations their other end of which it is known how long they took.
+/// Gives whole operations their other end of which it is known how long they took. Returns the result
+/// of [`unit_beside`].
 pub(super) fn apply_durations(
     records: &mut [OpRecord],
     clock: &Clock,
-) -> ParseResult<Option<String>> {
+) -> ParseResult<(f64, Option<String>)> {
     let (scale, note) = unit_beside(records, clock)?;
     for record in records {
         let Some(duration) = &record.extras().duration else {
@@ -294,7 +297,7 @@ pub(super) fn apply_durations(
         record.begin = record.begin.or(record.end.map(|end| end - span.max(0)));
         record.end = record.end.or(record.begin.map(|begin| begin + span.max(0)));
     }
-    Ok(note)
+    Ok((scale, note))
 }
 
 /// By what a duration is multiplied to be in the unit of the times beside it, and how that is known
@@ -391,20 +394,22 @@ pub(super) fn fill_missing(records: &mut [OpRecord]) -> Option<String> {
 
 /// Describes a clock that orders little, because most operations share their start and their end
 /// with those of another client. The flag is set if it orders next to nothing.
-pub(super) fn coarseness(records: &[OpRecord]) -> Option<(String, bool)> {
-    let calls = records.iter().map(|it| (it.begin, it.end, it.client));
-    let mut calls: Vec<_> = calls.collect();
-    calls.sort_unstable();
-    let ticks = calls.chunk_by(|one, other| (one.0, one.1) == (other.0, other.1));
-    let is_tie = |tick: &&[(_, _, Option<_>)]| {
-        let ((begin, end, client), last) = (tick[0], tick[tick.len() - 1]);
+///
+/// Sorts the calls by their times and clients.
+pub(super) fn coarseness(calls: &mut [CallSpan]) -> Option<(String, bool)> {
+    calls.sort_unstable_by_key(|it| (it.begin, it.end, it.client));
+    let ticks = calls.chunk_by(|one, other| (one.begin, one.end) == (other.begin, other.end));
+    let is_tie = |tick: &&[CallSpan]| {
+        let (first, last) = (tick[0], tick[tick.len() - 1]);
         // Only made-up times are small.
-        (begin == end || begin > Some(10_i128.pow(15)))
+        (Some(first.begin) == first.end || first.begin > 10_u64.pow(15))
             && tick.len() > 1
-            && (client.is_none() || client != last.2)
+            && (first.client.is_none() || first.client != last.client)
     };
     let tied: usize = ticks.clone().filter(is_tie).map(<[_]>::len).sum();
-    let ordered = calls.windows(2).filter(|both| both[0].1 < both[1].0);
+    let ordered = calls
+        .windows(2)
+        .filter(|both| both[0].end < Some(both[1].begin));
     let (all, ordered) = (calls.len(), ordered.count());
     let text = format!(
         "the times are so coarse that only {ordered} of {all} operations began after the previous \

@@ -95,12 +95,7 @@ impl FastReader {
         if text.peek() == b'\n' {
             return Some(());
         }
-        // One of Jepsen's records has its name before the brace.
-        if text.peek() == b'#' {
-            let name = line[text.at..].iter().position(|&byte| byte == b'{')?;
-            text.at += name;
-        }
-        text.expect(b'{')?;
+        text.open_record()?;
         let mut fields = LineFields::default();
         let mut value = None;
         let mut is_done = false;
@@ -248,6 +243,24 @@ impl FastReader {
     }
 }
 
+/// The client of a line that this reader has accepted, unless it is the nemesis, and the index of its
+/// event. That is `position`, if events have no index of their own. `None` for a blank line.
+pub(super) fn identify(line: &[u8], position: Option<u64>) -> Option<(Option<u64>, u64)> {
+    line.strip_suffix(b"\n")?;
+    let mut text = LineCursor { bytes: line, at: 0 };
+    text.open_record()?;
+
+    let (mut client, mut index) = (None, position);
+    while client.is_none() || index.is_none() {
+        match text.name()? {
+            b"process" => client = Some(text.process()?),
+            b"index" => index = position.or(text.int()?.try_into().ok()),
+            _ => text.skip_value()?,
+        }
+    }
+    client.zip(index)
+}
+
 /// The rest of a line, including its newline.
 struct LineCursor<'a> {
     bytes: &'a [u8],
@@ -268,6 +281,16 @@ impl<'a> LineCursor<'a> {
     #[inline]
     fn expect(&mut self, byte: u8) -> Option<()> {
         (self.peek() == byte).then(|| self.at += 1)
+    }
+
+    fn open_record(&mut self) -> Option<()> {
+        // One of Jepsen's records has its name before the brace.
+        if self.peek() == b'#' {
+            self.at += self.bytes[self.at..]
+                .iter()
+                .position(|&byte| byte == b'{')?;
+        }
+        self.expect(b'{')
     }
 
     /// A keyword, or a quoted name with an optional colon.
@@ -353,6 +376,18 @@ impl<'a> LineCursor<'a> {
         }
     }
 
+    /// Skips a string that may have backslashes, as the texts of errors do.
+    fn skip_string(&mut self) -> Option<()> {
+        self.expect(b'"')?;
+        loop {
+            let byte = *self.bytes.get(self.at)?;
+            self.at += if byte == b'\\' { 2 } else { 1 };
+            if byte == b'"' {
+                return Some(());
+            }
+        }
+    }
+
     /// Skips a value.
     fn skip_value(&mut self) -> Option<()> {
         let mut depth = 0;
@@ -366,7 +401,7 @@ impl<'a> LineCursor<'a> {
                     depth -= 1;
                     self.at += 1;
                 }
-                b'"' => drop(self.quoted()?),
+                b'"' => self.skip_string()?,
                 b'\n' | b']' | b'}' | b')' | b'#' | b'\\' | b';' => return None,
                 _ => {
                     let rest = &self.bytes[self.at..];

@@ -13,6 +13,10 @@ pub(super) fn fill_balances(records: &mut [OpRecord]) {
     // As transfers write them, by how they are called in small letters.
     let names = ends.flatten().map(Value::to_text);
     let accounts: BTreeMap<String, String> = names.map(|it| (it.to_lowercase(), it)).collect();
+    if accounts.is_empty() {
+        return;
+    }
+
     let is_open = |it: &&mut OpRecord| it.f == "read" && it.value.is_none() && it.answer.is_none();
     for record in records.iter_mut().filter(is_open) {
         let mut balances = BTreeMap::new();

@@ -9,36 +9,47 @@ use super::RecordPart::{Begin, End, Whole};
 use super::{OpRecord, is_transaction, micro_name};
 use crate::Value;
 
-/// Makes keys and values of values that hold both.
-pub(super) fn split_tuples(records: &mut [OpRecord]) {
+/// Makes keys and values of values that hold both. Returns false if they do not.
+pub(super) fn split_tuples(records: &mut [OpRecord]) -> bool {
     if !have_tuples(records) {
-        return;
+        return false;
     }
 
     let are_transactions = calls(records).any(holds_steps);
-    for record in records.iter_mut().filter(|record| !record.is_nemesis()) {
-        if tuple_value(record).is_none() {
-            continue;
-        }
-        let Some((key, value)) = record.value.as_ref().and_then(split_tuple) else {
-            continue;
-        };
-
-        // The answer of a whole operation may repeat the key.
-        if let Some((same, answer)) = record.answer.as_ref().and_then(split_tuple)
-            && same == key
-        {
-            record.answer = Some(answer);
-        }
-        record.value = Some(value);
-
-        if are_transactions {
-            let values = record.value.iter_mut().chain(&mut record.answer);
-            values.for_each(|steps| qualify_registers(steps, &key));
-        } else if key != Value::Null {
-            record.key = Some(key);
-        }
+    for record in records {
+        split_record(record, are_transactions);
     }
+    true
+}
+
+/// Splits one record of a file with tuples. Returns false if it is a call that has none.
+pub(in crate::formats) fn split_record(record: &mut OpRecord, are_transactions: bool) -> bool {
+    if record.is_nemesis() {
+        return true;
+    }
+    if record.part != End && record.key.is_some() || tuple_value(record).is_none() {
+        return record.part == End;
+    }
+    let Some((key, value)) = record.value.take().and_then(split_tuple) else {
+        return false;
+    };
+
+    // The answer of a whole operation may repeat the key.
+    if let Some(tuple @ Value::List(_)) = &record.answer
+        && let Some((same, answer)) = split_tuple(tuple.clone())
+        && same == key
+    {
+        record.answer = Some(answer);
+    }
+    record.value = Some(value);
+
+    if are_transactions {
+        let values = record.value.iter_mut().chain(&mut record.answer);
+        values.for_each(|steps| qualify_registers(steps, &key));
+    } else if key != Value::Null {
+        record.key = Some(key);
+    }
+    true
 }
 
 /// Gives each key its own registers: `x` becomes `[key x]`. All transactions are checked together.
@@ -114,10 +125,13 @@ fn is_step(value: &Value) -> bool {
 }
 
 /// The key of a tuple, and the rest.
-fn split_tuple(tuple: &Value) -> Option<(Value, Value)> {
-    match tuple.as_list()? {
-        [key, value] => Some((key.clone(), value.clone())),
-        [key, old, new] => Some((key.clone(), Value::List(vec![old.clone(), new.clone()]))),
+fn split_tuple(tuple: Value) -> Option<(Value, Value)> {
+    let Value::List(mut parts) = tuple else {
+        return None;
+    };
+    match &mut parts[..] {
+        [key, value] => Some((std::mem::take(key), std::mem::take(value))),
+        [_, _, _] => Some((parts.remove(0), Value::List(parts))),
         _ => None,
     }
 }

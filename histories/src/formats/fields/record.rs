@@ -5,6 +5,9 @@
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
+use std::hash::BuildHasher;
+
+use rustc_hash::FxBuildHasher;
 
 use super::{Field, IgnoredFields, OpRecord, RecordPart, has_role};
 use crate::Value;
@@ -17,7 +20,10 @@ use crate::synonyms;
 /// The fields of a record. Those that nothing takes are ignored in the end.
 #[derive(Debug, Default)]
 pub(super) struct RowFields<'a> {
+    /// One that was taken stays in its place, without a name and as [`Field::Aside`].
     pub(super) fields: Vec<RowField<'a>>,
+    /// The [`bit_of`] each role that a field has had. Most questions are about other roles.
+    roles: u128,
     /// All that says how it ended.
     pub(super) statuses: Vec<StatusField>,
     /// Which kind of object it is, if a field is called so.
@@ -35,10 +41,26 @@ pub(super) struct RowField<'a> {
     pub(super) value: Value,
 }
 
+/// Roles that share a bit only cost a search.
+#[inline(always)]
+fn bit_of(role: Field) -> u128 {
+    1 << (FxBuildHasher.hash_one(std::mem::discriminant(&role)) % u64::from(u128::BITS))
+}
+
 impl<'a> RowFields<'a> {
     /// Keeps a field. Jepsen's own name outranks others for the same; else the first counts.
-    pub(super) fn add(&mut self, role: Field, name: impl Into<Cow<'a, str>>, mut value: Value) {
+    #[inline(always)]
+    pub(super) fn add(&mut self, role: Field, name: impl Into<Cow<'a, str>>, value: Value) {
         let name = name.into();
+        if self.may_have(role) || matches!(role, Field::Status(_) | Field::Name) {
+            self.add_unusual(role, name, value);
+        } else {
+            self.fields.push(RowField { role, name, value });
+        }
+        self.roles |= bit_of(role);
+    }
+
+    fn add_unusual(&mut self, role: Field, name: Cow<'a, str>, mut value: Value) {
         if let Field::Status(kind) = role {
             return self.statuses.push(StatusField::new(kind, &name, value));
         }
@@ -71,10 +93,20 @@ impl<'a> RowFields<'a> {
         }
     }
 
+    #[inline(always)]
+    fn may_have(&self, role: Field) -> bool {
+        self.roles & bit_of(role) != 0
+    }
+
+    #[inline(always)]
     pub(super) fn get(&self, role: Field) -> Option<&RowField<'a>> {
+        if !self.may_have(role) {
+            return None;
+        }
         self.fields.iter().find(|it| it.role == role)
     }
 
+    #[inline(always)]
     pub(super) fn has(&self, role: Field) -> bool {
         self.get(role).is_some()
     }
@@ -87,6 +119,7 @@ impl<'a> RowFields<'a> {
             && !self.has(Field::End)
             && times::is_timestamp(value(Field::Time).and_then(times::parse_time), end)
         {
+            self.roles |= bit_of(Field::Start) | bit_of(Field::End);
             for field in &mut self.fields {
                 match field.role {
                     Field::Time => field.role = Field::Start,
@@ -97,27 +130,40 @@ impl<'a> RowFields<'a> {
         }
     }
 
+    #[inline(always)]
     pub(super) fn take(&mut self, role: Field) -> Option<Value> {
         self.take_if(role, |_| true)
     }
 
     /// Takes a field if it is as it should be.
+    #[inline(always)]
     pub(super) fn take_if(&mut self, role: Field, is: impl Fn(&Value) -> bool) -> Option<Value> {
-        let is_it = |it: &RowField| it.role == role && is(&it.value);
-        let at = self.fields.iter().position(is_it)?;
-        Some(self.fields.remove(at).value)
+        if !self.may_have(role) {
+            return None;
+        }
+        let field = self
+            .fields
+            .iter_mut()
+            .find(|it| it.role == role && is(&it.value))?;
+        (field.role, field.name) = (Field::Aside, "".into());
+        Some(std::mem::take(&mut field.value))
     }
 
     /// Takes a field unless it is nil.
+    #[inline(always)]
     pub(super) fn take_some(&mut self, role: Field) -> Option<Value> {
-        self.take_if(role, |value| *value != Value::Null)
+        self.take_if(role, |value| !matches!(value, Value::Null))
     }
 
     /// The fields that are left, and that may say something about the operation.
-    pub(super) fn into_ignored(self) -> IgnoredFields {
+    pub(super) fn take_ignored(&mut self) -> IgnoredFields {
         // Numbers of rows, and what stands before the first bar of a table, have no name.
         let counts = |it: &RowField| !it.role.is_inert() && !it.name.is_empty();
-        let left = self.fields.into_iter().filter(counts);
+        if !self.fields.iter().any(counts) {
+            return Vec::new();
+        }
+
+        let left = self.fields.drain(..).filter(counts);
         let left = left.filter(|it| it.role == Field::Unknown || it.value != Value::Null);
         left.map(|it| (it.name.into_owned(), it.value)).collect()
     }
@@ -160,8 +206,11 @@ impl<'a> RowFields<'a> {
             }
             f => f,
         };
-        let may_hold = [Field::Input, Field::Content].into_iter();
-        for role in may_hold.chain(f.is_none().then_some(Field::Value)) {
+        let is_named = f.is_some();
+        for role in [Field::Input, Field::Content, Field::Value] {
+            if is_named && role == Field::Value || !self.may_have(role) {
+                continue;
+            }
             if f.is_none()
                 && let Some(Value::Map(inner)) = self.take_if(role, is_variant)
             {
@@ -231,11 +280,10 @@ impl<'a> RowFields<'a> {
         let is_name = |value: &Value| matches!(value, Value::Text(_) | Value::Int(_));
         let is_text = |value: &Value| matches!(value, Value::Text(_));
         let mut parts: Vec<Value> = std::iter::from_fn(|| self.take_some(Field::KeyPart)).collect();
-        parts.extend(self.take_some(Field::Key));
-        let mut key = match parts.len() {
-            0 => self.take_if(Field::Name, is_text),
-            1 => parts.pop(),
-            _ => Some(Value::List(parts)),
+        let mut key = match (parts.len(), self.take_some(Field::Key)) {
+            (0, key) => key.or_else(|| self.take_if(Field::Name, is_text)),
+            (1, None) => parts.pop(),
+            (_, key) => Some(Value::List(parts.into_iter().chain(key).collect())),
         };
         let within = self.take_if(Field::Within, is_name);
         // A number of a row says nothing without its table.
@@ -313,7 +361,7 @@ impl<'a> RowFields<'a> {
         let micro = Value::List(vec![f.into(), key?, value.unwrap_or_default()]);
         let statuses = std::mem::take(&mut row.statuses).into_iter();
         let statuses = statuses.map(|it| (it.name, it.value));
-        for (name, value) in statuses.chain(row.into_ignored()) {
+        for (name, value) in statuses.chain(row.take_ignored()) {
             self.add(Field::Unknown, name, value);
         }
         Some(micro)

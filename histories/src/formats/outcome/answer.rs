@@ -3,37 +3,50 @@
 use std::borrow::Cow;
 use std::collections::{BTreeMap, HashSet};
 
-use super::numbers::NumberMeanings;
+use super::numbers::{NumberAnswers, NumberMeanings};
 use super::status_words::{
     Meaning, StatusField, StatusKind, Vocabulary, is_http, is_no, is_nothing,
 };
 use super::{Meanings, PendingAnswer};
 use crate::formats::ambiguity;
-use crate::formats::fields::RecordPart::{End, Whole};
-use crate::formats::fields::{Field, IgnoredFields, OpRecord, is_cas};
+use crate::formats::fields::RecordPart::End;
+use crate::formats::fields::{Field, IgnoredFields, is_cas};
 use crate::formats::pairs::PairedRecords;
 use crate::formats::source::ParseResult;
-use crate::objects::{canonical_name, is_known, is_query};
+use crate::objects::{canonical_name, is_known};
 use crate::synonyms::normalize;
 use crate::{Kind, Value};
 
 /// What all operations of a file show together of how their answers are meant.
-#[derive(Default)]
-pub(super) struct AnswerStyle {
-    /// Texts that were written, where an answer may be one or say more.
-    texts: HashSet<String>,
+#[derive(Clone, Copy, Default, PartialEq)]
+pub struct AnswerRules {
+    /// A text was written after an earlier batch had taken it for an outcome.
+    has_written_outcome: bool,
     /// What was written are objects, or something else.
     writes_objects: bool,
     writes_others: bool,
-    /// Answers of a cas that say no, or yes; there are no numbers but 0 and 1 in them.
+    /// Answers of a cas that say no, or yes; there are numbers other than 0 and 1 in them.
     cas_answers: [bool; 2],
-    are_truths: bool,
+    has_cas_numbers: bool,
     /// Whether the numbers that writes were answered with are HTTP's: then whether one of them is
     /// good, which a revision that looks like them need not be.
     speaks_http: Option<bool>,
     pub(super) numbers: NumberMeanings,
     /// Messages are polled with their offsets.
     has_offsets: bool,
+}
+
+/// Resolves answers by the rules that the records so far show.
+#[derive(Default)]
+pub struct AnswerStyle {
+    pub(super) rules: AnswerRules,
+    /// Texts that were written, where an answer may be one or say more.
+    texts: HashSet<String>,
+    /// Answers that were taken for an outcome, since nobody had written them.
+    outcomes: HashSet<String>,
+    number_answers: NumberAnswers,
+    /// A write was answered with a number that is not one of HTTP's.
+    has_other_codes: bool,
 
     /// The field with the value of answers that are objects.
     value_field: Option<String>,
@@ -57,6 +70,13 @@ fn may_hold_status(value: &Value, is_answer: bool) -> bool {
         Value::Text(text) => is_answer && may_be_status(text),
         _ => matches!(value, Value::Map(_)),
     }
+}
+
+fn in_small_letters(f: &str) -> Cow<'_, str> {
+    if f.bytes().any(|byte| byte.is_ascii_uppercase()) {
+        return Cow::Owned(f.to_ascii_lowercase());
+    }
+    Cow::Borrowed(f)
 }
 
 fn is_write(f: &str) -> bool {
@@ -115,44 +135,42 @@ impl PendingAnswer {
 }
 
 impl AnswerStyle {
-    pub(super) fn infer(pairs: &PairedRecords, meanings: &Meanings) -> AnswerStyle {
-        let records = &pairs.records;
-        let mut it = AnswerStyle {
-            are_truths: true,
-            numbers: NumberMeanings::infer(pairs, meanings),
-            ..AnswerStyle::default()
-        };
-        let may_say_more = |it: &OpRecord| {
-            let may_hold = |answer| may_hold_status(answer, it.part == Whole || is_query(&it.f));
-            it.result().is_some_and(may_hold)
-        };
-        let clients = records.iter().filter(|it| !it.is_nemesis());
-        let has_more = clients.clone().any(may_say_more);
-        let (mut http, mut has_others) = (None, false);
-        for record in clients {
-            if has_more && record.part != End {
-                it.writes_objects |= record.f.eq_ignore_ascii_case("transfer");
-                record.value.iter().for_each(|value| it.add_written(value));
+    /// Adapts the rules to more records.
+    pub(super) fn observe(&mut self, pairs: &PairedRecords, meanings: &Meanings) {
+        self.rules.numbers = self.number_answers.observe(pairs, meanings);
+        for record in pairs.records.iter().filter(|it| !it.is_nemesis()) {
+            if record.part != End {
+                self.rules.writes_objects |= record.f.eq_ignore_ascii_case("transfer");
+                record
+                    .value
+                    .iter()
+                    .for_each(|value| self.add_written(value));
             }
+
             let is_poll = matches!(&*record.f, "poll" | "Poll" | "consume");
-            it.has_offsets |= is_poll && record.result().is_some_and(are_offsets);
-            let Some(answer) = &record.answer else {
-                continue;
-            };
-            if is_cas(&record.f) {
-                match parse_bool(answer) {
-                    Some(truth) => it.cas_answers[usize::from(truth)] = true,
-                    None => it.are_truths &= !matches!(answer, Value::Int(_)),
-                }
-            }
-            let Value::Int(number) = answer else { continue };
-            if is_write(&record.f.to_ascii_lowercase()) {
-                has_others |= !is_http(*number);
-                http = Some(http == Some(true) || *number < 300);
+            self.rules.has_offsets |= is_poll && record.result().is_some_and(are_offsets);
+            if let Some(answer) = &record.answer {
+                self.observe_answer(&record.f, answer);
             }
         }
-        it.speaks_http = http.filter(|_| !has_others);
-        it
+        if self.has_other_codes {
+            self.rules.speaks_http = None;
+        }
+    }
+
+    fn observe_answer(&mut self, f: &str, answer: &Value) {
+        if is_cas(f) {
+            match parse_bool(answer) {
+                Some(truth) => self.rules.cas_answers[usize::from(truth)] = true,
+                None => self.rules.has_cas_numbers |= matches!(answer, Value::Int(_)),
+            }
+        }
+        if let Value::Int(number) = *answer
+            && is_write(&in_small_letters(f))
+        {
+            self.has_other_codes |= !is_http(number);
+            self.rules.speaks_http = Some(self.rules.speaks_http == Some(true) || number < 300);
+        }
     }
 
     fn ignore(&mut self, fields: impl IntoIterator<Item = (String, Value)>) {
@@ -166,17 +184,18 @@ impl AnswerStyle {
     fn add_written(&mut self, value: &Value) {
         match value {
             Value::Null => {}
-            Value::Map(_) => self.writes_objects = true,
+            Value::Map(_) => self.rules.writes_objects = true,
             Value::List(all) => all.iter().for_each(|each| self.add_scalar(each)),
             other => self.add_scalar(other),
         }
     }
 
     fn add_scalar(&mut self, value: &Value) {
-        self.writes_others = true;
+        self.rules.writes_others = true;
         if let Value::Text(text) = value
             && may_be_status(text)
         {
+            self.rules.has_written_outcome |= self.outcomes.contains(text);
             self.texts.insert(text.clone());
         }
     }
@@ -186,7 +205,7 @@ impl AnswerStyle {
         let (Some(Value::Int(by)), Value::Int(_)) = (&it.argument, answer) else {
             return None;
         };
-        let is_told = self.numbers.is_new_value(&it.f);
+        let is_told = self.rules.numbers.is_new_value(&it.f);
         let is_less = || canonical_name(&["decrement"], &it.f).is_some();
         is_told.then(|| Value::Int(by.saturating_mul(if is_less() { -1 } else { 1 })))
     }
@@ -208,10 +227,7 @@ impl AnswerStyle {
         words: &mut Vocabulary,
     ) -> ParseResult<Value> {
         let argument = it.argument.as_ref().unwrap_or(&Value::Null);
-        let f = match it.f.contains(char::is_uppercase) {
-            true => Cow::Owned(it.f.to_ascii_lowercase()),
-            false => Cow::Borrowed(&*it.f),
-        };
+        let f = in_small_letters(&it.f);
         // A read may have its value beside how it ended.
         if it.is_read
             && it.is_whole
@@ -239,7 +255,7 @@ impl AnswerStyle {
                 }
             } else if it.is_whole
                 && is_write(&f)
-                && let (Some(has_good), Value::Int(_)) = (self.speaks_http, &*given)
+                && let (Some(has_good), Value::Int(_)) = (self.rules.speaks_http, &*given)
             {
                 match words.classify_field(StatusKind::Http, given) {
                     Meaning::Outcome(Kind::Ok) => {}
@@ -266,10 +282,12 @@ impl AnswerStyle {
         let is_its_own = |answer: &Value| {
             matches!(answer, Value::Null | Value::List(_)) || answer == argument || !is_write(&f)
         };
-        match answer.map(|answer| self.numbers.parse(&f, answer)) {
+        match answer.map(|answer| self.rules.numbers.parse(&f, answer)) {
             Some(answer) if it.is_read => Ok(answer),
-            Some(answer) if let Some(found) = self.numbers.removal_answer(it, &answer) => Ok(found),
-            Some(answer) if f == "add" && self.numbers.is_repeat(it, &answer) => {
+            Some(answer) if let Some(found) = self.rules.numbers.removal_answer(it, &answer) => {
+                Ok(found)
+            }
+            Some(answer) if f == "add" && self.rules.numbers.is_repeat(it, &answer) => {
                 Ok(argument.clone())
             }
             answer if !it.is_whole && answer.as_ref().is_none_or(is_its_own) => {
@@ -293,7 +311,7 @@ impl AnswerStyle {
         words: &mut Vocabulary,
     ) -> ParseResult<Kind> {
         if let Value::Map(fields) = answer
-            && !self.writes_objects
+            && !self.rules.writes_objects
         {
             let wrapped = WrappedAnswer::parse(fields);
             let statuses = wrapped.as_ref().map_or(&[][..], |it| &it.statuses);
@@ -307,7 +325,7 @@ impl AnswerStyle {
                 _ => return Ok(Kind::Fail),
             }
             let may_be_there = |it: &WrappedAnswer| it.name.is_none() && !it.others.is_empty();
-            let is_read = matches!(f, "read" | "get") && self.writes_others;
+            let is_read = matches!(f, "read" | "get") && self.rules.writes_others;
             if is_read && wrapped.as_ref().is_none_or(may_be_there) {
                 let names: Vec<&str> = fields.keys().take(6).map(String::as_str).collect();
                 return Err(it.place.expected(format!(
@@ -334,7 +352,7 @@ impl AnswerStyle {
         if !may_be_status(text) || self.texts.contains(text) {
             return Ok(Kind::Ok);
         }
-        Ok(match (words.classify(text), it.is_read) {
+        Ok(match (self.classify_unwritten(text, words), it.is_read) {
             (Meaning::Nothing | Meaning::Absent, true) => {
                 *answer = Value::Null;
                 Kind::Ok
@@ -347,12 +365,25 @@ impl AnswerStyle {
         })
     }
 
+    fn classify_unwritten(&mut self, text: &str, words: &mut Vocabulary) -> Meaning {
+        let meaning = words.classify(text);
+        if meaning != Meaning::Unknown && !self.outcomes.contains(text) {
+            self.outcomes.insert(text.to_owned());
+        }
+        meaning
+    }
+
     /// How a read ended whose answer says that, and no value; what may be one stands beside it.
-    fn read_outcome(&self, answer: &Value, beside: &Value, words: &mut Vocabulary) -> Option<Kind> {
+    fn read_outcome(
+        &mut self,
+        answer: &Value,
+        beside: &Value,
+        words: &mut Vocabulary,
+    ) -> Option<Kind> {
         let has_value = !matches!(beside, Value::Null | Value::List(_) | Value::Map(_));
         match (answer, beside) {
             (Value::Text(word), _) if may_be_status(word) && !self.texts.contains(word) => {
-                let is_ok = words.classify(word) == Meaning::Outcome(Kind::Ok);
+                let is_ok = self.classify_unwritten(word, words) == Meaning::Outcome(Kind::Ok);
                 is_ok.then_some(Kind::Ok)
             }
             (Value::Bool(is_ok), Value::Int(_) | Value::Text(_)) => {
@@ -383,8 +414,8 @@ impl AnswerStyle {
         };
         let word = answer.as_text().filter(|it| is_word(it));
         let meaning = word.map(|it| words.classify(it));
-        let is_sum = self.numbers.is_new_value(f);
-        let is_offset = self.has_offsets && matches!(f, "send" | "produce");
+        let is_sum = self.rules.numbers.is_new_value(f);
+        let is_offset = self.rules.has_offsets && matches!(f, "send" | "produce");
         let is_unclear = is_write(f) && parse_bool(&answer) == Some(false)
             || meaning == Some(Meaning::Unknown) && it.is_whole && is_known(f);
         Ok(match (f, &answer) {
@@ -431,9 +462,11 @@ impl AnswerStyle {
         let is_in_pair = pair.is_some_and(|pair| pair.contains(&answer));
         Ok(match (&answer, parse_bool(&answer)) {
             // Nothing is the other of the two.
-            (Value::Null, _) if self.cas_answers[0] != self.cas_answers[1] => self.cas_answers[0],
+            (Value::Null, _) if self.rules.cas_answers[0] != self.rules.cas_answers[1] => {
+                self.rules.cas_answers[0]
+            }
             (Value::Null, _) if !is_given => true,
-            (Value::Int(_), Some(truth)) if self.are_truths => truth,
+            (Value::Int(_), Some(truth)) if !self.rules.has_cas_numbers => truth,
             (Value::Int(_) | Value::Text(_), _) if is_in_pair => true,
             (Value::Null | Value::Int(_), _) => return it.ask_meaning("cas", &answer),
             (_, Some(truth)) => truth,

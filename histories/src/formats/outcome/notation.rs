@@ -111,10 +111,22 @@ impl<'a> WrittenValues<'a> {
     }
 }
 
+fn is_update(record: &&OpRecord) -> bool {
+    record.part != End && !record.is_nemesis() && !is_query(&record.f)
+}
+
+/// Whether some read returned a value as it was written, so that no answer needs to be decoded.
+pub fn has_written_answer(records: &[OpRecord]) -> bool {
+    let written = WrittenValues::new(records.iter().filter(is_update));
+    records
+        .iter()
+        .filter_map(returned_value)
+        .any(|answer| written.explain(answer))
+}
+
 /// Decodes the answers if none is a written value. If no notation explains them, a
 /// violation proves nothing, except in Jepsen's terms: its checkers compare values as they are.
 pub fn decode_answers(records: &mut [OpRecord], is_jepsens: bool, history: &mut History) {
-    let is_update = |it: &&OpRecord| it.part != End && !it.is_nemesis() && !is_query(&it.f);
     let updates = || records.iter().filter(is_update);
     let is_called = |it: &OpRecord, f: &str| it.f.eq_ignore_ascii_case(f);
     let has = |names: &[&str]| updates().any(|it| names.iter().any(|f| is_called(it, f)));
@@ -177,7 +189,7 @@ fn are_register_updates<'a>(updates: impl Iterator<Item = &'a OpRecord>) -> bool
 }
 
 /// The value that a read or a swap returned, unless it is nil.
-fn returned_value(record: &OpRecord) -> Option<&Value> {
+pub fn returned_value(record: &OpRecord) -> Option<&Value> {
     let is_read = record.kind == Some(Kind::Ok) && (is_query(&record.f) || record.f == "swap");
     record.result().filter(|it| is_read && **it != Value::Null)
 }

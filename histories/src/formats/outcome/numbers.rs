@@ -4,6 +4,8 @@
 //! All answers of a file together show it. If they do not, they count as a field `F.answer`, and the
 //! user can have them checked with `--field F.answer=result`.
 
+use std::collections::BTreeSet;
+
 use super::answer::wrapped_value;
 use super::status_words::is_http;
 use super::{Meanings, PendingAnswer, is_count};
@@ -14,7 +16,7 @@ use crate::objects::{canonical_name, is_query};
 use crate::{Kind, Value};
 
 /// What the answers of additions and removals mean in a file.
-#[derive(Default)]
+#[derive(Clone, Copy, Default, PartialEq)]
 pub(super) struct NumberMeanings {
     /// Increments and decrements answer the new value.
     has_counts: bool,
@@ -29,7 +31,7 @@ pub(super) struct NumberMeanings {
 /// The answers that one kind of operation got.
 #[derive(Default)]
 struct Answers {
-    values: Vec<Value>,
+    values: BTreeSet<Value>,
     /// The user has asked to check them.
     are_results: bool,
 }
@@ -38,7 +40,7 @@ impl Answers {
     fn add(&mut self, f: &str, answer: Value, meanings: &Meanings) {
         let field = format!("{f}.answer");
         if !meanings.ignores(&field) {
-            self.values.push(answer);
+            self.values.insert(answer);
             self.are_results |= meanings.field(&field) == Some("result");
         }
     }
@@ -64,16 +66,28 @@ impl Answers {
     }
 }
 
-impl NumberMeanings {
-    pub(super) fn infer(pairs: &PairedRecords, meanings: &Meanings) -> NumberMeanings {
-        let mut counts = Answers::default();
-        let mut sums = Answers::default();
-        let mut removals = Answers::default();
-        let mut writes_answer_zero = false;
+/// The answers so far that show these meanings.
+#[derive(Default)]
+pub(super) struct NumberAnswers {
+    counts: Answers,
+    sums: Answers,
+    removals: Answers,
+    writes_answer_zero: bool,
+}
+
+impl NumberAnswers {
+    /// Adds the answers of more records, and returns the meanings that all show together.
+    pub(super) fn observe(&mut self, pairs: &PairedRecords, meanings: &Meanings) -> NumberMeanings {
+        let NumberAnswers {
+            counts,
+            sums,
+            removals,
+            writes_answer_zero,
+        } = self;
         for (call, answer) in own_answers(pairs) {
             let answer = bare_answer(answer);
             match (&*call.f, &answer) {
-                ("write" | "put" | "set", _) => writes_answer_zero |= answer == Value::Int(0),
+                ("write" | "put" | "set", _) => *writes_answer_zero |= answer == Value::Int(0),
                 (f, _) if is_removal(f) => removals.add(f, answer, meanings),
                 (f, Value::Int(_)) if is_count(f) => counts.add(f, answer, meanings),
                 (f, Value::Int(_)) if is_add(f) && matches!(call.value, Some(Value::Int(_))) => {
@@ -86,7 +100,7 @@ impl NumberMeanings {
         // A set answers how many elements are new.
         let may_count_elements = sums.are_yes_or_no() && !sums.are_results;
         // Then 0 is a status, as it is for a process.
-        let count_keys = removals.are_yes_or_no() && !writes_answer_zero;
+        let count_keys = removals.are_yes_or_no() && !*writes_answer_zero;
         NumberMeanings {
             has_counts: counts.are_new_values(),
             has_sums: sums.are_new_values() && !may_count_elements,
@@ -94,7 +108,9 @@ impl NumberMeanings {
             has_removal_counts: removals.are_results || count_keys,
         }
     }
+}
 
+impl NumberMeanings {
     /// Whether a number that `f` answers is the new value of its counter.
     pub(super) fn is_new_value(&self, f: &str) -> bool {
         self.has_counts && is_count(f) || self.has_sums && is_add(f)

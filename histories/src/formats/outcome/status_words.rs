@@ -274,6 +274,12 @@ impl Vocabulary {
         if *value == Value::Null {
             return Meaning::Nothing;
         }
+        if source == StatusKind::Status
+            && let Some(word @ ("ok" | "fail" | "info")) = value.as_text()
+        {
+            return self.classify(word);
+        }
+
         let text = value.to_text();
         if let Some(kind) = self.user_outcome(&text) {
             return Meaning::Outcome(kind);

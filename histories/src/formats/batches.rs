@@ -1,0 +1,330 @@
+//! Takes a long file of registers through the passes of [`import`] in batches, and packs each batch.
+//!
+//! The first batch decides what the fields mean. Each later one must lead to the same [`Decisions`].
+//! If it does not, or if a record needs the whole file, as a retry does, the file is not packed. It is
+//! then read whole, so batches never change an event. In this module, `None` means just that.
+
+mod pending;
+#[cfg(test)]
+mod tests;
+
+use std::hash::BuildHasher;
+
+use rustc_hash::{FxBuildHasher, FxHashSet};
+
+use self::pending::PendingEvents;
+use super::fields::RecordPart::{Begin, End, Whole};
+use super::fields::{OpRecord, RecordSet, is_cas, keys};
+use super::outcome::{self, AnswerRules, Vocabulary};
+use super::pairs::{self, PairedRecords};
+use super::rows::{RecordReader, RowReader};
+use super::source::ParseResult;
+use super::stream::Stream;
+use super::times::RawTime;
+use super::{ambiguity, ignored, import, workload};
+use crate::packed::Packer;
+use crate::{Event, History, Kind, Process, Value, split};
+
+/// Enough to show the habits of a file, and few enough to stay in the processor's cache.
+pub(super) const BATCH_RECORDS: usize = 1024;
+
+/// What the passes have concluded from many records together.
+#[derive(Clone, Copy, Default, PartialEq)]
+pub(super) struct Decisions {
+    pub(super) is_jepsens: bool,
+    /// Values are `[key value]`.
+    pub(super) has_tuples: bool,
+    /// Each record is a whole operation.
+    pub(super) are_whole: bool,
+    /// No record names its client.
+    pub(super) has_made_up: bool,
+    /// Starts or ends were filled in from neighbouring operations.
+    pub(super) lacks_ends: bool,
+    pub(super) time_scale: (RawTime, RawTime),
+    pub(super) duration_scale: f64,
+    pub(super) answers: AnswerRules,
+}
+
+/// What the passes need to know about the batches before theirs.
+#[derive(Default)]
+pub(super) struct EarlierBatches {
+    /// The begins that have no end yet. They are packed already.
+    pub(super) open: Vec<OpRecord>,
+    /// The number of whole operations.
+    pub(super) calls: usize,
+}
+
+/// Packs a file, unless it fits into a single batch.
+pub(super) fn pack(
+    notation: impl RecordReader,
+    words: Vocabulary,
+    stream: &Stream<'_>,
+) -> ParseResult<Option<Packer>> {
+    let mut rows = RowReader::new(notation);
+    let mut batches = Batches::new(words);
+
+    // These wait for the next batch, so that the last one is not too short to show anything.
+    let held_back = stream.batch_records / 4;
+    let mut held = Vec::new();
+    while import::add_next_row(
+        &mut rows,
+        &mut batches.parsed,
+        &mut batches.packer.outline.truncated,
+    )? {
+        if !batches.split_new_records() {
+            return Ok(None);
+        }
+
+        // Open operations go through every batch, so they must not outnumber it.
+        let size = stream.batch_records.max(batches.open_count());
+        if batches.parsed.records.len() < size + held_back {
+            continue;
+        }
+
+        held.extend(batches.parsed.records.drain(size..));
+        batches.split = batches.split.saturating_sub(size);
+        if batches.add_batch().is_none() {
+            return Ok(None);
+        }
+        batches.parsed.records.append(&mut held);
+        stream.check_memory(batches.packer.bytes() + batches.pending.bytes())?;
+    }
+
+    let notes = import::notes_on_rows(&rows, &batches.parsed.words);
+    Ok(batches.finish(notes))
+}
+
+struct Batches {
+    parsed: RecordSet,
+    /// The number of its records whose tuples are split.
+    split: usize,
+    packer: Packer,
+    pending: PendingEvents,
+    /// Those of the first batch.
+    decisions: Option<Decisions>,
+    has_keys: Option<bool>,
+    /// Whether a read has returned a value, and whether one was as it was written.
+    has_answer: bool,
+    has_written_answer: bool,
+    /// The hashes of the ids of requests, each with its client.
+    requests: FxHashSet<u64>,
+}
+
+impl Batches {
+    fn new(words: Vocabulary) -> Batches {
+        let mut parsed = RecordSet::new(words);
+        parsed.earlier = Some(EarlierBatches::default());
+        Batches {
+            parsed,
+            split: 0,
+            packer: Packer::new(History::default()),
+            pending: PendingEvents::default(),
+            decisions: None,
+            has_keys: None,
+            has_answer: false,
+            has_written_answer: false,
+            requests: FxHashSet::default(),
+        }
+    }
+
+    fn open_count(&self) -> usize {
+        self.parsed.earlier.as_ref().map_or(0, |it| it.open.len())
+    }
+
+    /// Once values are known to be tuples, each is split while it is still in the cache. Returns false if
+    /// one is none.
+    fn split_new_records(&mut self) -> bool {
+        if !self.parsed.decisions.has_tuples {
+            return true;
+        }
+        let new = &mut self.parsed.records[self.split..];
+        self.split += new.len();
+        new.iter_mut()
+            .all(|record| keys::split_record(record, false))
+    }
+
+    /// Packs the records that were read since the last batch.
+    fn add_batch(&mut self) -> Option<()> {
+        let is_first = self.decisions.is_none();
+        let carried = self.open_count();
+        let pairs = self.run_passes()?;
+        if *self.decisions.get_or_insert(self.parsed.decisions) != self.parsed.decisions {
+            return None;
+        }
+
+        if !self.has_written_answer {
+            self.has_answer |= pairs
+                .records
+                .iter()
+                .any(|it| outcome::returned_value(it).is_some());
+            self.has_written_answer = outcome::has_written_answer(&pairs.records);
+        }
+        self.note_ignored_fields(&pairs)?;
+        self.pack_records(pairs, carried)?;
+
+        // Another kind of object should not be read twice.
+        if is_first {
+            self.guess_workload()?;
+        }
+        Some(())
+    }
+
+    fn run_passes(&mut self) -> Option<PairedRecords> {
+        let (parsed, outline) = (&mut self.parsed, &mut self.packer.outline);
+
+        // The notes of each batch cover those before it.
+        outline.notes = parsed.finish().ok()?;
+        let lacks_clients = parsed.records.first()?.client.is_none();
+        let mut pairs = pairs::pair_records(parsed, outline).ok()?;
+        outcome::resolve_outcomes(&mut pairs, parsed, outline).ok()?;
+
+        let needs_whole_file = parsed.lifetime.is_some()
+            || parsed.has_rows
+            || parsed.clock.lacks_dates
+            || parsed.decisions.lacks_ends
+            || lacks_clients && !pairs.are_whole;
+        if needs_whole_file {
+            return None;
+        }
+        Some(pairs)
+    }
+
+    /// A batch may miss that a field excuses a violation, so that verdict needs the whole file if any
+    /// field was ignored. A field that casts doubt on a valid verdict needs it at once.
+    fn note_ignored_fields(&mut self, pairs: &PairedRecords) -> Option<()> {
+        let outline = &mut self.packer.outline;
+        if pairs.has_made_up && outline.may_be_clients.is_none() {
+            let fields = ambiguity::client_fields(&pairs.records).into_iter();
+            outline.may_be_clients = Some(fields.map(str::to_owned).collect());
+        }
+
+        let mut found = History::default();
+        ignored::add_questions(pairs, &self.parsed, &mut found);
+        if found.questions.iter().any(|it| it.if_valid != Some(false)) {
+            return None;
+        }
+
+        if outline.questions.is_empty() {
+            outline.questions = found.questions;
+        }
+        found
+            .left_out
+            .retain(|name| !outline.left_out.contains(name));
+        outline.left_out.append(&mut found.left_out);
+        outline.left_out.truncate(ignored::FIELDS_MAX);
+        Some(())
+    }
+
+    /// The first `carried` records are the open ones of earlier batches.
+    fn pack_records(&mut self, mut pairs: PairedRecords, carried: usize) -> Option<()> {
+        let mut has_ended = vec![false; pairs.records.len()];
+        for (record, begin) in pairs.records.iter_mut().zip(&pairs.begins).skip(carried) {
+            if record.is_nemesis() && !pairs.are_whole {
+                self.pending
+                    .add_fault(std::mem::take(record), &mut self.packer);
+                continue;
+            }
+            if !self.stands_alone(record) {
+                return None;
+            }
+
+            self.pending.add(record, &mut self.packer)?;
+            if record.part == End {
+                has_ended[(*begin)?] = true;
+            }
+        }
+
+        let mut earlier = EarlierBatches {
+            open: Vec::new(),
+            calls: self.pending.call_count(),
+        };
+        for (record, has_ended) in pairs.records.iter_mut().zip(has_ended) {
+            if record.part == Begin && !has_ended {
+                earlier.open.push(std::mem::take(record));
+            }
+        }
+        self.parsed.earlier = Some(earlier);
+
+        // The next batch reuses the memory.
+        pairs.records.clear();
+        self.parsed.records = pairs.records;
+        Some(())
+    }
+
+    /// Whether a record is a client's call on a register, and no other operation can change its meaning.
+    fn stands_alone(&mut self, record: &OpRecord) -> bool {
+        // A list may be a set, a transaction, or a value with its version.
+        let is_plain = |value: &Option<Value>| match value {
+            Some(Value::List(both)) => {
+                is_cas(&record.f) && both.iter().all(|it| it.as_list().is_none())
+            }
+            _ => true,
+        };
+        if record.is_nemesis() || !is_plain(&record.value) || !is_plain(&record.answer) {
+            return false;
+        }
+
+        // Among operations with keys, one without may be about all of them.
+        let has_key = record.key.is_some();
+        if record.part != End && *self.has_keys.get_or_insert(has_key) != has_key {
+            return false;
+        }
+
+        let Some(extras) = &record.extras else {
+            return true;
+        };
+        let is_retry = match &extras.request {
+            Some(id) if record.part == Whole => !self
+                .requests
+                .insert(FxBuildHasher.hash_one((record.client, id))),
+            _ => false,
+        };
+        !is_retry && extras.replayed != Some(true) && extras.transaction.is_none()
+    }
+
+    /// Returns a history with the header, and with one invocation of each operation under its usual
+    /// name. The values are plain, so they play no part in the guess.
+    fn guess_workload(&mut self) -> Option<History> {
+        let mut sample = History::default();
+        for (f, index) in self.packer.functions_mut().iter().zip(0..) {
+            let mut event = Event::new(Process::Client(index), Kind::Invoke, f, Value::Null);
+            event.index = index;
+            if self.has_keys? {
+                event.key = Some(Value::Int(0));
+            }
+            sample.push(event, 1);
+        }
+
+        split::split_whole_store(&mut sample).ok()?;
+        workload::guess(&mut sample, self.parsed.named);
+        if !matches!(&*sample.header.workload, "register" | "kv") || !sample.warnings.is_empty() {
+            return None;
+        }
+        Some(sample)
+    }
+
+    fn finish(mut self, notes_on_rows: Vec<String>) -> Option<Packer> {
+        self.decisions?;
+        if !self.split_new_records() {
+            return None;
+        }
+        self.add_batch()?;
+        if self.has_answer && !self.has_written_answer && !self.parsed.words.meanings.is_literal {
+            return None;
+        }
+
+        let sample = self.guess_workload()?;
+        let mut packer = self.packer;
+        self.pending.put_in_order(&self.parsed, &mut packer)?;
+
+        for (f, event) in packer.functions_mut().iter_mut().zip(sample.events) {
+            *f = event.f;
+        }
+        let outline = &mut packer.outline;
+        outline.header = sample.header;
+        outline.because = sample.because;
+        outline.notes.extend(sample.notes);
+        outline.notes.extend(notes_on_rows);
+        Some(packer)
+    }
+}

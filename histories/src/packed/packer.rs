@@ -1,0 +1,294 @@
+//! Packs the events of a history, one after the other.
+
+use std::sync::Arc;
+
+use rustc_hash::FxHashMap;
+
+use super::{PackedEvent, PackedHistory, PackedLists, ValueForm};
+use crate::operation::Pairing;
+use crate::{Event, History, Kind, Pair, Process, Value};
+
+/// Its methods return `None` if the history cannot be packed, which includes all whose events do not
+/// pair up.
+pub(crate) struct Packer {
+    pub(crate) outline: History,
+    lists: PackedLists,
+    pairing: Pairing,
+    key_places: FxHashMap<Value, u32>,
+    error_places: FxHashMap<String, u32>,
+    key_forms: NumberForms,
+    value_forms: NumberForms,
+    /// The memory of the listed keys, values and errors, and of the faults.
+    listed_bytes: usize,
+}
+
+/// An event of a client whose process and position may not be known yet.
+pub(crate) struct EventParts<'a> {
+    pub(crate) time: u64,
+    pub(crate) kind: Kind,
+    pub(crate) f: &'a str,
+    pub(crate) key: Option<&'a Value>,
+    pub(crate) value: &'a Value,
+    pub(crate) node: Option<&'a str>,
+    pub(crate) error: Option<&'a str>,
+}
+
+impl EventParts<'_> {
+    pub(crate) fn to_event(&self, index: u64, process: Process) -> Event {
+        Event {
+            index,
+            time: self.time,
+            key: self.key.cloned(),
+            node: self.node.map(str::to_owned),
+            error: self.error.map(str::to_owned),
+            ..Event::new(process, self.kind, self.f, self.value.clone())
+        }
+    }
+}
+
+/// The forms in which numbers occur. Whoever reads a history with both is warned, and that takes all
+/// of its values.
+#[derive(Default)]
+struct NumberForms {
+    has_number: bool,
+    has_text: bool,
+}
+
+impl NumberForms {
+    fn are_mixed(&self) -> bool {
+        self.has_number && self.has_text
+    }
+
+    fn note(&mut self, value: &Value) {
+        match value {
+            Value::Int(_) => self.has_number = true,
+            Value::Text(text) => self.has_text |= text.parse::<i64>().is_ok(),
+            Value::List(all) => all.iter().for_each(|one| self.note(one)),
+            Value::Map(all) => all.values().for_each(|one| self.note(one)),
+            Value::Null | Value::Bool(_) => {}
+        }
+    }
+}
+
+impl Packer {
+    pub(crate) fn new(outline: History) -> Self {
+        Packer {
+            outline,
+            lists: PackedLists {
+                keys: vec![None],
+                errors: vec![None],
+                ..PackedLists::default()
+            },
+            pairing: Pairing::default(),
+            key_places: FxHashMap::default(),
+            error_places: FxHashMap::default(),
+            key_forms: NumberForms::default(),
+            value_forms: NumberForms::default(),
+            listed_bytes: 0,
+        }
+    }
+
+    /// Packs and adds the event of a line.
+    pub(crate) fn push(&mut self, event: Event, line: usize) -> Option<()> {
+        let place = self.lists.events.len() as u64;
+        if place == 0 {
+            self.lists.first_index = event.index;
+        }
+        if event.index.checked_sub(self.lists.first_index) != Some(place) {
+            return None;
+        }
+
+        let process = event.process;
+        let packed = match process {
+            Process::Nemesis => self.pack_fault(event, line),
+            Process::Client(_) => self.pack(&EventParts {
+                time: event.time,
+                kind: event.kind,
+                f: &event.f,
+                key: event.key.as_ref(),
+                value: &event.value,
+                node: event.node.as_deref(),
+                error: event.error.as_deref(),
+            })?,
+        };
+        self.add(packed, process)
+    }
+
+    /// Makes a packed event the next one of the history.
+    pub(crate) fn add(&mut self, mut event: PackedEvent, process: Process) -> Option<()> {
+        let events = &mut self.lists.events;
+        let Process::Client(process) = process else {
+            events.push(event);
+            return Some(());
+        };
+
+        let place = u32::try_from(events.len()).ok()?;
+        let invoked = self.pairing.add(place, process, event.kind).ok()?;
+        event.process = process.try_into().ok()?;
+        events.push(event);
+
+        let invocation = events[invoked as usize];
+        let is_same_key = invocation.key == event.key || invocation.key == 0 || event.key == 0;
+        (invocation.function == event.function && is_same_key).then_some(())
+    }
+
+    /// Puts an event of the nemesis into the outline. The result only keeps its place.
+    pub(crate) fn pack_fault(&mut self, event: Event, line: usize) -> PackedEvent {
+        let placeholder = PackedEvent {
+            time: event.time,
+            process: 0,
+            key: 0,
+            error: 0,
+            value: [0; 2],
+            form: ValueForm::Null,
+            kind: Kind::Info,
+            function: 0,
+            node: 0,
+        };
+        self.listed_bytes += size_of::<Event>() + memory_of(&event.value);
+        self.outline.push(event, line);
+        placeholder
+    }
+
+    pub(crate) fn pack(&mut self, event: &EventParts<'_>) -> Option<PackedEvent> {
+        let key = event.key.map_or(0, |key| self.place_of_key(key));
+        self.value_forms.note(event.value);
+        if self.key_forms.are_mixed() || self.value_forms.are_mixed() {
+            return None;
+        }
+
+        let (form, value) = self.pack_value(event.value);
+        Some(PackedEvent {
+            time: event.time,
+            process: 0,
+            key,
+            error: event.error.map_or(0, |error| self.place_of_error(error)),
+            value,
+            form,
+            kind: event.kind,
+            function: place_among(
+                &mut self.lists.functions,
+                |f| f == event.f,
+                || event.f.to_owned(),
+            )?,
+            node: place_among(
+                &mut self.lists.nodes,
+                |node| node.as_deref() == event.node,
+                || event.node.map(str::to_owned),
+            )?,
+        })
+    }
+
+    fn place_of_key(&mut self, key: &Value) -> u32 {
+        if let Some(&place) = self.key_places.get(key) {
+            return place;
+        }
+
+        let place = self.lists.keys.len() as u32;
+        self.key_forms.note(key);
+        self.lists.keys.push(Some(key.clone()));
+        self.key_places.insert(key.clone(), place);
+        self.listed_bytes += 2 * memory_of(key);
+        place
+    }
+
+    fn place_of_error(&mut self, error: &str) -> u32 {
+        if let Some(&place) = self.error_places.get(error) {
+            return place;
+        }
+
+        let place = self.lists.errors.len() as u32;
+        self.lists.errors.push(Some(error.to_owned()));
+        self.error_places.insert(error.to_owned(), place);
+        self.listed_bytes += 2 * (size_of::<String>() + error.len());
+        place
+    }
+
+    fn pack_value(&mut self, value: &Value) -> (ValueForm, [u32; 2]) {
+        match *value {
+            Value::Null => (ValueForm::Null, [0; 2]),
+            Value::Int(number) => (ValueForm::Int, [number as u32, (number >> 32) as u32]),
+            _ if let Some(halves) = two_small_ints(value) => (ValueForm::TwoInts, halves),
+            _ => {
+                self.listed_bytes += memory_of(value);
+                let values = &mut self.lists.values;
+                values.push(value.clone());
+                (ValueForm::Listed, [values.len() as u32 - 1, 0])
+            }
+        }
+    }
+
+    /// The names of the operations so far, which may still be changed.
+    pub(crate) fn functions_mut(&mut self) -> &mut [String] {
+        &mut self.lists.functions
+    }
+
+    /// The operation, the key and the value of an event, in a form that can be compared.
+    pub(crate) fn content_of(&self, event: &PackedEvent) -> impl Ord + use<'_> {
+        let (inline, listed) = match event.form {
+            ValueForm::Listed => ([0; 2], Some(&self.lists.values[event.value[0] as usize])),
+            _ => (event.value, None),
+        };
+        (
+            event.kind,
+            event.function,
+            event.key,
+            event.form as u8,
+            inline,
+            listed,
+        )
+    }
+
+    /// The approximate memory so far.
+    pub(crate) fn bytes(&self) -> usize {
+        let events = self.lists.events.len() * size_of::<PackedEvent>();
+        let pairs = self.pairing.pairs.len() * size_of::<Pair>();
+        events + pairs + self.listed_bytes
+    }
+
+    pub(crate) fn finish(mut self) -> PackedHistory {
+        self.lists.pairs = self.pairing.pairs;
+        PackedHistory {
+            outline: self.outline,
+            lists: Arc::new(self.lists),
+            text_bytes: 0,
+        }
+    }
+}
+
+fn memory_of(value: &Value) -> usize {
+    /// A map has room for this many entries, even if it has only one.
+    const ENTRIES_MIN: usize = 11;
+
+    let inner = match value {
+        Value::Null | Value::Bool(_) | Value::Int(_) => 0,
+        Value::Text(text) => text.len(),
+        Value::List(all) => all.iter().map(memory_of).sum(),
+        Value::Map(all) => {
+            let entries = all.iter().map(|(name, one)| name.len() + memory_of(one));
+            entries.sum::<usize>() + ENTRIES_MIN * size_of::<(String, Value)>()
+        }
+    };
+    size_of::<Value>() + inner
+}
+
+fn two_small_ints(value: &Value) -> Option<[u32; 2]> {
+    let [Value::Int(one), Value::Int(other)] = *value.as_list()? else {
+        return None;
+    };
+    let half = |number: i64| i32::try_from(number).ok().map(|small| small as u32);
+    Some([half(one)?, half(other)?])
+}
+
+/// The position of an item in a short list, which gets it if it is new. `None` if the list is full.
+fn place_among<T>(
+    list: &mut Vec<T>,
+    is_it: impl Fn(&T) -> bool,
+    new: impl FnOnce() -> T,
+) -> Option<u8> {
+    let place = list.iter().position(is_it).unwrap_or_else(|| {
+        list.push(new());
+        list.len() - 1
+    });
+    place.try_into().ok()
+}
