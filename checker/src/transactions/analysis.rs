@@ -23,6 +23,9 @@ pub struct Analysis<'a> {
     versions: VersionIndex<'a>,
     /// The dependency graph for each [`ExtraOrder`], built on first use.
     outlines: [OnceCell<BareGraph>; 3],
+    /// Their edges that lie on cycles, once a level has forbidden one. These are usually few, so
+    /// the other levels cost little.
+    cycles: [OnceCell<TxnGraph>; 3],
 }
 
 /// The error for a transaction that appends a value to the same list a second time.
@@ -57,8 +60,11 @@ impl<'a> Analysis<'a> {
     /// If a transaction appends a value to the same list a second time.
     pub fn of(all: &'a Transactions, nil: Option<Nil>) -> Result<Self, DuplicateAppend> {
         let versions = VersionIndex::new(all, nil.unwrap_or(all.nil))?;
-        let outlines = Default::default();
-        Ok(Analysis { versions, outlines })
+        Ok(Analysis {
+            versions,
+            outlines: Default::default(),
+            cycles: Default::default(),
+        })
     }
 
     /// Checks an isolation level. If the version order is unknown, searches for one within limits.
@@ -89,10 +95,7 @@ impl<'a> Analysis<'a> {
     /// The versions, unless they may already violate a level.
     pub(super) fn versions_for(&self, level: Level) -> Option<&VersionIndex<'a>> {
         let versions = &self.versions;
-        if !self.is_free(level)
-            || versions.is_broken
-            || cycles::may_exist(self.outline(level.keeps_to), level)
-        {
+        if !self.is_free(level) || versions.is_broken || self.may_have_cycle(level) {
             return None;
         }
         Some(versions)
@@ -107,6 +110,28 @@ impl<'a> Analysis<'a> {
     fn outline(&self, keeps_to: ExtraOrder) -> &BareGraph {
         let outline = &self.outlines[keeps_to as usize];
         outline.get_or_init(|| self.versions.outline(keeps_to))
+    }
+
+    fn cyclic_graph(&self, keeps_to: ExtraOrder) -> &TxnGraph {
+        self.cycles[keeps_to as usize].get_or_init(|| {
+            let relate = |sink: &mut EdgeSink| self.versions.relate_all(keeps_to, sink);
+            EdgeSink::cyclic_graph(
+                self.versions.all.txns.len(),
+                self.outline(keeps_to),
+                &relate,
+            )
+        })
+    }
+
+    /// A level ignores the edges of a stronger order, so a graph with those serves it too.
+    fn may_have_cycle(&self, level: Level) -> bool {
+        match self.cycles[level.keeps_to as usize..]
+            .iter()
+            .find_map(OnceCell::get)
+        {
+            Some(graph) => cycles::may_exist(&graph.outline(), level),
+            None => cycles::may_exist(self.outline(level.keeps_to), level),
+        }
     }
 
     fn holds(&self, level: Level, budget: &Budget<'_>) -> Option<bool> {
@@ -171,13 +196,12 @@ impl<'a> Analysis<'a> {
         }
 
         // The full graph is built only if its cheap outline may have a forbidden cycle.
-        let outline = self.outline(level.keeps_to);
         let mut is_open = false;
-        if cycles::may_exist(outline, level) {
+        if self.may_have_cycle(level) {
             if !explains && cycles::is_decided_by_kinds(level.guarantee) {
                 return LevelResult::Broken(Evidence::without_order(Vec::new()));
             }
-            let mut graph = versions.graph(level.keeps_to);
+            let mut graph = self.cyclic_graph(level.keeps_to).clone();
             self.mark_read_only(level, &mut graph);
             match cycles::find(&graph, level) {
                 CycleResult::Cycle(cycle) => {
@@ -195,7 +219,7 @@ impl<'a> Analysis<'a> {
                 return LevelResult::Holds;
             }
             MonotonicAtomicView | ReadAtomic | Causal => {
-                match visible::find(versions, outline, level) {
+                match visible::find(versions, self.outline(level.keeps_to), level) {
                     LevelResult::Open(_) => is_open = true,
                     found => return found,
                 }
@@ -241,8 +265,7 @@ impl<'a> Analysis<'a> {
         }
 
         // A refutation of the stronger level says nothing about this one.
-        let is_refuted =
-            || !self.is_free(decided) || cycles::may_exist(self.outline(level.keeps_to), decided);
+        let is_refuted = || !self.is_free(decided) || self.may_have_cycle(decided);
         if decided != level && is_refuted() {
             return LevelResult::Open(None);
         }

@@ -62,6 +62,7 @@ impl Edge {
 }
 
 /// The graph: transactions by number, then the vertices between them.
+#[derive(Clone)]
 pub(super) struct TxnGraph {
     pub(super) transactions: u32,
     /// Edges, by where they begin.
@@ -349,6 +350,18 @@ impl EdgeSink {
     /// The graph of the edges that `relate` adds.
     pub(super) fn graph(transactions: usize, relate: &dyn Fn(&mut EdgeSink)) -> TxnGraph {
         let built = EdgeSink::run(transactions, false, relate);
+        TxnGraph::new(transactions as u32, built.vertices, built.edges)
+    }
+
+    /// The same with only the edges that lie on a cycle. `outline` has all of them.
+    pub(super) fn cyclic_graph(
+        transactions: usize,
+        outline: &BareGraph,
+        relate: &dyn Fn(&mut EdgeSink),
+    ) -> TxnGraph {
+        let sccs = find_sccs(outline, &WalkRule::along(EdgeMask::MAX));
+        let mut built = EdgeSink::run(transactions, false, relate);
+        built.edges.retain(|edge| sccs.same_scc(edge.from, edge.to));
         TxnGraph::new(transactions as u32, built.vertices, built.edges)
     }
 
