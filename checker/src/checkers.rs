@@ -40,9 +40,11 @@ use tribunal_histories::formats::etcd_robustness;
 use tribunal_histories::{Event, History, HistoryError, Nil};
 
 use self::isolation::{check_bank, check_level};
-pub use self::isolation::{of_transactions, of_transactions_with_names};
+pub use self::isolation::{
+    of_transactions, of_transactions_with_names, of_transactions_with_notice,
+};
 use self::order::check_order;
-pub use self::order::of_packed;
+pub use self::order::{of_packed, of_packed_with_notice};
 pub use self::report::{CheckerReport, Proof};
 use self::report::{Summary, count_keys, from_verdict};
 use crate::consistency::{self, Property};

@@ -863,9 +863,11 @@ mod sweeps {
             assert_eq!(packed[field], whole[field], "{field}");
         }
 
-        let (code, unnamed) = judge(7, &[little]);
-        assert_eq!((code, &unnamed["witness"]), (1, &whole["witness"]));
-        assert_ne!(unnamed["kind"], whole["kind"]);
+        let (code, of_excerpt) = judge(7, &[little]);
+        assert_eq!(code, 1);
+        for field in ["witness", "kind", "says"] {
+            assert_eq!(of_excerpt[field], whole[field], "{field}");
+        }
     }
 }
 

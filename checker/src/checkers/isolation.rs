@@ -49,6 +49,22 @@ pub fn of_transactions_with_names(
     limits: &Limits,
     names: ClientNames<'_>,
 ) -> Result<CheckerReport, transactions::DuplicateAppend> {
+    of_transactions_with_notice(all, level, nil, limits, names, &|| ())
+}
+
+/// Like [`of_transactions_with_names`], and calls `on_violation` before it tries the other levels.
+///
+/// # Errors
+///
+/// The same as for [`of_transactions`].
+pub fn of_transactions_with_notice(
+    all: &Transactions,
+    level: Level,
+    nil: Option<Nil>,
+    limits: &Limits,
+    names: ClientNames<'_>,
+    on_violation: &dyn Fn(),
+) -> Result<CheckerReport, transactions::DuplicateAppend> {
     let budget = Budget::new(limits);
     let LevelCheck {
         mut report,
@@ -59,7 +75,10 @@ pub fn of_transactions_with_names(
     };
     let known: &[_] = match report.verdict {
         Conclusion::Valid => return Ok(report),
-        Conclusion::Invalid => &[(level, false)],
+        Conclusion::Invalid => {
+            on_violation();
+            &[(level, false)]
+        }
         Conclusion::Unknown => &[],
     };
     let levels = analysis.levels(known, &follow_up_limits(&budget));

@@ -36,8 +36,21 @@ fn search_order(
 /// Like [`judge`](super::Checker::judge) for [`Order`](super::Checker::Order), in a small part of the memory. `None` in place of
 /// an error, which only the whole history can describe.
 pub fn of_packed(history: &PackedHistory, options: &Options) -> Option<CheckerReport> {
-    let judged = Prepared::of_packed(history, options)?.check(options);
-    Some(order_report(judged, options, ClientNames::NONE))
+    of_packed_with_notice(history, options, &|| ())
+}
+
+/// Like [`of_packed`], and calls `on_violation` as soon as one is known. Its evidence may take long.
+pub fn of_packed_with_notice(
+    history: &PackedHistory,
+    options: &Options,
+    on_violation: &dyn Fn(),
+) -> Option<CheckerReport> {
+    let judged = Prepared::of_packed(history, options)?.check_and_tell(options, on_violation);
+    Some(order_report(
+        judged,
+        options,
+        ClientNames::of(&history.outline),
+    ))
 }
 
 fn order_report(judged: Report, options: &Options, names: ClientNames<'_>) -> CheckerReport {

@@ -46,6 +46,7 @@ use self::kinds::Finding;
 use self::scene::Scene;
 use super::anomaly::Anomaly;
 use super::counterexample::Anomalies;
+use super::excerpt::Scope;
 use super::failure::{Failure, FailureKind};
 use super::roles::Roles;
 use super::trail::Trail;
@@ -68,6 +69,8 @@ pub struct Context<'a> {
     pub roles: Roles<'a>,
     /// Whether the last reads are final, whatever the times say.
     pub ends_at_rest: bool,
+    /// Set if the history is an excerpt.
+    pub scope: Option<&'a Scope>,
 }
 
 impl Context<'_> {
@@ -75,6 +78,7 @@ impl Context<'_> {
         names: ClientNames::NONE,
         nil: None,
         ends_at_rest: false,
+        scope: None,
         roles: Roles {
             leaders: &[],
             probed: &[],
@@ -103,18 +107,29 @@ pub fn diagnose(
 ) -> Option<Diagnosis> {
     let proof = judged.proof()?;
     let scene = Scene::new(history, context);
-    let findings = classify_keys(&scene, proof, &judged.broken);
-    let first = explain(&scene, proof, &findings, &judged.broken);
+    let mut failing_keys = judged.broken.clone();
+    failing_keys.retain(|key| scene.examines_key(key));
 
-    let Some(mut diagnosis) = examples::of_findings(&scene, &findings) else {
-        let mut diagnosis = examples::of_proof(&scene, proof, first, &judged.broken);
-        lists::add_to(&mut diagnosis, &scene);
-        jobs::add_to(&mut diagnosis, &scene, proof);
-        return Some(diagnosis);
-    };
-    examples::add_unclassified(&mut diagnosis.anomalies, &findings, &judged.broken);
-    diagnosis.about_witness = Some(first.text);
+    let mut diagnosis = describe(&scene, proof, &failing_keys);
+    if let Some(last) = diagnosis.anomalies.examples.last_mut() {
+        last.remarks.extend(context.scope.and_then(Scope::remark));
+    }
     Some(diagnosis)
+}
+
+fn describe(scene: &Scene<'_>, proof: Proof<'_>, failing_keys: &[Value]) -> Diagnosis {
+    let findings = classify_keys(scene, proof, failing_keys);
+    let first = explain(scene, proof, &findings, failing_keys);
+
+    let Some(mut diagnosis) = examples::of_findings(scene, &findings) else {
+        let mut diagnosis = examples::of_proof(scene, proof, first, failing_keys);
+        lists::add_to(&mut diagnosis, scene);
+        jobs::add_to(&mut diagnosis, scene, proof);
+        return diagnosis;
+    };
+    examples::add_unclassified(&mut diagnosis.anomalies, &findings, failing_keys);
+    diagnosis.about_witness = Some(first.text);
+    diagnosis
 }
 
 /// The sentence about one witness.
@@ -176,6 +191,7 @@ fn explain(
     let certain = match witness.spec.model() {
         Some(_) => wrong_answer::explain(scene.history, witness, failing_keys),
         None if witness.spec.name() == etcd_robustness::WORKLOAD => objects::explain_etcd(witness),
+        None if scene.scope.is_some_and(Scope::is_key_cut) => None,
         None => objects::explain_order(scene, witness),
     };
     certain.unwrap_or_else(|| {

@@ -6,6 +6,7 @@
 //! | [`counts`], [`note`], [`outages`], [`phase`], [`scenarios`], [`tested_program`], [`assertions`], [`stack`] | its parts |
 //! | [`failure`], [`anomaly`] | the kinds of failure, by which results are grouped |
 //! | [`diagnosis`], `wrong_answer` | the anomalies in a refuted history, and a sentence about each |
+//! | [`excerpt`] | the part of a long history that they need |
 //! | [`counterexample`], [`roles`], [`weaker_model`] | their examples, the roles of the nodes in them, and the model that still holds |
 //! | [`circumstances`] | the faults and the log lines around a violation |
 //! | [`trail`], [`fault_words`] | ranks those faults, and puts them into words |
@@ -31,6 +32,7 @@ pub mod counterexample;
 pub mod counts;
 pub mod coverage;
 pub mod diagnosis;
+pub mod excerpt;
 pub mod failure;
 pub mod fault_words;
 pub mod files;

@@ -8,6 +8,7 @@ use tribunal_checker::{Checker, Conclusion, Limits};
 use tribunal_histories::{History, Kind, Nil, Value};
 
 use super::counterexample::Anomalies;
+use super::excerpt::Excerpt;
 
 /// The verdict is known already, so these searches only get a moment: each, and together.
 const TIME_EACH: Duration = Duration::from_secs(1);
@@ -19,11 +20,13 @@ const EVENTS_MAX: usize = 1_000_000;
 /// Sets `holds` if the only anomalies are stale reads.
 pub fn add_strongest(
     anomalies: &mut Anomalies,
-    history: &History,
+    excerpt: &Excerpt<'_>,
     nil: Option<Nil>,
     limits: &Limits,
 ) {
-    if !anomalies.has_only_stale_reads() || history.events.len() > EVENTS_MAX {
+    let history = &*excerpt.history;
+    let is_too_long = excerpt.scope.is_some() || history.events.len() > EVENTS_MAX;
+    if !anomalies.has_only_stale_reads() || is_too_long {
         return;
     }
 

@@ -1,8 +1,11 @@
 //! The fields of a witness that reports and pages use, whichever checker wrote it.
 
+use std::collections::BTreeSet;
+
 use serde::Deserialize;
 use serde_json::Value as Json;
 use tribunal_checker::brief;
+use tribunal_checker::linearizability::witness::Witness;
 use tribunal_histories::Value;
 use tribunal_terminal::output::joined;
 
@@ -170,4 +173,15 @@ impl NeededOperation {
         };
         format!("process {} {} {values}", self.process, self.f)
     }
+}
+
+/// The operations that the witness names, by the index of their invocation.
+pub fn named_by(witness: &Witness) -> BTreeSet<u64> {
+    let steps = witness.orders.iter().flat_map(|order| &order.steps);
+    let placed = steps.map(|step| &step.operation);
+    let missing = witness.orders.iter().flat_map(|order| &order.missing);
+    let single = witness.refuted.iter().chain(&witness.failed_writer);
+    let evidence = witness.needed.iter().chain(&witness.optional);
+    let all = placed.chain(missing).chain(single).chain(evidence);
+    all.map(|shown| shown.invoked).collect()
 }

@@ -173,8 +173,7 @@ pub const JEPSEN_HISTORIES: [&str; 4] = [
 ];
 pub const JEPSEN_LOG: &str = "jepsen.log";
 
-/// Reads a history in the given format, or detects it. If the reader has a question, the error
-/// repeats the command `again` with each possible answer.
+/// Reads a history in the given format, or detects it. `again` is for [`question_or_error`].
 pub fn read(
     path: &Path,
     from: Option<Format>,
@@ -191,21 +190,29 @@ pub fn read(
                 Format::ALL.map(Format::name).join(", ")
             ))
         }
-        HistoryError::Unclear {
-            path,
-            line,
-            column,
-            question,
-            answers,
-        } => anyhow::Error::new(FileQuestion {
-            text: format!("{}:{line}:{column}: {question}", path.display()),
-            again: again.to_owned(),
-            flags: answers.clone(),
-            is_open_ended: false,
-        }),
-        _ => read_error(error),
+        _ => question_or_error(error, again),
     })?;
     Ok((history, format))
+}
+
+/// If the reader has a question, the error repeats the command `again` with each possible answer.
+pub fn question_or_error(error: HistoryError, again: &str) -> anyhow::Error {
+    let HistoryError::Unclear {
+        path,
+        line,
+        column,
+        question,
+        answers,
+    } = error
+    else {
+        return read_error(error);
+    };
+    anyhow::Error::new(FileQuestion {
+        text: format!("{}:{line}:{column}: {question}", path.display()),
+        again: again.to_owned(),
+        flags: answers,
+        is_open_ended: false,
+    })
 }
 
 /// Prints notes on how a file was read, and on a last line that was cut off.

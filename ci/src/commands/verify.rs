@@ -12,6 +12,8 @@
 //! | [`outside_accounts`] | transfers that leave a bank |
 //! | [`own`] | models and checkers of the user's own |
 //! | [`transactions`] | files of transactions: the fast reader, sessions without times, own writes, certificates |
+//! | [`registers`] | files of registers, as a stream |
+//! | [`notice`] | a violation that is known before its report |
 //! | [`pages`] | the pages of refuted histories |
 //! | [`interpretations`] | files that can be read in several ways |
 //! | [`recorded`] | the verdict of a run, from its folder |
@@ -25,6 +27,7 @@ mod initial_values;
 mod interpretations;
 mod jepsen_store;
 mod joint;
+mod notice;
 mod outside_accounts;
 mod own;
 mod pages;
@@ -48,18 +51,18 @@ use serde_json::Value as Json;
 use tribunal_catalog::lookup;
 use tribunal_catalog::lookup::NameKind;
 use tribunal_checker::ClientNames;
-use tribunal_checker::checkers::{Checker, CheckerReport, of_packed, of_transactions_with_names};
+use tribunal_checker::checkers::{Checker, CheckerReport};
 use tribunal_checker::consistency::{Property, Staleness};
 use tribunal_checker::transactions::Levels;
-use tribunal_checker::{Engine, Limits, Options, Resource, Spec, interrupt};
-use tribunal_histories::transactions::Transactions;
+use tribunal_checker::{Engine, Limits, Resource, Spec, interrupt};
 use tribunal_histories::{
-    FailedCas, Format, History, HistoryError, Kind, LimitReached, Nil, PackedHistory, ReadOptions,
-    Value,
+    FailedCas, Format, History, HistoryError, Kind, LimitReached, Nil, ReadOptions, Value,
 };
 use tribunal_judge::detection;
+use tribunal_judge::streamed::Streamed;
 use tribunal_plan::folder::judge_of;
 use tribunal_report::counterexample::Anomalies;
+use tribunal_report::excerpt::Excerpt;
 use tribunal_report::failure::FailureKind;
 use tribunal_report::files::VERDICT;
 use tribunal_report::saved::SavedReport;
@@ -76,6 +79,7 @@ use self::initial_values::InitialArg;
 use self::interpretations::{FlagVerdict, ReadingBudget};
 use self::jepsen_store::JepsenTest;
 use self::joint::FileErrors;
+use self::notice::EarlyNotice;
 use self::recorded::RecordedRun;
 use super::input;
 
@@ -255,7 +259,7 @@ impl FileReport {
 struct InputFile {
     file: PathBuf,
     history: History,
-    /// Its operations, where they were read without a whole history.
+    /// Its operations, where they were read without a whole history. That has only faults then.
     streamed: Option<Streamed>,
     /// How it is written.
     format: Format,
@@ -264,14 +268,6 @@ struct InputFile {
     programs: Option<&'static OwnPrograms>,
     /// Where its page goes, if one is asked for.
     page: Option<PathBuf>,
-}
-
-/// Operations in the small form in which they are kept while a file is read.
-enum Streamed {
-    /// The history has no events then.
-    Transactions(Transactions),
-    /// The history has only the events of the nemesis then.
-    Registers(Box<PackedHistory>),
 }
 
 impl InputFile {
@@ -294,7 +290,7 @@ impl InputFile {
         }
         let path = input::history_path(&self.file, "verify")?;
         let again = show::command(&self.file);
-        let (mut history, _) = input::read(&path, args.from, args.read_options(), &again)?;
+        let (mut history, _) = input::read(&path, args.from, args.read_options(&path), &again)?;
         if let Some(Streamed::Registers(_)) = self.streamed {
             // Flags may have changed it.
             history.header = self.history.header.clone();
@@ -302,26 +298,13 @@ impl InputFile {
         Ok(Cow::Owned(history))
     }
 
-    /// Whether a second reading is possible, and takes only a few seconds.
-    fn is_small(&self) -> bool {
-        const BYTES_MAX: u64 = 64 << 20;
-        let about = input::history_path(&self.file, "verify")
-            .ok()
-            .and_then(|it| it.metadata().ok());
-        about.is_some_and(|it| it.is_file() && it.len() <= BYTES_MAX)
-    }
-
-    /// The events that name an anomaly. Without them, as when they do not fit into the memory, it is
-    /// only said that no order explains the evidence.
-    fn events_to_diagnose(&self, args: &VerifyArgs) -> Cow<'_, History> {
-        let whole = match &self.streamed {
-            Some(Streamed::Registers(packed)) if packed.fits_whole_into(args.memory()) => {
-                self.full_history(args).ok()
-            }
-            Some(Streamed::Transactions(_)) if self.is_small() => self.full_history(args).ok(),
-            _ => None,
-        };
-        whole.unwrap_or(Cow::Borrowed(&self.history))
+    /// The events that explain a violation, if there is one.
+    fn excerpt(&self, judged: &CheckerReport, limits: &Limits) -> Option<Excerpt<'_>> {
+        judged.proof()?;
+        Some(match &self.streamed {
+            Some(streamed) => streamed.excerpt(judged, limits),
+            None => Excerpt::whole(Cow::Borrowed(&self.history)),
+        })
     }
 }
 
@@ -347,15 +330,24 @@ pub fn run(mut args: VerifyArgs, format: output::OutputFormat) -> anyhow::Result
 
     // One file at a time is in memory, since a store can have hundreds. The first is read before Ctrl-C
     // is caught, because it may be a pipe that never ends.
+    let mut file_begun = Instant::now();
     let mut first = args.files.first().map(|file| load_file(file, &args));
     let (mut files, mut set_aside) = (Vec::new(), FileErrors::default());
     progress::for_each_file(&args.files, |number, file| {
         let page = pages.get(number).cloned();
-        files.extend(set_aside.catch_panic(file, || match first.take() {
+        let report = set_aside.catch_panic(file, || match first.take() {
             Some(loaded) => judge_loaded(file, loaded, page, &args),
             None if interrupt::is_requested() => Ok(unread_report(file, "interrupted", &args)),
             None => judge_loaded(file, load_file(file, &args), page, &args),
-        }));
+        });
+        if let Some(mut report) = report {
+            report.seconds = file_begun.elapsed().as_secs_f64();
+            if report.verdict == Conclusion::Invalid {
+                oom::keep_violation();
+            }
+            files.push(report);
+        }
+        file_begun = Instant::now();
     });
 
     let judged: fn(&FileReport) -> (_, &_) = |it| (it.verdict, &it.reason);
@@ -419,13 +411,9 @@ fn load_file(file: &Path, args: &VerifyArgs) -> anyhow::Result<InputFile> {
     Ok(case)
 }
 
-fn read_history(
-    prompt: &FilePrompt,
-    mut options: ReadOptions,
-) -> anyhow::Result<(History, Format)> {
+fn read_history(prompt: &FilePrompt, options: ReadOptions) -> anyhow::Result<(History, Format)> {
     let FilePrompt { file, path, args } = *prompt;
     let again = args.to_command(file);
-    options.meanings.is_literal |= JepsenTest::of_history(path).is_literal();
     let (mut history, format) = input::read(path, args.from, options, &again)?;
     if args.tried == 0 {
         input::print_notes(&history, path);
@@ -436,7 +424,7 @@ fn read_history(
 
 /// Loads a history whose operations only the user's programs know.
 fn load_own_history(prompt: &FilePrompt, programs: &OwnPrograms) -> anyhow::Result<InputFile> {
-    let mut options = prompt.args.read_options();
+    let mut options = prompt.args.read_options(prompt.path);
     own::define_operations(programs, &mut options.meanings);
     let (mut history, format) = read_history(prompt, options)?;
     if prompt.args.as_numbers {
@@ -451,7 +439,7 @@ fn load_own_history(prompt: &FilePrompt, programs: &OwnPrograms) -> anyhow::Resu
 
 fn load_history(prompt: &FilePrompt) -> anyhow::Result<InputFile> {
     let FilePrompt { file, path, args } = *prompt;
-    let (mut history, format) = read_history(prompt, args.read_options())?;
+    let (mut history, format) = read_history(prompt, args.read_options(path))?;
     infer_spec::unify_numbers(&mut history, args.as_numbers);
     infer_spec::ask_about_size(&history, prompt)?;
     let judge = judge_for(&mut history, prompt)?;
@@ -603,12 +591,11 @@ impl VerifyArgs {
         Ok(judge)
     }
 
-    /// Whether flags say how to read the events of a file, or add some.
+    /// Whether flags change the events of a file after they were read, or add some.
     fn changes_events(&self) -> bool {
-        !self.meanings.to_flags().is_empty()
-            || self.order.is_some()
+        self.order.is_some()
             || self.as_numbers
-            || self.initial.is_some()
+            || self.initial.as_ref().is_some_and(InitialArg::adds_writes)
     }
 
     /// What a read of nil means, if that is said.
@@ -647,12 +634,13 @@ impl VerifyArgs {
         })
     }
 
-    fn read_options(&self) -> ReadOptions {
+    fn read_options(&self, path: &Path) -> ReadOptions {
         let mut options = ReadOptions {
             time: Some(self.time()),
             memory: Some(self.memory()),
             ..self.meanings.read_options()
         };
+        options.meanings.is_literal |= JepsenTest::of_history(path).is_literal();
         // The user's checker may compute with values, also next to a built-in one.
         if self.check.is_some() {
             options.meanings.keep_numbers();
@@ -728,7 +716,6 @@ fn unread_report(file: &Path, reason: &str, args: &VerifyArgs) -> FileReport {
 }
 
 fn judge_file(case: &InputFile, args: &VerifyArgs) -> anyhow::Result<FileReport> {
-    let begun = Instant::now();
     let mut report = FileReport {
         file: case.file.clone(),
         format: case.format.name(),
@@ -747,7 +734,6 @@ fn judge_file(case: &InputFile, args: &VerifyArgs) -> anyhow::Result<FileReport>
     if case.judge == Judge::OwnCheck {
         own::doubt_lost_fields(case, args, &mut report);
     }
-    report.seconds = begun.elapsed().as_secs_f64();
     Ok(report)
 }
 
@@ -793,22 +779,17 @@ fn judge_history(
         memory: Some(args.memory()),
         ..Limits::default()
     };
-    let order_options = |spec| Options {
-        spec,
-        nil,
-        engine,
-        limits: limits.clone(),
-    };
     let names = ClientNames::of(&case.history);
-    let mut judged = if let (Some(Streamed::Transactions(all)), Checker::Level(level)) =
-        (&case.streamed, checker)
-        && let Ok(judged) = of_transactions_with_names(all, level, nil, &limits, names)
+    let notice = EarlyNotice::new(case, checker, args);
+    let mut judged = if let Some(streamed) = &case.streamed
+        && let Some(judged) =
+            streamed.judge(checker, nil, engine, &limits, &|| notice.give_if_certain())
     {
-        judged
-    } else if let (Some(Streamed::Registers(packed)), Checker::Order(spec)) =
-        (&case.streamed, checker)
-        && let Some(judged) = of_packed(packed, &order_options(spec))
-    {
+        if judged.verdict == Conclusion::Invalid
+            && let Some(whole) = registers::reread_for_fields(case, args)
+        {
+            return judge_file(&whole, args);
+        }
         judged
     } else {
         // Only a history knows the place of a mistake in its operations.
@@ -840,23 +821,29 @@ fn judge_history(
         report.few_effects = few_effects::describe(case, &judged);
     }
 
-    let events = judged.proof().map(|_| case.events_to_diagnose(args));
+    if judged.verdict == Conclusion::Invalid {
+        notice.give();
+    }
+
+    let excerpt = case.excerpt(&judged, &limits);
     let saved = SavedReport::of_run(&case.file).unwrap_or_default();
     let diagnose = |names| {
+        let excerpt = excerpt.as_ref()?;
         let context = diagnosis::Context {
             names,
             nil,
             roles: saved.roles(),
             ends_at_rest: false,
+            scope: excerpt.scope.as_ref(),
         };
-        let mut found = diagnosis::diagnose(events.as_ref()?, &judged, context)?;
+        let mut found = diagnosis::diagnose(&excerpt.history, &judged, context)?;
         found.headline.text = recorded::full_sentence(&case.file, found.headline.text);
         Some(found)
     };
-    if let (Some(events), Some(mut found)) = (&events, diagnose(names)) {
+    if let (Some(excerpt), Some(mut found)) = (&excerpt, diagnose(names)) {
         // Other readings of a file are only compared by their verdicts.
         if args.tried == 0 {
-            weaker_model::add_strongest(&mut found.anomalies, events, nil, &limits);
+            weaker_model::add_strongest(&mut found.anomalies, excerpt, nil, &limits);
         }
         report.kind = Some(found.headline.kind);
         report.says = Some(found.headline.text);
@@ -865,7 +852,7 @@ fn judge_history(
 
     // A page has the clients' numbers. The verdict is reported even if it cannot be written.
     let on_page = case.page.as_ref().and_then(|_| diagnose(ClientNames::NONE));
-    let page = pages::write(case, &judged, on_page, args);
+    let page = pages::write(case, &judged, excerpt.as_ref().zip(on_page), args);
     let page = page.inspect_err(|error| eprintln!("error: {error:#}"));
     transactions::write_certificate(case, checker, &judged, args, &limits)?;
     let (witness, shown) = judged.witness.unzip();

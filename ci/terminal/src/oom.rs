@@ -1,9 +1,10 @@
-//! Prints the verdict `unknown` if the system runs out of memory, before Rust aborts the program.
-//! The text is a constant, because nothing can be allocated any more.
+//! Prints a verdict if the system runs out of memory, before Rust aborts the program: `unknown`, unless a
+//! violation is known by then. The text is a constant, because nothing can be allocated any more.
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::io::{self, Write};
 use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::exit::{self, Conclusion};
 use super::output::OutputFormat;
@@ -13,23 +14,34 @@ pub struct OomAllocator;
 
 /// The output of a command that has run out of memory.
 struct OomReport {
+    conclusion: Conclusion,
     verdict: &'static str,
     json: &'static str,
 }
 
 const VERIFY: OomReport = OomReport {
+    conclusion: Conclusion::Unknown,
     verdict: "verdict: unknown: out of memory",
     json: "{\"command\":\"verify\",\"verdict\":\"unknown\",\
            \"reason\":\"out of memory\",\"files\":[]}\n",
 };
 
+const REFUTED: OomReport = OomReport {
+    conclusion: Conclusion::Invalid,
+    verdict: "verdict: invalid; out of memory before the report was complete",
+    json: "{\"command\":\"verify\",\"verdict\":\"invalid\",\
+           \"reason\":\"out of memory before the report was complete\",\"files\":[]}\n",
+};
+
 const CHECK: OomReport = OomReport {
+    conclusion: Conclusion::Unknown,
     verdict: "verdict: unknown: out of memory; `--spill DIR --memory SIZE` moves states to a disk",
     json: "{\"command\":\"check\",\"verdict\":\"unknown\",\
            \"reason\":\"out of memory; `--spill DIR --memory SIZE` moves states to a disk\"}\n",
 };
 
 static OOM_REPORT: OnceLock<(OomReport, OutputFormat)> = OnceLock::new();
+static IS_REFUTED: AtomicBool = AtomicBool::new(false);
 
 /// Prints an unknown verdict of `verify` from now on if memory runs out.
 pub fn report_as_unknown(format: OutputFormat) {
@@ -39,6 +51,11 @@ pub fn report_as_unknown(format: OutputFormat) {
 /// The same for `check`.
 pub fn report_check_as_unknown(format: OutputFormat) {
     OOM_REPORT.get_or_init(|| (CHECK, format));
+}
+
+/// Makes the verdict of `verify` invalid from now on.
+pub fn keep_violation() {
+    IS_REFUTED.store(true, Ordering::Relaxed);
 }
 
 // SAFETY: all calls go to the system's allocator, or the program ends.
@@ -80,26 +97,32 @@ fn check_alloc(memory: *mut u8) -> *mut u8 {
 
 #[cold]
 fn report_oom(report: &OomReport, format: OutputFormat) -> ! {
+    let report = if IS_REFUTED.load(Ordering::Relaxed) {
+        &REFUTED
+    } else {
+        report
+    };
     let _ = writeln!(io::stderr(), "{}", report.verdict);
-    leave(match format {
+    let text = match format {
         OutputFormat::Human => "",
         OutputFormat::Json => report.json,
-    })
+    };
+    leave(text, report.conclusion)
 }
 
 /// Writes to stdout without its buffer, which may not exist yet, and ends the program.
 #[cfg(unix)]
-fn leave(text: &str) -> ! {
+fn leave(text: &str, conclusion: Conclusion) -> ! {
     use nix::libc;
     // SAFETY: the pointer and the length belong to the same text.
     unsafe {
         libc::write(libc::STDOUT_FILENO, text.as_ptr().cast(), text.len());
-        libc::_exit(i32::from(exit::code(Conclusion::Unknown)))
+        libc::_exit(i32::from(exit::code(conclusion)))
     }
 }
 
 #[cfg(not(unix))]
-fn leave(text: &str) -> ! {
+fn leave(text: &str, conclusion: Conclusion) -> ! {
     let _ = io::stdout().write_all(text.as_bytes());
-    std::process::exit(i32::from(exit::code(Conclusion::Unknown)))
+    std::process::exit(i32::from(exit::code(conclusion)))
 }

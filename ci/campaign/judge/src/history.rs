@@ -1,20 +1,30 @@
 //! Checks the recorded history. It is read back from its file, as `tribunal verify` would do.
 
 use std::any::Any;
+use std::borrow::Cow;
+use std::path::Path;
 
 use anyhow::{Context, anyhow};
 use serde_json::json;
+use tribunal_checker::Limits;
 use tribunal_checker::checkers::{Checker, CheckerReport};
-use tribunal_histories::{Event, History, HistoryError, Kind};
+use tribunal_histories::{
+    Event, Format, History, HistoryError, Input, Kind, LimitReached, ReadOptions,
+};
 use tribunal_plan::Plan;
 use tribunal_plan::folder::RunFolder;
 use tribunal_report::diagnosis::{self, Diagnosis};
+use tribunal_report::excerpt::Excerpt;
 use tribunal_report::failure::{FailureKind, Waited};
 use tribunal_report::roles::Roles;
 use tribunal_report::run::{Check, DURABILITY};
 use tribunal_report::weaker_model;
 use tribunal_terminal::exit::usage;
 use tribunal_terminal::output::shell_path;
+use tribunal_terminal::program;
+use tribunal_terminal::units::Size;
+
+use super::streamed::Streamed;
 
 /// The characters of an answer that fit in a few lines of an error.
 const ANSWER_SHOWN_MAX: usize = 200;
@@ -23,9 +33,49 @@ const ANSWER_SHOWN_MAX: usize = 200;
 pub struct Refutation {
     /// The name of the check in the report.
     pub checker: &'static str,
-    pub history: History,
+    pub excerpt: Excerpt<'static>,
     pub judged: CheckerReport,
     pub diagnosis: Diagnosis,
+}
+
+/// The result of a checker, and the events that a report on it needs.
+pub(crate) struct JudgedFile {
+    pub(crate) judged: Result<CheckerReport, HistoryError>,
+    excerpt: Excerpt<'static>,
+}
+
+/// Reads and checks the history of a run within the limits. Fails if it cannot be read.
+pub(crate) fn judge_file(
+    path: &Path,
+    checker: Checker,
+    limits: Limits,
+) -> Result<JudgedFile, HistoryError> {
+    let reading = ReadOptions {
+        memory: limits.memory,
+        ..ReadOptions::default()
+    };
+    if let Some(streamed) = Streamed::of_run(path, checker, &reading)?
+        && let Some(judged) = streamed.judge(checker, None, None, &limits, &|| ())
+    {
+        return Ok(JudgedFile {
+            excerpt: streamed.excerpt(&judged, &limits),
+            judged: Ok(judged),
+        });
+    }
+
+    let history = Input::open_within(path, reading)?.read(Format::Jsonl)?;
+    // Events that do not pair up are the recorder's mistake.
+    history.pairs()?;
+    Ok(JudgedFile {
+        judged: checker.judge(&history, None, None, limits),
+        excerpt: Excerpt::whole(Cow::Owned(history)),
+    })
+}
+
+pub struct HistoryChecks {
+    pub consistency: Check,
+    pub durability: Option<Check>,
+    pub refutation: Option<Refutation>,
 }
 
 /// Checks the history of a run. An error is a harness failure, unless an answer does not fit the workload.
@@ -34,42 +84,78 @@ pub async fn check(
     plan: &Plan,
     folder: &RunFolder,
     roles: Roles<'_>,
-) -> anyhow::Result<(Check, Option<Refutation>)> {
+    needs_durability: bool,
+) -> anyhow::Result<HistoryChecks> {
     let (path, limits) = (folder.history(), plan.checks.limits());
-    let judging = tokio::task::spawn_blocking(move || {
-        let history = History::open(&path)?;
-        // Events that do not pair up are the recorder's mistake.
-        history.pairs()?;
-        let judged = checker.judge(&history, None, None, limits);
-        anyhow::Ok((history, judged))
-    });
-    let judging = judging
+    let judging = tokio::task::spawn_blocking(move || judge_file(&path, checker, limits))
         .await
         .map_err(|error| match error.try_into_panic() {
             Ok(panic) => checker_panic(&panic_message(&*panic), &kept_history(folder)),
             Err(error) => error.into(),
         })?;
-    let (history, judged) = judging.context("read back the history")?;
+    if let Err(HistoryError::Ended { ended, .. }) = judging {
+        return Ok(HistoryChecks {
+            consistency: unread_check(checker, ended, plan, folder),
+            durability: None,
+            refutation: None,
+        });
+    }
+    let JudgedFile { judged, excerpt } = judging.context("read back the history")?;
     plan.load.check_own_programs()?;
-    let judged = judged.map_err(|error| misfit_error(&error, &history))?;
+    let judged = judged.map_err(|error| misfit_error(&error, &excerpt.history))?;
 
-    let (name, about) = (checker.checker(), judged.about.clone());
+    let mut durability = None;
+    if needs_durability {
+        durability = Some(check_durability(&excerpt.history, roles));
+    }
+    let (consistency, refutation) = describe(checker.checker(), judged, excerpt, plan, roles);
+    Ok(HistoryChecks {
+        consistency,
+        durability,
+        refutation,
+    })
+}
+
+fn unread_check(checker: Checker, ended: LimitReached, plan: &Plan, folder: &RunFolder) -> Check {
+    let trust = plan.load.workload.own.map_or("", |_| " --trust");
+    let why = format!(
+        "{ended}; try `{} verify {}{trust} --check-memory {}`",
+        program::name(),
+        shell_path(folder.shown()),
+        Size(plan.checks.memory.0.saturating_mul(4))
+    );
+    Check::unknown(
+        checker.checker(),
+        "the history is too long",
+        FailureKind::CheckerGaveUp.because(why),
+    )
+}
+
+fn describe(
+    name: &'static str,
+    judged: CheckerReport,
+    excerpt: Excerpt<'static>,
+    plan: &Plan,
+    roles: Roles<'_>,
+) -> (Check, Option<Refutation>) {
+    let about = judged.about.clone();
     let context = diagnosis::Context {
         roles,
+        scope: excerpt.scope.as_ref(),
         ..diagnosis::Context::NONE
     };
-    let Some(mut diagnosis) = diagnosis::diagnose(&history, &judged, context) else {
+    let Some(mut diagnosis) = diagnosis::diagnose(&excerpt.history, &judged, context) else {
         let check = match judged.reason {
             Some(why) => Check::unknown(name, about, FailureKind::CheckerGaveUp.because(why)),
             // The checker `activity` reports that nothing took effect.
             None => Check::valid(name, about),
         };
-        return Ok((check, None));
+        return (check, None);
     };
 
     weaker_model::add_strongest(
         &mut diagnosis.anomalies,
-        &history,
+        &excerpt,
         None,
         &plan.checks.limits(),
     );
@@ -83,11 +169,11 @@ pub async fn check(
     };
     let refutation = Refutation {
         checker: name,
-        history,
+        excerpt,
         judged,
         diagnosis,
     };
-    Ok((check, Some(refutation)))
+    (check, Some(refutation))
 }
 
 /// Checks that the final reads have the acknowledged writes, which weaker models do not require.

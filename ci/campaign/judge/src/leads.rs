@@ -50,7 +50,7 @@ pub fn add_to(
         if let Some(trail) = trail {
             // The headline has ranked those of the history, and the list must agree with it.
             let faults = trail.rank(match refutation {
-                Some(refutation) => TimedFault::all_of_history(&refutation.history),
+                Some(refutation) => TimedFault::all_of_history(&refutation.excerpt.history),
                 None => TimedFault::all_of_run(&report.faults),
             });
             let found = collect(&trail, &faults, report.began_unix_ms, folder);

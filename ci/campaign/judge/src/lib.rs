@@ -46,6 +46,7 @@ pub mod own_check;
 mod own_tests;
 #[cfg(unix)]
 mod replicas;
+pub mod streamed;
 #[cfg(unix)]
 mod summary;
 mod suspects;

@@ -27,7 +27,7 @@ use tribunal_terminal::exit::Conclusion;
 use tribunal_terminal::units::HumanTime;
 use tribunal_workload::{Judge, WorkloadInfo};
 
-use super::history::{checker_panic, panic_message};
+use super::history::{checker_panic, judge_file, panic_message};
 
 /// The minimum pause before the checker judges all events that wait.
 const FLUSH_INTERVAL: Duration = Duration::from_millis(10);
@@ -209,9 +209,11 @@ impl LiveCheck for LiveChecker {
 
         // The check after the run reports any error.
         let find_witness = move || {
-            let checker = checker?;
-            let history = History::open(&path).ok()?;
-            checker.judge(&history, None, None, limits).ok()?.witness
+            judge_file(&path, checker?, limits)
+                .ok()?
+                .judged
+                .ok()?
+                .witness
         };
         Box::pin(async { matches!(tokio::task::spawn_blocking(find_witness).await, Ok(Some(_))) })
     }

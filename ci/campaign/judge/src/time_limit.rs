@@ -48,11 +48,9 @@ pub fn are_checkers_stopped() -> bool {
     checkers::is_requested()
 }
 
-/// Reports the violation that the live checker saw, if the deadline left no time to find it again.
+/// Reports the violation that the live checker saw, if a limit kept the final check from finding it again.
 pub fn keep_live_violation(live: &LiveResult, checks: &mut [Check]) {
-    if let Some(LiveViolation { key, event }) = &live.violation
-        && are_checkers_stopped()
-    {
+    if let Some(LiveViolation { key, event }) = &live.violation {
         refute_undecided(checks, key.as_deref(), *event);
     }
 }
@@ -63,7 +61,7 @@ fn refute_undecided(checks: &mut [Check], key: Option<&str>, event: u64) {
         Some(key) => format!("event {event} on key {key}"),
     };
     let says = format!(
-        "No order explains the operations up to {place}. --for left no time for the evidence, which \
+        "No order explains the operations up to {place}. A limit left no room for the evidence, which \
          `verify` finds in the run's folder."
     );
 

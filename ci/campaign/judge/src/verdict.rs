@@ -1,7 +1,7 @@
 //! Runs every checker that applies to a run.
 
 use tribunal_checker::Checker;
-use tribunal_histories::History;
+
 use tribunal_nemesis::report::SPOILT_DISK;
 use tribunal_plan::Plan;
 use tribunal_plan::folder::RunFolder;
@@ -16,7 +16,7 @@ use tribunal_workload::Judge;
 
 use super::circumstances::describe_version;
 use super::edges::{NodeEdges, service_reports};
-use super::history::{self, Refutation};
+use super::history::{self, HistoryChecks, Refutation};
 use super::live::{self, LiveResult};
 use super::{
     activity, assertions, containers, contract, control, detection, invariants, leads, limits,
@@ -139,8 +139,13 @@ async fn check_consistency(
         services: &services,
     };
 
-    let (mut check, refutation) = history::check(checker, plan, folder, roles).await?;
-    if let (Some(says), Some(refutation)) = (&mut check.says, &refutation) {
+    let needs_durability = plan.checks.has_weaker_model() && record.course.unanswered.is_some();
+    let HistoryChecks {
+        mut consistency,
+        durability,
+        refutation,
+    } = history::check(checker, plan, folder, roles, needs_durability).await?;
+    if let (Some(says), Some(refutation)) = (&mut consistency.says, &refutation) {
         says.extend(describe_version(
             &record.nodes.versions,
             &refutation.diagnosis,
@@ -148,11 +153,7 @@ async fn check_consistency(
     }
 
     // Lost data is the worse finding, so it comes first.
-    let mut checks = vec![check];
-    if plan.checks.has_weaker_model() && record.course.unanswered.is_some() {
-        let recorded = History::open(&folder.history())?;
-        checks.insert(0, history::check_durability(&recorded, roles));
-    }
+    let checks = Vec::from_iter(durability.into_iter().chain([consistency]));
     Ok((checks, refutation))
 }
 

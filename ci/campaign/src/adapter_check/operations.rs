@@ -161,7 +161,9 @@ pub async fn check_answers(plan: &Plan, folder: &RunFolder) -> anyhow::Result<St
     let Judge::History(checker) = plan.checks.judge else {
         return Ok(StepResult::without_note("not checked"));
     };
-    let (check, _) = history::check(checker, plan, folder, Roles::default()).await?;
+    let check = history::check(checker, plan, folder, Roles::default(), false)
+        .await?
+        .consistency;
     if check.verdict != Conclusion::Invalid {
         return Ok(StepResult::without_note(check.about));
     }

@@ -5,10 +5,11 @@ use std::collections::BTreeSet;
 use serde::Serialize;
 use serde_json::{Value as Json, json};
 use tribunal_checker::checkers::Proof;
-use tribunal_checker::linearizability::witness::Witness;
+
 use tribunal_checker::model::ModelSpec;
 use tribunal_histories::{FailedCas, History, HistoryError, Operation, Outcome};
-use tribunal_report::witness::WitnessFields;
+use tribunal_report::excerpt::Excerpt;
+use tribunal_report::witness::{WitnessFields, named_by};
 
 use super::faults::{FaultBar, faults, faults_between};
 use super::labels::{full_text, label, returned, truncate};
@@ -107,11 +108,12 @@ struct OperationBar {
 impl HistoryPage {
     /// The page of a refuted history. Fails if the events do not form operations.
     pub fn new(
-        history: &History,
+        excerpt: &Excerpt<'_>,
         proof: Proof<'_>,
         explanation: String,
         about: PageInfo,
     ) -> Result<HistoryPage, HistoryError> {
+        let history = &*excerpt.history;
         let all = history.operations()?;
         let mut page = HistoryPage {
             title: about.title,
@@ -151,6 +153,10 @@ impl HistoryPage {
             before: begun - kept.len(),
             after: on_key.len() - begun,
         };
+        if let Some(scope) = &excerpt.scope {
+            page.left_out.before += scope.missing_before;
+            page.left_out.after += scope.missing_after;
+        }
         page.faults = faults(history, last);
         page.text = Some(witness.drawn().to_string());
         page.witness = json!(witness);
@@ -168,17 +174,6 @@ fn faults_among(operations: &[OperationBar], history: &History) -> Vec<FaultBar>
         Some((from, until)) => faults_between(history, from, until),
         None => Vec::new(),
     }
-}
-
-/// The operations that the witness names, by the index of their invocation.
-fn named_by(witness: &Witness) -> BTreeSet<u64> {
-    let steps = witness.orders.iter().flat_map(|order| &order.steps);
-    let placed = steps.map(|step| &step.operation);
-    let missing = witness.orders.iter().flat_map(|order| &order.missing);
-    let single = witness.refuted.iter().chain(&witness.failed_writer);
-    let evidence = witness.needed.iter().chain(&witness.optional);
-    let all = placed.chain(missing).chain(single).chain(evidence);
-    all.map(|shown| shown.invoked).collect()
 }
 
 /// The operations of the prefix that ended last, and those that are mentioned.

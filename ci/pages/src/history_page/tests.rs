@@ -1,3 +1,4 @@
+use std::borrow::Cow;
 use std::fs;
 
 use tribunal_checker::ClientNames;
@@ -5,6 +6,7 @@ use tribunal_checker::checkers::Proof;
 use tribunal_checker::{Checker, Limits, Options, Spec, Verdict};
 use tribunal_histories::History;
 use tribunal_report::diagnosis::explain_proof;
+use tribunal_report::excerpt::Excerpt;
 
 use super::*;
 
@@ -30,7 +32,7 @@ fn page_of(history: &History, about: PageInfo) -> HistoryPage {
     };
     let proof = Proof::Order(&witness);
     HistoryPage::new(
-        history,
+        &Excerpt::whole(Cow::Borrowed(history)),
         proof,
         explain_proof(history, proof, &[], ClientNames::NONE).text,
         about,
@@ -160,7 +162,13 @@ fn of_transactions(value: &str) -> HistoryPage {
     let judged = judged.expect("transactions");
     let proof = judged.proof().expect("a proof");
     let says = explain_proof(&history, proof, &[], ClientNames::NONE).text;
-    HistoryPage::new(&history, proof, says, PageInfo::default()).expect("it was judged")
+    HistoryPage::new(
+        &Excerpt::whole(Cow::Borrowed(&history)),
+        proof,
+        says,
+        PageInfo::default(),
+    )
+    .expect("it was judged")
 }
 
 #[test]

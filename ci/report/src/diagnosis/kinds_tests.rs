@@ -1,11 +1,14 @@
 //! The kinds of anomaly in small histories, among the nodes of [`failover`].
 
+use std::borrow::Cow;
+
 use tribunal_checker::Spec;
 use tribunal_checker::transactions::Level;
 use tribunal_checker::{Checker, Conclusion, Limits};
 use tribunal_histories::{Event, Header, Kind, Process};
 
 use super::*;
+use crate::excerpt::Excerpt;
 use crate::testing::failover;
 use crate::weaker_model::add_strongest;
 
@@ -79,7 +82,12 @@ fn anomalies(text: &str) -> Anomalies {
         },
     );
     let mut anomalies = found.expect(text).anomalies;
-    add_strongest(&mut anomalies, &history, None, &Limits::default());
+    add_strongest(
+        &mut anomalies,
+        &Excerpt::whole(Cow::Owned(history)),
+        None,
+        &Limits::default(),
+    );
     anomalies
 }
 

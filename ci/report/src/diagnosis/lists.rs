@@ -34,7 +34,8 @@ struct WrongAppend<'a> {
 
 /// Adds the examples. They get the headline if the checker's own says no more.
 pub fn add_to(diagnosis: &mut Diagnosis, scene: &Scene<'_>) {
-    let lists = collect(scene);
+    let mut lists = collect(scene);
+    lists.retain(|key, _| scene.examines_key(key));
     let lost = Vec::from_iter(
         lists
             .iter()

@@ -103,7 +103,12 @@ impl Write<'_> {
 
 impl<'a> Register<'a> {
     /// `None` if an operation, such as an append, does not name the value that it leaves.
-    pub fn new(operations: &[&'a Operation], initial: &'a Value, nil: Nil) -> Option<Register<'a>> {
+    pub fn new(
+        operations: &[&'a Operation],
+        initial: &'a Value,
+        nil: Nil,
+        is_examined: &dyn Fn(&Operation) -> bool,
+    ) -> Option<Register<'a>> {
         let mut register = Register {
             initial,
             writes: Vec::new(),
@@ -117,6 +122,7 @@ impl<'a> Register<'a> {
         for operation in operations {
             register.add(operation, nil)?;
         }
+        register.reads.retain(|read| is_examined(read.operation));
 
         // Reads show earlier times by which writes took effect, and these change the ranks.
         register.index_sources();

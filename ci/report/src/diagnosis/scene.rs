@@ -8,6 +8,7 @@ use tribunal_histories::{Event, History, Nil, Operation, Outcome, Value};
 
 use super::register::Register;
 use super::{CATCH_UP_TIME, Context};
+use crate::excerpt::Scope;
 use crate::roles::{Role, Roles};
 use crate::trail::{Span, TimedFault, span_of};
 
@@ -30,6 +31,7 @@ pub struct Scene<'a> {
     /// The time at which the last operation other than a read ended.
     pub last_write: u64,
     pub ends_at_rest: bool,
+    pub scope: Option<&'a Scope>,
     nil: Nil,
     roles: Roles<'a>,
 }
@@ -58,6 +60,7 @@ impl<'a> Scene<'a> {
             healed_by: ends.collect(),
             faults,
             ends_at_rest: context.ends_at_rest,
+            scope: context.scope,
             servers: BTreeMap::new(),
             last_successes: BTreeMap::new(),
             last_writes: BTreeMap::new(),
@@ -121,6 +124,10 @@ impl<'a> Scene<'a> {
         Some(&self.history.events[place.ok()?])
     }
 
+    pub fn examines_key(&self, key: &Value) -> bool {
+        self.scope.is_none_or(|scope| scope.keys.contains(key))
+    }
+
     /// Those of these keys that are plain registers.
     pub fn registers(&self, keys: &BTreeSet<Option<&Value>>) -> Vec<Register<'_>> {
         let mut by_key: BTreeMap<_, Vec<&Operation>> = BTreeMap::new();
@@ -132,9 +139,13 @@ impl<'a> Scene<'a> {
             by_key.entry(&operation.key).or_default().push(operation);
         }
         let initial = &self.history.header.initial;
+        let is_examined = |read: &Operation| {
+            self.scope
+                .is_none_or(|it| !it.background.contains(&read.invoked))
+        };
         by_key
             .values()
-            .filter_map(|it| Register::new(it, initial, self.nil))
+            .filter_map(|it| Register::new(it, initial, self.nil, &is_examined))
             .collect()
     }
 

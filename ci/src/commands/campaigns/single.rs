@@ -89,7 +89,7 @@ fn add_history_page(
         .or(check.says.as_ref());
     let sentence = report.hosts.label_in(sentence.map_or("", String::as_str));
     let about = history_page::page_info(plan, folder.shown());
-    let Ok(page) = HistoryPage::new(&refutation.history, proof, sentence, about) else {
+    let Ok(page) = HistoryPage::new(&refutation.excerpt, proof, sentence, about) else {
         return;
     };
 

@@ -1,13 +1,16 @@
 //! What keys held at first, where a file begins in the middle: a store that was in use before, or a
 //! part of a long log.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::str::FromStr;
 
 use tribunal_checker::Spec;
 use tribunal_checker::checkers::Checker;
-use tribunal_histories::{Event, History, Kind, Nil, OpenQuestion, Process, Value};
+use tribunal_histories::transactions::{MicroEffect, ReadResult, Transactions};
+use tribunal_histories::{Event, History, Kind, Nil, OpenQuestion, PackedHistory, Process, Value};
 use tribunal_terminal::output::shell_flag;
+
+use super::{InputFile, Streamed};
 
 /// The value of `--initial`.
 #[derive(Clone, Debug, PartialEq)]
@@ -16,6 +19,13 @@ pub enum InitialArg {
     Value(Value),
     /// What the first reads find before anybody has written it.
     Unknown,
+}
+
+impl InitialArg {
+    /// Whether each key gets a write of its own before the history.
+    pub fn adds_writes(&self) -> bool {
+        matches!(self, InitialArg::Unknown | InitialArg::Value(Value::Map(_)))
+    }
 }
 
 impl FromStr for InitialArg {
@@ -50,8 +60,13 @@ impl std::fmt::Display for InitialArg {
 pub const AT_FIRST: &str = "what the keys held at first";
 
 /// Asks what the keys held at first, unless all that was found was written before.
-pub fn ask_for_values(history: &History, checker: Checker) -> Option<OpenQuestion> {
-    let mut first = InitialScan::new(history);
+pub fn ask_for_values(case: &InputFile, checker: Checker) -> Option<OpenQuestion> {
+    let history = &case.history;
+    let mut first = match &case.streamed {
+        Some(Streamed::Registers(packed)) => InitialScan::of_registers(packed),
+        Some(Streamed::Transactions(file, _)) => InitialScan::of_transactions(&file.transactions),
+        None => InitialScan::new(history),
+    };
     if checker == Checker::Order(Spec::Counter) {
         first.held.retain(|_, value| *value != Value::Int(0));
         first.found_zero = false;
@@ -129,6 +144,70 @@ impl InitialScan {
     fn new(history: &History) -> InitialScan {
         let mut first = InitialScan::default();
         history.client_events().for_each(|it| first.on_event(it));
+        first
+    }
+
+    /// Unpacks only the beginning of each key: the operations before its first write has ended, and those
+    /// that overlap them.
+    fn of_registers(packed: &PackedHistory) -> InitialScan {
+        let mut written_by = vec![u32::MAX; packed.keys().len()];
+        let mut early_until = vec![0; packed.keys().len()];
+        let mut early = Vec::new();
+        for &pair in packed.pairs() {
+            let key = packed.key_number(pair.invoked);
+            if pair.invoked > written_by[key].max(early_until[key]) {
+                continue;
+            }
+            early.push(pair);
+
+            let acknowledged = pair.completed.filter(|end| packed.kind(*end) == Kind::Ok);
+            if let Some(end) = acknowledged
+                && pair.invoked < written_by[key]
+            {
+                early_until[key] = end.max(early_until[key]);
+                if matches!(packed.view(end).f, "write" | "put") {
+                    written_by[key] = end.min(written_by[key]);
+                }
+            }
+        }
+
+        let mut first = InitialScan::default();
+        packed.events_of(early).for_each(|it| first.on_event(&it));
+        first
+    }
+
+    /// Lists have no initial values, so this looks only at registers.
+    fn of_transactions(all: &Transactions) -> InitialScan {
+        let steps = all.txns.iter().zip(0..).flat_map(|(txn, number)| {
+            all.micros_of(number)
+                .map(move |place| (txn, all.micros[place as usize].key, place))
+        });
+        let steps = steps.filter(|(_, key, _)| !all.is_list(*key));
+
+        let mut written_at = HashMap::new();
+        for (txn, key, place) in steps.clone() {
+            if let MicroEffect::Writes(value) = all.does(place) {
+                written_at.entry((key, value)).or_insert(txn.invoked);
+            }
+        }
+
+        let mut first = InitialScan::default();
+        for (txn, key, place) in steps {
+            if let MicroEffect::Reads(ReadResult::Value(value)) = all.does(place) {
+                first.found_zero |= value.number() == Some(0);
+                if written_at
+                    .get(&(key, value))
+                    .is_none_or(|at| Some(*at) > txn.completed())
+                {
+                    first.on_read(&Some(all.name(key)), &all.value(value));
+                }
+            }
+        }
+
+        // One write shows that something is left to check.
+        if let Some(&(key, value)) = written_at.keys().next() {
+            first.on_write(&Some(all.name(key)), &all.value(value));
+        }
         first
     }
 

@@ -18,7 +18,7 @@ use tribunal_terminal::output::{joined, shell_flag};
 use tribunal_terminal::units::Time;
 
 use super::initial_values::{self, AT_FIRST};
-use super::{FileReport, InputFile, VerifyArgs, judge_file, load_file};
+use super::{FileReport, InputFile, Streamed, VerifyArgs, judge_file, load_file, registers};
 
 /// The most readings that are tried, answers in one command line, and lines that are shown.
 const READINGS_MAX: usize = 500;
@@ -88,16 +88,18 @@ fn is_doubt(flags: &str) -> bool {
 /// A file that is judged with the answers to its questions.
 struct ReadingExplorer<'a> {
     file: &'a Path,
-    /// What was read, for a pipe, which cannot be read again.
-    case: Option<&'a InputFile>,
+    /// What was read, and with which flags. A pipe cannot be read again, and a long file should not.
+    case: Option<(&'a InputFile, &'a VerifyArgs)>,
     page: Option<&'a PathBuf>,
 }
 
 impl ReadingExplorer<'_> {
     fn judge(&self, args: &VerifyArgs, page: Option<&PathBuf>) -> anyhow::Result<FileReport> {
-        let mut case = match self.case.filter(|_| !can_reread(self.file)) {
-            None => load_file(self.file, args)?,
-            Some(case) => {
+        let mut case = match self.case {
+            Some((case, first)) if let Some(same) = registers::reinterpret(case, first, args) => {
+                same
+            }
+            Some((case, _)) if !can_reread(self.file) => {
                 let mut history = case.history.clone();
                 let judge = args.apply_flags(case.judge, &mut history)?;
                 InputFile {
@@ -105,6 +107,7 @@ impl ReadingExplorer<'_> {
                     ..InputFile::new(self.file, history, case.format, judge)
                 }
             }
+            _ => load_file(self.file, args)?,
         };
         case.page = page.cloned();
         judge_file(&case, args)
@@ -317,7 +320,7 @@ pub fn compare(
         Conclusion::Unknown => return None,
         verdict => open_questions(case, checker, verdict == Conclusion::Valid, args),
     };
-    let (file, case, page) = (&*case.file, Some(case), case.page.as_ref());
+    let (file, case, page) = (&*case.file, Some((case, args)), case.page.as_ref());
     let explorer = ReadingExplorer { file, case, page };
     let mut readings = vec![FlagVerdict::plain(Some(judged.verdict))];
     let (mut topics, mut best, mut hint) = (Vec::new(), None, None);
@@ -372,7 +375,7 @@ pub fn compare(
 }
 
 /// The questions whose answers may change this verdict.
-fn open_questions(
+pub fn open_questions(
     case: &InputFile,
     checker: Checker,
     is_valid: bool,
@@ -393,16 +396,13 @@ fn open_questions(
     let is_foreign = history.because.is_some() && !say_it.contains(&case.format);
     if !is_valid && is_foreign && args.from.is_none() {
         let is_register = is_one_of(&[Register, CasRegister, Kv, Counter]);
-        if args.nil.is_none() && is_register && has_unclear_nil(history) {
+        if args.nil.is_none() && is_register && has_unclear_nil(case) {
             let topic = "whether a read of nil found an empty key (initial), or says nothing of the \
                          value, as in Knossos (unknown)";
             questions.push(OpenQuestion::new(topic, ["--nil initial", "--nil unknown"]));
         }
-        if args.initial.is_none()
-            && !matches!(checker, Checker::Converging(_))
-            && let Ok(history) = case.full_history(args)
-        {
-            questions.extend(initial_values::ask_for_values(&history, checker));
+        if args.initial.is_none() && !matches!(checker, Checker::Converging(_)) {
+            questions.extend(initial_values::ask_for_values(case, checker));
         }
     }
     let mut ask_meaning = |name: &str, topic: &str, meanings: [&str; 2]| {
@@ -438,9 +438,23 @@ fn has_final_reads(history: &History) -> bool {
 }
 
 /// Whether a read returned nil, and the file does not say what that means.
-fn has_unclear_nil(history: &History) -> bool {
-    let mut answers = history.client_events().filter(|it| it.kind == Kind::Ok);
-    history.header.nil == Nil::Initial
-        && !history.says_nothing
-        && answers.any(|it| it.value == Value::Null && matches!(&*it.f, "read" | "get"))
+fn has_unclear_nil(case: &InputFile) -> bool {
+    let history = &case.history;
+    if history.header.nil != Nil::Initial || history.says_nothing {
+        return false;
+    }
+
+    let is_nil_read = |kind, f: &str, value: &Value| {
+        kind == Kind::Ok && *value == Value::Null && matches!(f, "read" | "get")
+    };
+    if let Some(Streamed::Registers(packed)) = &case.streamed {
+        let mut ends = packed
+            .pairs()
+            .iter()
+            .filter_map(|pair| Some(packed.view(pair.completed?)));
+        return ends.any(|it| is_nil_read(it.kind, it.f, &it.value));
+    }
+    history
+        .client_events()
+        .any(|it| is_nil_read(it.kind, &it.f, &it.value))
 }

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use tribunal_checker::checkers::CheckerReport;
 use tribunal_pages::history_page::{self, HistoryPage, NextCommand, PageFact, PageInfo};
 use tribunal_report::diagnosis::Diagnosis;
+use tribunal_report::excerpt::Excerpt;
 use tribunal_terminal::exit::{page_error, read_error};
 use tribunal_terminal::output::can_write;
 
@@ -61,15 +62,13 @@ fn file_names(inputs: &[PathBuf]) -> Vec<String> {
 pub fn write(
     case: &InputFile,
     judged: &CheckerReport,
-    diagnosis: Option<Diagnosis>,
+    explained: Option<(&Excerpt<'_>, Diagnosis)>,
     args: &VerifyArgs,
 ) -> anyhow::Result<Option<PathBuf>> {
-    let refuted = judged.proof().zip(diagnosis);
-    let Some((target, (proof, diagnosis))) = case.page.as_ref().zip(refuted) else {
+    let refuted = judged.proof().zip(explained);
+    let Some((target, (proof, (excerpt, diagnosis)))) = case.page.as_ref().zip(refuted) else {
         return Ok(None);
     };
-    // A page shows times and nodes, which bare transactions lack.
-    let history = case.full_history(args)?;
     let headline = &diagnosis.headline.text;
     let says = match &diagnosis.about_witness {
         Some(drawn) if drawn != headline => {
@@ -78,7 +77,7 @@ pub fn write(
         _ => headline.clone(),
     };
     let mut page =
-        HistoryPage::new(&history, proof, says, page_info(case, args)).map_err(read_error)?;
+        HistoryPage::new(excerpt, proof, says, page_info(case, args)).map_err(read_error)?;
     if diagnosis.anomalies.are_complete {
         page.anomalies = format!("{headline}\n{}", diagnosis.anomalies.show("", usize::MAX));
     }

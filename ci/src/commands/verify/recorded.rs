@@ -6,7 +6,7 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 use tribunal_checker::checkers::Checker;
-use tribunal_histories::{History, Value};
+use tribunal_histories::History;
 use tribunal_judge::detection;
 use tribunal_judge::history::check_durability;
 use tribunal_plan::contract::beyond_contract_reason;
@@ -16,7 +16,7 @@ use tribunal_report::saved::SavedReport;
 use tribunal_terminal::exit::Conclusion;
 use tribunal_terminal::output::joined;
 
-use super::initial_values::InitialArg::{self, Unknown};
+use super::initial_values::InitialArg;
 use super::{FileReport, VerifyArgs};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -47,6 +47,12 @@ pub fn full_sentence(folder: &Path, says: String) -> String {
     let report = SavedReport::of_run(folder).unwrap_or_default();
     let mut sentences = report.checks.into_iter().filter_map(|check| check.says);
     sentences.find(|it| it.starts_with(&says)).unwrap_or(says)
+}
+
+/// Whether this is a run whose faults excuse any violation.
+pub fn is_beyond_contract(folder: &Path) -> bool {
+    let text = fs::read_to_string(folder.join(VERDICT)).unwrap_or_default();
+    serde_json::from_str::<RecordedRun>(&text).is_ok_and(|run| !run.beyond_contract.is_empty())
 }
 
 /// Repeats the check of durability, if the run had it and the report is about the run's own model.
@@ -91,11 +97,7 @@ pub fn compare_with_run(mut report: FileReport, about: &str, args: &VerifyArgs) 
     let seen = report.says.as_deref().unwrap_or(about);
     run.excuse(&mut report.verdict, &mut report.reason, seen);
     let (counted, found) = (run.operations.values().sum::<usize>(), report.operations);
-    // Initial values for each key add operations.
-    let adds_writes = matches!(
-        args.initial,
-        Some(Unknown | InitialArg::Value(Value::Map(_)))
-    );
+    let adds_writes = args.initial.as_ref().is_some_and(InitialArg::adds_writes);
     let is_comparable = !run.operations.is_empty() && !adds_writes;
     if report.verdict == Conclusion::Valid && is_comparable && counted != found {
         report.verdict = Conclusion::Unknown;

@@ -2,29 +2,35 @@
 
 use tribunal_checker::Spec;
 use tribunal_checker::checkers::Checker;
-use tribunal_histories::{Format, Header, Order, PackedHistory};
+use tribunal_histories::{Header, Input, Order, PackedHistory};
+use tribunal_judge::streamed::register_spec;
 use tribunal_terminal::exit::read_error;
 use tribunal_workload::Judge;
 
-use super::{FilePrompt, InputFile, Streamed, judge_for};
+use super::{FilePrompt, InputFile, Streamed, VerifyArgs, judge_for};
 use crate::commands::input;
 
-/// Reads a file in our own format whose objects are registers. A night has tens of millions of their
+/// Reads a file whose objects are registers. A night has tens of millions of their
 /// operations, so its events are packed. Returns none if the check needs the whole history.
 pub fn read(prompt: &FilePrompt) -> anyhow::Result<Option<InputFile>> {
     let FilePrompt { file, path, args } = *prompt;
-    let is_own_format = args.from.is_none_or(|format| format == Format::Jsonl);
-    if args.changes_events() || !is_own_format || !path.is_file() {
+    let asked = args.checker()?;
+    let is_other_object = asked.is_some_and(|it| register_spec(it).is_none());
+    if args.changes_events() || is_other_object || !path.is_file() {
         return Ok(None);
     }
 
-    let asked = args.checker()?;
+    let format = match args.from {
+        Some(format) => format,
+        None => Input::open(path).map_err(read_error)?.guess(),
+    };
     let is_wanted = |header: &Header| {
         let checker = asked.or_else(|| usual_checker(&header.workload));
         header.order == Order::Time && checker.and_then(register_spec).is_some()
     };
-    let packed = PackedHistory::read(path, &args.read_options(), is_wanted);
-    let Some(mut packed) = packed.map_err(read_error)? else {
+    let packed = PackedHistory::read_as(path, format, &args.read_options(path), is_wanted);
+    let packed = packed.map_err(|error| input::question_or_error(error, &args.to_command(file)))?;
+    let Some(mut packed) = packed else {
         return Ok(None);
     };
 
@@ -44,8 +50,46 @@ pub fn read(prompt: &FilePrompt) -> anyhow::Result<Option<InputFile>> {
     let outline = packed.outline.clone();
     Ok(Some(InputFile {
         streamed: Some(Streamed::Registers(Box::new(packed))),
-        ..InputFile::new(file, outline, Format::Jsonl, judge)
+        ..InputFile::new(file, outline, format, judge)
     }))
+}
+
+/// The same events under other flags, if these only say what values mean. `case` was read with `first`.
+pub fn reinterpret(case: &InputFile, first: &VerifyArgs, args: &VerifyArgs) -> Option<InputFile> {
+    let Some(Streamed::Registers(packed)) = &case.streamed else {
+        return None;
+    };
+    if args.changes_events()
+        || args.spec != first.spec
+        || args.meanings.to_flags() != first.meanings.to_flags()
+    {
+        return None;
+    }
+
+    let mut packed = packed.clone();
+    let judge = args.apply_flags(case.judge, &mut packed.outline).ok()?;
+    let outline = packed.outline.clone();
+    Some(InputFile {
+        streamed: Some(Streamed::Registers(packed)),
+        ..InputFile::new(&case.file, outline, case.format, judge)
+    })
+}
+
+/// Reads an invalid file whole if fields were ignored. Only all their values show whether one of them,
+/// such as a part of the key, may excuse the violation. If they do not fit, each batch has to do.
+pub fn reread_for_fields(case: &InputFile, args: &VerifyArgs) -> Option<InputFile> {
+    let Some(Streamed::Registers(packed)) = &case.streamed else {
+        return None;
+    };
+    if case.history.left_out.is_empty() || !packed.fits_whole_into(args.memory()) {
+        return None;
+    }
+
+    let history = case.full_history(args).ok()?.into_owned();
+    Some(InputFile {
+        page: case.page.clone(),
+        ..InputFile::new(&case.file, history, case.format, case.judge)
+    })
 }
 
 /// The checker that a header names. It only tells whether packing is worth trying: [`judge_for`]
@@ -55,12 +99,5 @@ fn usual_checker(name: &str) -> Option<Checker> {
         Some(Judge::History(checker)) => Some(checker),
         Some(_) => None,
         None => Spec::of_workload(name).map(Checker::Order),
-    }
-}
-
-fn register_spec(checker: Checker) -> Option<Spec> {
-    match checker {
-        Checker::Order(spec @ (Spec::Register | Spec::CasRegister | Spec::Kv)) => Some(spec),
-        _ => None,
     }
 }

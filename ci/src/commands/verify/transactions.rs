@@ -20,24 +20,28 @@ const NO_TIMES: &str = "it has no times, only the order of the transactions in e
 /// Returns none if the check needs a history, or if flags say how to read the file.
 pub fn read(prompt: &FilePrompt) -> anyhow::Result<Option<InputFile>> {
     let FilePrompt { file, path, args } = *prompt;
-    let has_flags = args.changes_events() || args.engine.is_some();
+    let has_flags = args.changes_events()
+        || !args.meanings.to_flags().is_empty()
+        || args.initial.is_some()
+        || args.engine.is_some();
     let is_level = |checker: &Checker| matches!(checker, Checker::Level(_));
     if has_flags || !path.is_file() || !args.checker()?.iter().all(is_level) {
         return Ok(None);
     }
-    let read = transactions::read(path, args.from, &args.read_options()).map_err(read_error)?;
+    let read = transactions::read(path, args.from, &args.read_options(path)).map_err(read_error)?;
     let Some(read) = read.filter(|read| !read.transactions.txns.is_empty()) else {
         return Ok(None);
     };
-    let mut history = History::new(read.header, Vec::new());
+    let mut history = History::new(read.header.clone(), Vec::new());
     if read.format != Format::Jsonl {
         history.because = Some("its operations are lists of micro-operations".to_owned());
     }
     let judge = judge_for(&mut history, prompt)?;
     let is_level = matches!(judge, Judge::History(Checker::Level(_)));
+    let format = read.format;
     Ok(is_level.then(|| InputFile {
-        streamed: Some(Streamed::Transactions(read.transactions)),
-        ..InputFile::new(file, history, read.format, judge)
+        streamed: Some(Streamed::Transactions(Box::new(read), path.to_owned())),
+        ..InputFile::new(file, history, format, judge)
     }))
 }
 
@@ -50,8 +54,8 @@ pub fn put_reads_first(case: &mut InputFile) {
             micros.sort_by_key(|micro| !reads(micro));
         }
     }
-    if let Some(Streamed::Transactions(all)) = &mut case.streamed {
-        all.put_reads_first();
+    if let Some(Streamed::Transactions(file, _)) = &mut case.streamed {
+        file.transactions.put_reads_first();
     }
 }
 
@@ -121,7 +125,7 @@ pub fn write_certificate(
         return Ok(());
     }
     let all = match &case.streamed {
-        Some(Streamed::Transactions(all)) => Cow::Borrowed(all),
+        Some(Streamed::Transactions(file, _)) => Cow::Borrowed(&file.transactions),
         _ => Cow::Owned(Transactions::of(&case.history).map_err(read_error)?),
     };
     let nil = args.nil().unwrap_or(all.nil);

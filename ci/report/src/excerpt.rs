@@ -1,0 +1,71 @@
+//! The part of a long history that explains its violation. As events, all of it would take several times
+//! the memory and the time of the check.
+//!
+//! An excerpt has the faults, the operations that a diagnosis examines, and some *background*: the last
+//! operations of each node, and the writes whose values were read. What explains the background itself may be
+//! missing, so it is never accused.
+
+mod lists;
+mod registers;
+#[cfg(test)]
+mod tests;
+
+use std::borrow::Cow;
+use std::collections::BTreeSet;
+
+use tribunal_histories::{History, Value};
+
+pub use self::lists::of_transactions;
+pub use self::registers::of_registers;
+
+pub struct Excerpt<'a> {
+    pub history: Cow<'a, History>,
+    /// `None` if nothing is left out.
+    pub scope: Option<Scope>,
+}
+
+impl Excerpt<'_> {
+    pub fn whole(history: Cow<'_, History>) -> Excerpt<'_> {
+        Excerpt {
+            history,
+            scope: None,
+        }
+    }
+}
+
+/// What a diagnosis may examine.
+#[derive(Default)]
+pub struct Scope {
+    pub(crate) keys: BTreeSet<Value>,
+    /// The number of failing or suspect keys for which there was no room.
+    pub(crate) other_keys: usize,
+    /// The invocations of the background on the key of the witness.
+    pub(crate) background: BTreeSet<u64>,
+    /// The numbers of missing operations on that key, before its violation and after it.
+    pub missing_before: usize,
+    pub missing_after: usize,
+}
+
+impl Scope {
+    pub(crate) fn is_key_cut(&self) -> bool {
+        self.missing_before + self.missing_after > 0
+    }
+
+    /// Tells a reader that the history may have more kinds of anomaly, and on more keys.
+    pub(crate) fn remark(&self) -> Option<String> {
+        let examined = if self.is_key_cut() {
+            "the operations around its first violation, and the last ones on that key,".to_owned()
+        } else if self.other_keys > 0 {
+            format!(
+                "{} of {} suspect keys",
+                self.keys.len(),
+                self.keys.len() + self.other_keys
+            )
+        } else {
+            return None;
+        };
+        Some(format!(
+            "The history is long, so only {examined} were searched for kinds of violation."
+        ))
+    }
+}

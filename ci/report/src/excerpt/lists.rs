@@ -1,0 +1,132 @@
+//! The excerpt of a history of transactions: those of the witness, and those on lists that may have lost
+//! or repeated an element.
+
+use std::borrow::Cow;
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use serde_json::Value as Json;
+use tribunal_histories::HistoryError;
+use tribunal_histories::transactions::atoms::Atom;
+use tribunal_histories::transactions::{
+    MicroEffect, ReadResult, TransactionFile, Transactions, TxnOutcome,
+};
+
+use super::{Excerpt, Scope};
+use crate::witness::WitnessFields;
+
+/// As events, this many take about as long as the check of a hundred thousand.
+const TRANSACTIONS_MAX: usize = 5_000;
+
+/// This many others, spread over the history, show which nodes have served.
+const SAMPLES: usize = 200;
+
+/// `file` was read from `path`.
+pub fn of_transactions(
+    file: &TransactionFile,
+    path: &Path,
+    witness: &Json,
+) -> Result<Excerpt<'static>, HistoryError> {
+    let all = &file.transactions;
+    let numbers = 0..all.txns.len() as u32;
+    if numbers.len() <= TRANSACTIONS_MAX {
+        return Ok(Excerpt::whole(Cow::Owned(
+            file.excerpt(path, &numbers.collect())?,
+        )));
+    }
+
+    let mut scope = Scope::default();
+    let is_chosen = choose_lists(all, &mut scope);
+    let is_on_chosen = |place| is_chosen[key_of(all, place)];
+    let mut kept = BTreeSet::from_iter(
+        numbers
+            .clone()
+            .filter(|&txn| all.micros_of(txn).any(is_on_chosen)),
+    );
+
+    for invoked in WitnessFields::of(witness).invocations() {
+        let number = all.txns.binary_search_by_key(&invoked, |it| it.invoked);
+        kept.extend(number.map(|it| it as u32));
+    }
+    kept.extend(numbers.clone().rev().step_by(numbers.len() / SAMPLES));
+
+    // A read is final only after the last write.
+    let writers = numbers.filter(|&txn| all.micros_of(txn).any(|place| all.is_write(place)));
+    kept.extend(writers.max_by_key(|&number| {
+        let txn = &all.txns[number as usize];
+        txn.completed().unwrap_or(txn.invoked)
+    }));
+
+    Ok(Excerpt {
+        history: Cow::Owned(file.excerpt(path, &kept)?),
+        scope: Some(scope),
+    })
+}
+
+fn key_of(all: &Transactions, place: u32) -> usize {
+    all.micros[place as usize].key as usize
+}
+
+/// Marks as many suspect lists as fit.
+fn choose_lists(all: &Transactions, scope: &mut Scope) -> Vec<bool> {
+    let mut lengths = vec![0; all.keys.len()];
+    for micro in &all.micros {
+        lengths[micro.key as usize] += 1;
+    }
+
+    let mut is_chosen = vec![false; all.keys.len()];
+    let mut used = 0;
+    for key in suspect_lists(all) {
+        if used + lengths[key] > TRANSACTIONS_MAX {
+            scope.other_keys += 1;
+            continue;
+        }
+        used += lengths[key];
+        is_chosen[key] = true;
+        scope.keys.insert(all.name(key as u32));
+    }
+    is_chosen
+}
+
+/// The keys whose last read has an element twice, or lacks one that was acknowledged before.
+fn suspect_lists(all: &Transactions) -> BTreeSet<usize> {
+    let mut suspects = BTreeSet::new();
+    // The invocation of each, and its elements in ascending order.
+    let mut last_reads: Vec<Option<(u64, Vec<Atom>)>> = vec![None; all.keys.len()];
+
+    let committed = all
+        .txns
+        .iter()
+        .enumerate()
+        .filter(|(_, txn)| txn.fate == TxnOutcome::Committed);
+    for (number, txn) in committed.rev() {
+        for place in all.micros_of(number as u32).rev() {
+            let key = key_of(all, place);
+            let is_suspect = match (all.does(place), &last_reads[key]) {
+                _ if !all.is_list(key as u32) => false,
+                (MicroEffect::Reads(result), None) => {
+                    let (_, elements) =
+                        last_reads[key].insert((txn.invoked, sorted_elements(result)));
+                    elements.windows(2).any(|both| both[0] == both[1])
+                }
+                (MicroEffect::Writes(element), Some((read, elements))) => {
+                    txn.completed() < Some(*read) && elements.binary_search(&element).is_err()
+                }
+                _ => false,
+            };
+            if is_suspect {
+                suspects.insert(key);
+            }
+        }
+    }
+    suspects
+}
+
+fn sorted_elements(result: ReadResult<'_>) -> Vec<Atom> {
+    let ReadResult::List(list) = result else {
+        return Vec::new();
+    };
+    let mut elements = list.to_vec();
+    elements.sort_unstable();
+    elements
+}
