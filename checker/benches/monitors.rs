@@ -3,22 +3,27 @@
 //! Histories of simulated objects and 16 clients that never pause, one thread,
 //! best of three (of the longest, one). Each once as it is, and once of an
 //! object that goes wrong half way. Milliseconds are those of the monitor
-//! alone.
+//! alone. Peeks at stacks and priority queues reach their monitors only through `check`, so the rows
+//! that say "checked" include encoding, replay and the counterexample.
 
 use std::time::{Duration, Instant};
 
 use simulation::{
-    GrowingSet, IndexedLog, PriorityQueue, Random, RepetitiveLog, ReturningCounter, SimCounter,
-    SimLog, SimObject, SimQueue, SimSet, SimStack, simulate,
+    GrowingSet, IndexedLog, OrPeek, Peeking, PriorityQueue, Random, RepetitiveLog,
+    ReturningCounter, SimContainer, SimCounter, SimLog, SimObject, SimQueue, SimSet, SimStack,
+    simulate,
 };
 use tribunal_checker::monitors::{
     Decision, Interval, bounds, counter, growing_set, log, priority_queue, queue, set, stack,
 };
+use tribunal_checker::{Options, Spec, Verdict, check};
+use tribunal_histories::{Event, Header, History, Kind, Process, Value};
 
 #[path = "../src/monitors/simulation.rs"]
 mod simulation;
 
 const CLIENTS: usize = 16;
+const SEED: u64 = 0x2545_f491_4f6c_dd1d;
 
 fn main() {
     println!(
@@ -39,6 +44,17 @@ fn main() {
         Some(log::decide(history))
     });
     all::<RepetitiveLog>("log of two values", |history| Some(log::decide(history)));
+
+    with_and_without_peeks::<SimStack>(Spec::Stack, |operation| match *operation {
+        OrPeek::Other(stack::Operation::Push(value)) => ("push", Some(value)),
+        OrPeek::Other(stack::Operation::Pop(value)) => ("pop", value),
+        OrPeek::Peek(value) => ("peek", value),
+    });
+    with_and_without_peeks::<PriorityQueue>(Spec::PriorityQueue, |operation| match *operation {
+        OrPeek::Other(priority_queue::Operation::Insert(value)) => ("insert", Some(value)),
+        OrPeek::Other(priority_queue::Operation::Poll(value)) => ("poll-min", value),
+        OrPeek::Peek(value) => ("peek-min", value),
+    });
 }
 
 type Monitor<O> = fn(&[Interval<<O as SimObject>::Operation>]) -> Option<Decision>;
@@ -51,10 +67,14 @@ fn all<O: SimObject>(name: &str, decide: Monitor<O>) {
 }
 
 fn one<O: SimObject>(name: &str, decide: Monitor<O>, operations: usize, wrong_at: Option<usize>) {
-    let mut random = Random(0x2545_f491_4f6c_dd1d);
+    let mut random = Random(SEED);
     let history = simulate::<O>(&mut random, operations, CLIENTS, 0, wrong_at);
+    print_best(name, operations, || judge::<O>(&history, decide));
+}
+
+fn print_best(name: &str, operations: usize, run: impl Fn() -> (Duration, String)) {
     let times = if operations < 1_000_000 { 3 } else { 1 };
-    let judged = (0..times).map(|_| judge::<O>(&history, decide));
+    let judged = (0..times).map(|_| run());
     let Some((best, verdict)) = judged.min_by_key(|(time, _)| *time) else {
         return;
     };
@@ -74,6 +94,66 @@ fn judge<O: SimObject>(
         Some(Decision::Order(_)) => "valid".to_owned(),
         Some(Decision::Refuted { blame }) => format!("invalid, by {} operations", blame.len()),
         None => "unknown".to_owned(),
+    };
+    (time, verdict)
+}
+
+/// The name of an operation, and its argument or result.
+type Spelling = (&'static str, Option<u32>);
+
+fn with_and_without_peeks<C: SimContainer>(
+    spec: Spec,
+    spell: fn(&OrPeek<C::Operation>) -> Spelling,
+) {
+    const OPERATIONS: usize = 100_000;
+    let correct = format!("{spec}, checked");
+    for (name, wrong_at) in [
+        (correct.as_str(), None),
+        ("  gone wrong", Some(OPERATIONS / 2)),
+    ] {
+        let plain = simulate::<C>(&mut Random(SEED), OPERATIONS, CLIENTS, 0, wrong_at);
+        let plain = to_history(&plain, |other| spell(&OrPeek::Other(other.clone())));
+        print_best(name, OPERATIONS, || time_check(&plain, spec));
+
+        let peeking = simulate::<Peeking<C>>(&mut Random(SEED), OPERATIONS, CLIENTS, 0, wrong_at);
+        let peeking = to_history(&peeking, spell);
+        print_best("    with peeks", OPERATIONS, || time_check(&peeking, spec));
+    }
+}
+
+/// Each operation gets a client of its own.
+fn to_history<O>(intervals: &[Interval<O>], spell: impl Fn(&O) -> Spelling) -> History {
+    let mut events = Vec::new();
+    for (client, interval) in (0..).zip(intervals) {
+        let (f, value) = spell(&interval.operation);
+        let value = value.map_or(Value::Null, |value| Value::Int(value.into()));
+        let argument = match f {
+            "push" | "insert" => value.clone(),
+            _ => Value::Null,
+        };
+
+        let event = |at: u32, kind, value| Event {
+            index: at.into(),
+            ..Event::new(Process::Client(client), kind, f, value)
+        };
+        events.push(event(interval.invoked, Kind::Invoke, argument));
+        events.extend(interval.completed.map(|at| event(at, Kind::Ok, value)));
+    }
+
+    events.sort_unstable_by_key(|event| event.index);
+    History::new(Header::default(), events)
+}
+
+fn time_check(history: &History, spec: Spec) -> (Duration, String) {
+    let begun = Instant::now();
+    let report = check(history, &Options::new(spec));
+    let time = begun.elapsed();
+
+    let verdict = match report.map(|report| report.verdict) {
+        Ok(Verdict::Valid) => "valid".to_owned(),
+        Ok(Verdict::Invalid(witness)) => format!("invalid, by {} operations", witness.needed.len()),
+        Ok(Verdict::Unknown(_)) => "unknown".to_owned(),
+        Err(error) => error.to_string(),
     };
     (time, verdict)
 }

@@ -16,8 +16,8 @@
 //! | module | object | qualifies if | time |
 //! |---|---|---|---|
 //! | [`queue`] | FIFO queue, with peeks | values are distinct | O(n log n) |
-//! | [`stack`] | LIFO stack | values are distinct | O(n log n) |
-//! | [`priority_queue`] | priority queue | few values are equal | O(n log n) |
+//! | [`stack`] | LIFO stack, with peeks | values are distinct | O(n log n); see there for peeks |
+//! | [`priority_queue`] | priority queue, with peeks | few values are equal; with peeks, none | O(n log n) |
 //! | [`set`] | set | every add and remove says whether it did something | O(n log n) |
 //! | [`growing_set`] | set that is read whole | nothing is removed | O(n log n) and what is read |
 //! | [`bounds`] | counter of any kind | a returned value is out of bounds; it only refutes | O(n log n) |

@@ -7,8 +7,8 @@ use std::hash::Hash;
 
 use rustc_hash::FxHashSet;
 
-use super::simulation::{Random, SimObject, simulate};
-use super::{Decision, Interval};
+use super::simulation::{OrPeek, Random, SimObject, simulate};
+use super::{Decision, Interval, ItemOp};
 
 type Intervals<O> = Vec<Interval<<O as SimObject>::Operation>>;
 
@@ -44,6 +44,28 @@ macro_rules! tried {
     };
 }
 pub(super) use tried;
+
+/// A history with peeks, in the form that the monitors of containers take.
+pub(super) fn item_ops<O>(
+    history: &[Interval<OrPeek<O>>],
+    item_op: fn(&O) -> ItemOp,
+) -> Vec<Interval<ItemOp>> {
+    let translated = history.iter().map(|interval| match &interval.operation {
+        OrPeek::Peek(value) => interval.with(ItemOp::Peek(*value)),
+        OrPeek::Other(other) => interval.with(item_op(other)),
+    });
+    translated.collect()
+}
+
+pub(super) fn without_peeks<O: Copy>(history: &[Interval<OrPeek<O>>]) -> Vec<Interval<O>> {
+    let others = history
+        .iter()
+        .filter_map(|interval| match interval.operation {
+            OrPeek::Peek(_) => None,
+            OrPeek::Other(other) => Some(interval.with(other)),
+        });
+    others.collect()
+}
 
 /// The numbers of valid, refuted and undecided histories, and of undecided but invalid ones.
 #[derive(Debug, Default)]

@@ -82,7 +82,9 @@ impl Lifespan {
 #[derive(Clone, Copy)]
 pub(super) struct PeekOp {
     value: u32,
+    /// Not before the put of the value began.
     pub from: Time,
+    pub until: Time,
     pub operation: u32,
 }
 
@@ -209,6 +211,12 @@ impl Contents {
 
     pub(super) fn pending_starts(&self) -> impl Iterator<Item = Time> {
         self.pending.iter().map(|take| take.time)
+    }
+
+    /// The beginnings of the operations that change nothing: peeks, and takes that found no value.
+    pub(super) fn read_starts(&self) -> impl Iterator<Item = Time> {
+        let peeks = self.peeks.iter().map(|peek| peek.from);
+        peeks.chain(self.empties.iter().map(|empty| empty.from))
     }
 
     /// The take with an unknown outcome that begins after `used` others.

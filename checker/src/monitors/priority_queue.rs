@@ -15,22 +15,27 @@
 //!
 //! If the insert of 1 lasted until 6, the poll could come before it, and the history would be valid.
 //!
+//! A peek needs such a moment too, between the insert and the poll of its value. It gets the last one.
+//! If that is before the end of the insert, the value enters earlier than it must. This blocks
+//! nothing new, because values of higher priority are inside for all of the added time.
+//!
 //! Removing one value and deciding the rest is an idea of Lee and Mathur, "Efficient
 //! Decrease-and-Conquer Linearizability Monitoring", OOPSLA 2025.
 
 mod copies;
+mod order;
 
 use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
 
 use super::container::{self, Contents, ItemOp, Lifespan, OP_BYTES, translate};
 use super::empty_intervals::{BusySpan, min_cover};
 use super::segment_tree::CountTree;
-use super::{
-    Blame, Decision, Failure, Interval, NEVER, NONE, Time, TimedOp, check_limit, to_decision,
-};
+use super::{Blame, Decision, Failure, Interval, NEVER, Time, TimedOp, check_limit, to_decision};
 use crate::linearizability::limiter::Limiter;
 use crate::sort::argsort;
 use copies::Matching;
+use order::linearize;
 
 /// An operation on a priority queue that is empty at first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -53,11 +58,20 @@ pub enum First {
 /// Decides the history of one priority queue, in O(n log n). `None` for some histories with polls of
 /// unknown outcome, and for some invalid ones with many equal values.
 pub fn decide(intervals: &[Interval<Operation>], first: First) -> Option<Decision> {
-    decide_within(intervals, first, &mut Limiter::none())
+    let limiter = &mut Limiter::none();
+    decide_ops(&translate(intervals, item_op, limiter)?, first, limiter)
 }
 
-pub(crate) fn decide_within(
-    intervals: &[Interval<Operation>],
+fn item_op(operation: &Operation) -> ItemOp {
+    match *operation {
+        Operation::Insert(value) => ItemOp::Put(value),
+        Operation::Poll(value) => ItemOp::Take(value),
+    }
+}
+
+/// Like [`decide`], but also with peeks if all values are distinct.
+pub(crate) fn decide_ops(
+    intervals: &[Interval<ItemOp>],
     first: First,
     limiter: &mut Limiter<'_>,
 ) -> Option<Decision> {
@@ -68,12 +82,7 @@ pub(crate) fn decide_within(
     if Matching::has_duplicates(intervals) {
         return Matching::new(intervals, limiter)?.decide(&rank, limiter);
     }
-
-    let role = |operation: &Operation| match *operation {
-        Operation::Insert(value) => ItemOp::Put(value),
-        Operation::Poll(value) => ItemOp::Take(value),
-    };
-    decide_distinct(&translate(intervals, role, limiter)?, &rank, limiter)
+    decide_distinct(intervals, &rank, limiter)
 }
 
 /// Decides a history in which every inserted value has its own number. `rank` orders them by priority,
@@ -98,26 +107,38 @@ fn find_order(
     let by_rank = argsort(held.len(), &|value| rank(&held[value]).into());
     let by_rank: Vec<usize> = by_rank.iter().map(|&value| value as usize).collect();
 
-    let mut poll_times = time_completed_polls(contents, &by_rank, rank, limiter)?;
+    let mut times = time_completed_ops(contents, &by_rank, rank, limiter)?;
     let empty_polls = contents.empty_moments()?;
     if held.iter().any(Lifespan::may_stay) {
-        time_pending_polls(held, &by_rank, &empty_polls, &mut poll_times);
+        time_pending_polls(held, &by_rank, &empty_polls, &mut times);
     }
 
-    Ok(linearize(held, &poll_times, &empty_polls, rank))
+    Ok(linearize(held, &times, &empty_polls, rank))
 }
 
-/// Finds for each polled value the first moment of its poll at which no value of higher priority
-/// must be inside. Other values get [`NEVER`].
-fn time_completed_polls(
+/// The moments at which operations see one value.
+#[derive(Clone)]
+struct ValueTimes {
+    /// [`NEVER`] if the value stays inside.
+    poll: Time,
+    peeks: Vec<TimedOp>,
+}
+
+/// Finds for each completed poll and peek a moment at which no value of higher priority must be
+/// inside.
+fn time_completed_ops(
     contents: &Contents,
     by_rank: &[usize],
     rank: &dyn Fn(&Lifespan) -> u32,
     limiter: &mut Limiter<'_>,
-) -> Result<Vec<Time>, Failure> {
+) -> Result<Vec<ValueTimes>, Failure> {
     let held = &contents.values;
     let mut free = FreeMoments::new(contents);
-    let mut poll_times = vec![NEVER; held.len()];
+    let unseen = ValueTimes {
+        poll: NEVER,
+        peeks: Vec::new(),
+    };
+    let mut times = vec![unseen; held.len()];
     // The length of the prefix of `by_rank` that has a higher priority than the current value.
     let mut higher = 0;
 
@@ -133,79 +154,67 @@ fn time_completed_polls(
             higher = place;
         }
 
+        let ValueTimes { poll, peeks } = &mut times[value];
+        let blockers = &by_rank[..higher];
         if this.is_taken() && !this.may_stay() {
-            poll_times[value] = free.next_free(this.take_from);
-            if poll_times[value] > this.take_until {
-                return Err(blame_blockers(contents, value, &by_rank[..higher]).into());
+            *poll = free.next_free(this.take_from);
+            if *poll > this.take_until {
+                let during = this.take_from..=this.take_until;
+                return Err(blame_blockers(contents, value, during, blockers).into());
             }
         }
+
+        for peek in contents.peeks_of(this) {
+            let Some(time) = free.last_free(peek.from, peek.until.min(*poll)) else {
+                let mut blame = blame_blockers(contents, value, peek.from..=peek.until, blockers);
+                blame.push(peek.operation);
+                return Err(blame.into());
+            };
+            peeks.push(TimedOp::new(time, peek.operation));
+        }
     }
-    Ok(poll_times)
+    Ok(times)
 }
 
-/// Blames a value, and values of `higher` priority that together are inside during its whole poll.
-fn blame_blockers(contents: &Contents, value: usize, higher: &[usize]) -> Blame {
+/// Blames a value, and values of `higher` priority that together are inside `during` a whole
+/// operation on it.
+fn blame_blockers(
+    contents: &Contents,
+    value: usize,
+    during: RangeInclusive<Time>,
+    higher: &[usize],
+) -> Blame {
     let held = &contents.values;
     let spans = higher.iter().map(|&other| busy_span(other, &held[other]));
 
-    let mut values = min_cover(
-        spans.collect(),
-        held[value].take_from,
-        held[value].take_until,
-    );
+    let mut values = min_cover(spans.collect(), *during.start(), *during.end());
     values.push(value);
     contents.blame(&values)
 }
 
-/// Lets each value that may stay leave just before it would block a poll: one of a lower priority,
-/// or one that found the queue empty.
+/// Lets each value that may stay leave just before it would block a poll or a peek: one of a lower
+/// priority, or one that found the queue empty.
 fn time_pending_polls(
     held: &[Lifespan],
     by_rank: &[usize],
     empty_polls: &[TimedOp],
-    poll_times: &mut [Time],
+    times: &mut [ValueTimes],
 ) {
     let mut blockable: BTreeSet<Time> = empty_polls.iter().map(|poll| poll.time).collect();
     for &value in by_rank.iter().rev() {
+        let ValueTimes { poll, peeks } = &mut times[value];
         if held[value].may_stay() {
             let next = blockable.range(held[value].put_until + 1..).next();
-            poll_times[value] = next.copied().unwrap_or(NEVER);
+            *poll = next.copied().unwrap_or(NEVER);
         } else {
-            blockable.insert(poll_times[value]);
+            blockable.insert(*poll);
+        }
+
+        for peek in peeks {
+            peek.time = peek.time.min(*poll);
+            blockable.insert(peek.time);
         }
     }
-}
-
-/// Orders all operations, given the moments of the polls. Each insert comes as late as possible.
-fn linearize(
-    held: &[Lifespan],
-    poll_times: &[Time],
-    empty_polls: &[TimedOp],
-    rank: &dyn Fn(&Lifespan) -> u32,
-) -> Vec<u32> {
-    let mut events = Vec::with_capacity(held.len());
-    events.extend(empty_polls.iter().map(QueueEvent::empty_poll));
-
-    for (this, &time) in held.iter().zip(poll_times) {
-        // An insert that is still running comes right before its poll, where it blocks nothing.
-        let mut put = this.put;
-        if this.put_until < time {
-            events.push(QueueEvent::insert(this));
-            put = NONE;
-        }
-        if time < NEVER {
-            events.push(QueueEvent {
-                time,
-                rank: rank(this).into(),
-                put,
-                take: this.take,
-            });
-        }
-    }
-
-    events.sort_unstable();
-    let operations = events.iter().flat_map(|event| [event.put, event.take]);
-    operations.filter(|&operation| operation != NONE).collect()
 }
 
 /// The time during which a value is inside if no poll of unknown outcome takes it.
@@ -217,43 +226,9 @@ fn busy_span(value: usize, held: &Lifespan) -> BusySpan {
     inside
 }
 
-/// An event at a moment. Polls come first, by priority, then operations that found the queue empty.
-/// Inserts come last, so that their values are not inside yet.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct QueueEvent {
-    time: Time,
-    rank: u64,
-    put: u32,
-    take: u32,
-}
-
-impl QueueEvent {
-    /// Above the ranks of values, which have 32 bits.
-    const EMPTY: u64 = 1 << 32;
-    const PUT: u64 = 2 << 32;
-
-    fn empty_poll(poll: &TimedOp) -> Self {
-        QueueEvent {
-            time: poll.time,
-            rank: QueueEvent::EMPTY,
-            put: NONE,
-            take: poll.operation,
-        }
-    }
-
-    fn insert(held: &Lifespan) -> Self {
-        QueueEvent {
-            time: held.put_until,
-            rank: QueueEvent::PUT,
-            put: held.put,
-            take: NONE,
-        }
-    }
-}
-
 /// The moments at which none of the values so far must be inside. Values that may stay can be gone
-/// if enough polls of unknown outcome have begun. Only moments at which the situation can improve
-/// are listed: when a value can first be taken, or such a poll begins.
+/// if enough polls of unknown outcome have begun. Only some moments are listed: when a value can first
+/// be taken, or another poll or a peek begins.
 struct FreeMoments {
     moments: Vec<Time>,
     /// The number of values that must have left by then, minus the polls that could have taken
@@ -265,6 +240,7 @@ impl FreeMoments {
     fn new(contents: &Contents) -> Self {
         let take_starts = contents.values.iter().map(|held| held.take_from);
         let mut moments: Vec<Time> = take_starts.chain(contents.pending_starts()).collect();
+        moments.extend(contents.read_starts());
         moments.sort_unstable();
         moments.dedup();
 
@@ -286,15 +262,20 @@ impl FreeMoments {
         free.map_or(NEVER, |free| self.moments[free])
     }
 
+    fn last_free(&self, from: Time, until: Time) -> Option<Time> {
+        let begin = self.moments.partition_point(|moment| *moment < from);
+        let end = self.moments.partition_point(|moment| *moment <= until);
+        Some(self.moments[self.excess.last_free(begin, end)?])
+    }
+
     /// Closes the moments at which a value must be inside.
     fn close(&mut self, held: &Lifespan) {
         /// More than the number of operations.
         const MANY: i64 = 1 << 32;
         if held.may_stay() {
             self.add(held.put_until + 1, NEVER + 1, 1);
-        } else {
-            self.add(held.put_until + 1, held.take_from, MANY);
         }
+        self.add(held.put_until + 1, held.take_from, MANY);
     }
 
     fn add(&mut self, from: Time, before: Time, by: i64) {
@@ -309,8 +290,10 @@ mod tests {
     use rustc_hash::FxHashSet;
 
     use super::*;
-    use crate::monitors::brute_force::{MonitorCase, assert_agrees, check_long};
-    use crate::monitors::simulation::{PriorityQueue, Random, SimObject};
+    use crate::monitors::brute_force::{
+        MonitorCase, assert_agrees, check_long, item_ops, without_peeks,
+    };
+    use crate::monitors::simulation::{OrPeek, Peeking, PriorityQueue, Random, SimObject};
 
     fn any(random: &mut Random) -> Operation {
         let value = 1 + random.below(8) as u32;
@@ -372,8 +355,22 @@ mod tests {
         blames_what_has_no_order: true,
     };
 
+    const WITH_PEEKS: MonitorCase<Peeking<PriorityQueue>> = MonitorCase {
+        decide: |intervals| {
+            let ops = item_ops(intervals, item_op);
+            decide_ops(&ops, First::Smallest, &mut Limiter::none())
+        },
+        any: |random| match any(random) {
+            Operation::Poll(value) if random.one_in(2) => OrPeek::Peek(value),
+            other => OrPeek::Other(other),
+        },
+        qualifies: |intervals| qualifies(&without_peeks(intervals)),
+        blames_what_has_no_order: true,
+    };
+
     fn it_agrees_with_brute_force(part: usize) {
         assert_agrees(&CASE, part);
+        assert_agrees(&WITH_PEEKS, part);
     }
 
     /// The same with the order of priorities turned round.
@@ -398,6 +395,7 @@ mod tests {
 
     fn long_histories_are_decided(part: usize) {
         check_long(&CASE, 0, part);
+        check_long(&WITH_PEEKS, 0, part);
     }
 
     swept! {

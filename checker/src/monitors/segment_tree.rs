@@ -142,10 +142,14 @@ impl CountTree {
     }
 
     pub(super) fn first_free(&self, from: usize, to: usize) -> Option<usize> {
-        self.first_free_below(1, 0, self.width, 0, &(from..to))
+        self.free_below::<false>(1, 0, self.width, 0, &(from..to))
     }
 
-    fn first_free_below(
+    pub(super) fn last_free(&self, from: usize, to: usize) -> Option<usize> {
+        self.free_below::<true>(1, 0, self.width, 0, &(from..to))
+    }
+
+    fn free_below<const IS_LAST: bool>(
         &self,
         node: usize,
         begin: usize,
@@ -162,8 +166,13 @@ impl CountTree {
 
         let above = above + self.added[node];
         let middle = begin.midpoint(end);
-        self.first_free_below(2 * node, begin, middle, above, range)
-            .or_else(|| self.first_free_below(2 * node + 1, middle, end, above, range))
+        let left = || self.free_below::<IS_LAST>(2 * node, begin, middle, above, range);
+        let right = || self.free_below::<IS_LAST>(2 * node + 1, middle, end, above, range);
+        if IS_LAST {
+            right().or_else(left)
+        } else {
+            left().or_else(right)
+        }
     }
 
     fn add_to_node(&mut self, node: usize, by: i64) {

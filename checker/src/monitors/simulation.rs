@@ -122,6 +122,12 @@ impl SimObject for SimQueue {
 #[derive(Clone, Default, PartialEq, Eq, Hash)]
 pub struct SimStack(Vec<u32>);
 
+impl SimContainer for SimStack {
+    fn first(&self) -> Option<u32> {
+        self.0.last().copied()
+    }
+}
+
 impl SimObject for SimStack {
     type Operation = stack::Operation;
 
@@ -153,7 +159,7 @@ impl SimObject for SimStack {
 #[derive(Clone, Default, PartialEq, Eq, Hash)]
 pub struct PriorityQueue(BTreeSet<(u32, u32)>);
 
-impl PriorityQueue {
+impl SimContainer for PriorityQueue {
     fn first(&self) -> Option<u32> {
         self.0.first().map(|&(value, _)| value)
     }
@@ -191,7 +197,45 @@ impl SimObject for PriorityQueue {
 
     /// Loses an element.
     fn corrupt(&mut self) -> bool {
-        self.0.len() > 50 && self.0.pop_first().is_some()
+        self.0.len() > 10 && self.0.pop_first().is_some()
+    }
+}
+
+/// A container whose own operations include no peek.
+pub trait SimContainer: SimObject {
+    /// The value that leaves next.
+    fn first(&self) -> Option<u32>;
+}
+
+#[derive(Clone, Debug)]
+pub enum OrPeek<O> {
+    Peek(Option<u32>),
+    Other(O),
+}
+
+/// A container on which a third of the operations are peeks.
+#[derive(Clone, Default, PartialEq, Eq, Hash)]
+pub struct Peeking<C>(C);
+
+impl<C: SimContainer> SimObject for Peeking<C> {
+    type Operation = OrPeek<C::Operation>;
+
+    fn step(&mut self, operation: &Self::Operation, is_known: bool) -> bool {
+        match operation {
+            OrPeek::Peek(value) => self.0.first() == *value || !is_known,
+            OrPeek::Other(other) => self.0.step(other, is_known),
+        }
+    }
+
+    fn draw(&self, random: &mut Random, fresh: u32) -> Self::Operation {
+        if random.one_in(3) {
+            return OrPeek::Peek(self.0.first());
+        }
+        OrPeek::Other(self.0.draw(random, fresh))
+    }
+
+    fn corrupt(&mut self) -> bool {
+        self.0.corrupt()
     }
 }
 

@@ -20,13 +20,20 @@
 //! 6..7   pop -> b
 //! ```
 //!
+//! A peek sees the bottom value only while nothing is above it. So a value can be at the bottom only
+//! if each of its peeks has a moment at which no other value must be inside, and the rest is cut at
+//! these moments. A value that fails this test is tried again, at most once for each push that
+//! overlaps its own. That number multiplies the time for its peeks in the worst case.
+//!
 //! Removing one value and deciding the rest is an idea of Lee and Mathur, "Efficient
 //! Decrease-and-Conquer Linearizability Monitoring", OOPSLA 2025.
 
-use super::container::{self, Contents, ItemOp, Lifespan, OP_BYTES, translate};
+use std::collections::BTreeSet;
+
+use super::container::{self, Contents, ItemOp, Lifespan, OP_BYTES, PeekOp, translate};
 use super::empty_intervals::{BusySpan, min_cover};
 use super::segment_tree::{CountTree, MinTree};
-use super::{Decision, Failure, Interval, NEVER, Time, TimedOp, check_limit, to_decision};
+use super::{Blame, Decision, Failure, Interval, NEVER, Time, TimedOp, check_limit, to_decision};
 use crate::linearizability::limiter::Limiter;
 
 /// An operation on a stack that is empty at first.
@@ -41,22 +48,27 @@ pub enum Operation {
 /// Decides the history of one stack, in O(n log n). `None` if a value is pushed twice, and for some
 /// histories with pops of unknown outcome.
 pub fn decide(intervals: &[Interval<Operation>]) -> Option<Decision> {
-    let role = |operation: &Operation| match *operation {
-        Operation::Push(value) => ItemOp::Put(value),
-        Operation::Pop(value) => ItemOp::Take(value),
-    };
     let limiter = &mut Limiter::none();
-    decide_ops(&translate(intervals, role, limiter)?, limiter)
+    decide_ops(&translate(intervals, item_op, limiter)?, limiter)
 }
 
+fn item_op(operation: &Operation) -> ItemOp {
+    match *operation {
+        Operation::Push(value) => ItemOp::Put(value),
+        Operation::Pop(value) => ItemOp::Take(value),
+    }
+}
+
+/// Like [`decide`], but also with peeks.
 pub(crate) fn decide_ops(ops: &[Interval<ItemOp>], limiter: &mut Limiter<'_>) -> Option<Decision> {
     to_decision(container::decide(ops, &find_order, limiter))
 }
 
 fn find_order(contents: &Contents, limiter: &mut Limiter<'_>) -> Result<Vec<u32>, Failure> {
     let moments = contents.empty_moments()?;
-    let mut stack = StackValues::new(&contents.values);
-    let mut tasks = first_tasks(&contents.values, &moments);
+    let mut stack = StackValues::new(contents);
+    let mut tasks = Vec::new();
+    stack.push_parts(0, contents.values.len(), &moments, &mut tasks);
     let mut order = Vec::new();
 
     while let Some(task) = tasks.pop() {
@@ -76,35 +88,31 @@ fn find_order(contents: &Contents, limiter: &mut Limiter<'_>) -> Result<Vec<u32>
         if let Some(cut) = stack.cuts.first_free(from, last) {
             tasks.push(StackTask::Arrange(cut + 1, last + 1));
             tasks.push(StackTask::Arrange(from, cut + 1));
-        } else if let Some(bottom) = stack.find_bottom(from, last) {
-            stack.remove(bottom);
-            let held = &contents.values[bottom];
-            order.push(held.put);
-            if held.is_taken() {
-                tasks.push(StackTask::Emit(held.take));
-            }
-            tasks.push(StackTask::Arrange(from, last + 1));
-        } else {
-            return Err(contents.blame(&stack.blame(from, last)).into());
+            continue;
         }
+
+        let bottom = stack.remove_bottom(from, last, limiter)?;
+        let held = &contents.values[bottom.value];
+        order.push(held.put);
+        if held.is_taken() {
+            tasks.push(StackTask::Emit(held.take));
+        }
+        stack.push_parts(from, last + 1, &bottom.peeks, &mut tasks);
     }
     Ok(order)
 }
 
-/// Cuts the history at each moment at which the stack is found empty. The first task is on top.
-fn first_tasks(values: &[Lifespan], empty_pops: &[TimedOp]) -> Vec<StackTask> {
-    let mut tasks = Vec::new();
-    let mut done = 0;
-    for pop in empty_pops {
-        let gone = values.partition_point(|held| held.take_from <= pop.time);
-        tasks.push(StackTask::Arrange(done, gone));
-        tasks.push(StackTask::Emit(pop.operation));
-        done = gone;
-    }
-    tasks.push(StackTask::Arrange(done, values.len()));
+/// A value that can be below all others of its part.
+struct Bottom {
+    value: usize,
+    /// The moments of its peeks, sorted.
+    peeks: Vec<TimedOp>,
+}
 
-    tasks.reverse();
-    tasks
+/// A peek during which some other value is always inside, so that its own cannot be at the bottom.
+struct BlockedPeek {
+    value: usize,
+    peek: PeekOp,
 }
 
 /// A step of the division. Recursion would go as deep as the stack is high.
@@ -117,6 +125,7 @@ enum StackTask {
 
 /// The remaining values, sorted by the earliest time at which they can be popped.
 struct StackValues<'a> {
+    contents: &'a Contents,
     held: &'a [Lifespan],
     take_from: Vec<Time>,
     /// The number of values that forbid a cut after each value: those popped later but pushed
@@ -137,9 +146,11 @@ struct StackValues<'a> {
 }
 
 impl<'a> StackValues<'a> {
-    fn new(held: &'a [Lifespan]) -> Self {
+    fn new(contents: &'a Contents) -> Self {
+        let held = &contents.values;
         let count = held.len();
         let mut stack = StackValues {
+            contents,
             held,
             take_from: held.iter().map(|held| held.take_from).collect(),
             cuts: CountTree::new(count),
@@ -173,8 +184,64 @@ impl<'a> StackValues<'a> {
         place.checked_sub(1).filter(|&last| last >= from)
     }
 
-    /// A value in `from..=last` that can be below all others.
-    fn find_bottom(&mut self, from: usize, last: usize) -> Option<usize> {
+    /// The end of the values in `from..to` that can be gone at `time`.
+    fn gone_by(&self, from: usize, to: usize, time: Time) -> usize {
+        from + self.take_from[from..to].partition_point(|&earliest| earliest <= time)
+    }
+
+    /// Cuts `from..to` at each of the `reads`, at whose moments none of these values is inside. The
+    /// first task ends up on top.
+    fn push_parts(
+        &self,
+        from: usize,
+        mut to: usize,
+        reads: &[TimedOp],
+        tasks: &mut Vec<StackTask>,
+    ) {
+        for read in reads.iter().rev() {
+            let gone = self.gone_by(from, to, read.time);
+            tasks.push(StackTask::Arrange(gone, to));
+            tasks.push(StackTask::Emit(read.operation));
+            to = gone;
+        }
+        tasks.push(StackTask::Arrange(from, to));
+    }
+
+    /// Removes a value in `from..=last` that can be below all others. Fails if there is none.
+    fn remove_bottom(
+        &mut self,
+        from: usize,
+        last: usize,
+        limiter: &mut Limiter<'_>,
+    ) -> Result<Bottom, Failure> {
+        self.mark_candidates(from, last);
+
+        let mut blocked: Vec<BlockedPeek> = Vec::new();
+        while let Some(value) = self.unready.find(from, last + 1, 0) {
+            check_limit(limiter, OP_BYTES * self.held.len())?;
+            self.unready.set(value, Time::MAX);
+            self.lift(value);
+
+            match self.time_peeks(value, from, last + 1) {
+                Ok(peeks) => {
+                    self.forget(value);
+                    // This value may have been all that blocked the others.
+                    for other in blocked {
+                        self.unready.set(other.value, 0);
+                    }
+                    return Ok(Bottom { value, peeks });
+                }
+                Err(peek) => {
+                    self.put_back(value);
+                    blocked.push(BlockedPeek { value, peek });
+                }
+            }
+        }
+        Err(self.blame(from, last, blocked).into())
+    }
+
+    /// Sets `unready` to 0 for the values in `from..=last` whose push and pop suit the bottom.
+    fn mark_candidates(&mut self, from: usize, last: usize) {
         let to = last + 1;
 
         // Its push must begin before any other push ends.
@@ -190,26 +257,75 @@ impl<'a> StackValues<'a> {
             self.take_until.set(value, Time::MAX);
             self.unready.set(value, self.unready.get(value) - 1);
         }
-
-        self.unready.find(from, to, 0)
     }
 
-    fn remove(&mut self, value: usize) {
+    /// The sorted moments for the peeks at a lifted value, or a peek that has none.
+    fn time_peeks(&self, value: usize, from: usize, to: usize) -> Result<Vec<TimedOp>, PeekOp> {
+        let mut moments = Vec::new();
+        for peek in self.contents.peeks_of(&self.held[value]) {
+            let moment = self.next_gap(from, to, peek.from);
+            if moment > peek.until {
+                return Err(*peek);
+            }
+            moments.push(TimedOp::new(moment, peek.operation));
+        }
+        Ok(moments)
+    }
+
+    /// The first moment from `time` on at which no value in `from..to` must be inside.
+    fn next_gap(&self, from: usize, to: usize, time: Time) -> Time {
+        let gone = self.gone_by(from, to, time);
+        if self.put_until.min_in(gone, to) >= time {
+            return time;
+        }
+        let cut = self.cuts.first_free(gone, to);
+        cut.map_or(NEVER, |cut| self.take_from[cut])
+    }
+
+    /// Stops counting a value as inside, so that it does not block its own peeks.
+    fn lift(&mut self, value: usize) {
         self.add_weight(value, -1);
+        self.put_until.set(value, Time::MAX);
+    }
+
+    fn put_back(&mut self, value: usize) {
+        self.add_weight(value, 1);
+        self.put_until.set(value, self.held[value].put_until);
+    }
+
+    /// Removes a lifted value for good.
+    fn forget(&mut self, value: usize) {
         self.cuts.close(value);
         self.left[value + 1] = value as u32;
-        self.put_until.set(value, Time::MAX);
-        self.unready.set(value, Time::MAX);
     }
 
-    /// Values in `from..=last` that have no valid order: the first one pushed, the last one popped,
-    /// and others of which one is always inside in between.
-    fn blame(&mut self, from: usize, last: usize) -> Vec<usize> {
+    /// Operations on `from..=last` that have no valid order, because no value can be at the bottom.
+    fn blame(&self, from: usize, last: usize, mut blocked: Vec<BlockedPeek>) -> Blame {
         let left: Vec<usize> = (from..=last)
             .filter(|&value| self.left[value + 1] as usize == value + 1)
             .collect();
-        let Some(&first_gone) = left.first() else {
-            return left;
+        let mut values = BTreeSet::from_iter(self.spanning_values(&left));
+
+        // If only a peek keeps a blamed value from the bottom, its blockers are to blame too.
+        let mut peeks = Vec::new();
+        while let Some(place) = blocked.iter().position(|it| values.contains(&it.value)) {
+            let BlockedPeek { value, peek } = blocked.swap_remove(place);
+            let others = left.iter().filter(|&&other| other != value);
+            let spans = others.map(|&other| self.held[other].inside(other));
+            values.extend(min_cover(spans.collect(), peek.from, peek.until));
+            peeks.push(peek.operation);
+        }
+
+        let mut blame = self.contents.blame(&Vec::from_iter(values));
+        blame.extend(peeks);
+        blame
+    }
+
+    /// Of the values that are `left` in a part: the first one pushed, the last one popped, and others
+    /// of which one is always inside in between.
+    fn spanning_values(&self, left: &[usize]) -> Vec<usize> {
+        let (Some(&first_gone), Some(&last)) = (left.first(), left.last()) else {
+            return Vec::new();
         };
 
         let inside = |value: &usize| self.held[*value].inside(*value);
@@ -233,8 +349,8 @@ mod tests {
     use rustc_hash::FxHashSet;
 
     use super::*;
-    use crate::monitors::brute_force::{MonitorCase, tried};
-    use crate::monitors::simulation::{Random, SimStack};
+    use crate::monitors::brute_force::{MonitorCase, item_ops, tried, without_peeks};
+    use crate::monitors::simulation::{OrPeek, Peeking, Random, SimStack};
 
     fn any(random: &mut Random) -> Operation {
         let value = 1 + random.below(8) as u32;
@@ -260,5 +376,15 @@ mod tests {
         blames_what_has_no_order: true,
     };
 
-    tried!(CASE; [0]);
+    const WITH_PEEKS: MonitorCase<Peeking<SimStack>> = MonitorCase {
+        decide: |intervals| decide_ops(&item_ops(intervals, item_op), &mut Limiter::none()),
+        any: |random| match any(random) {
+            Operation::Pop(value) if random.one_in(2) => OrPeek::Peek(value),
+            other => OrPeek::Other(other),
+        },
+        qualifies: |intervals| qualifies(&without_peeks(intervals)),
+        blames_what_has_no_order: true,
+    };
+
+    tried!(CASE, WITH_PEEKS; [0]);
 }

@@ -72,7 +72,8 @@ impl Contents {
                 held.record_read(operation, interval);
                 self.peeks.push(PeekOp {
                     value,
-                    from,
+                    from: from.max(held.put_from),
+                    until,
                     operation,
                 });
             }

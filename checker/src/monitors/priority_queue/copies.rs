@@ -18,7 +18,6 @@ use std::collections::BTreeSet;
 
 use rustc_hash::FxHashMap;
 
-use super::Operation;
 use crate::linearizability::limiter::Limiter;
 use crate::monitors::container::ItemOp;
 use crate::monitors::{Decision, Interval, NONE, TimedOp};
@@ -38,7 +37,7 @@ const SWAP_WINDOW: usize = 64;
 
 /// The operations on a queue, and the insert assigned to each poll.
 pub(super) struct Matching<'a> {
-    intervals: &'a [Interval<Operation>],
+    intervals: &'a [Interval<ItemOp>],
     values: FxHashMap<u32, ValueOps>,
     /// For each poll, the insert whose value it took; [`NONE`] if it has none.
     took: Vec<u32>,
@@ -53,19 +52,20 @@ struct ValueOps {
 
 impl<'a> Matching<'a> {
     /// Returns true if some value is inserted several times.
-    pub(super) fn has_duplicates(intervals: &[Interval<Operation>]) -> bool {
-        let value = |interval: &Interval<Operation>| match interval.operation {
-            Operation::Insert(value) => Some(value),
-            Operation::Poll(_) => None,
+    pub(super) fn has_duplicates(intervals: &[Interval<ItemOp>]) -> bool {
+        let value = |interval: &Interval<ItemOp>| match interval.operation {
+            ItemOp::Put(value) => Some(value),
+            ItemOp::Take(_) | ItemOp::Peek(_) => None,
         };
         let mut values: Vec<u32> = intervals.iter().filter_map(value).collect();
         values.sort_unstable();
         values.windows(2).any(|both| both[0] == both[1])
     }
 
-    /// Assigns inserts to polls. `None` if `limiter` refuses the memory.
+    /// Assigns inserts to polls. `None` if `limiter` refuses the memory, or if there is a peek, which
+    /// may have seen any of the copies.
     pub(super) fn new(
-        intervals: &'a [Interval<Operation>],
+        intervals: &'a [Interval<ItemOp>],
         limiter: &mut Limiter<'_>,
     ) -> Option<Self> {
         if !limiter.reserve(OP_BYTES * intervals.len()) {
@@ -75,11 +75,12 @@ impl<'a> Matching<'a> {
         let mut values: FxHashMap<u32, ValueOps> = FxHashMap::default();
         for (number, interval) in (0..).zip(intervals) {
             match interval.operation {
-                Operation::Insert(value) => values.entry(value).or_default().inserts.push(number),
-                Operation::Poll(Some(value)) if interval.completed.is_some() => {
+                ItemOp::Put(value) => values.entry(value).or_default().inserts.push(number),
+                ItemOp::Take(Some(value)) if interval.completed.is_some() => {
                     values.entry(value).or_default().polls.push(number);
                 }
-                Operation::Poll(_) => {}
+                ItemOp::Take(_) => {}
+                ItemOp::Peek(_) => return None,
             }
         }
 
@@ -100,8 +101,10 @@ impl<'a> Matching<'a> {
     fn value(&self, operation: u32) -> Option<u32> {
         let interval = self.intervals.get(operation as usize)?;
         match interval.operation {
-            Operation::Insert(value) => Some(value),
-            Operation::Poll(value) => value.filter(|_| interval.completed.is_some()),
+            ItemOp::Put(value) => Some(value),
+            ItemOp::Take(value) | ItemOp::Peek(value) => {
+                value.filter(|_| interval.completed.is_some())
+            }
         }
     }
 
@@ -221,8 +224,9 @@ impl<'a> Matching<'a> {
         let role = |&number: &u32| {
             let interval = &self.intervals[number as usize];
             interval.with(match interval.operation {
-                Operation::Insert(_) => ItemOp::Put(number),
-                Operation::Poll(value) => ItemOp::Take(value.map(|_| self.took[number as usize])),
+                ItemOp::Put(_) => ItemOp::Put(number),
+                ItemOp::Take(value) => ItemOp::Take(value.map(|_| self.took[number as usize])),
+                ItemOp::Peek(_) => unreachable!("a history with peeks gets no matching"),
             })
         };
         let roles: Vec<Interval<ItemOp>> = some.iter().map(role).collect();
@@ -235,12 +239,12 @@ impl<'a> Matching<'a> {
 
 /// The inserts of one value that no poll has taken yet.
 struct FreeInserts<'a> {
-    intervals: &'a [Interval<Operation>],
+    intervals: &'a [Interval<ItemOp>],
     by_completion: BTreeSet<TimedOp>,
 }
 
 impl<'a> FreeInserts<'a> {
-    fn new(intervals: &'a [Interval<Operation>], inserts: &[u32]) -> Self {
+    fn new(intervals: &'a [Interval<ItemOp>], inserts: &[u32]) -> Self {
         let by_completion = inserts
             .iter()
             .map(|&insert| completion(intervals, insert))
@@ -292,6 +296,6 @@ impl<'a> FreeInserts<'a> {
     }
 }
 
-fn completion(intervals: &[Interval<Operation>], operation: u32) -> TimedOp {
+fn completion(intervals: &[Interval<ItemOp>], operation: u32) -> TimedOp {
     TimedOp::new(intervals[operation as usize].until(), operation)
 }

@@ -1,0 +1,83 @@
+//! Builds the order of a priority queue's operations from the moments of its polls and peeks.
+
+use std::cmp::Reverse;
+
+use super::ValueTimes;
+use crate::monitors::container::Lifespan;
+use crate::monitors::{NEVER, Time, TimedOp};
+
+/// The order within one moment, in which no value hides another from an operation.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Phase {
+    /// The operations on values that leave now, by rank.
+    Leaving(u32),
+    /// The operations that find the queue empty.
+    Empty,
+    /// The operations on values that stay, lowest priority first.
+    Staying(Reverse<u32>),
+}
+
+/// The order of the operations on one value within one moment.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum OpKind {
+    Insert,
+    Peek,
+    Poll,
+}
+
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct QueueEvent {
+    time: Time,
+    phase: Phase,
+    kind: OpKind,
+    operation: u32,
+}
+
+/// Orders all operations. Each insert comes as late as possible, where it blocks least.
+pub(super) fn linearize(
+    held: &[Lifespan],
+    times: &[ValueTimes],
+    empty_polls: &[TimedOp],
+    rank: &dyn Fn(&Lifespan) -> u32,
+) -> Vec<u32> {
+    let mut events = Vec::with_capacity(2 * held.len() + empty_polls.len());
+    events.extend(empty_polls.iter().map(|poll| QueueEvent {
+        time: poll.time,
+        phase: Phase::Empty,
+        kind: OpKind::Poll,
+        operation: poll.operation,
+    }));
+    for (value, times) in held.iter().zip(times) {
+        add_events(value, times, rank(value), &mut events);
+    }
+
+    events.sort_unstable();
+    events.iter().map(|event| event.operation).collect()
+}
+
+fn add_events(value: &Lifespan, times: &ValueTimes, rank: u32, events: &mut Vec<QueueEvent>) {
+    let event = |time, kind, operation| {
+        let phase = if time == times.poll {
+            Phase::Leaving(rank)
+        } else {
+            Phase::Staying(Reverse(rank))
+        };
+        QueueEvent {
+            time,
+            phase,
+            kind,
+            operation,
+        }
+    };
+
+    let mut inserted = value.put_until.min(times.poll);
+    for peek in &times.peeks {
+        inserted = inserted.min(peek.time);
+        events.push(event(peek.time, OpKind::Peek, peek.operation));
+    }
+
+    events.push(event(inserted, OpKind::Insert, value.put));
+    if times.poll < NEVER {
+        events.push(event(times.poll, OpKind::Poll, value.take));
+    }
+}
