@@ -18,3 +18,6 @@ pub(crate) mod first_refuted;
 pub(crate) mod furthest;
 pub(crate) mod lanes;
 pub mod witness;
+
+#[cfg(test)]
+mod window_tests;

@@ -10,6 +10,7 @@
 //! | `exhaustive` | every small history there is |
 //! | `small` | random histories that brute force can judge |
 //! | `larger` | random histories that it cannot: the engines among themselves |
+//! | `windows` | stretches of random histories, from any state |
 //! | `metamorphic` | what a change of a history does to its verdict |
 //! | `keys` | the same of histories of several keys, as they are recorded |
 //!
@@ -26,3 +27,4 @@ mod larger;
 mod metamorphic;
 mod parallel;
 mod small;
+mod windows;

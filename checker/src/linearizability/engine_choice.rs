@@ -3,7 +3,7 @@
 //! The engines are tried from the cheapest to the most general: zones, the specification's monitor,
 //! and then a search. A register with the writes 1, 2 and 3 never gets past zones, while one with
 //! the writes 1, 2 and 1 needs the search. An order from any engine counts only after it was
-//! replayed.
+//! replayed. If the search is stuck, windows around that place may refute the history.
 
 use std::sync::Arc;
 
@@ -13,12 +13,21 @@ use crate::linearizability::calls::object::{Call, Object};
 use crate::linearizability::engines::depth_first::{DepthFirst, depth_first, relaxed_search};
 use crate::linearizability::engines::engine::Engine;
 use crate::linearizability::engines::search::SearchStatus;
+use crate::linearizability::engines::stall::Stall;
 use crate::linearizability::engines::timeline::Timeline;
+use crate::linearizability::engines::windows::{TimeWindow, find_refuted_window, supports_windows};
 use crate::linearizability::engines::zones::{self, ZoneResult};
 use crate::monitors::Decision;
 use crate::sort::sort_by_u64;
 
 const MOVES_IN_TURN: u64 = 1 << 12;
+
+/// A search of this many calls takes a tenth of a second or more, and a counterexample repeats it
+/// three times unless it has a window.
+const LONG_SEARCH_CALLS: u32 = 1 << 18;
+
+/// A small part of the moves of such a search.
+const COUNTEREXAMPLE_WINDOW_MOVES: u64 = 1 << 14;
 
 pub(crate) enum KeyChecker {
     Ready(ReadyCheck),
@@ -45,39 +54,95 @@ pub(crate) struct RunningCheck {
     search: Box<dyn DepthFirst>,
     /// A search that can only refute, but does so earlier if outcomes are unknown.
     relaxed: Option<Box<dyn DepthFirst>>,
+    /// `None` once the calls are known to support no windows.
+    stall: Option<Stall>,
+    /// The window that has refuted the calls.
+    window: Option<TimeWindow>,
 }
 
 impl RunningCheck {
-    /// Runs both searches in turns until one decides.
+    /// Runs both searches and the windows in turns until one decides.
     fn run(&mut self, mut moves: u64, may_run: &mut MayRun<'_>) -> SearchStatus {
         while moves > 0 && may_run(self.bytes()) {
             let turn = moves.min(MOVES_IN_TURN);
             moves -= turn;
 
-            let steps = &*self.object.steps;
-            let beside = self.timeline_bytes + self.bytes_of_relaxed();
-            let mut limiter = Limiter::new(&mut *may_run, steps, beside);
-            let progress = self.search.run(&mut turn.clone(), &mut limiter);
-            if progress != SearchStatus::Paused {
+            let progress = self.run_exact(turn, may_run);
+            if progress == SearchStatus::Explained {
                 return progress;
             }
+            if progress == SearchStatus::Refuted
+                || self.run_relaxed(turn, may_run) == SearchStatus::Refuted
+            {
+                self.relaxed = None;
+                self.window = self.window_for_counterexample(may_run);
+                return SearchStatus::Refuted;
+            }
 
-            let Some(mut relaxed) = self.relaxed.take() else {
-                continue;
-            };
-            let beside = self.timeline_bytes + self.search.bytes();
-            let mut limiter = Limiter::new(&mut *may_run, steps, beside);
-            match relaxed.run(&mut turn.clone(), &mut limiter) {
-                SearchStatus::Refuted => {
-                    self.search = relaxed;
-                    return SearchStatus::Refuted;
-                }
-                SearchStatus::Paused => self.relaxed = Some(relaxed),
-                // This search may use calls repeatedly, so its order proves nothing.
-                SearchStatus::Explained => {}
+            self.window = self.try_windows(turn, may_run);
+            if self.window.is_some() {
+                return SearchStatus::Refuted;
             }
         }
         SearchStatus::Paused
+    }
+
+    fn run_exact(&mut self, mut turn: u64, may_run: &mut MayRun<'_>) -> SearchStatus {
+        let beside = self.timeline_bytes + self.bytes_of_relaxed();
+        let mut limiter = Limiter::new(may_run, &*self.object.steps, beside);
+        self.search.run(&mut turn, &mut limiter)
+    }
+
+    fn run_relaxed(&mut self, mut turn: u64, may_run: &mut MayRun<'_>) -> SearchStatus {
+        let Some(mut relaxed) = self.relaxed.take() else {
+            return SearchStatus::Paused;
+        };
+
+        let beside = self.timeline_bytes + self.search.bytes();
+        let mut limiter = Limiter::new(may_run, &*self.object.steps, beside);
+        let progress = relaxed.run(&mut turn, &mut limiter);
+        match progress {
+            SearchStatus::Refuted => self.search = relaxed,
+            SearchStatus::Paused => self.relaxed = Some(relaxed),
+            // This search may use calls repeatedly, so its order proves nothing.
+            SearchStatus::Explained => {}
+        }
+        progress
+    }
+
+    /// Looks for a window without an order, if the searches have been stuck for long enough.
+    fn try_windows(&mut self, turn: u64, may_run: &mut MayRun<'_>) -> Option<TimeWindow> {
+        let stuck = self.stuck_call()?;
+        let moves = self.stall.as_mut()?.record_turn(stuck, turn)?;
+        if !supports_windows(&self.object, &self.timeline.calls) {
+            self.stall = None;
+            return None;
+        }
+        self.find_window(stuck, moves, may_run)
+    }
+
+    /// A window for calls that a search has refuted by itself, if that took long. The counterexample
+    /// then needs no further search of the whole history.
+    fn window_for_counterexample(&self, may_run: &mut MayRun<'_>) -> Option<TimeWindow> {
+        let stuck = self.search.furthest()?;
+        if stuck < LONG_SEARCH_CALLS || !supports_windows(&self.object, &self.timeline.calls) {
+            return None;
+        }
+        self.find_window(stuck, COUNTEREXAMPLE_WINDOW_MOVES, may_run)
+    }
+
+    /// The furthest completion of both searches. The relaxed one may reach a violation while the
+    /// exact one is lost before it.
+    fn stuck_call(&self) -> Option<u32> {
+        let searches = self.relaxed.iter().chain([&self.search]);
+        let reached = searches.filter_map(|search| search.furthest());
+        reached.max_by_key(|&call| self.timeline.ends[call as usize].moment)
+    }
+
+    fn find_window(&self, stuck: u32, moves: u64, may_run: &mut MayRun<'_>) -> Option<TimeWindow> {
+        let beside = self.timeline_bytes + self.search.bytes() + self.bytes_of_relaxed();
+        let mut limiter = Limiter::new(may_run, &*self.object.steps, beside);
+        find_refuted_window(&self.object, &self.timeline, stuck, moves, &mut limiter)
     }
 
     fn bytes(&self) -> usize {
@@ -130,9 +195,18 @@ impl KeyChecker {
         }
     }
 
+    /// The window that has refuted the calls, if one has.
+    pub(crate) fn window(&self) -> Option<TimeWindow> {
+        match self {
+            KeyChecker::Running(it) => it.window,
+            _ => None,
+        }
+    }
+
     pub(crate) fn blamed_call(&self) -> Option<u32> {
         match self {
             KeyChecker::Refuted(calls) => calls.last().copied(),
+            KeyChecker::Running(it) if it.window.is_some() => it.stuck_call(),
             _ => self.furthest(),
         }
     }
@@ -142,17 +216,6 @@ impl KeyChecker {
         match self {
             KeyChecker::Refuted(calls) => calls,
             checker => checker.blamed_call().into_iter().collect(),
-        }
-    }
-
-    pub(crate) fn bytes(&self) -> usize {
-        match self {
-            KeyChecker::Ready(waiting) => waiting.bytes(),
-            KeyChecker::Ordered(calls) | KeyChecker::Refuted(calls) => {
-                calls.capacity() * size_of::<u32>()
-            }
-            KeyChecker::Running(it) => it.bytes(),
-            KeyChecker::Exhausted => 0,
         }
     }
 
@@ -211,6 +274,8 @@ impl ReadyCheck {
             timeline_bytes: timeline.bytes(),
             search: depth_first(&self.object, &timeline, None),
             relaxed: relaxed_search(&self.object, &timeline),
+            stall: Some(Stall::new(timeline.calls.len())),
+            window: None,
             timeline,
         }))
     }

@@ -1,6 +1,7 @@
 //! The algorithms that search for an order. Begin with `search`, which tries one order after
 //! another. `best_first` tries them in an order that suits models. `zones` decides registers with
-//! distinct values without a search.
+//! distinct values without a search. `windows` refutes a history at the place where a search is
+//! stuck.
 
 pub(crate) mod best_first;
 pub(crate) mod depth_first;
@@ -12,6 +13,8 @@ pub(crate) mod pending_ops;
 pub(crate) mod pending_set;
 pub(crate) mod search;
 pub(crate) mod slots;
+pub(crate) mod stall;
 pub(crate) mod subhistory;
 pub(crate) mod timeline;
+pub(crate) mod windows;
 pub(crate) mod zones;

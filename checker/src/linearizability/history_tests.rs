@@ -567,15 +567,31 @@ fn a_cas_that_answered_false_found_another_value() {
     );
 }
 
-/// Many clients at once with cas on few values, and a stale read among them:
-/// more than a moment's work.
+/// A write of 0, a cas from each of eight values to each other one at the same time, and a read of
+/// 1. Every order of all cas leads back to 0, but a search has to try them, and no window helps.
 fn hard() -> History {
-    let mut shape = Shape::small(Object::CasRegister);
-    shape.processes = 60;
-    shape.info_one_in = 0;
-    shape.values = 4;
-    let script: Vec<u32> = numbers(7).take(6000).collect();
-    violating(&shape, &script, 2 * 3000 + 1)
+    let pairs = (0..64_i64).map(|both| [both / 8, both % 8]);
+    let pairs = pairs.filter(|[from, to]| from != to);
+    let pairs = pairs.map(|pair| Value::List(pair.map(Value::Int).to_vec()));
+
+    let mut events = vec![
+        (0, "invoke", "write", 0.into()),
+        (0, "ok", "write", 0.into()),
+    ];
+    for kind in ["invoke", "ok"] {
+        let numbered = (0..).zip(pairs.clone());
+        events.extend(numbered.map(|(client, pair)| (client, kind, "cas", pair)));
+    }
+    events.extend([
+        (0, "invoke", "read", Value::Null),
+        (0, "ok", "read", 1.into()),
+    ]);
+
+    let mut hard = history(Header::new("cas-register"), &events);
+    for event in &mut hard.events {
+        event.key = Some("hard".into());
+    }
+    hard
 }
 
 #[test]

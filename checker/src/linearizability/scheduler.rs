@@ -15,6 +15,7 @@ use crate::linearizability::calls::encode::KeyHistory;
 use crate::linearizability::calls::object::{Call, NEVER};
 use crate::linearizability::engines::engine::Engine;
 use crate::linearizability::engines::search::SearchStatus;
+use crate::linearizability::engines::windows::TimeWindow;
 
 const MOVES_IN_FIRST_ROUND: u64 = 1 << 16;
 
@@ -41,6 +42,8 @@ pub(crate) struct KeyJob<'a> {
     pub(crate) furthest: Option<u32>,
     /// The calls that caused the refutation, as far as known, last completion at the end.
     pub(crate) blame: Vec<u32>,
+    /// The window that has refuted the key, if one has.
+    pub(crate) window: Option<TimeWindow>,
     /// Whether the order that was found is correct.
     pub(crate) is_sound: bool,
     bytes: usize,
@@ -57,6 +60,7 @@ impl<'a> KeyJob<'a> {
             progress: SearchStatus::Paused,
             furthest: None,
             blame: Vec::new(),
+            window: None,
             is_sound: true,
             bytes: 0,
             look_back: key.spec.model().map(|_| FIRST_LOOK_BACK),
@@ -148,7 +152,10 @@ impl<'a> KeyJob<'a> {
                 self.progress = SearchStatus::Paused;
                 return self.take_turn(moves, budget);
             }
-            SearchStatus::Refuted => self.blame = checker.into_blame(),
+            SearchStatus::Refuted => {
+                self.window = checker.window();
+                self.blame = checker.into_blame();
+            }
         }
 
         // The search is over, so other keys can use its memory.

@@ -6,6 +6,7 @@
 //!    open calls may take effect later or not. The search for this moment begins at the end of the
 //!    history, in steps that double. If the needed calls begin later than the window, the search
 //!    continues between them and the end. If calls do not reveal the state, it is the whole history.
+//!    If a window has refuted the history, the search begins with that one.
 //! 2. The fewest operations. One call after another, at first in halves, is allowed not to take
 //!    effect (Zeller and Hildebrandt, "Simplifying and Isolating Failure-Inducing Input", 2002).
 //!    Nothing is ever forbidden again, so one pass at each size is enough. The calls without which
@@ -27,9 +28,10 @@ use super::certificate::{CALLS_MAX, Recheck, recheck};
 use super::counters::evidence_of_two;
 use super::elements::SubObject;
 use crate::linearizability::budget::Budget;
-use crate::linearizability::calls::object::Object;
+use crate::linearizability::calls::object::{Call, Object};
 use crate::linearizability::engines::subhistory::{CallSelector, StartState, may_start_anywhere};
 use crate::linearizability::engines::timeline::{Moment, Timeline};
+use crate::linearizability::engines::windows::TimeWindow;
 use crate::linearizability::limiter::Limiter;
 use crate::sort::sort_by_u64;
 
@@ -68,6 +70,13 @@ impl KeyEvidence {
         smallest: false,
         rechecked: Recheck::LimitMet,
     };
+
+    /// Gives the calls of a part their numbers in the whole history.
+    fn renumber(&mut self, call_ids: &[u32]) {
+        for call in self.needed.iter_mut().chain(&mut self.optional) {
+            *call = call_ids[*call as usize];
+        }
+    }
 }
 
 /// The evidence for calls without an order. `enough` are some of them that have none by themselves,
@@ -93,10 +102,32 @@ pub(crate) fn find_evidence(
         return KeyEvidence::NONE;
     };
     let mut found = evidence_of_all(object, &timeline, &subset.blame, budget);
-    for call in found.needed.iter_mut().chain(&mut found.optional) {
-        *call = subset.call_ids[*call as usize];
-    }
+    found.renumber(&subset.call_ids);
     found.elements = subset.elements;
+    found
+}
+
+/// The evidence for calls that `window` refutes. The calls outside the window play no part in it.
+pub(crate) fn find_evidence_in_window(
+    object: &Arc<Object>,
+    calls: &[Call],
+    window: TimeWindow,
+    budget: &Budget<'_>,
+) -> KeyEvidence {
+    let numbered = (0..).zip(calls.iter().copied());
+    let kept = numbered.filter(|(_, call)| window.overlaps(call));
+    let (call_ids, kept): (Vec<u32>, Vec<Call>) = kept.unzip();
+
+    let needed = window.needed_calls(object, &kept);
+    let prepare = |limiter: &mut Limiter<'_>| Timeline::new(object, kept, limiter).ok();
+    let Some(timeline) = budget.with_limiter(object, prepare) else {
+        return KeyEvidence::NONE;
+    };
+
+    let mut found = EvidenceShrinker::new(object, &timeline, budget).run_in_window(needed);
+    found.renumber(&call_ids);
+    // Windows with later calls were not tried.
+    found.smallest &= calls.iter().all(|call| call.invoked <= window.last);
     found
 }
 
@@ -106,18 +137,7 @@ fn evidence_of_all(
     blame: &[u32],
     budget: &Budget<'_>,
 ) -> KeyEvidence {
-    let mut shrinker = EvidenceShrinker {
-        object,
-        timeline,
-        selector: CallSelector::new(object, timeline),
-        budget,
-        left: CONFIGURATIONS_MAX,
-        start: StartState::Initial,
-        from: 0,
-        needed: Vec::new(),
-        is_minimal: true,
-    };
-    let found = shrinker.run(blame);
+    let found = EvidenceShrinker::new(object, timeline, budget).run(blame);
     if found.rechecked == Recheck::Holds && found.needed.len() <= SMALL_ENOUGH {
         return found;
     }
@@ -146,7 +166,30 @@ struct EvidenceShrinker<'a> {
     is_minimal: bool,
 }
 
-impl EvidenceShrinker<'_> {
+impl<'a> EvidenceShrinker<'a> {
+    fn new(object: &'a Arc<Object>, timeline: &'a Timeline, budget: &'a Budget<'a>) -> Self {
+        EvidenceShrinker {
+            object,
+            timeline,
+            selector: CallSelector::new(object, timeline),
+            budget,
+            left: CONFIGURATIONS_MAX,
+            start: StartState::Initial,
+            from: 0,
+            needed: Vec::new(),
+            is_minimal: true,
+        }
+    }
+
+    /// The timeline is a window, whose `needed` calls are known to have no order from any state.
+    fn run_in_window(&mut self, needed: Vec<u32>) -> KeyEvidence {
+        self.start = StartState::Anywhere;
+        self.needed = needed;
+        self.drop_calls(self.needed.clone());
+        self.narrow_window(self.timeline.moments.len() as u32);
+        self.evidence(true)
+    }
+
     /// `blame` are the calls that caused the refutation, as far as known.
     fn run(&mut self, blame: &[u32]) -> KeyEvidence {
         if may_start_anywhere(self.object, &self.timeline.calls)
@@ -379,10 +422,7 @@ impl EvidenceShrinker<'_> {
 
 /// The evidence without other limits than its own.
 #[cfg(test)]
-pub(crate) fn of_calls(
-    object: &Arc<Object>,
-    calls: Vec<crate::linearizability::calls::object::Call>,
-) -> KeyEvidence {
+pub(crate) fn of_calls(object: &Arc<Object>, calls: Vec<Call>) -> KeyEvidence {
     let limits = crate::linearizability::Limits::default();
     find_evidence(
         object,

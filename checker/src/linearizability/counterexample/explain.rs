@@ -9,10 +9,9 @@ use tribunal_histories::faults::faults;
 use tribunal_histories::{Kind, Outcome, Value};
 
 use super::certificate::Recheck;
-use super::elements::{ElementSearch, ElementSet};
-use super::evidence::{KeyEvidence, find_evidence};
+use super::evidence::{KeyEvidence, find_evidence, find_evidence_in_window};
 use super::first_refuted::{RefutedPrefix, first_refuted, moves_for, refutes};
-use super::furthest::{FurthestOrders, find_furthest};
+use super::furthest::{FurthestOrders, find_furthest, orders_up_to};
 use super::witness::{
     Fault, Order, Prefix, Step, Window, Witness, WitnessAnswer, WitnessOp, WitnessStatus,
 };
@@ -25,6 +24,7 @@ use crate::linearizability::engine_choice::KeyChecker;
 use crate::linearizability::engines::search::SearchStatus;
 use crate::linearizability::engines::subhistory::StartState;
 use crate::linearizability::engines::timeline::Timeline;
+use crate::linearizability::engines::windows::TimeWindow;
 use crate::linearizability::limiter::Limiter;
 use crate::linearizability::scheduler::KeyJob;
 use crate::sort::sort_by_u64;
@@ -109,36 +109,63 @@ impl KeyHistory {
 }
 
 /// How far orders of these calls come, and the evidence against them; `None` if a limit was
-/// reached. `last` completes last. `enough` are the elements that are known to be sufficient.
+/// reached. `last` completes last.
 fn analyze_prefix(
     key: &KeyHistory,
     calls: &[Call],
     last: Option<u32>,
-    enough: Option<(ElementSearch<'_>, ElementSet)>,
+    prefix: RefutedPrefix<'_>,
     budget: &Budget<'_>,
 ) -> Option<(FurthestOrders, KeyEvidence)> {
     if !budget.may_run() {
         return None;
     }
+    if let Some(window) = prefix.window {
+        return Some(analyze_window(key, calls, window, budget));
+    }
+
     let (object, moves) = (&key.object, moves_for(key.spec, calls.len()));
-    let enough = enough.and_then(|(mut elements, part)| elements.shrink(calls, part));
+    let enough = prefix
+        .enough
+        .and_then(|(mut elements, part)| elements.shrink(calls, part));
 
     // Only a finished search knows how far an order comes.
     let mut judge = KeyChecker::new(object, calls.to_vec(), None);
-    let mut share = budget.share();
-    if judge.decide(moves.to_refute, &mut |bytes| share.resize(bytes)) != SearchStatus::Refuted {
+    if judge.decide_within(moves.to_refute, budget) != SearchStatus::Refuted {
         judge = KeyChecker::Refuted(Vec::new());
+    }
+    let window = judge.window();
+    let blame = judge.into_blame();
+    if let Some(window) = window {
+        return Some(analyze_window(key, calls, window, budget));
     }
 
     let prepare = |limiter: &mut Limiter<'_>| Timeline::new(object, calls.to_vec(), limiter).ok();
     let timeline = Arc::new(budget.with_limiter(object, prepare)?);
     // The next steps count the object's states themselves.
-    let bytes = judge.bytes().saturating_sub(object.steps.bytes());
-    share.resize(bytes + timeline.bytes());
+    let mut share = budget.share();
+    share.resize(timeline.bytes());
 
-    let furthest = find_furthest(object, &timeline, &judge, last, &moves, budget);
-    let evidence = find_evidence(object, &timeline, enough, &judge.into_blame(), budget);
+    let blamed = blame.last().copied().or(last);
+    let furthest = find_furthest(object, &timeline, blamed, &moves, budget);
+    let evidence = find_evidence(object, &timeline, enough, &blame, budget);
     Some((furthest, evidence))
+}
+
+/// The same for calls that `window` refutes. A search of all their orders would not finish.
+fn analyze_window(
+    key: &KeyHistory,
+    calls: &[Call],
+    window: TimeWindow,
+    budget: &Budget<'_>,
+) -> (FurthestOrders, KeyEvidence) {
+    // The evidence matters more, so it comes first in case a limit is near.
+    let evidence = find_evidence_in_window(&key.object, calls, window, budget);
+
+    let blamed = window.last_call(calls);
+    let moves = moves_for(key.spec, calls.len()).to_show;
+    let furthest = orders_up_to(&key.object, calls, blamed, moves, budget);
+    (furthest.unwrap_or(FurthestOrders::empty(blamed)), evidence)
 }
 
 struct Refutation<'a> {
@@ -163,19 +190,21 @@ impl<'a> Refutation<'a> {
         first: RefutedPrefix<'_>,
         budget: &Budget<'_>,
     ) -> Self {
-        let until = first.until;
+        let RefutedPrefix {
+            until, is_shortest, ..
+        } = first;
         let (calls, op_ids) = key.calls(until);
         // Without a search, the refuted call is the one that ends the shortest prefix.
         let ends_it = |call: &Call| call.completed == until;
         let last = calls.iter().position(ends_it).map(|call| call as u32);
-        let (furthest, evidence) = analyze_prefix(key, &calls, last, first.enough, budget)
+        let (furthest, evidence) = analyze_prefix(key, &calls, last, first, budget)
             .unwrap_or_else(|| (FurthestOrders::empty(last), KeyEvidence::NONE));
         Refutation {
             recording,
             key,
             object: &key.object,
             until,
-            is_shortest: first.is_shortest,
+            is_shortest,
             calls,
             op_ids,
             furthest,

@@ -12,14 +12,25 @@
 //!
 //! For containers, a search of each prefix would be expensive. [`super::elements`] finds a few
 //! elements without an order. The first prefix in which these have none is usually the shortest.
+//! A window that has refuted the whole history is used in the same way.
 
 use super::elements::{ElementSearch, ElementSet};
 use crate::linearizability::budget::Budget;
 use crate::linearizability::calls::encode::KeyHistory;
 use crate::linearizability::calls::object::NEVER;
 use crate::linearizability::engine_choice::KeyChecker;
+use crate::linearizability::engines::windows::TimeWindow;
 use crate::linearizability::scheduler::KeyJob;
 use crate::spec::Spec;
+
+/// The moves for a window in one prefix: a few hundredths of a second. If they are too few, a
+/// slightly longer prefix is reported.
+const WINDOW_MOVES: u64 = 1 << 15;
+
+/// After a window, a search only confirms that no shorter prefix is refuted. If that is easy, it takes
+/// about one move for each call. A hard search may last for a tenth of a second longer.
+const CONFIRMING_MOVES_PER_CALL: u64 = 4;
+const CONFIRMING_MOVES_EXTRA: u64 = 1 << 17;
 
 pub(crate) struct MoveLimits {
     /// If a prefix is not refuted after this many, it counts as correct.
@@ -55,6 +66,8 @@ pub(crate) struct RefutedPrefix<'a> {
     pub(crate) is_shortest: bool,
     /// The elements that are enough to refute it.
     pub(crate) enough: Option<(ElementSearch<'a>, ElementSet)>,
+    /// A window that is enough to refute it.
+    pub(crate) window: Option<TimeWindow>,
 }
 
 /// The first refuted prefix. It does not end before the furthest completion of the `job`.
@@ -70,9 +83,25 @@ pub(crate) fn first_refuted<'a>(
             until: from,
             is_shortest: false,
             enough: None,
+            window: None,
         };
     }
-    let moves = moves_for(key.spec, key.operations.len()).to_refute;
+    let mut moves = moves_for(key.spec, key.operations.len()).to_refute;
+
+    if let Some(window) = job.window {
+        let first = first_refuted_by(window, key, &places, budget);
+        moves = CONFIRMING_MOVES_PER_CALL * key.operations.len() as u64 + CONFIRMING_MOVES_EXTRA;
+        let is_earlier_refuted = refutes_last(key, &places[..first], moves, budget);
+        if is_earlier_refuted != Some(true) {
+            return RefutedPrefix {
+                until: places[first],
+                is_shortest: is_earlier_refuted == Some(false),
+                enough: None,
+                window: Some(window),
+            };
+        }
+        places.truncate(first);
+    }
 
     // For a container, a few elements show where to look, and one search confirms it.
     let mut element_search = ElementSearch::new(&key.object, budget);
@@ -81,15 +110,13 @@ pub(crate) fn first_refuted<'a>(
         && let Some(part) = elements.find(&calls, &job.blame)
     {
         let first = elements.bisect(key, &part, &places);
-        let is_earlier_refuted = match first {
-            0 => Some(false),
-            _ => refutes(key, places[first - 1], moves, budget),
-        };
+        let is_earlier_refuted = refutes_last(key, &places[..first], moves, budget);
         if is_earlier_refuted != Some(true) {
             return RefutedPrefix {
                 until: places[first],
                 is_shortest: is_earlier_refuted == Some(false),
                 enough: element_search.map(|elements| (elements, part)),
+                window: None,
             };
         }
         // Other elements are refuted earlier.
@@ -102,6 +129,51 @@ pub(crate) fn first_refuted<'a>(
         Some((elements, part))
     });
     prefix
+}
+
+/// The first of the prefixes that end at `places` in which `window` has no order. It has none in
+/// the last one.
+fn first_refuted_by(
+    window: TimeWindow,
+    key: &KeyHistory,
+    places: &[u32],
+    budget: &Budget<'_>,
+) -> usize {
+    // Prefixes differ for the window only until the operations across its end have completed.
+    let begun = key
+        .operations
+        .iter()
+        .take_while(|it| it.invoked <= window.last);
+    let mut ends: Vec<u32> = begun
+        .map(|it| it.completed)
+        .filter(|end| (window.last..NEVER).contains(end))
+        .collect();
+    ends.sort_unstable();
+
+    let is_refuted_at = |end: u32| {
+        let (calls, _) = key.calls(end);
+        let mut left = WINDOW_MOVES;
+        let is_refuted = budget.with_limiter(&key.object, |limiter| {
+            window.is_refuted(&key.object, &calls, &mut left, limiter)
+        });
+        is_refuted == Some(true)
+    };
+
+    // The very first prefix is the most likely one.
+    let until = if is_refuted_at(window.last) {
+        window.last
+    } else {
+        ends[ends[..ends.len() - 1].partition_point(|&end| !is_refuted_at(end))]
+    };
+    places.partition_point(|&place| place < until)
+}
+
+/// Like [`refutes`], for the last of these places; false if there is none.
+fn refutes_last(key: &KeyHistory, places: &[u32], moves: u64, budget: &Budget<'_>) -> Option<bool> {
+    match places.last() {
+        Some(&place) => refutes(key, place, moves, budget),
+        None => Some(false),
+    }
 }
 
 /// The positions of the key's completions from the event `from` on, in ascending order.
@@ -183,6 +255,7 @@ fn shortest_refuted<'a>(
         until: places[high],
         is_shortest,
         enough: None,
+        window: None,
     }
 }
 

@@ -16,6 +16,10 @@ use crate::linearizability::engines::timeline::Timeline;
 
 const ORDERS_SHOWN: usize = 8;
 
+/// A search that has reached the refuted call goes on for this many moves. That is enough to reorder
+/// the last few calls, which decide the state.
+const MOVES_IN_TURN: u64 = 1 << 12;
+
 pub(crate) struct FurthestOrders {
     /// The call whose completion the orders do not explain.
     pub(crate) refuted: Option<u32>,
@@ -35,16 +39,14 @@ impl FurthestOrders {
     }
 }
 
-/// The furthest orders of these refuted calls within `moves`. `last` is the last to complete.
+/// The furthest orders of these refuted calls within `moves`. They probably end at `blamed`.
 pub(crate) fn find_furthest(
     object: &Arc<Object>,
     timeline: &Arc<Timeline>,
-    judge: &KeyChecker,
-    last: Option<u32>,
+    blamed: Option<u32>,
     moves: &MoveLimits,
     budget: &Budget<'_>,
 ) -> FurthestOrders {
-    let blamed = judge.blamed_call().or(last);
     if !budget.may_run() {
         return FurthestOrders::empty(blamed);
     }
@@ -58,7 +60,7 @@ pub(crate) fn find_furthest(
         (search, progress)
     };
     let (mut search, mut progress) = search_watching(blamed);
-    if search.furthest() != blamed {
+    if progress == SearchStatus::Refuted && search.furthest() != blamed {
         (search, progress) = search_watching(search.furthest());
     }
     if progress == SearchStatus::Refuted {
@@ -79,27 +81,58 @@ pub(crate) fn find_furthest(
     }
 }
 
-/// The furthest orders of a finished search, one for each state that they leave.
+/// Some orders up to the completion of `blamed`, which is known to be as far as any order comes.
+/// `None` if none is found within `moves`.
+pub(crate) fn orders_up_to(
+    object: &Arc<Object>,
+    calls: &[Call],
+    blamed: Option<u32>,
+    moves: u64,
+    budget: &Budget<'_>,
+) -> Option<FurthestOrders> {
+    // The search takes up to a move for each call, so they are probably too few for a longer history.
+    if calls.len() as u64 > moves {
+        return None;
+    }
+
+    budget.with_limiter(object, |limiter| {
+        let timeline = Arc::new(Timeline::new(object, calls.to_vec(), limiter).ok()?);
+        if !limiter.reserve(timeline.bytes()) {
+            return None;
+        }
+
+        let mut search = depth_first(object, &timeline, blamed);
+        for _ in 0..moves / MOVES_IN_TURN {
+            let has_arrived = search.furthest() == blamed;
+            search.run(&mut MOVES_IN_TURN.clone(), limiter);
+            if has_arrived {
+                return Some(distinct_orders(object, &timeline, &mut *search));
+            }
+        }
+        None
+    })
+}
+
+/// The furthest orders that a search has found, one for each state that they leave.
 fn distinct_orders(
     object: &Object,
     timeline: &Timeline,
     search: &mut dyn DepthFirst,
 ) -> FurthestOrders {
-    let left_by = |order: &Vec<u32>| end_state(object, timeline, order);
     let mut furthest = FurthestOrders::empty(search.furthest());
     furthest.states = search.states();
 
+    let mut end_states = Vec::new();
     for order in search.orders() {
-        let state = left_by(&order);
-        let orders = &mut furthest.orders;
-        if orders.len() < ORDERS_SHOWN && orders.iter().all(|other| left_by(other) != state) {
-            orders.push(order);
+        let state = end_state(object, timeline, &order);
+        if end_states.len() < ORDERS_SHOWN && !end_states.contains(&state) {
+            end_states.push(state);
+            furthest.orders.push(order);
         }
     }
 
     if furthest.states.contains(&UNNAMED) {
-        let exact = furthest.orders.iter().map(left_by);
-        resolve_unnamed(object, &mut furthest.states, exact);
+        resolve_unnamed(object, &mut furthest.states, end_states.into_iter());
     }
     furthest
 }

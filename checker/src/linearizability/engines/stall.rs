@@ -1,0 +1,53 @@
+//! Notices that a search is stuck, and decides how much work [`super::windows`] may do.
+//!
+//! A search of a valid history gets stuck too, and then all work on windows is wasted. So they get
+//! only a small share of the moves that the search has made without getting further.
+
+/// A search of a valid history rarely goes back for longer than this.
+const STALL_MOVES_MIN: u64 = 1 << 14;
+
+/// An attempt scans the whole history. One move takes far longer than a scan of this many calls.
+const CALLS_PER_STALLED_MOVE: u64 = 32;
+
+/// Each attempt waits twice as long as the last, so together they add at most a sixteenth to a stall.
+const STALLED_MOVES_PER_WINDOW_MOVE: u64 = 32;
+
+/// The moves that a search has made since it last got further.
+pub(crate) struct Stall {
+    /// The call whose completion no order has explained so far.
+    call: Option<u32>,
+    moves: u64,
+    /// The lengths of a stall at which windows are tried.
+    first_attempt: u64,
+    next_attempt: u64,
+}
+
+impl Stall {
+    /// For a search of so many calls.
+    pub(crate) fn new(calls: usize) -> Self {
+        let first_attempt = STALL_MOVES_MIN.max(calls as u64 / CALLS_PER_STALLED_MOVE);
+        Stall {
+            call: None,
+            moves: 0,
+            first_attempt,
+            next_attempt: first_attempt,
+        }
+    }
+
+    /// Records a turn of so many `moves`. Returns the moves for windows if an attempt is due.
+    pub(crate) fn record_turn(&mut self, furthest: u32, moves: u64) -> Option<u64> {
+        if self.call != Some(furthest) {
+            self.call = Some(furthest);
+            self.moves = 0;
+            self.next_attempt = self.first_attempt;
+            return None;
+        }
+
+        self.moves += moves;
+        if self.moves < self.next_attempt {
+            return None;
+        }
+        self.next_attempt = 2 * self.moves;
+        Some(self.moves / STALLED_MOVES_PER_WINDOW_MOVE)
+    }
+}

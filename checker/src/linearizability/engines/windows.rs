@@ -1,0 +1,201 @@
+//! Refutes a history by the calls around the completion at which a search is stuck.
+//!
+//! A search finds a violation early, but proves it only by trying every order of all earlier calls.
+//! A *window* is a stretch of time, and is checked without the rest of the history:
+//!
+//! - The object may be in any state at its beginning.
+//! - The calls that lie within it are needed.
+//! - The calls that cross an edge are optional. So are all earlier calls with unknown outcome.
+//!
+//! ```text
+//! write 3     |--------------|                     optional
+//! write 1          |--|                            needed
+//! write 2               |--|                       needed
+//! read -> 1                    |--|                needed
+//! cas 3 4                  |------------|          optional
+//! window           [--------------]
+//! ```
+//!
+//! **A window without an order refutes the history.** Suppose that the history has an order, so that
+//! each call takes effect at a moment of its interval. The calls whose moments lie in the window
+//! are consecutive in that order, and begin in some state. They include every call within the
+//! window, and otherwise only calls that cross an edge. So they are an order of the window. This
+//! remains true if fewer calls are needed. A window with an order proves nothing.
+//!
+//! Amid many busy clients, even a short window has too many orders. So a window can have a *focus*:
+//! the state that the stuck call sees. Then only writes and the calls that see this state are needed,
+//! and [`super::subhistory`] leaves out most of the others.
+
+use std::sync::Arc;
+
+use super::subhistory::{CallSelector, StartState};
+use super::timeline::{Moment, Timeline};
+use crate::linearizability::calls::object::{Call, Object, StateId};
+use crate::linearizability::limiter::Limiter;
+use crate::specification::{Effect, Visibility};
+
+/// Selecting and preparing this many calls takes about as long as one move.
+const CALLS_PER_MOVE: u64 = 4;
+
+/// The memory for each call of a window: three copies of it, two timelines, and the selector.
+const CALL_BYTES: usize = 128;
+
+/// The edges are positions among all events, so they mean the same in every prefix of the history.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct TimeWindow {
+    pub(crate) first: u32,
+    pub(crate) last: u32,
+    pub(crate) focus: Option<StateId>,
+}
+
+impl TimeWindow {
+    /// The call whose completion ends the window.
+    pub(crate) fn last_call(&self, calls: &[Call]) -> Option<u32> {
+        let last = calls.iter().rposition(|call| call.completed == self.last)?;
+        Some(last as u32)
+    }
+
+    pub(crate) fn needed_calls(&self, object: &Object, calls: &[Call]) -> Vec<u32> {
+        let numbered = (0..).zip(calls);
+        let needed = numbered.filter(|(_, call)| self.is_needed(object, call));
+        needed.map(|(number, _)| number).collect()
+    }
+
+    fn is_needed(&self, object: &Object, call: &Call) -> bool {
+        if call.invoked < self.first || self.last < call.completed {
+            return false;
+        }
+        match (self.focus, object.effect(call.class)) {
+            (None, _) | (_, Effect::Replace(_)) => true,
+            (Some(focus), effect) => effect.sees() == Visibility::One(focus),
+        }
+    }
+
+    pub(crate) fn overlaps(&self, call: &Call) -> bool {
+        call.invoked <= self.last && self.first <= call.completed
+    }
+
+    fn overlapping_calls(&self, calls: &[Call]) -> Vec<Call> {
+        let overlapping = calls.iter().filter(|call| self.overlaps(call));
+        overlapping.copied().collect()
+    }
+
+    /// Whether this window of `calls` has no order; `None` if the moves or `limiter` run out first,
+    /// or the calls support no windows. Subtracts the moves that it makes.
+    pub(crate) fn is_refuted(
+        &self,
+        object: &Arc<Object>,
+        calls: &[Call],
+        moves: &mut u64,
+        limiter: &mut Limiter<'_>,
+    ) -> Option<bool> {
+        let calls = self.overlapping_calls(calls);
+        *moves = moves.saturating_sub(1 + calls.len() as u64 / CALLS_PER_MOVE);
+        if *moves == 0 || !supports_windows(object, &calls) {
+            return None;
+        }
+
+        let needed = self.needed_calls(object, &calls);
+        let timeline = Timeline::new(object, calls, limiter).ok()?;
+        let part = CallSelector::new(object, &timeline).choose(&needed, 0, StartState::Anywhere);
+        part.is_refuted(object, moves, limiter)
+    }
+}
+
+/// Whether "any state" is a short list: no call tells more than one state from all others.
+pub(crate) fn supports_windows(object: &Object, calls: &[Call]) -> bool {
+    let is_supported = |call: &Call| {
+        let effect = object.effect(call.class);
+        effect.sees() != Visibility::Any || call.is_unknown() && effect.is_read_only()
+    };
+    !object.steps.is_model() && calls.iter().all(is_supported)
+}
+
+/// Looks for a window without an order that ends with the completion of the call `stuck`.
+pub(crate) fn find_refuted_window(
+    object: &Arc<Object>,
+    timeline: &Timeline,
+    stuck: u32,
+    moves: u64,
+    limiter: &mut Limiter<'_>,
+) -> Option<TimeWindow> {
+    // A window with more calls than there are moves would not be decided.
+    let firsts: Vec<u32> = invocations_back_from(timeline, stuck)
+        .take(moves as usize)
+        .collect();
+    let longest = TimeWindow {
+        first: *firsts.last()?,
+        last: timeline.calls[stuck as usize].completed,
+        focus: None,
+    };
+    let windows = NestedWindows {
+        object,
+        calls: longest.overlapping_calls(&timeline.calls),
+        firsts,
+        last: longest.last,
+    };
+    if !limiter.reserve(windows.calls.len() * CALL_BYTES) {
+        return None;
+    }
+
+    if let Visibility::One(state) = object.effect(timeline.class(stuck)).sees()
+        && let Some(window) = windows.find_refuted(Some(state), moves / 2, limiter)
+    {
+        return Some(window);
+    }
+    windows.find_refuted(None, moves / 2, limiter)
+}
+
+/// The positions at which `call` and the completed calls before it began, latest first.
+fn invocations_back_from(timeline: &Timeline, call: u32) -> impl Iterator<Item = u32> {
+    let end = timeline.ends[call as usize].moment as usize;
+    let earlier = timeline.moments[..end].iter().rev();
+    let earlier = earlier.skip_while(move |&&moment| moment != Moment::Begin(call));
+    earlier.filter_map(|&moment| match moment {
+        Moment::Begin(begun) => Some(timeline.calls[begun as usize].invoked),
+        Moment::BeginUnknown(_) | Moment::End(_) => None,
+    })
+}
+
+/// Windows with the same end.
+struct NestedWindows<'a> {
+    object: &'a Arc<Object>,
+    /// The calls that overlap the longest window.
+    calls: Vec<Call>,
+    /// The beginning of each window, from the shortest to the longest.
+    firsts: Vec<u32>,
+    last: u32,
+}
+
+impl NestedWindows<'_> {
+    /// Doubles the length while there is an order. Once a window is too hard, it bisects, because a
+    /// slightly shorter one may be both easy and long enough.
+    fn find_refuted(
+        &self,
+        focus: Option<StateId>,
+        mut moves: u64,
+        limiter: &mut Limiter<'_>,
+    ) -> Option<TimeWindow> {
+        // The windows before `low` have an order, and those from `high` on are too hard.
+        let (mut low, mut high) = (0, self.firsts.len());
+        while low < high && moves > 0 && limiter.reserve(0) {
+            let next = low.midpoint(high).min(2 * low);
+            let window = TimeWindow {
+                first: self.firsts[next],
+                last: self.last,
+                focus,
+            };
+
+            // A hard window leaves half of the moves to the others.
+            let mut share = moves.div_ceil(2);
+            moves -= share;
+            match window.is_refuted(self.object, &self.calls, &mut share, limiter) {
+                Some(true) => return Some(window),
+                Some(false) => low = next + 1,
+                None => high = next,
+            }
+            moves += share;
+        }
+        None
+    }
+}
