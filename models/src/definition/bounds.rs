@@ -285,8 +285,8 @@ pub struct Reductions {
     /// Without this reduction they stay, and a dead message that has an effect is a violation.
     pub dead: bool,
     /// In a symmetric system ([`crate::ModelSystem::is_symmetric`]), n1's timer is the first to
-    /// expire while all nodes are alike and nothing is in flight. Every other choice is the same
-    /// with names swapped.
+    /// expire while all nodes are in the same initial state and nothing is in flight. Every other
+    /// choice is the same with names swapped.
     pub symmetry: bool,
 }
 

@@ -179,7 +179,8 @@ impl AnyModel {
         self.synchrony.is_none() || self.system.is_due(state, node, timer)
     }
 
-    /// Whether all nodes are interchangeable, so that n1 represents every one.
+    /// Whether all nodes are interchangeable, so that n1 represents every one. Equal states are not
+    /// enough, because they may contain a name: all nodes may have voted for n1.
     fn are_nodes_alike(&self, state: &AnyCluster) -> bool {
         self.settings.reductions.symmetry
             && state.network.is_empty()
@@ -187,6 +188,7 @@ impl AnyModel {
             && state.nodes.iter().all(|node| *node == state.nodes[0])
             && self.system.is_initial(&state.ghost)
             && self.system.is_symmetric()
+            && *state.nodes[0] == *self.booted_node
     }
 
     fn offer_requests(&self, state: &AnyCluster, offers: &mut ActionSink<'_>) {

@@ -41,7 +41,7 @@ use crate::erased::typed::TypedSystem;
 use crate::results::coverage::{GOALS_MAX, SearchStats};
 use crate::state::cluster::{AnyCluster, Cluster};
 use crate::state::intern_table::InternTable;
-use crate::state::labels::AnyEnvelope;
+use crate::state::labels::{AnyEnvelope, AnyNode};
 use crate::state::memo::StepCache;
 use crate::state::shared::Shared;
 use crate::steps::action::Action;
@@ -68,6 +68,8 @@ pub(crate) struct AnyModel {
     pub(crate) properties: Vec<AnyProperty>,
     pub(crate) goals: Vec<AnyGoal>,
     pub(crate) start: AnyCluster,
+    /// The state of n1 after its first boot. Unlike `start`, it stays the same after a prefix.
+    pub(crate) booted_node: Shared<AnyNode>,
     pub(crate) only: OnlyProperty,
     /// Whether actions carry a description, for the explorer.
     pub(crate) labels: bool,
@@ -98,6 +100,7 @@ impl AnyModel {
             synchrony: system.synchrony(),
             properties: judged_properties(&*system, None),
             goals,
+            booted_node: start.nodes[0].clone(),
             start,
             system,
             settings,
