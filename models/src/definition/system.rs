@@ -226,8 +226,9 @@ pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
     /// States that must be reachable; a model that never gets there proves nothing.
     fn goals(&self) -> Vec<Goal<Self>>;
 
-    /// Whether the message can never again have an effect at `node`, so that it can be dropped from
-    /// the network ([`crate::Reductions::dead`]). Only rely on what a crash cannot undo.
+    /// Whether the message can never again have an effect at a node with this durable state, so
+    /// that it can be dropped from the network ([`crate::Reductions::dead`]). Only rely on what a
+    /// crash cannot undo.
     fn is_dead(
         &self,
         message: &<Self::Machine as Machine>::Message,
@@ -235,6 +236,21 @@ pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
     ) -> bool {
         let _ = (message, durable);
         false
+    }
+
+    /// Like [`ModelSystem::is_dead`], but also sees the receiver's state machine. Implement one of
+    /// the two: the model calls only this one.
+    ///
+    /// The state machine may be ahead of its disk. Rely on it only for facts that hold after every
+    /// later step and every crash, such as "it will never again lead in this term".
+    fn is_dead_at(
+        &self,
+        message: &<Self::Machine as Machine>::Message,
+        receiver: &Self::Machine,
+        durable: &<Self::Machine as Machine>::Durable,
+    ) -> bool {
+        let _ = receiver;
+        self.is_dead(message, durable)
     }
 
     /// Whether nodes differ only in name, so that swapping two names in a behaviour yields another

@@ -113,10 +113,9 @@ impl AnyModel {
             _ => {}
         }
         if let Some(outcome) = action.outcome()
-            && outcome.wrote
             && self.settings.reductions.dead
         {
-            // These messages will never have an effect there any more.
+            // A step without a write can kill messages too, as when a candidate becomes leader.
             traffic.remove_if(&state.network, |envelope| {
                 envelope.to == outcome.id && self.system.is_dead(envelope, outcome.node)
             });

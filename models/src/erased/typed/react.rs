@@ -133,9 +133,10 @@ impl<S: ModelSystem> DynHandler for TypedSystem<S> {
     }
 
     fn is_dead(&self, envelope: &AnyEnvelope, node: &AnyNode) -> bool {
-        let envelope = envelope.typed::<S::Machine>();
-        let durable = node.typed::<S::Machine>().durable();
-        self.system.is_dead(&envelope.message, durable)
+        let message = &envelope.typed::<S::Machine>().message;
+        let node = node.typed::<S::Machine>();
+        self.system
+            .is_dead_at(message, node.machine(), node.durable())
     }
 
     fn is_due(&self, state: &AnyCluster, node: NodeId, name: TimerName) -> bool {

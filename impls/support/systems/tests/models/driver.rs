@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tribunal_machine::bugs::Bug;
 use tribunal_machine::machine::*;
-use tribunal_search::judge::{NO_PANIC, NO_STUCK_STATE};
+use tribunal_search::judge::{DEAD_MESSAGES, NO_PANIC, NO_STUCK_STATE};
 use tribunal_search::object::NoObject;
 use tribunal_search::report::{PropertyResult, Verdict};
 use tribunal_search::system::{Check, ClientOp, Draft, Goal, NodeEvent, Property, Violation};
@@ -121,7 +121,15 @@ impl ModelSystem for Pings {
     }
 
     fn bugs() -> &'static [Bug] {
-        const { &[bug("panics"), bug("mute"), bug("two"), bug("loops")] }
+        const {
+            &[
+                bug("panics"),
+                bug("mute"),
+                bug("two"),
+                bug("loops"),
+                bug("buries"),
+            ]
+        }
     }
 
     fn new(bounds: &Bounds, bug: Option<&'static str>) -> Self {
@@ -201,6 +209,11 @@ impl ModelSystem for Pings {
         vec![]
     }
 
+    /// A false claim: a node heeds every ping, not only the first.
+    fn is_dead(&self, _: &u8, pings: &u8) -> bool {
+        self.bug == Some("buries") && *pings > 0
+    }
+
     /// Nobody asks again for what is lost, so what is under way is waited for, unless nobody
     /// heeds it.
     fn may_end(&self, cluster: &Cluster<Self>) -> bool {
@@ -229,6 +242,16 @@ fn the_right_version_is_valid() {
         .iter()
         .all(|each| each.result == PropertyResult::Holds);
     assert!(holds);
+}
+
+#[test]
+fn a_message_that_is_dead_by_the_disk_must_have_no_effect() {
+    let mut options = options(Some("buries"));
+    options.reductions.dead = false;
+
+    let report = checked(&options);
+    let violated: Vec<_> = report.violated().map(|property| property.name).collect();
+    assert_eq!(violated, [DEAD_MESSAGES]);
 }
 
 #[test]
