@@ -375,7 +375,7 @@ fn a_valid_check_fits_on_one_screen_and_its_tables_are_behind_verbose() {
         "{summary}"
     );
     for part in [
-        "3,145",
+        "2,109",
         " hold, 4 not tested",
         "verdict: valid in",
         "never happened: ",

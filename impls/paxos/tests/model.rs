@@ -45,7 +45,7 @@ mod long_sweeps {
         let bounds = PaxosSystem::default_bounds().with(Limit::Operations, 1);
         assert_eq!(
             counts::<PaxosSystem>(bounds),
-            [(243_683, 77_394), (1_862_336, 465_705)]
+            [(158_207, 44_991), (859_850, 201_254)]
         );
     }
 

@@ -136,7 +136,7 @@ fn pre_votes_and_quorum_checks_have_this_many_states() {
         assert_eq!(report.verdict, Verdict::Valid, "{bounds:?}");
         report.states_unique
     });
-    assert_eq!(counts, [87_897, 16_579]);
+    assert_eq!(counts, [33_011, 11_495]);
 }
 
 #[test]
@@ -191,7 +191,7 @@ mod long_sweeps {
             assert_eq!(report.verdict, Verdict::Valid, "{bounds:?}");
             report.states_unique
         });
-        assert_eq!(counts, [618_293, 220_457, 18_571]);
+        assert_eq!(counts, [489_989, 169_909, 10_573]);
     }
 
     /// Without the crashes that are shipped, for the sake of time.
@@ -201,7 +201,7 @@ mod long_sweeps {
         let bounds = RaftSystem::default_bounds().with(Limit::Crashes, 0);
         assert_eq!(
             counts::<RaftSystem>(bounds),
-            [(122_416, 46_010), (1_875_218, 463_268)]
+            [(62_495, 19_011), (1_081_156, 240_508)]
         );
     }
 
@@ -244,7 +244,7 @@ mod long_sweeps {
             ..CheckOptions::new(bounds)
         });
         assert_eq!(report.verdict, Verdict::Valid, "{bounds:?}");
-        assert_eq!(report.states_unique, 1_624_830);
+        assert_eq!(report.states_unique, 1_054_490);
     }
 
     #[test]
@@ -280,6 +280,6 @@ mod sweeps {
             assert_eq!(report.verdict, Verdict::Valid, "{keep}");
             report.states_unique
         });
-        assert_eq!(counts, [46_972, 48_210]);
+        assert_eq!(counts, [19_153, 19_731]);
     }
 }

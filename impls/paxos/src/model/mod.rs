@@ -1,6 +1,7 @@
 //! Multi-Paxos as a system to check.
 
 mod card;
+mod dead_messages;
 mod describe;
 mod ghost;
 mod prefixes;
@@ -29,7 +30,6 @@ use tribunal_search::system::{
 #[derive(Clone, Debug)]
 pub struct PaxosSystem {
     bounds: Bounds,
-    bug: Option<Wrong>,
     quorums: Quorums,
     /// The configuration of each node.
     configs: Vec<Config>,
@@ -185,7 +185,6 @@ impl ModelSystem for PaxosSystem {
         let config = |id| new_config(bounds, bug, &quorums, NodeId(id));
         PaxosSystem {
             bounds: *bounds,
-            bug,
             configs: (1..=bounds.nodes).map(config).collect(),
             quorums,
             first_store: Store::new(register::sessions_used(bounds)),
@@ -268,22 +267,9 @@ impl ModelSystem for PaxosSystem {
         properties::goals(self)
     }
 
-    /// A node never promises a lower ballot again, so an answer to one is too late.
-    fn is_dead(&self, message: &Message, durable: &Durable) -> bool {
-        match message {
-            Message::Promise { ballot, .. } => {
-                *ballot < durable.promised && self.bug != Some(Wrong::StalePromiseCounted)
-            }
-            Message::Accepted { ballot, .. } => {
-                *ballot < durable.promised && self.bug != Some(Wrong::StaleAcceptedCounted)
-            }
-            Message::Following { ballot, lease } => {
-                let is_counted = self.configs[0].check_quorum || lease.is_some();
-                !is_counted || *ballot < durable.promised
-            }
-            Message::Refused { promised } => *promised <= durable.promised,
-            _ => false,
-        }
+    fn is_dead_at(&self, message: &Message, receiver: &Paxos, durable: &Durable) -> bool {
+        // The settings that matter here are the same on all nodes.
+        dead_messages::is_dead(&self.configs[0], message, receiver, durable)
     }
 
     fn draws() -> SeedParams {

@@ -1,6 +1,7 @@
 //! Raft as a system to check.
 
 mod card;
+mod dead_messages;
 mod describe;
 mod ghost;
 mod prefixes;
@@ -291,23 +292,8 @@ impl<A: Scope> ModelSystem for RaftModel<A> {
         self.setting(&SPARES) == 0
     }
 
-    /// Replies of an earlier term are ignored, and terms never go back.
-    fn is_dead(&self, message: &Message, durable: &Durable) -> bool {
-        match *message {
-            Message::VoteReply { term, .. } => {
-                term < durable.term && self.bug != Some(Wrong::StaleVoteReplyCounted)
-            }
-            Message::AppendReply { term, .. }
-            | Message::InstallReply { term, .. }
-            | Message::TimeoutNow { term } => term < durable.term,
-            Message::PreVoteReply { term, asked, .. } => {
-                term <= durable.term && asked < durable.term
-            }
-            Message::PreVote { .. }
-            | Message::Vote { .. }
-            | Message::Append { .. }
-            | Message::Install { .. } => false,
-        }
+    fn is_dead_at(&self, message: &Message, receiver: &Raft, durable: &Durable) -> bool {
+        dead_messages::is_dead(&self.config, message, receiver, durable)
     }
 
     fn draws() -> SeedParams {

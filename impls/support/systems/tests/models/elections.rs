@@ -37,7 +37,7 @@ mod long_sweeps {
     #[ignore = "a long sweep: run by .ci/run all"]
     fn the_shipped_bounds_have_this_many_states() {
         let raft = counts::<RaftElectionSystem>(RaftElectionSystem::default_bounds());
-        assert_eq!(raft, [(358_701, 123_225), (2_718_252, 690_057)]);
+        assert_eq!(raft, [(207_833, 62_303), (1_468_800, 333_393)]);
         let zab = counts::<ZabElectionSystem>(ZabElectionSystem::default_bounds());
         assert_eq!(zab, [(426_279, 124_098), (426_279, 124_098)]);
     }
@@ -75,7 +75,7 @@ mod sweeps {
             always::<RaftElectionSystem>(elections(3, 2).with(Limit::Halts, 1)),
             always::<ZabElectionSystem>(elections(1, 1).with(Limit::Crashes, 1)),
         ];
-        assert_eq!(states, [32_278, 94_944, 70_262, 25_117, 5]);
+        assert_eq!(states, [21_373, 32_964, 70_262, 14_403, 5]);
     }
 
     #[test]

@@ -65,7 +65,7 @@ pub fn both(system: &dyn System, bounds: Bounds) {
 #[test]
 fn raft_is_the_same_in_both_forms() {
     let elections = |nodes, amount| Bounds::of(nodes).with(Limit::Elections, amount);
-    both(&*named("raft"), elections(3, 1).with(Limit::Crashes, 1));
+    both(&*named("raft"), elections(3, 1).with(Limit::Crashes, 2));
     both(
         &*named("raft"),
         elections(2, 1)

@@ -77,10 +77,7 @@ fn windows_reads_snapshots_and_flexible_quorums_have_this_many_states() {
         assert_eq!(report.verdict, Verdict::Valid, "{report:#?}");
         report.states_unique
     });
-    assert_eq!(
-        counts,
-        [593_673, 22_006, 362_528, 1_062_942, 51_387, 121_027]
-    );
+    assert_eq!(counts, [313_042, 8_521, 362_528, 389_490, 48_012, 48_640]);
 }
 
 #[test]

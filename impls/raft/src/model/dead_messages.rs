@@ -1,0 +1,58 @@
+//! The messages that their receiver will ignore forever.
+//!
+//! A node becomes a candidate only by raising its term, and a leader only as a candidate. It
+//! restarts as a follower, in its durable term or a later one. So once a term is durable, a node
+//! that has no role in it never gets one. A term that is only in memory proves nothing: after a
+//! crash, the node can campaign in it again.
+
+use crate::{Config, Durable, Message, Raft, Role, Wrong};
+
+pub(super) fn is_dead(
+    config: &Config,
+    message: &Message,
+    receiver: &Raft,
+    durable: &Durable,
+) -> bool {
+    // Every rule below needs terms that never go back.
+    if config.breaks(Wrong::SnapshotLowersTerm) {
+        return false;
+    }
+
+    // A reply of a later term than the durable one may still raise the receiver's term.
+    match *message {
+        Message::PreVoteReply {
+            term,
+            asked,
+            granted,
+        } => {
+            let may_count = asked > durable.term
+                || config.breaks(Wrong::PrevoteReplyCountedAsVote)
+                    && is_candidate_in(receiver, asked);
+            term <= durable.term && !(granted && may_count)
+        }
+        Message::VoteReply { term, granted } => {
+            let may_count =
+                is_candidate_in(receiver, term) || config.breaks(Wrong::StaleVoteReplyCounted);
+            term <= durable.term && !(granted && may_count)
+        }
+        Message::AppendReply { term, .. } | Message::InstallReply { term, .. } => {
+            // A candidate may still win, and then heed the refusal of an append of an earlier term.
+            let may_count = is_leader_in(receiver, term) || is_candidate_in(receiver, term);
+            term <= durable.term && !may_count
+        }
+        Message::TimeoutNow { term } => term < durable.term,
+        // Even a stale request gets a reply.
+        Message::PreVote { .. }
+        | Message::Vote { .. }
+        | Message::Append { .. }
+        | Message::Install { .. } => false,
+    }
+}
+
+fn is_candidate_in(node: &Raft, term: u64) -> bool {
+    node.term == term && matches!(node.role, Role::Candidate(_))
+}
+
+fn is_leader_in(node: &Raft, term: u64) -> bool {
+    node.term == term && node.leads()
+}
