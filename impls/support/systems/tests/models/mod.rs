@@ -8,11 +8,13 @@
 //! | `long_sweeps` | what takes too long for every day: `.ci/run long-sweeps` |
 //! | `raft`, `paxos`, `zab`, `two_phase`, `detectors`, `tla` | the shipped systems, each in its own folder |
 //! | `elections` | those of Raft and of Zab |
+//! | `dead_messages` | Raft and Paxos with and without the messages that they declare dead |
 //! | `after_faults`, `driver`, `examples`, `interning`, `checkpoints`, `recovery`, `reductions`, `simulate` | the model itself |
 
 mod after_faults;
 mod catalogue;
 mod checkpoints;
+mod dead_messages;
 #[path = "../../../../detectors/tests/model.rs"]
 mod detectors;
 mod driver;
