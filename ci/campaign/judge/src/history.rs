@@ -39,13 +39,13 @@ pub struct Refutation {
 }
 
 /// The result of a checker, and the events that a report on it needs.
-pub(crate) struct JudgedFile {
-    pub(crate) judged: Result<CheckerReport, HistoryError>,
+pub struct JudgedFile {
+    pub judged: Result<CheckerReport, HistoryError>,
     excerpt: Excerpt<'static>,
 }
 
 /// Reads and checks the history of a run within the limits. Fails if it cannot be read.
-pub(crate) fn judge_file(
+pub fn judge_file(
     path: &Path,
     checker: Checker,
     limits: Limits,
