@@ -846,6 +846,85 @@ mod sweeps {
 
     #[test]
     #[ignore = "a sweep: run by .ci/run"]
+    fn a_streamed_file_of_jepsens_gets_the_report_and_the_questions_of_a_whole_one() {
+        let call = |f: &str, asked: &str, found: &str| {
+            let line = |kind, value| {
+                format!("{{:process 0, :type :{kind}, :f :{f}, :value [7 {value}]}}\n")
+            };
+            line("invoke", asked) + &line("ok", found)
+        };
+        let read = |found: &str| call("read", "nil", found);
+        let middle = String::from_iter(
+            (1..=1_500)
+                .map(|it| it.to_string())
+                .map(|it| call("write", &it, &it) + &read(&it)),
+        );
+
+        for (first, last, code) in [
+            ("nil", "1500", 0),
+            ("nil", "3", 1),
+            ("nil", "nil", 2),
+            ("-5", "1500", 2),
+        ] {
+            let (_folder, path) = file("long.edn", &(read(first) + &middle + &read(last)));
+            let (found, streamed, _) = json(&["verify", &path]);
+            let (_, whole, _) = json(&["verify", &path, "--order=file"]);
+
+            assert_eq!(found, code, "{streamed}");
+            for field in [
+                "verdict",
+                "spec",
+                "because",
+                "readings",
+                "witness",
+                "anomalies",
+            ] {
+                assert_eq!(
+                    streamed["files"][0][field], whole["files"][0][field],
+                    "{field}"
+                );
+            }
+            assert_eq!(json(&["verify", &path, "--check-memory=1MB"]).0, code);
+        }
+    }
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    #[ignore = "a sweep: run by .ci/run"]
+    fn a_known_violation_outlasts_the_memory() {
+        let endless = format!(
+            r#"{{"op":"write","start":1,"end":2,"value":[{}0]}}"#,
+            "0,".repeat(1_000)
+        );
+        for (seen, code, verdict) in [(2_000, 2, "unknown"), (7, 1, "invalid")] {
+            let (_folder, path) = file("long.jsonl", &long_history(seen));
+            let script = r#"ulimit -d 150000; yes "$2" | "$0" verify "$1" - --format json"#;
+            let mut shell = std::process::Command::new("sh");
+            let done = shell
+                .args([
+                    "-c",
+                    script,
+                    env!("CARGO_BIN_EXE_tribunal"),
+                    &path,
+                    &endless,
+                ])
+                .output()
+                .unwrap();
+
+            let report = object(&String::from_utf8_lossy(&done.stdout));
+            assert!(
+                report["reason"].to_string().contains("out of memory"),
+                "{report}"
+            );
+            assert_eq!(
+                (done.status.code(), report["verdict"].as_str()),
+                (Some(code), Some(verdict))
+            );
+        }
+    }
+
+    #[test]
+    #[ignore = "a sweep: run by .ci/run"]
     fn registers_are_judged_in_less_memory_than_their_events_take() {
         let judge = |seen, flags: &[&str]| {
             let (_folder, path) = file("long.jsonl", &long_history(seen));
