@@ -87,7 +87,7 @@ mod tests {
     const EDN: &str = r#"{:type :invoke, :f :txn, :value [[:append 1 1]], :time 10, :process 0, :index 70}
 {:type :invoke, :f :txn, :value [[:append 1 2]], :time 20, :process 1, :node "n2"}
 
-{:type :info, :f :kill, :value [:n1], :time 30, :process :nemesis}
+{:type :info, :f :start, :value [:isolated {"n1" #{"n2"}}], :time 19, :index 72, :process :nemesis, :at #inst "2026"}
 {:type :ok, :f :txn, :value [[:append 1 1]], :time 40, :process 0}
 {:type :fail, :f :txn, :value [[:append 1 2]], :time 50, :process 1, :error "no table \"t\""}
 {:type :invoke, :f :txn, :value [[:r 1 nil]], :time 60, :process 1}

@@ -123,6 +123,7 @@ impl FastReader {
                 b"error" | b"node" | b"fault" | b"exception" | b"clock-offsets" => {
                     text.skip_value()?
                 }
+                _ if fields.process == Some(None) => text.skip_value()?,
                 _ => return None,
             }
         }
@@ -135,7 +136,8 @@ impl FastReader {
             self.read_operation(&fields, &mut text)?;
         }
         let time = fields.time.unwrap_or(self.time_last);
-        let is_later = time >= self.time_last;
+        // With indices, the order of the lines counts even where the clock runs back.
+        let is_later = time >= self.time_last || fields.index.is_some();
         self.time_last = time;
         is_later.then_some(())
     }
@@ -388,6 +390,17 @@ impl<'a> LineCursor<'a> {
         }
     }
 
+    /// Skips the `#` of a set, as every partition has, or a tag such as `#inst`.
+    fn skip_tag(&mut self) -> Option<()> {
+        self.at += 1;
+        let rest = &self.bytes[self.at..];
+        if rest[0] != b'{' && !rest[0].is_ascii_alphabetic() {
+            return None;
+        }
+        self.at += rest.iter().position(|byte| b" {[\"".contains(byte))?;
+        Some(())
+    }
+
     /// Skips a value.
     fn skip_value(&mut self) -> Option<()> {
         let mut depth = 0;
@@ -402,7 +415,11 @@ impl<'a> LineCursor<'a> {
                     self.at += 1;
                 }
                 b'"' => self.skip_string()?,
-                b'\n' | b']' | b'}' | b')' | b'#' | b'\\' | b';' => return None,
+                b'#' => {
+                    self.skip_tag()?;
+                    continue;
+                }
+                b'\n' | b']' | b'}' | b')' | b'\\' | b';' => return None,
                 _ => {
                     let rest = &self.bytes[self.at..];
                     let is_end = |byte: &u8| b" ,\t\r\n[](){}\"#\\;".contains(byte);
