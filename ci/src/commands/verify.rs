@@ -785,11 +785,6 @@ fn judge_history(
         && let Some(judged) =
             streamed.judge(checker, nil, engine, &limits, &|| notice.give_if_certain())
     {
-        if judged.verdict == Conclusion::Invalid
-            && let Some(whole) = registers::reread_for_fields(case, args)
-        {
-            return judge_file(&whole, args);
-        }
         judged
     } else {
         // Only a history knows the place of a mistake in its operations.

@@ -5,6 +5,7 @@
 //! then read whole, so batches never change an event. In this module, `None` means just that.
 
 mod pending;
+mod sample;
 #[cfg(test)]
 mod tests;
 
@@ -13,6 +14,7 @@ use std::hash::BuildHasher;
 use rustc_hash::{FxBuildHasher, FxHashSet};
 
 use self::pending::PendingEvents;
+use self::sample::Sample;
 use super::fields::RecordPart::{Begin, End, Whole};
 use super::fields::{OpRecord, RecordSet, is_cas, keys};
 use super::outcome::{self, AnswerRules, Vocabulary};
@@ -21,7 +23,7 @@ use super::rows::{RecordReader, RowReader};
 use super::source::ParseResult;
 use super::stream::Stream;
 use super::times::RawTime;
-use super::{ambiguity, ignored, import, workload};
+use super::{ignored, import, workload};
 use crate::packed::Packer;
 use crate::{Event, History, Kind, Process, Value, split};
 
@@ -100,6 +102,9 @@ struct Batches {
     split: usize,
     packer: Packer,
     pending: PendingEvents,
+    sample: Sample,
+    /// The ignored fields and the questions that some batch has had.
+    remarked: FxHashSet<String>,
     /// Those of the first batch.
     decisions: Option<Decisions>,
     has_keys: Option<bool>,
@@ -119,6 +124,8 @@ impl Batches {
             split: 0,
             packer: Packer::new(History::default()),
             pending: PendingEvents::default(),
+            sample: Sample::default(),
+            remarked: FxHashSet::default(),
             decisions: None,
             has_keys: None,
             has_answer: false,
@@ -189,29 +196,28 @@ impl Batches {
         Some(pairs)
     }
 
-    /// A batch may miss that a field excuses a violation, so that verdict needs the whole file if any
-    /// field was ignored. A field that casts doubt on a valid verdict needs it at once.
     fn note_ignored_fields(&mut self, pairs: &PairedRecords) -> Option<()> {
-        let outline = &mut self.packer.outline;
-        if pairs.has_made_up && outline.may_be_clients.is_none() {
-            let fields = ambiguity::client_fields(&pairs.records).into_iter();
-            outline.may_be_clients = Some(fields.map(str::to_owned).collect());
-        }
-
         let mut found = History::default();
         ignored::add_questions(pairs, &self.parsed, &mut found);
-        if found.questions.iter().any(|it| it.if_valid != Some(false)) {
+        if doubts_valid_verdict(&found) {
             return None;
         }
 
-        if outline.questions.is_empty() {
-            outline.questions = found.questions;
+        let topics = found.questions.iter().flat_map(|it| it.answers.first());
+        let known_before = self.remarked.len();
+        self.remarked.extend(topics.cloned().chain(found.left_out));
+        self.sample.add(pairs, self.remarked.len() > known_before);
+        Some(())
+    }
+
+    /// Asks about the ignored fields of the whole file.
+    fn add_questions(&mut self) -> Option<()> {
+        let pairs = std::mem::take(&mut self.sample).into_pairs(&self.parsed.decisions);
+        let outline = &mut self.packer.outline;
+        import::ask_about_fields(&pairs, &self.parsed, outline);
+        if doubts_valid_verdict(outline) {
+            return None;
         }
-        found
-            .left_out
-            .retain(|name| !outline.left_out.contains(name));
-        outline.left_out.append(&mut found.left_out);
-        outline.left_out.truncate(ignored::FIELDS_MAX);
         Some(())
     }
 
@@ -285,22 +291,22 @@ impl Batches {
     /// Returns a history with the header, and with one invocation of each operation under its usual
     /// name. The values are plain, so they play no part in the guess.
     fn guess_workload(&mut self) -> Option<History> {
-        let mut sample = History::default();
+        let mut guessed = History::default();
         for (f, index) in self.packer.functions_mut().iter().zip(0..) {
             let mut event = Event::new(Process::Client(index), Kind::Invoke, f, Value::Null);
             event.index = index;
             if self.has_keys? {
                 event.key = Some(Value::Int(0));
             }
-            sample.push(event, 1);
+            guessed.push(event, 1);
         }
 
-        split::split_whole_store(&mut sample).ok()?;
-        workload::guess(&mut sample, self.parsed.named);
-        if !matches!(&*sample.header.workload, "register" | "kv") || !sample.warnings.is_empty() {
+        split::split_whole_store(&mut guessed).ok()?;
+        workload::guess(&mut guessed, self.parsed.named);
+        if !matches!(&*guessed.header.workload, "register" | "kv") || !guessed.warnings.is_empty() {
             return None;
         }
-        Some(sample)
+        Some(guessed)
     }
 
     fn finish(mut self, notes_on_rows: Vec<String>) -> Option<Packer> {
@@ -313,18 +319,27 @@ impl Batches {
             return None;
         }
 
-        let sample = self.guess_workload()?;
+        self.add_questions()?;
+        let guessed = self.guess_workload()?;
         let mut packer = self.packer;
         self.pending.put_in_order(&self.parsed, &mut packer)?;
 
-        for (f, event) in packer.functions_mut().iter_mut().zip(sample.events) {
+        for (f, event) in packer.functions_mut().iter_mut().zip(guessed.events) {
             *f = event.f;
         }
         let outline = &mut packer.outline;
-        outline.header = sample.header;
-        outline.because = sample.because;
-        outline.notes.extend(sample.notes);
+        outline.header = guessed.header;
+        outline.because = guessed.because;
+        outline.notes.extend(guessed.notes);
         outline.notes.extend(notes_on_rows);
         Some(packer)
     }
+}
+
+/// Whether a field may be a condition that some operation has ignored. That can be any one of them.
+fn doubts_valid_verdict(history: &History) -> bool {
+    history
+        .questions
+        .iter()
+        .any(|it| it.if_valid != Some(false))
 }

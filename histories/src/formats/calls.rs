@@ -103,6 +103,23 @@ pub(super) fn order_calls(
     sessions
 }
 
+/// Whether two clients each end one call and begin another at the same time. Their events then get an
+/// order that the times do not prove. The calls are sorted by their times.
+pub(super) fn have_tied_turns(calls: &[CallSpan]) -> bool {
+    let mut ends = FxHashMap::default();
+    let mut last_turn = None;
+    for call in calls {
+        if ends.insert(call.client, call.end) == Some(Some(call.begin))
+            && let Some((time, client)) = last_turn.replace((call.begin, call.client))
+            && time == call.begin
+            && client != call.client
+        {
+            return true;
+        }
+    }
+    false
+}
+
 pub(super) fn sessions_note(count: usize) -> Option<String> {
     let times = if count == 1 { "time" } else { "times" };
     (count > 0).then(|| {
@@ -245,4 +262,29 @@ pub(super) fn with_event<T>(
         node: call.extras().node.as_deref(),
         error: call.extras().error.as_deref().filter(|_| has_error),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use crate::formats::{self, Format};
+
+    #[test]
+    fn an_order_that_equal_times_do_not_prove_is_a_question() {
+        let questions = |write_start| {
+            let text = format!(
+                "client,op,value,start,end\na,read,2,1,5\na,read,2,5,9\nb,write,1,2,5\nb,write,2,{write_start},8\n"
+            );
+            formats::read(text.as_bytes(), Path::new("calls"), Format::Csv)
+                .unwrap()
+                .questions
+        };
+
+        assert_eq!(
+            questions(5)[0].answers,
+            ["--field client=session", "--field client=none"]
+        );
+        assert_eq!(questions(6), []);
+    }
 }

@@ -487,7 +487,7 @@ mod tests {
             Ok(value) => Ok((
                 value,
                 edn.invalid
-                    .map(|(place, odd)| format!("{}: {odd}", place.column)),
+                    .map(|odd| format!("{}: {}", odd.0.column, odd.1)),
             )),
             Err(ParseError::At(place, expected) | ParseError::Ambiguous(place, expected, _)) => {
                 Err(format!("{}:{}: {expected}", place.line, place.column))

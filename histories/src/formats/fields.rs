@@ -168,7 +168,7 @@ pub(super) enum RecordPart {
 }
 
 /// What a record says.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct OpRecord {
     pub(super) place: Position,
     pub(super) client: Option<Process>,
@@ -187,7 +187,7 @@ pub(super) struct OpRecord {
 }
 
 /// What few records say.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct RecordExtras {
     /// All that says how it ended.
     pub(super) statuses: Vec<StatusField>,

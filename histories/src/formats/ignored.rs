@@ -11,7 +11,7 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 use std::hash::Hash;
 
 pub(super) use self::options::expiry_question;
-pub(super) use self::questions::{FIELDS_MAX, add_questions};
+pub(super) use self::questions::add_questions;
 use super::ambiguity::abbreviate;
 use super::fields::RecordPart::{Begin, End};
 use super::fields::{OpRecord, is_cas};

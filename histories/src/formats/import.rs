@@ -9,6 +9,7 @@ use rustc_hash::FxHashMap;
 use super::calls::{self, CallSpan, SessionMap};
 use super::fields::{FIRST_NAMED, OpRecord, RecordSet};
 use super::outcome::{self, Vocabulary};
+use super::pairs::PairedRecords;
 use super::rows::{RecordReader, RowReader};
 use super::source::{ParseError, ParseResult, Position};
 use super::times::{self, event_time};
@@ -88,11 +89,7 @@ pub(super) fn build_history(mut parsed: RecordSet) -> ParseResult<History> {
         misses.for_each(|it| it.kind = Some(Kind::Fail));
         history.add_note("keys expire; since that is not checked, a read of nil says nothing");
     }
-    if pairs.has_made_up {
-        let fields = ambiguity::client_fields(&pairs.records).into_iter();
-        history.may_be_clients = Some(fields.map(str::to_owned).collect());
-    }
-    ignored::add_questions(&pairs, &parsed, &mut history);
+    ask_about_fields(&pairs, &parsed, &mut history);
     let ends = pairs.records.iter().zip(&pairs.begins);
     let finals = ends.filter_map(|(end, begin)| begin.filter(|_| end.extras().is_final));
     let line_and_time = |it: &OpRecord| (it.place.line, event_time(it.begin));
@@ -119,12 +116,19 @@ pub(super) fn build_history(mut parsed: RecordSet) -> ParseResult<History> {
     Ok(history)
 }
 
+pub(super) fn ask_about_fields(pairs: &PairedRecords, parsed: &RecordSet, history: &mut History) {
+    if pairs.has_made_up {
+        let fields = ambiguity::client_fields(&pairs.records).into_iter();
+        history.may_be_clients = Some(fields.map(str::to_owned).collect());
+    }
+    ignored::add_questions(pairs, parsed, history);
+}
+
 /// Looks for lines that were collected twice, and for times that order too little.
 fn check_times(records: &mut Vec<OpRecord>, parsed: &RecordSet, history: &mut History) {
-    let (meanings, coarseness) = (
-        &parsed.words.meanings,
-        times::coarseness(&mut CallSpan::of_all(records)),
-    );
+    let meanings = &parsed.words.meanings;
+    let mut spans = CallSpan::of_all(records);
+    let coarseness = times::coarseness(&mut spans);
     let mut seen = HashSet::new();
     let is_repeat = records.iter().map(|it| {
         let data = (&it.f, &it.key, &it.value, &it.answer, &it.extras().request);
@@ -146,16 +150,18 @@ fn check_times(records: &mut Vec<OpRecord>, parsed: &RecordSet, history: &mut Hi
         question.if_valid = coarseness.is_some().then_some(false);
         history.questions.push(question);
     }
-    note_coarseness(coarseness, parsed, history);
+    note_coarseness(coarseness, &spans, parsed, history);
 }
 
-/// Takes the result of [`times::coarseness`].
+/// Takes the result of [`times::coarseness`], and the calls that it has sorted.
 pub(super) fn note_coarseness(
     coarseness: Option<(String, bool)>,
+    calls: &[CallSpan],
     parsed: &RecordSet,
     history: &mut History,
 ) {
     match coarseness {
+        None if calls::have_tied_turns(calls) => {}
         None => return,
         Some((how, false)) => history.warnings.push(how),
         Some((how, true)) => {

@@ -74,7 +74,7 @@ fn lack_clients(records: &[OpRecord]) -> bool {
     records.iter().any(|it| it.client.is_none())
 }
 
-fn find_begins(records: &[OpRecord]) -> Vec<Option<usize>> {
+pub(super) fn find_begins(records: &[OpRecord]) -> Vec<Option<usize>> {
     let mut open: FxHashMap<Option<Process>, usize> = FxHashMap::default();
     let begin = |(place, record): (usize, &OpRecord)| match record.part {
         Whole => Some(place),

@@ -32,7 +32,6 @@ impl<'a> EarlyNotice<'a> {
     /// Waits if the file can also be read in another way.
     pub fn give_if_certain(&self) {
         if self.is_due.get()
-            && self.case.history.left_out.is_empty()
             && interpretations::open_questions(self.case, self.checker, false, self.args).is_empty()
         {
             self.give();

@@ -75,23 +75,6 @@ pub fn reinterpret(case: &InputFile, first: &VerifyArgs, args: &VerifyArgs) -> O
     })
 }
 
-/// Reads an invalid file whole if fields were ignored. Only all their values show whether one of them,
-/// such as a part of the key, may excuse the violation. If they do not fit, each batch has to do.
-pub fn reread_for_fields(case: &InputFile, args: &VerifyArgs) -> Option<InputFile> {
-    let Some(Streamed::Registers(packed)) = &case.streamed else {
-        return None;
-    };
-    if case.history.left_out.is_empty() || !packed.fits_whole_into(args.memory()) {
-        return None;
-    }
-
-    let history = case.full_history(args).ok()?.into_owned();
-    Some(InputFile {
-        page: case.page.clone(),
-        ..InputFile::new(&case.file, history, case.format, case.judge)
-    })
-}
-
 /// The checker that a header names. It only tells whether packing is worth trying: [`judge_for`]
 /// decides.
 fn usual_checker(name: &str) -> Option<Checker> {

@@ -106,7 +106,7 @@ impl PendingEvents {
         if parsed.words.meanings.drops_duplicates != Some(false) && self.has_repeated_call(packer) {
             return None;
         }
-        import::note_coarseness(coarseness, parsed, &mut packer.outline);
+        import::note_coarseness(coarseness, &self.calls, parsed, &mut packer.outline);
 
         let sessions = calls::order_calls(&mut self.calls, false, &mut packer.outline);
         for (place, kind) in calls::order_events(&self.calls) {

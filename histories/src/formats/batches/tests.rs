@@ -27,11 +27,6 @@ fn packs(text: &str, format: Format) -> bool {
     let mut whole = formats::read(text.as_bytes(), path, format).unwrap();
     whole.lines.clear();
     let unpacked = packed.excerpt(packed.pairs().to_vec());
-    if !unpacked.left_out.is_empty() {
-        // These are about a violation, for which such a file is read whole.
-        whole.questions.retain(|it| it.if_valid != Some(false));
-        whole.questions.extend(unpacked.questions.clone());
-    }
     assert_eq!(unpacked, whole, "{text}");
     true
 }
@@ -182,6 +177,22 @@ fn two_distant_records_that_belong_together_are_noticed() {
             "{last}"
         );
     }
+}
+
+#[test]
+fn a_field_that_differs_only_between_batches_is_asked_about() {
+    let line = |at: usize| {
+        let (op, value, round) = (["write", "read"][at % 2], at / 2, ["a", "b", "c"][at / 32]);
+        format!("{},{op},{value},{at}0,{at}5,{round}\n", at % 3)
+    };
+    let text = format!(
+        "client,op,value,start,end,colour\n{}",
+        String::from_iter((0..96).map(line))
+    );
+
+    let whole = formats::read(text.as_bytes(), Path::new("history"), Format::Csv).unwrap();
+    assert!(!whole.questions.is_empty());
+    assert_eq!(packs(&text, Format::Csv), !doubts_valid_verdict(&whole));
 }
 
 proptest! {

@@ -20,7 +20,7 @@ use crate::{History, OpenQuestion, Value};
 
 /// The most fields that are described or joined to a key, and the most values of a field that are
 /// tried one by one.
-pub const FIELDS_MAX: usize = 16;
+const FIELDS_MAX: usize = 16;
 pub(super) const VALUES_MAX: usize = 8;
 
 /// A command line names this many harmless fields; with more, it would not fit on a line.

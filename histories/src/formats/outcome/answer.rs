@@ -20,13 +20,12 @@ use crate::{Kind, Value};
 /// What all operations of a file show together of how their answers are meant.
 #[derive(Clone, Copy, Default, PartialEq)]
 pub struct AnswerRules {
-    /// A text was written after an earlier batch had taken it for an outcome.
-    has_written_outcome: bool,
+    /// The latest records change the meaning of an answer in an earlier batch.
+    has_revision: bool,
     /// What was written are objects, or something else.
     writes_objects: bool,
     writes_others: bool,
-    /// Answers of a cas that say no, or yes; there are numbers other than 0 and 1 in them.
-    cas_answers: [bool; 2],
+    /// Answers of a cas have numbers other than 0 and 1.
     has_cas_numbers: bool,
     /// Whether the numbers that writes were answered with are HTTP's: then whether one of them is
     /// good, which a revision that looks like them need not be.
@@ -45,6 +44,9 @@ pub struct AnswerStyle {
     /// Answers that were taken for an outcome, since nobody had written them.
     outcomes: HashSet<String>,
     number_answers: NumberAnswers,
+    /// Answers of a cas that say no, or yes, and whether one that says neither was resolved by them.
+    cas_answers: [bool; 2],
+    has_silent_cas: bool,
     /// A write was answered with a number that is not one of HTTP's.
     has_other_codes: bool,
 
@@ -161,7 +163,11 @@ impl AnswerStyle {
     fn observe_answer(&mut self, f: &str, answer: &Value) {
         if is_cas(f) {
             match parse_bool(answer) {
-                Some(truth) => self.rules.cas_answers[usize::from(truth)] = true,
+                Some(truth) => {
+                    let was_seen =
+                        std::mem::replace(&mut self.cas_answers[usize::from(truth)], true);
+                    self.rules.has_revision |= self.has_silent_cas && !was_seen;
+                }
                 None => self.rules.has_cas_numbers |= matches!(answer, Value::Int(_)),
             }
         }
@@ -195,7 +201,7 @@ impl AnswerStyle {
         if let Value::Text(text) = value
             && may_be_status(text)
         {
-            self.rules.has_written_outcome |= self.outcomes.contains(text);
+            self.rules.has_revision |= self.outcomes.contains(text);
             self.texts.insert(text.clone());
         }
     }
@@ -452,19 +458,18 @@ impl AnswerStyle {
 
     /// Whether a cas found its old value.
     fn has_swapped(
-        &self,
+        &mut self,
         it: &PendingAnswer,
         answer: Option<Value>,
         words: &mut Vocabulary,
     ) -> ParseResult<bool> {
         let (is_given, answer) = (answer.is_some(), answer.unwrap_or_default());
+        self.has_silent_cas |= answer == Value::Null;
         let pair = it.argument.as_ref().and_then(Value::as_list);
         let is_in_pair = pair.is_some_and(|pair| pair.contains(&answer));
         Ok(match (&answer, parse_bool(&answer)) {
             // Nothing is the other of the two.
-            (Value::Null, _) if self.rules.cas_answers[0] != self.rules.cas_answers[1] => {
-                self.rules.cas_answers[0]
-            }
+            (Value::Null, _) if self.cas_answers[0] != self.cas_answers[1] => self.cas_answers[0],
             (Value::Null, _) if !is_given => true,
             (Value::Int(_), Some(truth)) if !self.rules.has_cas_numbers => truth,
             (Value::Int(_) | Value::Text(_), _) if is_in_pair => true,

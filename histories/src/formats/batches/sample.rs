@@ -1,0 +1,67 @@
+//! Operations from all over a long file, which show the patterns of its ignored fields. A field may
+//! look harmless in every batch, and still differ between them.
+
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
+
+use super::Decisions;
+use crate::formats::fields::{OpRecord, RecordPart};
+use crate::formats::pairs::{PairedRecords, find_begins};
+
+/// If each of a million keys occurs twice, this many records still show some of them twice.
+const RECORDS_MAX: usize = 1 << 14;
+
+/// A few operations of a kind show it as well as many. Together, these fill a quarter of the sample.
+const WHOLE_RECORDS_MAX: usize = RECORDS_MAX / 4;
+
+/// Each operation has a random rank. Half of them have at least 1, a quarter 2, and so on.
+#[derive(Default)]
+pub(super) struct Sample {
+    records: Vec<(u32, OpRecord)>,
+    lowest_rank: u32,
+    operations: u64,
+    whole_records: usize,
+}
+
+impl Sample {
+    /// A batch that `is_remarkable` is kept whole, because a rare value may have made it so.
+    pub(super) fn add(&mut self, pairs: &PairedRecords, is_remarkable: bool) {
+        for (record, begin) in pairs.records.iter().zip(&pairs.begins) {
+            let Some(begin) = begin.filter(|_| record.part != RecordPart::Begin) else {
+                continue;
+            };
+
+            self.operations += 1;
+            let mut rank = BuildHasherDefault::<DefaultHasher>::new()
+                .hash_one(self.operations)
+                .trailing_zeros();
+            if is_remarkable && self.whole_records < WHOLE_RECORDS_MAX {
+                self.whole_records += 2;
+                rank = u32::MAX;
+            }
+            if rank < self.lowest_rank {
+                continue;
+            }
+
+            if record.part == RecordPart::End {
+                self.records.push((rank, pairs.records[begin].clone()));
+            }
+            self.records.push((rank, record.clone()));
+        }
+
+        while self.records.len() > RECORDS_MAX {
+            self.lowest_rank += 1;
+            self.records.retain(|(rank, _)| *rank >= self.lowest_rank);
+        }
+    }
+
+    pub(super) fn into_pairs(self, decisions: &Decisions) -> PairedRecords {
+        let mut records = Vec::from_iter(self.records.into_iter().map(|(_, record)| record));
+        records.sort_by_cached_key(|record| (record.place.line, record.place.column));
+        PairedRecords {
+            begins: find_begins(&records),
+            records,
+            are_whole: decisions.are_whole,
+            has_made_up: decisions.has_made_up,
+        }
+    }
+}
