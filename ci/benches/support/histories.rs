@@ -186,8 +186,8 @@ impl<W: Write> Generator<W> {
             (Object::PriorityQueue, 0..5) => ("insert", distinct),
             (Object::PriorityQueue, _) => ("poll", Value::Null),
             (Object::Lists, _) => ("txn", (0..STEPS).map(|step| self.draw_step(step)).collect()),
-            (_, 0..4) => ("read", Value::Null),
-            (_, 4..7) => ("write", json!(new)),
+            (_, 0..3) => ("read", Value::Null),
+            (_, 3..7) => ("write", json!(new)),
             _ => ("cas", json!([old, new])),
         }
     }

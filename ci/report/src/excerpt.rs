@@ -53,19 +53,22 @@ impl Scope {
 
     /// Tells a reader that the history may have more kinds of anomaly, and on more keys.
     pub(crate) fn remark(&self) -> Option<String> {
-        let examined = if self.is_key_cut() {
-            "the operations around its first violation, and the last ones on that key,".to_owned()
-        } else if self.other_keys > 0 {
-            format!(
-                "{} of {} suspect keys",
-                self.keys.len(),
-                self.keys.len() + self.other_keys
-            )
-        } else {
+        let mut parts = Vec::new();
+        if self.other_keys > 0 {
+            let all = self.keys.len() + self.other_keys;
+            parts.push(format!("{} of {all} suspect keys", self.other_keys));
+        }
+        if self.is_key_cut() {
+            let missing = self.missing_before + self.missing_after;
+            parts.push(format!("{missing} operations on the first failing key"));
+        }
+        if parts.is_empty() {
             return None;
-        };
+        }
+
+        let left_out = parts.join(" and ");
         Some(format!(
-            "The history is long, so only {examined} were searched for kinds of violation."
+            "The history is long, so the search for kinds of violation left out {left_out}."
         ))
     }
 }

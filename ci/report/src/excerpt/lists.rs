@@ -18,6 +18,9 @@ use crate::witness::WitnessFields;
 /// As events, this many take about as long as the check of a hundred thousand.
 const TRANSACTIONS_MAX: usize = 5_000;
 
+/// One loss is worth more than that. As events, the reads of a list with this many steps take gigabytes.
+const FIRST_LIST_MAX: usize = 20_000;
+
 /// This many others, spread over the history, show which nodes have served.
 const SAMPLES: usize = 200;
 
@@ -77,7 +80,12 @@ fn choose_lists(all: &Transactions, scope: &mut Scope) -> Vec<bool> {
     let mut is_chosen = vec![false; all.keys.len()];
     let mut used = 0;
     for key in suspect_lists(all) {
-        if used + lengths[key] > TRANSACTIONS_MAX {
+        let room = if used == 0 {
+            FIRST_LIST_MAX
+        } else {
+            TRANSACTIONS_MAX
+        };
+        if used + lengths[key] > room {
             scope.other_keys += 1;
             continue;
         }

@@ -6,6 +6,7 @@ use std::ops::Range;
 
 use rustc_hash::{FxHashMap, FxHashSet};
 use tribunal_checker::linearizability::witness::Witness;
+use tribunal_histories::packed::EventView;
 use tribunal_histories::{Kind, PackedHistory, Pair, Value};
 
 use super::{Excerpt, Scope};
@@ -14,7 +15,8 @@ use crate::witness::named_by;
 /// A usual run has fewer operations, so nothing of it is left out.
 const WHOLE_MAX: usize = 100_000;
 
-/// A longer history gets this many, which cost little next to its check.
+/// A longer history gets this many for the key of its witness, and again for its other failing keys. They
+/// cost little next to its check.
 const OPERATIONS_MAX: usize = 20_000;
 
 /// The memory of an operation as two events, and in the indices of a diagnosis.
@@ -33,59 +35,125 @@ pub fn of_registers(
         return Excerpt::whole(Cow::Owned(packed.excerpt(all)));
     }
 
-    let room = room.min(OPERATIONS_MAX);
+    let room = (room / 2).min(OPERATIONS_MAX);
     let mut scope = Scope::default();
-    let is_chosen = choose_keys(packed, witness, failing_keys, room, &mut scope);
-    let is_on_chosen_key = |pair: &Pair| is_chosen[packed.key_number(pair.invoked)];
-    let mut pairs = Vec::from_iter(all.filter(is_on_chosen_key));
+    let keys = packed.keys();
+    let of_witness = keys.iter().position(|key| *key == witness.key);
+    let mut pairs = Vec::from_iter(
+        all.clone()
+            .filter(|pair| Some(packed.key_number(pair.invoked)) == of_witness),
+    );
+    scope.keys.extend(witness.key.clone());
 
-    let last = last_of_each_node(packed);
+    let mut others = last_of_each_node(packed);
+    others.extend(misplaced_writes(packed, witness).into_iter().flatten());
     if pairs.len() > room {
         let mut named = named_by(witness);
-        named.extend(last.iter().map(|pair| packed.index(pair.invoked)));
+        named.extend(others.iter().map(|pair| packed.index(pair.invoked)));
         pairs = LongKey::new(packed, &pairs, witness, room).cut(&named, &mut scope);
     }
+
+    let is_chosen = choose_other_keys(packed, failing_keys, room, &mut scope);
+    others.extend(all.filter(|pair| is_chosen[packed.key_number(pair.invoked)]));
     Excerpt {
-        history: Cow::Owned(packed.excerpt(pairs.into_iter().chain(last))),
+        history: Cow::Owned(packed.excerpt(pairs.into_iter().chain(others))),
         scope: Some(scope),
     }
 }
 
-/// Marks the key of the witness, and as many other failing keys as fit beside it.
-fn choose_keys(
+#[derive(Clone, Default)]
+struct KeySummary {
+    operations: usize,
+    /// The completion of the last successful read to begin, and the last acknowledgement of a write.
+    last_read: Option<u32>,
+    last_write: Option<u32>,
+}
+
+impl KeySummary {
+    fn of_all(packed: &PackedHistory) -> Vec<KeySummary> {
+        let is_read = Vec::from_iter(
+            packed
+                .functions()
+                .iter()
+                .map(|f| matches!(&**f, "read" | "get")),
+        );
+        let mut summaries = vec![KeySummary::default(); packed.keys().len()];
+        for pair in packed.pairs() {
+            let summary = &mut summaries[packed.key_number(pair.invoked)];
+            summary.operations += 1;
+
+            let success = pair.completed.filter(|end| packed.kind(*end) == Kind::Ok);
+            if is_read[packed.function_number(pair.invoked)] {
+                summary.last_read = success.or(summary.last_read);
+            } else {
+                summary.last_write = success.max(summary.last_write);
+            }
+        }
+        summaries
+    }
+
+    fn may_lack_last_write(&self, packed: &PackedHistory) -> bool {
+        let Some((read, write)) = self.last_read.zip(self.last_write) else {
+            return false;
+        };
+        write < read && *packed.view(read).value != *written_by(&packed.view(write))
+    }
+}
+
+fn written_by<'a>(event: &'a EventView<'_>) -> &'a Value {
+    match (event.f, event.value.as_list()) {
+        ("cas", Some([_, new])) => new,
+        _ => &event.value,
+    }
+}
+
+/// Marks as many failing keys as fit. A lost write is the worst finding, so its suspects come first.
+fn choose_other_keys(
     packed: &PackedHistory,
-    witness: &Witness,
     failing_keys: &[Value],
     room: usize,
     scope: &mut Scope,
 ) -> Vec<bool> {
     let keys = packed.keys();
-    let mut lengths = vec![0; keys.len()];
-    for pair in packed.pairs() {
-        lengths[packed.key_number(pair.invoked)] += 1;
-    }
+    let failing = FxHashSet::from_iter(
+        failing_keys
+            .iter()
+            .filter(|key| !scope.keys.contains(key))
+            .map(Some),
+    );
+    let summaries = KeySummary::of_all(packed);
+    let mut numbers =
+        Vec::from_iter((0..keys.len()).filter(|&number| failing.contains(&keys[number].as_ref())));
+    numbers.sort_by_cached_key(|&number| !summaries[number].may_lack_last_write(packed));
 
-    let mut is_chosen = Vec::from_iter(keys.iter().map(|key| *key == witness.key));
-    let mut used = is_chosen
-        .iter()
-        .position(|it| *it)
-        .map_or(0, |number| lengths[number]);
-    scope.keys.extend(witness.key.clone());
-
-    let failing = FxHashSet::from_iter(failing_keys.iter().map(Some));
-    for (number, key) in keys.iter().enumerate() {
-        if is_chosen[number] || !failing.contains(&key.as_ref()) {
-            continue;
-        }
-        if used + lengths[number] > room {
+    let mut is_chosen = vec![false; keys.len()];
+    let mut used = 0;
+    for number in numbers {
+        let operations = summaries[number].operations;
+        if used + operations > room {
             scope.other_keys += 1;
             continue;
         }
-        used += lengths[number];
+        used += operations;
         is_chosen[number] = true;
-        scope.keys.extend(key.clone());
+        scope.keys.extend(keys[number].clone());
     }
     is_chosen
+}
+
+/// A value that nobody wrote to its key may belong to another. Two writes of it show that it is no clue.
+fn misplaced_writes(packed: &PackedHistory, witness: &Witness) -> Option<Vec<Pair>> {
+    let refuted = witness.refuted.as_ref().filter(|_| witness.never_written)?;
+    let pairs = packed.pairs().iter().copied();
+    let read = pairs
+        .clone()
+        .find(|pair| packed.index(pair.invoked) == refuted.invoked)?;
+    let found = packed.view(end_of(read)).value;
+
+    let is_its_write = |pair: &Pair| {
+        packed.view(pair.invoked).value == found && packed.kind(end_of(*pair)) != Kind::Fail
+    };
+    Some(pairs.filter(is_its_write).take(2).collect())
 }
 
 fn end_of(pair: Pair) -> u32 {
@@ -207,16 +275,14 @@ impl<'a> LongKey<'a> {
         let mut last = FxHashMap::default();
         for &pair in &self.pairs[gap] {
             let call = self.packed.view(pair.invoked);
-            let written = match (call.f, call.value.as_list()) {
-                ("read" | "get", _) => continue,
-                ("cas", Some([_, new])) => new,
-                _ => &call.value,
-            };
+            if matches!(call.f, "read" | "get") {
+                continue;
+            }
 
             let end = self.packed.view(end_of(pair));
             let is_refused =
                 call.f == "cas" && end.kind == Kind::Ok && *end.value == Value::Bool(false);
-            let class = (call.f, end.kind, is_refused, read.get(written));
+            let class = (call.f, end.kind, is_refused, read.get(written_by(&call)));
             let [latest, other] = last.entry(class).or_insert([pair; 2]);
             *other = pair;
             if end_of(pair) > end_of(*latest) {

@@ -12,8 +12,8 @@ use tribunal_histories::{Event, Header, Kind, PackedHistory, Process, ReadOption
 use super::*;
 use crate::diagnosis::{Context, diagnose};
 
-/// Enough for 60 operations.
-const MEMORY: usize = 60_000;
+/// Enough for 60 operations on the key of the witness, and 60 on others.
+const MEMORY: usize = 120_000;
 
 fn save_and_check(history: &History, checker: Checker) -> (NamedTempFile, CheckerReport) {
     let file = NamedTempFile::new().unwrap();
@@ -51,7 +51,11 @@ fn a_part_of_the_registers_shows_the_same_anomalies_and_no_others() {
             ..Shape::small(Object::CasRegister)
         };
         let script = Vec::from_iter((0..900).map(|_| rng.random()));
-        let history = violating(&shape, &script, rng.random());
+        let mut history = violating(&shape, &script, rng.random());
+        // The client of the violation has a number that is too large to be packed.
+        for event in &mut history.events {
+            event.process = event.process.min(Process::Client(1_000_000));
+        }
         let (file, judged) = save_and_check(&history, Checker::Order(Spec::CasRegister));
 
         let packed = PackedHistory::read(file.path(), &ReadOptions::default(), |_| true)
@@ -121,5 +125,50 @@ fn a_part_of_the_transactions_shows_a_loss_and_a_repetition() {
     assert!(
         found[0].contains("key 500") && found[1].contains("key 900"),
         "{found:?}"
+    );
+}
+
+#[test]
+fn a_key_that_ends_without_its_write_gets_room_before_those_with_stale_reads() {
+    let mut events = Vec::new();
+    for key in 0..50 {
+        let last = if key == 40 { 1 } else { 2 };
+        for (f, value) in [("write", 1), ("write", 2), ("read", 1), ("read", last)] {
+            for kind in [Kind::Invoke, Kind::Ok] {
+                let value = if (f, kind) == ("read", Kind::Invoke) {
+                    Value::Null
+                } else {
+                    value.into()
+                };
+                events.push(Event {
+                    index: events.len() as u64,
+                    key: Some(key.into()),
+                    ..Event::new(Process::Client(0), kind, f, value)
+                });
+            }
+        }
+    }
+    let (file, judged) = save_and_check(
+        &History::new(Header::default(), events),
+        Checker::Order(Spec::Register),
+    );
+    let packed = PackedHistory::read(file.path(), &ReadOptions::default(), |_| true)
+        .unwrap()
+        .unwrap();
+
+    let scope = of_registers(
+        &packed,
+        judged.unordered.as_ref().unwrap(),
+        &judged.broken,
+        MEMORY,
+    )
+    .scope
+    .unwrap();
+    assert!(scope.keys.contains(&40.into()));
+    assert!(
+        scope
+            .remark()
+            .unwrap()
+            .ends_with("left out 34 of 50 suspect keys.")
     );
 }
