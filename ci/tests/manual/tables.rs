@@ -6,6 +6,7 @@ use std::path::Path;
 use expect_test::expect_file;
 use serde_json::Value;
 
+use super::scenarios::script_block;
 use super::{pages, root};
 use crate::support::json;
 
@@ -93,7 +94,7 @@ fn described_systems(line: &str) -> Vec<&str> {
     }
 }
 
-/// Which table a line asks for: its kind, and the systems that it is about.
+/// Which table a line asks for: its kind, and the systems or the scenario that it is about.
 fn asked(line: &str) -> Option<Vec<&str>> {
     let asked = line.strip_prefix("<!-- ")?;
     let asked = asked.strip_suffix(WRITTEN)?;
@@ -160,6 +161,7 @@ impl Catalogue {
             "properties" => self.properties(systems),
             "added-properties" => self.added_properties(systems[0], systems[1]),
             "bounds" => bounds(systems, &self.settings),
+            "script" => script_block(systems[0]),
             _ => panic!("no table is called {kind}"),
         }
     }
