@@ -25,7 +25,7 @@ step_lints() {
     if has shellcheck; then
         shellcheck ci/tests/compose/*.sh ci/tests/compose/*/*.sh
         shellcheck --external-sources ci/{action,archive,release} ci/image/*.sh \
-            .ci/{bare,repository,run,try-release} .ci/*.sh .ci/release/*
+            .ci/{bare,repository,run,try-release} .ci/*.sh .ci/release/* docs/make-pictures
     else
         echo "skipped: shellcheck is not installed"
     fi
