@@ -163,18 +163,10 @@ impl<F: FnMut(&mut [u8]) -> io::Result<usize>> Read for FnReader<F> {
 
 /// Reads the chunks that `next` returns, until it returns `None`.
 pub(crate) fn read_chunks(mut next: impl FnMut() -> io::Result<Option<Vec<u8>>>) -> impl Read {
-    refill_chunks(move |chunk| Ok(next()?.map(|bytes| *chunk = bytes).is_some()))
-}
-
-/// The same for a function that gets the last chunk back, and returns whether it has put another there.
-fn refill_chunks(mut refill: impl FnMut(&mut Vec<u8>) -> io::Result<bool>) -> impl Read {
     let mut chunk = Cursor::new(Vec::new());
     FnReader(move |into: &mut [u8]| {
         while chunk.fill_buf()?.is_empty() {
-            let mut bytes = std::mem::take(&mut chunk).into_inner();
-            if !refill(&mut bytes)? {
-                break;
-            }
+            let Some(bytes) = next()? else { break };
             chunk = Cursor::new(bytes);
         }
         chunk.read(into)
@@ -227,41 +219,55 @@ pub(crate) fn decode_code_page(mut source: impl Read, was_needed: &Cell<bool>) -
     let mut rest = Vec::new();
     // Whether lines end with a carriage return only, as on old Macs. The first chunk decides.
     let mut ends_with_returns = None;
-    refill_chunks(move |bytes| {
-        let held = rest.len();
-        bytes.resize(held + (1 << 16), 0);
-        bytes[..held].copy_from_slice(&std::mem::take(&mut rest));
-        let count = source.read(&mut bytes[held..])?;
-        bytes.truncate(held + count);
-        let has_returns = || bytes.contains(&b'\r') && !bytes.contains(&b'\n');
-        if *ends_with_returns.get_or_insert_with(has_returns) {
-            for byte in bytes.iter_mut().filter(|byte| **byte == b'\r') {
-                *byte = b'\n';
-            }
-        }
-        if bytes.is_ascii() {
-            return Ok(!bytes.is_empty());
-        }
-
-        let (mut text, mut left) = (Vec::new(), &bytes[..]);
-        while let Err(error) = std::str::from_utf8(left) {
-            let (good, bad) = left.split_at(error.valid_up_to());
-            if error.error_len().is_none() && count > 0 {
-                (left, rest) = (good, bad.to_vec());
+    let mut decoded = Cursor::new(Vec::new());
+    FnReader(move |into: &mut [u8]| {
+        while decoded.fill_buf()?.is_empty() && !into.is_empty() {
+            let mut bytes = if ends_with_returns.is_none() {
+                read_prefix(&mut source, 1 << 12)?
+            } else {
+                // Most text needs no change, and so no copy.
+                let count = source.read(into)?;
+                if rest.is_empty() && ends_with_returns == Some(false) && into[..count].is_ascii() {
+                    return Ok(count);
+                }
+                into[..count].to_vec()
+            };
+            if bytes.is_empty() && rest.is_empty() {
                 break;
             }
-            let character = match bad[0] {
-                byte @ 0x80..0xa0 => WINDOWS[usize::from(byte - 0x80)],
-                byte => char::from(byte),
-            };
-            text.extend_from_slice(good);
-            text.extend(character.encode_utf8(&mut [0; 4]).bytes());
-            was_needed.set(true);
-            left = &bad[1..];
+
+            let has_returns = || bytes.contains(&b'\r') && !bytes.contains(&b'\n');
+            if *ends_with_returns.get_or_insert_with(has_returns) {
+                for byte in bytes.iter_mut().filter(|byte| **byte == b'\r') {
+                    *byte = b'\n';
+                }
+            }
+            decoded = Cursor::new(decode_chunk(&bytes, &mut rest, was_needed));
         }
-        *bytes = [&text, left].concat();
-        Ok(true)
+        decoded.read(into)
     })
+}
+
+/// `rest` is the incomplete character before the chunk, and then that at its end. The last chunk is empty.
+fn decode_chunk(chunk: &[u8], rest: &mut Vec<u8>, was_needed: &Cell<bool>) -> Vec<u8> {
+    let bytes = [&std::mem::take(rest), chunk].concat();
+    let (mut text, mut left) = (Vec::new(), &bytes[..]);
+    while let Err(error) = std::str::from_utf8(left) {
+        let (good, bad) = left.split_at(error.valid_up_to());
+        if error.error_len().is_none() && !chunk.is_empty() {
+            (left, *rest) = (good, bad.to_vec());
+            break;
+        }
+        let character = match bad[0] {
+            byte @ 0x80..0xa0 => WINDOWS[usize::from(byte - 0x80)],
+            byte => char::from(byte),
+        };
+        text.extend_from_slice(good);
+        text.extend(character.encode_utf8(&mut [0; 4]).bytes());
+        was_needed.set(true);
+        left = &bad[1..];
+    }
+    [&text, left].concat()
 }
 
 #[cfg(test)]

@@ -38,7 +38,7 @@ struct PackedLists {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct PackedEvent {
     pub(crate) time: u64,
-    process: u32,
+    pub(crate) process: u32,
     key: u32,
     error: u32,
     value: [u32; 2],

@@ -20,6 +20,7 @@ use crate::Value;
 pub(super) struct EdnReader<R> {
     source: ByteReader<R>,
     token: Vec<u8>,
+    spare_fields: Vec<RawField>,
     depth: usize,
     invalid: Option<Invalid>,
     outer: EdnContainer,
@@ -42,6 +43,7 @@ impl<R: Read> EdnReader<R> {
         EdnReader {
             source,
             token: Vec::new(),
+            spare_fields: Vec::new(),
             depth: 0,
             invalid: None,
             outer: Unknown,
@@ -384,7 +386,7 @@ impl<R: Read> RecordReader for EdnReader<R> {
         if !self.has_record()? {
             return Ok(None);
         }
-        let (place, mut fields) = (self.source.place(), Vec::with_capacity(names.len()));
+        let (place, mut fields) = (self.source.place(), std::mem::take(&mut self.spare_fields));
         if self.source.eat(b'#')? && !self.read_token(place)?.ends_with(".Op") {
             let expected = "an operation: a map such as {:process 0, :type :invoke, :f :read}, or \
                             a record #jepsen.history.Op{…}";
@@ -401,6 +403,11 @@ impl<R: Read> RecordReader for EdnReader<R> {
         Ok(Some(RawRow { place, fields }))
     }
 
+    fn reuse(&mut self, row: RawRow) {
+        self.spare_fields = row.fields;
+        self.spare_fields.clear();
+    }
+
     fn is_at_end(&mut self) -> bool {
         self.outer == Row && matches!(self.source.peek(), Ok(None))
     }
@@ -409,7 +416,7 @@ impl<R: Read> RecordReader for EdnReader<R> {
 #[inline]
 fn is_token_byte(byte: u8) -> bool {
     const DELIMITERS: &[u8] = b"()[]{}\t\n\x0b\x0c\r ,\";";
-    static IS_PART: [bool; 256] = {
+    const IS_PART: &[bool; 256] = &{
         let mut table = [true; 256];
         let mut place = 0;
         while place < DELIMITERS.len() {

@@ -406,7 +406,7 @@ impl RecordSet {
     }
 
     /// Reads a row, whose fields have these names.
-    pub(super) fn add_row(&mut self, raw: RawRow, names: &[String]) -> ParseResult<()> {
+    pub(super) fn add_row(&mut self, raw: &mut RawRow, names: &[String]) -> ParseResult<()> {
         let meanings = self.words.meanings.clone();
         self.classify_new_fields(names, &meanings);
 
@@ -444,14 +444,14 @@ impl RecordSet {
     /// Sorts the fields of a row by their roles, and parses its client and its type.
     fn sort_fields<'a>(
         &mut self,
-        mut raw: RawRow,
+        raw: &mut RawRow,
         row: &mut SortedRow<'a>,
         names: &'a [String],
         meanings: &'a Meanings,
     ) -> ParseResult<()> {
-        self.is_jepsens = self.is_jepsens || jepsen::type_of(&raw, names) == Some("invoke");
+        self.is_jepsens = self.is_jepsens || jepsen::type_of(raw, names) == Some("invoke");
         let is_jepsens_completion =
-            self.is_jepsens && self.has_suites_fields && jepsen::is_completion(&raw, names);
+            self.is_jepsens && self.has_suites_fields && jepsen::is_completion(raw, names);
 
         row.fields.fields = Vec::with_capacity(raw.fields.len());
         row.fields.meanings = Some(meanings);
@@ -502,6 +502,8 @@ impl RecordSet {
                 let name = meanings.field(name).unwrap_or(name);
                 row.fields.add(role, name, value);
             }
+            // The position of an event in the file counts.
+            Field::Index if self.is_jepsens && name == "index" => self.is_indexed = true,
             Field::Unknown => row.fields.add_unknown(name.into(), value),
             Field::Instant => {
                 row.fields.add(Field::Start, name, value.clone());

@@ -42,7 +42,11 @@ pub(super) fn add_next_row(
     truncated: &mut Option<Truncated>,
 ) -> ParseResult<bool> {
     match rows.next() {
-        Ok(Some(row)) => parsed.add_row(row, &rows.names).map(|()| true),
+        Ok(Some(mut row)) => {
+            parsed.add_row(&mut row, &rows.names)?;
+            rows.notation.reuse(row);
+            Ok(true)
+        }
         Ok(None) => Ok(false),
         // Whoever wrote it was killed: the rest is whole.
         Err(ParseError::At(place, _))

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::edn::{EdnReader, quote, to_edn, to_keyword, to_vector};
 
 use super::outcome::Vocabulary;
-use super::rows::{RawRow, RowReader};
+use super::rows::{RawRow, RecordReader, RowReader};
 use super::source::{ByteReader, ParseResult, Position};
 use crate::{Event, Header, History, Kind, Process, Value};
 
@@ -70,11 +70,12 @@ impl<R: Read> NativeReader<R> {
 
     /// The next event with its line.
     pub(super) fn next(&mut self) -> ParseResult<Option<(Event, usize)>> {
-        let Some(row) = self.rows.next()? else {
+        let Some(mut row) = self.rows.next()? else {
             return Ok(None);
         };
         let line = row.place.line;
-        let mut event = native_event(row, &self.rows.names)?;
+        let mut event = native_event(&mut row, &self.rows.names)?;
+        self.rows.notation.reuse(row);
         if self.tuples
             && event.process != Process::Nemesis
             && matches!(&event.value, Value::List(both) if both.len() == 2)
@@ -87,11 +88,11 @@ impl<R: Read> NativeReader<R> {
     }
 }
 
-fn native_event(row: RawRow, names: &[String]) -> ParseResult<Event> {
+fn native_event(row: &mut RawRow, names: &[String]) -> ParseResult<Event> {
     let mut event = Event::new(Process::Nemesis, Kind::Info, "", Value::Null);
     let mut invalid = None;
     let mut missing: Vec<&str> = vec!["process", "type", "f"];
-    for field in row.fields {
+    for field in row.fields.drain(..) {
         let name = &*names[field.name];
         missing.retain(|it| *it != name);
         let refuse = |expected: &str| field.place.expected(expected);

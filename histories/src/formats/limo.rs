@@ -84,8 +84,8 @@ pub(super) fn read(source: impl BufRead) -> ParseResult<History> {
         };
         let place = Position::of_line(lines.number);
         let values = [parse_scalar(thread), word.into(), Value::Text(f), value];
-        let row = RawRow::new(place, COLUMNS.into_iter().zip(values), &mut names);
-        parsed.add_row(row, &names)?;
+        let mut row = RawRow::new(place, COLUMNS.into_iter().zip(values), &mut names);
+        parsed.add_row(&mut row, &names)?;
     }
     let Some(&(workload, object)) = workload else {
         return Err(lines.expected(1, "a line `# @object stack`"));

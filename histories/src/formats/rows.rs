@@ -16,6 +16,8 @@ const NAMES_MAX: usize = 1 << 10;
 pub(super) trait RecordReader {
     /// The next record; none at the end. Adds new names of fields to `names`.
     fn next_row(&mut self, names: &mut Vec<String>) -> ParseResult<Option<RawRow>>;
+    /// Takes a row back, so that the next one needs no memory of its own.
+    fn reuse(&mut self, _row: RawRow) {}
     /// How something was taken, if that is to be told.
     fn note(&self) -> Option<String> {
         None
@@ -29,6 +31,10 @@ pub(super) trait RecordReader {
 impl RecordReader for Box<dyn RecordReader + '_> {
     fn next_row(&mut self, names: &mut Vec<String>) -> ParseResult<Option<RawRow>> {
         (**self).next_row(names)
+    }
+
+    fn reuse(&mut self, row: RawRow) {
+        (**self).reuse(row);
     }
 
     fn note(&self) -> Option<String> {

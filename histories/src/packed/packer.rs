@@ -115,17 +115,38 @@ impl Packer {
     }
 
     /// Makes a packed event the next one of the history.
-    pub(crate) fn add(&mut self, mut event: PackedEvent, process: Process) -> Option<()> {
-        let events = &mut self.lists.events;
+    pub(crate) fn add(&mut self, event: PackedEvent, process: Process) -> Option<()> {
+        self.lists.events.push(event);
+        self.assign(self.lists.events.len() - 1, process)
+    }
+
+    /// Makes packed events the whole history, without a copy.
+    pub(crate) fn add_all(
+        &mut self,
+        events: Vec<PackedEvent>,
+        mut process_of: impl FnMut(&PackedEvent) -> Process,
+    ) -> Option<()> {
+        self.lists.events = events;
+        for place in 0..self.lists.events.len() {
+            self.assign(place, process_of(&self.lists.events[place]))?;
+        }
+        Some(())
+    }
+
+    /// Gives an event its process, and pairs it with its invocation.
+    #[inline]
+    fn assign(&mut self, place: usize, process: Process) -> Option<()> {
         let Process::Client(process) = process else {
-            events.push(event);
             return Some(());
         };
 
-        let place = u32::try_from(events.len()).ok()?;
-        let invoked = self.pairing.add(place, process, event.kind).ok()?;
-        event.process = process.try_into().ok()?;
-        events.push(event);
+        let events = &mut self.lists.events;
+        let event = events[place];
+        events[place].process = process.try_into().ok()?;
+        let invoked = self
+            .pairing
+            .add(place.try_into().ok()?, process, event.kind)
+            .ok()?;
 
         let invocation = events[invoked as usize];
         let is_same_key = invocation.key == event.key || invocation.key == 0 || event.key == 0;

@@ -10,12 +10,16 @@ use crate::formats::times::{self, RawTime, event_time};
 use crate::packed::{EventParts, PackedEvent, Packer};
 use crate::{Kind, Process, Value};
 
+/// Stands for the nemesis in the `process` of a pending event.
+const NEMESIS: u32 = u32::MAX;
+
 #[derive(Default)]
 pub(super) struct PendingEvents {
-    /// In the order of the file. A whole operation has two.
+    /// In the order of the file. A whole operation has two. Any other has its client as its process,
+    /// without [`FIRST_NAMED`].
     events: Vec<PackedEvent>,
-    /// If records are events, the client of each; `None` for the nemesis.
-    clients: Vec<Option<u64>>,
+    has_numbered_client: bool,
+    has_named_client: bool,
     lacks_times: bool,
     /// If records are whole operations, their times.
     calls: Vec<CallSpan>,
@@ -26,9 +30,9 @@ impl PendingEvents {
         self.calls.len()
     }
 
-    /// The memory that it takes to put them in order, which copies the events.
+    /// The memory that it takes to put them in order, which copies the events of whole operations.
     pub(super) fn bytes(&self) -> usize {
-        2 * size_of_val(&*self.events) + size_of_val(&*self.clients) + size_of_val(&*self.calls)
+        size_of_val(&*self.events) + self.calls.len() * size_of::<(CallSpan, [PackedEvent; 2])>()
     }
 
     pub(super) fn add_fault(&mut self, record: OpRecord, packer: &mut Packer) {
@@ -36,11 +40,15 @@ impl PendingEvents {
         let line = record.place.line;
         let mut event = import::to_event(record);
         event.index = self.events.len() as u64;
-        self.events.push(packer.pack_fault(event, line));
-        self.clients.push(None);
+        let mut placeholder = packer.pack_fault(event, line);
+        placeholder.process = NEMESIS;
+        self.events.push(placeholder);
     }
 
     pub(super) fn add(&mut self, record: &OpRecord, packer: &mut Packer) -> Option<()> {
+        let client = record.client_number().unwrap_or(0);
+        self.has_numbered_client |= client < FIRST_NAMED;
+        self.has_named_client |= client >= FIRST_NAMED;
         if record.part == RecordPart::Whole {
             self.calls
                 .push(CallSpan::new(record, self.calls.len().try_into().ok()?));
@@ -52,7 +60,7 @@ impl PendingEvents {
         }
 
         let extras = record.extras();
-        self.events.push(packer.pack(&EventParts {
+        let mut event = packer.pack(&EventParts {
             time: event_time(record.begin),
             kind: record.event_kind(),
             f: &record.f,
@@ -60,18 +68,31 @@ impl PendingEvents {
             value: record.value.as_ref().unwrap_or(&Value::Null),
             node: extras.node.as_deref(),
             error: extras.error.as_deref(),
-        })?);
-        self.clients.push(record.client_number());
+        })?;
+        let small = client.checked_sub(FIRST_NAMED).unwrap_or(client);
+        event.process = small.try_into().ok().filter(|it| *it != NEMESIS)?;
+        self.events.push(event);
         self.lacks_times |= record.begin.is_none();
         Some(())
     }
 
     /// Makes them the history of `packer`.
     pub(super) fn put_in_order(self, parsed: &RecordSet, packer: &mut Packer) -> Option<()> {
+        // Clients with names get small numbers, unless others have those.
+        let first = match (
+            self.has_numbered_client,
+            self.has_named_client,
+            parsed.clients.is_empty(),
+        ) {
+            (_, false, true) => 0,
+            (false, _, false) => FIRST_NAMED,
+            _ => return None,
+        };
+
         let sessions = if parsed.decisions.are_whole {
-            self.order_calls(parsed, packer)?
+            self.order_calls(first, parsed, packer)?
         } else {
-            self.keep_order(parsed, packer)?
+            self.keep_order(first, parsed, packer)?
         };
         if !parsed.clients.is_empty() {
             import::number_names(&mut packer.outline, &parsed.clients, &sessions);
@@ -79,29 +100,38 @@ impl PendingEvents {
         Some(())
     }
 
-    fn keep_order(self, parsed: &RecordSet, packer: &mut Packer) -> Option<SessionMap> {
+    fn keep_order(self, first: u64, parsed: &RecordSet, packer: &mut Packer) -> Option<SessionMap> {
         if !parsed.is_indexed && !self.lacks_times && self.may_be_out_of_order() {
             return None;
         }
 
-        let mut sessions = Sessions::new(self.clients.iter().flatten().copied());
-        for (event, client) in self.events.into_iter().zip(self.clients) {
-            let process = match client {
-                Some(client) => small_process(sessions.process_of(client, event.kind), parsed)?,
-                None => Process::Nemesis,
-            };
-            packer.add(event, process)?;
-        }
+        let mut sessions = Sessions::new(
+            self.events
+                .iter()
+                .filter_map(client_of)
+                .map(|it| first + it),
+        );
+        packer.add_all(self.events, |event| match client_of(event) {
+            Some(client) => {
+                Process::Client(sessions.process_of(first + client, event.kind) - first)
+            }
+            None => Process::Nemesis,
+        })?;
         Some(sessions.finish(&mut packer.outline))
     }
 
     fn may_be_out_of_order(&self) -> bool {
         let times = self.events.iter().map(|event| RawTime::from(event.time));
-        count_joins(self.clients.iter().copied().zip(times.clone())) > 0
+        count_joins(self.events.iter().map(client_of).zip(times.clone())) > 0
             || running_back(times).is_some()
     }
 
-    fn order_calls(mut self, parsed: &RecordSet, packer: &mut Packer) -> Option<SessionMap> {
+    fn order_calls(
+        mut self,
+        first: u64,
+        parsed: &RecordSet,
+        packer: &mut Packer,
+    ) -> Option<SessionMap> {
         let coarseness = times::coarseness(&mut self.calls);
         if parsed.words.meanings.drops_duplicates != Some(false) && self.has_repeated_call(packer) {
             return None;
@@ -112,7 +142,7 @@ impl PendingEvents {
         for (place, kind) in calls::order_events(&self.calls) {
             let call = &self.calls[place as usize];
             let event = self.events_of(call)[usize::from(kind != Kind::Invoke)];
-            packer.add(event, small_process(call.process(), parsed)?)?;
+            packer.add(event, Process::Client(call.process() - first))?;
         }
         Some(sessions)
     }
@@ -136,12 +166,9 @@ impl PendingEvents {
     }
 }
 
-/// The process as [`import::number_names`] leaves it. `None` if clients have both names and numbers.
-fn small_process(process: u64, parsed: &RecordSet) -> Option<Process> {
-    let first = if parsed.clients.is_empty() {
-        0
-    } else {
-        FIRST_NAMED
-    };
-    process.checked_sub(first).map(Process::Client)
+fn client_of(event: &PackedEvent) -> Option<u64> {
+    match event.process {
+        NEMESIS => None,
+        client => Some(client.into()),
+    }
 }
