@@ -25,7 +25,7 @@ use super::stream::Stream;
 use super::times::RawTime;
 use super::{ignored, import, workload};
 use crate::packed::Packer;
-use crate::{Event, History, Kind, Process, Value, split};
+use crate::{Event, History, Kind, OpenQuestion, Process, Value, split};
 
 /// Enough to show the habits of a file, and few enough to stay in the processor's cache.
 pub(super) const BATCH_RECORDS: usize = 1024;
@@ -105,6 +105,8 @@ struct Batches {
     sample: Sample,
     /// The ignored fields and the questions that some batch has had.
     remarked: FxHashSet<String>,
+    /// The [`possible_conditions`] of all batches.
+    conditions: FxHashSet<String>,
     /// Those of the first batch.
     decisions: Option<Decisions>,
     has_keys: Option<bool>,
@@ -126,6 +128,7 @@ impl Batches {
             pending: PendingEvents::default(),
             sample: Sample::default(),
             remarked: FxHashSet::default(),
+            conditions: FxHashSet::default(),
             decisions: None,
             has_keys: None,
             has_answer: false,
@@ -166,7 +169,7 @@ impl Batches {
                 .any(|it| outcome::returned_value(it).is_some());
             self.has_written_answer = outcome::has_written_answer(&pairs.records);
         }
-        self.note_ignored_fields(&pairs)?;
+        self.note_ignored_fields(&pairs);
         self.pack_records(pairs, carried)?;
 
         // Another kind of object should not be read twice.
@@ -196,18 +199,15 @@ impl Batches {
         Some(pairs)
     }
 
-    fn note_ignored_fields(&mut self, pairs: &PairedRecords) -> Option<()> {
+    fn note_ignored_fields(&mut self, pairs: &PairedRecords) {
         let mut found = History::default();
         ignored::add_questions(pairs, &self.parsed, &mut found);
-        if doubts_valid_verdict(&found) {
-            return None;
-        }
+        self.conditions.extend(possible_conditions(&found));
 
-        let topics = found.questions.iter().flat_map(|it| it.answers.first());
         let known_before = self.remarked.len();
-        self.remarked.extend(topics.cloned().chain(found.left_out));
+        self.remarked.extend(found.questions.iter().map(fields_of));
+        self.remarked.extend(found.left_out);
         self.sample.add(pairs, self.remarked.len() > known_before);
-        Some(())
     }
 
     /// Asks about the ignored fields of the whole file.
@@ -215,7 +215,9 @@ impl Batches {
         let pairs = std::mem::take(&mut self.sample).into_pairs(&self.parsed.decisions);
         let outline = &mut self.packer.outline;
         import::ask_about_fields(&pairs, &self.parsed, outline);
-        if doubts_valid_verdict(outline) {
+
+        // A single operation that has ignored its condition makes a history invalid.
+        if !self.conditions.is_subset(&possible_conditions(outline)) {
             return None;
         }
         Some(())
@@ -336,10 +338,16 @@ impl Batches {
     }
 }
 
-/// Whether a field may be a condition that some operation has ignored. That can be any one of them.
-fn doubts_valid_verdict(history: &History) -> bool {
-    history
+/// The first answer names the fields of a question, and none of their values.
+fn fields_of(question: &OpenQuestion) -> String {
+    question.answers.first().unwrap_or(&question.topic).clone()
+}
+
+/// The fields that may turn a valid verdict into another.
+fn possible_conditions(history: &History) -> FxHashSet<String> {
+    let questions = history
         .questions
         .iter()
-        .any(|it| it.if_valid != Some(false))
+        .filter(|it| it.if_valid != Some(false));
+    questions.map(fields_of).collect()
 }

@@ -192,7 +192,7 @@ fn a_field_that_differs_only_between_batches_is_asked_about() {
 
     let whole = formats::read(text.as_bytes(), Path::new("history"), Format::Csv).unwrap();
     assert!(!whole.questions.is_empty());
-    assert_eq!(packs(&text, Format::Csv), !doubts_valid_verdict(&whole));
+    assert!(packs(&text, Format::Csv));
 }
 
 proptest! {
