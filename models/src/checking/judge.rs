@@ -110,9 +110,8 @@ impl AnyModel {
         let Some(cache) = &self.cache else {
             return judge();
         };
-        let nodes = [a, b].map(|node| state.node(node).number());
-        let key = (index as u8, a, b, nodes[0], nodes[1]);
-        cache.pairs.get(key, judge)
+        let [one, other] = [a, b].map(|node| (node, state.node(node).number()));
+        cache.pairs.get((one, other), index as u32, judge)
     }
 
     pub(crate) fn may_break(&self, property: &'static str) -> bool {

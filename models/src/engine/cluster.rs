@@ -23,10 +23,17 @@ use crate::steps::action::{Action, ModelStep, ReplayStep};
 use crate::steps::enabled::LocalActions;
 use crate::steps::model::AnyModel;
 
+/// The store of actions is emptied at this length, which allows four for each slot of their cache.
+/// Twice as many made Raft's largest search no faster.
+const STORED_ACTIONS_MAX: usize = 1 << 17;
+
 pub(crate) struct ThreadCache {
     effects: DirectCache<HashedDelta>,
     verdicts: DirectCache<StateVerdict>,
     actions: DirectCache<LocalActions>,
+    /// The lists that `actions` refers to. An allocation for each would leave holes between the
+    /// interned values, and those slow down the allocator for the rest of the process.
+    stored_actions: Vec<Action>,
     counts: LocalCounts,
 }
 
@@ -47,8 +54,9 @@ impl Default for ThreadCache {
     fn default() -> Self {
         ThreadCache {
             effects: DirectCache::new(1 << 17),
-            verdicts: DirectCache::new(1 << 15),
+            verdicts: DirectCache::new(1 << 17),
             actions: DirectCache::new(1 << 15),
+            stored_actions: Vec::new(),
             counts: LocalCounts::default(),
         }
     }
@@ -123,7 +131,13 @@ impl SearchModel for AnyModel {
         traffic: NetworkDelta,
     ) -> AnyCluster {
         let hashed = self.cached_delta(&mut cache.effects, state, hash.core, action);
-        state.apply(action, &hashed.effect, traffic)
+        let next = state.apply(action, &hashed.effect, traffic);
+
+        // A depth-first search will soon judge and expand the successor.
+        let core = hash.core.wrapping_add(hashed.difference.core);
+        cache.verdicts.prefetch(core);
+        cache.actions.prefetch(actions_key(&next, core));
+        next
     }
 
     fn flush_counts(&self, cache: &mut ThreadCache) {
@@ -182,9 +196,15 @@ impl AnyModel {
         if !self.can_cache_actions(state) {
             return self.list_enabled(state, actions);
         }
-        let hash = content_hash(core, &state.budget);
+        if cache.stored_actions.len() > STORED_ACTIONS_MAX {
+            cache.actions.clear();
+            cache.stored_actions.clear();
+        }
+
+        let hash = actions_key(state, core);
         cache.actions.prefetch(hash);
-        self.enabled_cached(state, actions, |flags, compute| {
+        let store = &mut cache.stored_actions;
+        self.enabled_cached(state, actions, store, |flags, compute| {
             // The flags do not change the slot.
             let [one, other] = flags.map(u64::from);
             cache.actions.get(hash ^ one << 63 ^ other << 62, compute)
@@ -281,4 +301,9 @@ impl AnyModel {
         let key = u64::from(reaction) << 32 | u64::from(u32::from_le_bytes(rest));
         Some(mix_position(key, core))
     }
+}
+
+/// Hashes the parts of a state that determine its [`LocalActions`].
+fn actions_key(state: &AnyCluster, core: u64) -> u64 {
+    content_hash(core, &state.budget)
 }

@@ -21,7 +21,7 @@ pub(crate) struct StateHash {
 }
 
 pub(super) struct HashDelta {
-    core: u64,
+    pub(super) core: u64,
     /// The sent messages, if the network changes in no other way.
     sent: u64,
 }

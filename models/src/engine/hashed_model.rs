@@ -6,7 +6,7 @@
 //!
 //! - A state carries its fingerprint, which follows from that of its predecessor
 //!   ([`super::fingerprint`]). stateright hashes one word.
-//! - A thread does not build a successor that it has handed over a moment ago.
+//! - A thread does not build a successor that it has handed over recently.
 //! - Each thread counts for itself, and adds its counts to the search's from time to time.
 //!
 //! A breadth-first search gets the model without this wrapper, and tests compare the two.
@@ -26,7 +26,11 @@ use crate::checking::search::{RunningSearch, SearchModel, StateCounts};
 
 /// A thread adds its counts to those of the search after this many states. That is often enough for
 /// a progress line, and too seldom to show in a profile.
-const FLUSH_INTERVAL: u32 = 256;
+const FLUSH_INTERVAL: usize = 256;
+
+/// The most fingerprints that a thread remembers, in 8 MiB. Unlike stateright's table, this one can
+/// be prefetched. With a sixteenth of it, Raft's largest search took a seventh longer.
+const HANDED_OVER_MAX: usize = 1 << 20;
 
 /// stateright hashes the name of a property for every state, so it is short.
 const PROPERTY: &str = "valid";
@@ -47,7 +51,18 @@ struct ThreadState<M: SearchModel> {
     actions: Vec<M::Action>,
     changes: Vec<(StateHash, M::Change)>,
     handed_over: RecentHashes,
-    unflushed: u32,
+    visited: usize,
+}
+
+impl<M: SearchModel> ThreadState<M> {
+    /// Lets `handed_over` grow with the search, so that a small search needs little memory. The
+    /// old fingerprints are forgotten, which is safe because stateright still has them.
+    fn grow_handed_over(&mut self) {
+        let slots = self.handed_over.slot_count();
+        if slots < self.visited && slots < HANDED_OVER_MAX {
+            self.handed_over = RecentHashes::with_slots(HANDED_OVER_MAX.min(4 * slots));
+        }
+    }
 }
 
 /// A state with its fingerprint.
@@ -62,8 +77,6 @@ pub(crate) struct Transition<M: SearchModel> {
     action: M::Action,
     change: M::Change,
     hash: StateHash,
-    /// Whether stateright already has the successor.
-    is_known: bool,
 }
 
 struct DepthFirstSearch<C>(C);
@@ -86,7 +99,7 @@ impl<M: SearchModel> HashedModel<M> {
                 actions: Vec::new(),
                 changes: Vec::new(),
                 handed_over: RecentHashes::new(),
-                unflushed: 0,
+                visited: 0,
             })
         });
         own.lock()
@@ -102,10 +115,10 @@ impl<M: SearchModel> HashedModel<M> {
         let verdict = self.model.judge(&mut own.cache, &hashed.state, hashed.hash);
         self.model.count(&mut own.cache, verdict);
 
-        own.unflushed += 1;
-        if own.unflushed == FLUSH_INTERVAL {
-            own.unflushed = 0;
+        own.visited += 1;
+        if own.visited.is_multiple_of(FLUSH_INTERVAL) {
             self.model.flush_counts(&mut own.cache);
+            own.grow_handed_over();
         }
         verdict.is_valid
     }
@@ -113,7 +126,8 @@ impl<M: SearchModel> HashedModel<M> {
 
 impl<M: SearchModel> Model for HashedModel<M> {
     type State = StateWithHash<M::State>;
-    type Action = Transition<M>;
+    /// `None` if stateright already has the successor.
+    type Action = Option<Transition<M>>;
 
     fn init_states(&self) -> Vec<Self::State> {
         let with_hash = |state| StateWithHash {
@@ -124,7 +138,7 @@ impl<M: SearchModel> Model for HashedModel<M> {
         states.into_iter().map(with_hash).collect()
     }
 
-    fn actions(&self, from: &Self::State, transitions: &mut Vec<Transition<M>>) {
+    fn actions(&self, from: &Self::State, transitions: &mut Vec<Self::Action>) {
         let ThreadState {
             cache,
             actions,
@@ -135,32 +149,33 @@ impl<M: SearchModel> Model for HashedModel<M> {
         let StateWithHash { state, hash } = from;
 
         self.model.list_actions(cache, state, *hash, actions);
-        let keep = |next, change| changes.push((next, change));
+        let keep = |next: StateHash, change| {
+            handed_over.prefetch(next.all);
+            changes.push((next, change));
+        };
         self.model.changes(cache, state, *hash, actions, keep);
 
         // A path is a list of positions among the actions, so known successors keep theirs.
         let is_searching = !self.is_over.load(Ordering::Relaxed);
         for (action, (hash, change)) in actions.drain(..).zip(changes.drain(..)) {
-            transitions.push(Transition {
+            if is_searching && handed_over.test_and_set(hash.all) {
+                transitions.push(None);
+                continue;
+            }
+            transitions.push(Some(Transition {
                 action,
                 change,
                 hash,
-                is_known: is_searching && handed_over.test_and_set(hash.all),
-            });
+            }));
         }
     }
 
-    fn next_state(&self, from: &Self::State, transition: Transition<M>) -> Option<Self::State> {
-        if transition.is_known {
-            return None;
-        }
-
+    fn next_state(&self, from: &Self::State, transition: Self::Action) -> Option<Self::State> {
         let Transition {
             action,
             change,
             hash,
-            ..
-        } = transition;
+        } = transition?;
         let cache = &mut self.thread_state().cache;
         let state = self
             .model
@@ -202,7 +217,7 @@ impl<M: SearchModel, C: Checker<HashedModel<M>>> RunningSearch<M> for DepthFirst
             .into_vec()
             .into_iter()
             .filter_map(|(from, transition)| {
-                Some(M::replay_step(&from.state, &transition?.action))
+                Some(M::replay_step(&from.state, &transition.flatten()?.action))
             });
         Some(steps.collect())
     }

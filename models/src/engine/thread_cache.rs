@@ -31,7 +31,10 @@ impl<V> DirectCache<V> {
     }
 
     pub(super) fn prefetch(&self, hash: u64) {
-        prefetch(&self.slots[self.slot(hash)]);
+        // A slot may reach into a second cache line.
+        let slot = std::ptr::from_ref(&self.slots[self.slot(hash)]);
+        prefetch(slot);
+        prefetch(slot.wrapping_add(1).wrapping_byte_sub(1));
     }
 
     pub(crate) fn get(&mut self, hash: u64, compute: impl FnOnce() -> V) -> &V {
@@ -54,6 +57,10 @@ impl<V> DirectCache<V> {
         self.slots[slot] = None;
     }
 
+    pub(super) fn clear(&mut self) {
+        self.slots.fill_with(|| None);
+    }
+
     fn slot(&self, hash: u64) -> usize {
         hash as usize & (self.slots.len() - 1)
     }
@@ -65,19 +72,47 @@ pub(super) struct RecentHashes(Box<[u64]>);
 
 impl RecentHashes {
     pub(super) fn new() -> Self {
+        Self::with_slots(1 << 13)
+    }
+
+    /// `count` must be a power of two, and at least 2.
+    pub(super) fn with_slots(count: usize) -> Self {
         // No slot begins with a fingerprint that belongs there.
-        RecentHashes((1..=1 << 13).collect())
+        let mut slots = alloc_table(count, || 0);
+        slots[0] = 1;
+        RecentHashes(slots)
+    }
+
+    pub(super) fn slot_count(&self) -> usize {
+        self.0.len()
+    }
+
+    pub(super) fn prefetch(&self, hash: u64) {
+        prefetch(&self.0[self.slot(hash)]);
     }
 
     pub(super) fn test_and_set(&mut self, hash: u64) -> bool {
-        let slot = hash as usize & (self.0.len() - 1);
+        let slot = self.slot(hash);
         std::mem::replace(&mut self.0[slot], hash) == hash
+    }
+
+    fn slot(&self, hash: u64) -> usize {
+        hash as usize & (self.0.len() - 1)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_new_table_knows_no_fingerprint() {
+        for hash in 0..8 {
+            let mut recent = RecentHashes::with_slots(4);
+            assert!(!recent.test_and_set(hash));
+            assert!(recent.test_and_set(hash));
+        }
+    }
 
     #[test]
     fn the_latest_stays_and_is_never_taken_for_another() {

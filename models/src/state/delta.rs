@@ -10,6 +10,8 @@
 //!   network, action -> NetworkDelta -+
 //! ```
 
+use smallvec::SmallVec;
+
 use crate::definition::system::Violation;
 use crate::erased::dyn_system::AnyOutput;
 use crate::erased::opaque::AnyValue;
@@ -27,8 +29,12 @@ pub(crate) struct CoreDelta {
     pub(crate) halted: u32,
     pub(crate) broken: Option<Shared<Violation>>,
     /// The messages that enter the network, if not everything that the node sent.
-    pub(crate) sent: Option<Box<[Shared<AnyEnvelope>]>>,
+    pub(crate) sent: Option<SentMessages>,
 }
+
+/// Two messages, a broadcast among three nodes, need no allocation. Thousands of cached ones
+/// would leave holes between the interned values, which slow down the allocator.
+pub(crate) type SentMessages = SmallVec<[Shared<AnyEnvelope>; 2]>;
 
 #[derive(Clone)]
 pub(crate) enum NetworkDelta {
@@ -73,7 +79,11 @@ impl NetworkDelta {
     }
 
     /// Removes every copy of the messages for which `dead` is true.
-    pub(crate) fn remove_if(&mut self, before: &Network, dead: impl Fn(&AnyEnvelope) -> bool) {
+    pub(crate) fn remove_if(
+        &mut self,
+        before: &Network,
+        dead: impl Fn(&Shared<AnyEnvelope>) -> bool,
+    ) {
         match self {
             NetworkDelta::Removed(gone) => {
                 for (slot, envelope) in before.bag().iter().enumerate() {

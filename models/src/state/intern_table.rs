@@ -17,7 +17,7 @@ use crate::state::shared::{Shared, SharedEntry, content_hash};
 /// Enough that two threads rarely need the same one.
 const SHARDS: usize = 64;
 
-/// A larger front is emptied: its entries are in the shards or quickly computed again.
+/// A larger front is emptied: its entries are in the shards.
 const FRONT_MAX: usize = 1 << 20;
 
 pub(crate) struct InternTable<T: 'static> {
@@ -76,14 +76,6 @@ impl<K: Hash + Eq + Clone + Send, V: Clone + Send> MemoTable<K, V> {
             fronts: ThreadLocal::new(),
             front_max: if alone { usize::MAX } else { FRONT_MAX },
             shards: if alone { Vec::new() } else { new_shards() },
-        }
-    }
-
-    /// A cache without shards, for results that are computed as fast as they are fetched.
-    pub(crate) fn unshared() -> Self {
-        MemoTable {
-            front_max: FRONT_MAX,
-            ..MemoTable::new(1)
         }
     }
 
@@ -184,7 +176,7 @@ mod tests {
     fn what_is_known_is_not_computed_again() {
         assert_eq!(computed_by_two_threads(&MemoTable::new(2)), 2);
         // 3 and 4, and 3 once more by the other thread.
-        assert_eq!(computed_by_two_threads(&MemoTable::unshared()), 3);
+        assert_eq!(computed_by_two_threads(&MemoTable::new(1)), 3);
     }
 
     /// How often squares are computed, of which one thread asks for two and

@@ -5,6 +5,7 @@
 //! the ghost and the reaction, and its effect on the clients' history only on the history and the
 //! answers. Each is computed once. Keys are the numbers of interned components and thus exact. They
 //! are kept small: there are tens of thousands, stored twice, while a state takes a dozen bytes.
+//! A [`FactCache`] keeps only recent results, by a hash of such numbers.
 //!
 //! A reported path is replayed without this cache.
 
@@ -21,6 +22,7 @@ use crate::definition::system::Violation;
 use crate::engine::DirectCache;
 use crate::erased::dyn_system::{AnyInput, AnyOutput};
 use crate::erased::opaque::AnyValue;
+use crate::state::fact_cache::FactCache;
 use crate::state::intern_table::{InternTable, MemoTable};
 use crate::state::labels::{AnyEnvelope, AnyHistory, AnyNode};
 use crate::state::shared::{Shared, SharedEntry};
@@ -97,9 +99,14 @@ pub(crate) struct StepCache {
     next_reaction: AtomicU32,
     reactions: MemoTable<ReactionKey, &'static SharedEntry<AnyReaction>>,
     recent: ThreadLocal<RefCell<DirectCache<&'static SharedEntry<AnyReaction>>>>,
+    /// For a node, the messages that are dead.
+    pub(crate) dead_messages: FactCache,
+    /// For a ghost, the reactions that neither change it nor break a property.
+    pub(crate) idle_ghosts: FactCache,
     pub(crate) ghost_steps: MemoTable<GhostKey, NextValue<AnyValue>>,
     pub(crate) history_steps: MemoTable<HistoryKey, NextValue<AnyHistory>>,
-    pub(crate) pairs: MemoTable<PairKey, bool>,
+    /// For two nodes, the properties that hold.
+    pub(crate) pairs: FactCache,
     handled: Mutex<BTreeMap<u64, (String, bool)>>,
 }
 
@@ -109,8 +116,6 @@ type GhostKey = (u32, u32, bool);
 /// A history, the requested operation, a reaction, whether its answers are lost, and whether only
 /// one property is judged.
 type HistoryKey = (u32, Option<u8>, u32, bool, bool);
-/// The index of a property, and two nodes with their numbers in the table.
-type PairKey = (u8, NodeId, NodeId, u32, u32);
 
 impl StepCache {
     pub(crate) fn new(salt: u64, threads: usize) -> Self {
@@ -123,9 +128,11 @@ impl StepCache {
             next_reaction: AtomicU32::new(1),
             reactions: MemoTable::new(threads),
             recent: ThreadLocal::new(),
+            dead_messages: FactCache::default(),
+            idle_ghosts: FactCache::default(),
             ghost_steps: MemoTable::new(threads),
             history_steps: MemoTable::new(threads),
-            pairs: MemoTable::unshared(),
+            pairs: FactCache::default(),
             handled: Mutex::default(),
         }
     }

@@ -5,6 +5,7 @@
 //! | [`clients`] | client operations and their results |
 //! | [`cluster`] | the whole state |
 //! | [`delta`] | differences between states |
+//! | [`fact_cache`] | recent results that are true or false |
 //! | [`intern_table`] | interned values, and caches |
 //! | [`labels`] | untyped facts about the parts of a cluster |
 //! | [`memo`] | the remembered components of states and results of steps |
@@ -17,6 +18,7 @@
 pub mod clients;
 pub mod cluster;
 pub(crate) mod delta;
+pub(crate) mod fact_cache;
 pub(crate) mod intern_table;
 pub(crate) mod labels;
 pub(crate) mod memo;

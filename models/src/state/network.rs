@@ -318,9 +318,9 @@ impl Network {
         };
     }
 
-    pub(crate) fn remove_if(&mut self, mut dead: impl FnMut(&AnyEnvelope) -> bool) {
+    pub(crate) fn remove_if(&mut self, dead: impl Fn(&Shared<AnyEnvelope>) -> bool) {
         if let Network::Bag(bag) = self
-            && bag.iter().any(|envelope| dead(envelope))
+            && bag.iter().any(&dead)
         {
             bag.retain(|envelope| !dead(envelope));
         }

@@ -114,7 +114,7 @@ impl ModelStep {
     }
 
     /// The node that reacts to the step, if any, and the event that it sees.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn node_input<'a>(&self, state: &'a AnyCluster) -> Option<(NodeId, AnyInput<'a>)> {
         let id = self.node()?;
         match *self {

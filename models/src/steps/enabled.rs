@@ -1,5 +1,7 @@
 //! The actions that a state enables.
 
+use std::ops::Range;
+
 use tribunal_machine::{ClockUse, NodeId};
 
 use crate::definition::bounds::Limit;
@@ -25,7 +27,8 @@ struct ActionSink<'a> {
 
 /// The actions that do not depend on the messages in flight.
 pub(crate) struct LocalActions {
-    actions: Box<[Action]>,
+    /// Their places in the thread's store of actions.
+    places: Range<usize>,
     is_stuck: bool,
 }
 
@@ -51,30 +54,33 @@ impl AnyModel {
 
     /// The same, reusing the [`LocalActions`] of a state with the same core and budgets. Requires
     /// [`AnyModel::can_cache_actions`]. `known` looks it up by two more facts: whether a message
-    /// can be delivered, and whether the network is empty.
+    /// can be delivered, and whether the network is empty. New lists are appended to `store`.
     pub(crate) fn enabled_cached<'a>(
         &self,
         state: &AnyCluster,
         actions: &mut Vec<Action>,
-        known: impl FnOnce([bool; 2], &dyn Fn() -> LocalActions) -> &'a LocalActions,
+        store: &mut Vec<Action>,
+        known: impl FnOnce([bool; 2], &mut dyn FnMut() -> LocalActions) -> &'a LocalActions,
     ) {
         let mut offers = self.deliveries(state, actions);
         let key = [offers.can_step, state.network.is_empty()];
         let (can_step, can_serve) = (offers.can_step, offers.can_serve);
-        let local = known(key, &|| {
-            let mut actions = Vec::with_capacity(16);
+        let local = known(key, &mut || {
+            let first = store.len();
             let mut offers = ActionSink {
                 can_step,
                 can_serve,
-                ..ActionSink::new(&mut actions)
+                ..ActionSink::new(store)
             };
             self.offer_local(state, &mut offers);
             LocalActions {
                 is_stuck: offers.is_stuck,
-                actions: actions.into(),
+                places: first..store.len(),
             }
         });
-        offers.actions.extend_from_slice(&local.actions);
+
+        let stored = &store[local.places.clone()];
+        offers.actions.extend_from_slice(stored);
         offers.is_stuck = local.is_stuck;
         self.offer_stuck(state, offers);
     }
@@ -381,6 +387,7 @@ impl AnyModel {
 
     /// Adds an action if the network has room for its messages. If a client could react to a lost
     /// answer, also adds that variant.
+    #[inline(always)]
     fn offer(&self, state: &AnyCluster, action: Action, offers: &mut ActionSink<'_>) {
         offers.can_step = true;
         offers.can_serve = true;

@@ -5,8 +5,8 @@ use crate::checking::panics::catch_panic;
 use crate::definition::system::Violation;
 use crate::erased::dyn_system::AnyOutput;
 use crate::state::cluster::AnyCluster;
-use crate::state::delta::{CoreDelta, NetworkDelta};
-use crate::state::labels::AnyEnvelope;
+use crate::state::delta::{CoreDelta, NetworkDelta, SentMessages};
+use crate::state::labels::{AnyEnvelope, AnyNode};
 use crate::state::memo::AnyReaction;
 use crate::state::shared::Shared;
 use crate::steps::action::{Action, ModelStep, NodeOutcome};
@@ -79,14 +79,14 @@ impl AnyModel {
         state: &AnyCluster,
         halted: u32,
         outcome: &NodeOutcome<'_>,
-    ) -> Option<Box<[Shared<AnyEnvelope>]>> {
+    ) -> Option<SentMessages> {
         let lives = |envelope: &&Shared<AnyEnvelope>| {
             let node = match envelope.to {
                 id if halted & 1 << id.0 != 0 => return false,
                 id if id == outcome.id => outcome.node,
                 id => state.node(id),
             };
-            !self.settings.reductions.dead || !self.system.is_dead(envelope, node)
+            !self.settings.reductions.dead || !self.is_dead(envelope, node)
         };
         let all = || outcome.left.iter().filter_map(AnyOutput::envelope);
         let are_all_alive = all().all(|envelope| lives(&envelope));
@@ -117,13 +117,22 @@ impl AnyModel {
         {
             // A step without a write can kill messages too, as when a candidate becomes leader.
             traffic.remove_if(&state.network, |envelope| {
-                envelope.to == outcome.id && self.system.is_dead(envelope, outcome.node)
+                envelope.to == outcome.id && self.is_dead(envelope, outcome.node)
             });
         }
         if let NetworkDelta::Replaced(network) = &mut traffic {
             network.send_all(effect.sent(action));
         }
         traffic
+    }
+
+    fn is_dead(&self, envelope: &Shared<AnyEnvelope>, receiver: &Shared<AnyNode>) -> bool {
+        let ask = || self.system.is_dead(envelope, receiver);
+        let Some(cache) = &self.cache else {
+            return ask();
+        };
+        let (node, message) = (receiver.number(), envelope.number());
+        cache.dead_messages.get(node, message, ask)
     }
 
     /// Only the first violation is reported.

@@ -38,13 +38,22 @@ impl AnyModel {
                 broken: box_violation(broken),
             }
         };
-        Some(match &self.cache {
-            Some(cache) => {
-                let key = (state.ghost.number(), reaction.number(), self.only.is_some());
-                cache.ghost_steps.get(key, compute)
-            }
-            None => compute(),
-        })
+        let Some(cache) = &self.cache else {
+            return Some(compute());
+        };
+
+        // Most reactions leave the ghost as it is, which a much smaller table can tell.
+        let (ghost, reaction) = (state.ghost.number(), reaction.number());
+        let alone = self.only.is_some();
+        let key = (ghost, reaction, alone);
+        let is_idle = cache.idle_ghosts.get((ghost, alone), reaction, || {
+            let next = cache.ghost_steps.get(key, compute);
+            next.now.same(&state.ghost) && next.broken.is_none()
+        });
+        if is_idle {
+            return None;
+        }
+        Some(cache.ghost_steps.get(key, compute))
     }
 
     fn next_history(&self, state: &AnyCluster, action: &Action) -> Option<NextValue<AnyHistory>> {

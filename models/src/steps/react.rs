@@ -16,7 +16,7 @@ pub(crate) const ATTEMPTS_MAX: u8 = 64;
 
 impl AnyModel {
     /// The action of a step, with the reaction of its node.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn action(&self, state: &AnyCluster, step: ModelStep) -> Action {
         let input = step.node_input(state);
         Action::with(step, input.map(|(id, input)| self.react(state, id, input)))
