@@ -17,6 +17,7 @@ mod tests;
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddrV4};
 use std::path::{Path, PathBuf};
+use std::time::SystemTime;
 
 use serde::{Deserialize, Serialize};
 
@@ -25,6 +26,7 @@ pub use self::names::NameTable;
 #[cfg(target_os = "linux")]
 pub(crate) use self::storage::{FILES, SHARED, SHARED_MOUNTS, has_entries};
 pub use self::storage::{NodeMount, Storage};
+use crate::notes::Note;
 use crate::stack::{ContainerService, ContainerStack};
 
 /// The folder of a node that has the files of its launcher.
@@ -92,6 +94,12 @@ pub struct RunLayout {
 struct Member<'a> {
     node: &'a RunNode,
     service: Option<&'a ContainerService>,
+}
+
+/// The time at which a job that nothing has declared as one has finished, by the data folder of its
+/// node. Only programs for 0.2.0 use it; others ask [`Note::Finished`].
+pub fn finished_at(data: &Path) -> Option<SystemTime> {
+    Note::Finished.written_at(data)
 }
 
 impl RunLayout {

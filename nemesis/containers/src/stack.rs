@@ -297,7 +297,6 @@ pub struct CachedImage {
 }
 
 /// Whether the name of a service says that it works off a queue. Only programs for 0.3.0 use it.
-#[doc(hidden)]
 pub fn is_named_as_worker(name: &str) -> bool {
     ["worker", "consumer", "sidekiq"]
         .iter()

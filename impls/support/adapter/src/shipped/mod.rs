@@ -80,7 +80,6 @@ pub const MANIFESTS: &[(&str, &str)] = &[
 ];
 
 /// The first of [`MANIFESTS`]. Their number is part of this type, so it stays.
-#[doc(hidden)]
 pub const SYSTEMS: [(&str, &str); 14] = *MANIFESTS.first_chunk().unwrap();
 
 /// The names and texts of the files next to a manifest, such as a driver in Python.
