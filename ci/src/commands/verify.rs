@@ -94,7 +94,7 @@ const NO_SUCCESS: &str = "no operation succeeded, so the system was not tested";
 /// What can be asked of `tribunal verify`.
 #[derive(Parser, Clone, Debug)]
 pub struct VerifyArgs {
-    /// Histories to check: files, run folders, Jepsen's `store` with all its runs, or `-` for standard input
+    /// Histories to check: files, run folders, Jepsen's `store` with all its tests, or `-` for standard input
     #[arg(required = true, value_name = "FILE|RUN")]
     pub files: Vec<PathBuf>,
     /// Check this specification of each key, or of all keys together; `tribunal list specs` shows

@@ -35,7 +35,7 @@ pub struct CampaignArgs {
 pub struct RunArgs {
     #[command(flatten)]
     pub common: CampaignArgs,
-    /// Run the campaign N times, each time with the next seed
+    /// Make N runs, each with the next seed
     #[arg(long, alias = "test-count", value_name = "N", default_value_t = 1, value_parser = in_range(1..=u32::MAX))]
     pub seed_count: u32,
     /// Keep the cluster running after the verdict, until Ctrl-C
@@ -171,7 +171,7 @@ pub struct ReplayArgs {
 pub struct ShrinkArgs {
     /// The folder of a run that failed
     pub run: PathBuf,
-    /// Folder for the smallest run [default: the folder that holds RUN]
+    /// Folder for the run of the smallest campaign [default: the folder that holds RUN]
     #[arg(long, short, value_name = "DIR")]
     pub out: Option<PathBuf>,
     /// Run each campaign at most N times; a failure that occurs only sometimes needs more
