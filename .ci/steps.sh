@@ -25,7 +25,7 @@ step_lints() {
     if has shellcheck; then
         shellcheck ci/tests/compose/*.sh ci/tests/compose/*/*.sh
         shellcheck --external-sources ci/{action,archive,release} ci/image/*.sh \
-            .ci/{bare,repository,run,try-release} .ci/*.sh .ci/release/* docs/make-pictures
+            .ci/{api,bare,repository,run,try-release} .ci/*.sh .ci/release/* docs/make-pictures
     else
         echo "skipped: shellcheck is not installed"
     fi
@@ -109,6 +109,11 @@ step_unprivileged() {
     # The limit holds within the outer namespace, and the inner one uses it up.
     PROPTEST_CASES=256 .ci/bare unshare --map-root-user sh -ec 'echo 1 >/proc/sys/user/max_user_namespaces
         exec unshare --map-user 1000 --map-group 1000 cargo test --no-fail-fast'
+}
+
+# The public items of the libraries, compared with the latest release.
+step_api() {
+    .ci/api
 }
 
 # The program as its packages have it, compiled for macOS and Windows, and not run.

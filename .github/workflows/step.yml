@@ -16,6 +16,8 @@ jobs:
       - uses: actions/checkout@v6
         with:
           persist-credentials: false
+          # The step `api` needs the latest release.
+          fetch-depth: 0
       - uses: mamba-org/setup-micromamba@v2
       - name: Install the Rust version of Cargo.toml
         run: |
