@@ -3,6 +3,29 @@
 //!
 //! This crate is the command line: flags in, a report out. All else is in the crates next to it, which
 //! `ARCHITECTURE.md` lists.
+//!
+//! # Start here
+//!
+//! | to | use |
+//! |---|---|
+//! | write a protocol | [`protocol::Protocol`], and [`system`] to register it |
+//! | test a consensus library | [`protocol::Library`], and [`library`] to register it |
+//! | give your program all commands | [`main_with`] |
+//! | run `check` or `simulate` in a test | [`typed`] |
+//!
+//! `tribunal protocol new NAME` writes such a program. This example checks a ready-made protocol, a
+//! replicated counter:
+//!
+//! ```
+//! use tribunal::protocol::objects::Counter;
+//! use tribunal::protocol::{Protocol, Replicated};
+//!
+//! type Mine = Replicated<Counter>;
+//!
+//! let command = format!("simulate {} --seed 1", Mine::NAME);
+//! let exit_code = tribunal::typed([tribunal::system::<Mine>()], &command);
+//! assert_eq!(exit_code, 0);
+//! ```
 
 // Windows has no node processes, so code for them is unused there.
 #![cfg_attr(windows, allow(dead_code, unused_imports))]

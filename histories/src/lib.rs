@@ -1,5 +1,29 @@
 //! Recorded histories: the requests of clients, and the answers that they got.
 //!
+//! # Start here
+//!
+//! A [`Recorder`] writes a history while your clients run. [`History::open`] reads it, and
+//! [`History::operations`] pairs each invocation with its completion. [`Input`] also reads the files
+//! of other tools.
+//!
+//! ```
+//! use tribunal_histories::{Header, History, Kind, Outcome, Recorder, Value};
+//!
+//! let folder = tempfile::tempdir()?;
+//! let path = folder.path().join("history.jsonl");
+//! let recorder = Recorder::create(&path, &Header::new("cas-register"))?;
+//!
+//! // Record the request before you send it. After a timeout, it may still take effect.
+//! let write = recorder.invoke(0, "write", None, &Value::Int(7), Some("n1"))?;
+//! recorder.complete(write, Kind::Info, &Value::Int(7), Some("timed out"), Some("n1"))?;
+//!
+//! let operations = History::open(&path)?.operations()?;
+//! assert_eq!(operations[0].outcome, Outcome::Info);
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
+//!
+//! # All modules
+//!
 //! | module | holds |
 //! |---|---|
 //! | [`event`] | the header and the events of a history |

@@ -6,6 +6,91 @@
 //!             node --- cluster --- model --- driver --- stateright
 //! ```
 //!
+//! # Start here
+//!
+//! | to | use |
+//! |---|---|
+//! | model a new protocol | `Protocol` of `tribunal-own`, which derives the model |
+//! | model a plain state machine | [`ModelSystem`] |
+//! | model states and actions without a cluster, as in TLA+ | [`clusterless::PlainModel`] |
+//! | check or simulate any of these | [`System::check`] with [`CheckOptions`] and [`Bounds`]; [`System::simulate`] |
+//! | read the result | [`Report`] |
+//!
+//! This model has a lock that all nodes can take at once:
+//!
+//! ```
+//! use std::collections::BTreeSet;
+//! use std::ops::ControlFlow;
+//!
+//! use tribunal_machine::bugs::Bug;
+//! use tribunal_search::clusterless::{PlainGoal, PlainModel, PlainProperty, erased};
+//! use tribunal_search::coverage::ActionKind;
+//! use tribunal_search::{Bounds, CheckOptions};
+//!
+//! #[derive(Clone, Debug)]
+//! struct BrokenLock {
+//!     nodes: u8,
+//! }
+//!
+//! impl PlainModel for BrokenLock {
+//!     type State = BTreeSet<u8>; // the holders
+//!     type Action = u8; // the node that acquires the lock
+//!     const NAME: &'static str = "broken-lock";
+//!     const ABOUT: &'static str = "a lock that nobody waits for";
+//!     const NODES: u8 = 2;
+//!
+//!     fn new(bounds: &Bounds, _: Option<&'static str>) -> Self {
+//!         BrokenLock { nodes: bounds.nodes }
+//!     }
+//!
+//!     fn initial(&self) -> Self::State {
+//!         BTreeSet::new()
+//!     }
+//!
+//!     fn actions(&self, holders: &Self::State, actions: &mut Vec<u8>) {
+//!         actions.extend((1..=self.nodes).filter(|node| !holders.contains(node)));
+//!     }
+//!
+//!     fn next(&self, holders: &Self::State, node: &u8) -> Self::State {
+//!         holders | &BTreeSet::from([*node])
+//!     }
+//!
+//!     fn properties() -> &'static [PlainProperty<Self>] {
+//!         &[PlainProperty {
+//!             name: "Mutual Exclusion",
+//!             about: "at most one node holds the lock",
+//!             check: |holders| match holders.len() {
+//!                 0 | 1 => Ok(()),
+//!                 _ => Err(format!("{holders:?} hold the lock")),
+//!             },
+//!         }]
+//!     }
+//!
+//!     fn describe(&self, holders: &Self::State) -> Vec<String> {
+//!         vec![format!("held by {holders:?}")]
+//!     }
+//!
+//!     fn kind(_: &u8) -> ActionKind {
+//!         ActionKind::Invoke
+//!     }
+//!
+//!     fn goals() -> &'static [PlainGoal<Self>] {
+//!         &[]
+//!     }
+//!
+//!     fn bugs() -> &'static [Bug] {
+//!         &[]
+//!     }
+//! }
+//!
+//! let options = CheckOptions::new(Bounds::of(2));
+//! let report = erased::<BrokenLock>().check(&options, &mut |_| ControlFlow::Continue(()))?;
+//! assert!(report.violated().any(|property| property.name == "Mutual Exclusion"));
+//! # Ok::<(), tribunal_search::CheckError>(())
+//! ```
+//!
+//! # All modules
+//!
 //! | folder | holds | public modules |
 //! |---|---|---|
 //! | `definition` | everything that a system tells the model checker | [`system`], [`bounds`], [`object`], [`prefix`], [`register`], [`votes`] |

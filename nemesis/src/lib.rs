@@ -1,6 +1,29 @@
 //! Injects faults into nodes and the links between them: draws a schedule, installs each fault,
 //! checks that it takes effect, heals it, and verifies the heal.
 //!
+//! # Start here
+//!
+//! [`schedule::draw`] generates a [`schedule::Schedule`] from a seed. A [`Nemesis`] carries it out on
+//! your [`Cluster`], and gives a [`FaultReport`] with the evidence for each fault.
+//!
+//! ```
+//! use std::time::Duration;
+//!
+//! use tribunal_nemesis::FaultKind;
+//! use tribunal_nemesis::schedule::{ScheduleOptions, draw};
+//!
+//! let kinds = [FaultKind::Kill, FaultKind::Partition];
+//! let nodes = 5;
+//! let options = ScheduleOptions::new(&kinds, &[], nodes, Duration::from_secs(60));
+//!
+//! let schedule = draw(7, &options)?;
+//! assert!(schedule.kinds().contains(&FaultKind::Partition));
+//! assert_eq!(schedule.to_json(), draw(7, &options)?.to_json());
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
+//!
+//! # All modules
+//!
 //! | module | holds |
 //! |---|---|
 //! | [`vocabulary`] | the names of nodes, faults and their options |

@@ -1,5 +1,7 @@
 //! Campaigns: a system as real processes, a workload, faults, a verdict.
 //!
+//! **Internal:** this crate is a layer of the program `tribunal`, and may change in any release.
+//!
 //! A run has four steps. Each is a crate in this folder, and takes the value of the one before.
 //!
 //! | step | from, to | knows |

@@ -1,6 +1,8 @@
 //! The systems that can be checked or run, with their wrong versions: the list in
 //! `tribunal-systems`, and what a program adds to it.
 //!
+//! **Internal:** this crate is a layer of the program `tribunal`, and may change in any release.
+//!
 //! | module | holds |
 //! |---|---|
 //! | [`info`] | the description of a system that a campaign works with |

@@ -1,5 +1,7 @@
 //! All HTML, and the server for the pages that need one.
 //!
+//! **Internal:** this crate is a layer of the program `tribunal`, and may change in any release.
+//!
 //! | module | holds |
 //! |---|---|
 //! | [`html`] | the frame of every page, and escaping |

@@ -1,5 +1,7 @@
 //! The results of commands as types. They are put into words last, and words are never read back.
 //!
+//! **Internal:** this crate is a layer of the program `tribunal`, and may change in any release.
+//!
 //! | module | holds |
 //! |---|---|
 //! | [`run`], [`run_screen`], [`run_text`] | the report of a run: as data, on one screen, and with all tables |

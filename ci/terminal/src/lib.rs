@@ -1,5 +1,7 @@
 //! Everything between the program and the person or script that started it.
 //!
+//! **Internal:** this crate is a layer of the program `tribunal`, and may change in any release.
+//!
 //! | module | holds |
 //! |---|---|
 //! | [`output`] | text and JSON on stdout |

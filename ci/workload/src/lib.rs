@@ -1,5 +1,7 @@
 //! Workloads: the operations of clients, and the checker for their results.
 //!
+//! **Internal:** this crate is a layer of the program `tribunal`, and may change in any release.
+//!
 //! A workload is a pure generator: it draws the next operation of a worker from that worker's own
 //! stream, and learns from completions. It knows no time, node or system, so tests need none.
 

@@ -4,6 +4,25 @@
 //! a back end that it does not suspect. As a back end, it executes requests on a store that all
 //! back ends share. A request without an answer goes to another back end with the same ticket, so
 //! that it is executed only once.
+//!
+//! # Start here
+//!
+//! [`Balancer`] is the protocol, and [`system`] has its model and its server. This example checks
+//! every state of a small cluster:
+//!
+//! ```
+//! use std::ops::ControlFlow;
+//!
+//! use tribunal_search::report::Verdict;
+//! use tribunal_search::{Bounds, CheckOptions, Limit};
+//!
+//! let model = (tribunal_balancer::system().model)();
+//! // Only n1 keeps the log, which leaves fewer states than Raft.
+//! let bounds = Bounds::of(2).with(Limit::Operations, 1).with_setting(model.settings(), "log", 0);
+//! let report = model.check(&CheckOptions::new(bounds), &mut |_| ControlFlow::Continue(()))?;
+//! assert_eq!(report.verdict, Verdict::Valid);
+//! # Ok::<(), tribunal_search::CheckError>(())
+//! ```
 
 mod bugs;
 mod exactly_once;

@@ -9,6 +9,25 @@
 //!
 //! Nothing is durable: a restarted node begins again.
 //!
+//! # Start here
+//!
+//! [`model`] has a model of each detector. Their servers are [`HEARTBEAT`], [`ACCRUAL`] and
+//! [`OBSERVER`]. This example checks every state of two nodes:
+//!
+//! ```
+//! use std::ops::ControlFlow;
+//!
+//! use tribunal_search::report::Verdict;
+//! use tribunal_search::CheckOptions;
+//!
+//! let model = tribunal_detectors::model::heartbeat();
+//! let mut bounds = model.default_bounds();
+//! bounds.nodes = 2;
+//! let report = model.check(&CheckOptions::new(bounds), &mut |_| ControlFlow::Continue(()))?;
+//! assert_eq!(report.verdict, Verdict::Valid);
+//! # Ok::<(), tribunal_search::CheckError>(())
+//! ```
+//!
 //! # Guarantees
 //!
 //! Under partial synchrony, there is a time after which a message takes no longer than `delay`, a

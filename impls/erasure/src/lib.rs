@@ -5,6 +5,24 @@
 //! Message Passing Architectures", 2014). The nodes agree to exclude a node that stays away, as a
 //! disk array does, and continue without it. When a node starts, it looks for pieces that its disk
 //! has damaged, and these are repaired.
+//!
+//! # Start here
+//!
+//! [`Erasure`] is the protocol, and [`system`] has its model and its server. This example checks
+//! every state of a small cluster:
+//!
+//! ```
+//! use std::ops::ControlFlow;
+//!
+//! use tribunal_search::report::Verdict;
+//! use tribunal_search::{Bounds, CheckOptions, Limit};
+//!
+//! let model = (tribunal_erasure::system().model)();
+//! let bounds = Bounds::of(2).with(Limit::Operations, 1);
+//! let report = model.check(&CheckOptions::new(bounds), &mut |_| ControlFlow::Continue(()))?;
+//! assert_eq!(report.verdict, Verdict::Valid);
+//! # Ok::<(), tribunal_search::CheckError>(())
+//! ```
 
 mod bugs;
 pub mod code;

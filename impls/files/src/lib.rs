@@ -4,6 +4,25 @@
 //! in an erasure-coded store ([`tribunal_erasure`]), which watches its nodes, and spreads the
 //! pieces over them by consistent hashing ([`tribunal_own::ring`]). A chunk never changes, and is written
 //! before its name: an append stores a chunk, and then adds it to the list of the file.
+//!
+//! # Start here
+//!
+//! [`Files`] is the protocol, and [`system`] has its model and its server. This example checks
+//! every state of a small cluster:
+//!
+//! ```
+//! use std::ops::ControlFlow;
+//!
+//! use tribunal_search::report::Verdict;
+//! use tribunal_search::{Bounds, CheckOptions, Limit};
+//!
+//! let model = (tribunal_files::system().model)();
+//! // Only n1 keeps the log, which leaves fewer states than Raft.
+//! let bounds = Bounds::of(2).with(Limit::Operations, 1).with_setting(model.settings(), "log", 0);
+//! let report = model.check(&CheckOptions::new(bounds), &mut |_| ControlFlow::Continue(()))?;
+//! assert_eq!(report.verdict, Verdict::Valid);
+//! # Ok::<(), tribunal_search::CheckError>(())
+//! ```
 
 mod bugs;
 pub mod namespace;

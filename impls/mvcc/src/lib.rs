@@ -6,6 +6,25 @@
 //! written since (the first committer wins). After a crash, a node continues from its snapshot
 //! (Elnikety, Zwaenepoel and Pedone, "Database Replication Using Generalized Snapshot Isolation",
 //! 2005). Its log entry names that snapshot: the last commit that the receiving node knew.
+//!
+//! # Start here
+//!
+//! [`Mvcc`] is the protocol, and [`system`] has its model and its server. This example checks
+//! every state of a small cluster:
+//!
+//! ```
+//! use std::ops::ControlFlow;
+//!
+//! use tribunal_search::report::Verdict;
+//! use tribunal_search::{Bounds, CheckOptions, Limit};
+//!
+//! let model = (tribunal_mvcc::system().model)();
+//! // Only n1 keeps the log, which leaves fewer states than Raft.
+//! let bounds = Bounds::of(2).with(Limit::Operations, 1).with_setting(model.settings(), "log", 0);
+//! let report = model.check(&CheckOptions::new(bounds), &mut |_| ControlFlow::Continue(()))?;
+//! assert_eq!(report.verdict, Verdict::Valid);
+//! # Ok::<(), tribunal_search::CheckError>(())
+//! ```
 
 mod bugs;
 mod properties;

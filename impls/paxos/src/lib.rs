@@ -17,6 +17,25 @@
 //! Raft elects only leaders that already have all decisions. Here, any node can lead, and first
 //! learns what may have been decided. So logs can have gaps, and a new leader proposes old values
 //! again in its own ballot.
+//!
+//! # Start here
+//!
+//! [`Paxos`] is the state machine of a node, and [`Config`] configures it.
+//! [`model::system`] is its model, [`SERVER`] its server, and [`BUGS`] lists its seeded bugs. This
+//! example checks every state of a small cluster:
+//!
+//! ```
+//! use std::ops::ControlFlow;
+//!
+//! use tribunal_search::report::Verdict;
+//! use tribunal_search::{Bounds, CheckOptions, Limit};
+//!
+//! let model = tribunal_paxos::model::system();
+//! let bounds = Bounds::of(2).with(Limit::Elections, 1).with(Limit::Operations, 1);
+//! let report = model.check(&CheckOptions::new(bounds), &mut |_| ControlFlow::Continue(()))?;
+//! assert_eq!(report.verdict, Verdict::Valid);
+//! # Ok::<(), tribunal_search::CheckError>(())
+//! ```
 
 mod acceptor;
 mod ballot;

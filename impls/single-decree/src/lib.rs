@@ -1,5 +1,24 @@
 //! Paxos for a single value (Lamport, "Paxos Made Simple", 2001, §2.2). Every node is an acceptor,
 //! and a proposer while its client wants a value to be chosen.
+//!
+//! # Start here
+//!
+//! [`SingleDecree`] is the state machine of a node, and [`Config`] configures it.
+//! [`model::system`] is its model, [`SERVER`] its server, and [`BUGS`] lists its seeded bugs. This
+//! example checks every state of a small cluster:
+//!
+//! ```
+//! use std::ops::ControlFlow;
+//!
+//! use tribunal_search::report::Verdict;
+//! use tribunal_search::{Bounds, CheckOptions, Limit};
+//!
+//! let model = tribunal_single_decree::model::system();
+//! let bounds = Bounds::of(2).with(Limit::Operations, 1);
+//! let report = model.check(&CheckOptions::new(bounds), &mut |_| ControlFlow::Continue(()))?;
+//! assert_eq!(report.verdict, Verdict::Valid);
+//! # Ok::<(), tribunal_search::CheckError>(())
+//! ```
 
 pub mod model;
 mod server;

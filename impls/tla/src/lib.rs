@@ -1,5 +1,23 @@
 //! Gray and Lamport's models of transaction commit ("Consensus on Transaction Commit", 2006, §2 and
 //! §3), translated from their TLA+ modules. The published numbers of states test the search.
+//!
+//! # Start here
+//!
+//! [`tcommit()`] and [`two_phase()`] return the models. This example checks three resource managers:
+//!
+//! ```
+//! use std::ops::ControlFlow;
+//!
+//! use tribunal_search::report::Verdict;
+//! use tribunal_search::{Bounds, CheckOptions};
+//!
+//! let model = tribunal_tla::two_phase();
+//! let bounds = Bounds::of(3);
+//! let report = model.check(&CheckOptions::new(bounds), &mut |_| ControlFlow::Continue(()))?;
+//! assert_eq!(report.verdict, Verdict::Valid);
+//! assert_eq!(report.states_unique, 288);
+//! # Ok::<(), tribunal_search::CheckError>(())
+//! ```
 
 mod tcommit;
 mod two_phase;

@@ -20,6 +20,25 @@
 //!                     |____________|______________|__ abort, read only _> (none)
 //! ```
 //!
+//! # Start here
+//!
+//! [`TwoPhase`] is the state machine of a node, and [`Config`] configures it.
+//! [`model::system`] is its model, [`SERVER`] its server, and [`BUGS`] lists its seeded bugs. This
+//! example checks every state of a small cluster:
+//!
+//! ```
+//! use std::ops::ControlFlow;
+//!
+//! use tribunal_search::report::Verdict;
+//! use tribunal_search::{Bounds, CheckOptions, Limit};
+//!
+//! let model = tribunal_two_phase::model::system();
+//! let bounds = Bounds::of(2).with(Limit::Operations, 1);
+//! let report = model.check(&CheckOptions::new(bounds), &mut |_| ControlFlow::Continue(()))?;
+//! assert_eq!(report.verdict, Verdict::Valid);
+//! # Ok::<(), tribunal_search::CheckError>(())
+//! ```
+//!
 //! # Guarantees
 //!
 //! Committed transactions are strictly serializable. A transaction with the answer `Never` has no

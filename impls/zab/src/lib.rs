@@ -12,6 +12,25 @@
 //!        session to the leader broke, or it is silent; the leader's quorum is gone
 //! ```
 //!
+//! # Start here
+//!
+//! [`Zab`] is the state machine of a node, and [`Config`] configures it.
+//! [`model::system`] is its model, [`SERVER`] its server, and [`BUGS`] lists its seeded bugs. This
+//! example checks every state of a small cluster:
+//!
+//! ```
+//! use std::ops::ControlFlow;
+//!
+//! use tribunal_search::report::Verdict;
+//! use tribunal_search::{Bounds, CheckOptions, Limit};
+//!
+//! let model = tribunal_zab::model::system();
+//! let bounds = Bounds::of(2).with(Limit::Operations, 1);
+//! let report = model.check(&CheckOptions::new(bounds), &mut |_| ControlFlow::Continue(()))?;
+//! assert_eq!(report.verdict, Verdict::Valid);
+//! # Ok::<(), tribunal_search::CheckError>(())
+//! ```
+//!
 //! # Why it is safe
 //!
 //! - A node promises an epoch only once, to a single node, and then ignores lower epochs. So an

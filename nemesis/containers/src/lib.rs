@@ -6,6 +6,31 @@
 //!   Docker ── export ──> cache of images ┘    once a command     once a run    once a start
 //! ```
 //!
+//! # Start here
+//!
+//! To test a Compose file, you need no Rust: type `tribunal run compose.yaml`. In a harness of your
+//! own, [`resolve()`] turns a [`stack::StackRequest`] into a [`stack::ContainerStack`], which needs
+//! Docker. [`layout::RunLayout`] then places its containers in the folder of a run.
+//!
+//! ```
+//! use tribunal_containers::stack::{StackRequest, compose_file_in};
+//!
+//! let project = tempfile::tempdir()?;
+//! let file = project.path().join("docker-compose.yml");
+//! std::fs::write(&file, "services: { db: { image: 'postgres:${VERSION}' } }")?;
+//!
+//! // The argument of `resolve`: the file that Compose would choose, and its variables.
+//! let request = StackRequest {
+//!     files: Vec::from_iter(compose_file_in(project.path())),
+//!     variables: [("VERSION".into(), "17".into())].into(),
+//!     ..StackRequest::default()
+//! };
+//! assert_eq!(request.files, [file]);
+//! # Ok::<(), std::io::Error>(())
+//! ```
+//!
+//! # All modules
+//!
 //! | module | holds |
 //! |---|---|
 //! | [`stack`] | the services, with all that their images add |

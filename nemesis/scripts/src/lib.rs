@@ -1,6 +1,8 @@
 //! Scripts say which fault comes when, in roles and conditions. Names and times would not survive
 //! another election.
 //!
+//! **Internal:** this crate is a layer of the program `tribunal`, and may change in any release.
+//!
 //! ```text
 //!   scenarios ────────┐
 //!   timed schedules ──┼──> Script ── play ──> Stage: a cluster, its nemesis and its clients

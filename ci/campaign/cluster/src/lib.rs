@@ -1,5 +1,7 @@
-//! The second step of a campaign: a plan becomes running nodes, their network and their clients.
+//! The second step of a run: a plan becomes running nodes, their network and their clients.
 //! Nothing here knows a verdict, and systems are only seen through their adapter.
+//!
+//! **Internal:** this crate is a layer of the program `tribunal`, and may change in any release.
 //!
 //! | module | holds |
 //! |---|---|

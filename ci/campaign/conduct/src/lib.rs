@@ -1,4 +1,6 @@
-//! The third step of a campaign: conducts a run on a cluster, and returns its record.
+//! The third step of a run: conducts a run on a cluster, and returns its record.
+//!
+//! **Internal:** this crate is a layer of the program `tribunal`, and may change in any release.
 //!
 //! ```text
 //!   start ── pressure ── load ── heal ─ minority down ─ quiet ── final reads ── digests ── stop

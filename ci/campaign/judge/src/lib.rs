@@ -1,5 +1,7 @@
-//! The last step of a campaign: a plan and the record of its run become checks, notes and a verdict.
+//! The last step of a run: a plan and its record become checks, notes and a verdict.
 //! It reads the run's folder, and knows no process of the system.
+//!
+//! **Internal:** this crate is a layer of the program `tribunal`, and may change in any release.
 //!
 //! `docs/run-reference.md` has the table of checkers, with what makes each invalid or unknown.
 

@@ -1,4 +1,6 @@
-//! The first step of a campaign: the user's options and a system become a [`Plan`]. No node runs yet.
+//! The first step of a run: the user's options and a system become a [`Plan`]. No node runs yet.
+//!
+//! **Internal:** this crate is a layer of the program `tribunal`, and may change in any release.
 //!
 //! | module | holds |
 //! |---|---|

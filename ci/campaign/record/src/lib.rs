@@ -1,5 +1,7 @@
 //! The record of a run: all that happened and is not in its history.
 //!
+//! **Internal:** this crate is a layer of the program `tribunal`, and may change in any release.
+//!
 //! The cluster and the conductor fill it, and the judge reads it. It holds plain values, and no
 //! handle of a process.
 //!

@@ -1,6 +1,38 @@
 //! The interface between the harness and the systems that it tests, and third-party systems that a
 //! `system.toml` describes.
 //!
+//! # Start here
+//!
+//! To test your own system, you need no Rust: `tribunal adapter new` writes a manifest and a driver.
+//! In a harness of your own, [`Manifest::read`] checks such a manifest, and [`ManifestSystem`] makes
+//! a [`System`] of it, with the command and the [`Client`] of each node.
+//!
+//! ```
+//! use tribunal_adapter::Manifest;
+//!
+//! let text = r#"
+//!     version = 1
+//!     name = "cache"
+//!
+//!     [node]
+//!     command = ["redis-server", "--bind", "{address}", "--dir", "{data}"]
+//!     ports = [6379]
+//!
+//!     [client]
+//!     speaks = "redis"
+//! "#;
+//! let folder = tempfile::tempdir()?;
+//! let path = folder.path().join("system.toml");
+//! std::fs::write(&path, text)?;
+//! assert_eq!(Manifest::read(&path)?.says.node.ports, [6379]);
+//!
+//! std::fs::write(&path, text.replace("{data}", "{date}"))?;
+//! assert!(Manifest::read(&path).is_err_and(|error| error.contains("date")));
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
+//!
+//! # All modules
+//!
 //! | module | holds |
 //! |---|---|
 //! | [`system`] | the traits [`System`] and [`Client`], and their types |

@@ -6,6 +6,30 @@
 //!
 //! Machines use no clocks, sockets, files, threads, randomness or unordered maps. The file
 //! `impls/clippy.toml` forbids those of the standard library, here and in every system.
+//!
+//! # Start here
+//!
+//! A new protocol is shorter with `Protocol` of `tribunal-own`. Use this crate to drive a state
+//! machine yourself: [`Machine::recover`] starts it, [`Machine::step`] takes an [`Input`], and you
+//! carry out each [`Output`]. [`machine`] lists what a host must guarantee.
+//!
+//! ```
+//! use tribunal_machine::examples::lock::{Config, GRANTOR, Lock, Message};
+//! use tribunal_machine::{Context, Gate, Input, Machine, NodeId, Output, Outputs};
+//!
+//! let config = Config { id: GRANTOR, grant: Gate::Durable };
+//! let mut outputs = Outputs::new();
+//! let mut grantor = Lock::recover(Context::untimed(&config), &None, &mut outputs);
+//!
+//! let request = Input::Message { from: NodeId(2), message: Message::Ask(0) };
+//! grantor.step(Context::untimed(&config), request, &mut outputs);
+//!
+//! // The grant may leave only when the lease is on disk.
+//! assert!(matches!(
+//!     outputs.as_slice(),
+//!     [Output::Persist(_), Output::Send { to: NodeId(2), gate: Gate::Durable, .. }]
+//! ));
+//! ```
 
 pub mod activity;
 pub mod bugs;

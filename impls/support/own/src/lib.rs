@@ -1,6 +1,50 @@
 //! Write your own protocol once, then check, simulate and run it.
 //!
-//! | module | holds |
+//! # Start here
+//!
+//! Implement [`Protocol`], and act through its [`Host`]. The crate `tribunal` exports this one as
+//! `tribunal::protocol`, and adds the command line. Here, the model checker refutes a register whose
+//! nodes never talk to each other:
+//!
+//! ```
+//! use std::ops::ControlFlow;
+//!
+//! use tribunal_own::objects::{Register, RegisterCall};
+//! use tribunal_own::{Bounds, Host, Limit, NodeId, Object, Protocol, Registration, RequestId};
+//! use tribunal_search::CheckOptions;
+//!
+//! #[derive(Clone, Debug, PartialEq, Eq, Hash)]
+//! struct Unreplicated(Option<i64>);
+//!
+//! impl Protocol for Unreplicated {
+//!     const NAME: &'static str = "unreplicated";
+//!     const ABOUT: &'static str = "each node has a register of its own";
+//!     type Message = ();
+//!     type Timer = ();
+//!     type Disk = ();
+//!     type Object = Register;
+//!
+//!     fn start(_: &(), _: &mut Host<'_, Self>) -> Self {
+//!         Unreplicated(None)
+//!     }
+//!
+//!     fn on_request(&mut self, id: RequestId, call: RegisterCall, host: &mut Host<'_, Self>) {
+//!         host.answer(id, Register::perform(&mut self.0, &call));
+//!     }
+//!
+//!     fn on_message(&mut self, _: NodeId, _: (), _: &mut Host<'_, Self>) {}
+//! }
+//!
+//! let model = (Registration::new::<Unreplicated>().model)();
+//! let bounds = Bounds::of(2).with(Limit::Operations, 1).with(Limit::Reads, 1);
+//! let report = model.check(&CheckOptions::new(bounds), &mut |_| ControlFlow::Continue(()))?;
+//! assert!(report.violated().any(|property| property.name == "Linearizability"));
+//! # Ok::<(), tribunal_search::CheckError>(())
+//! ```
+//!
+//! # The items that a protocol uses
+//!
+//! | item | holds |
 //! |---|---|
 //! | [`Protocol`] | the trait that you implement |
 //! | [`Host`] | the actions of a node: send, answer, save, set a timer |

@@ -1,5 +1,28 @@
 //! Runs machines as server processes, and campaigns against any system.
 //!
+//! # Start here
+//!
+//! `Protocol` of `tribunal-own` derives a server for you. For a plain state machine, implement
+//! [`service::Service`], which translates the requests of clients, and [`systems::ServerMachine`],
+//! which configures a node. [`systems::BuiltIn`] is then its server. `runtime::run` serves one node
+//! within your own process.
+//!
+//! ```
+//! use tribunal_machine::examples::lock::{Acquire, BUGS, Lock};
+//! use tribunal_runtime::service::{Body, Service, one_field};
+//! use tribunal_runtime::systems::BuiltIn;
+//!
+//! // `SERVER.serve(options, …)` is the whole process of a node.
+//! static SERVER: BuiltIn = BuiltIn::new::<Lock>("lock", "a lock with a lease", BUGS);
+//!
+//! // Clients send bodies of JSON, as in Maelstrom. The service knows their types.
+//! assert_eq!(Lock::request("acquire", &Body::new()).ok(), Some(Acquire));
+//! assert_eq!(Lock::reply("acquire", 9).ok(), Some(one_field("until", 9)));
+//! assert!(Lock::request("steal", &Body::new()).is_err());
+//! ```
+//!
+//! # All modules
+//!
 //! | module | holds |
 //! |---|---|
 //! | [`adapter`] | the interface between a campaign and a system |
