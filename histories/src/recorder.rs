@@ -6,7 +6,7 @@
 //! lock covers the index, the clock and the write, so lines, indices and times have the same order.
 //!
 //! Each line is written at once. If the harness is killed, no recorded line is lost; a power loss
-//! can lose some, but it ends the campaign anyway. Buffering is not needed, because the kernel
+//! can lose some, but it ends the run anyway. Buffering is not needed, because the kernel
 //! accepts several hundred thousand lines per second.
 
 use std::fs::{File, OpenOptions};

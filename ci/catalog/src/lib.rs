@@ -5,9 +5,9 @@
 //!
 //! | module | holds |
 //! |---|---|
-//! | [`info`] | the description of a system that a campaign works with |
+//! | [`info`] | the description of a system that a run works with |
 //! | [`compose`] | systems that a Compose file describes |
-//! | [`conventions`], [`maelstrom`] | the ways in which a campaign treats a system differently |
+//! | [`conventions`], [`maelstrom`] | the ways in which a run treats a system differently |
 //! | [`lookup`] | names that the user typed, and suggestions for unknown ones |
 
 #![allow(missing_docs, reason = "only the program uses this crate")]

@@ -10,23 +10,31 @@
 //!
 //! To test a Compose file, you need no Rust: type `tribunal run compose.yaml`. In a harness of your
 //! own, [`resolve()`] turns a [`stack::StackRequest`] into a [`stack::ContainerStack`], which needs
-//! Docker. [`layout::RunLayout`] then places its containers in the folder of a run.
+//! Docker. [`layout::RunLayout`] then gives each container its disks, names and ports:
 //!
 //! ```
-//! use tribunal_containers::stack::{StackRequest, compose_file_in};
+//! use std::net::Ipv4Addr;
 //!
-//! let project = tempfile::tempdir()?;
-//! let file = project.path().join("docker-compose.yml");
-//! std::fs::write(&file, "services: { db: { image: 'postgres:${VERSION}' } }")?;
+//! use tribunal_containers::layout::{RunLayout, RunNode};
+//! use tribunal_containers::stack::{ContainerService, ContainerStack, PublishedPort};
 //!
-//! // The argument of `resolve`: the file that Compose would choose, and its variables.
-//! let request = StackRequest {
-//!     files: Vec::from_iter(compose_file_in(project.path())),
-//!     variables: [("VERSION".into(), "17".into())].into(),
-//!     ..StackRequest::default()
+//! // In place of `resolve`: one service, with `ports: ["8080:80"]`.
+//! let mut web = ContainerService { name: "web".into(), ..Default::default() };
+//! web.network.published.push(PublishedPort { outside: 8080..=8080, inside: 80 });
+//! let stack = ContainerStack { project: "shop".into(), services: vec![web], runtime: "runc".into() };
+//!
+//! let node = RunNode {
+//!     name: "web-1".into(),
+//!     service: "web".into(),
+//!     position: 1,
+//!     address: Ipv4Addr::new(10, 0, 0, 2),
+//!     gateway: Ipv4Addr::new(10, 0, 0, 1),
+//!     data: "run/nodes/web-1/data".into(),
+//!     is_once: false,
 //! };
-//! assert_eq!(request.files, [file]);
-//! # Ok::<(), std::io::Error>(())
+//! let layout = RunLayout::new(&stack, &[node], "run".as_ref(), false)?;
+//! assert_eq!(layout.published[&8080].to_string(), "10.0.0.2:80");
+//! # Ok::<(), String>(())
 //! ```
 //!
 //! # All modules

@@ -1,4 +1,4 @@
-//! The third step of a run: conducts a run on a cluster, and returns its record.
+//! The third step of a run: takes a cluster through its phases, and returns the record.
 //!
 //! **Internal:** this crate is a layer of the program `tribunal`, and may change in any release.
 //!

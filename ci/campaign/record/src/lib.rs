@@ -17,7 +17,7 @@
 //! | [`findings`] | the assertions in logs and from SDKs |
 //! | [`claims`] | the terms, votes and decisions that nodes have logged |
 //! | [`machine`] | the time that this machine withheld |
-//! | [`live_check`] | the one way in which a running campaign asks a checker |
+//! | [`live_check`] | the one way in which a run asks a checker |
 //! | [`testing`] | values for tests |
 
 #![allow(missing_docs, reason = "only the program uses this crate")]

@@ -1,4 +1,4 @@
-//! The interface between a campaign and a system: how to start a node, whether it is ready, which
+//! The interface between the harness and a system: how to start a node, whether it is ready, which
 //! node leads, and how to perform one operation. Built-in and third-party systems use the same one.
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,31 +1,67 @@
-//! Runs machines as server processes, and campaigns against any system.
+//! Turns a state machine into a server process, with a journal, links, timers and clients.
 //!
 //! # Start here
 //!
 //! `Protocol` of `tribunal-own` derives a server for you. For a plain state machine, implement
-//! [`service::Service`], which translates the requests of clients, and [`systems::ServerMachine`],
-//! which configures a node. [`systems::BuiltIn`] is then its server. `runtime::run` serves one node
-//! within your own process.
+//! [`service::Service`], which translates the requests of clients. [`runtime::run`] then serves a
+//! node, and a [`client::Connection`] talks to it:
 //!
 //! ```
-//! use tribunal_machine::examples::lock::{Acquire, BUGS, Lock};
-//! use tribunal_runtime::service::{Body, Service, one_field};
-//! use tribunal_runtime::systems::BuiltIn;
+//! # #[cfg(unix)]
+//! # #[tokio::main(flavor = "current_thread")]
+//! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+//! use tribunal_machine::Gate;
+//! use tribunal_machine::examples::lock::{Config, GRANTOR, Lock};
+//! use tribunal_runtime::client::Connection;
+//! use tribunal_runtime::runtime::{CHECKPOINT_BYTES, Options, ReadyNode, run};
+//! use tribunal_runtime::service::one_field;
 //!
-//! // `SERVER.serve(options, …)` is the whole process of a node.
-//! static SERVER: BuiltIn = BuiltIn::new::<Lock>("lock", "a lock with a lease", BUGS);
+//! let data = tempfile::tempdir()?;
+//! let options = Options {
+//!     node: GRANTOR,
+//!     cluster: "example".into(),
+//!     peer_listen: "127.0.0.1:0".parse()?,
+//!     client_listen: "127.0.0.1:0".parse()?,
+//!     peers: [].into(),
+//!     data: data.path().into(),
+//!     checkpoint_bytes: CHECKPOINT_BYTES,
+//!     seed: 1,
+//!     spans: Default::default(),
+//!     disk: Default::default(),
+//!     clock: Default::default(),
+//!     compaction: Default::default(),
+//!     settings: Default::default(),
+//!     crashable: false,
+//!     trace: None,
+//!     bug: None,
+//!     mutant: None,
+//! };
+//! let config = Config { id: GRANTOR, grant: Gate::Durable };
 //!
-//! // Clients send bodies of JSON, as in Maelstrom. The service knows their types.
-//! assert_eq!(Lock::request("acquire", &Body::new()).ok(), Some(Acquire));
-//! assert_eq!(Lock::reply("acquire", 9).ok(), Some(one_field("until", 9)));
-//! assert!(Lock::request("steal", &Body::new()).is_err());
+//! let (tell_address, address) = tokio::sync::oneshot::channel();
+//! let on_ready = |node: &ReadyNode| tell_address.send(node.clients).unwrap();
+//! let client = async {
+//!     let mut connection = Connection::open(address.await.unwrap()).await.unwrap();
+//!     let reply = connection.ask("n1", one_field("type", "status")).await.unwrap();
+//!     assert_eq!(reply["type"], "status_ok");
+//! };
+//!
+//! // The node stops when the client has finished.
+//! run::<Lock>(options, config, on_ready, client).await?;
+//! # Ok(())
+//! # }
+//! # #[cfg(not(unix))]
+//! # fn main() {}
 //! ```
+//!
+//! To put such nodes under faults, also implement [`systems::ServerMachine`], and describe the
+//! server with [`systems::BuiltIn`].
 //!
 //! # All modules
 //!
 //! | module | holds |
 //! |---|---|
-//! | [`adapter`] | the interface between a campaign and a system |
+//! | [`adapter`] | the interface between the harness and a system |
 //! | [`options`] | the options and exit codes of a node |
 //! | [`runtime`] | a machine as a process: transport, disk, timers, clients; not on Windows |
 //! | [`service`] | the interface between clients and the built-in servers |

@@ -1,6 +1,6 @@
-//! The built-in systems: Tribunal's own machines as servers, and their adapter for campaigns.
+//! The built-in systems: Tribunal's own machines as servers, and their adapter for runs.
 //!
-//! A campaign uses [`LocalSystem`] through the adapter's traits, exactly like a foreign system.
+//! A run uses [`LocalSystem`] through the adapter's traits, exactly like a foreign system.
 
 mod administration;
 pub mod examples;
