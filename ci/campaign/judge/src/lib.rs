@@ -28,6 +28,7 @@ mod edges;
 pub mod history;
 #[cfg(unix)]
 mod invariants;
+#[cfg(unix)]
 mod leads;
 #[cfg(unix)]
 mod limits;
@@ -51,6 +52,7 @@ mod replicas;
 pub mod streamed;
 #[cfg(unix)]
 mod summary;
+#[cfg(unix)]
 mod suspects;
 #[cfg(unix)]
 mod termination;
