@@ -497,6 +497,13 @@ mod long_sweeps {
     #[ignore = "a long sweep: run by .ci/run all"]
     fn a_new_file_without_a_sync_of_its_folder_is_lost_only_under_posix() {
         let folder = tempfile::tempdir().unwrap();
+        set_up(folder.path(), None);
+        let server = folder.path().join("mine/server.py");
+        let correct = fs::read_to_string(&server).unwrap();
+        let unsynced = correct.replace("os.fsync(os.open(data, os.O_RDONLY))", "pass");
+        assert_ne!(unsynced, correct);
+        fs::write(server, unsynced).unwrap();
+
         let (code, report) = crashes(folder.path(), None, &[]);
         assert_eq!(code, 0, "{report}");
         let (code, report) = crashes(folder.path(), None, &["--disk", "posix"]);
