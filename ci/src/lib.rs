@@ -13,7 +13,7 @@
 //! | give your program all commands | [`main_with`] |
 //! | run `check` or `simulate` in a test | [`typed`] |
 //!
-//! `tribunal protocol new NAME` writes such a program. This example checks a ready-made protocol, a
+//! `tribunal protocol new NAME` writes such a program. This example simulates a ready-made protocol, a
 //! replicated counter:
 //!
 //! ```
