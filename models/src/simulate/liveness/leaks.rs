@@ -41,6 +41,9 @@ const LAST_OPERATIONS_IF_BOUNDED: usize = 256;
 /// The same while a path is shortened: the leak is known then, and the stage runs many times.
 const LAST_OPERATIONS_AGAIN: usize = 64;
 
+/// The number of further batches within which a log that is compacted often gets short again.
+const BATCHES_TO_COMPACT: usize = 16;
+
 /// Election timeouts for acknowledgements and clean-ups to finish, or for a node to rejoin.
 const REST: u64 = 3;
 
@@ -129,11 +132,35 @@ impl LeakTrial {
             }
             if later.finished >= last {
                 let rested = self.measure(calm, later.finished, LONG_REST)?;
-                let is_leak = rested.has_grown_since(&earlier);
+                let is_leak = rested.has_grown_since(&earlier)
+                    && !self.shrinks_again(calm, &earlier, rested.finished)?;
                 return Ok(is_leak.then_some([earlier, rested]));
             }
             earlier = later;
         }
+    }
+
+    /// Whether the growth since `earlier` is gone after a few more operations. A compacted log
+    /// grows and shrinks in turn, and each round may have ended later in that cycle than the last.
+    fn shrinks_again(
+        &self,
+        calm: &mut CalmCluster<'_>,
+        earlier: &Measurement,
+        finished: usize,
+    ) -> StageResult<bool> {
+        // A restarted node has the same log, so the comparison with it has no such cycle.
+        if self.growth != Growth::Nothing {
+            return Ok(false);
+        }
+
+        for batches in 1..=BATCHES_TO_COMPACT {
+            self.serve(calm, BATCH)?;
+            let later = self.measure(calm, finished + batches * BATCH, REST)?;
+            if !later.has_grown_since(earlier) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// Lets so many operations finish. What the node refuses is sent to all others.

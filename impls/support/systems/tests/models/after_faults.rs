@@ -248,6 +248,13 @@ fn a_leak_next_to_a_growing_log_is_named_by_its_field() {
     assert!(why.contains("`finished`"), "{why}");
 }
 
+#[test]
+fn a_compacted_log_that_is_longer_at_each_measurement_is_no_leak() {
+    let report = simulated(&*named("balancer"), None, 11_473..=11_473);
+    assert_eq!(violated(&report).map(|property| property.name), None);
+    assert!(judged(&report).contains(&STATE_IS_BOUNDED));
+}
+
 mod long_sweeps {
     use super::*;
 
