@@ -58,7 +58,8 @@ settings! {
          one as in RAID 1, where each node has the whole text";
     /// The number of missed heartbeats before a node is excluded.
     pub PATIENCE = "patience", 40 in 1..=255:
-        "number of missed heartbeats after which a node is excluded";
+        "number of missed heartbeats after which a node is excluded; at least 2 after the first \
+         change of members";
     /// The number of nodes that keep pieces.
     pub KEEPERS = "keepers", 0 in 0..=255:
         "number of nodes, the first ones, that keep pieces; 0 for all";
@@ -191,7 +192,7 @@ pub struct Erasure {
 
 impl Erasure {
     fn keepers(&self, setup: &Setup) -> BTreeSet<NodeId> {
-        let patience = setup.setting(PATIENCE.name);
+        let patience = self.patience(setup);
         let out = &self.members.held().out;
         let is_in = |node: &NodeId| match setup.bug {
             Some("leaves-out-by-itself") => {
@@ -366,9 +367,17 @@ impl Erasure {
         self.on_members(before, outcomes, host);
     }
 
+    /// With a patience of 1, a node suspects all others at each of its own beats, which saves a
+    /// search a step. If that went on, a healthy node would leave and return forever, and each
+    /// change would restart all operations.
+    fn patience(&self, setup: &Setup) -> u8 {
+        let least = if self.changes == 0 { 1 } else { 2 };
+        setup.setting(PATIENCE.name).max(least)
+    }
+
     /// The node that keeps the log excludes silent nodes, and readmits nodes that have returned.
     fn update_members(&mut self, host: &mut Host<'_, Self>) {
-        let patience = host.setting(PATIENCE.name);
+        let patience = self.patience(host.setup());
         self.watch.tick(host.peers(), patience);
         let heard = std::mem::take(&mut self.back);
         let members = self.members.held();

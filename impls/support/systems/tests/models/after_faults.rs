@@ -255,6 +255,14 @@ fn a_compacted_log_that_is_longer_at_each_measurement_is_no_leak() {
     assert!(judged(&report).contains(&STATE_IS_BOUNDED));
 }
 
+#[test]
+fn an_erasure_store_with_the_least_patience_answers() {
+    let report = simulated(&*named("erasure"), None, 3_390..=3_390);
+    assert_eq!(violated(&report).map(|property| property.name), None);
+    let [answered, ..] = report.counts.operations;
+    assert_eq!(answered, 1);
+}
+
 mod long_sweeps {
     use super::*;
 
