@@ -133,7 +133,7 @@ fn a_page_that_cannot_be_written_takes_no_summary() {
     let done = tribunal(&["suite", words[0], "--out", words[1]]);
     assert_eq!(done.code, 254, "{}", done.stderr);
     assert!(done.stderr.contains("cannot write"), "{}", done.stderr);
-    let summary = "0 passed, 1 failed";
+    let summary = "1 entry: 0 passed, 1 failed";
     assert!(done.stdout.contains(summary), "{}", done.stdout);
     assert!(done.stdout.contains("0 of 0"), "{}", done.stdout);
 }

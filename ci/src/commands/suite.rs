@@ -251,10 +251,7 @@ async fn run_all(
     format: OutputFormat,
 ) -> anyhow::Result<Vec<EntryResult>> {
     let interrupt = Interrupt::listen("stopping the running entries, and starting no more", "")?;
-    match (entries.len(), left_out) {
-        (count, 0) => eprintln!("    Starting {count} entries"),
-        (count, _) => eprintln!("    Starting {count} entries, {left_out} left out"),
-    }
+    eprintln!("{}", show::start_line(entries.len(), left_out));
     let mut waiting: VecDeque<(usize, SuiteEntry)> = entries.into_iter().enumerate().collect();
     let shared = Arc::new(args.clone());
     let mut running = JoinSet::new();

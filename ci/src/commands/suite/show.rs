@@ -10,6 +10,21 @@ use super::file::SuiteEntry;
 use super::runner::{Ending, EntryResult};
 use super::{bug_table, count};
 
+pub fn start_line(count: usize, left_out: usize) -> String {
+    let entries = entry_count(count);
+    match left_out {
+        0 => format!("    Starting {entries}"),
+        _ => format!("    Starting {entries}, {left_out} left out"),
+    }
+}
+
+fn entry_count(count: usize) -> String {
+    match count {
+        1 => "1 entry".to_owned(),
+        _ => format!("{count} entries"),
+    }
+}
+
 pub fn print_result(item: &EntryResult, format: OutputFormat) {
     eprintln!("{}", result_line(item));
     if item.conclusion() == Conclusion::Valid {
@@ -89,9 +104,9 @@ pub fn summary(items: &[EntryResult], page: Option<&Path>, time: Duration) -> St
     let is_run = |item: &&EntryResult| item.verdict != Ending::NotRun;
     let not_run = items.len() - items.iter().filter(is_run).count();
     let mut text = format!(
-        "------------\n     Summary [{:>8.3}s] {} entries: {} passed, {} failed, {} unknown, {not_run} not run",
+        "------------\n     Summary [{:>8.3}s] {}: {} passed, {} failed, {} unknown, {not_run} not run",
         time.as_secs_f64(),
-        items.len(),
+        entry_count(items.len()),
         count(items, Conclusion::Valid),
         count(items, Conclusion::Invalid),
         count(items, Conclusion::Unknown) - not_run,
