@@ -8,7 +8,7 @@
 //! beyond the history. `ENGINE=name` forces one engine. Clients think as long as
 //! an operation takes, on average, unless a row says that they are always busy;
 //! a failed cas is an observation. `80 operations` are small histories as a
-//! campaign with crashes records them; what a model checker asks about at every
+//! run with crashes records them; what a model checker asks about at every
 //! state is in the bench `tester` of the models. `online for long` (a minute)
 //! runs only if it is asked for. It says in the end which bars were missed, and fails if
 //! one was.

@@ -1,4 +1,4 @@
-//! Real campaigns, short ones: real processes, sockets, disks and signals.
+//! Real runs, short ones: real processes, sockets, disks and signals.
 
 use std::fs;
 use std::io::BufReader;

@@ -1,4 +1,4 @@
-//! What whoever starts a campaign has settled before: signals and limits.
+//! What whoever starts a run has settled before: signals and limits.
 
 use std::path::Path;
 

@@ -1,4 +1,4 @@
-//! What a campaign must find beside a history that fits no order: a node that
+//! What a run must find beside a history that fits no order: a node that
 //! ends or panics unasked, and replicas that differ.
 //!
 //! None of the wrong versions does these in every run. So these tests spoil a

@@ -162,8 +162,7 @@ mod long_sweeps {
         let seed = answer["failing"]["seed"].to_string();
         assert_ne!(seed, first);
         let shown = tribunal(&words).stdout;
-        let why =
-            format!("the run of seed {seed}, which is easier to follow than that of seed {first}");
+        let why = format!("seed {seed}, which is easier to follow than seed {first}:");
         assert!(shown.contains(&why), "{shown}");
         assert!(!shown.contains(" 60. "), "{shown}");
         let of_first = tribunal(&[&words[..], &["--seeds", &first]].concat());

@@ -98,9 +98,9 @@
 //! | `state` | the state of a cluster | [`cluster`], [`node`], [`network`], [`clients`], [`shared`] |
 //! | `steps` | the steps from one state to the next | [`model`] |
 //! | `checking` | searches within limits, and the judgement of states | [`mod@check`], [`search`], [`limits`], [`judge`] |
-//! | `results` | reports, and paths to a violation | [`report`], [`coverage`], [`script`] |
+//! | `results` | reports, and counterexamples | [`report`], [`coverage`], [`script`] |
 //! | `engine` | the model as stateright gets it, and a second search loop of our own | [`engine`] |
-//! | `simulate` | long random runs of larger clusters | [`mod@simulate`] |
+//! | `simulate` | long random paths of larger clusters | [`mod@simulate`] |
 //! | `explorer` | stepping through a model by hand | [`explorer`] |
 //!
 //! [`registry`] has all systems by name, and [`clusterless`] has models without a cluster.

@@ -1,5 +1,5 @@
-//! The ways in which a campaign treats a system differently, although its manifest cannot say so.
-//! Campaigns ask these fields, and never for the name of a system.
+//! The ways in which a run treats a system differently, although its manifest cannot say so.
+//! Runs ask these fields, and never for the name of a system.
 
 use tribunal_nemesis::FaultKind;
 

@@ -1,4 +1,4 @@
-//! Everything that a campaign knows about a system before it starts.
+//! Everything that a run knows about a system before it starts.
 
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
@@ -37,7 +37,7 @@ const EDGE_FAULTS: [FaultKind; 3] = [
     FaultKind::LateAnswers,
 ];
 
-/// What a campaign knows of a system before it starts.
+/// What a run knows of a system before it starts.
 #[derive(Clone, Debug)]
 pub struct SystemInfo {
     /// For a system with a manifest, the name in it.

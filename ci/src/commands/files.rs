@@ -26,7 +26,7 @@ const CHUNK_BYTES: usize = 64 << 10;
 /// A read returns the whole file at once.
 const FILE_BYTES_MAX: u64 = 16 << 20;
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// The tree for users; campaigns use others.
+/// The tree for users; runs use others.
 const KEY: u64 = 0;
 
 /// `tribunal files`.

@@ -1,4 +1,4 @@
-//! `tribunal node SYSTEM …`: one node of a built-in system, as a process. Campaigns start it for
+//! `tribunal node SYSTEM …`: one node of a built-in system, as a process. Runs start it for
 //! each node, and users can start it by hand. It is part of the system under test, and judges
 //! nothing; see [`tribunal_runtime::runtime`].
 

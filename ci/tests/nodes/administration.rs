@@ -1,4 +1,4 @@
-//! What whoever runs a cluster asks of it: through the adapter, as a campaign
+//! What whoever runs a cluster asks of it: through the adapter, as a run
 //! does.
 
 use tokio::task::JoinSet;

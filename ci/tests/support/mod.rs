@@ -197,7 +197,7 @@ pub fn has_switch() -> bool {
     switch["able"] == true
 }
 
-/// The node processes of the campaigns that keep their runs in `out`.
+/// The node processes of the runs that have their folders in `out`.
 pub fn node_processes(out: &Path) -> Vec<u32> {
     let out = out.canonicalize().expect("the folder is there");
     let is_mine = |pid: &u32| {

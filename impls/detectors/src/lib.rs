@@ -44,7 +44,7 @@
 //! [`Pulse`], of which [`Heartbeat`] and [`Accrual`] are two kinds, is a plain value that another
 //! machine can own. Call [`Pulse::hear`] for each message from a peer, [`Pulse::beat`] when your
 //! own timer expires, and [`Pulse::suspects`] for the result. It needs a clock. A machine without
-//! one embeds a [`ActivityTracker`], whose timeout is a timer of that machine. The leaders of Raft and Zab
+//! one embeds an [`ActivityTracker`], whose timeout is a timer of that machine. The leaders of Raft and Zab
 //! do so, to step down when no quorum is heard.
 
 mod accrual;

@@ -1,4 +1,4 @@
-//! Counters of a run.
+//! Counters of a simulation.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use crate::results::coverage::ActionKind;
 use super::swarm::Fault;
 use super::world::SimCluster;
 
-/// Counters of one or several runs.
+/// Counters of one or several seeds.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
     /// The number of actions.
@@ -18,22 +18,22 @@ pub struct Counts {
     pub actions: [u64; ActionKind::ALL.len()],
     /// Faults in the order of [`Fault::ALL`]: how many struck, and how many of those had an effect.
     pub faults: [(u64, u64); Fault::ALL.len()],
-    /// Goals by name. Bounds and settings determine which goals a run can reach.
+    /// Goals by name. Bounds and settings determine which goals a seed can reach.
     pub goals: BTreeMap<&'static str, GoalCount>,
     /// Operations that completed, stayed open, and failed.
     pub operations: [u64; 3],
-    /// Runs in which a healed core had to make progress, and did.
+    /// Seeds in which a healed core had to make progress, and did.
     pub healed: u64,
     /// The longest time until that progress, in virtual microseconds.
     pub healed_slowest: u64,
 }
 
-/// A goal and the runs that reached it.
+/// A goal and the seeds that reached it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct GoalCount {
     /// A description of the goal.
     pub about: &'static str,
-    /// The number of runs that reached it.
+    /// The number of seeds that reached it.
     pub runs: u64,
 }
 
@@ -43,7 +43,7 @@ impl Counts {
         self.actions[kind as usize] += 1;
     }
 
-    /// Notes the goals of a run, and those that this cluster of it has reached.
+    /// Notes the goals of a seed, and those that this cluster of it has reached.
     pub(super) fn count_goals(&mut self, world: &SimCluster) {
         for (place, goal) in world.model.goals.iter().enumerate() {
             let count = self.goals.entry(goal.name).or_insert(GoalCount {
@@ -67,7 +67,7 @@ impl Counts {
         self.faults[fault as usize].1 += 1;
     }
 
-    /// Adds the counters of another phase of the same run.
+    /// Adds the counters of another phase of the same seed.
     pub(super) fn add_phase(&mut self, later: &Counts) {
         self.add(later);
         self.healed = self.healed.min(1);
@@ -76,7 +76,7 @@ impl Counts {
         }
     }
 
-    /// Adds the counters of another run.
+    /// Adds the counters of another seed.
     pub(super) fn add(&mut self, other: &Counts) {
         self.steps += other.steps;
         self.virtual_micros += other.virtual_micros;

@@ -1,12 +1,12 @@
 //! Simulation: a cluster in virtual time, driven by a seed.
 //!
-//! Actions come from the model, but a run draws one after the other instead of trying all. So it
+//! Actions come from the model, but a seed draws one after the other instead of trying all. So it
 //! can be much longer than the paths of a search, with more nodes, clients and faults.
 //! `step_judge.rs` says when each property is judged.
 //!
 //! | file | content |
 //! |---|---|
-//! | `swarm.rs`, `features.rs` | the conditions that a seed draws for its run |
+//! | `swarm.rs`, `features.rs` | the conditions that a seed draws |
 //! | `seed.rs` | one seed: a safety phase, then a liveness phase |
 //! | `liveness/` | what must happen once all faults have ended |
 //! | `phase.rs`, `event_queue.rs` | events and their times |
@@ -17,7 +17,7 @@
 //! | `seeds.rs` | many seeds on many threads |
 //! | `counts.rs`, `report.rs`, `last_messages.rs` | the result |
 //!
-//! With the same program, the same seed gives the same run, on any number of threads.
+//! With the same program, the same seed gives the same steps, on any number of threads.
 
 #[doc(hidden)]
 pub mod audit;
@@ -92,7 +92,7 @@ pub type OnViolation<'a> = &'a dyn Fn(u64, &Violation);
 pub struct SimWorkload {
     /// Its name.
     pub name: &'static str,
-    /// Draws operations for a seed. A run takes as many writes and reads as it needs from the front.
+    /// Draws operations for a seed, which takes as many writes and reads as it needs from the front.
     pub draw: Box<dyn Fn(u64) -> Vec<WorkloadOp> + Send + Sync>,
 }
 

@@ -1,4 +1,4 @@
-//! The progress of a campaign on stderr: an updated line on a terminal, or a new line every few
+//! The progress of a run on stderr: an updated line on a terminal, or a new line every few
 //! seconds elsewhere. A run in a series leaves no lines, because the series reports its result.
 
 use std::collections::BTreeMap;

@@ -69,7 +69,7 @@ pub struct RunFolder {
 
 impl RunFolder {
     /// Creates the folder of a new run, and links `latest` to it. Runs have numbers instead of
-    /// dates, so that campaigns that start in the same second do not collide.
+    /// dates, so that runs that start in the same second do not collide.
     pub fn create(out: &Path, plan: &Plan) -> anyhow::Result<RunFolder> {
         let seed = format!("{SEED}{}", plan.seed);
         RunFolder::create_named(out, &plan.system.info.name, &seed)
@@ -85,7 +85,7 @@ impl RunFolder {
         loop {
             let name = format!("{system}-{count:04}-{what}");
             let shown = out.join(&name);
-            // Without a lock, another campaign may take the same number.
+            // Without a lock, another run may take the same number.
             match fs::create_dir(&shown) {
                 Ok(()) => {
                     let folder = RunFolder::open(&shown).with_context(reading)?;

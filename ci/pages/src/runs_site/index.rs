@@ -49,7 +49,7 @@ pub struct RunRow {
     report: Option<&'static str>,
     #[serde(skip_serializing_if = "Option::is_none")]
     live: Option<LiveProgress>,
-    /// The last minute of a running campaign.
+    /// The last minute of a run in progress.
     #[serde(skip_serializing_if = "Option::is_none")]
     drawing: Option<String>,
 }

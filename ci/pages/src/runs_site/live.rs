@@ -1,4 +1,4 @@
-//! The progress of a running campaign, from the new part of its history.
+//! The progress of an unfinished run, from the new part of its history.
 
 use std::collections::{BTreeMap, HashMap};
 use std::fs::File;

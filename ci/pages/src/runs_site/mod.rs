@@ -3,7 +3,7 @@
 //! | file | holds |
 //! |---|---|
 //! | [`index`] | the runs in a folder, each as a row |
-//! | [`live`] | the progress of a running campaign |
+//! | [`live`] | the progress of an unfinished run |
 //! | `page.*` | the page |
 //!
 //! The site is read-only. Data from a run is never markup. The pages in a run's folder are served

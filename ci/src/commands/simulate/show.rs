@@ -110,9 +110,9 @@ pub fn to_text(report: &Report, repeat: &str, picture: bool, detail: Detail) -> 
         let FailingSeed { seed, first, .. } = failing;
         let why = match seed == first {
             true => String::new(),
-            false => format!(", which is easier to follow than that of seed {first}"),
+            false => format!(", which is easier to follow than seed {first}"),
         };
-        text += &format!("the run of seed {seed}{why}:\n");
+        text += &format!("seed {seed}{why}:\n");
         text += &table(condition_rows(failing, property));
         text += &path_text(property);
     }
@@ -122,7 +122,7 @@ pub fn to_text(report: &Report, repeat: &str, picture: bool, detail: Detail) -> 
 
 pub fn coverage_text(report: &Report) -> String {
     match report.seeds_run {
-        1 => format!("the run of seed {}", report.seeds.first),
+        1 => format!("seed {}", report.seeds.first),
         count if count < report.seeds.count() => format!("the first {} seeds", with_commas(count)),
         count => format!("all {} seeds", with_commas(count)),
     }

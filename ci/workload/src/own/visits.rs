@@ -296,7 +296,7 @@ impl Workload for Visits {
             visit = self.begin(worker, key);
         }
 
-        // The campaign is about to notice the mistake of the clients.
+        // The run is about to notice the mistake of the clients.
         let Some(visit) = visit else {
             return self.probe();
         };

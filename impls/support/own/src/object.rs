@@ -131,7 +131,7 @@ pub trait Object: 'static {
         Body::from_iter([("value".to_owned(), codec::to_json(returned))])
     }
 
-    /// The specification for the histories of campaigns, with the name and text of the system.
+    /// The specification for the histories of runs, with the name and text of the system.
     fn specification(name: &'static str, about: &'static str) -> Spec
     where
         Self: Sized,

@@ -207,7 +207,7 @@ pub trait Protocol: Clone + Eq + Hash + Debug + Send + Sync + Sized + 'static {
     }
 
     /// If all nodes go through the same states: the node's position, and a digest of its state.
-    /// Campaigns compare the digests of nodes at the same position.
+    /// Runs compare the digests of nodes at the same position.
     fn copy(&self) -> Option<(u64, u64)> {
         None
     }

@@ -1,4 +1,4 @@
-//! A protocol as a server process, and its interface for campaigns.
+//! A protocol as a server process, and its interface for runs.
 
 use serde_json::Value as Json;
 use tribunal_histories::Value;

@@ -5,7 +5,7 @@ use crate::Object;
 
 /// Decides on the first proposed number, and returns it to every client (Herlihy 1991, "Wait-free
 /// synchronization"). After that, nothing more happens: use `Keyed<Consensus>` for many decisions
-/// in a campaign.
+/// in a run.
 #[derive(Clone, Copy, Debug)]
 pub enum Consensus {}
 

@@ -11,7 +11,7 @@ use tribunal_runtime::service::Body;
 use crate::object::{EncodedCall, Object};
 use crate::protocol::Setup;
 
-/// A separate object for each key. Each one is checked on its own, and a campaign moves on to new
+/// A separate object for each key. Each one is checked on its own, and a run moves on to new
 /// keys, so histories stay short.
 #[derive(Clone, Copy, Debug)]
 pub struct Keyed<O>(PhantomData<fn() -> O>);

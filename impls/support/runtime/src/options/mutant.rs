@@ -1,4 +1,4 @@
-//! Wrong versions of the runtime, to test that campaigns notice them.
+//! Wrong versions of the runtime, to test that runs notice them.
 //!
 //! Only tests and a hidden flag of `tribunal node` select them.
 
