@@ -144,6 +144,7 @@ impl<'a> DryRun<'a> {
     }
 
     fn heal(&mut self, position: usize, filter: &FaultFilter) -> Result<(), String> {
+        let in_place = Vec::from_iter(self.held.iter().map(|(_, step)| *step));
         let mut healed = Vec::new();
         for (index, step) in self.held.extract_if(.., |(_, step)| filter.selects(step)) {
             let (_, fault) = &mut self.outline.faults[index];
@@ -152,7 +153,7 @@ impl<'a> DryRun<'a> {
         }
 
         if !filter.is_covered_by(&healed) {
-            return Err("expected the target of an earlier fault that has no --for".to_owned());
+            return Err(explain_wrong_heal(filter, &in_place));
         }
         Ok(())
     }
@@ -213,6 +214,18 @@ impl<'a> DryRun<'a> {
     }
 }
 
+fn explain_wrong_heal(filter: &FaultFilter, in_place: &[&FaultStep]) -> String {
+    if in_place.is_empty() {
+        return "expected the target of an earlier fault that has no --for".to_owned();
+    }
+
+    let heals = in_place
+        .iter()
+        .map(|step| format!("`heal {} {}`", step.kind(), step.target()));
+    let heals = Vec::from_iter(heals).join(" or ");
+    format!("`heal{filter}` does not match the earlier faults that are in place; try {heals}")
+}
+
 /// The nodes that are down, paused or cut off while a fault is in place.
 pub(crate) fn nodes_taken_by(fault: &ScheduledFault) -> Vec<Node> {
     let takes_targets =
@@ -237,6 +250,11 @@ mod tests {
             ("a = any; kill a; pause a", 2, "kill of step 2"),
             ("kill n1 --for 1s; heal n1", 1, "no --for"),
             ("kill n1; heal n1,n2", 1, "earlier fault"),
+            (
+                "boss = any; kill boss; pause n3; heal bos",
+                3,
+                "try `heal kill boss` or `heal pause n3`",
+            ),
             ("kill n4", 0, "n1 to n3"),
             ("pause n1 --cut reset", 0, "partition"),
             ("hold 1s", 0, "earlier step"),

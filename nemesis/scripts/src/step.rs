@@ -98,7 +98,7 @@ impl FromStr for Step {
             [first, ..] => Err(match did_you_mean(first, &VERBS) {
                 Some(verb) => format!("no step begins with `{first}`; did you mean `{verb}`?"),
                 None => format!(
-                    "this is no `NAME = …`, `heal`, `await`, `hold` or `sleep`; {}",
+                    "`{first}` is not `heal`, `await`, `hold`, `sleep` or `NAME = …`; {}",
                     parse_kind(first).err().unwrap_or_default()
                 ),
             }),
@@ -253,6 +253,7 @@ mod tests {
     fn a_wrong_step_gets_its_remedy_in_one_line() {
         for (text, remedy) in [
             ("kil leader", "did you mean kill"),
+            ("resume old", "`resume` is not `heal`"),
             ("wait 25 writes", "did you mean `await`"),
             ("await 25 reads", "`25 writes [at NODES]`"),
             ("await 3 requests", "`3 requests at NODE`"),
