@@ -93,7 +93,7 @@
 //!
 //! | folder | holds | public modules |
 //! |---|---|---|
-//! | `definition` | everything that a system tells the model checker | [`system`], [`bounds`], [`object`], [`prefix`], [`register`], [`votes`] |
+//! | `definition` | everything that a system tells the model checker | [`system`], [`bounds`], [`features`], [`object`], [`prefix`], [`register`], [`votes`] |
 //! | `erased` | systems without their types | |
 //! | `state` | the state of a cluster | [`cluster`], [`node`], [`network`], [`clients`], [`shared`] |
 //! | `steps` | the steps from one state to the next | [`model`] |
@@ -121,7 +121,7 @@ mod steps;
 
 // The folders only arrange the source. Users find each module at the top.
 pub use checking::{check, judge, limits, search};
-pub use definition::{bounds, card, object, prefix, register, system, votes};
+pub use definition::{bounds, card, features, object, prefix, register, system, votes};
 pub use results::{coverage, report, script};
 pub use state::{clients, cluster, network, node, shared};
 pub use steps::model;

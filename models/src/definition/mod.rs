@@ -4,6 +4,7 @@
 //! |---|---|
 //! | [`bounds`] | bounds, granularities, reductions |
 //! | [`card`] | a node as `explore` draws it |
+//! | [`features`] | the things that generated searches combine |
 //! | [`object`] | the object that clients use, which judges their history |
 //! | [`prefix`] | scripted paths to interesting starting states |
 //! | [`register`] | shared parts of systems that replicate the store |
@@ -12,6 +13,7 @@
 
 pub mod bounds;
 pub mod card;
+pub mod features;
 pub mod object;
 pub mod prefix;
 pub mod register;

@@ -41,6 +41,7 @@ use tribunal_machine::{Clock, Machine, NodeId, Outcome, View};
 
 use crate::definition::bounds::{Bounds, Limit, Profile, Setting};
 use crate::definition::card::NodeCard;
+use crate::definition::features::Feature;
 use crate::definition::object::Object;
 use crate::state::clients::Stage;
 use crate::state::cluster::Cluster;
@@ -76,6 +77,31 @@ pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
     /// within [`ModelSystem::default_bounds`].
     fn profiles() -> Vec<Profile> {
         Vec::new()
+    }
+
+    /// The smallest searches in which the system does its work. Generated searches add features to
+    /// each of them. Empty means that they are derived from [`ModelSystem::default_bounds`].
+    fn bases() -> Vec<Profile> {
+        Vec::new()
+    }
+
+    /// The settings with which real servers run, where the model's defaults differ. Generated
+    /// searches have them, unless a feature gives another value.
+    fn server_settings() -> &'static [(&'static str, u8)] {
+        &[]
+    }
+
+    /// The features that generated searches combine. Every kind of event that the system has is one
+    /// anyway; list it only to say what it needs. Empty means that each setting is one too.
+    fn features() -> Vec<Feature> {
+        Vec::new()
+    }
+
+    /// Whether a feature of the search has had an effect by this state, as a lease that is held
+    /// has. It must not depend on the messages in flight, or on the budgets.
+    fn shows(&self, feature: &str, cluster: &Cluster<Self>) -> bool {
+        let _ = (feature, cluster);
+        true
     }
 
     /// Whether bounds from the command line apply to each of [`ModelSystem::profiles`]. Otherwise
@@ -209,6 +235,13 @@ pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
         &[]
     }
 
+    /// The cases in which a property is not judged, with the reason. It completes "judged in 7 of 9
+    /// states; not …", as in "without a majority, which no protocol survives".
+    fn exemption(property: &str) -> Option<&'static str> {
+        let _ = property;
+        None
+    }
+
     /// Whether a violation of this property stays for many steps, as two logs that contradict each
     /// other do. A simulation judges it only now and then, and runs a seed that fails again to find
     /// the step. Use it for properties that go through whole logs.
@@ -267,12 +300,15 @@ pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
     }
 
     /// Whether the search from `start` should stop here although no budget is spent. For activity
-    /// without timers that can go on forever, such as rounds of an election. Reports show it as the
-    /// limit on elections.
+    /// without timers that can go on forever, such as rounds of an election. Reports call this
+    /// bound [`ModelSystem::OWN_BOUND`].
     fn is_beyond(&self, start: &Cluster<Self>, cluster: &Cluster<Self>) -> bool {
         let _ = (start, cluster);
         false
     }
+
+    /// The name of the bound that [`ModelSystem::is_beyond`] sets.
+    const OWN_BOUND: &'static str = "rounds";
 
     /// Whether every hundredth seed is long: it has about 200 operations, whatever
     /// [`ModelSystem::draws`] says, and faults leave time for them.
