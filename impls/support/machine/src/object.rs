@@ -294,7 +294,9 @@ fn digest_of_value(key: Key, value: Value) -> u64 {
 }
 
 fn digest_of_session(id: SessionId, session: &Session) -> u64 {
-    let serial = session.latest.as_ref().map_or(0, |(serial, _)| *serial + 1);
+    // Clients choose their serials, so the largest one is legal.
+    let latest = session.latest.as_ref();
+    let serial = latest.map_or(0, |(serial, _)| serial.wrapping_add(1));
     hash_words(&[2, id.0, session.used, serial])
 }
 
@@ -335,6 +337,15 @@ mod tests {
         assert_eq!(store.execute(ticket(1, 1), &cas, 2), Answer::Done);
         assert_eq!(store.execute(ticket(1, 2), &cas, 3), Answer::Mismatch);
         assert_eq!(store.execute(ticket(1, 1), &cas, 4), Answer::Superseded);
+    }
+
+    #[test]
+    fn the_largest_serial_is_executed_and_survives_a_snapshot() {
+        let mut store = Store::new(1);
+        let last = ticket(1, Serial::MAX);
+        assert_eq!(store.execute(last, &WRITE, 1), Answer::Done);
+        assert_eq!(store.execute(ticket(1, 0), &WRITE, 2), Answer::Superseded);
+        assert_eq!(Store::from_parts(1, &store.parts()), store);
     }
 
     #[test]
