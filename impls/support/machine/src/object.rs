@@ -163,17 +163,27 @@ impl Store {
 
     /// The store that consists of these parts.
     pub fn from_parts(sessions_founding: u64, parts: &[Part]) -> Self {
+        // A node is silent while it installs a snapshot. `collect` builds the map in one pass over
+        // sorted parts, without a search for each key.
+        let values = parts.iter().filter_map(|part| match part {
+            Part::Value(key, value) => Some((*key, *value)),
+            Part::Session(..) | Part::Other(_) => None,
+        });
+        let values: BTreeMap<Key, Value> = values.collect();
+        let digest = values
+            .iter()
+            .map(|(key, value)| digest_of_value(*key, *value))
+            .fold(0, u64::wrapping_add);
+
         let mut store = Store {
-            values: Arc::default(),
+            values: Arc::new(values),
             sessions: Arc::default(),
             sessions_founding,
-            digest: 0,
+            digest,
         };
         for part in parts {
-            match part {
-                Part::Value(key, value) => store.put(*key, *value),
-                Part::Session(id, it) => store.put_session(*id, it.latest.clone(), it.used),
-                Part::Other(_) => {}
+            if let Part::Session(id, session) = part {
+                store.put_session(*id, session.latest.clone(), session.used);
             }
         }
         store
