@@ -1,10 +1,16 @@
 //! The wrong versions of Raft: the rule that each breaks, its source, and how to find it. Each is a
-//! single guarded expression, which uses its variant of [`Wrong`].
+//! single guarded expression, which uses its variant of [`Wrong`], or its [`LaterBug`].
 
 use tribunal_machine::bugs::{
     ALL_KILLED, LEADER_CUT_OFF, LEADER_PAUSED, LEADER_PAUSED_LOGS_COMPACTED, MODELS, SEEDS, STAGED,
     STAGED_AND_RUN, wrong_versions,
 };
+use tribunal_machine::later_bugs::LaterBug;
+
+pub(crate) const LEARNER_AHEAD: LaterBug = LaterBug::new(0, "learner-ahead-of-voters");
+pub(crate) const REFUSAL_CONFIRMS: LaterBug = LaterBug::new(1, "refusal-confirms-read-round");
+pub(crate) const NEVER_STANDS: LaterBug = LaterBug::new(2, "restarted-leaver-never-stands");
+pub(crate) const LATER_BUGS: &[LaterBug] = &[LEARNER_AHEAD, REFUSAL_CONFIRMS, NEVER_STANDS];
 
 wrong_versions! {
     /// The catalogue, by name.
@@ -146,6 +152,12 @@ wrong_versions! {
                 --crash-after early-answer --fault-interval 900ms --fault-lasts 250ms \
                 --disk-jitter 60ms --election-timeout 200ms --concurrency 20",
         }
+        "learner-ahead-of-voters" {
+            about: "a new leader sends its first entry to a learner before it is committed; the learner then refuses a voter that has its promotion, but cannot stand itself",
+            source: "own: Tribunal's Raft up to 0.4.0",
+            property: "A Majority Goes On",
+            check_args: "--profile promoted --elections 1",
+        }
         "lease-checked-by-timer-only" {
             about: "a leader answers reads until a timer ends its role, even if its lease has expired; not shown: this implementation has no leases",
             source: "sofastack/sofa-jraft#34",
@@ -273,6 +285,12 @@ wrong_versions! {
             source: "camunda/camunda#60086",
             property: "Election Safety",
         }
+        "refusal-confirms-read-round" {
+            about: "a node refuses an append of an earlier term with its own term and the old round of reads; if the sender leads again, it takes that round as confirmed, and returns stale data",
+            source: "own: Tribunal's Raft up to 0.4.0",
+            property: "Confirmed Rounds Are True",
+            check_args: "--nodes 2 --operations 0 --reads 1 --crashes 1",
+        }
         "rejoin-empty-under-same-id" {
             about: "a voter that lost its disk returns empty under its old name, and votes; not shown: it requires the loss of a disk, which Raft does not claim to survive",
             source: "Vanlightly/raft-tlaplus; Jepsen RethinkDB 2.2.3",
@@ -294,6 +312,12 @@ wrong_versions! {
             about: "the replay of the log skips a truncation below the snapshot, so deleted entries return; not shown: the protocol code has no replay of its own",
             source: "etcd-io/etcd#22442",
             property: "Log Matching",
+        }
+        "restarted-leaver-never-stands" {
+            about: "a node with its own uncommitted removal stands only as a voter of the committed membership, which a restart sets back; its longer log then blocks all elections",
+            source: "own: Tribunal's Raft up to 0.4.0",
+            property: "Whoever Is Healed Catches Up",
+            check_args: "--nodes 2 --elections 1 --timers 1 --operations 0 --changes 3 --set spares=1",
         }
         RetryAppliedTwice = "retry-applied-twice" {
             about: "a command that a client sends again is applied again",
@@ -473,9 +497,8 @@ mod tests {
 
     #[test]
     fn the_catalogue_and_the_rules_are_of_one_mind() {
-        for bugs in [BUGS, ELECTION_BUGS] {
-            tribunal_machine::bugs::check_catalogue(bugs, Wrong::named);
-        }
+        tribunal_machine::later_bugs::check_catalogue_with(BUGS, Wrong::named, LATER_BUGS);
+        tribunal_machine::bugs::check_catalogue(ELECTION_BUGS, Wrong::named);
         assert_eq!(Wrong::named("no-such-bug"), None);
     }
 }

@@ -8,6 +8,7 @@
 
 use std::collections::BTreeSet;
 
+use super::bugs::NEVER_STANDS;
 use super::{Command, Config, Leadership, Message, Position, Raft, Role, Step, Timer, Wrong};
 use tribunal_machine::machine::{Gate, NodeId, Span};
 
@@ -46,8 +47,12 @@ impl Raft {
     /// Whether this node may become leader. A node whose removal is not committed yet may, because
     /// it can be needed to commit it (diss. §4.2.2).
     pub(super) fn may_campaign(&self, config: &Config) -> bool {
+        let mut outgoing = self.outgoing_membership();
+        if config.has_bug(NEVER_STANDS) {
+            outgoing = self.committed_membership();
+        }
         self.is_voter(config)
-            || self.committed_membership().voters.contains(&config.id)
+            || outgoing.voters.contains(&config.id)
             || config.breaks(Wrong::RemovedServerKeepsStanding)
     }
 

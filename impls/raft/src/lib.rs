@@ -62,6 +62,7 @@ use self::snapshot::{Arriving, SnapshotSend};
 pub use self::snapshot::{Chunk, ChunkAck, Head, Snapshot};
 use self::transfer::Transfer;
 use tribunal_machine::ActivityTracker;
+use tribunal_machine::later_bugs::LaterBug;
 use tribunal_machine::machine::{
     Channel, ClockUse, Context, Gate, Input, Machine, NodeId, Outcome, Outputs, RequestId, Span,
     View,
@@ -116,6 +117,10 @@ impl Config {
 
     fn breaks(&self, rule: Wrong) -> bool {
         self.bug == Some(rule)
+    }
+
+    fn has_bug(&self, bug: LaterBug) -> bool {
+        bug.is_in(self.compact_keep)
     }
 }
 
@@ -592,6 +597,7 @@ impl Raft {
                 round,
             } => {
                 if let Some(result) = self.on_append(from, term, previous, &entries, commit, step) {
+                    let round = self.round_to_confirm(term, round, step.config);
                     self.answer_append(from, round, result, step);
                 }
             }

@@ -137,6 +137,13 @@ impl Raft {
         self.memberships.up_to(self.commit).1
     }
 
+    /// The membership before the latest one, until the latest is known to be committed. This need
+    /// not be the committed one: after a restart, the commit index may be several changes behind.
+    pub(super) fn outgoing_membership(&self) -> &Membership {
+        let before_latest = self.memberships.latest().0.saturating_sub(1);
+        self.memberships.up_to(before_latest.max(self.commit)).1
+    }
+
     pub(super) fn members(&self) -> Members {
         let Membership { voters, learners } = self.committed_membership().clone();
         Members {

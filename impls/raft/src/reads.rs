@@ -8,7 +8,8 @@
 //! There is one round at a time, and reads that arrive meanwhile share the next one. The value is
 //! read at the time of the answer, so it can include entries that were committed after the request.
 
-use super::{Raft, Role, Step, Wrong};
+use super::bugs::REFUSAL_CONFIRMS;
+use super::{Config, Raft, Role, Step, Wrong};
 use tribunal_machine::machine::{Outcome, RequestId};
 use tribunal_machine::object::{Answer, Key};
 
@@ -45,6 +46,15 @@ impl Raft {
 
     pub(super) fn read_locally(&self, id: RequestId, key: Key, step: &mut Step<'_>) {
         step.answer(id, Outcome::Ok(Answer::Value(self.store.read(key))));
+    }
+
+    /// Rounds begin again in each term, and a reply has this node's term. So the reply to a request
+    /// of an earlier term confirms no round: its sender may lead the current term by now.
+    pub(super) fn round_to_confirm(&self, term: u64, round: u64, config: &Config) -> u64 {
+        if term < self.term && !config.has_bug(REFUSAL_CONFIRMS) {
+            return 0;
+        }
+        round
     }
 
     fn start_round(&mut self, step: &mut Step<'_>) {

@@ -5,6 +5,7 @@
 //! entries in flight. The next append carries all entries that have arrived since, up to a limit. A
 //! heartbeat reveals lost messages.
 
+use super::bugs::LEARNER_AHEAD;
 use super::{
     AppendResult, Command, Config, Entry, Leadership, Message, PeerProgress, Position, Raft,
     Record, Role, Step, Timer, Wrong,
@@ -62,6 +63,14 @@ impl Raft {
     /// Sends a follower the missing entries, unless some are in flight. If the leader no longer has
     /// them, it sends a snapshot (§7).
     pub(super) fn send_missing(&mut self, to: NodeId, step: &mut Step<'_>) {
+        // A voter may have an earlier leader's promotion of this learner, and need its vote. If only
+        // the learner had an entry of this term, it would refuse, but never stand itself.
+        let is_too_early =
+            self.membership().learners.contains(&to) && !self.has_committed_own_term();
+        if is_too_early && !step.config.has_bug(LEARNER_AHEAD) {
+            return;
+        }
+
         let (base, last_index) = (self.log.base().index, self.log.last_index());
         let Role::Leader(leadership) = &mut self.role else {
             return;

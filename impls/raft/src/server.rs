@@ -12,8 +12,10 @@
 //! cannot confirm it, so the reply is that the outcome is unknown. The `status` of the nodes shows
 //! all outcomes.
 
+use crate::bugs::LATER_BUGS;
 use crate::{BUGS, Change, Config, Message, Raft, Request, Wrong};
 use serde_json::Value as Json;
+use tribunal_machine::later_bugs::LaterBug;
 use tribunal_machine::object::Answer;
 use tribunal_machine::{Machine, NodeId};
 
@@ -106,12 +108,16 @@ impl ServerMachine for Raft {
     fn config(role: &NodeConfig) -> Result<Config, ConfigError> {
         let switch = |name| role.settings.switch(name);
         let mut config = Config::new(role.node, all_nodes(role));
-        config.bug = wrong_version(role, BUGS, Wrong::named)?;
         config.pre_vote = switch(PRE_VOTE)?.unwrap_or(config.pre_vote);
         config.check_quorum = switch(CHECK_QUORUM)?.unwrap_or(config.check_quorum);
         if let Some((after, keep)) = role.compaction.lengths() {
             config.compact_after = Some(after);
             config.compact_keep = keep;
+        }
+
+        match LaterBug::named(LATER_BUGS, role.bug.as_deref()) {
+            Some(bug) => config.compact_keep = bug.mark(config.compact_keep),
+            None => config.bug = wrong_version(role, BUGS, Wrong::named)?,
         }
         Ok(config)
     }

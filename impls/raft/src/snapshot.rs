@@ -16,6 +16,7 @@ use super::{
     AppendResult, Membership, Memberships, Message, PeerProgress, Position, Raft, Record, Step,
     Wrong,
 };
+use tribunal_machine::later_bugs::unmarked;
 use tribunal_machine::machine::{NodeId, Outcome, RequestId};
 use tribunal_machine::object::{Answer, Part, Store};
 use tribunal_machine::snapshot;
@@ -94,7 +95,7 @@ impl Raft {
         let committed = self.commit - self.log.base().index;
         let most = step.config.compact_after;
         if most.is_some_and(|most| committed >= most) {
-            self.compact(step.config.compact_keep, Vec::new(), step);
+            self.compact(unmarked(step.config.compact_keep), Vec::new(), step);
         }
     }
 
@@ -148,6 +149,7 @@ impl Raft {
 
         // A deposed leader learns the new term from the reply (§5.1).
         if term < self.term {
+            let round = self.round_to_confirm(term, round, step.config);
             return self.answer_chunk(from, round, receipt, step);
         }
         if term == self.term && self.leads() {

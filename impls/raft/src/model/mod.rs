@@ -13,10 +13,12 @@ mod steps;
 use std::collections::BTreeSet;
 use std::marker::PhantomData;
 
+use crate::bugs::LATER_BUGS;
 use crate::{
     Change, Command, Config, Durable, Entry, Membership, Message, Raft, Request, Timer, Wrong,
 };
 use tribunal_machine::bugs::Bug;
+use tribunal_machine::later_bugs::LaterBug;
 use tribunal_machine::machine::{NodeId, Outcome, View};
 use tribunal_machine::object::{Operation, Store};
 use tribunal_machine::quorum::majority;
@@ -37,7 +39,6 @@ use tribunal_search::system::{
 #[derive(Clone, Debug)]
 pub struct RaftModel<A: Scope> {
     bounds: Bounds,
-    bug: Option<Wrong>,
     /// The configuration of n1. Those of the others differ only in the name.
     config: Config,
     /// The store before the first entry.
@@ -55,7 +56,6 @@ pub type RaftElectionSystem = RaftModel<Elections>;
 impl From<RaftElectionSystem> for RaftSystem {
     fn from(elections: RaftElectionSystem) -> Self {
         RaftModel {
-            bug: elections.bug,
             config: elections.config,
             is_election_only: true,
             ..Self::new(&elections.bounds, None)
@@ -99,18 +99,19 @@ impl<A: Scope> RaftModel<A> {
     }
 }
 
-fn first_config(bounds: &Bounds, bug: Option<Wrong>) -> Config {
+fn first_config(bounds: &Bounds, bug: Option<&str>) -> Config {
     let set = |setting: &Setting| bounds.setting(SETTINGS, setting.name);
     let spares = set(&SPARES).min(bounds.nodes - 1);
+    let keep = set(&KEEP).into();
     Config {
         pre_vote: set(&PRE_VOTE) > 0,
         check_quorum: set(&CHECK_QUORUM) > 0,
         batch_max: set(&BATCH) as usize,
         chunk_max: set(&CHUNK) as usize,
         compact_after: Some(set(&COMPACT_AFTER).into()).filter(|after| *after > 0),
-        compact_keep: set(&KEEP).into(),
+        compact_keep: LaterBug::named(LATER_BUGS, bug).map_or(keep, |bug| bug.mark(keep)),
         sessions_founding: register::sessions_used(bounds) + u64::from(set(&SESSIONS)),
-        bug,
+        bug: bug.and_then(Wrong::named),
         ..Config::new(NodeId(1), (1..=bounds.nodes - spares).map(NodeId))
     }
 }
@@ -186,11 +187,9 @@ impl<A: Scope> ModelSystem for RaftModel<A> {
     }
 
     fn new(bounds: &Bounds, bug: Option<&'static str>) -> Self {
-        let bug = bug.and_then(Wrong::named);
         let config = first_config(bounds, bug);
         RaftModel {
             bounds: *bounds,
-            bug,
             first_store: Store::new(config.sessions_founding),
             config,
             is_election_only: false,

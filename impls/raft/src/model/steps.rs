@@ -48,7 +48,7 @@ static RULES: [StepRule; 8] = [
     (
         "Only Voters Stand",
         "a node stands for election only if it is a voter in the latest membership in its log, \
-         or in the last committed one (diss. §4.2)",
+         or in an earlier one that it does not know to be replaced for good (diss. §4.2.2)",
         only_voters_stand,
     ),
     (
@@ -115,8 +115,13 @@ fn only_voters_stand(before: &Raft, after: &Raft) -> Judgement {
     let (true, Some(own)) = (after.role() == "candidate", after.vote()) else {
         return Ok(());
     };
-    let votes = [after.membership(), after.committed_membership()].map(|it| &it.voters);
-    match before.term() == after.term() || votes.iter().any(|voters| voters.contains(&own)) {
+    let open = after
+        .log()
+        .indexed()
+        .filter(|(index, _)| *index > after.commit());
+    let open = open.filter_map(|(_, entry)| super::membership_in(entry));
+    let mut possible = open.chain([after.committed_membership()]);
+    match before.term() == after.term() || possible.any(|it| it.voters.contains(&own)) {
         true => Ok(()),
         false => Err(format!("stands in term {}, but is no voter", after.term())),
     }

@@ -36,6 +36,8 @@ pub mod bugs;
 pub mod examples;
 pub mod fingerprint;
 pub mod golden_output;
+#[doc(hidden)] // for the built-in protocols
+pub mod later_bugs;
 pub mod machine;
 pub mod object;
 pub mod quorum;

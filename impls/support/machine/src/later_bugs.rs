@@ -1,0 +1,81 @@
+//! Seeded bugs that are younger than the public types of their protocol.
+//!
+//! The released `Wrong` and `Config` of each built-in protocol are exhaustive, so a new variant or
+//! field would break users' programs. A later bug is therefore a mark in the upper half of a count
+//! that the configuration already has, `compact_keep`. No log has 2⁶³ entries, so a marked count is
+//! never a real one.
+
+use crate::bugs::{Bug, check_catalogue};
+
+/// The upper half of a marked count, without the number of its bug.
+const MARK: u64 = 0xb065_0000;
+
+/// A seeded bug without a variant of `Wrong`. Its row in the catalogue names no rule.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LaterBug {
+    name: &'static str,
+    number: u8,
+}
+
+impl LaterBug {
+    /// The bugs of one protocol need different numbers.
+    pub const fn new(number: u8, name: &'static str) -> Self {
+        LaterBug { name, number }
+    }
+
+    /// The bug with this name, if it is one of `all`.
+    pub fn named(all: &[LaterBug], name: Option<&str>) -> Option<LaterBug> {
+        all.iter().copied().find(|bug| Some(bug.name) == name)
+    }
+
+    /// The count with the mark of this bug.
+    pub fn mark(self, count: u64) -> u64 {
+        (MARK | u64::from(self.number)) << 32 | count.min(u32::MAX.into())
+    }
+
+    /// Whether the count has the mark of this bug.
+    #[inline]
+    pub fn is_in(self, count: u64) -> bool {
+        count >> 32 == MARK | u64::from(self.number)
+    }
+}
+
+/// The count without any mark.
+pub fn unmarked(count: u64) -> u64 {
+    if count >> 40 == MARK >> 8 {
+        return count & u64::from(u32::MAX);
+    }
+    count
+}
+
+/// Like [`check_catalogue`], for one that also lists these later bugs.
+pub fn check_catalogue_with<W: std::fmt::Debug>(
+    bugs: &[Bug],
+    named: fn(&str) -> Option<W>,
+    later: &[LaterBug],
+) {
+    let has_variant = |bug: &Bug| LaterBug::named(later, Some(bug.name)).is_none();
+    let earlier: Vec<Bug> = bugs.iter().copied().filter(has_variant).collect();
+    check_catalogue(&earlier, named);
+
+    assert!(bugs.is_sorted_by(|a, b| a.name < b.name));
+    assert!(later.is_sorted_by(|a, b| a.number < b.number));
+    assert_eq!(earlier.len() + later.len(), bugs.len());
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_mark_selects_one_bug_and_keeps_the_count() {
+        let [one, other] = [LaterBug::new(0, "one"), LaterBug::new(1, "other")];
+        assert!(one.is_in(one.mark(7)) && !other.is_in(one.mark(7)));
+        assert_eq!(unmarked(other.mark(7)), 7);
+
+        for count in [0, 7, 1 << 40, u64::MAX] {
+            assert!(!one.is_in(count));
+            assert_eq!(unmarked(count), count);
+        }
+    }
+}
