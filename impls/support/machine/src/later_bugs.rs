@@ -7,7 +7,7 @@
 
 use crate::bugs::{Bug, check_catalogue};
 
-/// The upper half of a marked count, without the number of its bug.
+/// The upper half of a marked count, without the bits of its bugs.
 const MARK: u64 = 0xb065_0000;
 
 /// A seeded bug without a variant of `Wrong`. Its row in the catalogue names no rule.
@@ -18,9 +18,15 @@ pub struct LaterBug {
 }
 
 impl LaterBug {
-    /// The bugs of one protocol need different numbers.
+    /// The bugs of one protocol need different numbers below 16.
     pub const fn new(number: u8, name: &'static str) -> Self {
+        assert!(number < 16);
         LaterBug { name, number }
+    }
+
+    /// The name, for `--bug`.
+    pub fn name(self) -> &'static str {
+        self.name
     }
 
     /// The bug with this name, if it is one of `all`.
@@ -28,21 +34,34 @@ impl LaterBug {
         all.iter().copied().find(|bug| Some(bug.name) == name)
     }
 
-    /// The count with the mark of this bug.
+    /// The count with the mark of this bug. Other marks stay: an earlier release had several bugs.
     pub fn mark(self, count: u64) -> u64 {
-        (MARK | u64::from(self.number)) << 32 | count.min(u32::MAX.into())
+        if is_marked(count) {
+            return count | self.bit();
+        }
+        (MARK << 32) | self.bit() | count.min(u32::MAX.into())
     }
 
     /// Whether the count has the mark of this bug.
     #[inline]
     pub fn is_in(self, count: u64) -> bool {
-        count >> 32 == MARK | u64::from(self.number)
+        is_marked(count) && count & self.bit() != 0
     }
+
+    #[inline]
+    fn bit(self) -> u64 {
+        1 << (32 + self.number)
+    }
+}
+
+#[inline]
+fn is_marked(count: u64) -> bool {
+    count >> 48 == MARK >> 16
 }
 
 /// The count without any mark.
 pub fn unmarked(count: u64) -> u64 {
-    if count >> 40 == MARK >> 8 {
+    if is_marked(count) {
         return count & u64::from(u32::MAX);
     }
     count
@@ -72,6 +91,10 @@ mod tests {
         let [one, other] = [LaterBug::new(0, "one"), LaterBug::new(1, "other")];
         assert!(one.is_in(one.mark(7)) && !other.is_in(one.mark(7)));
         assert_eq!(unmarked(other.mark(7)), 7);
+
+        let both = one.mark(other.mark(7));
+        assert!(one.is_in(both) && other.is_in(both));
+        assert_eq!(unmarked(both), 7);
 
         for count in [0, 7, 1 << 40, u64::MAX] {
             assert!(!one.is_in(count));
