@@ -165,7 +165,7 @@ impl Zab {
         for (node, learner) in leading.learners.iter() {
             // It is durable on a quorum, and need not wait for this node's disk.
             match learner {
-                Learner::Informed(_) | Learner::Promised(_) => {}
+                Learner::Informed(_) | Learner::Promised(_) | Learner::Receiving(_) => {}
                 Learner::Synchronizing(_) | Learner::Active(_) if !step.config.is_voter(*node) => {
                     for txn in new {
                         let inform = Message::Inform(txn.clone());
@@ -220,8 +220,11 @@ impl Zab {
         let Role::Leading(leading) = &self.role else {
             return;
         };
-        for learner in leading.learners.keys() {
-            step.outputs.send_gated(*learner, Message::Ping, Gate::Now);
+        for (node, learner) in leading.learners.iter() {
+            // A window ends with its own PING. Each further one would put another window in flight.
+            if !matches!(learner, Learner::Receiving(_)) {
+                step.outputs.send_gated(*node, Message::Ping, Gate::Now);
+            }
         }
         step.outputs.set_timer(Timer::Heartbeat, Span::Heartbeat);
     }
@@ -233,8 +236,15 @@ impl Zab {
             return;
         };
         let heard = leading.roll.call();
-        // Without checks of the quorum, this limit applies only until the leader is established.
-        if !step.config.check_quorum || !step.config.is_quorum_with(&heard) {
+
+        // Without checks of the quorum, this limit applies only until the leader is established,
+        // and only the followers that have asked for more of its history were noted.
+        let can_stay = if step.config.check_quorum {
+            step.config.is_quorum_with(&heard)
+        } else {
+            !heard.is_empty()
+        };
+        if !can_stay {
             return self.start_looking(step);
         }
         step.outputs.set_timer(Timer::Quorum, Span::Election);

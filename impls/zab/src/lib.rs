@@ -71,6 +71,7 @@ mod reads;
 mod server;
 mod snapshot;
 mod synchronization;
+mod transfer;
 mod zxid;
 
 use std::collections::BTreeSet;
@@ -87,6 +88,7 @@ pub use self::server::SERVER;
 pub use self::snapshot::{Chunk, Snapshot};
 use self::synchronization::IncomingSync;
 pub use self::synchronization::Synchronized;
+use self::transfer::Cursor;
 pub use self::zxid::{Epoch, Zxid};
 use tribunal_machine::ActivityTracker;
 use tribunal_machine::machine::{
@@ -110,14 +112,16 @@ pub struct Config {
     pub settles_late: bool,
     /// Whether a leader steps down if no quorum was heard for an election timeout, established or
     /// not. So a long synchronization is no reason while its followers answer, unlike with
-    /// ZooKeeper's initLimit. Without this, a leader steps down if it is not established within one
-    /// election timeout. In both cases it does if the sessions of its quorum break.
+    /// ZooKeeper's initLimit. Without this, a leader that is not established steps down after an
+    /// election timeout in which no transfer of its history advanced. In both cases it does if the
+    /// sessions of its quorum break.
     pub check_quorum: bool,
     /// The last counter of an epoch. After it, a new epoch must begin.
     pub counter_max: u32,
     /// The maximum number of transactions in a message.
     pub batch_max: usize,
-    /// The maximum number of parts of a snapshot in a message.
+    /// The maximum number of parts of a snapshot in a message. As many messages, but at most 32,
+    /// are sent before the follower must answer.
     pub chunk_max: usize,
     /// The number of committed transactions after which a node compacts its history, if ever.
     pub compact_after: Option<u64>,
@@ -331,6 +335,8 @@ enum Learner {
     Informed(FollowerInfo),
     /// It has promised the epoch. Its history ends here.
     Promised(Zxid),
+    /// It was sent the beginning of a long history, and its PONG asks for more.
+    Receiving(Cursor),
     /// It was sent the history up to here, and receives all proposals.
     Synchronizing(Zxid),
     /// It has taken over the history, receives all commits, and has acknowledged all up to here.
@@ -797,7 +803,7 @@ impl Zab {
             } => self.on_ack_epoch(from, (current, last), counts, step),
             Message::AckNewLeader { epoch } => self.on_ack_new_leader(from, epoch, step),
             Message::Ack { zxid } => self.on_ack(from, zxid, step),
-            Message::Pong => {}
+            Message::Pong => self.on_pong(from, step),
             // From the time when the sender led.
             Message::Election(_)
             | Message::NewEpoch { .. }

@@ -73,6 +73,6 @@ pub enum Message {
     Inform(Txn),
     /// I still lead.
     Ping,
-    /// I still follow.
+    /// I still follow, and have received all messages up to your PING.
     Pong,
 }

@@ -4,8 +4,8 @@
 //! a follower needs transactions that the leader has deleted, the leader sends its snapshot. A
 //! snapshot contains only committed transactions, so it undoes only uncommitted ones.
 
-use super::{Config, Message, Record, Reply, Step, Wrong, Zab, Zxid};
-use tribunal_machine::machine::{Gate, NodeId, Outcome, RequestId};
+use super::{Config, Record, Reply, Step, Wrong, Zab, Zxid};
+use tribunal_machine::machine::{Outcome, RequestId};
 use tribunal_machine::object::{Answer, Store};
 use tribunal_machine::snapshot;
 
@@ -38,9 +38,18 @@ impl Zab {
     }
 
     pub(super) fn compact_if_long(&mut self, step: &mut Step<'_>) {
+        let Some(mut most) = step.config.compact_after else {
+            return;
+        };
+
+        // A new snapshot starts a transfer again, so steady writes could keep it from ever ending.
+        // But a silent follower must not let the history grow by more than a snapshot's length.
+        if self.is_transferring() {
+            most = most.saturating_add(self.snapshot.parts.len() as u64);
+        }
+
         let committed = self.history.count_to(self.committed) as u64;
-        let most = step.config.compact_after;
-        if most.is_some_and(|most| committed > 0 && committed >= most) {
+        if committed > 0 && committed >= most {
             self.compact(step.config.compact_keep, step);
         }
     }
@@ -58,19 +67,5 @@ impl Zab {
         self.history.begin_behind(base);
         self.snapshot = snapshot.clone().into();
         step.records.push(Record::Snapshot { snapshot, base });
-    }
-
-    /// The chunks arrive in order, or the session breaks and synchronization starts again.
-    pub(super) fn send_snapshot(&self, to: NodeId, gate: Gate, step: &mut Step<'_>) {
-        let mut sent = 0;
-        loop {
-            let chunk = self.snapshot.chunk(sent, step.config.chunk_max.max(1));
-            sent += chunk.parts.len() as u64;
-            let is_last = chunk.is_last;
-            step.outputs.send_gated(to, Message::Snap(chunk), gate);
-            if is_last {
-                return;
-            }
-        }
     }
 }

@@ -14,14 +14,14 @@
 //! last one.
 //!
 //! An established leader continues to propose while a follower receives the history. These
-//! proposals follow NEWLEADER in the session. An observer receives only committed transactions, so
-//! it waits until the leader can commit.
+//! proposals are part of that history (`transfer.rs`), or follow NEWLEADER in the session. An
+//! observer receives only committed transactions, so it waits until the leader can commit.
 
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Epoch, FollowerPhase, History, LeaderPhase, Learner, Message, Record, Role, Snapshot, Step,
-    Timer, Txn, Wrong, Zab, Zxid, snapshot,
+    Cursor, Epoch, FollowerPhase, History, LeaderPhase, Learner, Message, Record, Role, Snapshot,
+    Step, Timer, Txn, Wrong, Zab, Zxid, snapshot,
 };
 use tribunal_machine::machine::{Gate, NodeId};
 
@@ -81,78 +81,29 @@ impl Zab {
         }
     }
 
-    /// Sends a follower the missing part of the history, and then NEWLEADER (DSN §IV, phase 2).
+    /// Begins to send a follower the missing part of the history (DSN §IV, phase 2).
     pub(super) fn send_history(&mut self, to: NodeId, step: &mut Step<'_>) {
-        let is_voter = step.config.is_voter(to);
-        let Role::Leading(leading) = &mut self.role else {
+        let Role::Leading(leading) = &self.role else {
             return;
         };
-        let is_established = leading.stage == LeaderPhase::Broadcast;
         let Some(Learner::Promised(last)) = leading.learners.get(&to).copied() else {
             return;
         };
-        if !is_voter && !is_established {
+        if !step.config.is_voter(to) && !self.is_established() {
             return;
         }
 
-        // The whole history, including uncommitted proposals of this leader and earlier ones.
-        let end = if is_voter {
-            self.history.last()
-        } else {
-            self.committed
-        };
-        leading.learners.insert(to, Learner::Synchronizing(end));
-
-        // A late follower need not wait for the leader's disk, because the leader counts itself
-        // separately. In the first round, this would gain nothing.
-        let gate = Gate::durable_unless(is_established);
-
         // First the point up to which both histories agree: SNAP, TRUNC, or the follower's end.
-        let needs_snapshot = last < self.history.base();
-        let begin = if needs_snapshot {
-            self.send_snapshot(to, gate, step);
-            self.snapshot.head
-        } else {
-            let shared = self.history.floor(last.min(end));
-            if shared < last {
-                let trunc = Message::Trunc { to: shared };
-                step.outputs.send_gated(to, trunc, gate);
-            }
-            shared
-        };
-
-        // NEWLEADER comes last, because the follower takes it for the end of the history.
-        let txns = self.history.between(begin, end);
-        if step.config.breaks(Wrong::NewleaderBeforeSnapshotComplete) && needs_snapshot {
-            return self.send_new_leader_before_txns(to, txns, gate, step);
+        if last < self.history.base() {
+            let head = self.snapshot.head;
+            return self.send_window(to, Cursor::Snapshot { head, offset: 0 }, step);
         }
-        for txns in txns.chunks(step.config.batch_max.max(1)) {
-            let diff = Message::Diff(txns.to_vec());
-            step.outputs.send_gated(to, diff, gate);
+        let shared = self.history.floor(last.min(self.end_for(to, step.config)));
+        if shared < last {
+            let trunc = Message::Trunc { to: shared };
+            step.outputs.send_gated(to, trunc, self.history_gate());
         }
-        self.send_new_leader(to, gate, step);
-    }
-
-    fn send_new_leader(&self, to: NodeId, gate: Gate, step: &mut Step<'_>) {
-        let new_leader = Message::NewLeader {
-            epoch: self.current,
-        };
-        step.outputs.send_gated(to, new_leader, gate);
-    }
-
-    /// A mistake: the follower acknowledges a history of which it has only the snapshot.
-    fn send_new_leader_before_txns(
-        &self,
-        to: NodeId,
-        txns: &[Txn],
-        gate: Gate,
-        step: &mut Step<'_>,
-    ) {
-        self.send_new_leader(to, gate, step);
-        for txn in txns {
-            let propose = Message::Propose(txn.clone());
-            step.outputs.send_gated(to, propose, gate);
-        }
+        self.send_window(to, Cursor::After(shared), step);
     }
 
     /// A part of the leader's history is dropped if the session breaks before NEWLEADER.
@@ -164,8 +115,9 @@ impl Zab {
             match part {
                 Message::Trunc { to } => taken.keep = Some(to),
                 Message::Snap(chunk) => {
-                    let whole = snapshot::Arriving::gather(arriving, chunk, false);
-                    taken.snapshot = whole.or(taken.snapshot.take());
+                    // The leader may have compacted its history since it sent the earlier parts.
+                    *taken = Synchronized::default();
+                    taken.snapshot = snapshot::Arriving::gather(arriving, chunk, false);
                 }
                 Message::Diff(txns) => taken.txns.extend(txns),
                 _ => {}
@@ -276,7 +228,7 @@ impl Zab {
             match learner {
                 Learner::Active(acknowledged) => self.send_up_to_date(node, acknowledged, step),
                 Learner::Promised(_) => self.send_history(node, step),
-                Learner::Informed(_) | Learner::Synchronizing(_) => {}
+                Learner::Informed(_) | Learner::Receiving(_) | Learner::Synchronizing(_) => {}
             }
         }
     }

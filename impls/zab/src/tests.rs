@@ -674,3 +674,5 @@ fn a_step_asks_for_at_most_one_persist_and_asks_for_it_first() {
     "#]]
     .assert_eq(&shown);
 }
+
+mod transfers;

@@ -77,7 +77,7 @@ settings! {
         BATCH = "batch", 2 in 1..=255:
             "largest number of transactions of a history in one message";
         CHUNK = "chunk", 2 in 1..=255:
-            "largest number of parts of a snapshot in one message";
+            "largest number of parts of a snapshot in one message, and of such messages in flight";
         COMPACT_AFTER = "compact-after", 0 in 0..=255:
             "number of committed transactions after which a node compacts its history; 0 for never";
         KEEP = "keep", 0 in 0..=255:

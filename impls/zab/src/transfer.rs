@@ -1,0 +1,161 @@
+//! The leader sends a snapshot and a history of any length, one window at a time.
+//!
+//! ```text
+//!   leader                                   follower
+//!      | -- SNAP, SNAP, …, PING ------------> |
+//!      | <-------------------------- PONG --- |
+//!      | -- SNAP, DIFF, …, NEWLEADER -------> |
+//! ```
+//!
+//! The papers send the history as one message. But a host breaks a session on which too much is
+//! waiting, and a leader must keep hearing from its quorum. Messages of a session arrive in order,
+//! so the PONG acknowledges the window. The PONG of an earlier heartbeat only brings a window
+//! forward, and proves nothing: the leader counts a follower from its ACK-NEWLEADER on.
+//!
+//! Proposals of the meantime are part of a later window, because NEWLEADER comes only at the
+//! present end of the history.
+
+use super::{Config, LeaderPhase, Learner, Message, Role, Step, Wrong, Zab, Zxid};
+use tribunal_machine::machine::{Gate, NodeId};
+
+/// So many of a server's messages have about 1 MB. Its host lets 16 MiB wait for a peer.
+const WINDOW_MAX: usize = 32;
+
+/// The beginning of what a follower has not been sent yet.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) enum Cursor {
+    /// This part of the snapshot that ends with `head`.
+    Snapshot { head: Zxid, offset: u64 },
+    /// The transaction after this one.
+    After(Zxid),
+}
+
+/// The number of messages in a window. Small chunks make small windows, so that the short histories
+/// of models take several too.
+fn window(config: &Config) -> usize {
+    config.chunk_max.clamp(1, WINDOW_MAX)
+}
+
+impl Zab {
+    /// Sends the next window, and NEWLEADER if the history ends within it.
+    pub(super) fn send_window(&mut self, to: NodeId, cursor: Cursor, step: &mut Step<'_>) {
+        let gate = self.history_gate();
+        let end = self.end_for(to, step.config);
+        let mut cursor = self.skip_compacted(cursor);
+
+        for _ in 0..window(step.config) {
+            let Some((message, next)) = self.message_at(cursor, end, step.config) else {
+                break;
+            };
+            let ends_snapshot = matches!(&message, Message::Snap(chunk) if chunk.is_last);
+            step.outputs.send_gated(to, message, gate);
+            cursor = next;
+
+            if ends_snapshot && step.config.breaks(Wrong::NewleaderBeforeSnapshotComplete) {
+                return self.send_new_leader_before_txns(to, end, step);
+            }
+        }
+
+        // NEWLEADER comes last, because the follower takes it for the end of the history.
+        if matches!(cursor, Cursor::After(sent) if self.history.between(sent, end).is_empty()) {
+            return self.send_new_leader(to, end, step);
+        }
+        self.set_learner(to, Learner::Receiving(cursor));
+        step.outputs.send_gated(to, Message::Ping, gate);
+    }
+
+    pub(super) fn on_pong(&mut self, from: NodeId, step: &mut Step<'_>) {
+        let Role::Leading(leading) = &mut self.role else {
+            return;
+        };
+        if let Some(Learner::Receiving(cursor)) = leading.learners.get(&from).copied() {
+            // A long history is no reason to give up, even without checks of the quorum.
+            if leading.stage == LeaderPhase::Synchronization {
+                leading.roll.hear(from);
+            }
+            self.send_window(from, cursor, step);
+        }
+    }
+
+    /// Whether a follower waits for another window.
+    pub(super) fn is_transferring(&self) -> bool {
+        let Role::Leading(leading) = &self.role else {
+            return false;
+        };
+        let mut learners = leading.learners.values();
+        learners.any(|learner| matches!(learner, Learner::Receiving(_)))
+    }
+
+    /// A late follower need not wait for the leader's disk, because the leader counts itself
+    /// separately. In the first round, this would gain nothing.
+    pub(super) fn history_gate(&self) -> Gate {
+        Gate::durable_unless(self.is_established())
+    }
+
+    /// A voter gets the whole history, with uncommitted proposals of this leader and earlier ones.
+    pub(super) fn end_for(&self, learner: NodeId, config: &Config) -> Zxid {
+        if config.is_voter(learner) {
+            self.history.last()
+        } else {
+            self.committed
+        }
+    }
+
+    /// The start of the latest snapshot, if that has replaced the data at the cursor.
+    fn skip_compacted(&self, cursor: Cursor) -> Cursor {
+        let is_kept = match cursor {
+            Cursor::Snapshot { head, .. } => head == self.snapshot.head,
+            Cursor::After(sent) => sent >= self.history.base(),
+        };
+        if is_kept {
+            return cursor;
+        }
+        let head = self.snapshot.head;
+        Cursor::Snapshot { head, offset: 0 }
+    }
+
+    /// The message at the cursor, and the cursor after it; `None` at the end of the history.
+    fn message_at(&self, cursor: Cursor, end: Zxid, config: &Config) -> Option<(Message, Cursor)> {
+        match cursor {
+            Cursor::Snapshot { head, offset } => {
+                let chunk = self.snapshot.chunk(offset, config.chunk_max.max(1));
+                let offset = offset + chunk.parts.len() as u64;
+                let next = if chunk.is_last {
+                    Cursor::After(head)
+                } else {
+                    Cursor::Snapshot { head, offset }
+                };
+                Some((Message::Snap(chunk), next))
+            }
+            Cursor::After(sent) => {
+                let rest = self.history.between(sent, end);
+                let txns = rest.chunks(config.batch_max.max(1)).next()?;
+                let next = Cursor::After(txns.last()?.zxid);
+                Some((Message::Diff(txns.to_vec()), next))
+            }
+        }
+    }
+
+    fn send_new_leader(&mut self, to: NodeId, end: Zxid, step: &mut Step<'_>) {
+        self.set_learner(to, Learner::Synchronizing(end));
+        let new_leader = Message::NewLeader {
+            epoch: self.current,
+        };
+        step.outputs.send_gated(to, new_leader, self.history_gate());
+    }
+
+    /// A mistake: the follower acknowledges a history of which it has only the snapshot.
+    fn send_new_leader_before_txns(&mut self, to: NodeId, end: Zxid, step: &mut Step<'_>) {
+        self.send_new_leader(to, end, step);
+        for txn in self.history.between(self.snapshot.head, end) {
+            let propose = Message::Propose(txn.clone());
+            step.outputs.send_gated(to, propose, self.history_gate());
+        }
+    }
+
+    fn set_learner(&mut self, node: NodeId, learner: Learner) {
+        if let Role::Leading(leading) = &mut self.role {
+            leading.learners.insert(node, learner);
+        }
+    }
+}
