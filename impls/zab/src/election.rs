@@ -21,6 +21,9 @@
 //! round, because a voter can change to a better vote after it was counted. An epoch has only one
 //! leader because a voter promises it only once (`discovery.rs`). Discovery also checks again that
 //! the leader's history is the longest of a quorum.
+//!
+//! As in ZooKeeper's `FastLeaderElection`, a node adopts a vote even if it cannot reach the
+//! candidate. So under a partial partition, a majority may keep electing a node that cannot lead.
 
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
