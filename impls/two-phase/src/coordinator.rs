@@ -229,18 +229,20 @@ impl TwoPhase {
     /// Aborts an undecided transaction, and tells all participants that may hold locks for it,
     /// except one that has just reported that it does not.
     fn abort(&mut self, txn: TxnId, reason: Reason, refuses: Option<NodeId>, step: &mut Step<'_>) {
-        let (id, mut concerned) = match self.coordinated.remove(&txn) {
+        let (id, mut concerned) = match self.coordinated.get(&txn) {
             Some(CoordinatorState::Executing { id, operations, .. }) => {
-                (id, participants(&operations, step.config))
+                (*id, participants(operations, step.config))
             }
             Some(CoordinatorState::Voting {
                 id,
                 writers,
                 awaited,
                 ..
-            }) => (id, &writers | &awaited),
-            _ => return,
+            }) => (*id, writers | awaited),
+            // A forgotten commit would be presumed to be an abort (MLO §3).
+            Some(CoordinatorState::Committed { .. }) | None => return,
         };
+        self.coordinated.remove(&txn);
         step.outputs.cancel_timer(Timer::Votes(txn));
 
         concerned.retain(|node| Some(*node) != refuses);
@@ -329,4 +331,32 @@ fn ordered_results(
         .collect();
     let result = |operation: &Operation| parts.get_mut(&config.owner(operation.key()))?.next();
     operations.iter().filter_map(result).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Durable;
+    use tribunal_machine::machine::{Context, Input, Machine, Outputs};
+
+    #[test]
+    fn a_late_timeout_leaves_a_commit_alone() {
+        let config = Config::new(NodeId(1), [NodeId(1), NodeId(2)]);
+        let txn = TxnId {
+            stamp: 1,
+            coordinator: config.id,
+            incarnation: 0,
+        };
+        let mut durable = Durable::default();
+        durable.commits.insert(txn, [NodeId(2)].into());
+        let context = Context::untimed(&config);
+        let mut node = TwoPhase::recover(context, &durable, &mut Outputs::new());
+
+        node.step(
+            context,
+            Input::Timer(Timer::Votes(txn)),
+            &mut Outputs::new(),
+        );
+        assert_eq!(node.decision(txn), Some(true));
+    }
 }
