@@ -54,6 +54,27 @@ async fn raft_serves_and_loses_nothing_when_its_leader_is_killed() {
 }
 
 #[tokio::test]
+async fn errors_of_zab_that_show_the_data_have_a_zxid() {
+    let mut cluster = Cluster::new("zab", 1);
+    cluster.start_all();
+    cluster.leader().await;
+    let written = cluster
+        .ask(1, r#"{"type": "write", "key": 1, "value": 1}"#)
+        .await;
+    let zxid = written["zxid"].as_u64().unwrap();
+
+    let mismatch = cluster
+        .ask(1, r#"{"type": "cas", "key": 1, "from": 2, "to": 3}"#)
+        .await;
+    assert_eq!(mismatch["code"], 22);
+    assert_eq!(mismatch["zxid"], zxid + 1);
+
+    let missing = cluster.ask(1, r#"{"type": "read", "key": 9}"#).await;
+    assert_eq!(missing["code"], 20);
+    assert_eq!(missing["zxid"], zxid + 2);
+}
+
+#[tokio::test]
 async fn a_client_fails_for_certain_where_nothing_was_sent() {
     let cluster = Cluster::new("raft", 3);
     let mut client = cluster.client(2, false);

@@ -18,7 +18,7 @@ use tribunal_machine::{Machine, NodeId};
 
 use tribunal_runtime::adapter::Capability;
 use tribunal_runtime::claims::Claim;
-use tribunal_runtime::service::{Body, Refusal, Service};
+use tribunal_runtime::service::{Body, Refusal, Service, one_field};
 use tribunal_runtime::settings::Setting;
 use tribunal_runtime::systems::store;
 use tribunal_runtime::systems::{BuiltIn, ConfigError, ServerMachine, all_nodes, wrong_version};
@@ -67,12 +67,16 @@ impl Service for Zab {
     fn reply(kind: &str, response: Reply) -> Result<Body, Refusal> {
         let Reply { zxid, answer } = response;
         let mut body = match (kind, answer) {
-            // A refusal could not contain the zxid at which the key had no value.
             (LOCAL_READ, Answer::Value(None)) => Body::new(),
             (_, answer) => store::reply_body(answer)?,
         };
         body.insert("zxid".into(), zxid.number().into());
         Ok(body)
+    }
+
+    /// A failed cas and a read of a missing key are errors, but they show the data too.
+    fn common_fields(response: &Reply) -> Body {
+        one_field("zxid", response.zxid.number())
     }
 }
 

@@ -30,6 +30,12 @@ pub trait Service: Machine {
     /// The additional fields of the reply to a body of this type.
     fn reply(kind: &str, response: Self::Response) -> Result<Body, Refusal>;
 
+    /// The fields that the reply has even if [`Service::reply`] makes an error of the response.
+    fn common_fields(response: &Self::Response) -> Body {
+        let _ = response;
+        Body::new()
+    }
+
     /// The claim that a node makes by sending this message.
     fn claim_in_message(from: NodeId, to: NodeId, message: &Self::Message) -> Option<Claim> {
         let _ = (from, to, message);

@@ -46,6 +46,11 @@ type ReplyGuard = mpsc::Sender<Infallible>;
 impl ReplyTo {
     /// Answers with the fields of an `…_ok`, or with an error.
     pub(super) fn reply(self, result: Result<Body, Refusal>) {
+        self.reply_with(result, Body::new());
+    }
+
+    /// The same, with further fields in either case.
+    pub(super) fn reply_with(self, result: Result<Body, Refusal>, fields: Body) {
         let mut body = match result {
             Ok(mut body) => {
                 body.insert("type".into(), format!("{}_ok", self.kind).into());
@@ -53,6 +58,7 @@ impl ReplyTo {
             }
             Err(refusal) => refusal.into_body(),
         };
+        body.extend(fields);
         if let Some(message) = self.msg_id {
             body.insert("in_reply_to".into(), message);
         }

@@ -35,6 +35,7 @@ pub(crate) struct ServiceType {
     pub epoch: Option<fn(u64) -> String>,
     pub request: fn(&str, &Body) -> Result<BoxValue, Refusal>,
     pub reply: fn(&str, BoxValue) -> Result<Body, Refusal>,
+    pub common_fields: fn(&dyn AnyValue) -> Body,
     pub refusal: fn(String) -> Refusal,
     pub claim_in_message: fn(NodeId, NodeId, &dyn AnyValue) -> Option<Claim>,
     pub promised_epoch: fn(&dyn AnyValue) -> Option<u64>,
@@ -70,6 +71,7 @@ pub(crate) const fn service_type<M: Service>() -> &'static ServiceType {
             epoch: M::EPOCH,
             request: |kind, body| Ok(Box::new(M::request(kind, body)?)),
             reply: |kind, response| M::reply(kind, downcast(response)),
+            common_fields: |response| M::common_fields(downcast_ref(response as &dyn Any)),
             refusal: M::refusal,
             claim_in_message: |from, to, message| {
                 M::claim_in_message(from, to, downcast_ref(message as &dyn Any))

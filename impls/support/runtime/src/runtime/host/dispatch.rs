@@ -13,7 +13,7 @@ use crate::runtime::framing::FrameError;
 use crate::runtime::gate::ReleasedOutput;
 use crate::runtime::outbox::Outbox;
 use crate::runtime::{NodeError, client_server, framing, process};
-use crate::service::{Code, Refusal};
+use crate::service::{Body, Code, Refusal};
 use crate::trace::line::{self, Fingerprint};
 use crate::untyped::{AnyValue, BoxValue, DynInput};
 
@@ -189,13 +189,17 @@ impl MachineHost {
             return None;
         };
         let outbox = Arc::clone(&origin.outbox);
+        let fields = match &outcome {
+            Outcome::Ok(response) => (self.served.common_fields)(&**response),
+            _ => Body::new(),
+        };
         let result = match outcome {
             Outcome::Ok(response) => (self.served.reply)(&origin.kind, response),
             Outcome::Never(why) => Err((self.served.refusal)(why)),
             Outcome::Unknown(why) => Err(Refusal::new(Code::CRASH, why)),
             Outcome::Redirect(leader) => Err(Refusal::redirect(leader)),
         };
-        origin.reply(result);
+        origin.reply_with(result, fields);
         Some(outbox)
     }
 }
